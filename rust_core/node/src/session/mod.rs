@@ -425,7 +425,7 @@ impl Sessions {
             Request::Release(savepoint) => self.release_savepoint(id, savepoint),
             Request::RestartPoint => self.transaction(services, id).mark_restart_point(),
             Request::CloseViews => {
-                self.live.get_mut(&id).into_iter().for_each(|it| it.close_views())
+                self.live.get_mut(&id).into_iter().for_each(|it| it.close_views());
             }
             Request::More => {
                 let session = self.live.get_mut(&id).expect("it has just asked");

@@ -102,6 +102,7 @@ fn a_query_sees_one_catalog_as_long_as_it_runs() {
     let seen = catalog_view(Arc::new(catalog()));
     let tables = ["pg_class", "pg_class", "pg_type"];
     let tables = tables.map(|name| Arc::clone(&named("pg_catalog", name).unwrap().table));
-    let rows = SystemRows::of(&tables, &seen.fixed()).unwrap();
+    let format = phantom_types::SessionFormat { names: seen.fixed(), ..Default::default() };
+    let rows = SystemRows::of(&tables, &format).unwrap();
     assert!(!rows.is_empty() && rows.size_bytes() > 0);
 }

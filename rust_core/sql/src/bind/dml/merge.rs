@@ -91,6 +91,16 @@ fn computed_once(source: &protobuf::Node, with: &mut protobuf::WithClause) -> pr
     }))
 }
 
+/// The condition that a source row matches no row of the target.
+fn has_no_partner(merge: &MergeStmt, target: protobuf::Node) -> protobuf::Node {
+    let partner = protobuf::SubLink {
+        sub_link_type: protobuf::SubLinkType::ExistsSublink.into(),
+        subselect: Some(Box::new(select(Vec::new(), target, merge.join_condition.clone()))),
+        ..Default::default()
+    };
+    connected(BoolExprType::NotExpr, vec![node(Node::SubLink(Box::new(partner)))])
+}
+
 impl Binder<'_> {
     pub(in crate::bind) fn merge_statement(&mut self, merge: &MergeStmt) -> Result<BoundStatement> {
         let mut with = merge.with_clause.clone().unwrap_or_default();
@@ -107,33 +117,19 @@ impl Binder<'_> {
             computed_once(merge.source_relation.as_ref().expect("MERGE has a source"), &mut with);
         let mut with = self.with_clause(Some(&with))?;
         let target = node(Node::RangeVar(merge.relation.clone().expect("MERGE has a target")));
-        let partner = protobuf::SubLink {
-            sub_link_type: protobuf::SubLinkType::ExistsSublink.into(),
-            subselect: Some(Box::new(select(
-                Vec::new(),
-                target.clone(),
-                merge.join_condition.clone(),
-            ))),
-            ..Default::default()
-        };
         // The join is bound once as it is written, for its errors.
-        let (larg, rarg, quals) =
-            (Some(Box::new(target)), Some(Box::new(source.clone())), merge.join_condition.clone());
         let join = protobuf::JoinExpr {
             jointype: protobuf::JoinType::JoinInner.into(),
-            larg,
-            rarg,
-            quals,
+            larg: Some(Box::new(target.clone())),
+            rarg: Some(Box::new(source.clone())),
+            quals: merge.join_condition.clone(),
             ..Default::default()
         };
         let join = node(Node::JoinExpr(Box::new(join)));
         self.inside(|binder| binder.bind_from(std::slice::from_ref(&join)))?;
         // For matched and for other rows: the conditions that no earlier WHEN has taken them, if any are left.
         let mut matched = merge.join_condition.clone().map(|it| vec![*it]);
-        let mut unmatched = Some(vec![connected(
-            BoolExprType::NotExpr,
-            vec![node(Node::SubLink(Box::new(partner)))],
-        )]);
+        let mut unmatched = Some(vec![has_no_partner(merge, target)]);
         let first = with.len();
         for when in &merge.merge_when_clauses {
             let Some(Node::MergeWhenClause(when)) = inner(Some(when)) else { continue };
