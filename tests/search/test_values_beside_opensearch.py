@@ -22,7 +22,7 @@ FORMATS = [
     *("strict_date_optional_time_nanos", "basic_date", "epoch_millis", "epoch_second"),
     *("yyyyMMdd", "yyMMdd", "yyyyMM", "yyyy", "yyyyMMddHHmmss", "yyyyMMddHHmmssSSS", "yyyy.MM"),
     *("dd/MM/yy", "dd/MM/yyyy", "MM/dd/yyyy", "yy-MM-dd", "uuuu-MM-dd", "HH:mm", "MMM dd HH:mm:ss"),
-    *("yyyy-MM-dd[ HH:mm]", "yyyy[-MM[-dd]]", "yyyy-MM-dd['T'HH:mm[:ss[.SSS]]][XXX]"),
+    *("yyyy-MM-dd[ HH:mm]", "yyyy[-MM[-dd]]", f"yyyy-MM-dd['T'HH:mm[:ss[.SSS]]][{'X' * 3}]"),
     *("'['dd/MMM/yyyy:HH:mm:ss Z']'", "EEE, dd MMM yy HH:mm XX", "dd MMMM ''yy, HH 'o''clock'"),
 ]
 _draw = random.Random(1)

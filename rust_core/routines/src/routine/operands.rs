@@ -5,9 +5,7 @@ use std::collections::VecDeque;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, sqlstate};
 use phantom_statements::needs;
-use phantom_statements::routine::{
-    self, Binding, Bound, Environment, Fields, Shape, Source, Usage,
-};
+use phantom_statements::routine::{Binding, Bound, Environment, Fields, Shape, Source, Usage};
 use phantom_statements::statement::Prepared;
 use phantom_types::Datum;
 
@@ -160,7 +158,7 @@ impl Operands {
                     positional: loaded.positional,
                     conflict,
                     tables: Vec::new(),
-                    is_stored: matches!(loaded.callee.code, routine::Code::Condition(..)),
+                    is_stored: loaded.callee.is_stored(),
                 };
                 return Err(self.bind(&operand.text, operand.usage.clone(), environment, cx));
             };

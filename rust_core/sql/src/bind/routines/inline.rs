@@ -18,6 +18,7 @@ use super::nested::only_value;
 use super::rows::RowValue;
 use super::stage::has_call;
 use super::variables::{Held, Variables, is_true};
+use crate::bind::ddl::constants::Origin;
 use crate::bind::expr::coerce::Context;
 use crate::bind::expr::{fold, is_null_test};
 use crate::bind::query::rows::rewrite;
@@ -199,7 +200,12 @@ impl Binder<'_> {
                 ..Default::default()
             }))
         };
-        let value = self.isolated(Some(body.variables(sql)), |binder| binder.expr(&value))?;
+        let value = self.isolated(Some(body.variables(sql)), |binder| {
+            if body.loaded.callee.is_stored() {
+                binder.origin = Origin::Stored;
+            }
+            binder.expr(&value)
+        })?;
         let value = self.coerce(value, ty, NO_TYPMOD, Context::Assignment, -1)?;
         // The result of a function has no modifier, and is no reference to a column.
         Ok(Expr { kind: ExprKind::Relabel(Box::new(value)), ty, typmod: NO_TYPMOD })

@@ -139,7 +139,10 @@ pub(super) fn only_value(select: &SelectStmt) -> Option<&Node> {
 
 impl Binder<'_> {
     /// Makes a parameter of each variable, and returns their origins.
-    fn see_variables(&mut self, environment: &Environment) -> Result<Vec<Source>> {
+    pub(in crate::bind) fn see_variables(
+        &mut self,
+        environment: &Environment,
+    ) -> Result<Vec<Source>> {
         let mut sources = Vec::new();
         let mut parameter = |source, ty, typmod| {
             self.parameters.push(Some(ty));

@@ -559,7 +559,7 @@ impl Binder<'_> {
         Ok((Shape::of(ty), coerced))
     }
 
-    pub(super) fn fields_of_table(&self, oid: u32) -> Result<Fields> {
+    pub(in crate::bind) fn fields_of_table(&self, oid: u32) -> Result<Fields> {
         let table = self.context.catalog.table_by_oid(oid);
         let message = || format!("type with OID {oid} does not exist");
         Ok(fields_of(table.ok_or_else(|| Error::new(sqlstate::UNDEFINED_OBJECT, message()))?))

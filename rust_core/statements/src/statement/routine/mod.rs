@@ -18,6 +18,9 @@ use phantom_types::{NO_TYPMOD, TypeId};
 use crate::statement::{Prepared, ResultColumn};
 use program::{Conflict, Program};
 
+/// Begins the source of a routine whose standard body was bound at its creation.
+pub const BOUND_BODY: &str = "/* bound */ ";
+
 /// The fields of a row.
 pub type Fields = Arc<[ResultColumn]>;
 
@@ -116,6 +119,13 @@ impl Callee {
             || self.routine().is_some_and(|routine| routine.volatility != Volatility::Volatile)
     }
 
+    /// Whether its text was bound when it was stored, as that of a trigger's WHEN is.
+    pub fn is_stored(&self) -> bool {
+        let is_bound =
+            |it: &Arc<Routine>| it.standard_body.is_some() && it.source.starts_with(BOUND_BODY);
+        matches!(self.code, Code::Condition(..)) || self.routine().is_some_and(is_bound)
+    }
+
     /// Whether it returns any number of rows.
     pub fn returns_set(&self) -> bool {
         self.routine().is_some_and(|routine| routine.returns_set)
@@ -168,7 +178,7 @@ pub struct Environment {
     pub conflict: Conflict,
     /// The transition tables of a trigger.
     pub tables: Vec<(String, Fields)>,
-    /// Whether the text is a trigger's WHEN, which was bound when it was stored.
+    /// See `Callee::is_stored`.
     pub is_stored: bool,
 }
 

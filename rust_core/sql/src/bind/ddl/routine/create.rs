@@ -11,11 +11,13 @@ use phantom_query::catalog::{
 use phantom_types::{Definition, quoted};
 
 use super::options::{elements, value_of};
+use super::standard::bound_text;
 use super::{Consulted, change, invalid};
 use crate::bind::ddl::default::text_of;
 use crate::bind::names::qualified;
-use crate::bind::{Binder, inner, strings_of};
+use crate::bind::{Binder, Context, inner, strings_of};
 use crate::parse;
+use crate::routine::BOUND_BODY;
 use crate::schema::{RoutineAction, RoutineChange, Step, TableName, index_calls, indexed_by};
 use crate::statement::Body;
 
@@ -49,14 +51,17 @@ fn statements_of(node: &Node) -> Vec<&Node> {
     }
 }
 
-/// A body that is written as RETURN or BEGIN ATOMIC: as plain statements, and in its own form.
-fn standard_body(body: &Node) -> Result<(String, String)> {
+/// A body that is written as RETURN or BEGIN ATOMIC: as plain statements, and in its own form. `edit` rewrites
+/// each plain statement.
+fn standard_body(body: &Node, edit: &dyn Fn(String) -> Result<String>) -> Result<(String, String)> {
     let (mut plain, mut own) = (Vec::new(), Vec::new());
     for statement in statements_of(body) {
         let (text, shown) = match statement {
             Node::ReturnStmt(it) => {
                 let value = text_of(inner(it.returnval.as_deref()).expect("RETURN has a value"))?;
-                (format!("SELECT {value}"), format!("RETURN {value}"))
+                let text = edit(format!("SELECT {value}"))?;
+                let shown = text.replacen("SELECT", "RETURN", 1);
+                (text, shown)
             }
             Node::SelectStmt(_)
             | Node::InsertStmt(_)
@@ -65,6 +70,7 @@ fn standard_body(body: &Node) -> Result<(String, String)> {
             | Node::DeleteStmt(_) => {
                 let text = statement.deparse(DeparseOptions::default());
                 let text = text.map_err(|error| Error::internal(format!("a body: {error}")))?;
+                let text = edit(text)?;
                 (text.clone(), text)
             }
             other => {
@@ -83,6 +89,25 @@ fn standard_body(body: &Node) -> Result<(String, String)> {
     Ok((plain.join(";\n"), format!("BEGIN ATOMIC\n{}END", lines.concat())))
 }
 
+/// Replaces a routine's standard body with its bound form.
+fn bind_standard_body(
+    routine: &mut Routine,
+    body: &Node,
+    checks_body: bool,
+    context: Context<'_>,
+) -> Result<()> {
+    match standard_body(body, &|text| bound_text(&text, routine, context)) {
+        Ok((source, own)) => {
+            routine.source = format!("{BOUND_BODY}{source}");
+            routine.standard_body = Some(own);
+            Ok(())
+        }
+        Err(error) if checks_body => Err(error.with_position(0)),
+        // A dump creates routines before their tables. Its texts are qualified already.
+        Err(_) => Ok(()),
+    }
+}
+
 /// The source of a body, and its own form if it is not a string.
 fn body_of(create: &CreateFunctionStmt, language: Language) -> Result<(String, Option<String>)> {
     let quoted = elements(&create.options).find(|it| it.defname == "as");
@@ -98,7 +123,7 @@ fn body_of(create: &CreateFunctionStmt, language: Language) -> Result<(String, O
         (_, Some(_)) if language != Language::Sql => {
             Err(invalid("inline SQL function body only valid for language SQL"))
         }
-        (_, Some(body)) => standard_body(body).map(|(source, own)| (source, Some(own))),
+        (_, Some(body)) => standard_body(body, &Ok).map(|(source, own)| (source, Some(own))),
         (_, None) => Err(invalid("no function body specified")),
     }
 }
@@ -151,7 +176,7 @@ impl Binder<'_> {
         let parameters = self.routine_parameters(create, &mut notices)?;
         let result = self.routine_result(create, &parameters, &mut notices)?;
         let (source, standard_body) = body_of(create, language)?;
-        let routine = Box::new(Routine {
+        let mut routine = Box::new(Routine {
             oid: 0,
             version: 1,
             schema,
@@ -175,6 +200,10 @@ impl Binder<'_> {
         check_pseudo_types(&routine)?;
         let checks_body = self.context.settings.show("check_function_bodies")? == "on";
         let position = self.check_body(&routine, checks_body)?;
+        if let Some(body) = inner(create.sql_body.as_deref()) {
+            bind_standard_body(&mut routine, body, checks_body, self.context)?;
+            self.is_single_use = true;
+        }
         let overloads = self.context.catalog.routines(&routine.schema, &routine.name);
         let overloads: Vec<_> = overloads.cloned().collect();
         let same = overloads.iter().filter(|it| it.unique_name() == routine.unique_name());

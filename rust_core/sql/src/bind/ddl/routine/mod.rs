@@ -7,6 +7,7 @@ mod create;
 mod lookup;
 mod options;
 mod signature;
+mod standard;
 
 use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, DropBehavior, ObjectType};

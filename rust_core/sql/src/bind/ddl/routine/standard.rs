@@ -1,0 +1,62 @@
+//! Binds a body that is written as RETURN or BEGIN ATOMIC when its routine is created.
+//!
+//! The stored text has qualified names and the values of its literals, so no caller's settings change its meaning.
+
+use pg_query::protobuf::node::Node;
+use phantom_base::{Error, Result};
+use phantom_query::catalog::{Declared, Routine};
+use phantom_types::quoted;
+
+use crate::bind::ddl::constants::{bind_definition, write_literals};
+use crate::bind::ddl::view::tokens::Editor;
+use crate::bind::{Binder, Context};
+use crate::parse;
+use crate::routine::program::Conflict;
+use crate::routine::{Environment, Shape};
+
+/// The input parameters of a routine, as its body sees them.
+fn parameters_of(binder: &Binder<'_>, routine: &Routine) -> Result<Environment> {
+    let mut environment = Environment { conflict: Conflict::UseColumn, ..Environment::default() };
+    for (slot, parameter) in routine.inputs().enumerate() {
+        environment.names.extend(parameter.name.clone().map(|name| (name, Some(slot))));
+        environment.shapes.push(match parameter.declared.base(binder.context.catalog) {
+            Declared::Scalar(ty) => Shape::of(ty),
+            Declared::Row(table) => Shape::Row(binder.fields_of_table(table)?),
+            _ => Shape::Unassigned,
+        });
+    }
+    environment.names.push((routine.name.clone(), None));
+    environment.positional = environment.shapes.len();
+    Ok(environment)
+}
+
+fn parsed(text: &str) -> Result<Node> {
+    let statement = parse::parse(text)?.pop().map(|it| it.node);
+    statement.ok_or_else(|| Error::internal("a routine's body has an empty statement"))
+}
+
+/// One statement of a body, with qualified names and the values of its literals.
+pub(super) fn bound_text(text: &str, routine: &Routine, context: Context<'_>) -> Result<String> {
+    let node = parsed(text)?;
+    let mut binder = Binder::new(text, &[], context)?;
+    binder.see_variables(&parameters_of(&binder, routine)?)?;
+    let (_, mut literals) = bind_definition(&mut binder, |binder| binder.statement(&node))?;
+    // The text is also dumped, and a restore gives objects other OIDs.
+    literals.retain(|_, values| {
+        values.iter().all(|(ty, _)| !ty.element().unwrap_or(*ty).is_registered())
+    });
+
+    let mut editor = Editor::new(text)?;
+    write_literals(&mut editor, &literals, &context.eval.format)?;
+    for (at, schema) in &binder.unqualified {
+        editor.insert(*at, format!("{}.", quoted(schema)));
+    }
+    for (location, (parts, oid)) in &binder.routines.written {
+        // A call with special syntax has no name in the text.
+        let tokens = editor.name_at(*location, *parts).filter(|it| editor.word(it.end) == "(");
+        if let Some((tokens, called)) = tokens.zip(context.catalog.routine(*oid)) {
+            editor.replace(tokens, format!("{}.{}", quoted(&called.schema), quoted(&called.name)));
+        }
+    }
+    Ok(editor.finish())
+}

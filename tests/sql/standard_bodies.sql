@@ -1,0 +1,41 @@
+# A body written as RETURN or BEGIN ATOMIC means the same to every caller.
+
+BEGIN
+
+CREATE ROLE standard_caller
+
+CREATE SCHEMA standard
+
+SET search_path = standard
+
+SET TimeZone = 'Asia/Tokyo'
+
+CREATE TABLE members (id int PRIMARY KEY)
+
+GRANT ALL ON members TO standard_caller
+
+CREATE FUNCTION first_id() RETURNS int LANGUAGE sql RETURN 1
+
+CREATE FUNCTION id_of(m members) RETURNS int LANGUAGE sql RETURN m.id
+
+CREATE FUNCTION public.is_member(who int) RETURNS bool STABLE LANGUAGE sql RETURN EXISTS (SELECT FROM members m WHERE id_of(m) = is_member.who)
+
+CREATE FUNCTION public.is_recent(at timestamptz) RETURNS bool STABLE LANGUAGE sql RETURN at >= '2024-01-01'
+
+CREATE FUNCTION public.enrol(int) RETURNS bigint LANGUAGE sql BEGIN ATOMIC INSERT INTO members VALUES ($1 + first_id()); SELECT count(*) FROM members; END
+
+RESET search_path
+
+SET ROLE standard_caller
+
+SET TimeZone = 'UTC'
+
+CREATE TEMP TABLE members AS SELECT 7 AS id
+
+SELECT is_member(7), is_recent('2023-12-31 20:00+00')
+
+SELECT enrol(1)
+
+SELECT is_member(2)
+
+ROLLBACK
