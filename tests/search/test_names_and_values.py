@@ -35,7 +35,13 @@ def test_a_delete_spares_the_excluded_aliases_and_indexes(named, names, query, d
 
 @pytest.mark.parametrize(
     ("names", "query"),
-    [("n-t-*,-n-t-cy", "*"), ("n-logs,n-s*,-n-log1", "*"), ("n-logs", "NOT _version:1")],
+    [
+        ("n-t-*,-n-t-cy", "*"),
+        ("n-logs,n-s*,-n-log1", "*"),
+        ("n-logs", "NOT _version:1"),
+        ("n-secret", "NOT _index:n-sec*"),
+        ("n-logs", "NOT _index:n-q*"),
+    ],
 )
 def test_an_exclusion_that_would_have_no_effect_is_refused(named, names, query):
     body = {"query": {"query_string": {"query": query}}}

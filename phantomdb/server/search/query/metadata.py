@@ -4,10 +4,10 @@ A query on an unknown field matches nothing, so its negation matches everything.
 must therefore never pass for an unknown one: each query of it is answered or refused.
 """
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Sequence
 
-from phantomdb.server.search.errors import illegal
-from phantomdb.server.search.indexes.expressions import Namespace
+from phantomdb.server.search.errors import illegal, unsupported
+from phantomdb.server.search.indexes.expressions import Namespace, Options
 from phantomdb.server.search.indexes.mapping import Definition
 from phantomdb.server.search.values import Json
 
@@ -17,6 +17,8 @@ ALWAYS_PRESENT = ("_id", INDEX, "_seq_no", "_version")
 #: All but `_routing`, which is stored as a keyword.
 FIELDS = (*ALWAYS_PRESENT, IGNORED, "_source", "_field_names", "_doc_count", "_nested_path")
 
+_WITH_HIDDEN = Options(skips_missing=True, states=("open", "hidden"))
+
 
 def refuse(name: str, query: str) -> None:
     """Raise a 400 if a name that the mapping lacks is a metadata field."""
@@ -24,10 +26,18 @@ def refuse(name: str, query: str) -> None:
         raise illegal(f"[{query}] queries on [{name}] are not supported")
 
 
-def names_index(index: str, definition: Definition, patterns: Iterable[str]) -> bool:
+def names_index(index: str, definition: Definition, patterns: Sequence[str]) -> bool:
     """Whether a name or a pattern selects an index, directly or by an alias. No filter applies."""
     namespace = Namespace({index: definition})
-    return any(namespace.resolve([it]) for it in patterns)
+    if any(namespace.resolve([it]) for it in patterns):
+        return True
+    # OpenSearch finds no match here, so a delete that excludes the pattern would empty the index.
+    if any(namespace.resolve([it], _WITH_HIDDEN) for it in patterns):
+        raise unsupported(
+            f"a pattern on [{INDEX}] that matches only a hidden name of [{index}]",
+            "give the whole name instead",
+        )
+    return False
 
 
 def malformed(definition: Definition, is_wanted: Callable[[str], bool]) -> list[Json]:
