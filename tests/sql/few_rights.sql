@@ -301,6 +301,50 @@ DROP TABLE few_shut.mine
 
 RESET SESSION AUTHORIZATION
 
+# Only the names that a role writes need USAGE on their schemas.
+SET search_path = few_open
+
+CREATE SEQUENCE few_shut.counter
+
+CREATE TABLE counted (id int PRIMARY KEY DEFAULT nextval('few_shut.counter'))
+
+CREATE TABLE numbered (id int PRIMARY KEY GENERATED ALWAYS AS IDENTITY)
+
+INSERT INTO numbered DEFAULT VALUES
+
+GRANT ALL ON counted, few_shut.counter TO few
+
+GRANT SELECT ON numbered TO few
+
+CREATE TABLE split (id int PRIMARY KEY) PARTITION BY LIST (id)
+
+CREATE TABLE few_shut.rest PARTITION OF split DEFAULT
+
+ALTER TABLE split OWNER TO few
+
+ALTER TABLE few_shut.rest OWNER TO few
+
+SET ROLE few
+
+INSERT INTO counted DEFAULT VALUES
+
+CREATE TABLE split_1 PARTITION OF split FOR VALUES IN (1)
+
+SELECT nextval('few_shut.counter')
+
+SELECT nextval('few_shut.counter'::text)
+
+ALTER TABLE split_1 ALTER id SET DEFAULT nextval('few_shut.counter')
+
+DO $$BEGIN CREATE TABLE taken AS TABLE few_shut.rest; EXCEPTION WHEN insufficient_privilege THEN RAISE NOTICE 'denied'; END$$
+
+DO $$BEGIN CREATE FUNCTION peek() RETURNS bigint LANGUAGE sql RETURN (SELECT count(*) FROM few_shut.rest); EXCEPTION WHEN insufficient_privilege THEN RAISE NOTICE 'denied'; END$$
+
+# Reading a table does not allow drawing from its identity column.
+INSERT INTO counted SELECT nextval('numbered_id_seq') FROM numbered
+
+RESET ROLE
+
 RESET search_path
 
 SET client_min_messages = warning

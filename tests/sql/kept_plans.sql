@@ -117,6 +117,39 @@ EXECUTE plain
 
 DROP TABLE notes
 
+# USAGE on a schema matters, and an unrelated table does not.
+CREATE TYPE mood AS ENUM ('a')
+
+SET ROLE kept_south
+
+PREPARE placed AS SELECT '2024-01-01'::timestamptz, current_schema()
+
+RESET ROLE
+
+CREATE TABLE unrelated (id int PRIMARY KEY)
+
+SET ROLE kept_south
+
+SET TimeZone = 'UTC'
+
+EXECUTE placed
+
+SELECT NULL::kept_two.mood::text
+
+SELECT current_schema()
+
+RESET ROLE
+
+REVOKE USAGE ON SCHEMA kept_two FROM PUBLIC
+
+SET ROLE kept_south
+
+SELECT NULL::kept_two.mood::text
+
+SELECT current_schema()
+
+RESET ROLE
+
 RESET search_path
 
 SET client_min_messages = warning

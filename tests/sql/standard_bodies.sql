@@ -24,6 +24,12 @@ CREATE FUNCTION public.is_recent(at timestamptz) RETURNS bool STABLE LANGUAGE sq
 
 CREATE FUNCTION public.enrol(int) RETURNS bigint LANGUAGE sql BEGIN ATOMIC INSERT INTO members VALUES ($1 + first_id()); SELECT count(*) FROM members; END
 
+CREATE SEQUENCE tickets
+
+GRANT ALL ON tickets TO standard_caller
+
+CREATE FUNCTION public.ticket() RETURNS bigint LANGUAGE sql RETURN nextval('tickets')
+
 RESET search_path
 
 SET ROLE standard_caller
@@ -37,5 +43,7 @@ SELECT is_member(7), is_recent('2023-12-31 20:00+00')
 SELECT enrol(1)
 
 SELECT is_member(2)
+
+SELECT ticket()
 
 ROLLBACK

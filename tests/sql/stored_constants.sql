@@ -139,6 +139,54 @@ SELECT column_name::text, column_default::text FROM information_schema.columns W
 
 INSERT INTO shown DEFAULT VALUES RETURNING g, i, n
 
+# The fields of rows, and a literal of several types.
+SET TimeZone = 'Asia/Tokyo'
+
+SET DateStyle = 'ISO, DMY'
+
+CREATE TYPE grade AS ENUM ('a', 'b')
+
+CREATE TYPE mark AS (at timestamptz, grade grade)
+
+CREATE TYPE report AS (note text, marks mark[])
+
+CREATE TABLE marked (id int PRIMARY KEY, a mark DEFAULT ROW('02/01/2020', 'a'), b mark DEFAULT ROW('now', NULL))
+
+CREATE FUNCTION mark_of(m mark DEFAULT ROW('02/01/2020', 'a')) RETURNS text LANGUAGE sql AS 'SELECT m::text'
+
+CREATE VIEW marks AS SELECT '(,a)'::mark, '("a,""b","{""(,a)"",NULL,""(,b)""}")'::report
+
+CREATE VIEW spanned AS SELECT '02/01/2020 10:00+00' BETWEEN timestamptz '2020-01-01' AND timestamp '2020-01-02 12:00' AS is_inside
+
+ALTER TYPE grade RENAME VALUE 'a' TO 'very "good"'
+
+ALTER TYPE grade RENAME VALUE 'b' TO 'a'
+
+SET TimeZone = 'UTC'
+
+INSERT INTO marked VALUES (1) RETURNING a::text, (b).at < now()
+
+SELECT column_default::text FROM information_schema.columns WHERE table_name = 'marked' AND column_name = 'a'
+
+SELECT mark_of(), mark::text, report::text, is_inside, pg_get_viewdef('marks') LIKE '%very%' FROM marks, spanned
+
+# The routines in the defaults of parameters.
+CREATE FUNCTION upper(int) RETURNS int LANGUAGE sql AS 'SELECT 7'
+
+CREATE FUNCTION one() RETURNS int LANGUAGE sql AS 'SELECT 1'
+
+CREATE FUNCTION second(a anyelement, b anyelement DEFAULT upper(1) + one()) RETURNS text LANGUAGE sql AS 'SELECT b::text'
+
+CREATE FUNCTION placed(a text DEFAULT one()::text || current_schema()) RETURNS text LANGUAGE sql AS 'SELECT a'
+
+ALTER FUNCTION one RENAME TO uno
+
+CREATE FUNCTION one() RETURNS int LANGUAGE sql AS 'SELECT 2'
+
+SET search_path = bound, bound_other
+
+SELECT second(1), placed()
+
 RESET search_path
 
 SET client_min_messages = warning

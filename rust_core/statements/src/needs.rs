@@ -21,6 +21,8 @@ pub struct Need {
     /// The role to check: the owner of the view that makes the access, or `None` for the current
     /// role.
     pub by: Option<u32>,
+    /// Whether the statement looks the relation up by name, which requires USAGE on its schema.
+    pub is_named: bool,
 }
 
 impl Need {
@@ -31,6 +33,7 @@ impl Need {
             rights: Right::Usage as u16 | Right::Update as u16,
             any: true,
             by: None,
+            is_named: true,
         }
     }
 
@@ -41,8 +44,37 @@ impl Need {
 
     /// EXECUTE on a routine. As in PostgreSQL, the current role needs it even for a call in a view.
     pub fn execute(routine: u32) -> Self {
-        Self { of: routine, rights: Right::Execute as u16, any: false, by: None }
+        Self { of: routine, rights: Right::Execute as u16, any: false, by: None, is_named: true }
     }
+}
+
+/// The schemas that binding has consulted for a role, and whether it had USAGE on each.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct SchemaUsage {
+    role: String,
+    schemas: Vec<(String, bool)>,
+}
+
+impl SchemaUsage {
+    /// Whether a role has USAGE on a schema. Records the answer.
+    pub fn ask(&mut self, catalog: &CatalogSnapshot, role: &str, schema: &str) -> bool {
+        let has = has_usage(catalog, role, schema);
+        if self.schemas.iter().all(|(known, _)| known != schema) {
+            role.clone_into(&mut self.role);
+            self.schemas.push((schema.to_owned(), has));
+        }
+        has
+    }
+
+    /// Whether all answers are still the same.
+    pub fn is_current(&self, catalog: &CatalogSnapshot) -> bool {
+        self.schemas.iter().all(|(schema, had)| has_usage(catalog, &self.role, schema) == *had)
+    }
+}
+
+fn has_usage(catalog: &CatalogSnapshot, role: &str, schema: &str) -> bool {
+    let role = catalog.role(role).map_or(u32::MAX, |it| it.oid);
+    catalog.rights_of(role, &catalog.access_of_schema(schema), Right::Usage as u16) != 0
 }
 
 /// Facts for privilege checks that the binder knows and the bound tree does not record.
@@ -80,7 +112,7 @@ pub fn check(needs: &[Need], names: &CatalogView) -> Result<()> {
         let message = format!("permission denied for {kind} {name}");
         Err(Error::new(sqlstate::INSUFFICIENT_PRIVILEGE, message))
     };
-    for Need { of, rights, any, by } in needs {
+    for Need { of, rights, any, by, is_named } in needs {
         if *rights == Right::Execute as u16 {
             let is_held = |(held, _)| held & rights != 0;
             match names.user_routine(*of) {
@@ -94,7 +126,7 @@ pub fn check(needs: &[Need], names: &CatalogView) -> Result<()> {
         let Some((schema, name)) = names.whole_name(*of) else { continue };
         let of_schema = Securable::Schema(names.schema(&schema).unwrap_or_default());
         let usage = names.rights(*by, of_schema).map_or(0, |(held, _)| held & Right::Usage as u16);
-        if usage == 0 {
+        if *is_named && usage == 0 {
             return denied("schema", &schema);
         }
         let (held, _) = names.rights(*by, Securable::Relation(*of)).unwrap_or_default();
@@ -112,7 +144,11 @@ pub fn of(query: &Query, seen: Seen, catalog: &CatalogSnapshot) -> Vec<Need> {
     let mut needs: Vec<Need> = Vec::new();
     add(query, &mut tables, &mut needs);
     // Writers of a table draw from its identity columns without a privilege on the sequences.
-    let is_written = |table| query.is_write() && query.relations.iter().any(|it| it.table == table);
+    let writes = Right::Insert as u16 | Right::Update as u16;
+    let is_written = |table: u32| {
+        let mut targets = tables.iter().filter(|(_, rights)| **rights & writes != 0);
+        query.is_write() && targets.any(|(at, _)| query.relations[usize::from(*at)].table == table)
+    };
     needs.retain(|need| {
         *need != Need::draw(need.of) || !table_of_identity(catalog, need.of).is_some_and(is_written)
     });
@@ -122,7 +158,7 @@ pub fn of(query: &Query, seen: Seen, catalog: &CatalogSnapshot) -> Vec<Need> {
     let relation = |(at, rights): (u16, u16)| {
         let relation = query.relations.get(usize::from(at)).expect("it stands in the statement");
         let by = seen.owners.get(&at).copied();
-        Need { of: relation.table, rights, any: false, by }
+        Need { of: relation.table, rights, any: false, by, is_named: true }
     };
     needs.extend(tables.into_iter().map(relation));
     needs
@@ -218,7 +254,7 @@ fn sequence_of(expr: &Expr) -> Option<Need> {
     };
     match arguments.first().map(|argument| &argument.kind) {
         Some(ExprKind::Const(Datum::Registered(_, of))) => {
-            Some(Need { of: *of, rights, any, by: None })
+            Some(Need { of: *of, rights, any, by: None, is_named: true })
         }
         _ => None,
     }

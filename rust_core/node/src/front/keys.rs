@@ -241,7 +241,8 @@ fn readable_table<'a>(catalog: &'a Arc<CatalogSnapshot>, mode: &Mode) -> Option<
         "" => POSTGRES,
         name => catalog.role(name)?.oid,
     };
-    let need = Need { of: table.oid, rights: Right::Select as u16, any: false, by: None };
+    let need =
+        Need { of: table.oid, rights: Right::Select as u16, any: false, by: None, is_named: true };
     let names = catalog_view(catalog.clone()).asked_by(Some(role));
     (has_form && needs::check(&[need], &names).is_ok()).then_some(table)
 }

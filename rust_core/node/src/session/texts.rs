@@ -171,6 +171,7 @@ pub fn is_valid(
         |(schema, name): &(String, String)| catalog.routines(schema, name).next().is_some();
     let is_overloaded = catalog.has_routines() && prepared.absent_routines.iter().any(exists);
     !is_overloaded
+        && prepared.schema_usage.is_current(catalog)
         && prepared.is_bound_for(settings)
         && !prepared.is_bound_for_one_run()
         && is_current(prepared, catalog)

@@ -1,17 +1,63 @@
 //! The privileges that are checked while binding: USAGE on schemas, and those of statements whose work the binder
 //! does itself. `needs` has those that are checked each time a statement runs.
 
-use phantom_base::{Error, Result, sqlstate};
-use phantom_types::{Right, is_temporary};
+use std::cell::RefCell;
+
+use phantom_base::{Error, Map, Result, sqlstate};
+use phantom_types::is_temporary;
 
 use super::Binder;
 use super::ddl::constants::is_stored;
-use crate::needs::{self, Need};
+use crate::needs::{self, Need, SchemaUsage};
 use crate::schema::{Action, SchemaChange};
 use crate::statement::{Body, Utility};
 
 /// The role `pg_checkpoint`.
 const CHECKPOINTER: u32 = 4544;
+
+/// The look-ups of a statement that depend on USAGE on schemas.
+#[derive(Default)]
+pub(super) struct Lookups {
+    pub schemas: RefCell<SchemaUsage>,
+    /// For each relation, whether the user has named it, rather than only a stored text or a step.
+    relations: Map<u32, bool>,
+}
+
+impl Lookups {
+    pub fn note(&mut self, relation: u32, is_named: bool) {
+        *self.relations.entry(relation).or_default() |= is_named;
+    }
+
+    /// Waives USAGE on the schemas of the relations that the user has not named.
+    pub fn applied_to(&self, mut needs: Vec<Need>) -> Vec<Need> {
+        for need in &mut needs {
+            need.is_named = self.relations.get(&need.of) != Some(&false);
+        }
+        needs
+    }
+}
+
+/// Records a relation in FROM, or the target of a write.
+pub(super) fn note_relation(binder: &mut Binder<'_>, oid: u32) {
+    let is_maintenance =
+        is_step(binder) && binder.exemptions.as_ref().is_some_and(|it| it.kind.covers_all_rows());
+    // The names in a view are checked for its owner when it is read.
+    let is_named = !binder.views.is_empty() || !(is_stored(binder) || is_maintenance);
+    binder.lookups.note(oid, is_named);
+}
+
+/// Checks and records the relation of a `regclass` literal.
+pub(super) fn check_literal(binder: &mut Binder<'_>, text: &str, oid: u32) -> Result<()> {
+    if text.parse::<u32>().is_err()
+        && let Some(table) = binder.context.catalog.table_by_oid(oid)
+    {
+        check_usage(binder, &table.schema)?;
+    }
+    if binder.context.catalog.table_by_oid(oid).is_some_and(|it| it.sequence.is_some()) {
+        binder.lookups.note(oid, false);
+    }
+    Ok(())
+}
 
 /// The OID of the current role, or one that matches none if it has been dropped.
 fn role(binder: &Binder<'_>) -> u32 {
@@ -33,13 +79,7 @@ pub(super) fn may_use(binder: &Binder<'_>, schema: &str) -> bool {
     {
         return true;
     }
-    let may =
-        catalog.rights_of(role(binder), &catalog.access_of_schema(schema), Right::Usage as u16)
-            != 0;
-    if !may {
-        binder.skips_schema.set(true);
-    }
-    may
+    binder.lookups.schemas.borrow_mut().ask(catalog, binder.context.role, schema)
 }
 
 /// Whether the text is that of a step, whose names were checked with its schema change.

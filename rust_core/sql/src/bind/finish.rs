@@ -60,17 +60,17 @@ impl Binder<'_> {
             self.rests_on.extend(read.filter_map(|oid| context.catalog.table_by_oid(oid).cloned()));
         }
         let is_query = matches!(body, Body::Query(_) | Body::Staged(_));
-        let follows_catalog =
-            self.follows_catalog || (self.routines.is_used || self.skips_schema.get()) && is_query;
+        let follows_catalog = self.follows_catalog || self.routines.is_used && is_query;
         let prepared = Prepared {
             is_single_use: self.is_single_use || of_session,
             search_path: Arc::clone(context.settings.names_rest_on()),
             looked_for: self.looked_for.take(),
+            schema_usage: self.lookups.schemas.take(),
             named: self.named,
             absent_routines: self.routines.absent.into_iter().collect(),
             rests_on: self.rests_on,
             types: self.types,
-            needs,
+            needs: self.lookups.applied_to(needs),
             plan_error,
             cluster_call: self.cluster_call,
             partition_steps: self.partition_steps,

@@ -35,7 +35,7 @@ mod utility;
 mod vacuum;
 mod words;
 
-use std::cell::{Cell, RefCell};
+use std::cell::RefCell;
 
 use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, DiscardMode, ObjectType};
@@ -244,8 +244,7 @@ struct Binder<'a> {
     sublink_depths: Vec<usize>,
     /// Whether any change of the catalog may change the statement.
     follows_catalog: bool,
-    /// Whether a look-up has skipped a schema for lack of USAGE, which a GRANT may change.
-    skips_schema: Cell<bool>,
+    lookups: access::Lookups,
     /// The partitioned tables that are named with ONLY.
     without_partitions: Set<u16>,
     /// See `Prepared::partition_steps`.
@@ -311,7 +310,7 @@ impl<'a> Binder<'a> {
             outer_aggregates: Map::new(),
             sublink_depths: Vec::new(),
             follows_catalog: false,
-            skips_schema: Cell::new(false),
+            lookups: access::Lookups::default(),
             without_partitions: Set::new(),
             partition_steps: None,
             exemptions: None,

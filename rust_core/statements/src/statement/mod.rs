@@ -22,7 +22,7 @@ use phantom_types::catalog::asks_catalog;
 use phantom_types::{Datum, Right, TypeId, is_temporary};
 
 use crate::copy::{Copy, CopyWith};
-use crate::needs::Need;
+use crate::needs::{Need, SchemaUsage};
 use crate::schema::{
     Exemptions, NamespaceChange, Password, SchemaChange, Step, StepKind, TableName,
 };
@@ -63,6 +63,8 @@ pub struct Prepared {
     pub looked_for: Vec<(TableName, bool)>,
     /// The qualified names that no routine had, so that a call meant a built-in function.
     pub absent_routines: Vec<TableName>,
+    /// The privileges on schemas that decided what its names mean.
+    pub schema_usage: SchemaUsage,
     /// The OIDs of objects that literals in it name.
     pub named: Vec<u32>,
     /// Its dependencies besides the range table: the views that it reads, every relation that a
@@ -148,7 +150,7 @@ impl LockTables {
         self.tables
             .iter()
             .filter(|it| it.partition.as_ref().is_none_or(|it| !oids.contains(&it.parent)))
-            .map(|table| Need { of: table.oid, rights, any: true, by: None })
+            .map(|table| Need { of: table.oid, rights, any: true, by: None, is_named: true })
             .collect()
     }
 }
@@ -459,6 +461,7 @@ impl Prepared {
             partition_steps: None,
             exemptions: None,
             absent_routines: Vec::new(),
+            schema_usage: SchemaUsage::default(),
         }
     }
 

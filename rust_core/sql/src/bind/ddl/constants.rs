@@ -6,11 +6,11 @@
 
 use pg_query::protobuf::SqlValueFunctionOp;
 use pg_query::protobuf::node::Node;
-use phantom_base::{Error, Map, Result};
+use phantom_base::{Error, Map, Result, sqlstate};
 use phantom_query::bound::{Expr, ExprKind, shown};
 use phantom_query::catalog::REGCLASS_CAST;
 use phantom_types::catalog::DOMAIN_CAST;
-use phantom_types::{Datum, NO_TYPMOD, SessionFormat, TypeId, format};
+use phantom_types::{Datum, EvalContext, KEPT_ROUTINES, NO_TYPMOD, SessionFormat, TypeId, format};
 
 use super::check::parsed;
 use super::default::{SELECT, text_of};
@@ -32,11 +32,13 @@ pub(in crate::bind) enum Origin {
     Definition(Literals),
     /// The catalog.
     Stored,
+    /// A parameter's default that an earlier release stored with the bare name of a user's overload.
+    StoredAsTyped,
 }
 
 /// Whether the text that is being bound comes from the catalog.
 pub(in crate::bind) fn is_stored(binder: &Binder<'_>) -> bool {
-    matches!(binder.origin, Origin::Stored) || !binder.views.is_empty()
+    matches!(binder.origin, Origin::Stored | Origin::StoredAsTyped) || !binder.views.is_empty()
 }
 
 /// Parses a stored expression, and runs `bind` on it.
@@ -51,6 +53,24 @@ pub(in crate::bind) fn bind_stored<'a, T>(
     binder.origin = around;
     // Positions in the stored text mean nothing in this statement.
     bound.map_err(|error| error.with_position(0))
+}
+
+/// Binds the stored default of a parameter.
+pub(in crate::bind) fn bind_parameter_default(binder: &mut Binder<'_>, text: &str) -> Result<Expr> {
+    match binder.isolated(None, |binder| bind_stored(binder, text, Binder::expr)) {
+        Err(error) if error.sqlstate == sqlstate::UNDEFINED_FUNCTION => {
+            binder.isolated(None, |binder| {
+                binder.origin = Origin::StoredAsTyped;
+                binder.expr(&parsed(text)?).map_err(|error| error.with_position(0))
+            })
+        }
+        bound => bound,
+    }
+}
+
+/// Whether the bare name of a built-in function excludes users' routines.
+pub(in crate::bind) fn hides_overloads(binder: &Binder<'_>) -> bool {
+    is_stored(binder) && !matches!(binder.origin, Origin::StoredAsTyped)
 }
 
 /// Runs `bind` for a definition, and also returns its literals.
@@ -84,27 +104,45 @@ pub(in crate::bind) fn read_literal(
     Ok(read)
 }
 
+/// A text that gives each of a literal's types its value; `None` if none is found.
+fn literal_text(values: &[(TypeId, Datum)], cx: &EvalContext) -> Option<String> {
+    let write = |(ty, value): &(TypeId, Datum), is_local: bool| {
+        let mut fixed = SessionFormat::default();
+        if is_local {
+            fixed.time_zone = cx.format.time_zone.clone();
+        }
+        if ty.has_rows() {
+            fixed.names = cx.format.names.clone().along(Some(Vec::new().into()));
+        }
+        let mut text = String::new();
+        format::write_text(value, &fixed, &mut text);
+        text
+    };
+    let first = values.first()?;
+    if values.iter().all(|(ty, _)| *ty == first.0) {
+        return Some(write(first, false));
+    }
+    // In the right zone, an instant's text also has the date and the local time.
+    values.iter().flat_map(|it| [write(it, true), write(it, false)]).find(|text| {
+        values.iter().all(|(ty, value)| {
+            format::read_stored(*ty, NO_TYPMOD, text, cx).is_ok_and(|(read, _)| read == *value)
+        })
+    })
+}
+
 /// Replaces literals with their values.
 pub(super) fn write_literals(
     editor: &mut Editor<'_>,
     literals: &Literals,
-    session: &SessionFormat,
+    cx: &EvalContext,
 ) -> Result<()> {
     for (location, values) in literals {
-        let text_of_value = |(ty, value): &(TypeId, Datum)| {
-            let mut fixed = SessionFormat::default();
-            if values.iter().any(|(other, _)| other != ty) {
-                // In the session's zone, an instant's text also has the right date and local time.
-                fixed.time_zone = session.time_zone.clone();
-            }
-            if ty.has_rows() {
-                fixed.names = session.names.clone().along(Some(Vec::new().into()));
-            }
-            let mut text = String::new();
-            format::write_text(value, &fixed, &mut text);
-            text
-        };
-        let text = values.iter().map(text_of_value).max_by_key(String::len).unwrap_or_default();
+        let text = literal_text(values, cx).ok_or_else(|| {
+            Error::unsupported(
+                "a stored literal with a time zone that is compared with several types",
+            )
+            .with_hint("Cast the literal to its type.")
+        })?;
         let tokens = editor.string_at(*location).ok_or_else(|| {
             Error::unsupported("a stored literal whose type comes from another part of the query")
                 .with_hint("Cast the literal to its type.")
@@ -114,17 +152,25 @@ pub(super) fn write_literals(
     Ok(())
 }
 
-/// An expression as it was written, but with the values of its literals.
+/// An expression as it was written, but with the values of its literals and the OIDs of its routines.
 pub(super) fn written_text<'a>(
     binder: &mut Binder<'a>,
     node: &Node,
     bind: impl FnOnce(&mut Binder<'a>, &Node) -> Result<Expr>,
 ) -> Result<String> {
     let text = text_of(node)?;
+    let around = std::mem::take(&mut binder.routines.written);
     let (_, literals) = bind_definition(binder, |binder| bind(binder, &parsed(&text)?))?;
     let statement = format!("{SELECT}{text}");
     let mut editor = Editor::new(&statement)?;
-    write_literals(&mut editor, &literals, &binder.context.eval.format)?;
+    write_literals(&mut editor, &literals, binder.context.eval)?;
+    for (location, (parts, oid)) in std::mem::replace(&mut binder.routines.written, around) {
+        if let Some(tokens) =
+            editor.name_at(location, parts).filter(|it| editor.word(it.end) == "(")
+        {
+            editor.replace(tokens, format!(" {KEPT_ROUTINES}.\"{oid}\""));
+        }
+    }
     for (location, values) in &literals {
         if let [(ty, _)] = values.as_slice() {
             editor.cast_string(*location, &ty.format(NO_TYPMOD));
@@ -176,22 +222,26 @@ pub(super) fn stored_default<'a>(
     };
     let again = with_keywords(binder, |binder| bind_stored(binder, &text, &bind));
 
-    // Types, labels and routines can be renamed, and only the printed text has their numbers.
-    let has_names = bound.any(&mut |it| {
-        it.ty.enumeration().is_some()
-            || matches!(it.kind, ExprKind::Pure(..) | ExprKind::Call(DOMAIN_CAST, _))
-    });
+    let has_types = has_user_types(&bound);
+    let has_names = has_types || bound.any(&mut |it| matches!(it.kind, ExprKind::Pure(..)));
     let is_constant = matches!(bound.kind, ExprKind::Const(_));
     if !asks_session && again.is_ok_and(|it| has_names || is_constant || it == bound) {
         return Ok(text);
     }
-    if has_names && !matches!(node, Node::AConst(_)) {
-        let what = "a DEFAULT with a user-defined type or routine that cannot be read again";
+    if has_types && !matches!(node, Node::AConst(_)) {
+        let what = "a DEFAULT with a user-defined type that cannot be read again";
         return Err(binder
             .unsupported(location_of(node), what)
             .with_hint("Compute it in a function."));
     }
     written_text(binder, node, bind)
+}
+
+/// Whether an expression has types or labels that can be renamed. Only its printed text has their numbers.
+pub(super) fn has_user_types(expr: &Expr) -> bool {
+    expr.any(&mut |it| {
+        it.ty.enumeration().is_some() || matches!(it.kind, ExprKind::Call(DOMAIN_CAST, _))
+    })
 }
 
 /// Whether an expression is `ARRAY[..]`, with any casts.

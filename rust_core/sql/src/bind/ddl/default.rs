@@ -9,6 +9,7 @@ use pg_query::{DeparseOptions, protobuf};
 use phantom_base::{Error, Result, sqlstate};
 use phantom_query::bound::{Expr, ExprKind};
 use phantom_query::catalog::{Column, ColumnDefault, Table};
+use phantom_types::catalog::MAKE_ROW;
 use phantom_types::{Datum, NO_TYPMOD, TypeId};
 
 use super::constants::{bind_stored, stored_default};
@@ -27,6 +28,7 @@ impl Binder<'_> {
         match &inherited.as_ref().unwrap_or(column).default {
             None => Ok(Expr::null(column.ty)),
             Some(ColumnDefault::Sequence(sequence, _)) => {
+                self.lookups.note(*sequence, false);
                 let sequence = Datum::Registered(TypeId::REGCLASS, *sequence);
                 let sequence = Expr::constant(sequence, TypeId::REGCLASS);
                 let next = self.call_by_name(&["nextval"], vec![sequence], -1)?;
@@ -87,12 +89,9 @@ impl Binder<'_> {
         if !can_coerce(bound.ty, column.ty, Context::Assignment) {
             return Err(self.wrong_default_type(column, bound.ty));
         }
-        if bound.ty != TypeId::UNKNOWN {
-            return Ok(bound);
-        }
         // An interval's modifier determines the unit of a bare number.
         let typmod = if column.ty == TypeId::INTERVAL { column.typmod } else { NO_TYPMOD };
-        self.coerce(bound, column.ty, typmod, Context::Assignment, location)
+        typed_default(self, bound, (column.ty, typmod), location)
     }
 
     /// The error for a default or generation expression whose type does not fit its column.
@@ -106,6 +105,23 @@ impl Binder<'_> {
         Error::new(sqlstate::DATATYPE_MISMATCH, message)
             .with_hint("You will need to rewrite or cast the expression.")
     }
+}
+
+/// Types the literals of a default that take their types from its column or parameter. Adds no outer cast.
+pub(super) fn typed_default(
+    binder: &mut Binder<'_>,
+    value: Expr,
+    (ty, typmod): (TypeId, i32),
+    location: i32,
+) -> Result<Expr> {
+    let is_row = value.ty == TypeId::RECORD
+        && ty.is_composite()
+        && matches!(value.kind, ExprKind::Call(MAKE_ROW, _));
+    if value.ty != TypeId::UNKNOWN && !is_row {
+        return Ok(value);
+    }
+    let typed = binder.coerce(value, ty, typmod, Context::Assignment, location)?;
+    Ok(if is_row { Expr { ty: TypeId::RECORD, ..typed } } else { typed })
 }
 
 /// Deparses an expression.

@@ -120,8 +120,13 @@ impl Binder<'_> {
                     let filter = inner(copy.where_clause.as_deref());
                     let filter =
                         filter.map(|it| self.copy_filter(it, &table, &columns)).transpose()?;
-                    let need =
-                        Need { of: table.oid, rights: Right::Insert as u16, any: false, by: None };
+                    let need = Need {
+                        of: table.oid,
+                        rights: Right::Insert as u16,
+                        any: false,
+                        by: None,
+                        is_named: true,
+                    };
                     CopyWith::Table { name, columns, need, filter }
                 } else {
                     let columns: Vec<_> =

@@ -11,9 +11,10 @@ use phantom_types::catalog::{self, CastHow};
 use phantom_types::{Datum, NO_TYPMOD, TypeId, format};
 
 use super::collation::is_collatable;
-use crate::bind::access::check_usage;
+use crate::bind::access::{check_literal, check_usage};
 use crate::bind::ddl::constants;
 use crate::bind::ddl::enumeration::is_kept;
+use crate::bind::ddl::view::row_labels;
 use crate::bind::names::qualified;
 use crate::bind::{Binder, foreign, inner, strings_of};
 pub(in crate::bind) use phantom_types::catalog::CastContext as Context;
@@ -202,10 +203,16 @@ impl Binder<'_> {
             let label = self.label(ty, &text, false);
             return self.at(location, label).inspect(|label| self.note_labels(location, label));
         }
+        let renamed = row_labels::current_text(self, ty, &text, location);
         if let Some(value) = self.literal_in_view(ty, &text, location) {
             return Ok(value);
         }
-        let parsed = constants::read_literal(self, (ty, typmod), &text, location);
+        let parsed = constants::read_literal(
+            self,
+            (ty, typmod),
+            renamed.as_deref().unwrap_or(&text),
+            location,
+        );
         let (datum, is_single_use) = self.at(location, parsed)?;
         // Plans do not track the names of roles.
         self.is_single_use |= is_single_use || ty == TypeId::REGROLE;
@@ -215,6 +222,8 @@ impl Binder<'_> {
         {
             self.named.push(oid);
             if ty == TypeId::REGCLASS && self.views.is_empty() {
+                let checked = check_literal(self, &text, oid);
+                self.at(location, checked)?;
                 self.read.push(ViewTable::of_literal(&text, oid));
             }
         }

@@ -458,7 +458,6 @@ impl Binder<'_> {
     /// `current_schemas()`: the effective search path.
     pub(super) fn current_schemas(&mut self, with_system: bool) -> Expr {
         self.asks_session = true;
-        self.follows_catalog = true;
         let mut names = self.path();
         if with_system && !names.contains(&"pg_catalog") {
             names.insert(0, "pg_catalog");
@@ -476,7 +475,6 @@ impl Binder<'_> {
     /// `current_schema()`: the schema for new tables; NULL if no schema in the path exists.
     pub(super) fn current_schema(&mut self) -> Expr {
         self.asks_session = true;
-        self.follows_catalog = true;
         let first = self.path().first().map_or(Datum::Null, |name| Datum::text(name));
         Expr::constant(first, TypeId::NAME)
     }

@@ -11,7 +11,7 @@ use phantom_types::{Datum, KEPT_ROUTINES, NO_TYPMOD, TypeId, catalog, is_tempora
 
 use super::rows::RowValue;
 use crate::bind::access::{check_usage, may_use};
-use crate::bind::ddl::constants::{self, bind_stored};
+use crate::bind::ddl::constants;
 use crate::bind::expr::coerce::Context;
 use crate::bind::expr::domains::result_domain;
 use crate::bind::expr::operator::{Unresolved, choose};
@@ -180,7 +180,9 @@ impl Binder<'_> {
             }
             (None, name) if is_special(call, name) => Vec::new(),
             // Otherwise a session could put its own function in the place of one that a policy calls.
-            (None, name) if constants::is_stored(self) && is_built_in(call, name) => Vec::new(),
+            (None, name) if constants::hides_overloads(self) && is_built_in(call, name) => {
+                Vec::new()
+            }
             (None, name) => {
                 let schemas = self.context.settings.path().iter().filter(|it| !is_temporary(it));
                 let found = schemas.flat_map(|schema| catalog.routines(schema, name));
@@ -495,7 +497,7 @@ impl Binder<'_> {
         }
         for (place, parameter) in supplied(routine).filter(|(at, _)| !chosen.places.contains(at)) {
             let text = parameter.default.as_deref().expect("a candidate has all other arguments");
-            let value = self.isolated(None, |binder| bind_stored(binder, text, Binder::expr));
+            let value = constants::bind_parameter_default(self, text);
             let value = Given::Value(value?);
             let ty = scalar_type(parameter.declared, self.context.catalog).unwrap_or(ROW);
             given.push((place, ty, Argument { name: None, value, location }));

@@ -549,7 +549,7 @@ mod tests {
             escape: b'"',
             encoding: None,
         };
-        let need = Need { of: 0, rights: 0, any: false, by: None };
+        let need = Need { of: 0, rights: 0, any: false, by: None, is_named: true };
         let columns = vec![("a".into(), TypeId::INT4)];
         // With a WHERE, all rows are inserted in batches.
         let filter = Some("true".into());

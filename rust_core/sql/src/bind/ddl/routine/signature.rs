@@ -7,7 +7,8 @@ use phantom_query::catalog::{Declared, FIRST_USER_OID, Mode, Parameter};
 use phantom_types::{NO_TYPMOD, TypeId};
 
 use super::invalid;
-use crate::bind::ddl::constants::{stored_default, written_text};
+use crate::bind::ddl::constants::{has_user_types, stored_default, written_text};
+use crate::bind::ddl::default::typed_default;
 use crate::bind::expr::coerce::{Context, can_coerce};
 use crate::bind::expr::location_of;
 use crate::bind::names::qualified;
@@ -205,6 +206,9 @@ impl Binder<'_> {
             return Err(self.error(sqlstate::FEATURE_NOT_SUPPORTED, location, message));
         }
         let Declared::Scalar(ty) = declared.base(self.context.catalog) else {
+            if has_user_types(&value) {
+                return stored_default(self, node, |binder, node| binder.over_row(node, DEFAULTS));
+            }
             return written_text(self, node, |binder, node| binder.over_row(node, DEFAULTS));
         };
         if !can_coerce(value.ty, ty, Context::Assignment) {
@@ -214,10 +218,7 @@ impl Binder<'_> {
         }
         stored_default(self, node, |binder, node| {
             let value = binder.over_row(node, DEFAULTS)?;
-            if value.ty != TypeId::UNKNOWN {
-                return Ok(value);
-            }
-            binder.coerce(value, ty, NO_TYPMOD, Context::Assignment, location)
+            typed_default(binder, value, (ty, NO_TYPMOD), location)
         })
     }
 

@@ -5,8 +5,9 @@
 use pg_query::protobuf::node::Node;
 use phantom_base::{Error, Result};
 use phantom_query::catalog::{Declared, Routine};
-use phantom_types::quoted;
+use phantom_types::{Datum, SessionFormat, format, quoted};
 
+use crate::bind::access::check_usage;
 use crate::bind::ddl::constants::{bind_definition, write_literals};
 use crate::bind::ddl::view::tokens::Editor;
 use crate::bind::{Binder, Context};
@@ -41,13 +42,21 @@ pub(super) fn bound_text(text: &str, routine: &Routine, context: Context<'_>) ->
     let mut binder = Binder::new(text, &[], context)?;
     binder.see_variables(&parameters_of(&binder, routine)?)?;
     let (_, mut literals) = bind_definition(&mut binder, |binder| binder.statement(&node))?;
-    // The text is also dumped, and a restore gives objects other OIDs.
-    literals.retain(|_, values| {
-        values.iter().all(|(ty, _)| !ty.element().unwrap_or(*ty).is_registered())
-    });
+    binder.read.iter().try_for_each(|table| check_usage(&binder, &table.schema))?;
+
+    // The text is also dumped, and a restore gives objects other OIDs, so literals keep names.
+    let names = context.eval.format.names.clone().along(Some(Vec::new().into()));
+    let qualifying = SessionFormat { names, ..SessionFormat::default() };
+    for (ty, value) in literals.values_mut().flatten() {
+        if ty.element().unwrap_or(*ty).is_registered() {
+            let mut name = String::new();
+            format::write_text(&*value, &qualifying, &mut name);
+            *value = Datum::text(&name);
+        }
+    }
 
     let mut editor = Editor::new(text)?;
-    write_literals(&mut editor, &literals, &context.eval.format)?;
+    write_literals(&mut editor, &literals, context.eval)?;
     for (at, schema) in &binder.unqualified {
         editor.insert(*at, format!("{}.", quoted(schema)));
     }

@@ -4,6 +4,7 @@ mod definition;
 mod materialized;
 mod notes;
 mod print;
+pub(in crate::bind) mod row_labels;
 pub(super) mod tokens;
 
 use pg_query::DeparseOptions;
@@ -18,6 +19,7 @@ use phantom_types::{Datum, KEPT_ROUTINES, Right, TypeId, is_temporary, quoted};
 
 use super::constants::{Literals, bind_definition, write_literals};
 use super::hints;
+use crate::bind::access::note_relation;
 use crate::bind::query::nested::Selected;
 use crate::bind::scope::{RangeColumn, Scope};
 use crate::bind::{Binder, inner, string_of};
@@ -137,7 +139,7 @@ impl Binder<'_> {
         literals: &Literals,
     ) -> Result<Node> {
         let mut editor = Editor::new(self.text)?;
-        write_literals(&mut editor, literals, &self.context.eval.format)?;
+        write_literals(&mut editor, literals, self.context.eval)?;
         for (at, schema) in std::mem::take(&mut self.unqualified) {
             editor.insert(at, format!("{}.", quoted(&schema)));
         }
@@ -180,6 +182,7 @@ impl Binder<'_> {
 
     /// Records a table that the statement names directly, not through a view.
     pub(in crate::bind) fn reads(&mut self, range: &protobuf::RangeVar, table: &Table) {
+        note_relation(self, table.oid);
         if !self.views.is_empty() || table.oid < FIRST_USER_OID {
             return;
         }
@@ -282,7 +285,7 @@ impl Binder<'_> {
         let by = self.view_reader();
         let rights = Right::Select as u16;
         let place = self.seen.views.len();
-        self.seen.views.push(Need { of: table.oid, rights, any: false, by });
+        self.seen.views.push(Need { of: table.oid, rights, any: false, by, is_named: true });
         let mut statements = parse::parse(&view.text)?.into_iter();
         let query = statements.next().expect("CREATE VIEW has written a query");
         let common = std::mem::take(&mut self.common);

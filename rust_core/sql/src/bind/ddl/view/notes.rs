@@ -65,6 +65,8 @@ pub(in crate::bind) struct Reference {
 
 /// The catalog object that a string literal names.
 pub(in crate::bind) enum Literal {
+    /// The text of a row, with the current labels.
+    Row(String),
     /// A label, or an array of labels.
     Labels(phantom_types::Datum),
     /// A relation, by the literal's text.

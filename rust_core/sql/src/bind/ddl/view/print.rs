@@ -195,6 +195,7 @@ impl<'a> Printer<'a> {
         }
         for (location, literal) in &self.notes.literals {
             let text = match literal {
+                Literal::Row(text) => Some(text.clone()),
                 Literal::Labels(value) => self.labels(value),
                 Literal::Relation(name) => self.relation(name),
             };
