@@ -75,16 +75,22 @@ fn check_forced(forced: &Forced, table: &Table, copied: &[(String, TypeId)]) -> 
     Ok(())
 }
 
+/// Refuses a `COPY` that names a file or a program on the server.
+fn refuse_server_files(copy: &protobuf::CopyStmt) -> Result<()> {
+    if copy.is_program || !copy.filename.is_empty() {
+        let message = "must be superuser or have privileges of a role of the server's machine \
+                       to COPY to or from a file or an external program";
+        return Err(Error::new(sqlstate::INSUFFICIENT_PRIVILEGE, message).with_hint(
+            "Anyone can COPY to stdout or from stdin. psql's \\copy command also works for \
+             anyone.",
+        ));
+    }
+    Ok(())
+}
+
 impl Binder<'_> {
     pub(in crate::bind) fn copy_statement(&mut self, copy: &protobuf::CopyStmt) -> Result<Body> {
-        if copy.is_program || !copy.filename.is_empty() {
-            let message = "must be superuser or have privileges of a role of the server's machine \
-                           to COPY to or from a file or an external program";
-            return Err(Error::new(sqlstate::INSUFFICIENT_PRIVILEGE, message).with_hint(
-                "Anyone can COPY to stdout or from stdin. psql's \\copy command also works for \
-                 anyone.",
-            ));
-        }
+        refuse_server_files(copy)?;
         let form = self.copy_form(&copy.options)?;
         check_direction(&form, copy.is_from)?;
         let with = match (&copy.relation, inner(copy.query.as_deref())) {
