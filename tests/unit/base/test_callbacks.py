@@ -8,6 +8,7 @@ import pytest
 from phantomdb.base.callbacks import NotRun, check_ran, is_lazy
 from phantomdb.base.errors import UsageError
 from phantomdb.regions import resolver
+from phantomdb.regions.datatypes import DataType
 from phantomdb.regions.tables import Column, Table
 
 
@@ -60,7 +61,7 @@ def test_a_resolver_must_return_its_row(tmp_path, monkeypatch):
     (tmp_path / "async_resolver.py").write_text("async def merge(conflict): pass")
     with pytest.raises(UsageError, match="plain function"):
         resolver.load(f"{tmp_path}/async_resolver.py:merge")
-    key = Column("k", "text", is_required=True, type_oid=25, typmod=-1, is_generated=False)
+    key = Column("k", DataType("text", oid=25, typmod=-1), is_required=True, is_generated=False)
     table = Table("public.t", (key,), ("k",), frozenset(), {})
     with pytest.raises(resolver.ResolverFailed, match="coroutine, which nothing runs"):
         resolver.merge(coroutine, table, '["a"]', [None, '["a"]', None])
