@@ -5,7 +5,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from kit.layouts import LAYOUTS, layout_of
-from kit.waiting import result
+from kit.waiting import blocked, result
 
 CLIENTS = 32
 ROUNDS = 6
@@ -82,3 +82,15 @@ def test_a_delete_of_parents_ends_although_its_keys_never_repeat(layout):
                 INSERT INTO {archive} TABLE gone"""
             assert outcomes(clients, statement, rounds=1) == {"INSERT 0 5": 3}
         assert result(clients[0], "SELECT count(*) FROM child") == [(2000 - 45,)]
+
+
+def test_a_writer_that_waits_for_its_table_holds_none_of_its_rows(layout):
+    insert = "INSERT INTO t VALUES (1), (2), (3), (4), (5), (6), (7), (8)"
+    with layout.sessions(2) as (holder, writer):
+        holder.execute("CREATE TABLE t (id int PRIMARY KEY)")
+        layout.distribute(holder, "t")
+        holder.execute("BEGIN; LOCK TABLE t")
+        waiting = blocked(writer, insert, observer=holder)
+        assert result(holder, insert) == "INSERT 0 8"
+        holder.execute("COMMIT")
+        assert waiting() == "23505"

@@ -323,6 +323,8 @@ pub enum Stage {
     InFlight(Timestamp, Term),
     /// Waiting for this node's replica of the local and reference tables.
     References,
+    /// Waiting for table locks, before it requests its latches.
+    Tables,
     /// Waiting for latches.
     Latches,
     /// Waiting for the transaction whose intents, at this timestamp, cover rows that the request

@@ -142,7 +142,7 @@ impl GroupLeader {
             }
             Blocker::Schema(key) => {
                 self.attach_session_locks(request);
-                self.wait_for(context, request, (key, WRITER));
+                self.wait_for(context, request, vec![(key, WRITER)]);
             }
         }
     }
@@ -411,8 +411,19 @@ impl GroupLeader {
         if !wanted.iter().all(|(key, _)| key.starts_with(&set)) {
             return self.fail(context, request, misrouted());
         }
+
+        // A row that is locked during the wait for its table would deadlock with the table's holder.
+        let tables = self.schema_locks(request);
+        let is_closed =
+            tables.iter().any(|(key, mode)| self.admissions.is_taken(owner, key, *mode));
+        if is_closed && !is_prepare && !wanted.is_empty() {
+            self.get(request).stage = Stage::Tables;
+            self.wait_for(context, request, tables);
+            return;
+        }
+
         self.expect_rows(request, &mut wanted);
-        wanted.extend(self.schema_locks(request));
+        wanted.extend(tables);
         if is_prepare {
             // The session's advisory locks must outlast this leader until the other groups have committed.
             wanted.extend(self.advisory_locks_of(held));

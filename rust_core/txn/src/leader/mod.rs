@@ -486,7 +486,7 @@ impl GroupLeader {
                     self.has_awaited_commits(context, next, stamp, term);
                 }
                 Stage::Turn => self.ask_barrier(context, next, Stage::Barrier),
-                Stage::Prepared => self.latch(context, next),
+                Stage::Prepared | Stage::Tables => self.latch(context, next),
                 Stage::Blocked => self.unblocked(context, next),
                 Stage::Gate(_) => self.pass_gate(context, next),
                 Stage::Values => self.draw_values(context, next),

@@ -81,6 +81,7 @@ impl GroupLeader {
                     | Stage::Turn
                     | Stage::Prepared
                     | Stage::Resolution
+                    | Stage::Tables
                     | Stage::Latches
                     | Stage::Intents(_)
                     | Stage::InFlight(..)

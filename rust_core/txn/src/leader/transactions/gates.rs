@@ -81,7 +81,7 @@ impl GroupLeader {
             (TableStep::Drain(_), None) => self.advised(context, request, true),
             (TableStep::Drain(_), Some(key)) => {
                 self.get(request).stage = Stage::Latches;
-                if self.wait_for(context, request, (key.clone(), locks.mode)) {
+                if self.wait_for(context, request, vec![(key.clone(), locks.mode)]) {
                     self.admissions.let_pass(request, key);
                 }
             }
@@ -172,7 +172,7 @@ impl GroupLeader {
                 mark!("a_writer_waits_at_a_gate");
                 active.stage = Stage::Gate(gate.clone());
                 self.attach_session_locks(request);
-                self.wait_for(context, request, (gate, Mode::KeyShare));
+                self.wait_for(context, request, vec![(gate, Mode::KeyShare)]);
             }
         }
         true
@@ -190,15 +190,15 @@ impl GroupLeader {
         self.begin(context, request);
     }
 
-    /// Requests one lock, and resumes the request in its stage once that is granted. Returns whether it waits.
+    /// Requests locks, and resumes the request in its stage once they are granted. Returns whether it waits.
     pub(in crate::leader) fn wait_for(
         &mut self,
         context: &mut Context<'_>,
         request: RequestId,
-        lock: (Vec<u8>, Mode),
+        locks: Vec<(Vec<u8>, Mode)>,
     ) -> bool {
         let owner = self.get(request).scope.owner;
-        let asked = self.admissions.lock(request, owner, vec![lock]);
+        let asked = self.admissions.lock(request, owner, locks);
         match asked {
             Asked::Held => self.freed.push_back(request),
             Asked::Waits => self.begin_to_wait(context, request),

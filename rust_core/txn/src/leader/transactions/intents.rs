@@ -314,7 +314,7 @@ impl GroupLeader {
         keys.sort_unstable();
         self.freed.extend(self.admissions.release(owner, mark, &keys));
         // The lock is free if the intents have been committed or aborted meanwhile.
-        self.wait_for(context, request, (key_of_intents(at), Mode::KeyShare));
+        self.wait_for(context, request, vec![(key_of_intents(at), Mode::KeyShare)]);
     }
 
     /// Requests a write's latches again after the intents that it waited for were committed or aborted.

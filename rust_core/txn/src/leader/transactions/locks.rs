@@ -93,7 +93,11 @@ impl GroupLeader {
                 active.waits_until == Some(until)
                     && matches!(
                         active.stage,
-                        Stage::Latches | Stage::Intents(_) | Stage::Blocked | Stage::Gate(_)
+                        Stage::Tables
+                            | Stage::Latches
+                            | Stage::Intents(_)
+                            | Stage::Blocked
+                            | Stage::Gate(_)
                     )
             });
             if still_waits {
