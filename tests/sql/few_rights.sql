@@ -343,6 +343,21 @@ DO $$BEGIN CREATE FUNCTION peek() RETURNS bigint LANGUAGE sql RETURN (SELECT cou
 # Reading a table does not allow drawing from its identity column.
 INSERT INTO counted SELECT nextval('numbered_id_seq') FROM numbered
 
+SELECT nextval('numbered_id_seq'::text)
+
+SELECT nextval(CASE WHEN true THEN 'numbered_id_seq'::regclass END)
+
+RESET ROLE
+
+GRANT INSERT ON numbered TO few
+
+SET ROLE few
+
+# Nor does writing it, except through the default.
+INSERT INTO numbered (id) OVERRIDING SYSTEM VALUE VALUES (nextval('numbered_id_seq'))
+
+INSERT INTO numbered DEFAULT VALUES
+
 RESET ROLE
 
 RESET search_path

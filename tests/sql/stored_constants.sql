@@ -152,6 +152,8 @@ CREATE TYPE report AS (note text, marks mark[])
 
 CREATE TABLE marked (id int PRIMARY KEY, a mark DEFAULT ROW('02/01/2020', 'a'), b mark DEFAULT ROW('now', NULL))
 
+CREATE TABLE reported (id int PRIMARY KEY, a mark DEFAULT '(,a)' CHECK (a <> '(,b)'::mark), b mark[] DEFAULT '{"(,a)"}'::mark[], c report DEFAULT '(it''s,"{""(,b)""}")')
+
 CREATE FUNCTION mark_of(m mark DEFAULT ROW('02/01/2020', 'a')) RETURNS text LANGUAGE sql AS 'SELECT m::text'
 
 CREATE VIEW marks AS SELECT '(,a)'::mark, '("a,""b","{""(,a)"",NULL,""(,b)""}")'::report
@@ -163,6 +165,12 @@ ALTER TYPE grade RENAME VALUE 'a' TO 'very "good"'
 ALTER TYPE grade RENAME VALUE 'b' TO 'a'
 
 SET TimeZone = 'UTC'
+
+INSERT INTO reported VALUES (1) RETURNING a::text, b::text, c::text
+
+INSERT INTO reported VALUES (2, '(,a)')
+
+SELECT pg_get_expr(adbin, adrelid) FROM pg_attrdef WHERE adrelid = 'reported'::regclass ORDER BY adnum
 
 INSERT INTO marked VALUES (1) RETURNING a::text, (b).at < now()
 

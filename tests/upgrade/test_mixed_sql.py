@@ -18,6 +18,8 @@ if pathlib.Path(sys.argv.pop(1)).exists() and "n3" in sys.argv:
     core.FEATURES &= ~(67108864 | 3 << 38 | 1 << 44 | 1 << 48 | 15 << 54)
 main()
 """
+#: Likewise, a node of release level 0.
+START_AT_LEVEL_0 = START.replace("67108864 | 3 << 38 | 1 << 44 | 1 << 48 | 15 << 54", "1 << 60")
 
 
 @pytest.mark.slow
@@ -62,3 +64,30 @@ def test_builds_and_moves_write_no_runs_while_a_node_lacks_them(tmp_path):
         settled(lambda: db.execute(f"SELECT {call}"))
         assert totals(db) == totals_of(range(MANY))
         assert db.execute("SELECT id FROM t WHERE code = 7").fetchall() == [(7,)]
+
+
+@pytest.mark.slow
+def test_stored_zones_and_enum_positions_wait_for_the_last_node(tmp_path):
+    statements = [
+        "CREATE INDEX ON t (day_of(at))",
+        "ALTER TABLE t ADD m mark DEFAULT '(1,a)'",
+        "CREATE FUNCTION f(m mark DEFAULT '(1,a)') RETURNS int LANGUAGE sql AS 'SELECT 1'",
+    ]
+    (is_old := tmp_path / "old").touch()
+    command = (sys.executable, "-P", "-c", START_AT_LEVEL_0, str(is_old), "start")
+    with running_cluster(tmp_path, command=command) as cluster, session(cluster.nodes[0]) as db:
+        first, _, old = cluster.nodes
+        set_up = """
+            CREATE TYPE grade AS ENUM ('a');
+            CREATE TYPE mark AS (n int, grade grade);
+            CREATE TYPE pair AS (x int, y int);
+            CREATE TABLE t (at timestamptz, p pair DEFAULT '(1,2)');
+            CREATE FUNCTION day_of(timestamptz) RETURNS date IMMUTABLE RETURN $1::date;
+            SET TimeZone = 'Asia/Tokyo'"""
+        settled(lambda: db.execute(set_up))
+        assert newer_sql.refusals(db, statements) == dict.fromkeys(statements, "55000")
+        old.stop()
+        is_old.unlink()
+        old.start()
+        old.wait_ready()
+        wait_until(first, "all of it is allowed", lambda: not newer_sql.refusals(db, statements))

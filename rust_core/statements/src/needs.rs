@@ -95,6 +95,12 @@ pub struct Seen {
 }
 
 impl Seen {
+    /// Records a call that is written out. Unlike a default, it needs the privilege on an identity column's sequence.
+    pub fn note_call(&mut self, call: &Expr) {
+        let need = sequence_of(call).filter(|need| !self.others.contains(need));
+        self.others.extend(need);
+    }
+
     /// Requires UPDATE on a derived relation whose rows are locked, if it is a view.
     pub fn lock_view(&mut self, relation: u16) {
         if let Some(need) = self.view_places.get(&relation).and_then(|at| self.views.get_mut(*at)) {
@@ -215,11 +221,11 @@ fn add(query: &Query, tables: &mut Map<u16, u16>, sequences: &mut Vec<Need>) {
     query.for_each_query(&mut |inside| add(inside, tables, sequences));
 }
 
-/// The privileges that a query requires on sequences, other than those of identity columns.
-pub fn of_sequences(query: &Query, catalog: &CatalogSnapshot) -> Vec<Need> {
+/// The privileges that a query requires on sequences, other than the `exempt` ones.
+pub fn of_sequences(query: &Query, exempt: &Set<u32>) -> Vec<Need> {
     let mut needs = Vec::new();
     add(query, &mut Map::new(), &mut needs);
-    needs.retain(|need| table_of_identity(catalog, need.of).is_none());
+    needs.retain(|need| *need != Need::draw(need.of) || !exempt.contains(&need.of));
     needs
 }
 

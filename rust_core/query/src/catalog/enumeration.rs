@@ -46,15 +46,19 @@ impl Enumeration {
         TypeId(self.oid)
     }
 
-    /// The OIDs of the user-defined types that it is made of.
-    pub fn dependencies(&self) -> phantom_base::Set<u32> {
+    /// The texts of a domain's default and CHECK constraints.
+    pub fn stored_expressions(&self) -> impl Iterator<Item = &str> {
         let defaults = self.columns.iter().filter_map(|column| match &column.default {
             Some(ColumnDefault::Expression(text)) => Some(text),
             _ => None,
         });
-        let texts = defaults.chain(self.checks.iter().map(|check| &check.condition));
+        defaults.chain(self.checks.iter().map(|check| &check.condition)).map(String::as_str)
+    }
+
+    /// The OIDs of the user-defined types that it is made of.
+    pub fn dependencies(&self) -> phantom_base::Set<u32> {
         let of_columns = self.columns.iter().filter_map(|column| Some(column.ty.enumeration()?.0));
-        of_columns.chain(texts.flat_map(|text| types_in(text))).collect()
+        of_columns.chain(self.stored_expressions().flat_map(types_in)).collect()
     }
 
     /// The base type, default and NOT NULL, if it is a domain.

@@ -3,7 +3,7 @@
 
 use std::cell::RefCell;
 
-use phantom_base::{Error, Map, Result, sqlstate};
+use phantom_base::{Error, Map, Result, Set, sqlstate};
 use phantom_types::is_temporary;
 
 use super::Binder;
@@ -19,6 +19,8 @@ const CHECKPOINTER: u32 = 4544;
 #[derive(Default)]
 pub(super) struct Lookups {
     pub schemas: RefCell<SchemaUsage>,
+    /// The sequences of the identity columns that the statement fills. They need no privilege.
+    pub identities: Set<u32>,
     /// For each relation, whether the user has named it, rather than only a stored text or a step.
     relations: Map<u32, bool>,
 }

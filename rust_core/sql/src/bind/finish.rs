@@ -89,7 +89,7 @@ impl Binder<'_> {
     pub(super) fn planned(&mut self, mut query: Query) -> Result<(Planned, Option<Error>)> {
         let plan_error = fold::fold_query(&mut query, self.context.eval).err();
         // Folding and inlined triggers can name further sequences.
-        self.seen.others.extend(needs::of_sequences(&query, self.context.catalog));
+        self.seen.others.extend(needs::of_sequences(&query, &self.lookups.identities));
         simplify(&mut query);
         partitions::expand(self, &mut query)?;
         depth::bound(&mut query)?;

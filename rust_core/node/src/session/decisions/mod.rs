@@ -17,6 +17,7 @@ mod request;
 pub mod routes;
 mod rows;
 pub mod schema;
+mod stored_texts;
 
 use minicbor::{Decoder, Encoder};
 use phantom_base::sync::Arc;

@@ -199,7 +199,9 @@ impl Sessions {
         {
             return self.fail_running(services, id, error);
         }
-        let needed = needs(&objects) | super::key_casts::needs(&change.catalog, &objects);
+        let needed = needs(&objects)
+            | super::key_casts::needs(&change.catalog, &objects)
+            | super::stored_texts::needs(&change.catalog, &objects);
         if let Err(refused) = require_features(needed, services.leaders.common_features()) {
             return self.fail_running(services, id, refused.to_client_error());
         }
@@ -433,7 +435,6 @@ fn needs(objects: &OwnObjects) -> u64 {
             };
             of_search
                 | search_types(table)
-                | stored_zones(table)
                 | table.additions()
                 | of_vectors
                 | of_keys
@@ -459,15 +460,6 @@ fn needs(objects: &OwnObjects) -> u64 {
         _ => 0,
     };
     objects.iter().filter_map(|(_, object)| object.as_ref()).fold(0, |all, it| all | needs(it))
-}
-
-/// The level that a table needs if its expressions store a time zone. An older node would compute them in UTC.
-fn stored_zones(table: &Table) -> u64 {
-    let has_zone =
-        |it: &phantom_query::catalog::Formula| it.text.contains(phantom_types::KEPT_ZONE);
-    let is_needed = table.indexes.iter().any(|index| index.formulas().any(has_zone))
-        || table.columns.iter().any(|column| column.generated.as_ref().is_some_and(has_zone));
-    if is_needed { phantom_replication::features::LEVEL_1 } else { 0 }
 }
 
 /// Whether all nodes must apply a change before it returns, because no leader would notice a plan that lacks it.

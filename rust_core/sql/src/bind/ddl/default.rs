@@ -8,7 +8,7 @@ use pg_query::protobuf::node::Node;
 use pg_query::{DeparseOptions, protobuf};
 use phantom_base::{Error, Result, sqlstate};
 use phantom_query::bound::{Expr, ExprKind};
-use phantom_query::catalog::{Column, ColumnDefault, Table};
+use phantom_query::catalog::{Column, ColumnDefault, Identity, Table};
 use phantom_types::catalog::MAKE_ROW;
 use phantom_types::{Datum, NO_TYPMOD, TypeId};
 
@@ -27,7 +27,10 @@ impl Binder<'_> {
         let inherited = column.domain.map(|_| self.with_domain_default(column));
         match &inherited.as_ref().unwrap_or(column).default {
             None => Ok(Expr::null(column.ty)),
-            Some(ColumnDefault::Sequence(sequence, _)) => {
+            Some(ColumnDefault::Sequence(sequence, identity)) => {
+                if matches!(identity, Identity::ByDefault | Identity::Always) {
+                    self.lookups.identities.insert(*sequence);
+                }
                 self.lookups.note(*sequence, false);
                 let sequence = Datum::Registered(TypeId::REGCLASS, *sequence);
                 let sequence = Expr::constant(sequence, TypeId::REGCLASS);

@@ -32,6 +32,7 @@ use phantom_query::bound::{Expr, ExprKind, Test};
 use phantom_types::{Array, Column, Datum, NO_TYPMOD, Numeric, TypeId};
 
 use super::ddl::enumeration::is_kept;
+use super::ddl::view::row_labels;
 use super::ddl::{check, index};
 use super::expr::coerce::Context;
 use super::{Binder, inner, names, strings_of, words};
@@ -52,7 +53,7 @@ impl Binder<'_> {
             Node::AExpr(expr) => self.operator_expression(expr),
             Node::BoolExpr(expr) => self.bool_expression(expr),
             Node::TypeCast(cast) => self.type_cast(cast),
-            Node::FuncCall(call) => self.function_call(call),
+            Node::FuncCall(call) => self.function_call(call).inspect(|it| self.seen.note_call(it)),
             Node::GroupingFunc(call) => self.grouping_call(call),
             Node::NullTest(test) => self.null_test(test),
             Node::BooleanTest(test) => self.boolean_test(test),
@@ -286,7 +287,7 @@ impl Binder<'_> {
         }
         let name = cast.type_name.as_ref().expect("the grammar gives a cast its type");
         let (ty, typmod) = self.type_name(name)?;
-        let value = match inner(cast.arg.as_deref()) {
+        let mut value = match inner(cast.arg.as_deref()) {
             Some(Node::AArrayExpr(array)) if ty.is_array() && !ty.is_vector() => {
                 return self.array(array, Some((ty, typmod)));
             }
@@ -295,11 +296,15 @@ impl Binder<'_> {
         let location = inner(cast.arg.as_deref()).map_or(cast.location, location_of);
         let location = if value.ty == TypeId::UNKNOWN { location } else { cast.location };
         if is_kept(name)
-            && !ty.has_rows()
             && value.ty == TypeId::UNKNOWN
             && let ExprKind::Const(Datum::Text(text)) = &value.kind
         {
-            return self.label(ty, text, true);
+            if !ty.has_rows() {
+                return self.label(ty, text, true);
+            }
+            if let Some(text) = row_labels::of_positions(self.context.catalog, ty, text) {
+                value.kind = ExprKind::Const(Datum::text(&text));
+            }
         }
         let value = self.coerce(value, ty, typmod, Context::Explicit, location)?;
         if domains::domain_of(self, &value).is_some() {

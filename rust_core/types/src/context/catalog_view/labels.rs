@@ -155,12 +155,12 @@ pub fn with_type_names(
             continue;
         };
         // A constant holds label positions between its quotes.
-        let constant = before.strip_suffix('\'').and_then(|text| text.rsplit_once('\''));
-        match constant.filter(|_| ty.is_enum()) {
-            Some((head, positions)) => {
-                let labels = relations.labels(ty.0).unwrap_or_default();
-                shown.extend([head, "'", &with_labels(positions, &labels), "'"]);
-            }
+        let constant = split_literal(before).and_then(|(head, text)| {
+            let ty = if after.starts_with("[]") { TypeId(ty.0 + 1) } else { ty };
+            Some((head, with_labels(ty, &text, relations)?))
+        });
+        match constant {
+            Some((head, text)) => shown.extend([head, "'", &text.replace('\'', "''"), "'"]),
             None => shown += before,
         }
         shown.extend(["::", &called]);
@@ -169,21 +169,23 @@ pub fn with_type_names(
     shown + rest
 }
 
-/// Replaces a position, or an array of positions, with the labels.
-fn with_labels(positions: &str, labels: &[Label]) -> String {
-    let is_array = positions.contains('{');
-    // Explicit bounds may precede the braces.
-    let (bounds, positions) = positions.split_at(positions.find('{').unwrap_or(0));
-    let mut shown = bounds.to_owned();
-    for word in positions.split_inclusive(|c: char| !c.is_ascii_digit()) {
-        let digits = word.trim_end_matches(|c: char| !c.is_ascii_digit());
-        let label = labels.iter().find(|label| digits.parse() == Ok(label.position));
-        match label {
-            Some(label) if is_array => shown += &crate::quoting::element_text(&label.text),
-            Some(label) => shown += &label.text,
-            None => shown += digits,
-        }
-        shown += &word[digits.len()..];
+/// Splits off the string literal that a text ends with, and returns its value.
+fn split_literal(text: &str) -> Option<(&str, String)> {
+    let open = text.strip_suffix('\'')?;
+    let mut start = open.rfind('\'')?;
+    while open[..start].ends_with('\'') {
+        start = open[..start - 1].rfind('\'')?;
     }
-    shown.replace('\'', "''")
+    Some((&open[..start], open[start + 1..].replace("''", "'")))
+}
+
+/// Replaces the positions in a constant with their labels; `None` if it has none.
+fn with_labels(ty: TypeId, text: &str, relations: &dyn Relations) -> Option<String> {
+    let field_types =
+        |ty: TypeId| Some(relations.attributes(ty.0)?.iter().map(|it| it.ty).collect());
+    let label = |ty: TypeId, position: &str| {
+        let labels = relations.labels(ty.0)?;
+        labels.iter().find(|it| position.parse() == Ok(it.position)).map(|it| it.text.clone())
+    };
+    crate::format::replace_labels(ty, text, &field_types, &label)
 }

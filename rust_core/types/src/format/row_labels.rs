@@ -1,0 +1,56 @@
+//! Rewrites the enum values inside the text of a composite value, such as `(1,a)`.
+
+use super::array;
+use crate::{Datum, SessionFormat, TypeId};
+
+/// Replaces each enum value in a text that `write_text` wrote; `None` if nothing is replaced.
+///
+/// `field_types` describes a composite type, and `replace` returns the new text of an enum value.
+pub fn replace_labels(
+    ty: TypeId,
+    text: &str,
+    field_types: &dyn Fn(TypeId) -> Option<Vec<TypeId>>,
+    replace: &dyn Fn(TypeId, &str) -> Option<String>,
+) -> Option<String> {
+    let user_type = ty.enumeration()?;
+    if ty.is_enum() {
+        return replace(ty, text);
+    }
+    let mut is_changed = false;
+    let mut part = |ty: TypeId, text: &str| {
+        replace_labels(ty, text, field_types, replace).inspect(|_| is_changed = true)
+    };
+
+    let mut new = String::new();
+    if ty.is_array() {
+        let element = |old: &str| Ok(Datum::text(part(user_type, old).as_deref().unwrap_or(old)));
+        let elements = array::read_text(TypeId::TEXT_ARRAY, text, element).ok()?;
+        array::write_text(&elements, &SessionFormat::default(), &mut new);
+    } else {
+        let mut is_quoted = false;
+        let fields = text.strip_prefix('(')?.strip_suffix(')')?.split(|letter: char| {
+            is_quoted ^= letter == '"';
+            letter == ',' && !is_quoted
+        });
+        let fields = fields.zip(field_types(ty)?).map(|(field, ty)| {
+            let value = unquoted(field).and_then(|it| part(ty, &it));
+            value.map_or_else(|| field.to_owned(), |it| quoted(&it))
+        });
+        new = format!("({})", fields.collect::<Vec<_>>().join(","));
+    }
+    is_changed.then_some(new)
+}
+
+/// The value of a field as `write_text` writes it; `None` for NULL.
+fn unquoted(field: &str) -> Option<String> {
+    let inside = field.strip_prefix('"').and_then(|it| it.strip_suffix('"')).unwrap_or(field);
+    (!field.is_empty()).then(|| inside.replace("\"\"", "\"").replace("\\\\", "\\"))
+}
+
+fn quoted(value: &str) -> String {
+    if !value.is_empty() && !value.contains(|it: char| it.is_whitespace() || "\"\\(),".contains(it))
+    {
+        return value.to_owned();
+    }
+    format!("\"{}\"", value.replace('\\', "\\\\").replace('"', "\"\""))
+}
