@@ -68,6 +68,8 @@ def test_a_rewrite_keeps_new_rows_while_its_function_reads_the_snapshot(sessions
         ("SELECT count(*) FROM stock", "STABLE"),
         ("UPDATE stock SET n = 7 RETURNING id", "VOLATILE"),
         ("TRUNCATE stock; SELECT 1", "VOLATILE"),
+        ("CREATE TEMP TABLE copied AS TABLE stock; SELECT 1", "VOLATILE"),
+        ("CREATE MATERIALIZED VIEW copied AS TABLE stock; SELECT 1", "VOLATILE"),
         ("DELETE FROM sales RETURNING id", "VOLATILE"),
     ],
 )
@@ -89,3 +91,18 @@ def test_a_function_cannot_read_the_view_that_is_refreshed(sessions, volatility)
     define(db, "SELECT count(*) FROM own", volatility)
     with pytest.raises(errors.FeatureNotSupported, match='uses "own" while'):
         db.execute("REFRESH MATERIALIZED VIEW own")
+
+
+def test_a_standard_body_that_is_restored_before_its_table_ignores_overloads(sessions):
+    db, other = sessions
+    db.execute("SET check_function_bodies = off")
+    create = "CREATE FUNCTION public.f() RETURNS text RETURN (SELECT lower(v) FROM public.later)"
+    with pytest.raises(errors.UndefinedTable):
+        db.execute(create)
+    db.execute("SELECT set_config('search_path', '', false)")
+    db.execute(create)
+    other.execute("""
+        CREATE TABLE later AS SELECT 'A'::varchar AS v;
+        CREATE FUNCTION lower(varchar) RETURNS text RETURN 'overload'
+    """)
+    assert other.execute("SELECT f()").fetchall() == [("a",)]

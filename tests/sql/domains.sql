@@ -173,3 +173,44 @@ CREATE TEMP TABLE padded AS SELECT (SELECT v FROM requiring)
 INSERT INTO padded VALUES (NULL)
 
 ROLLBACK
+
+# A value that already has its column's domain is not checked again. Every other value is.
+CREATE DOMAIN required AS int NOT NULL CHECK (VALUE > 0)
+
+CREATE TABLE sources (id int PRIMARY KEY, r required)
+
+INSERT INTO sources VALUES (1, 1)
+
+DO $$DECLARE n int := 2; BEGIN CREATE TABLE copies AS SELECT g, r FROM generate_series(1, n) g LEFT JOIN sources ON id = g; END$$
+
+DO $$BEGIN EXECUTE 'CREATE TABLE passed AS SELECT $1::int AS n' USING 4; END$$
+
+UPDATE copies SET g = g + n FROM passed
+
+UPDATE copies SET r = r - 1 WHERE g = 5
+
+INSERT INTO copies SELECT g, r - 1 FROM copies WHERE g = 5
+
+INSERT INTO copies SELECT id, r FROM sources UNION ALL SELECT 2, 0
+
+INSERT INTO copies SELECT id, r FROM sources UNION ALL SELECT 2, NULL
+
+INSERT INTO copies SELECT 1, r FROM sources FULL JOIN (SELECT 0 AS r) zero USING (r)
+
+INSERT INTO copies SELECT * FROM (VALUES (1, 1::required), (2, 0)) v
+
+INSERT INTO copies (g) SELECT id FROM sources
+
+CREATE FUNCTION bad_source() RETURNS sources LANGUAGE plpgsql AS $$DECLARE s sources; BEGIN SELECT * INTO s FROM sources; s.r := 0; RETURN s; END$$
+
+DO $$BEGIN INSERT INTO copies SELECT * FROM bad_source(); EXCEPTION WHEN OTHERS THEN RAISE NOTICE 'refused'; END$$
+
+DO $$BEGIN INSERT INTO copies WITH RECURSIVE down AS (SELECT r FROM sources UNION SELECT r - 1 FROM down WHERE r > 0) SELECT 1, r FROM down; EXCEPTION WHEN OTHERS THEN RAISE NOTICE 'refused'; END$$
+
+SELECT g, r::int FROM copies ORDER BY g
+
+DROP FUNCTION bad_source
+
+DROP TABLE sources, copies, passed
+
+DROP DOMAIN required

@@ -340,6 +340,10 @@ DO $$BEGIN CREATE TABLE taken AS TABLE few_shut.rest; EXCEPTION WHEN insufficien
 
 DO $$BEGIN CREATE FUNCTION peek() RETURNS bigint LANGUAGE sql RETURN (SELECT count(*) FROM few_shut.rest); EXCEPTION WHEN insufficient_privilege THEN RAISE NOTICE 'denied'; END$$
 
+DO $$BEGIN CREATE VIEW shown AS TABLE few_shut.rest; EXCEPTION WHEN insufficient_privilege THEN RAISE NOTICE 'denied'; END$$
+
+DO $$BEGIN CREATE TABLE alike (LIKE few_shut.rest); EXCEPTION WHEN insufficient_privilege THEN RAISE NOTICE 'denied'; END$$
+
 # Reading a table does not allow drawing from its identity column.
 INSERT INTO counted SELECT nextval('numbered_id_seq') FROM numbered
 

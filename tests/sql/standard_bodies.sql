@@ -46,4 +46,25 @@ SELECT is_member(2)
 
 SELECT ticket()
 
+RESET ROLE
+
+# A later overload does not take the place of a callee, which cannot be dropped.
+CREATE FUNCTION callee(text) RETURNS int LANGUAGE sql RETURN 1
+
+CREATE FUNCTION caller(v varchar) RETURNS int LANGUAGE sql IMMUTABLE RETURN callee(v)
+
+CREATE FUNCTION callee(varchar) RETURNS int LANGUAGE sql RETURN 2
+
+SELECT caller('a')
+
+DO $$BEGIN DROP FUNCTION callee(text); EXCEPTION WHEN dependent_objects_still_exist THEN RAISE NOTICE 'needed'; END$$
+
+CREATE FUNCTION doubled(n int) RETURNS int LANGUAGE sql IMMUTABLE RETURN n * 2
+
+CREATE FUNCTION quadrupled(n int) RETURNS int LANGUAGE sql IMMUTABLE RETURN doubled(doubled(n))
+
+CREATE TABLE sized (id int PRIMARY KEY, size int GENERATED ALWAYS AS (quadrupled(id)) STORED)
+
+INSERT INTO sized VALUES (1) RETURNING size
+
 ROLLBACK

@@ -306,7 +306,8 @@ impl Routine {
         Access { owner, grants: Some(grants.unwrap_or_else(defaults)) }
     }
 
-    /// The OIDs of the user-defined types, relations and routines that its signature depends on.
+    /// The OIDs of the user-defined types, relations and routines that its signature depends on, and of the routines
+    /// that a standard body calls.
     pub fn dependencies(&self) -> Set<u32> {
         let declared = self.parameters.iter().map(|it| it.declared).chain([self.result]);
         let types = declared.filter_map(|declared| match declared {
@@ -316,7 +317,8 @@ impl Routine {
         });
         let defaults = self.parameters.iter().filter_map(|it| it.default.as_deref());
         let named = defaults.flat_map(|text| types_in(text).chain(routines_in(text)));
-        types.chain(named).collect()
+        let called = self.standard_body.iter().flat_map(|_| routines_in(&self.source));
+        types.chain(named).chain(called.filter(|oid| *oid != self.oid)).collect()
     }
 
     /// The feature bits of the later types in its signature.

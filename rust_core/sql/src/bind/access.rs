@@ -48,6 +48,18 @@ pub(super) fn note_relation(binder: &mut Binder<'_>, oid: u32) {
     binder.lookups.note(oid, is_named);
 }
 
+/// Checks USAGE on the schemas of the tables that a definition names.
+pub(super) fn check_named_tables(binder: &Binder<'_>) -> Result<()> {
+    for read in &binder.read {
+        // Entries for literals and for the rows of functions have a marker instead of a schema.
+        if binder.context.catalog.table_by_oid(read.oid).is_some_and(|it| it.schema == read.schema)
+        {
+            check_usage(binder, &read.schema)?;
+        }
+    }
+    Ok(())
+}
+
 /// Checks and records the relation of a `regclass` literal.
 pub(super) fn check_literal(binder: &mut Binder<'_>, text: &str, oid: u32) -> Result<()> {
     if text.parse::<u32>().is_err()

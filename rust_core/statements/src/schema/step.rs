@@ -20,8 +20,6 @@ pub struct Step {
     /// Whether it copies a table's rows. It then skips triggers, CHECK constraints and foreign keys that are
     /// NOT VALID, and defers nothing.
     pub is_copy: bool,
-    /// Whether it fills the table of a CREATE TABLE AS.
-    pub is_fill: bool,
     /// Set if it fills a materialized view: the owner, as whom it runs.
     pub owner: Option<String>,
 }
@@ -35,7 +33,6 @@ impl Step {
             untouched: Vec::new(),
             emptied: None,
             is_copy: false,
-            is_fill: false,
             owner: None,
         }
     }
@@ -45,7 +42,6 @@ impl Step {
         let kind = match self.owner {
             Some(_) => StepKind::Refresh,
             None if self.is_copy => StepKind::Copy,
-            None if self.is_fill => StepKind::Fill,
             None if is_maintenance => StepKind::Maintenance,
             None => return None,
         };
@@ -73,15 +69,13 @@ pub enum StepKind {
     Copy,
     /// It fills a materialized view, from the transaction's snapshot.
     Refresh,
-    /// It fills a new table from a query. Values that already have a domain are not checked again.
-    Fill,
 }
 
 impl StepKind {
     /// Whether the step covers all committed rows of its first table, whatever the policies and the snapshot,
     /// and none of the table's partitions.
     pub fn covers_all_rows(self) -> bool {
-        matches!(self, Self::Maintenance | Self::Copy)
+        self != Self::Refresh
     }
 }
 

@@ -69,6 +69,16 @@ struct Call {
 }
 
 impl Calls {
+    /// Refuses a statement that may not run under the schema changes that have made the running calls.
+    pub(super) fn check_under_steps(
+        &self,
+        statement: &Prepared,
+        settings: &Settings,
+    ) -> Result<()> {
+        let mut changes = self.running.iter().filter_map(|call| call.steps.as_ref());
+        changes.try_for_each(|steps| steps.check_nested(statement, settings))
+    }
+
     /// The memory that the machines and their result hold, in bytes.
     pub fn size_bytes(&self) -> usize {
         let of_call =
@@ -326,9 +336,7 @@ impl PgSession {
         rows_max: usize,
     ) -> Result<()> {
         check_nested(&statement)?;
-        for steps in self.calls.running.iter().filter_map(|it| it.steps.as_ref()) {
-            steps.check_nested(&statement, &self.settings)?;
-        }
+        self.calls.check_under_steps(&statement, &self.settings)?;
         if let Body::Declare(declare) = &statement.body {
             let call = self.calls.running.last_mut().expect("a machine has asked");
             call.cursor = Some(Arc::clone(declare));

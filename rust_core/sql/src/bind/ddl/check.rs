@@ -152,7 +152,7 @@ impl Binder<'_> {
 
     /// Binds a table's CHECK constraints, in the order in which PostgreSQL evaluates them.
     pub(in crate::bind) fn checks_of(&mut self, table: &Arc<Table>) -> Result<Vec<Checked>> {
-        if matches!(self.step_kind(), Some(StepKind::Copy | StepKind::Fill)) {
+        if self.step_kind() == Some(StepKind::Copy) {
             return Ok(Vec::new());
         }
         let mut checks: Vec<&Check> = table.checks.iter().collect();

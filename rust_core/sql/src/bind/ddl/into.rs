@@ -89,7 +89,7 @@ impl Binder<'_> {
         if !into.skip_data && !is_passed_over {
             let text = self.query_text()?;
             let text = format!("INSERT INTO {}.{} {text}", quoted(&name.0), quoted(&name.1));
-            steps.push(Step { is_fill: true, ..Step::of(text) });
+            steps.push(Step::of(text));
         }
         Ok(Body::Schema(SchemaChange::CreateTable(CreateTable {
             prefixes: phantom_query::catalog::KeyPrefixes::default(),

@@ -11,6 +11,7 @@ use phantom_query::catalog::{
 use super::column::{Constraints, Key};
 use super::table::add_column;
 use crate::bind::Binder;
+use crate::bind::access::check_usage;
 use crate::schema::{CreateTable, NewIndex, NewIndexKey};
 
 /// The bits of PostgreSQL's `TableLikeOption` that have a meaning here.
@@ -54,6 +55,7 @@ impl Binder<'_> {
             Some(other) if other.kind() != "table" => other,
             _ => self.look_up(range)?,
         };
+        self.at(range.location, check_usage(self, &source.schema))?;
         if source.sequence.is_some() {
             let message = format!("relation \"{}\" is invalid in LIKE clause", source.name);
             return Err(self

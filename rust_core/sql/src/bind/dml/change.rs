@@ -9,6 +9,7 @@ use phantom_query::bound::{Command, Dependent, Expr, JoinTree, Query, Relation, 
 use phantom_query::catalog::{ColumnDefault, Identity, Referential, Table};
 
 use crate::bind::ddl::generated;
+use crate::bind::expr::domains::trust_domain_values;
 use crate::bind::expr::location_of;
 use crate::bind::query::nested::Selected;
 use crate::bind::{Binder, inner, words};
@@ -271,6 +272,7 @@ impl Binder<'_> {
         }
         if matches!(query.command, Command::Insert(_) | Command::Update { .. }) {
             query.checks = self.checks_of(table)?;
+            trust_domain_values(self, table, &mut query);
             query.generated = self.generated_of(table)?;
         }
         self.assign_joins(&mut query.from)?;

@@ -58,7 +58,10 @@ impl Binder<'_> {
                     self.without_queries(rows, &table)
                 }
             }
-            Some(node) => self.insert_found(node, &wanted, &table, insert)?,
+            Some(node) => {
+                self.tracks_domains |= table.columns.iter().any(|column| column.domain.is_some());
+                self.insert_found(node, &wanted, &table, insert)?
+            }
         };
         self.scope = scope;
         let Conflicts { is_skipped, arbiters, update } = match &insert.on_conflict_clause {

@@ -1,15 +1,17 @@
-//! Finds the domain that PostgreSQL would give as a value's type, for the columns of CREATE TABLE AS.
+//! Finds the domain that PostgreSQL would give as a value's type, for the columns of CREATE TABLE AS and the
+//! checks of a write.
 //!
 //! A bound value has its base type. It keeps its domain as long as it is only selected or chosen among values
 //! of the same domain.
 
-use phantom_query::bound::{Expr, ExprKind, SubqueryKind};
-use phantom_query::catalog::{CatalogSnapshot, Declared};
+use phantom_query::bound::{Command, Expr, ExprKind, Query, SubqueryKind};
+use phantom_query::catalog::{CatalogSnapshot, Declared, Table};
 use phantom_types::Datum;
-use phantom_types::catalog::DOMAIN_CAST;
+use phantom_types::catalog::{DOMAIN_CAST, DOMAIN_TEST};
 
 use crate::bind::Binder;
 use crate::routine::Callee;
+use crate::schema::StepKind;
 
 /// The OID of a value's domain, if the statement tracks domains.
 pub(in crate::bind) fn domain_of(binder: &Binder<'_>, value: &Expr) -> Option<u32> {
@@ -71,4 +73,32 @@ pub(in crate::bind) fn result_domain(
         }
         _ => None,
     }
+}
+
+/// Removes a write's checks of values that already have their column's domain. Such a value can violate it: an outer
+/// join gives NULL, and a constraint can be NOT VALID.
+pub(in crate::bind) fn trust_domain_values(binder: &Binder<'_>, table: &Table, write: &mut Query) {
+    // A trigger can assign any column, and a schema change can give a column another domain.
+    if !table.triggers.is_empty() || binder.step_kind().is_some_and(StepKind::covers_all_rows) {
+        return;
+    }
+
+    let has_domain = |attnum: u16| {
+        let Some(column) = table.column(attnum).filter(|it| it.generated.is_none()) else {
+            return false;
+        };
+        match &write.command {
+            Command::Update { assignments } => assignments.iter().all(|(at, _)| *at != attnum),
+            Command::Insert(insert) if insert.update.is_none() && !write.from.is_empty() => {
+                let values = insert.rows.iter().map(|row| &row[usize::from(attnum) - 1]);
+                // Routines do not check the fields of the rows that they return.
+                !binder.routines.is_used && common_domain(binder, values) == column.domain
+            }
+            _ => false,
+        }
+    };
+    write.checks.retain(|check| {
+        let ExprKind::Call(DOMAIN_TEST, arguments) = &check.condition.kind else { return true };
+        !matches!(arguments[0].kind, ExprKind::Column { attnum, .. } if has_domain(attnum))
+    });
 }

@@ -124,6 +124,16 @@ impl Binder<'_> {
             return Ok((self.arranged(select, arm.selected, true)?, None));
         }
         self.refuse_arrangement(select)?;
+        if shown
+            .iter()
+            .zip(&right.selected.columns)
+            .any(|(first, next)| first.domain != next.domain)
+        {
+            // A value without the domain can reach any column in a later round.
+            for column in &mut shown {
+                column.domain = None;
+            }
+        }
         let (query, right) = self.recursive_sides(&common.ctename, &shown, (left, right))?;
         let recursion = Recursion { all: select.all, query: right.selected.query };
         Ok((Selected { query: query.selected.query, columns: shown }, Some(recursion)))

@@ -26,7 +26,7 @@ pub(super) fn immutable_call(
     let utc = TimeZone::utc();
     let zone = match name {
         [KEPT_ROUTINES, _] if is_stored => utc.clone(),
-        [KEPT_ROUTINES, _, zone] if is_stored => {
+        [KEPT_ROUTINES, _, zone] if is_stored && zone.starts_with(KEPT_ZONE) => {
             TimeZone::from_setting(zone.strip_prefix(KEPT_ZONE)?)?
         }
         _ => session.time_zone.clone(),

@@ -46,9 +46,11 @@ pub(super) struct Steps {
 impl Steps {
     /// Refuses a statement that a routine may not run while the current step calls it.
     pub(super) fn check_nested(&self, statement: &Prepared, settings: &Settings) -> Result<()> {
-        let Some(step) = self.left.front().filter(|_| statement.exemptions.is_none()) else {
+        let Some(step) = self.left.front() else { return Ok(()) };
+        if statement.exemptions.as_ref().is_some_and(|it| it.emptied == step.emptied) {
+            // The statement is a part of the step itself.
             return Ok(());
-        };
+        }
         let changed =
             if let Body::Schema(change) = &statement.body { change.names() } else { Vec::new() };
 
@@ -181,6 +183,13 @@ impl PgSession {
                 Outcome::Prepared(statement, 0)
             }
             outcome => outcome,
+        };
+        let outcome = match &outcome {
+            Outcome::Prepared(statement, _) => {
+                let checked = self.calls.check_under_steps(statement, &self.settings);
+                checked.map_or_else(Outcome::Failed, |()| outcome)
+            }
+            _ => outcome,
         };
         let failure = match outcome {
             Outcome::Failed(error) if is_step => steps.failure(&error),

@@ -11,7 +11,7 @@ use phantom_query::catalog::{
 use phantom_types::{Definition, quoted};
 
 use super::options::{elements, value_of};
-use super::standard::bound_text;
+use super::standard::{Calls, bound_text};
 use super::{Consulted, change, invalid};
 use crate::bind::ddl::default::text_of;
 use crate::bind::names::qualified;
@@ -96,16 +96,21 @@ fn bind_standard_body(
     checks_body: bool,
     context: Context<'_>,
 ) -> Result<()> {
-    match standard_body(body, &|text| bound_text(&text, routine, context)) {
-        Ok((source, own)) => {
-            routine.source = format!("{BOUND_BODY}{source}");
+    let bound = |calls| standard_body(body, &|text| bound_text(&text, routine, calls, context));
+    // A dump creates routines before their tables. It has an empty search path, and qualifies all names.
+    let is_dump = context.settings.path().iter().all(|it| it.starts_with("pg_"));
+    match bound(Calls::ByOid) {
+        Ok((source, _)) => {
+            let (_, own) = bound(Calls::ByName)?;
+            routine.source = source;
             routine.standard_body = Some(own);
-            Ok(())
         }
-        Err(error) if checks_body => Err(error.with_position(0)),
-        // A dump creates routines before their tables. Its texts are qualified already.
-        Err(_) => Ok(()),
+        Err(error)
+            if !checks_body && (is_dump || error.sqlstate == sqlstate::FEATURE_NOT_SUPPORTED) => {}
+        Err(error) => return Err(error.with_position(0)),
     }
+    routine.source.insert_str(0, BOUND_BODY);
+    Ok(())
 }
 
 /// The source of a body, and its own form if it is not a string.

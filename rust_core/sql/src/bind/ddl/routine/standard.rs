@@ -5,15 +5,24 @@
 use pg_query::protobuf::node::Node;
 use phantom_base::{Error, Result};
 use phantom_query::catalog::{Declared, Routine};
-use phantom_types::{Datum, SessionFormat, format, quoted};
+use phantom_types::{Datum, KEPT_ROUTINES, SessionFormat, format, quoted};
 
-use crate::bind::access::check_usage;
+use crate::bind::access::check_named_tables;
 use crate::bind::ddl::constants::{bind_definition, write_literals};
 use crate::bind::ddl::view::tokens::Editor;
 use crate::bind::{Binder, Context};
 use crate::parse;
 use crate::routine::program::Conflict;
 use crate::routine::{Environment, Shape};
+
+/// How a body refers to the routines that it calls.
+#[derive(Clone, Copy)]
+pub(super) enum Calls {
+    /// For execution: a later overload cannot take a callee's place.
+    ByOid,
+    /// For display and dumps.
+    ByName,
+}
 
 /// The input parameters of a routine, as its body sees them.
 fn parameters_of(binder: &Binder<'_>, routine: &Routine) -> Result<Environment> {
@@ -37,12 +46,17 @@ fn parsed(text: &str) -> Result<Node> {
 }
 
 /// One statement of a body, with qualified names and the values of its literals.
-pub(super) fn bound_text(text: &str, routine: &Routine, context: Context<'_>) -> Result<String> {
+pub(super) fn bound_text(
+    text: &str,
+    routine: &Routine,
+    calls: Calls,
+    context: Context<'_>,
+) -> Result<String> {
     let node = parsed(text)?;
     let mut binder = Binder::new(text, &[], context)?;
     binder.see_variables(&parameters_of(&binder, routine)?)?;
     let (_, mut literals) = bind_definition(&mut binder, |binder| binder.statement(&node))?;
-    binder.read.iter().try_for_each(|table| check_usage(&binder, &table.schema))?;
+    check_named_tables(&binder)?;
 
     // The text is also dumped, and a restore gives objects other OIDs, so literals keep names.
     let names = context.eval.format.names.clone().along(Some(Vec::new().into()));
@@ -64,7 +78,11 @@ pub(super) fn bound_text(text: &str, routine: &Routine, context: Context<'_>) ->
         // A call with special syntax has no name in the text.
         let tokens = editor.name_at(*location, *parts).filter(|it| editor.word(it.end) == "(");
         if let Some((tokens, called)) = tokens.zip(context.catalog.routine(*oid)) {
-            editor.replace(tokens, format!("{}.{}", quoted(&called.schema), quoted(&called.name)));
+            let prefix = match calls {
+                Calls::ByOid => format!(" {KEPT_ROUTINES}.\"{oid}\""),
+                Calls::ByName => quoted(&called.schema),
+            };
+            editor.replace(tokens, format!("{prefix}.{}", quoted(&called.name)));
         }
     }
     Ok(editor.finish())

@@ -19,7 +19,7 @@ use phantom_types::{Datum, KEPT_ROUTINES, Right, TypeId, is_temporary, quoted};
 
 use super::constants::{Literals, bind_definition, write_literals};
 use super::hints;
-use crate::bind::access::note_relation;
+use crate::bind::access::{check_named_tables, note_relation};
 use crate::bind::query::nested::Selected;
 use crate::bind::scope::{RangeColumn, Scope};
 use crate::bind::{Binder, inner, string_of};
@@ -106,6 +106,7 @@ impl Binder<'_> {
     pub(super) fn stored_query(&mut self, node: &Node) -> Result<(View, Vec<RangeColumn>)> {
         let (Selected { query, columns }, mut literals) =
             bind_definition(self, |binder| binder.inner_select(node, true))?;
+        check_named_tables(self)?;
         // The view's list of tables records the relations that literals name.
         literals.retain(|_, values| values.iter().all(|(ty, _)| *ty != TypeId::REGCLASS));
         let (tables, types) = (self.seen_tables(&query), self.seen_types());
