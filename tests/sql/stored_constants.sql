@@ -144,6 +144,15 @@ SET TimeZone = 'Asia/Tokyo'
 
 SET DateStyle = 'ISO, DMY'
 
+# The literals of a quoted body belong to the session, even if a view calls it.
+CREATE FUNCTION declared_day() RETURNS date LANGUAGE plpgsql AS $$DECLARE d date := '02/01/2021'; BEGIN RETURN d; END$$
+
+CREATE FUNCTION returned_day() RETURNS timestamptz LANGUAGE plpgsql STABLE AS $$BEGIN RETURN '02/01/2021'; END$$
+
+CREATE VIEW called_days AS SELECT declared_day(), returned_day()
+
+TABLE called_days
+
 CREATE TYPE grade AS ENUM ('a', 'b')
 
 CREATE TYPE mark AS (at timestamptz, grade grade)

@@ -204,9 +204,9 @@ impl Binder<'_> {
             if body.loaded.callee.is_stored() {
                 binder.origin = Origin::Stored;
             }
-            binder.expr(&value)
+            let value = binder.expr(&value)?;
+            binder.coerce(value, ty, NO_TYPMOD, Context::Assignment, -1)
         })?;
-        let value = self.coerce(value, ty, NO_TYPMOD, Context::Assignment, -1)?;
         // The result of a function has no modifier, and is no reference to a column.
         Ok(Expr { kind: ExprKind::Relabel(Box::new(value)), ty, typmod: NO_TYPMOD })
     }
@@ -307,11 +307,14 @@ impl<'l> Symbolic<'l> {
         wanted: Option<(TypeId, i32)>,
     ) -> Result<Expr> {
         let node = &expression_of(&format!("SELECT {}", sql.text))?;
-        let value = binder.isolated(Some(self.variables(sql)), |binder| binder.expr(node))?;
-        let value = match wanted {
-            Some((ty, typmod)) => binder.assigned_value(value, ty, typmod)?,
-            None => binder.settle(value, -1)?,
-        };
+        let value = binder.isolated(Some(self.variables(sql)), |binder| {
+            // A bare literal is read when it is converted, which must not depend on the caller's text.
+            let value = binder.expr(node)?;
+            match wanted {
+                Some((ty, typmod)) => binder.assigned_value(value, ty, typmod),
+                None => binder.settle(value, -1),
+            }
+        })?;
         let is_unfit = value.any(&mut |it| it.kind == SPENT)
             || value.has_subquery()
             || has_call(&value)
