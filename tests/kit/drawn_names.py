@@ -14,7 +14,6 @@ INDEXES = {
     "n-secret": {"n-view": ANN},
 }
 ALIASES = sorted({alias for it in INDEXES.values() for alias in it})
-HIDDEN = ["n-secret", "n-quiet"]
 PATTERNS = ["n-*", "n-l*", "n-log*", "n-t-*", "n-t-b*", "n-s*", "n-*2", "n-q*", "n-*e*", "n-no*"]
 NAMES = [*INDEXES, *ALIASES, "n-none"]
 

@@ -35,17 +35,22 @@ def test_a_delete_spares_the_excluded_aliases_and_indexes(named, names, query, d
 
 @pytest.mark.parametrize(
     ("names", "query"),
-    [
-        ("n-t-*,-n-t-cy", "*"),
-        ("n-logs,n-s*,-n-log1", "*"),
-        ("n-logs", "NOT _version:1"),
-        ("n-secret", "NOT _index:n-sec*"),
-        ("n-logs", "NOT _index:n-q*"),
-    ],
+    [("n-t-*,-n-t-cy", "*"), ("n-logs,n-s*,-n-log1", "*"), ("n-logs", "NOT _version:1")],
 )
 def test_an_exclusion_that_would_have_no_effect_is_refused(named, names, query):
     body = {"query": {"query_string": {"query": query}}}
     assert "not supported" in refusal(named, "POST", f"/{names}/_count", body)[1]
+
+
+@pytest.mark.parametrize(("names", "pattern"), [("n-secret", "n-sec*"), ("n-logs", "n-q*")])
+def test_a_pattern_matches_no_hidden_name_and_a_delete_refuses_it(named, names, pattern):
+    path, matching = f"/{names}/_search", {"wildcard": {"_index": pattern}}
+    others, everything = {"bool": {"must_not": matching}}, found(named, path)
+    assert found(named, path, matching) == []
+    assert found(named, path, others) == everything
+    _, reason = refusal(named, "POST", f"/{names}/_delete_by_query", {"query": others})
+    assert "hidden name" in reason
+    assert found(named, path) == everything
 
 
 def test_a_remove_by_pattern_spares_the_alias_that_its_request_adds(named):

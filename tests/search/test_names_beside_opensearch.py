@@ -1,11 +1,10 @@
 """Drawn lists of names, alias actions and queries of `_index` work as in a real OpenSearch."""
 
 import random
-from fnmatch import fnmatch
 
 import pytest
 from kit import drawn_names
-from kit.drawn_names import HIDDEN, INDEXES, NAMES, PATTERNS, found, loaded
+from kit.drawn_names import INDEXES, NAMES, PATTERNS, found, loaded
 from kit.search import ok, send
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]
@@ -58,8 +57,6 @@ def test_queries_of_the_index_field_find_the_same_documents(servers):
     for text in (*NAMES, *PATTERNS[2:], "n-l", "n-log?", "*", "n-log1,n-log2"):
         for query in queries_of("_index", text):
             ours, theirs = (found(it, f"/{','.join(INDEXES)}/_search", query) for it in servers)
-            if ours == "unsupported" and any(fnmatch(it, f"{text}*") for it in HIDDEN):
-                ours, theirs = (found(it, "/n-log1,n-shop/_search", query) for it in servers)
             is_refused = "query_string" in query and not {"*", "?"}.isdisjoint(text.rstrip("*"))
             if ours != theirs and not (is_refused and ours == "unsupported"):
                 wrong.append((query, ours, theirs))

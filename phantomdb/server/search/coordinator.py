@@ -325,6 +325,7 @@ def _compile(
     definition = index.definition if index else Definition.empty({})
     fields = definition.fields
     compiler = Compiler(index.name if index else "", definition, now_ms)
+    compiler.is_delete = search.is_delete
     compiler.nearest_count = max(search.skip + search.size, compiler.nearest_count)
     if index and index.filters:
         compiler.alias_filters = [either([compiler.compile(it) for it in index.filters])]

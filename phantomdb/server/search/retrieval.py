@@ -71,6 +71,7 @@ class Retrieval:
             timeout_s=search.timeout_s,
             allows_partial=search.allows_partial,
             staleness_ms=search.staleness_ms,
+            is_delete=search.is_delete,
         )
         return {(it.index_name, it.key): it.score or 0.0 for it in await self._run(own)}
 

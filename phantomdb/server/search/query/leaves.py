@@ -48,6 +48,8 @@ class Leaves:
         self.now_ms = now_ms
         #: The compiled filters of the aliases by which the request names the index.
         self.alias_filters: list[Json] = []
+        #: Whether the matching documents will be deleted.
+        self.is_delete = False
         self._depth = self._clauses = self._terms = 0
 
     def count(self, clauses: int) -> None:
@@ -125,7 +127,11 @@ class Leaves:
     def _in_index(self, names: Sequence[str]) -> Json:
         """Match all documents or none, by the names and patterns of a query on `_index`."""
         self.count(len(names) // 64)  # Resolving a name costs as much as many other values.
-        return ALL if metadata.names_index(self.index, self.definition, names) else NONE
+        if metadata.names_index(self.index, self.definition, names):
+            return ALL
+        if self.is_delete:
+            metadata.refuse_hidden(self.index, self.definition, names)
+        return NONE
 
     def _with_terms(self, name: str, query: str) -> Field | None:
         field = self.searched(name)

@@ -29,15 +29,20 @@ def refuse(name: str, query: str) -> None:
 def names_index(index: str, definition: Definition, patterns: Sequence[str]) -> bool:
     """Whether a name or a pattern selects an index, directly or by an alias. No filter applies."""
     namespace = Namespace({index: definition})
-    if any(namespace.resolve([it]) for it in patterns):
-        return True
-    # OpenSearch finds no match here, so a delete that excludes the pattern would empty the index.
+    return any(namespace.resolve([it]) for it in patterns)
+
+
+def refuse_hidden(index: str, definition: Definition, patterns: Sequence[str]) -> None:
+    """Raise a 400 if patterns that do not select an index match a hidden name of it.
+
+    A delete that excludes such a pattern would empty the index, as it does in OpenSearch.
+    """
+    namespace = Namespace({index: definition})
     if any(namespace.resolve([it], _WITH_HIDDEN) for it in patterns):
         raise unsupported(
-            f"a pattern on [{INDEX}] that matches only a hidden name of [{index}]",
+            f"a delete by a pattern on [{INDEX}] that matches only a hidden name of [{index}]",
             "give the whole name instead",
         )
-    return False
 
 
 def malformed(definition: Definition, is_wanted: Callable[[str], bool]) -> list[Json]:

@@ -96,6 +96,8 @@ class Search(Page):
     now_ms: int = 0
     #: Whether a page may have fewer hits than `size`, although more follow.
     is_scroll: bool = False
+    #: Whether its hits will be deleted.
+    is_delete: bool = False
 
     @property
     def is_hybrid(self) -> bool:

@@ -65,7 +65,8 @@ async def _by_query(action: str, call: Call) -> Json:
         write.routing, write.key = hit.routing, hit.key
         return write
 
-    reply = await _Job.read(call, body, write_of).run(Search.read(wanted, parameters))
+    job = _Job.read(call, body, write_of)
+    reply = await job.run(replace(Search.read(wanted, parameters), is_delete=action == "delete"))
     return {
         k: it for k, it in reply.items() if k not in ("created", "updated" * (action == "delete"))
     }
