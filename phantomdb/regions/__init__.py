@@ -13,6 +13,8 @@ repair      removes the orphans and duplicates of a round, and orders its writes
 resolver    loads and calls the user's function that merges rows
 tables      inspects tables, and refuses those that cannot converge
 datatypes   the definitions of the columns' types, and which types can identify a row
+spellings   the normal forms of keys that have several texts; pure
+renames     follows the renames of labels and objects in stored keys
 constraints foreign keys and unique indexes, and which of them a repair can judge
 pairing     which tables, columns and labels of the two clusters hold the same data
 recopy      merges the clusters' rows for --recopy

@@ -15,7 +15,7 @@ from dataclasses import dataclass, field, replace
 from itertools import count
 
 from phantomdb.base.errors import Conflict
-from phantomdb.regions import resolution, store, writes
+from phantomdb.regions import renames, resolution, store, writes
 from phantomdb.regions.repair import Repairer
 from phantomdb.regions.resolution import Action, Change, Encoded, Resolver, Turn
 from phantomdb.regions.resolver import ResolverFailed, merge
@@ -59,6 +59,9 @@ class _Row:
     @property
     def write(self) -> Write:
         return Write(self.remote.key, self.current, self.result)
+
+    def written_key(self, table: Table) -> Encoded:
+        return table.written_key(self.remote.key, self.remote.after, self.local, self.remote.before)
 
 
 @dataclass(slots=True)
@@ -149,9 +152,11 @@ class Applier:
         merges = [it for it in rows if it.action is Action.MERGE]
         echoes = self._write_echoes(table, [it for it in rows if it.is_echo])
         self._merge(table, merges)
-        deletions = [it.remote.key for it in merges if it.current is None and it.result is None]
+        deletions = [
+            it.written_key(table) for it in merges if it.current is None and it.result is None
+        ]
         conflicts = [_record(table, it) for it in rows if it.is_conflict]
-        self._note(table, [it.remote.key for it in echoes], deletions, conflicts)
+        self._note(table, [it.written_key(table) for it in echoes], deletions, conflicts)
         self.position = replace(self.position, row_count=self.position.row_count + len(merges))
 
     def _note(
@@ -164,10 +169,8 @@ class Applier:
         """Record what has happened to a batch of rows."""
         sql, position = self.site.sql, self.position
         if echoes or deletions:
-            labels = table.key_labels()
-            applied = Applied(
-                table.name, position.local_ts, echoes, deletions, labels if any(labels) else None
-            )
+            oids = renames.oids_in(sql, table, [*echoes, *deletions])
+            applied = Applied(table.name, position.local_ts, echoes, deletions, oids)
             store.record_applied(sql, position.name, next(self._parts), applied)
         if conflicts:
             store.record_conflicts(sql, position.name, conflicts)
@@ -192,16 +195,17 @@ class Applier:
         for table, rows in held:
             rest = [it for it in rows if (table.name, it.remote.key) not in repairer.reasons]
             conflicts = [_record(table, it) for it in rest if it.is_conflict]
-            self._note(table, [it.remote.key for it in rest if it.is_echo], [], conflicts)
+            self._note(table, [it.written_key(table) for it in rest if it.is_echo], [], conflicts)
         for table in self.site.tables.values():
             repaired = (repairer.rows[at] for at in repairer.reasons if at[0] == table.name)
             for batch in writes.batches(repaired, Write.size):
-                records = []
+                records, absent = [], []
                 for it in batch:
                     place, unsent = (table.name, it.key), Change(it.key, None, None, upto)
                     remote = sent[place].remote if place in sent else unsent
                     records.append(_repair_record(table, it, remote, repairer.reasons[place]))
-                absent = [it.key for it in batch if it.current is None and it.result is None]
+                    if it.current is None and it.result is None:
+                        absent.append(table.written_key(it.key, remote.after))
                 self._note(table, [], absent, records)
 
     def _own_fault(self, table: Table, row: _Row) -> str | None:
@@ -309,14 +313,14 @@ def _write(sql: Session, table: Table, rows: Sequence[_Row]) -> None:
 
 def _repair_record(table: Table, row: Write, remote: Change, reason: str) -> ConflictRecord:
     local, sent, result = map(table.decode, (row.current, remote.after, row.result))
-    key = table.decode_key(row.key)
+    key = table.decode_key(table.written_key(row.key, remote.after, row.current))
     return ConflictRecord(table.name, key, "repaired", local, sent, result, None, remote.ts, reason)
 
 
 def _record(table: Table, row: _Row) -> ConflictRecord:
     return ConflictRecord(
         table.name,
-        table.decode_key(row.remote.key),
+        table.decode_key(row.written_key(table)),
         _KEPT.get(row.action, "merged"),
         table.decode(row.local),
         table.decode(row.remote.after),

@@ -145,8 +145,8 @@ def uniques(sql: Session, oid: int, key: Sequence[int]) -> Iterator[Unique]:
         )
         read = " ".join([*(text for text, _ in parts), condition or ""])
         flaw = "is NULLS NOT DISTINCT" * has_equal_nulls
-        if not all(it.has_one_spelling for _, it in parts):
-            flaw = "has a type whose equal values can be written differently"
+        if not all(it.is_comparable for _, it in parts):
+            flaw = "has a type whose values the link cannot compare"
         generated = (re.escape(it.name) for it in columns.values() if it.is_generated)
         if any(re.search(rf"(?<!\w){it}(?!\w)", read) for it in generated):
             flaw = "reads a generated column"

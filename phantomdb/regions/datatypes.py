@@ -1,30 +1,22 @@
 """The types of linked columns, with the definitions of those that users have created.
 
 Values travel as text. A text means the same in both clusters only if their types agree all the way
-down, and identifies a row only if no equal value has another text.
+down. It identifies a row only if the link knows which other texts an equal value can have.
 """
 
 import re
-from collections.abc import Iterable, Iterator
-from dataclasses import dataclass, replace
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import dataclass, field, replace
+from enum import Enum
+from functools import cached_property, lru_cache
 
 from phantomdb.base.errors import Conflict
 from phantomdb.base.oids import FIRST_USER_OID
 from phantomdb.base.quoting import quote_identifier
 from phantomdb.regions.session import Session
 
-#: The built-in types whose equal values have equal texts, unlike 1.0 and 1.00, or the `citext`
-#: values ann and Ann. A type that is not listed, such as a new one, cannot identify a row.
-_ONE_SPELLING = re.compile(
-    r"""(public\.)?(
-        boolean | smallint | integer | bigint | numeric\(.*\) | oid | pg_lsn | uuid | bytea
-        | text | name | "char" | character\ varying(\(\d+\))? | character\(\d+\)
-        | date | time(stamp)?(\(\d\))?\ with(out)?\ time\ zone | (int4|int8|date|ts|tstz)range
-        | inet | cidr | macaddr | "?bit"?(\ varying)?(\(\d+\))? | tsvector | regconfig | hstore
-        | sparsevec(\(\d+\))? | int2vector | oidvector
-    )(\[\])?""",
-    re.VERBOSE,
-)
+#: The code points that can have a case: the first two planes, without NUL and the surrogates.
+_CASED = range(1, 0xD800), range(0xE000, 0x20000)
 _TYPE = """
     SELECT typtype::text, typrelid, typelem, format_type(typelem, -1), typnotnull,
         format_type(typbasetype, typtypmod), typbasetype, typtypmod
@@ -41,7 +33,30 @@ _LABELS = "SELECT oid, enumlabel::text FROM pg_enum WHERE enumtypid = ANY($1::oi
 Label = tuple[int, str]
 
 
-@dataclass(frozen=True, slots=True)
+class Spelling(Enum):
+    """How the texts of equal scalars can differ, with a pattern for the built-in types' names.
+
+    The first match counts. A type without one, such as a new one, cannot identify a row.
+    """
+
+    FIXED = r"""
+        boolean | smallint | integer | bigint | numeric\(.*\) | oid | pg_lsn | uuid | bytea
+        | text | name | "char" | character\ varying(\(\d+\))? | character\(\d+\)
+        | date | time(stamp)?(\(\d\))?\ with(out)?\ time\ zone | (int4|int8|date|ts|tstz)range
+        | inet | cidr | macaddr | "?bit"?(\ varying)?(\(\d+\))? | tsvector | tsquery | regconfig
+        | hstore | sparsevec(\(\d+\))? | int2vector | oidvector
+    """
+    CASE = "citext"
+    PADDING = "bpchar"
+    #: 1.0 and 1.00, or 0 and -0.
+    ZEROS = r"numeric | numrange | real | double\ precision | jsonb | (vector|halfvec)(\(\d+\))?"
+    #: 1 day and 24 hours.
+    UNITS = "interval.*"
+    #: One text at a time, which a rename changes. Enumerated types belong here too.
+    NAME = "reg(class|namespace|proc|procedure|role|type)"
+
+
+@dataclass(frozen=True)
 class DataType:
     """A type in one cluster. For a domain, all but `domain` and `rules` describe its base type."""
 
@@ -56,6 +71,8 @@ class DataType:
     domain: str = ""
     #: Its definition, in phrases that the other cluster's type must have too.
     rules: frozenset[str] = frozenset()
+    #: For `citext`, the server's mapping to lower case. Python's has other rules and letters.
+    lower_case: Mapping[int, int] = field(default_factory=dict, compare=False, repr=False)
 
     def walk(self) -> Iterator["DataType"]:
         """Yield the type, and all types within it."""
@@ -63,12 +80,34 @@ class DataType:
         for part in self.parts:
             yield from part.walk()
 
+    @cached_property
+    def element(self) -> "DataType | None":
+        """The type of an array's elements. A built-in one keeps the array's OID."""
+        if not self.name.endswith("[]"):
+            return None
+        return self.parts[0] if self.parts else replace(self, name=self.name.removesuffix("[]"))
+
+    def scalars(self) -> Iterator["DataType"]:
+        """Yield the types that remain when all arrays and rows are taken apart."""
+        return (it.element or it for it in self.walk() if not it.parts)
+
+    @cached_property
+    def spelling(self) -> Spelling | None:
+        """How the texts of this scalar type vary; `None` if that is unknown."""
+        if self.oid >= FIRST_USER_OID:
+            return Spelling.FIXED if self.labels is None else Spelling.NAME
+        name = self.name.removeprefix("public.")
+        return next((it for it in Spelling if re.fullmatch(it.value, name, re.VERBOSE)), None)
+
+    @cached_property
+    def has_fixed_text(self) -> bool:
+        """Whether equal values have equal texts, at all times."""
+        return all(it.spelling is Spelling.FIXED for it in self.scalars())
+
     @property
-    def has_one_spelling(self) -> bool:
-        """Whether equal values have equal texts."""
-        if self.oid < FIRST_USER_OID:
-            return _ONE_SPELLING.fullmatch(self.name) is not None
-        return all(it.has_one_spelling for it in self.parts)
+    def is_comparable(self) -> bool:
+        """Whether the link can tell from their texts that two values are equal."""
+        return all(it.spelling for it in self.scalars())
 
     @property
     def is_scalar(self) -> bool:
@@ -80,7 +119,8 @@ def describe(sql: Session, name: str, oid: int, typmod: int) -> DataType:
     """Return a type with its definition. Raises `Conflict` if it has just been dropped."""
     plain = DataType(name, oid, typmod)
     if oid < FIRST_USER_OID:
-        return plain
+        has_case = (plain.element or plain).spelling is Spelling.CASE
+        return replace(plain, lower_case=_lower_case(sql)) if has_case else plain
     if not (found := sql.run(_TYPE, oid)):
         raise Conflict(f"type {name} was dropped while the link inspected it")
     [(kind, relation, element, element_name, is_required, *base_type)] = found
@@ -99,6 +139,13 @@ def describe(sql: Session, name: str, oid: int, typmod: int) -> DataType:
         rules |= {f"the domain {name} with {check}" for (check,) in sql.run(_CHECKS, oid)}
         return replace(base, domain=name, rules=base.rules | rules)
     return replace(plain, parts=(describe(sql, element_name, element, -1),))
+
+
+@lru_cache(maxsize=2)  # A link has two sessions.
+def _lower_case(sql: Session) -> dict[int, int]:
+    letters = "".join(chr(it) for codes in _CASED for it in codes)
+    [(lowered,)] = sql.run("SELECT pg_catalog.lower($1::text)", letters)
+    return {ord(old): ord(new) for old, new in zip(letters, lowered, strict=True) if old != new}
 
 
 def read_labels(sql: Session, types: Iterable[int]) -> list[Label]:

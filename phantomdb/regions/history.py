@@ -11,7 +11,7 @@ from contextlib import closing
 
 from phantomdb.base.errors import PhantomError
 from phantomdb.feed import Gap, Window
-from phantomdb.regions import store
+from phantomdb.regions import spellings, store
 from phantomdb.regions.site import Site, remove_echoes
 from phantomdb.regions.spool import Entry, Spool
 from phantomdb.regions.tables import Table
@@ -56,7 +56,7 @@ class History:
         if applied.tables[0].is_reset:
             raise Gap(f"{store.APPLIED} at {self._site} was emptied")
         self.writes.add(self._site.entries(applied, link))
-        remove_echoes(self.writes, self._site.tables)
+        remove_echoes(self.writes, self._site)
         self._site.verify_labels()
         for name, key, at in self.rewrites.removals():
             self.writes.discard(name, [key], after, at)
@@ -110,5 +110,5 @@ def _entries(table: Table, window: Window) -> Iterator[Entry]:
             row and json.dumps({new: row[old] for old, new in names.items() if new})
             for row in (change.before, change.after)
         )
-        key = json.dumps([change.key[name] for name in former.key])
+        key = spellings.encode(table.key_types, (change.key[name] for name in former.key))
         yield table.name, key, before or None, after or None, change.ts

@@ -45,6 +45,8 @@ QUIET_S = 2.0
 RETRY_S = 1.0
 #: How long a start waits for a leader, or for the locks of a process that was cut off.
 START_S = 45.0
+#: The errors for an unknown table, schema, routine, and type or role.
+_UNKNOWN_NAME = ("42P01", "3F000", "42883", "42704")
 
 
 class Superseded(Refused):
@@ -165,6 +167,10 @@ class Link:
             for site in self._sites:
                 site.forget()
             error = Refused(f"the link's temporary file has failed: {error}", hint="See TMPDIR.")
+        if error.sqlstate in _UNKNOWN_NAME:
+            for site in self._sites:
+                if any(it.has_object_names for it in site.tables.values()):
+                    site.forget()  # Its spool may have a name from before a rename.
         if not _is_transient(error):
             self._set_state("paused", f"{error.message}. {error.hint}".strip())
         elif is_lasting:

@@ -8,7 +8,7 @@ after the round is judged first, and then made valid:
 - A row whose parent is gone is removed, or gets NULL if its foreign key says so.
 
 Repairs only delete or set NULL, so they end. They count as this cluster's own writes, and travel.
-The rows are then written in an order that no constraint rejects, and in which nothing cascades.
+The rows are then written in an order that no constraint rejects, and in which no delete cascades.
 """
 
 import json
@@ -18,11 +18,11 @@ from contextlib import suppress
 from graphlib import CycleError, TopologicalSorter
 
 from phantomdb.base.errors import Conflict
-from phantomdb.regions import writes
+from phantomdb.regions import spellings, writes
 from phantomdb.regions.constraints import ForeignKey, Unique
 from phantomdb.regions.resolution import Encoded
 from phantomdb.regions.session import Session
-from phantomdb.regions.tables import Table
+from phantomdb.regions.tables import TABLES_MAX, CannotConverge, Table
 from phantomdb.regions.writes import Write, batches
 
 #: A row's table and key.
@@ -56,6 +56,7 @@ class Repairer:
         while removed := self._remove_duplicates():
             self._repair_orphans(removed)
         self._write()
+        self._restore_spellings()
 
     def _parents(self, name: str, row: Encoded | None) -> Iterator[tuple[Place, ForeignKey]]:
         table = self._tables[name]
@@ -64,7 +65,8 @@ class Repairer:
             return
         for key in keys:
             if None not in (referenced := [values[column] for column in key.columns]):
-                yield (key.parent, json.dumps(referenced)), key
+                types = self._tables[key.parent].key_types
+                yield (key.parent, spellings.encode(types, referenced)), key
 
     def _note_parents(self, place: Place) -> None:
         for parent, key in self._parents(place[0], self.rows[place].result):
@@ -98,7 +100,7 @@ class Repairer:
         for name, keys in _by_table(parents).items():
             for key in (it for it in self._tables[name].foreign_keys if it.parent == name):
                 child = self._tables[key.child]
-                types = [self._tables[name].type_of(it) for it in self._tables[name].key]
+                types = self._tables[name].key_types
                 for batch in batches(keys):
                     found = writes.lock_referring(self._sql, child, key.columns, types, batch)
                     for own, row in found.items():
@@ -117,7 +119,8 @@ class Repairer:
             for index in table.uniques:
                 for rivals in self._rivals(table, index, keys):
                     winner = min(rivals, key=table.sort_key)
-                    shown = json.dumps(table.decode_key(winner), ensure_ascii=False)
+                    written = table.written_key(winner, rivals[winner])
+                    shown = json.dumps(table.decode_key(written), ensure_ascii=False)
                     why = f"the row {shown} has the same value in {index.name}"
                     losers |= {(name, it): (row, why) for it, row in rivals.items() if it != winner}
         for name, keys in _by_table(it for it in losers if it not in self.rows).items():
@@ -167,6 +170,32 @@ class Repairer:
             for of, keys in _by_table(left).items()
         ]
         writes.write_at_once(self._sql, rest)
+
+    def _restore_spellings(self) -> None:
+        """Write those rows again that ON UPDATE CASCADE has given a parent's new spelling."""
+        results = {place: it.result for place, it in self.rows.items() if it.result}
+        if not any(self._is_respelled(place) for place in results):
+            return
+        # A cascade passes through keys, so each pass settles at least one more level of them.
+        for _ in range(TABLES_MAX + 1):
+            is_settled = True
+            for name, keys in _by_table(results).items():
+                table = self._tables[name]
+                for batch in batches((self.rows[name, it] for it in keys), Write.size):
+                    found = writes.lock(self._sql, table, [it.key for it in batch])
+                    rows = (Write(key, row, results[name, key]) for key, row in found.items())
+                    if changed := [it for it in rows if it.current != it.result]:
+                        writes.write(self._sql, table, changed)
+                        is_settled = False
+            if is_settled:
+                return
+        hint = "Drop ON UPDATE CASCADE from one of the foreign keys."
+        raise CannotConverge("a key's new spelling cascades in a cycle of primary keys", hint=hint)
+
+    def _is_respelled(self, place: Place) -> bool:
+        table, row = self._tables[place[0]], self.rows[place]
+        old, new = (table.written_key(row.key, it) for it in (row.current, row.result))
+        return row.current is not None and old != new
 
     def _dependencies(self) -> Iterator[tuple[Place, Place]]:
         """Yield pairs of a row and another that must be written before it."""

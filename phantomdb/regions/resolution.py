@@ -15,7 +15,7 @@ from dataclasses import dataclass
 from enum import Enum, auto
 from typing import Any, NamedTuple
 
-#: A row or a key: the JSON array of its values as text. Equal rows have equal strings.
+#: A row or a key: the JSON array of its values as text. A key is in normal form (`spellings`).
 Encoded = str
 
 

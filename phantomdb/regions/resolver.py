@@ -55,10 +55,9 @@ def merge(
     """Merge a row's versions: the base, the earlier and the later one. Raises `ResolverFailed`."""
     texts = [table.decode(it) for it in versions]
     base, earlier, later = (it and _values(table, it) for it in texts)
+    written = table.decode_key(table.written_key(key, *reversed(versions)))
     try:
-        merged = resolver(
-            Conflict(table.name, _values(table, table.decode_key(key)), base, earlier, later)
-        )
+        merged = resolver(Conflict(table.name, _values(table, written), base, earlier, later))
         check_ran(merged, "the resolver")
         if merged is None:
             return None

@@ -5,7 +5,7 @@ The feed also shows the rows that the link has written. Those echoes are recogni
 """
 
 import json
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import replace
 from typing import Self
@@ -14,7 +14,7 @@ from phantomdb.base.errors import Conflict, Refused
 from phantomdb.base.world import Address
 from phantomdb.client.admin import Admin
 from phantomdb.feed import Gap, Source, Window
-from phantomdb.regions import datatypes, store, tables
+from phantomdb.regions import datatypes, renames, store, tables
 from phantomdb.regions.session import Session
 from phantomdb.regions.spool import Entry, Spool
 from phantomdb.regions.tables import Table
@@ -154,7 +154,7 @@ class Site:
                 raise Altered(f"{altered} at {self} was altered")
             self.spool.add(self.entries(window, link))
         self.verify_labels()
-        remove_echoes(self.spool, self.tables)
+        remove_echoes(self.spool, self)
         self._altered_at = {it.name: it.altered for it in window.tables}
         self.frontier = max(window.upto, self.frontier)
 
@@ -189,14 +189,14 @@ class Site:
                 yield store.APPLIED, str(change.key["part"]), None, change.after["keys"], change.ts
 
 
-def remove_echoes(spool: Spool, linked: Mapping[str, Table]) -> None:
+def remove_echoes(spool: Spool, site: Site) -> None:
     """Remove the link's records from a spool, with the changes that they name."""
     while record := spool.pop(store.APPLIED):
         applied = store.Applied(*json.loads(record.after or ""))
         echoes, deletions = applied.echoes, applied.deletions
-        if applied.labels and (table := linked.get(applied.table)):
-            echoes = table.relabel_keys(echoes, applied.labels)
-            deletions = table.relabel_keys(deletions, applied.labels)
+        if table := site.tables.get(applied.table):
+            echoes = renames.present_keys(site.sql, table, echoes, applied.oids or {})
+            deletions = renames.present_keys(site.sql, table, deletions, applied.oids or {})
         # This also drops a row that was inserted and deleted just before the link inserted it.
         spool.discard(applied.table, echoes, applied.upto, record.ts)
         for key in deletions:

@@ -49,8 +49,15 @@ class Spool:
         yield from self._db.execute("SELECT name, key, ts FROM change WHERE after IS NULL")
 
     def add(self, changes: Iterable[Entry]) -> None:
-        """Add changes. Repeats are ignored, so a read that has failed can start over."""
-        self._db.executemany("INSERT OR IGNORE INTO change VALUES (?, ?, ?, ?, ?)", changes)
+        """Add changes. Repeats are ignored, so a read that has failed can start over.
+
+        The feed shows a key's new spelling as a delete and an insert, which become one update.
+        """
+        self._db.executemany(
+            "INSERT INTO change VALUES (?, ?, ?, ?, ?) ON CONFLICT (name, key, ts) DO UPDATE SET"
+            " before = coalesce(before, excluded.before), after = coalesce(after, excluded.after)",
+            changes,
+        )
 
     def discard(self, table: str, keys: Iterable[Encoded], after: int, upto: int) -> None:
         """Remove the changes of some rows in the window (after, upto]."""

@@ -125,8 +125,8 @@ class Applied(NamedTuple):
     echoes: list[Encoded]
     #: Absent rows that a resolver or a repair has left absent. The feed shows no change for them.
     deletions: list[Encoded]
-    #: The table's `key_labels`, if it has any, since the feed shows rows with the newest labels.
-    labels: list[dict[str, int]] | None = None
+    #: The result of `renames.oids_in` for these keys, unless it is empty.
+    oids: dict[str, dict[str, int]] | None = None
 
 
 class ConflictRecord(NamedTuple):
@@ -218,7 +218,7 @@ def record_applied(sql: Session, name: str, part: int, applied: Applied) -> None
     sql.run(
         "INSERT INTO phantom_region.applied VALUES ($1, $2, $3)"
         " ON CONFLICT (link, part) DO UPDATE SET keys = excluded.keys",
-        *(name, part, json.dumps(applied if applied.labels else applied[:-1])),
+        *(name, part, json.dumps(applied if applied.oids else applied[:-1])),
     )
 
 

@@ -1,6 +1,6 @@
 """Inspects the linked tables, and refuses those that cannot converge.
 
-Rows are replicated one by one. So a key must have one spelling, whatever one cluster accepts the
+Rows are replicated one by one. So a key must have a normal form, whatever one cluster accepts the
 other must accept too, and only a link that repairs can have constraints that span rows.
 """
 
@@ -15,16 +15,16 @@ from typing import Any
 
 from phantomdb.base.errors import Refused
 from phantomdb.base.quoting import quote_identifier
-from phantomdb.regions import constraints, datatypes
+from phantomdb.regions import constraints, datatypes, spellings
 from phantomdb.regions.constraints import ForeignKey, Obstacle, Unique
-from phantomdb.regions.datatypes import DataType
+from phantomdb.regions.datatypes import DataType, Spelling
 from phantomdb.regions.resolution import Encoded
 from phantomdb.regions.session import Session
 
 TABLES_MAX = 100
 #: These names alone mean a length of 1.
 _UNBOUNDED = {"character": "bpchar", "bit": "varbit"}
-_NUMBER = re.compile(r"smallint|integer|bigint|numeric\(.*\)")
+_NUMBER = re.compile(r"smallint|integer|bigint|numeric(\(.*\))?|real|double precision")
 _NEXTVAL = re.compile(r"nextval\('((?:[^']|'')+)'")
 _RELATION = """
     SELECT c.oid, quote_ident(n.nspname) || '.' || quote_ident(c.relname), c.relkind::text, nspname
@@ -113,6 +113,17 @@ class Table:
         types = (it for column in self.columns for it in column.type.walk())
         return {it.oid: it for it in types if it.labels is not None}
 
+    @property
+    def has_object_names(self) -> bool:
+        """Whether a column has values of `regclass` or a similar type."""
+        scalars = (it for column in self.columns for it in column.type.scalars())
+        return any(it.spelling is Spelling.NAME and it.labels is None for it in scalars)
+
+    @cached_property
+    def key_types(self) -> tuple[DataType, ...]:
+        """The types of the key's columns."""
+        return tuple(map(self.type_of, self.key))
+
     def type_of(self, name: str) -> DataType:
         """Return the type of a column."""
         return next(it.type for it in self.columns if it.name == name)
@@ -121,10 +132,11 @@ class Table:
         """Return a sort key that orders numbers by value, and other types by their texts."""
         texts = self.decode_key(key).items()
         is_number = _NUMBER.fullmatch
-        return [
+        values: list[Decimal | str] = [
             Decimal(it.replace("NaN", "Inf")) if is_number(self.type_of(of).name) else it
             for of, it in texts
         ]
+        return [*values, key]  # The texts put NaN after Infinity.
 
     @cached_property
     def stored(self) -> tuple[Column, ...]:
@@ -138,17 +150,24 @@ class Table:
 
     @cached_property
     def assignable(self) -> tuple[str, ...]:
-        """The names of the columns that an update of a row sets."""
+        """The names of the columns that an update sets. An equal key may have another text."""
         own = (it for it in self.stored if not it.is_always_identity)
-        return tuple(it.name for it in own if it.name not in self.key)
+        return tuple(it.name for it in own if it.name not in self.key or not it.type.has_fixed_text)
 
     def encode(self, row: Mapping[str, str | None] | None) -> Encoded | None:
         """Encode a row of the change feed."""
         return None if row is None else json.dumps([row[name] for name in self.names])
 
     def encode_key(self, row: Mapping[str, str | None]) -> Encoded:
-        """Encode the key of a row."""
-        return json.dumps([row[name] for name in self.key])
+        """Encode the key of a row, in normal form."""
+        return spellings.encode(self.key_types, (row[name] for name in self.key))
+
+    def written_key(self, key: Encoded, *versions: Encoded | None) -> Encoded:
+        """Return a key with the texts of the first version of its row that exists."""
+        if all(it.has_fixed_text for it in self.key_types):
+            return key
+        row = self.decode(next(filter(None, versions), None))
+        return json.dumps([row[name] for name in self.key]) if row else key
 
     def decode(self, row: Encoded | None) -> dict[str, str | None] | None:
         """Return a row's texts by column."""
@@ -157,19 +176,6 @@ class Table:
     def decode_key(self, key: Encoded) -> dict[str, str]:
         """Return a key's texts by column."""
         return dict(zip(self.key, json.loads(key), strict=True))
-
-    def key_labels(self) -> list[dict[str, int]]:
-        """Return the OIDs of the labels of each key column, by their texts."""
-        return [{text: oid for oid, text in self.type_of(it).labels or ()} for it in self.key]
-
-    def relabel_keys(self, keys: list[Encoded], former: list[dict[str, int]]) -> list[Encoded]:
-        """Return keys with the present labels. `former` is `key_labels` as of their encoding."""
-        present = {oid: text for it in self.enums.values() for oid, text in it.labels or ()}
-        renames = [{text: present.get(oid, text) for text, oid in it.items()} for it in former]
-        return [
-            json.dumps([new.get(it, it) for new, it in zip(renames, json.loads(key), strict=True)])
-            for key in keys
-        ]
 
 
 def inspect(sql: Session, where: str, name: str, *, repairs: bool = False) -> Table:
@@ -190,7 +196,7 @@ def inspect(sql: Session, where: str, name: str, *, repairs: bool = False) -> Ta
         tuple(constraints.uniques(sql, oid, numbers)),
     )
     for reason, hint in (
-        *_key_obstacles([by_number[it] for it in numbers]),
+        *_key_obstacles(sql, name, [by_number[it] for it in numbers]),
         *constraints.obstacles(*spanning, repairs=repairs),
     ):
         raise CannotConverge(f"{name} at {where} cannot converge: {reason}", hint=hint)
@@ -213,7 +219,7 @@ def _column(sql: Session, *row: Any) -> Column:
     return Column(name, described, is_required, is_generated, number, identity == "a")
 
 
-def _key_obstacles(key: Sequence[Column]) -> Iterator[Obstacle]:
+def _key_obstacles(sql: Session, table: str, key: Sequence[Column]) -> Iterator[Obstacle]:
     """Yield the reasons why a primary key cannot be linked, each with a hint."""
     if not key:
         yield "it has no primary key, so its rows cannot be matched", "Add a primary key."
@@ -222,11 +228,17 @@ def _key_obstacles(key: Sequence[Column]) -> Iterator[Obstacle]:
         hint = "Use an integer, text, uuid, time or numeric(p, s) column."
         if column.is_generated:
             yield f"{shown} is generated", "Use a key of ordinary columns."
-        if not column.type.has_one_spelling:
-            yield f"equal values of {shown} {column.type.name} can be written differently", hint
-        # `relabel_keys` cannot follow the rename of such a label.
-        if column.type.parts and any(it.labels is not None for it in column.type.walk()):
-            yield f"{shown} has an enumerated type within {column.type.name}", hint
+        if not column.type.is_comparable:
+            yield f"the link cannot compare the values of {shown} {column.type.name}", hint
+        # `a & (b & c)` and `(a & b) & c` differ, but have one text.
+        if any(it.name == "tsquery" for it in column.type.scalars()):
+            own = quote_identifier(column.name)
+            reread = f"{own}::text::{column.type.name}"
+            for (text,) in sql.texts(f"SELECT {own} FROM {table} WHERE {own} <> {reread} LIMIT 1"):
+                yield (
+                    f"{shown} has a value whose text, {text}, reads as another value",
+                    f"Run `UPDATE {table} SET {own} = {reread} WHERE {own} <> {reread}`.",
+                )
 
 
 def _series(sql: Session, sequence: str) -> Series:

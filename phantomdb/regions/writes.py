@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from typing import Any, TypeVar
 
 from phantomdb.base.quoting import quote_identifier
+from phantomdb.regions import spellings
 from phantomdb.regions.constraints import Unique
 from phantomdb.regions.datatypes import DataType
 from phantomdb.regions.resolution import Encoded
@@ -80,7 +81,7 @@ class _Arrays:
 
     def keys(self, table: Table, keys: Sequence[Encoded]) -> str:
         """Return a condition for the rows of `t` with these keys."""
-        return self.matching(table.key, [table.type_of(it) for it in table.key], keys)
+        return self.matching(table.key, table.key_types, keys)
 
 
 def _any_of(expression: str, of: DataType, texts: str) -> str:
@@ -116,7 +117,7 @@ def _locked(sql: Session, table: Table, clauses: str, arrays: _Arrays) -> dict[E
 
 
 def _key_of(table: Table, row: Texts) -> Encoded:
-    return json.dumps([row[table.names.index(name)] for name in table.key])
+    return spellings.encode(table.key_types, (row[table.names.index(name)] for name in table.key))
 
 
 def index_values(
@@ -128,7 +129,7 @@ def index_values(
     query = f"SELECT {column_list(table.key)}, {_as_texts(index)} FROM ({source}) t"
     for row in sql.texts(f"{query} WHERE {index.condition}", *arrays.values):
         if None not in row:
-            yield json.dumps(row[:count]), json.dumps(row[count:])
+            yield spellings.encode(table.key_types, row[:count]), _value_of(index, row[count:])
 
 
 def index_holders(
@@ -140,8 +141,12 @@ def index_holders(
     conditions = [index.condition, *(_any_of(it, of, array) for (it, of), array in parts)]
     query = f"SELECT {column_list(table.names)}, {_as_texts(index)} FROM {table.name}"
     for row in sql.texts(f"{query} WHERE ({') AND ('.join(conditions)})", *arrays.values):
-        if (value := json.dumps(row[count:])) in wanted:
+        if (value := _value_of(index, row[count:])) in wanted:
             yield _key_of(table, row), json.dumps(row[:count]), value
+
+
+def _value_of(index: Unique, texts: Texts) -> Encoded:
+    return spellings.encode((of for _, of in index.expressions), texts)
 
 
 def _as_texts(index: Unique) -> str:

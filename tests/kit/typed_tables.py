@@ -47,7 +47,6 @@ SPELLINGS = {
     "interval day to second(1)": ("1 day", "24 hours"),
     "jsonb": ("[7.0]", "[7.00]"),
     "numrange": ("[1,7.0)", "[1,7.00)"),
-    "tsquery": ("b", "b:A"),
     "vector": ("[0,7]", "[-0,7]"),
     "vector(2)": ("[0,7]", "[-0,7]"),
     "halfvec": ("[0,7]", "[-0,7]"),

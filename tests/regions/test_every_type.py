@@ -9,18 +9,14 @@ from kit import pg_tools
 from kit import typed_tables as typed
 from kit.backups import COMMAND_S, apply_lines, back_up, restored
 from kit.databases import Database, fresh_database
-from kit.edge_values import ENUM
 from kit.regions import linked, wait_for
 
 from phantomdb.client.admin import Admin
 from phantomdb.feed import Source
 from phantomdb.feed.lines import lines
 from phantomdb.regions.site import Site
-from phantomdb.regions.tables import CannotConverge
 
 BASES = sorted(typed.SAMPLES)
-#: The types whose texts are the names of objects, which can be renamed.
-NAMES = ("regclass", "regnamespace", "regproc", "regprocedure", "regrole", "regtype")
 
 
 def in_groups(size):
@@ -73,23 +69,29 @@ def test_a_copy_that_follows_the_feed_equals_the_tables(pair, bases):
             assert [it.type_oid for it in table.columns] == [it.type_code for it in described]
 
 
-def is_refused_as_key(form):
-    has_inner_label = form.base == ENUM and form.kind in ("array", "row")
-    return bool(form.spellings) or form.base in NAMES or has_inner_label
+@pytest.mark.slow
+@in_groups(4)
+def test_keys_have_one_normal_form_if_and_only_if_they_are_equal(pair, bases):
+    with created(pair[0], bases) as db, closing(Site(Admin(pair[0].admin), "typed", None)) as site:
+        for form in (it for base in bases for it in typed.key_forms(base)):
+            [table] = site.inspect([form.key_table])
+            values = f"SELECT c::{form.type} AS k FROM unnest($1::text[]) a(c)"
+            ranked = f"SELECT k, rank() OVER (ORDER BY k) FROM ({values}) v"
+            ranks = {}
+            for text, rank in site.sql.texts(ranked, [*form.samples, *form.spellings]):
+                [normal] = json.loads(table.encode_key({"k": text}))
+                assert ranks.setdefault(normal, rank) == rank, (form.type, text)
+                sides = (f"{typed.literal(it)}::{form.type}" for it in (text, normal))
+                assert db.execute(f"SELECT {' = '.join(sides)}").fetchone()[0], (text, normal)
+            assert len(ranks) == len(set(ranks.values())), ranks
 
 
 @pytest.mark.slow
 @in_groups(4)  # The cost of inspecting a table grows with the catalog.
-def test_a_link_carries_every_value_and_carries_or_refuses_every_key(pair, tmp_path, bases):
-    keys = [it for base in bases for it in typed.key_forms(base)]
-    refused = [it.key_table for it in keys if is_refused_as_key(it)]
-    names = [it for it in tables_of(bases) if it not in refused]
+def test_a_link_carries_every_value_and_every_key(pair, tmp_path, bases):
+    names = tables_of(bases)
     with ExitStack() as stack:
         eu, us = (stack.enter_context(created(node, bases)) for node in pair)
-        site = stack.enter_context(closing(Site(Admin(pair[0].admin), "typed", None)))
-        for name in refused:
-            with pytest.raises(CannotConverge, match='its key column "k"'):
-                site.inspect([name])
         link = stack.enter_context(linked("typed", pair, ",".join(names), tmp_path))
 
         def arrives(source, target):

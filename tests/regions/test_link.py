@@ -174,7 +174,7 @@ def test_a_resolver_merges_rows_and_its_failures_fall_back_to_the_later_write(pa
         ("(k int PRIMARY KEY); CREATE TABLE child (k int REFERENCES t)", None, "child_k_fkey"),
         ("(k serial PRIMARY KEY)", None, "INCREMENT 2 RESTART 3"),
         ("(k int GENERATED ALWAYS AS IDENTITY PRIMARY KEY)", None, "the same value"),
-        ("(k numeric PRIMARY KEY)", None, "written differently"),
+        ("(k tsquery PRIMARY KEY); INSERT INTO t VALUES ('a & (b & c)')", None, "another value"),
         ("(k int PRIMARY KEY)", "(k bigint PRIMARY KEY)", 'the column "k"'),
         ("(k int PRIMARY KEY CHECK (k > 0))", "(k int PRIMARY KEY)", "CHECK"),
         ("(k int PRIMARY KEY)", "(k int PRIMARY KEY); DROP TABLE t", "does not exist"),

@@ -237,7 +237,6 @@ def test_random_writes_in_both_clusters_converge(shop, seed):
 @pytest.mark.parametrize(
     ("definition", "words"),
     [
-        ("(id int PRIMARY KEY, v numeric UNIQUE)", "can be written differently"),
         ("(id int PRIMARY KEY, v int UNIQUE NULLS NOT DISTINCT)", "NULLS NOT DISTINCT"),
         ("(id int PRIMARY KEY, v int UNIQUE, w int REFERENCES {s}.t (v))", "other columns"),
         ("(id int PRIMARY KEY, up int REFERENCES {s}.unlinked)", "unlinked"),

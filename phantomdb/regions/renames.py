@@ -1,0 +1,77 @@
+"""Follows the renames of the labels and objects that keys name, as enums and `regclass` do.
+
+The feed shows old rows with the newest names. So a stored list of keys has the OIDs of its names.
+"""
+
+import json
+from collections import defaultdict
+from collections.abc import Callable, Iterable
+
+from phantomdb.regions.datatypes import DataType, Spelling
+from phantomdb.regions.resolution import Encoded
+from phantomdb.regions.session import Session
+from phantomdb.regions.spellings import map_scalars
+from phantomdb.regions.tables import Table
+
+#: For each type, the OIDs of some of its values by their texts.
+Oids = dict[str, dict[str, int]]
+
+
+def oids_in(sql: Session, table: Table, keys: Iterable[Encoded]) -> Oids:
+    """Return the OIDs of the names in some keys."""
+    texts: defaultdict[str, set[str]] = defaultdict(set)
+
+    def note(of: DataType, text: str) -> str:
+        texts[_type_id(of)].add(text)
+        return text
+
+    if not (types := _named_types(table)):
+        return {}
+    for key in keys:
+        _map_key(table, key, note)
+
+    oids: Oids = {}
+    for type_id, of in types.items():
+        if of.labels is None:
+            query = f"SELECT c, c::{of.name}::oid FROM unnest($1::text[]) a(c)"
+            oids[type_id] = dict(sql.run(query, sorted(texts[type_id])))
+        else:
+            oids[type_id] = {text: oid for oid, text in of.labels if text in texts[type_id]}
+    return oids
+
+
+def present_keys(sql: Session, table: Table, keys: list[Encoded], oids: Oids) -> list[Encoded]:
+    """Return stored keys with the present names, and in normal form."""
+    if not keys or all(it.has_fixed_text for it in table.key_types):
+        return keys
+    renames: dict[tuple[str, str], str] = {}
+    for type_id, of in _named_types(table).items():
+        if former := oids.get(type_id):
+            query = f"SELECT c::oid, c::oid::{of.name}::text FROM unnest($1::text[]) a(c)"
+            present = dict(of.labels or sql.run(query, [*map(str, former.values())]))
+            renames |= {(type_id, text): present.get(oid, text) for text, oid in former.items()}
+
+    def rename(of: DataType, text: str) -> str:
+        return renames.get((_type_id(of), text), text)
+
+    # A new copy also reads the keys from before a change of the primary key.
+    fitting = (it for it in keys if len(json.loads(it)) == len(table.key))
+    return [table.encode_key(_map_key(table, it, rename)) for it in fitting]
+
+
+def _map_key(table: Table, key: Encoded, change: Callable[[DataType, str], str]) -> dict[str, str]:
+    columns = zip(table.key, table.key_types, json.loads(key), strict=True)
+    return {
+        name: text if of.has_fixed_text else map_scalars(of, text, change)
+        for name, of, text in columns
+    }
+
+
+def _named_types(table: Table) -> dict[str, DataType]:
+    scalars = (it for of in table.key_types for it in of.scalars())
+    return {_type_id(it): it for it in scalars if it.spelling is Spelling.NAME}
+
+
+def _type_id(of: DataType) -> str:
+    """Identify a scalar type. Unlike a built-in type, an enum can be renamed."""
+    return of.name if of.labels is None else str(of.oid)
