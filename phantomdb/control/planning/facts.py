@@ -61,6 +61,8 @@ class Facts:
     listing: frozenset[int] = frozenset()
     #: The aggregates `min` and `max`.
     extremes: frozenset[int] = frozenset()
+    #: The distances by which a vector index can order rows.
+    distances: frozenset[int] = frozenset()
 
     def is_volatile(self, expr: Expr) -> bool:
         """Whether an expression is itself a call of a volatile function."""

@@ -20,8 +20,6 @@ LOCAL_ROWS_MIN = 50_000
 TASKS_MAX = 256
 #: With more than two tasks, the split rows outnumber the repeated ones at least by this factor.
 _SPLIT_PER_REPEATED = 4
-#: The functions of `<->`, `<#>` and `<=>` for `vector` and `halfvec`, which an index orders by.
-_DISTANCES = frozenset({9410, 9411, 9412, 9470, 9471, 9472})
 
 
 @dataclass(frozen=True, slots=True)
@@ -148,7 +146,7 @@ def _ends_early(query: Query, facts: Facts) -> bool:
     if query.grouping or not query.limit:
         return False
     key = bare(query.targets[query.sort[0][0]].expr) if query.sort else None
-    if key and key.tag == Tag.CALL and key.head[0] in _DISTANCES:
+    if key and key.tag == Tag.CALL and key.head[0] in facts.distances:
         key = next((it for it in map(bare, key.operands) if it.column), None)
     first = key.column if key else None
     match query.items:

@@ -1,6 +1,9 @@
 //! The aggregates, under PostgreSQL's OIDs.
 
-use phantom_types::TypeId;
+use std::sync::LazyLock;
+
+use phantom_types::catalog::{Builtin, Implemented, builtin};
+use phantom_types::{Addition, TypeId};
 
 /// The computation of an aggregate, independent of its argument's width.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -98,6 +101,11 @@ pub enum Regression {
 }
 
 impl Function {
+    /// The type of the collected values, for a list aggregate whose result type is `ty`.
+    pub(crate) fn element(self, ty: TypeId) -> TypeId {
+        if self == Self::Arrays { ty } else { ty.element().unwrap_or(ty) }
+    }
+
     /// Whether the result depends on the order of the rows.
     pub fn shows_order(self) -> bool {
         matches!(
@@ -108,177 +116,147 @@ impl Function {
 }
 
 /// A row of `pg_aggregate` and its `pg_proc`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Aggregate {
-    /// `oid`
-    pub oid: u32,
-    /// `proname`
-    pub name: &'static str,
-    /// `proargtypes`; `count(*)` has none.
-    pub args: &'static [TypeId],
-    /// `prorettype`
-    pub ret: TypeId,
-    /// Its computation.
-    pub function: Function,
-}
-
-impl Aggregate {
-    /// The type of the collected values, for a list aggregate whose result type is `ty`.
-    pub(crate) fn element(&self, ty: TypeId) -> TypeId {
-        if self.function == Function::Arrays { ty } else { ty.element().unwrap_or(ty) }
-    }
-}
-
-const fn row(
-    oid: u32,
-    name: &'static str,
-    args: &'static [TypeId],
-    (ret, function): (TypeId, Function),
-) -> Aggregate {
-    Aggregate { oid, name, args, ret, function }
-}
+pub type Aggregate = Implemented<Function>;
 
 use Function as F;
 use Regression as R;
-use TypeId as T;
 
 const VAR_SAMP: F = F::Spread(Spread { is_sample: true, is_root: false });
 const VAR_POP: F = F::Spread(Spread { is_sample: false, is_root: false });
 const STDDEV_SAMP: F = F::Spread(Spread { is_sample: true, is_root: true });
 const STDDEV_POP: F = F::Spread(Spread { is_sample: false, is_root: true });
 
-/// The dependent variable, and the independent one.
-const PAIR: &[T] = &[T::FLOAT8, T::FLOAT8];
+/// All aggregates, sorted by OID.
+pub static AGGREGATES: LazyLock<Vec<Aggregate>> = LazyLock::new(|| Aggregate::table(DEFINITIONS));
 
-/// All aggregates, by OID.
-#[rustfmt::skip] // A line a row.
-pub static AGGREGATES: &[Aggregate] = &[
-    row(2050, "max", &[T::ANYARRAY], (T::ANYARRAY, F::Max)),
-    row(2051, "min", &[T::ANYARRAY], (T::ANYARRAY, F::Min)),
-    row(2100, "avg", &[T::INT8], (T::NUMERIC, F::AverageIntegers)),
-    row(2101, "avg", &[T::INT4], (T::NUMERIC, F::AverageIntegers)),
-    row(2102, "avg", &[T::INT2], (T::NUMERIC, F::AverageIntegers)),
-    row(2103, "avg", &[T::NUMERIC], (T::NUMERIC, F::AverageNumerics)),
-    row(2104, "avg", &[T::FLOAT4], (T::FLOAT8, F::AverageFloats)),
-    row(2105, "avg", &[T::FLOAT8], (T::FLOAT8, F::AverageFloats)),
-    row(2106, "avg", &[T::INTERVAL], (T::INTERVAL, F::AverageLengths)),
-    row(2107, "sum", &[T::INT8], (T::NUMERIC, F::SumIntegers)),
-    row(2108, "sum", &[T::INT4], (T::INT8, F::SumIntegers)),
-    row(2109, "sum", &[T::INT2], (T::INT8, F::SumIntegers)),
-    row(2110, "sum", &[T::FLOAT4], (T::FLOAT4, F::SumFloats)),
-    row(2111, "sum", &[T::FLOAT8], (T::FLOAT8, F::SumFloats)),
-    row(2113, "sum", &[T::INTERVAL], (T::INTERVAL, F::SumLengths)),
-    row(2114, "sum", &[T::NUMERIC], (T::NUMERIC, F::SumNumerics)),
-    row(2115, "max", &[T::INT8], (T::INT8, F::Max)),
-    row(2116, "max", &[T::INT4], (T::INT4, F::Max)),
-    row(2117, "max", &[T::INT2], (T::INT2, F::Max)),
-    row(2118, "max", &[T::OID], (T::OID, F::Max)),
-    row(2119, "max", &[T::FLOAT4], (T::FLOAT4, F::Max)),
-    row(2120, "max", &[T::FLOAT8], (T::FLOAT8, F::Max)),
-    row(2122, "max", &[T::DATE], (T::DATE, F::Max)),
-    row(2123, "max", &[T::TIME], (T::TIME, F::Max)),
-    row(2126, "max", &[T::TIMESTAMP], (T::TIMESTAMP, F::Max)),
-    row(2127, "max", &[T::TIMESTAMPTZ], (T::TIMESTAMPTZ, F::Max)),
-    row(2128, "max", &[T::INTERVAL], (T::INTERVAL, F::Max)),
-    row(2129, "max", &[T::TEXT], (T::TEXT, F::Max)),
-    row(2130, "max", &[T::NUMERIC], (T::NUMERIC, F::Max)),
-    row(2131, "min", &[T::INT8], (T::INT8, F::Min)),
-    row(2132, "min", &[T::INT4], (T::INT4, F::Min)),
-    row(2133, "min", &[T::INT2], (T::INT2, F::Min)),
-    row(2134, "min", &[T::OID], (T::OID, F::Min)),
-    row(2135, "min", &[T::FLOAT4], (T::FLOAT4, F::Min)),
-    row(2136, "min", &[T::FLOAT8], (T::FLOAT8, F::Min)),
-    row(2138, "min", &[T::DATE], (T::DATE, F::Min)),
-    row(2139, "min", &[T::TIME], (T::TIME, F::Min)),
-    row(2142, "min", &[T::TIMESTAMP], (T::TIMESTAMP, F::Min)),
-    row(2143, "min", &[T::TIMESTAMPTZ], (T::TIMESTAMPTZ, F::Min)),
-    row(2144, "min", &[T::INTERVAL], (T::INTERVAL, F::Min)),
-    row(2145, "min", &[T::TEXT], (T::TEXT, F::Min)),
-    row(2146, "min", &[T::NUMERIC], (T::NUMERIC, F::Min)),
-    row(2147, "count", &[T::ANY], (T::INT8, F::Count)),
-    row(2148, "variance", &[T::INT8], (T::NUMERIC, VAR_SAMP)),
-    row(2149, "variance", &[T::INT4], (T::NUMERIC, VAR_SAMP)),
-    row(2150, "variance", &[T::INT2], (T::NUMERIC, VAR_SAMP)),
-    row(2151, "variance", &[T::FLOAT4], (T::FLOAT8, VAR_SAMP)),
-    row(2152, "variance", &[T::FLOAT8], (T::FLOAT8, VAR_SAMP)),
-    row(2153, "variance", &[T::NUMERIC], (T::NUMERIC, VAR_SAMP)),
-    row(2154, "stddev", &[T::INT8], (T::NUMERIC, STDDEV_SAMP)),
-    row(2155, "stddev", &[T::INT4], (T::NUMERIC, STDDEV_SAMP)),
-    row(2156, "stddev", &[T::INT2], (T::NUMERIC, STDDEV_SAMP)),
-    row(2157, "stddev", &[T::FLOAT4], (T::FLOAT8, STDDEV_SAMP)),
-    row(2158, "stddev", &[T::FLOAT8], (T::FLOAT8, STDDEV_SAMP)),
-    row(2159, "stddev", &[T::NUMERIC], (T::NUMERIC, STDDEV_SAMP)),
-    row(2236, "bit_and", &[T::INT2], (T::INT2, F::BitAnd)),
-    row(2237, "bit_or", &[T::INT2], (T::INT2, F::BitOr)),
-    row(2238, "bit_and", &[T::INT4], (T::INT4, F::BitAnd)),
-    row(2239, "bit_or", &[T::INT4], (T::INT4, F::BitOr)),
-    row(2240, "bit_and", &[T::INT8], (T::INT8, F::BitAnd)),
-    row(2241, "bit_or", &[T::INT8], (T::INT8, F::BitOr)),
-    row(2244, "max", &[T::BPCHAR], (T::BPCHAR, F::Max)),
-    row(2245, "min", &[T::BPCHAR], (T::BPCHAR, F::Min)),
-    row(2335, "array_agg", &[T::ANYNONARRAY], (T::ANYARRAY, F::Elements)),
-    row(2517, "bool_and", &[T::BOOL], (T::BOOL, F::All)),
-    row(2518, "bool_or", &[T::BOOL], (T::BOOL, F::Any)),
-    row(2519, "every", &[T::BOOL], (T::BOOL, F::All)),
-    row(2641, "var_samp", &[T::INT8], (T::NUMERIC, VAR_SAMP)),
-    row(2642, "var_samp", &[T::INT4], (T::NUMERIC, VAR_SAMP)),
-    row(2643, "var_samp", &[T::INT2], (T::NUMERIC, VAR_SAMP)),
-    row(2644, "var_samp", &[T::FLOAT4], (T::FLOAT8, VAR_SAMP)),
-    row(2645, "var_samp", &[T::FLOAT8], (T::FLOAT8, VAR_SAMP)),
-    row(2646, "var_samp", &[T::NUMERIC], (T::NUMERIC, VAR_SAMP)),
-    row(2712, "stddev_samp", &[T::INT8], (T::NUMERIC, STDDEV_SAMP)),
-    row(2713, "stddev_samp", &[T::INT4], (T::NUMERIC, STDDEV_SAMP)),
-    row(2714, "stddev_samp", &[T::INT2], (T::NUMERIC, STDDEV_SAMP)),
-    row(2715, "stddev_samp", &[T::FLOAT4], (T::FLOAT8, STDDEV_SAMP)),
-    row(2716, "stddev_samp", &[T::FLOAT8], (T::FLOAT8, STDDEV_SAMP)),
-    row(2717, "stddev_samp", &[T::NUMERIC], (T::NUMERIC, STDDEV_SAMP)),
-    row(2718, "var_pop", &[T::INT8], (T::NUMERIC, VAR_POP)),
-    row(2719, "var_pop", &[T::INT4], (T::NUMERIC, VAR_POP)),
-    row(2720, "var_pop", &[T::INT2], (T::NUMERIC, VAR_POP)),
-    row(2721, "var_pop", &[T::FLOAT4], (T::FLOAT8, VAR_POP)),
-    row(2722, "var_pop", &[T::FLOAT8], (T::FLOAT8, VAR_POP)),
-    row(2723, "var_pop", &[T::NUMERIC], (T::NUMERIC, VAR_POP)),
-    row(2724, "stddev_pop", &[T::INT8], (T::NUMERIC, STDDEV_POP)),
-    row(2725, "stddev_pop", &[T::INT4], (T::NUMERIC, STDDEV_POP)),
-    row(2726, "stddev_pop", &[T::INT2], (T::NUMERIC, STDDEV_POP)),
-    row(2727, "stddev_pop", &[T::FLOAT4], (T::FLOAT8, STDDEV_POP)),
-    row(2728, "stddev_pop", &[T::FLOAT8], (T::FLOAT8, STDDEV_POP)),
-    row(2729, "stddev_pop", &[T::NUMERIC], (T::NUMERIC, STDDEV_POP)),
-    row(2803, "count", &[], (T::INT8, F::CountRows)),
-    row(2818, "regr_count", PAIR, (T::INT8, F::Regression(R::Count))),
-    row(2819, "regr_sxx", PAIR, (T::FLOAT8, F::Regression(R::SquaresOfX))),
-    row(2820, "regr_syy", PAIR, (T::FLOAT8, F::Regression(R::SquaresOfY))),
-    row(2821, "regr_sxy", PAIR, (T::FLOAT8, F::Regression(R::Products))),
-    row(2822, "regr_avgx", PAIR, (T::FLOAT8, F::Regression(R::AverageOfX))),
-    row(2823, "regr_avgy", PAIR, (T::FLOAT8, F::Regression(R::AverageOfY))),
-    row(2824, "regr_r2", PAIR, (T::FLOAT8, F::Regression(R::Determination))),
-    row(2825, "regr_slope", PAIR, (T::FLOAT8, F::Regression(R::Slope))),
-    row(2826, "regr_intercept", PAIR, (T::FLOAT8, F::Regression(R::Intercept))),
-    row(2827, "covar_pop", PAIR, (T::FLOAT8, F::Regression(R::PopulationCovariance))),
-    row(2828, "covar_samp", PAIR, (T::FLOAT8, F::Regression(R::SampleCovariance))),
-    row(2829, "corr", PAIR, (T::FLOAT8, F::Regression(R::Correlation))),
-    row(3175, "json_agg", &[T::ANYELEMENT], (T::JSON, F::JsonArray)),
-    row(3197, "json_object_agg", &[T::ANY, T::ANY], (T::JSON, F::JsonObject)),
-    row(3267, "jsonb_agg", &[T::ANYELEMENT], (T::JSONB, F::JsonArray)),
-    row(3270, "jsonb_object_agg", &[T::ANY, T::ANY], (T::JSONB, F::JsonObject)),
-    row(3526, "max", &[T::ANYENUM], (T::ANYENUM, F::Max)),
-    row(3527, "min", &[T::ANYENUM], (T::ANYENUM, F::Min)),
-    row(3538, "string_agg", &[T::TEXT, T::TEXT], (T::TEXT, F::Joined)),
-    row(3545, "string_agg", &[T::BYTEA, T::BYTEA], (T::BYTEA, F::Joined)),
-    row(3564, "max", &[T::INET], (T::INET, F::Max)),
-    row(3565, "min", &[T::INET], (T::INET, F::Min)),
-    row(4053, "array_agg", &[T::ANYARRAY], (T::ANYARRAY, F::Arrays)),
-    row(4189, "max", &[T::PG_LSN], (T::PG_LSN, F::Max)),
-    row(4190, "min", &[T::PG_LSN], (T::PG_LSN, F::Min)),
-    row(6164, "bit_xor", &[T::INT2], (T::INT2, F::BitXor)),
-    row(6165, "bit_xor", &[T::INT4], (T::INT4, F::BitXor)),
-    row(6166, "bit_xor", &[T::INT8], (T::INT8, F::BitXor)),
-    row(9440, "avg", &[T::VECTOR], (T::VECTOR, F::AverageVectors)),
-    row(9441, "sum", &[T::VECTOR], (T::VECTOR, F::SumVectors)),
-    row(9500, "avg", &[T::HALFVEC], (T::HALFVEC, F::AverageVectors)),
-    row(9501, "sum", &[T::HALFVEC], (T::HALFVEC, F::SumVectors)),
-    row(9625, "min", &[T::CITEXT], (T::CITEXT, F::Min)),
-    row(9626, "max", &[T::CITEXT], (T::CITEXT, F::Max)),
+#[rustfmt::skip] // A line an aggregate.
+const DEFINITIONS: &[Builtin<Function>] = &[
+    builtin("max(anyarray)", F::Max),
+    builtin("min(anyarray)", F::Min),
+    builtin("avg(int8)", F::AverageIntegers),
+    builtin("avg(int4)", F::AverageIntegers),
+    builtin("avg(int2)", F::AverageIntegers),
+    builtin("avg(numeric)", F::AverageNumerics),
+    builtin("avg(float4)", F::AverageFloats),
+    builtin("avg(float8)", F::AverageFloats),
+    builtin("avg(interval)", F::AverageLengths),
+    builtin("sum(int8)", F::SumIntegers),
+    builtin("sum(int4)", F::SumIntegers),
+    builtin("sum(int2)", F::SumIntegers),
+    builtin("sum(float4)", F::SumFloats),
+    builtin("sum(float8)", F::SumFloats),
+    builtin("sum(interval)", F::SumLengths),
+    builtin("sum(numeric)", F::SumNumerics),
+    builtin("max(int8)", F::Max),
+    builtin("max(int4)", F::Max),
+    builtin("max(int2)", F::Max),
+    builtin("max(oid)", F::Max),
+    builtin("max(float4)", F::Max),
+    builtin("max(float8)", F::Max),
+    builtin("max(date)", F::Max),
+    builtin("max(time)", F::Max),
+    builtin("max(timestamp)", F::Max),
+    builtin("max(timestamptz)", F::Max),
+    builtin("max(interval)", F::Max),
+    builtin("max(text)", F::Max),
+    builtin("max(numeric)", F::Max),
+    builtin("min(int8)", F::Min),
+    builtin("min(int4)", F::Min),
+    builtin("min(int2)", F::Min),
+    builtin("min(oid)", F::Min),
+    builtin("min(float4)", F::Min),
+    builtin("min(float8)", F::Min),
+    builtin("min(date)", F::Min),
+    builtin("min(time)", F::Min),
+    builtin("min(timestamp)", F::Min),
+    builtin("min(timestamptz)", F::Min),
+    builtin("min(interval)", F::Min),
+    builtin("min(text)", F::Min),
+    builtin("min(numeric)", F::Min),
+    builtin("count(any)", F::Count),
+    builtin("variance(int8)", VAR_SAMP),
+    builtin("variance(int4)", VAR_SAMP),
+    builtin("variance(int2)", VAR_SAMP),
+    builtin("variance(float4)", VAR_SAMP),
+    builtin("variance(float8)", VAR_SAMP),
+    builtin("variance(numeric)", VAR_SAMP),
+    builtin("stddev(int8)", STDDEV_SAMP),
+    builtin("stddev(int4)", STDDEV_SAMP),
+    builtin("stddev(int2)", STDDEV_SAMP),
+    builtin("stddev(float4)", STDDEV_SAMP),
+    builtin("stddev(float8)", STDDEV_SAMP),
+    builtin("stddev(numeric)", STDDEV_SAMP),
+    builtin("bit_and(int2)", F::BitAnd),
+    builtin("bit_or(int2)", F::BitOr),
+    builtin("bit_and(int4)", F::BitAnd),
+    builtin("bit_or(int4)", F::BitOr),
+    builtin("bit_and(int8)", F::BitAnd),
+    builtin("bit_or(int8)", F::BitOr),
+    builtin("max(bpchar)", F::Max),
+    builtin("min(bpchar)", F::Min),
+    builtin("array_agg(anynonarray)", F::Elements),
+    builtin("bool_and(bool)", F::All),
+    builtin("bool_or(bool)", F::Any),
+    builtin("every(bool)", F::All),
+    builtin("var_samp(int8)", VAR_SAMP),
+    builtin("var_samp(int4)", VAR_SAMP),
+    builtin("var_samp(int2)", VAR_SAMP),
+    builtin("var_samp(float4)", VAR_SAMP),
+    builtin("var_samp(float8)", VAR_SAMP),
+    builtin("var_samp(numeric)", VAR_SAMP),
+    builtin("stddev_samp(int8)", STDDEV_SAMP),
+    builtin("stddev_samp(int4)", STDDEV_SAMP),
+    builtin("stddev_samp(int2)", STDDEV_SAMP),
+    builtin("stddev_samp(float4)", STDDEV_SAMP),
+    builtin("stddev_samp(float8)", STDDEV_SAMP),
+    builtin("stddev_samp(numeric)", STDDEV_SAMP),
+    builtin("var_pop(int8)", VAR_POP),
+    builtin("var_pop(int4)", VAR_POP),
+    builtin("var_pop(int2)", VAR_POP),
+    builtin("var_pop(float4)", VAR_POP),
+    builtin("var_pop(float8)", VAR_POP),
+    builtin("var_pop(numeric)", VAR_POP),
+    builtin("stddev_pop(int8)", STDDEV_POP),
+    builtin("stddev_pop(int4)", STDDEV_POP),
+    builtin("stddev_pop(int2)", STDDEV_POP),
+    builtin("stddev_pop(float4)", STDDEV_POP),
+    builtin("stddev_pop(float8)", STDDEV_POP),
+    builtin("stddev_pop(numeric)", STDDEV_POP),
+    builtin("count()", F::CountRows),
+    builtin("regr_count(float8, float8)", F::Regression(R::Count)).since(Addition::KeyCasts),
+    builtin("regr_sxx(float8, float8)", F::Regression(R::SquaresOfX)).since(Addition::KeyCasts),
+    builtin("regr_syy(float8, float8)", F::Regression(R::SquaresOfY)).since(Addition::KeyCasts),
+    builtin("regr_sxy(float8, float8)", F::Regression(R::Products)).since(Addition::KeyCasts),
+    builtin("regr_avgx(float8, float8)", F::Regression(R::AverageOfX)).since(Addition::KeyCasts),
+    builtin("regr_avgy(float8, float8)", F::Regression(R::AverageOfY)).since(Addition::KeyCasts),
+    builtin("regr_r2(float8, float8)", F::Regression(R::Determination)).since(Addition::KeyCasts),
+    builtin("regr_slope(float8, float8)", F::Regression(R::Slope)).since(Addition::KeyCasts),
+    builtin("regr_intercept(float8, float8)", F::Regression(R::Intercept)).since(Addition::KeyCasts),
+    builtin("covar_pop(float8, float8)", F::Regression(R::PopulationCovariance)).since(Addition::KeyCasts),
+    builtin("covar_samp(float8, float8)", F::Regression(R::SampleCovariance)).since(Addition::KeyCasts),
+    builtin("corr(float8, float8)", F::Regression(R::Correlation)).since(Addition::KeyCasts),
+    builtin("json_agg(anyelement)", F::JsonArray),
+    builtin("json_object_agg(any, any)", F::JsonObject),
+    builtin("jsonb_agg(anyelement)", F::JsonArray),
+    builtin("jsonb_object_agg(any, any)", F::JsonObject),
+    builtin("max(anyenum)", F::Max),
+    builtin("min(anyenum)", F::Min),
+    builtin("string_agg(text, text)", F::Joined),
+    builtin("string_agg(bytea, bytea)", F::Joined),
+    builtin("max(inet)", F::Max),
+    builtin("min(inet)", F::Min),
+    builtin("array_agg(anyarray)", F::Arrays),
+    builtin("max(pg_lsn)", F::Max),
+    builtin("min(pg_lsn)", F::Min),
+    builtin("bit_xor(int2)", F::BitXor),
+    builtin("bit_xor(int4)", F::BitXor),
+    builtin("bit_xor(int8)", F::BitXor),
+    builtin("avg(vector) -> vector aggregate nonstrict", F::AverageVectors).extension_oid(9440),
+    builtin("sum(vector) -> vector aggregate nonstrict", F::SumVectors).extension_oid(9441),
+    builtin("avg(halfvec) -> halfvec aggregate nonstrict", F::AverageVectors).extension_oid(9500),
+    builtin("sum(halfvec) -> halfvec aggregate nonstrict", F::SumVectors).extension_oid(9501),
+    builtin("min(citext) -> citext aggregate nonstrict", F::Min).extension_oid(9625),
+    builtin("max(citext) -> citext aggregate nonstrict", F::Max).extension_oid(9626),
 ];
 
 /// The aggregate with this OID.
@@ -298,7 +276,7 @@ mod tests {
     #[test]
     fn each_oid_is_found_once() {
         assert!(AGGREGATES.is_sorted_by(|a, b| a.oid < b.oid));
-        for row in AGGREGATES {
+        for row in AGGREGATES.iter() {
             assert_eq!(aggregate(row.oid), Some(row));
             assert!(aggregates_named(row.name).any(|named| named == row));
         }

@@ -545,7 +545,7 @@ impl States {
             }
             Vectors::Pieces(states) => states[0] = Pieces::read(&mut reader)?,
             Vectors::Lists(states) => {
-                states[0] = List::read(self.aggregate.element(self.ty), &mut reader)?;
+                states[0] = List::read(self.aggregate.function.element(self.ty), &mut reader)?;
             }
         }
         if reader.is_empty() { Ok(()) } else { Err(corrupt("is followed by more bytes")) }

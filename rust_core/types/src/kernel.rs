@@ -5,6 +5,7 @@
 
 use phantom_base::Result;
 
+use crate::signature::Signature;
 use crate::{Column, Datum, EvalContext, Selection, TypeId};
 
 /// The fixed cost of a call, in steps.
@@ -56,6 +57,26 @@ pub struct Kernel {
     vector: Option<VectorFn>,
     /// Whether its time grows with the size of its arguments.
     is_linear: bool,
+    /// The types of its arguments, then that of its result; empty if it works on datums.
+    types: &'static [OperandType],
+}
+
+/// The type that a kernel declares for an argument or its result.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct OperandType {
+    pub ty: TypeId,
+    pub is_nullable: bool,
+}
+
+impl OperandType {
+    /// Whether the values of `ty` have this type's form.
+    fn holds(self, ty: TypeId) -> bool {
+        match self.ty {
+            TypeId::TEXT => ty.is_text(),
+            TypeId::OID => matches!(ty, TypeId::OID | TypeId::ANYENUM) || ty.is_registered(),
+            own => own == ty,
+        }
+    }
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -67,17 +88,31 @@ enum Scalar {
 impl Kernel {
     /// A kernel that is evaluated row by row.
     pub const fn scalar(scalar: ScalarFn) -> Self {
-        Self { scalar: Scalar::Plain(scalar), vector: None, is_linear: true }
+        Self { scalar: Scalar::Plain(scalar), vector: None, is_linear: true, types: &[] }
     }
 
     /// A row-by-row kernel that receives its result type.
     pub const fn typed(scalar: TypedFn) -> Self {
-        Self { scalar: Scalar::Typed(scalar), vector: None, is_linear: true }
+        Self { scalar: Scalar::Typed(scalar), vector: None, is_linear: true, types: &[] }
     }
 
     /// A kernel with a faster form for batches.
     pub const fn vector(scalar: ScalarFn, vector: VectorFn) -> Self {
-        Self { scalar: Scalar::Plain(scalar), vector: Some(vector), is_linear: true }
+        Self { scalar: Scalar::Plain(scalar), vector: Some(vector), is_linear: true, types: &[] }
+    }
+
+    /// Declares the types of the arguments, followed by that of the result.
+    pub(crate) const fn with_types(self, types: &'static [OperandType]) -> Self {
+        Self { types, ..self }
+    }
+
+    /// Whether the declared types, if any, agree with a signature and its strictness.
+    pub(crate) fn fits(&self, signature: &Signature) -> bool {
+        let Some((result, arguments)) = self.types.split_last() else { return true };
+        result.holds(signature.ret)
+            && arguments.len() == signature.args.len()
+            && arguments.iter().zip(signature.args).all(|(own, ty)| own.holds(*ty))
+            && (signature.strict || arguments.iter().all(|own| own.is_nullable))
     }
 
     /// Marks a kernel whose time does not depend on the size of its arguments.

@@ -4,6 +4,8 @@
 //!   that hold such a column. All support NULL.
 //! - `format` turns values into PostgreSQL's text and binary forms and back; what a session can set
 //!   (`DateStyle`, `TimeZone`, `extra_float_digits`) is an argument, never a global.
+//! - `functions` defines the built-in functions. Their signatures come from `postgres`, which holds
+//!   extracts of PostgreSQL's catalogs.
 //! - `catalog` lists types, procedures, operators and casts under PostgreSQL's OIDs; the binder
 //!   resolves overloads over it and the executor calls the kernels that it names.
 //! - `codec` encodes keys (bytes that sort as the values do) and rows (any column without the
@@ -38,11 +40,14 @@ mod keywords;
 mod lexical;
 mod meter;
 pub mod numeric;
+mod oids;
 mod order;
 mod packed;
 mod packed_rows;
+pub mod postgres;
 mod quoting;
 mod sequences;
+mod signature;
 mod spill;
 mod type_id;
 pub mod value;

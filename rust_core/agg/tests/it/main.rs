@@ -100,7 +100,7 @@ fn sums_that_fit_no_type_are_refused() {
 
 #[test]
 fn no_rows_count_zero_and_sum_to_null() {
-    for aggregate in AGGREGATES {
+    for aggregate in AGGREGATES.iter() {
         let counts = ["count", "regr_count"].contains(&aggregate.name);
         let expected = if counts { Datum::Int8(0) } else { Datum::Null };
         assert_eq!(value_of(aggregate.oid, &[]), Ok(expected), "{}", aggregate.name);

@@ -80,7 +80,7 @@ impl Builder<'_> {
 
     fn set_call(&self, call: &SetCall, shape: &Shape) -> Result<EachCall> {
         let procedure = catalog::set_procedure(call.procedure).filter(|row| {
-            if row.oid == catalog::PACKED_ROWS.oid {
+            if row.oid == catalog::PACKED_ROWS {
                 return call.arguments.len() == 1;
             }
             let given: Vec<TypeId> = call.arguments.iter().map(|of| of.ty).collect();

@@ -576,10 +576,8 @@ impl InSet {
 fn procedure_of(oid: u32, types: &[TypeId], ret: TypeId) -> Result<&'static Procedure> {
     let procedure = catalog::procedure(oid)
         .ok_or_else(|| Error::internal(format!("function {oid} is not one of ours")))?;
-    let counted = match procedure.variadic {
-        None => types.len() == procedure.args.len(),
-        Some(_) => types.len() >= procedure.args.len(),
-    };
+    let counted = types.len() == procedure.args.len()
+        || types.len() > procedure.args.len() && procedure.repeats_last();
     let wanted = |at: usize| procedure.args.get(at).or_else(|| procedure.args.last()).copied();
     let wanted: Vec<TypeId> = (0..types.len()).map_while(wanted).collect();
     let takes = |(wanted, ty): (&TypeId, &TypeId)| wanted.is_pseudo() || same_form(*wanted, *ty);

@@ -160,7 +160,7 @@ impl Maker {
             let of = if *of == TypeId::ANY { *self.pick(&TYPES) } else { *of };
             arguments.push(self.expr(of, depth - 1));
         }
-        if row.variadic.is_some() && self.random.one_in(2) {
+        if row.repeats_last() && self.random.one_in(2) {
             arguments.push(self.expr(TypeId::INT4, depth - 1));
         }
         Expr { kind: ExprKind::Call(row.oid, arguments), ty, typmod: -1 }

@@ -2,9 +2,11 @@
 //! evaluate a subquery in RETURNING over the old row, or report an unknown function as a bug.
 
 use phantom_base::Set;
-use phantom_types::{Addition, TypeId, catalog};
+use phantom_types::Addition;
+use phantom_types::catalog::{self, Signature};
 
-use super::{Command, Expr, ExprKind, JoinKind, JoinTree, Query};
+use super::{Command, Expr, ExprKind, JoinKind, JoinTree, Pure, PureOp, Query, Rows};
+use crate::window_functions::WINDOW_FUNCTIONS;
 
 impl Query {
     /// Whether it has a write in WITH, WITH TIES, or a subquery in RETURNING, ON CONFLICT or an outer join's ON.
@@ -25,72 +27,73 @@ impl Query {
         found
     }
 
-    /// Whether it has a function, an aggregate or a type that came with the feature bit `KEY_CASTS`.
-    pub fn has_migration_sql(&self) -> bool {
-        let mut aggregates = self.grouping.iter().flat_map(|it| &it.aggregates);
-        let mut window_calls = self.windows.iter().flat_map(|it| &it.calls);
-        let mut formulas =
-            self.indexes.iter().flat_map(|it| it.expressions.iter().chain(&it.condition));
-        let mut found = aggregates.any(|it| came_with_key_casts(it.procedure))
-            || window_calls.any(|it| came_with_key_casts(it.procedure))
-            || formulas.any(needs_key_casts);
-        self.for_each_expr(&mut |expr| found = found || needs_key_casts(expr));
-        self.for_each_query(&mut |inside| found = found || inside.has_migration_sql());
-        found
-    }
-}
-
-impl Query {
-    /// The feature bits of the additions whose types and functions it uses.
+    /// The feature bits of the additions whose types, functions, aggregates and window functions it uses.
     pub fn additions(&self) -> u64 {
-        let formulas =
-            self.indexes.iter().flat_map(|it| it.expressions.iter().chain(&it.condition));
-        let mut bits = formulas.fold(0, |bits, formula| bits | additions(formula));
+        let mut bits = 0;
+        for aggregate in self.grouping.iter().flat_map(|it| &it.aggregates) {
+            bits |= of_function(aggregate.procedure);
+        }
+        for call in self.windows.iter().flat_map(|it| &it.calls) {
+            bits |= of_function(call.procedure);
+        }
         for derived in self.derived() {
-            if let super::Rows::Calls { of, .. } = &derived.rows {
-                bits = of
-                    .iter()
-                    .filter_map(|it| catalog::addition_of(it.procedure))
-                    .fold(bits, |bits, it| bits | it.bit());
+            if let Rows::Calls { of, .. } = &derived.rows {
+                bits = of.iter().fold(bits, |bits, call| bits | of_function(call.procedure));
+                bits = derived.types.iter().fold(bits, |bits, ty| bits | ty.additions());
             }
         }
-        self.for_each_expr(&mut |expr| bits |= additions(expr));
+
+        for formula in self.indexes.iter().flat_map(|it| it.expressions.iter().chain(&it.condition))
+        {
+            bits |= formula.additions();
+        }
+        self.for_each_expr(&mut |expr| bits |= expr.additions());
         self.for_each_query(&mut |inside| bits |= inside.additions());
         bits
     }
 }
 
-fn additions(expr: &Expr) -> u64 {
-    let mut bits = 0;
-    expr.any(&mut |it| {
-        bits |= it.ty.addition().map_or(0, Addition::bit);
-        bits |= if it.ty.has_rows() { Addition::UserTypes.bit() } else { 0 };
-        if matches!(it.kind, ExprKind::Column { attnum: super::ROW_KEY, .. }) {
-            bits |= Addition::RowKeys.bit();
-        }
-        if matches!(it.kind, ExprKind::Pure(..)) {
-            bits |= Addition::Routines.bit();
-        }
-        if let ExprKind::Call(procedure, _) | ExprKind::AnyOf { procedure, .. } = it.kind {
-            bits |= catalog::addition_of(procedure).map_or(0, Addition::bit);
-        }
-        false
+impl Expr {
+    /// The feature bits of the additions that it uses outside its subqueries.
+    pub fn additions(&self) -> u64 {
+        let mut bits = 0;
+        self.any(&mut |expr| {
+            bits |= expr.ty.additions();
+            bits |= match &expr.kind {
+                ExprKind::Column { attnum: super::ROW_KEY, .. } => Addition::RowKeys.bit(),
+                ExprKind::Pure(pure, _) => of_routine(pure),
+                ExprKind::Call(oid, _)
+                | ExprKind::Distinct(oid, ..)
+                | ExprKind::NullIf(oid, ..)
+                | ExprKind::In { equal: oid, .. }
+                | ExprKind::AnyOf { procedure: oid, .. } => of_function(*oid),
+                _ => 0,
+            };
+            false
+        });
+        bits
+    }
+}
+
+/// The feature bits of a built-in function, aggregate or window function.
+fn of_function(oid: u32) -> u64 {
+    catalog::signature(oid)
+        .or_else(|| phantom_agg::aggregate(oid).map(|row| &row.signature))
+        .or_else(|| WINDOW_FUNCTIONS.iter().map(|row| &row.signature).find(|it| it.oid == oid))
+        .map_or(0, Signature::additions)
+}
+
+/// The feature bits of a routine whose body travels with the query.
+fn of_routine(pure: &Pure) -> u64 {
+    let values = pure.code.iter().flat_map(|op| match op {
+        PureOp::Set { value, .. }
+        | PureOp::Branch { condition: value, .. }
+        | PureOp::Return(value) => std::slice::from_ref(value),
+        PureOp::Raise(_, texts) => texts.as_slice(),
+        PureOp::Element { .. } | PureOp::Try { .. } | PureOp::EndTry | PureOp::Reraise(_) => &[],
     });
-    bits
-}
-
-fn needs_key_casts(expr: &Expr) -> bool {
-    expr.any(&mut |it| {
-        it.ty.element().unwrap_or(it.ty) == TypeId::REGPROCEDURE
-            || matches!(it.kind, ExprKind::Call(oid, _) if came_with_key_casts(oid))
-    })
-}
-
-/// Whether releases without `KEY_CASTS` lack the function or aggregate with this OID.
-fn came_with_key_casts(oid: u32) -> bool {
-    let is_of_postgresql =
-        matches!(oid, 438 | 440 | 1573 | 2098 | 2504 | 2649 | 2818..=2829 | 3479 | 4350 | 4351);
-    is_of_postgresql || matches!(oid, 9207 | 9208 | 9604 | 9720..=9724)
+    let own = Addition::Routines.bit() | of_function(pure.routine);
+    values.fold(own, |bits, value| bits | value.additions())
 }
 
 /// Whether an outer join has a subquery that its right side's scans cannot run.
@@ -127,21 +130,37 @@ fn reads_any(expr: &Expr, relations: &Set<u16>) -> bool {
 mod tests {
     use super::*;
 
+    /// The OIDs of a release's functions, aggregates and window functions.
+    macro_rules! released {
+        ($name:literal) => {
+            concat!(
+                include_str!(concat!("../../../../tests/upgrade/", $name, "/procedures.txt")),
+                include_str!(concat!("../../../../tests/upgrade/", $name, "/aggregates.txt")),
+            )
+        };
+    }
+
+    /// Checks that exactly the functions of a release need none of the feature bits that it lacks.
+    fn check(released: &str, lacked_bits: u64) {
+        let released: Set<u32> =
+            released.split_whitespace().map(|oid| oid.parse().unwrap()).collect();
+        let allowed: Set<u32> = catalog::signatures()
+            .map(|it| it.oid)
+            .chain(phantom_agg::AGGREGATES.iter().map(|it| it.oid))
+            .chain(WINDOW_FUNCTIONS.iter().map(|it| it.oid))
+            .filter(|oid| of_function(*oid) & lacked_bits == 0)
+            .collect();
+        assert_eq!(&allowed - &released, Set::new(), "these functions need a `since`");
+        assert_eq!(
+            &released - &allowed,
+            Set::new(),
+            "these released functions are gone or refused"
+        );
+    }
+
     #[test]
-    fn every_function_that_the_last_release_lacks_needs_a_feature() {
-        let released: Set<u32> = include_str!("../../../../tests/upgrade/487e69d7/procedures.txt")
-            .split_whitespace()
-            .map(|oid| oid.parse().unwrap())
-            .collect();
-        let scalars = catalog::PROCEDURES.iter().map(|it| (it.oid, [it.args, &[it.ret]].concat()));
-        let sets = catalog::SET_PROCEDURES.iter().map(|it| (it.oid, it.args.to_vec()));
-        let unguarded: Vec<u32> = scalars
-            .chain(sets)
-            .filter(|(_, types)| !types.iter().any(|ty| ty.addition().is_some() || ty.has_rows()))
-            .map(|(oid, _)| oid)
-            .filter(|oid| !released.contains(oid) && !came_with_key_casts(*oid))
-            .filter(|oid| catalog::addition_of(*oid).is_none())
-            .collect();
-        assert_eq!(unguarded, [0; 0]);
+    fn every_function_that_a_release_lacks_needs_a_later_feature() {
+        check(released!("487e69d7"), u64::MAX);
+        check(released!("50ec0068"), !(Addition::Level1.bit() - 1));
     }
 }

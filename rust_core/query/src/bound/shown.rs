@@ -244,17 +244,24 @@ impl Printer<'_> {
         self.put(format_args!("::{}", type_name(to.ty, to.typmod)));
     }
 
-    /// Prints a call by the routine's OID, which readers replace with its current name.
+    /// Prints a call of a user's routine by its OID, which readers replace with its current name.
     fn routine(&mut self, pure: &super::Pure, arguments: &[Expr]) {
-        self.put(format_args!("{}.\"{}\"", phantom_types::KEPT_ROUTINES, pure.routine));
+        match catalog::signature(pure.routine) {
+            Some(built_in) => self.out += &quoted(built_in.name),
+            None => self.put(format_args!("{}.\"{}\"", phantom_types::KEPT_ROUTINES, pure.routine)),
+        }
         if let Some(zone) = &pure.zone {
             self.put(format_args!(".\"{}{}\"", phantom_types::KEPT_ZONE, zone.name()));
         }
+        self.arguments(arguments, pure.is_variadic);
+    }
+
+    /// Prints the arguments of a call. With `is_variadic`, the last is an array of further ones.
+    fn arguments(&mut self, arguments: &[Expr], is_variadic: bool) {
         self.out.push('(');
         for (at, argument) in arguments.iter().enumerate() {
             self.out += if at == 0 { "" } else { ", " };
-            self.out +=
-                if pure.is_variadic && at + 1 == arguments.len() { "VARIADIC " } else { "" };
+            self.out += if is_variadic && at + 1 == arguments.len() { "VARIADIC " } else { "" };
             self.expr(argument);
         }
         self.out.push(')');
@@ -311,22 +318,38 @@ impl Printer<'_> {
                 printer.put(format_args!("{} ", operator_name(oid, 1).unwrap_or_default()));
                 printer.inside(of, Around::Operator(None, true));
             }),
-            _ => match (procedure_of(oid).map_or("", |row| row.name), arguments) {
-                ("extract", [Expr { kind: ExprKind::Const(Datum::Text(field)), .. }, from]) => {
-                    self.put(format_args!("EXTRACT({field} FROM "));
-                    self.expr(from);
-                    self.out.push(')');
-                }
-                ("timezone", [zone, time]) => {
-                    self.out.push('(');
-                    self.inside(time, Around::Other);
-                    self.out += " AT TIME ZONE ";
-                    self.inside(zone, Around::Other);
-                    self.out.push(')');
-                }
-                (name, _) if name.starts_with("phantom.") => self.listed(name, arguments),
-                (name, _) => self.listed(&quoted(name), arguments),
-            },
+            _ => self.function(oid, arguments),
+        }
+    }
+
+    /// Prints a call by the function's name, or in the syntax that SQL has for it.
+    fn function(&mut self, oid: u32, arguments: &[Expr]) {
+        let name_of = |oid| procedure_of(oid).map_or("", |row| row.name);
+        match (name_of(oid), arguments) {
+            (_, [Expr { kind: ExprKind::Const(Datum::Oid(callee)), .. }, rest @ ..])
+                if matches!(oid, catalog::SPREAD_IMMUTABLE | catalog::SPREAD_STABLE) =>
+            {
+                self.out += &quoted(name_of(*callee));
+                self.arguments(rest, true);
+            }
+            ("extract", [Expr { kind: ExprKind::Const(Datum::Text(field)), .. }, from]) => {
+                self.put(format_args!("EXTRACT({field} FROM "));
+                self.expr(from);
+                self.out.push(')');
+            }
+            ("timezone", [zone, time]) => {
+                self.out.push('(');
+                self.inside(time, Around::Other);
+                self.out += " AT TIME ZONE ";
+                self.inside(zone, Around::Other);
+                self.out.push(')');
+            }
+            (name, _) if name.starts_with("phantom.") => self.listed(name, arguments),
+            (name, _) => {
+                let variadic = procedure_of(oid).and_then(|row| row.variadic());
+                self.out += &quoted(name);
+                self.arguments(arguments, variadic.is_some_and(TypeId::is_array));
+            }
         }
     }
 
@@ -533,9 +556,11 @@ fn operator_name(oid: u32, operands: usize) -> Option<&'static str> {
 
 /// Looks a function up. A variant for ASCII collations is replaced by the ordinary function.
 fn procedure_of(oid: u32) -> Option<&'static Procedure> {
-    const WITH_TWIN: [u32; 4] = [870, 871, 1633, 1634];
-    let twin = WITH_TWIN.into_iter().find(|known| catalog::of_ascii(*known) == Some(oid));
-    catalog::procedure(twin.unwrap_or(oid))
+    let row = catalog::procedure(oid)?;
+    if !row.name.is_empty() {
+        return Some(row);
+    }
+    catalog::PROCEDURES.iter().find(|it| it.properties.ascii_variant == Some(oid)).or(Some(row))
 }
 
 /// Whether a call is a cast of its first argument.

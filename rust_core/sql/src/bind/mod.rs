@@ -9,6 +9,7 @@
 //!   parse pool.
 
 mod access;
+mod calls;
 mod constraints;
 mod cursor;
 mod ddl;

@@ -317,7 +317,6 @@ fn errors_name_the_unsupported_feature() {
         ("prepare transaction 'x'", "PREPARE TRANSACTION"),
         ("select xmlforest(1 as a)", "XMLFOREST"),
         ("select 'a' is document", "IS DOCUMENT"),
-        ("select lower(input => 'a')", "an argument by its name"),
         ("select (row(1, 2)).f1", "selecting a field of an anonymous record"),
         ("create table t (a int4, exclude using gist (a with =))", "EXCLUDE constraint"),
         ("create table t (a int4, check (a > 0) no inherit)", "NO INHERIT"),

@@ -204,7 +204,6 @@ pub struct LockingCursor {
 
 /// A query that is ready to run or send, with its dependencies and any point plan.
 #[derive(Clone, Debug)]
-#[expect(clippy::struct_excessive_bools, reason = "they are independent of each other")]
 pub struct Planned {
     /// The query.
     pub query: Arc<Query>,
@@ -230,8 +229,6 @@ pub struct Planned {
     pub signals_sessions: bool,
     /// Whether it has a form or a function that a release without `APPLICATION_SQL` runs wrongly, or not at all.
     pub has_application_sql: bool,
-    /// Whether it has a function or a type that a release without `KEY_CASTS` lacks.
-    pub has_migration_sql: bool,
     /// The feature bits of the later types and functions that it uses (`Addition`).
     pub additions: u64,
     /// Of a plain EXPLAIN, whose query lists the plan for one node: the statement that it explains.
@@ -287,7 +284,7 @@ impl Planned {
         calls.has_internal_requests |= tables.iter().any(|table| table.oid == LOCKS);
         let Calls { sequences, asks, has_internal_requests, signals_sessions } = calls;
         let has_application_sql = query.has_application_sql();
-        let (has_migration_sql, additions) = (query.has_migration_sql(), query.additions());
+        let additions = query.additions();
         Self {
             shared: asks.session.then(|| SharedPlan::of(&query, &tables)).flatten(),
             query,
@@ -302,7 +299,6 @@ impl Planned {
             has_internal_requests,
             signals_sessions,
             has_application_sql,
-            has_migration_sql,
             additions,
             explained: None,
         }

@@ -4,8 +4,9 @@ use phantom_agg::AGGREGATES;
 use phantom_base::Result;
 use phantom_query::catalog::CatalogSnapshot;
 use phantom_query::catalog::system::rows::{Cell, Rows};
+use phantom_sql::schema::Extension;
 use phantom_types::catalog::{
-    FIRST_OF_OURS, OPERATORS, PROCEDURES, SET_PROCEDURES, SetProcedure, Volatility, is_of_extension,
+    FIRST_OF_OURS, FunctionKind, OPERATORS, Signature, Volatility, signatures,
 };
 use phantom_types::{SCHEMAS, TypeId, support_routines};
 
@@ -22,21 +23,13 @@ fn letter(volatility: Volatility) -> Cell<'static> {
 }
 
 pub fn pg_proc(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
-    // Our own procedures implement syntax for which PostgreSQL has no functions, so they are
-    // omitted.
-    for row in PROCEDURES.iter().filter(|row| row.oid < FIRST_OF_OURS) {
-        rows.add(&[
-            ("oid", row.oid.into()),
-            ("proname", row.name.into()),
-            ("provariadic", row.variadic.map_or(0, |ty| ty.0).into()),
-            ("proisstrict", row.strict.into()),
-            ("provolatile", letter(row.volatility)),
-            ("pronargs", row.args.len().into()),
-            ("prorettype", row.ret.into()),
-            ("proargtypes", types(row.args)),
-            ("prosrc", row.name.into()),
-        ])?;
+    // Our own functions implement syntax for which PostgreSQL has none, so they are omitted.
+    let functions = signatures().filter(|row| row.is_of_postgres());
+    let aggregates = AGGREGATES.iter().filter(|row| !Extension::is_missing(catalog, row.ret));
+    for row in functions.chain(aggregates.map(|row| &row.signature)) {
+        add_built_in(row, rows)?;
     }
+
     // Drivers recognise kinds of types by the names of these.
     for row in support_routines() {
         rows.add(&[
@@ -48,53 +41,48 @@ pub fn pg_proc(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
             ("prosrc", row.name.into()),
         ])?;
     }
-    for row in AGGREGATES
-        .iter()
-        .filter(|row| !phantom_sql::schema::Extension::is_missing(catalog, row.ret))
-    {
-        rows.add(&[
-            ("oid", row.oid.into()),
-            ("proname", row.name.into()),
-            ("prokind", "a".into()),
-            ("pronargs", row.args.len().into()),
-            ("prorettype", row.ret.into()),
-            ("proargtypes", types(row.args)),
-            ("prosrc", "aggregate_dummy".into()),
-        ])?;
-    }
-    SET_PROCEDURES
-        .iter()
-        .filter(|row| !is_of_extension(row.oid))
-        .try_for_each(|row| returning_rows(row, rows))?;
     catalog.all_routines().try_for_each(|it| super::routines::add_routine(catalog, it, rows))
 }
 
-fn returning_rows(row: &SetProcedure, rows: &mut Rows) -> Result<()> {
+fn add_built_in(row: &Signature, rows: &mut Rows) -> Result<()> {
+    let is_aggregate = row.kind == FunctionKind::Aggregate;
+    let defaults: Vec<&str> = row.parameters.iter().filter_map(|it| it.default).collect();
+    let listed_defaults = defaults.join(", ");
     let mut values = vec![
         ("oid", row.oid.into()),
         ("proname", row.name.into()),
-        ("prorows", 1000.into()),
+        ("prokind", if is_aggregate { "a" } else { "f" }.into()),
+        ("provariadic", row.variadic().map_or(0, |ty| ty.element().unwrap_or(ty).0).into()),
         ("proisstrict", row.strict.into()),
-        ("proretset", true.into()),
         ("provolatile", letter(row.volatility)),
         ("pronargs", row.args.len().into()),
+        ("pronargdefaults", defaults.len().into()),
+        ("prorettype", row.ret.into()),
         ("proargtypes", types(row.args)),
-        ("prosrc", row.name.into()),
+        ("prosrc", if is_aggregate { "aggregate_dummy" } else { row.name }.into()),
     ];
     let schema = SCHEMAS.iter().find(|(_, name)| *name == row.schema());
     values.extend(schema.map(|(oid, _)| ("pronamespace", (*oid).into())));
-    values.push(match row.columns {
-        [(_, ty)] => ("prorettype", (*ty).into()),
-        _ => ("prorettype", TypeId::RECORD.into()),
-    });
-    if row.columns.iter().any(|(name, _)| !name.is_empty()) {
-        let columns = row.columns.iter();
-        let all: Vec<TypeId> = row.args.iter().copied().chain(columns.map(|it| it.1)).collect();
-        let modes = row.args.iter().map(|_| "i").chain(row.columns.iter().map(|_| "o"));
-        let names = row.args.iter().map(|_| "").chain(row.columns.iter().map(|it| it.0));
-        values.push(("proallargtypes", types(&all)));
-        values.push(("proargmodes", Cell::Texts(modes.collect())));
-        values.push(("proargnames", Cell::Texts(names.collect())));
+    if row.kind == FunctionKind::Set {
+        values.extend([("prorows", 1000.into()), ("proretset", true.into())]);
+    }
+
+    // The other columns are NULL if all parameters are plain, unnamed inputs.
+    let outputs = row.columns.iter().filter(|(name, _)| !name.is_empty());
+    let modes = row.parameters.iter().map(|it| if it.is_variadic { "v" } else { "i" });
+    let modes: Vec<&str> = modes.chain(outputs.clone().map(|_| "o")).collect();
+    if modes.iter().any(|mode| *mode != "i") {
+        let all: Vec<TypeId> =
+            row.args.iter().copied().chain(outputs.clone().map(|(_, ty)| *ty)).collect();
+        values.extend([("proallargtypes", types(&all)), ("proargmodes", Cell::Texts(modes))]);
+    }
+    let names = row.parameters.iter().map(|it| it.name.unwrap_or_default());
+    let names: Vec<&str> = names.chain(outputs.map(|(name, _)| *name)).collect();
+    if names.iter().any(|name| !name.is_empty()) {
+        values.push(("proargnames", Cell::Texts(names)));
+    }
+    if !defaults.is_empty() {
+        values.push(("proargdefaults", listed_defaults.as_str().into()));
     }
     rows.add(&values)
 }

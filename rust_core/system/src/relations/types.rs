@@ -305,8 +305,9 @@ pub fn pg_ts_config(_: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
 pub fn pg_cast(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
     let is_hidden = |ty| Extension::is_missing(catalog, ty);
     // PostgreSQL numbers its casts from here on, in an order of its own.
-    for (oid, cast) in
-        (10_000_u32..).zip(CASTS).filter(|(_, it)| !(is_hidden(it.source) || is_hidden(it.target)))
+    for (oid, cast) in (10_000_u32..)
+        .zip(CASTS.iter())
+        .filter(|(_, it)| !(is_hidden(it.source) || is_hidden(it.target)))
     {
         let function = match cast.how {
             // PostgreSQL has no function for the casts that use our own procedures.

@@ -5,6 +5,7 @@ use phantom_base::{Error, Result, sqlstate};
 use crate::catalog::CastHow;
 use crate::functions::arrays::build::element_of;
 use crate::functions::arrays::{given, made};
+use crate::functions::definition::{Function, function};
 use crate::functions::lanes::{Bool, Int4, Kind};
 use crate::value::array::Array;
 use crate::{Argument, Column, Datum, EvalContext, Kernel, NO_TYPMOD, Selection, TypeId, format};
@@ -81,3 +82,9 @@ fn converted(
     let returns = if to.is_registered() { to } else { procedure.ret };
     procedure.evaluate_as(returns, &arguments, Selection::All(elements.len()), cx)
 }
+
+#[rustfmt::skip] // A line a function.
+pub(crate) const FUNCTIONS: &[Function] = &[
+    function("(anyarray) -> anycompatiblearray stable", CAST).oid(9024),
+    function("(anyarray, int4, bool) -> anyarray", LIMIT).oid(9025),
+];

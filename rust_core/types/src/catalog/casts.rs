@@ -1,101 +1,42 @@
-//! The rows of `pg_cast` for the supported types.
+//! The rows of `pg_cast` for the supported types. A cast of PostgreSQL exists once its types and its
+//! function do.
+
+use std::sync::LazyLock;
 
 use super::CastContext::{Assignment, Explicit, Implicit};
 use super::CastHow::{Binary, Function};
-use super::{CastContext, CastHow, CastRow};
-use crate::TypeId as T;
+use super::{CastContext, CastHow, CastRow, procedure};
+use crate::{TypeId as T, postgres};
 
 const fn cast(source: T, target: T, context: CastContext, how: CastHow) -> CastRow {
     CastRow { source, target, context, how }
 }
 
 /// All casts.
+pub static CASTS: LazyLock<Vec<CastRow>> = LazyLock::new(|| {
+    let is_supported = |row: &&CastRow| {
+        let types = [row.source, row.target];
+        let has_method = match row.how {
+            Binary => true,
+            Function(oid) => procedure(oid).is_some(),
+        };
+        has_method
+            && types.iter().all(|ty| T::ALL.contains(ty))
+            && !OWN.iter().any(|own| [own.source, own.target] == types)
+    };
+    postgres::CASTS.iter().filter(is_supported).chain(OWN).copied().collect()
+});
+
+/// The casts of extensions, and those between types whose values have one form only in PostgreSQL.
 #[rustfmt::skip] // A line a row.
-pub static CASTS: &[CastRow] = &[
-    cast(T::BOOL, T::INT4, Explicit, Function(2558)),
-    cast(T::BOOL, T::TEXT, Assignment, Function(2971)),
+const OWN: &[CastRow] = &[
     cast(T::BOOL, T::BPCHAR, Assignment, Function(9010)),
-    cast(T::BOOL, T::VARCHAR, Assignment, Function(2971)),
-    cast(T::CHAR, T::INT4, Explicit, Function(77)),
-    cast(T::CHAR, T::TEXT, Implicit, Function(946)),
-    cast(T::CHAR, T::BPCHAR, Assignment, Function(860)),
-    cast(T::CHAR, T::VARCHAR, Assignment, Function(946)),
-    cast(T::NAME, T::TEXT, Implicit, Function(406)),
-    cast(T::NAME, T::BPCHAR, Assignment, Function(408)),
-    cast(T::NAME, T::VARCHAR, Assignment, Function(1401)),
-    cast(T::INT8, T::INT2, Assignment, Function(714)),
-    cast(T::INT8, T::INT4, Assignment, Function(480)),
-    cast(T::INT8, T::OID, Implicit, Function(1287)),
-    cast(T::INT8, T::FLOAT4, Implicit, Function(652)),
-    cast(T::INT8, T::FLOAT8, Implicit, Function(482)),
-    cast(T::INT8, T::NUMERIC, Implicit, Function(1781)),
-    cast(T::INT2, T::INT8, Implicit, Function(754)),
-    cast(T::INT2, T::INT4, Implicit, Function(313)),
     cast(T::INT2, T::OID, Implicit, Function(9008)),
-    cast(T::INT2, T::FLOAT4, Implicit, Function(236)),
-    cast(T::INT2, T::FLOAT8, Implicit, Function(235)),
-    cast(T::INT2, T::NUMERIC, Implicit, Function(1782)),
-    cast(T::INT4, T::BOOL, Explicit, Function(2557)),
-    cast(T::INT4, T::CHAR, Explicit, Function(78)),
-    cast(T::INT4, T::INT8, Implicit, Function(481)),
-    cast(T::INT4, T::INT2, Assignment, Function(314)),
     cast(T::INT4, T::OID, Implicit, Function(9006)),
-    cast(T::INT4, T::FLOAT4, Implicit, Function(318)),
-    cast(T::INT4, T::FLOAT8, Implicit, Function(316)),
-    cast(T::INT4, T::NUMERIC, Implicit, Function(1740)),
-    cast(T::TEXT, T::CHAR, Assignment, Function(944)),
-    cast(T::TEXT, T::NAME, Implicit, Function(407)),
     cast(T::TEXT, T::BPCHAR, Implicit, Function(9005)),
-    cast(T::TEXT, T::VARCHAR, Implicit, Binary),
-    cast(T::OID, T::INT8, Assignment, Function(1288)),
     cast(T::OID, T::INT4, Assignment, Function(9007)),
-    cast(T::FLOAT4, T::INT8, Assignment, Function(653)),
-    cast(T::FLOAT4, T::INT2, Assignment, Function(238)),
-    cast(T::FLOAT4, T::INT4, Assignment, Function(319)),
-    cast(T::FLOAT4, T::FLOAT8, Implicit, Function(311)),
-    cast(T::FLOAT4, T::NUMERIC, Assignment, Function(1742)),
-    cast(T::FLOAT8, T::INT8, Assignment, Function(483)),
-    cast(T::FLOAT8, T::INT2, Assignment, Function(237)),
-    cast(T::FLOAT8, T::INT4, Assignment, Function(317)),
-    cast(T::FLOAT8, T::FLOAT4, Assignment, Function(312)),
-    cast(T::FLOAT8, T::NUMERIC, Assignment, Function(1743)),
     cast(T::BPCHAR, T::CHAR, Assignment, Function(9009)),
-    cast(T::BPCHAR, T::NAME, Implicit, Function(409)),
-    cast(T::BPCHAR, T::TEXT, Implicit, Function(401)),
-    cast(T::BPCHAR, T::BPCHAR, Implicit, Function(668)),
-    cast(T::BPCHAR, T::VARCHAR, Implicit, Function(401)),
-    cast(T::VARCHAR, T::CHAR, Assignment, Function(944)),
-    cast(T::VARCHAR, T::NAME, Implicit, Function(1400)),
-    cast(T::VARCHAR, T::TEXT, Implicit, Binary),
     cast(T::VARCHAR, T::BPCHAR, Implicit, Function(9005)),
-    cast(T::VARCHAR, T::VARCHAR, Implicit, Function(669)),
-    cast(T::DATE, T::TIMESTAMP, Implicit, Function(2024)),
-    cast(T::DATE, T::TIMESTAMPTZ, Implicit, Function(1174)),
-    cast(T::TIME, T::TIME, Implicit, Function(1968)),
-    cast(T::TIME, T::INTERVAL, Implicit, Function(1370)),
-    cast(T::TIMESTAMP, T::DATE, Assignment, Function(2029)),
-    cast(T::TIMESTAMP, T::TIME, Assignment, Function(1316)),
-    cast(T::TIMESTAMP, T::TIMESTAMP, Implicit, Function(1961)),
-    cast(T::TIMESTAMP, T::TIMESTAMPTZ, Implicit, Function(2028)),
-    cast(T::TIMESTAMPTZ, T::DATE, Assignment, Function(1178)),
-    cast(T::TIMESTAMPTZ, T::TIME, Assignment, Function(2019)),
-    cast(T::TIMESTAMPTZ, T::TIMESTAMP, Assignment, Function(2027)),
-    cast(T::TIMESTAMPTZ, T::TIMESTAMPTZ, Implicit, Function(1967)),
-    cast(T::INTERVAL, T::TIME, Assignment, Function(1419)),
-    cast(T::INTERVAL, T::INTERVAL, Implicit, Function(1200)),
-    cast(T::NUMERIC, T::INT8, Assignment, Function(1779)),
-    cast(T::NUMERIC, T::INT2, Assignment, Function(1783)),
-    cast(T::NUMERIC, T::INT4, Assignment, Function(1744)),
-    cast(T::NUMERIC, T::FLOAT4, Implicit, Function(1745)),
-    cast(T::NUMERIC, T::FLOAT8, Implicit, Function(1746)),
-    cast(T::NUMERIC, T::NUMERIC, Implicit, Function(1703)),
-    cast(T::JSONB, T::BOOL, Explicit, Function(3556)),
-    cast(T::JSONB, T::INT8, Explicit, Function(3452)),
-    cast(T::JSONB, T::INT2, Explicit, Function(3450)),
-    cast(T::JSONB, T::INT4, Explicit, Function(3451)),
-    cast(T::JSONB, T::FLOAT4, Explicit, Function(3453)),
-    cast(T::JSONB, T::FLOAT8, Explicit, Function(2580)),
-    cast(T::JSONB, T::NUMERIC, Explicit, Function(3449)),
     cast(T::JSON, T::JSONB, Assignment, Function(9042)),
     cast(T::JSONB, T::JSON, Assignment, Function(9043)),
     cast(T::INT8, T::REGPROC, Implicit, Function(9030)),
@@ -150,23 +91,12 @@ pub static CASTS: &[CastRow] = &[
     cast(T::REGCONFIG, T::INT4, Assignment, Function(9032)),
     cast(T::REGCONFIG, T::OID, Implicit, Function(9031)),
     cast(T::CIDR, T::INET, Implicit, Function(9860)),
-    cast(T::INET, T::CIDR, Assignment, Function(1715)),
     cast(T::CIDR, T::TEXT, Assignment, Function(9861)),
-    cast(T::INET, T::TEXT, Assignment, Function(730)),
     cast(T::CIDR, T::VARCHAR, Assignment, Function(9861)),
-    cast(T::INET, T::VARCHAR, Assignment, Function(730)),
     cast(T::CIDR, T::BPCHAR, Assignment, Function(9865)),
     cast(T::INET, T::BPCHAR, Assignment, Function(9862)),
     cast(T::BIT, T::VARBIT, Implicit, Function(9863)),
     cast(T::VARBIT, T::BIT, Implicit, Function(9864)),
-    cast(T::INT8, T::BIT, Explicit, Function(2075)),
-    cast(T::INT4, T::BIT, Explicit, Function(1683)),
-    cast(T::BIT, T::INT8, Explicit, Function(2076)),
-    cast(T::BIT, T::INT4, Explicit, Function(1684)),
-    cast(T::BIT, T::BIT, Implicit, Function(1685)),
-    cast(T::VARBIT, T::VARBIT, Implicit, Function(1687)),
-    cast(T::TEXT, T::REGCLASS, Implicit, Function(1079)),
-    cast(T::VARCHAR, T::REGCLASS, Implicit, Function(1079)),
     cast(T::VECTOR, T::VECTOR, Implicit, Function(9431)),
     cast(T::INT4_ARRAY, T::VECTOR, Assignment, Function(9432)),
     cast(T::FLOAT4_ARRAY, T::VECTOR, Assignment, Function(9433)),

@@ -2,21 +2,20 @@
 
 use std::sync::Arc;
 
-use super::{
-    FIRST_OF_OURS, PROCEDURES, SET_PROCEDURES, is_of_extension, procedure, procedures_named,
-};
+use super::{FunctionKind, procedures_named, signature, signatures};
 use crate::context::catalog_view::ProcedureNames;
 use crate::vector::SearchSettings;
 use crate::{
     BytesOutput, CatalogView, DateOrder, DateOutput, IntervalOutput, Relations, Routine,
-    SessionFormat, TextSettings, TimeZone, TypeId,
+    SessionFormat, TextSettings, TimeZone,
 };
 
 struct BuiltIn;
 
 impl ProcedureNames for BuiltIn {
     fn name(&self, oid: u32) -> Option<&'static str> {
-        procedure(oid).map(|row| row.name).filter(|name| !name.is_empty())
+        let scalar = signature(oid).filter(|row| row.kind == FunctionKind::Scalar);
+        scalar.map(|row| row.name).filter(|name| !name.is_empty())
     }
 
     fn oids(&self, name: &str) -> Vec<u32> {
@@ -28,15 +27,14 @@ impl ProcedureNames for BuiltIn {
         is_wanted: &dyn Fn(u32, &str) -> bool,
         fits: &dyn Fn(&Routine) -> bool,
     ) -> Option<Routine> {
-        let is_listed = |oid| oid < FIRST_OF_OURS || is_of_extension(oid);
-        let scalars =
-            PROCEDURES.iter().filter(|row| is_listed(row.oid) && is_wanted(row.oid, row.name));
-        let scalars = scalars.map(|row| Routine::new(row.oid, row.name, row.args, row.ret));
-        let sets = SET_PROCEDURES.iter().filter(|row| is_wanted(row.oid, row.name)).map(|row| {
-            let result = if let [(_, ty)] = row.columns { *ty } else { TypeId::RECORD };
-            Routine { schema: row.schema(), ..Routine::new(row.oid, row.name, row.args, result) }
-        });
-        scalars.chain(sets).find(fits)
+        signatures()
+            .filter(|row| row.is_of_postgres() || row.properties.is_of_extension)
+            .filter(|row| is_wanted(row.oid, row.name))
+            .map(|row| Routine {
+                schema: row.schema(),
+                ..Routine::new(row.oid, row.name, row.args, row.ret)
+            })
+            .find(fits)
     }
 }
 

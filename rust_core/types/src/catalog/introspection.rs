@@ -4,12 +4,15 @@ use phantom_base::{Error, Result, sqlstate};
 
 use super::Volatility;
 use crate::format::show_stored;
+use crate::functions::definition::{Function, function};
 use crate::functions::lanes::{Int4, Kind};
 use crate::functions::names::oid_of;
 use crate::functions::names::system::known;
-use crate::{CatalogView, Datum, Definition, Kernel, Routine, RoutinePart, SessionFormat, quoted};
+use crate::{
+    Addition, CatalogView, Datum, Definition, Kernel, Routine, RoutinePart, SessionFormat, quoted,
+};
 
-pub(super) const FUNCTION_IS_VISIBLE: Kernel = Kernel::scalar(|arguments, cx| {
+const FUNCTION_IS_VISIBLE: Kernel = Kernel::scalar(|arguments, cx| {
     let (oid, names) = (oid_of(&arguments[0])?, &cx.format.names);
     if let Some(routine) = names.user_routine(oid) {
         return Ok(Datum::Bool(names.is_visible_routine(&routine)));
@@ -20,14 +23,21 @@ pub(super) const FUNCTION_IS_VISIBLE: Kernel = Kernel::scalar(|arguments, cx| {
 });
 
 /// A function's parameters, as in its definition.
-fn parameters(routine: &Routine, names: &CatalogView) -> String {
+fn parameters(routine: &Routine, names: &CatalogView, with_defaults: bool) -> String {
     let mut shown = names.type_names(&routine.arguments);
-    let is_variadic = super::procedure(routine.oid).is_some_and(|row| row.variadic.is_some());
-    if let Some(last) = shown.last_mut().filter(|_| is_variadic) {
-        last.insert_str(0, "VARIADIC ");
+    let Some(signature) = super::signature(routine.oid) else { return shown.join(", ") };
+    for (text, parameter) in shown.iter_mut().zip(signature.parameters) {
+        if let Some(name) = parameter.name {
+            *text = format!("{} {text}", quoted(name));
+        }
+        if parameter.is_variadic {
+            *text = format!("VARIADIC {text}");
+        }
+        if let Some(default) = parameter.default.filter(|_| with_defaults) {
+            *text = format!("{text} DEFAULT {default}");
+        }
     }
-    let columns = super::set_procedure(routine.oid).into_iter().flat_map(|row| row.columns);
-    let named = columns.filter(|(name, _)| !name.is_empty());
+    let named = signature.columns.iter().filter(|(name, _)| !name.is_empty());
     shown.extend(named.map(|(name, ty)| format!("OUT {name} {}", ty.sql_name())));
     shown.join(", ")
 }
@@ -49,7 +59,12 @@ fn part_of(oid: &Datum, part: RoutinePart, format: &SessionFormat) -> Result<Dat
             let (head, body) = text.split_at(text.find("\n LANGUAGE ").unwrap_or(text.len()));
             show_stored(head, format) + body
         }),
-        (Some(it), RoutinePart::Parameters | RoutinePart::Identity) => Some(parameters(&it, names)),
+        (Some(it), RoutinePart::Parameters) => Some(parameters(&it, names, true)),
+        (Some(it), RoutinePart::Identity) => Some(parameters(&it, names, false)),
+        (Some(_), RoutinePart::Default(number)) => super::signature(oid).and_then(|signature| {
+            let at = usize::try_from(number).ok()?.checked_sub(1)?;
+            signature.parameters.get(at)?.default.map(str::to_owned)
+        }),
         (Some(it), RoutinePart::Result) => Some(result(&it, names)),
         (Some(_), _) => None,
     };
@@ -57,28 +72,28 @@ fn part_of(oid: &Datum, part: RoutinePart, format: &SessionFormat) -> Result<Dat
 }
 
 /// `pg_get_function_arguments(oid)`
-pub(super) const FUNCTION_ARGUMENTS: Kernel =
+const FUNCTION_ARGUMENTS: Kernel =
     Kernel::scalar(|arguments, cx| part_of(&arguments[0], RoutinePart::Parameters, &cx.format));
 
 /// `pg_get_function_identity_arguments(oid)`
-pub(super) const FUNCTION_IDENTITY: Kernel =
+const FUNCTION_IDENTITY: Kernel =
     Kernel::scalar(|arguments, cx| part_of(&arguments[0], RoutinePart::Identity, &cx.format));
 
 /// `pg_get_function_sqlbody(oid)`
-pub(super) const FUNCTION_BODY: Kernel =
+const FUNCTION_BODY: Kernel =
     Kernel::scalar(|arguments, cx| part_of(&arguments[0], RoutinePart::StandardBody, &cx.format));
 
 /// `pg_get_function_arg_default(oid, integer)`
-pub(super) const FUNCTION_DEFAULT: Kernel = Kernel::scalar(|arguments, cx| {
+const FUNCTION_DEFAULT: Kernel = Kernel::scalar(|arguments, cx| {
     part_of(&arguments[0], RoutinePart::Default(Int4::of(&arguments[1])), &cx.format)
 });
 
 /// `pg_get_function_result(oid)`
-pub(super) const FUNCTION_RESULT: Kernel =
+const FUNCTION_RESULT: Kernel =
     Kernel::scalar(|arguments, cx| part_of(&arguments[0], RoutinePart::Result, &cx.format));
 
 /// `pg_get_functiondef(oid)`. Built-in functions are internal, and their source is their name.
-pub(super) const FUNCTION_DEFINITION: Kernel = Kernel::scalar(|arguments, cx| {
+const FUNCTION_DEFINITION: Kernel = Kernel::scalar(|arguments, cx| {
     let (oid, names) = (oid_of(&arguments[0])?, &cx.format.names);
     if let Some(aggregate) = names.aggregate(oid) {
         let message = format!("\"{}\" is an aggregate function", aggregate.name);
@@ -87,9 +102,8 @@ pub(super) const FUNCTION_DEFINITION: Kernel = Kernel::scalar(|arguments, cx| {
     let Some(routine) = names.routine(oid) else {
         return part_of(&arguments[0], RoutinePart::Whole, &cx.format);
     };
-    let of_scalar = super::procedure(oid).map(|row| (row.volatility, row.strict));
-    let of_set = super::set_procedure(oid).map(|row| (row.volatility, row.strict));
-    let (volatility, is_strict) = of_scalar.or(of_set).unwrap_or((Volatility::Immutable, true));
+    let (volatility, is_strict) = super::signature(oid)
+        .map_or((Volatility::Immutable, true), |row| (row.volatility, row.strict));
     let volatility = match volatility {
         Volatility::Immutable => " IMMUTABLE",
         Volatility::Stable => " STABLE",
@@ -101,11 +115,23 @@ pub(super) const FUNCTION_DEFINITION: Kernel = Kernel::scalar(|arguments, cx| {
          {volatility} PARALLEL SAFE{strict}\nAS $function${}$function$\n",
         routine.schema,
         quoted(routine.name),
-        parameters(&routine, names),
+        parameters(&routine, names, true),
         result(&routine, names),
         routine.name,
     )))
 });
 
-pub(super) const OPERATOR_IS_VISIBLE: Kernel =
+const OPERATOR_IS_VISIBLE: Kernel =
     Kernel::scalar(|arguments, _| Ok(known(super::operator(oid_of(&arguments[0])?).is_some())));
+
+#[rustfmt::skip] // A line a function.
+pub(crate) const FUNCTIONS: &[Function] = &[
+    function("pg_function_is_visible(oid)", FUNCTION_IS_VISIBLE).reads_catalog(),
+    function("pg_operator_is_visible(oid)", OPERATOR_IS_VISIBLE).reads_catalog(),
+    function("pg_get_functiondef(oid)", FUNCTION_DEFINITION).since(Addition::KeyCasts).reads_catalog(),
+    function("pg_get_function_arguments(oid)", FUNCTION_ARGUMENTS).reads_catalog(),
+    function("pg_get_function_result(oid)", FUNCTION_RESULT).reads_catalog(),
+    function("pg_get_function_identity_arguments(oid)", FUNCTION_IDENTITY).reads_catalog(),
+    function("pg_get_function_arg_default(oid, int4)", FUNCTION_DEFAULT).since(Addition::Routines).reads_catalog(),
+    function("pg_get_function_sqlbody(oid)", FUNCTION_BODY).since(Addition::Routines).reads_catalog(),
+];

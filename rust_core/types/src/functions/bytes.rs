@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use phantom_base::{Error, Result, sqlstate};
 
+use super::definition::{Function, function};
 use super::lanes::{Bool, Bytes, Int4, Int8, Kind, Text, by_row};
 use super::like::like;
 use crate::format::{read_escaped, read_hex, write_hex};
@@ -23,20 +24,20 @@ by_row! {
 
 by_row! {
     BYTEACAT(Bytes, Bytes) -> Bytes = |a, b| Ok([&a[..], b].concat().into());
-    BYTEALIKE(Bytes, Bytes) -> Bool = |bytes, pattern; meter| {
-        like(&as_characters(bytes), &as_characters(pattern), meter)
+    BYTEALIKE(Bytes, Bytes) -> Bool = |bytes, pattern; cx| {
+        like(&as_characters(bytes), &as_characters(pattern), &cx.meter)
     };
-    BYTEANLIKE(Bytes, Bytes) -> Bool = |bytes, pattern; meter| {
-        Ok(!like(&as_characters(bytes), &as_characters(pattern), meter)?)
+    BYTEANLIKE(Bytes, Bytes) -> Bool = |bytes, pattern; cx| {
+        Ok(!like(&as_characters(bytes), &as_characters(pattern), &cx.meter)?)
     };
     BYTEA_SUBSTR_NO_LEN(Bytes, Int4) -> Bytes = |bytes, start| {
         Ok(bytes[offset(bytes, i64::from(start) - 1)..].into())
     };
-    BYTEAPOS(Bytes, Bytes) -> Int4 = |bytes, part; meter| {
+    BYTEAPOS(Bytes, Bytes) -> Int4 = |bytes, part; cx| {
         if part.is_empty() {
             return Ok(1);
         }
-        let mut pace = meter.pace();
+        let mut pace = cx.meter.pace();
         for (at, window) in bytes.windows(part.len()).enumerate() {
             pace.step(1)?;
             if window == &part[..] {
@@ -67,20 +68,20 @@ by_row! {
     };
 }
 
-pub(crate) const BYTEA_SUBSTR: Kernel = Kernel::scalar(|arguments, _| {
+const BYTEA_SUBSTR: Kernel = Kernel::scalar(|arguments, _| {
     let bytes = Bytes::of(&arguments[0]);
     let (start, len) = (Int4::of(&arguments[1]).into(), Int4::of(&arguments[2]).into());
     part(bytes, start, len).map(|part| Datum::Bytes(part.into()))
 });
 
-pub(crate) const BYTEASETBYTE: Kernel = Kernel::scalar(|arguments, _| {
+const BYTEASETBYTE: Kernel = Kernel::scalar(|arguments, _| {
     let mut bytes = Bytes::of(&arguments[0]).to_vec();
     let at = place(Int4::of(&arguments[1]).into(), bytes.len())?;
     bytes[at] = Int4::of(&arguments[2]) as u8;
     Ok(Datum::Bytes(bytes.into()))
 });
 
-pub(crate) const BYTEASETBIT: Kernel = Kernel::scalar(|arguments, _| {
+const BYTEASETBIT: Kernel = Kernel::scalar(|arguments, _| {
     let mut bytes = Bytes::of(&arguments[0]).to_vec();
     let at = place(Int8::of(&arguments[1]), bytes.len() * 8)?;
     let bit = match Int4::of(&arguments[2]) {
@@ -92,9 +93,9 @@ pub(crate) const BYTEASETBIT: Kernel = Kernel::scalar(|arguments, _| {
     Ok(Datum::Bytes(bytes.into()))
 });
 
-pub(crate) const BYTEAOVERLAY: Kernel =
+const BYTEAOVERLAY: Kernel =
     Kernel::scalar(|arguments, _| overlay(arguments, Int4::of(&arguments[3]).into()));
-pub(crate) const BYTEAOVERLAY_NO_LEN: Kernel =
+const BYTEAOVERLAY_NO_LEN: Kernel =
     Kernel::scalar(|arguments, _| overlay(arguments, Bytes::of(&arguments[1]).len() as i64));
 
 /// Maps each byte to one character, so that `_` in a pattern matches one byte.
@@ -252,3 +253,33 @@ fn negative_length() -> Error {
 fn invalid(message: impl Into<String>) -> Error {
     Error::new(sqlstate::INVALID_PARAMETER_VALUE, message)
 }
+
+#[rustfmt::skip] // A line a function.
+pub(crate) const FUNCTIONS: &[Function] = &[
+    function("octet_length(bytea)", BYTEAOCTETLEN),
+    function("get_byte(bytea, int4)", BYTEAGETBYTE),
+    function("set_byte(bytea, int4, int4)", BYTEASETBYTE),
+    function("get_bit(bytea, int8)", BYTEAGETBIT),
+    function("set_bit(bytea, int8, int4)", BYTEASETBIT),
+    function("overlay(bytea, bytea, int4, int4)", BYTEAOVERLAY),
+    function("overlay(bytea, bytea, int4)", BYTEAOVERLAY_NO_LEN),
+    function("convert_from(bytea, name)", PG_CONVERT_FROM),
+    function("convert_to(text, name)", PG_CONVERT_TO),
+    function("encode(bytea, text)", BINARY_ENCODE),
+    function("decode(text, text)", BINARY_DECODE),
+    function("bytealike(bytea, bytea)", BYTEALIKE),
+    function("byteanlike(bytea, bytea)", BYTEANLIKE),
+    function("like(bytea, bytea)", BYTEALIKE),
+    function("notlike(bytea, bytea)", BYTEANLIKE),
+    function("length(bytea)", BYTEAOCTETLEN),
+    function("byteacat(bytea, bytea)", BYTEACAT),
+    function("substring(bytea, int4, int4)", BYTEA_SUBSTR),
+    function("substring(bytea, int4)", BYTEA_SUBSTR_NO_LEN),
+    function("position(bytea, bytea)", BYTEAPOS),
+    function("btrim(bytea, bytea)", BYTEATRIM),
+    function("substr(bytea, int4, int4)", BYTEA_SUBSTR),
+    function("substr(bytea, int4)", BYTEA_SUBSTR_NO_LEN),
+    function("bit_count(bytea)", BYTEA_BIT_COUNT),
+    function("ltrim(bytea, bytea)", BYTEALTRIM),
+    function("rtrim(bytea, bytea)", BYTEARTRIM),
+];

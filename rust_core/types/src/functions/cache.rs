@@ -2,8 +2,9 @@
 
 use phantom_base::{Error, Result, sqlstate};
 
-use super::lanes::{Bytes, Int8, Kind, by_row};
-use crate::{Datum, Kernel};
+use super::definition::{Function, function};
+use super::lanes::{Bytes, Int8, by_row};
+use crate::{Addition, Datum, Kernel, oids};
 
 /// Milliseconds from 1970-01-01 to 2000-01-01.
 const EPOCH_MS: i64 = 946_684_800_000;
@@ -47,12 +48,12 @@ by_row! {
 
 /// `phantom.clock()`. Falls back on the wall clock if no cluster clock is set, as while a gateway
 /// only routes.
-pub(crate) const CLOCK: Kernel = Kernel::scalar(|_, cx| {
+const CLOCK: Kernel = Kernel::scalar(|_, cx| {
     Ok(Datum::Int8(cx.draws.clock_ms.unwrap_or(cx.statement_time / 1_000 + EPOCH_MS)))
 });
 
 /// `phantom.row_version()`
-pub(crate) const ROW_VERSION: Kernel =
+const ROW_VERSION: Kernel =
     Kernel::scalar(|_, cx| {
         cx.draws.row_version.get().map(Datum::Int8).ok_or_else(|| {
             Error::unsupported("phantom.row_version() outside a SELECT by primary key")
@@ -64,3 +65,12 @@ pub(crate) const LOCK_TOKEN: Kernel = Kernel::scalar(|_, cx| {
     let what = "phantom.lock_token() outside a plain SELECT by primary key at the leader";
     cx.draws.lock_token.map(Datum::Int8).ok_or_else(|| Error::unsupported(what))
 });
+
+#[rustfmt::skip] // A line a function.
+pub(crate) const FUNCTIONS: &[Function] = &[
+    function("phantom.kv_id(bytea) -> bytea", KV_ID).oid(9300),
+    function("phantom.kv_add(bytea, int8) -> bytea", KV_ADD).oid(9301),
+    function("phantom.clock() -> int8 stable", CLOCK).oid(9302),
+    function("phantom.row_version() -> int8 stable", ROW_VERSION).oid(9303),
+    function("phantom.lock_token() -> int8 stable", LOCK_TOKEN).oid(oids::LOCK_TOKEN).since(Addition::RowKeys),
+];

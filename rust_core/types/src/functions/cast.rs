@@ -2,6 +2,7 @@
 
 use phantom_base::{Error, Result, sqlstate};
 
+use super::definition::{Function, function};
 use super::lanes::{
     Bool, Char, Decimal, Float4, Float8, Int2, Int4, Int8, Kind, Oid, Padded, Text, by_row, unary,
 };
@@ -129,3 +130,66 @@ fn whole(value: f64, limit: f64, type_name: &str) -> Result<f64> {
     let whole = value.round_ties_even();
     if whole >= -limit && whole < limit { Ok(whole) } else { Err(out_of_range(type_name)) }
 }
+
+#[rustfmt::skip] // A line a function.
+pub(crate) const FUNCTIONS: &[Function] = &[
+    function("int4(char)", CHARTOI4),
+    function("char(int4)", I4TOCHAR),
+    function("float8(int2)", I2TOD),
+    function("float4(int2)", I2TOF),
+    function("int2(float8)", DTOI2),
+    function("int2(float4)", FTOI2),
+    function("float8(float4)", FTOD),
+    function("float4(float8)", DTOF),
+    function("int4(int2)", I2TOI4),
+    function("int2(int4)", I4TOI2),
+    function("float8(int4)", I4TOD),
+    function("int4(float8)", DTOI4),
+    function("float4(int4)", I4TOF),
+    function("int4(float4)", FTOI4),
+    function("text(bpchar)", BPCHAR_TEXT),
+    function("text(name)", NAME_TEXT),
+    function("name(text)", TEXT_NAME),
+    function("bpchar(name)", NAME_BPCHAR),
+    function("name(bpchar)", BPCHAR_NAME),
+    function("int4(int8)", INT84),
+    function("int8(int4)", INT48),
+    function("float8(int8)", I8TOD),
+    function("int8(float8)", DTOI8),
+    function("float4(int8)", I8TOF),
+    function("int8(float4)", FTOI8),
+    function("bpchar(bpchar, int4, bool)", BPCHAR),
+    function("varchar(varchar, int4, bool)", VARCHAR),
+    function("int2(int8)", INT82),
+    function("int8(int2)", INT28),
+    function("bpchar(char)", CHAR_BPCHAR),
+    function("char(text)", TEXT_CHAR),
+    function("text(char)", CHAR_TEXT),
+    function("oid(int8)", I8TOOID),
+    function("int8(oid)", OIDTOI8),
+    function("length(bpchar)", BPCHARLEN),
+    function("character_length(bpchar)", BPCHARLEN),
+    function("char_length(bpchar)", BPCHARLEN),
+    function("octet_length(bpchar)", BPCHAROCTETLEN),
+    function("name(varchar)", TEXT_NAME),
+    function("varchar(name)", NAME_TEXT),
+    function("numeric(int4)", INT4_NUMERIC),
+    function("numeric(float4)", FLOAT4_NUMERIC),
+    function("numeric(float8)", FLOAT8_NUMERIC),
+    function("int4(numeric)", NUMERIC_INT4),
+    function("float4(numeric)", NUMERIC_FLOAT4),
+    function("float8(numeric)", NUMERIC_FLOAT8),
+    function("int8(numeric)", NUMERIC_INT8),
+    function("numeric(int8)", INT8_NUMERIC),
+    function("numeric(int2)", INT2_NUMERIC),
+    function("int2(numeric)", NUMERIC_INT2),
+    function("bool(int4)", INT4_BOOL),
+    function("int4(bool)", BOOL_INT4),
+    function("text(bool)", BOOLTEXT),
+    function("(text) -> bpchar", TEXT_BPCHAR).oid(9005),
+    function("(int4) -> oid", INT4_OID).oid(9006),
+    function("(oid) -> int4", OID_INT4).oid(9007),
+    function("(int2) -> oid", INT2_OID).oid(9008),
+    function("(bpchar) -> char", BPCHAR_CHAR).oid(9009),
+    function("(bool) -> bpchar", BOOL_BPCHAR).oid(9010),
+];

@@ -6,7 +6,8 @@ use md5::Md5;
 use sha1::Sha1;
 use sha2::{Digest, Sha224, Sha256, Sha384, Sha512};
 
-use super::lanes::{Bytes, Int4, Int8, Kind, Text, by_row};
+use super::definition::{Function, function};
+use super::lanes::{Bytes, Int4, Int8, Text, by_row};
 
 /// A cryptographic hash function.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -109,3 +110,15 @@ by_row! {
     SHA384(Bytes) -> Bytes = |bytes| Ok(Sha384::digest(bytes).as_slice().into());
     SHA512(Bytes) -> Bytes = |bytes| Ok(Sha512::digest(bytes).as_slice().into());
 }
+
+#[rustfmt::skip] // A line a function.
+pub(crate) const FUNCTIONS: &[Function] = &[
+    function("hashtext(text)", HASHTEXT),
+    function("hashtextextended(text, int8)", HASHTEXTEXTENDED),
+    function("md5(text)", MD5_TEXT),
+    function("md5(bytea)", MD5_BYTES),
+    function("sha224(bytea)", SHA224),
+    function("sha256(bytea)", SHA256),
+    function("sha384(bytea)", SHA384),
+    function("sha512(bytea)", SHA512),
+];

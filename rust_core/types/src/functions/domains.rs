@@ -2,8 +2,9 @@
 
 use phantom_base::{Error, Result, sqlstate};
 
+use super::definition::{Function, function};
 use super::lanes::{Bool, Kind, Text};
-use crate::{Datum, Kernel};
+use crate::{Addition, Datum, Kernel, oids};
 
 /// The arguments are the value, the domain's OID, its name in messages, its schema, its name, NOT NULL, and
 /// then the name and the result of each CHECK constraint.
@@ -34,5 +35,10 @@ fn check(arguments: &[Datum]) -> Result<()> {
 pub(crate) const CAST: Kernel =
     Kernel::typed(|_, arguments, _| check(arguments).map(|()| arguments[0].clone()));
 /// Returns true if the value is valid.
-pub(crate) const TEST: Kernel =
-    Kernel::scalar(|arguments, _| check(arguments).map(|()| Datum::Bool(true)));
+const TEST: Kernel = Kernel::scalar(|arguments, _| check(arguments).map(|()| Datum::Bool(true)));
+
+#[rustfmt::skip] // A line a function.
+pub(crate) const FUNCTIONS: &[Function] = &[
+    function("(VARIADIC any) -> any nonstrict", CAST).oid(oids::DOMAIN_CAST).since(Addition::UserTypes),
+    function("(VARIADIC any) -> bool nonstrict", TEST).oid(oids::DOMAIN_TEST).since(Addition::UserTypes),
+];

@@ -2,6 +2,7 @@
 
 use phantom_base::{Error, Result, sqlstate};
 
+use super::definition::{Function, function};
 use super::division_by_zero;
 use super::lanes::{Float4, Float8, Kind, binary, by_row, unary};
 use crate::{Datum, Kernel};
@@ -85,7 +86,7 @@ by_row! {
     DATAN2(Float8, Float8) -> Float8 = |a, b| Ok(a.atan2(b));
 }
 
-pub(crate) const DPI: Kernel = Kernel::scalar(|_, _| Ok(Datum::Float8(std::f64::consts::PI)));
+const DPI: Kernel = Kernel::scalar(|_, _| Ok(Datum::Float8(std::f64::consts::PI)));
 
 /// PostgreSQL's constant, digit for digit.
 const RADIANS_PER_DEGREE: f64 = 0.017_453_292_519_943_295;
@@ -155,3 +156,60 @@ fn power(base: f64, exponent: f64) -> Result<f64> {
     }
     vanishing(overflowing(result, true)?, base != 0.0)
 }
+
+#[rustfmt::skip] // A line a function.
+pub(crate) const FUNCTIONS: &[Function] = &[
+    function("float4mul(float4, float4)", FLOAT4MUL),
+    function("float4div(float4, float4)", FLOAT4DIV),
+    function("float4pl(float4, float4)", FLOAT4PL),
+    function("float4mi(float4, float4)", FLOAT4MI),
+    function("float4um(float4)", FLOAT4UM),
+    function("float4abs(float4)", FLOAT4ABS),
+    function("float8mul(float8, float8)", FLOAT8MUL),
+    function("float8div(float8, float8)", FLOAT8DIV),
+    function("float8pl(float8, float8)", FLOAT8PL),
+    function("float8mi(float8, float8)", FLOAT8MI),
+    function("float8um(float8)", FLOAT8UM),
+    function("float8abs(float8)", FLOAT8ABS),
+    function("dround(float8)", DROUND),
+    function("dtrunc(float8)", DTRUNC),
+    function("dsqrt(float8)", DSQRT),
+    function("dpow(float8, float8)", DPOW),
+    function("float48mul(float4, float8)", FLOAT48MUL),
+    function("float48div(float4, float8)", FLOAT48DIV),
+    function("float48pl(float4, float8)", FLOAT48PL),
+    function("float48mi(float4, float8)", FLOAT48MI),
+    function("float84mul(float8, float4)", FLOAT84MUL),
+    function("float84div(float8, float4)", FLOAT84DIV),
+    function("float84pl(float8, float4)", FLOAT84PL),
+    function("float84mi(float8, float4)", FLOAT84MI),
+    function("log10(float8)", DLOG10),
+    function("log(float8)", DLOG10),
+    function("ln(float8)", DLOG1),
+    function("round(float8)", DROUND),
+    function("trunc(float8)", DTRUNC),
+    function("sqrt(float8)", DSQRT),
+    function("cbrt(float8)", DCBRT),
+    function("pow(float8, float8)", DPOW),
+    function("exp(float8)", DEXP),
+    function("power(float8, float8)", DPOW),
+    function("abs(float4)", FLOAT4ABS),
+    function("abs(float8)", FLOAT8ABS),
+    function("asin(float8)", DASIN),
+    function("acos(float8)", DACOS),
+    function("atan(float8)", DATAN),
+    function("atan2(float8, float8)", DATAN2),
+    function("sin(float8)", DSIN),
+    function("cos(float8)", DCOS),
+    function("tan(float8)", DTAN),
+    function("cot(float8)", DCOT),
+    function("degrees(float8)", DEGREES),
+    function("radians(float8)", RADIANS),
+    function("pi()", DPI),
+    function("float4up(float4)", FLOAT4UP),
+    function("float8up(float8)", FLOAT8UP),
+    function("ceil(float8)", DCEIL),
+    function("floor(float8)", DFLOOR),
+    function("sign(float8)", DSIGN),
+    function("ceiling(float8)", DCEIL),
+];

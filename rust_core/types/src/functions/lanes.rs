@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use phantom_base::Result;
 
-use crate::kernel::GROWN_BYTES;
+use crate::kernel::{GROWN_BYTES, OperandType};
 use crate::{
     Argument, Column, Datum, Interval, Meter, Nulls, Numeric, Selection, TextVector, TypeId, Values,
 };
@@ -348,6 +348,7 @@ fn all_null<R: Kind>(selection: Selection<'_>) -> Column {
 macro_rules! unary {
     ($($name:ident($a:ident) -> $r:ident = |$x:ident $(, $meter:ident)?| $body:expr;)+) => { $(
         pub(crate) const $name: $crate::Kernel = {
+            use $crate::functions::lanes::Operand;
             #[allow(clippy::unnecessary_wraps, reason = "most of its siblings can fail")]
             #[inline]
             fn apply(
@@ -364,6 +365,7 @@ macro_rules! unary {
                     map1::<$a, $r>(arguments, selection, &cx.meter, |a| apply(a, &cx.meter))
                 },
             )
+            .with_types(&[$a::DECLARED, $r::DECLARED])
         };
     )+ };
 }
@@ -374,6 +376,7 @@ macro_rules! binary {
     ($($name:ident($a:ident, $b:ident) -> $r:ident =
        |$x:ident, $y:ident $(, $meter:ident)?| $body:expr;)+) => { $(
         pub(crate) const $name: $crate::Kernel = {
+            use $crate::functions::lanes::Operand;
             #[allow(clippy::unnecessary_wraps, reason = "most of its siblings can fail")]
             #[inline]
             fn apply(
@@ -395,22 +398,72 @@ macro_rules! binary {
                     map2::<$a, $b, $r>(arguments, selection, meter, |a, b| apply(a, b, meter))
                 },
             )
+            .with_types(&[$a::DECLARED, $b::DECLARED, $r::DECLARED])
         };
     )+ };
 }
 
-/// Defines kernels of one or two arguments that are evaluated row by row. Rare types and functions
-/// use this, because every ten batch kernels add a second of compile time.
+/// An argument or the result of a `by_row!` kernel: a `Kind`, or `Option<Kind>` if it may be NULL.
+pub(crate) trait Operand {
+    /// An argument's value.
+    type In<'a>;
+    /// A result's value.
+    type Out;
+
+    const DECLARED: OperandType;
+
+    fn read(datum: &Datum) -> Self::In<'_>;
+    fn write(value: Self::Out) -> Datum;
+}
+
+impl<K: Kind> Operand for K {
+    type In<'a> = K::Ref<'a>;
+    type Out = K::Owned;
+
+    const DECLARED: OperandType = OperandType { ty: K::TYPE, is_nullable: false };
+
+    fn read(datum: &Datum) -> Self::In<'_> {
+        K::of(datum)
+    }
+
+    fn write(value: Self::Out) -> Datum {
+        K::datum(value)
+    }
+}
+
+impl<K: Operand> Operand for Option<K> {
+    type In<'a> = Option<K::In<'a>>;
+    type Out = Option<K::Out>;
+
+    const DECLARED: OperandType = OperandType { ty: K::DECLARED.ty, is_nullable: true };
+
+    fn read(datum: &Datum) -> Self::In<'_> {
+        (!datum.is_null()).then(|| K::read(datum))
+    }
+
+    fn write(value: Self::Out) -> Datum {
+        value.map_or(Datum::Null, K::write)
+    }
+}
+
+/// Defines kernels that are evaluated row by row: `NAME(Operand, ..) -> Operand = |a, ..| expression;`,
+/// or `|a, ..; cx|` to get the `EvalContext`. This is the usual form, because every ten batch
+/// kernels add a second of compile time.
 macro_rules! by_row {
-    ($($name:ident($a:ident $(, $b:ident)?) -> $r:ident =
-       |$x:ident $(, $y:ident)? $(; $meter:ident)?| $body:expr;)+) => { $(
-        pub(crate) const $name: $crate::Kernel = $crate::Kernel::scalar(|arguments, _cx| {
-            let $x = $a::of(&arguments[0]);
-            $(let $y = $b::of(&arguments[1]);)?
-            $(let $meter = &_cx.meter;)?
-            let apply = || -> phantom_base::Result<<$r as Kind>::Owned> { $body };
-            Ok($r::datum(apply()?))
-        });
+    ($($name:ident($($a:ty),*) -> $r:ty = |$($x:ident),* $(; $cx:ident)?| $body:expr;)+) => { $(
+        pub(crate) const $name: $crate::Kernel = {
+            use $crate::functions::lanes::Operand;
+            $crate::Kernel::scalar(|arguments, _cx| {
+                let [$($x),*] = arguments else {
+                    panic!("{} got {} arguments", stringify!($name), arguments.len())
+                };
+                $(let $x = <$a as Operand>::read($x);)*
+                $(let $cx = _cx;)?
+                let apply = || -> phantom_base::Result<<$r as Operand>::Out> { $body };
+                Ok(<$r as Operand>::write(apply()?))
+            })
+            .with_types(&[$(<$a as Operand>::DECLARED,)* <$r as Operand>::DECLARED])
+        };
     )+ };
 }
 

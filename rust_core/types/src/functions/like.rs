@@ -5,15 +5,16 @@
 
 use phantom_base::{Error, Result, sqlstate};
 
+use super::definition::{Function, function};
 use super::lanes::{Bool, Kind, Padded, Text, binary, by_row, map1, map2};
 use super::text::lower;
 use crate::{Argument, Column, Datum, EvalContext, Kernel, Meter, Selection};
 
-pub(crate) const TEXTLIKE: Kernel = Kernel::vector(
+const TEXTLIKE: Kernel = Kernel::vector(
     |arguments, cx| scalar(arguments, false, cx),
     |arguments, selection, cx| like_column(arguments, selection, false, cx),
 );
-pub(crate) const TEXTNLIKE: Kernel = Kernel::vector(
+const TEXTNLIKE: Kernel = Kernel::vector(
     |arguments, cx| scalar(arguments, true, cx),
     |arguments, selection, cx| like_column(arguments, selection, true, cx),
 );
@@ -35,13 +36,13 @@ binary! {
 }
 
 by_row! {
-    BPCHARLIKE(Padded, Text) -> Bool = |text, pattern; meter| like(text, pattern, meter);
-    BPCHARNLIKE(Padded, Text) -> Bool = |text, pattern; meter| Ok(!like(text, pattern, meter)?);
-    BPCHARICLIKE(Padded, Text) -> Bool = |text, pattern; meter| {
-        like(&lower(text), &lower(pattern), meter)
+    BPCHARLIKE(Padded, Text) -> Bool = |text, pattern; cx| like(text, pattern, &cx.meter);
+    BPCHARNLIKE(Padded, Text) -> Bool = |text, pattern; cx| Ok(!like(text, pattern, &cx.meter)?);
+    BPCHARICLIKE(Padded, Text) -> Bool = |text, pattern; cx| {
+        like(&lower(text), &lower(pattern), &cx.meter)
     };
-    BPCHARICNLIKE(Padded, Text) -> Bool = |text, pattern; meter| {
-        Ok(!like(&lower(text), &lower(pattern), meter)?)
+    BPCHARICNLIKE(Padded, Text) -> Bool = |text, pattern; cx| {
+        Ok(!like(&lower(text), &lower(pattern), &cx.meter)?)
     };
 }
 
@@ -206,6 +207,23 @@ fn with_backslashes(pattern: &str, escape: &str) -> Result<String> {
     }
     Ok(out)
 }
+
+#[rustfmt::skip] // A line a function.
+pub(crate) const FUNCTIONS: &[Function] = &[
+    function("textlike(text, text)", TEXTLIKE),
+    function("textnlike(text, text)", TEXTNLIKE),
+    function("like(text, text)", TEXTLIKE),
+    function("notlike(text, text)", TEXTNLIKE),
+    function("bpcharlike(bpchar, text)", BPCHARLIKE),
+    function("bpcharnlike(bpchar, text)", BPCHARNLIKE),
+    function("texticlike(text, text)", TEXTICLIKE).collated("ILIKE").ascii_variant(9003),
+    function("texticnlike(text, text)", TEXTICNLIKE).collated("ILIKE").ascii_variant(9004),
+    function("like_escape(text, text)", LIKE_ESCAPE),
+    function("bpchariclike(bpchar, text)", BPCHARICLIKE),
+    function("bpcharicnlike(bpchar, text)", BPCHARICNLIKE),
+    function("(text, text) -> bool", TEXTICLIKE_ASCII).oid(9003),
+    function("(text, text) -> bool", TEXTICNLIKE_ASCII).oid(9004),
+];
 
 #[cfg(test)]
 mod tests {

@@ -2,7 +2,8 @@
 //! PostgreSQL's `prosrc`, in capitals.
 //!
 //! Each function is written once, over values (`fn(a, b) -> Result<r>`), and `lanes` derives its
-//! scalar and batch forms. `catalog::procedures` lists them.
+//! scalar and batch forms. The list `FUNCTIONS` at the end of each module registers its kernels
+//! under their signatures.
 
 /// Defines kernels that are evaluated row by row.
 macro_rules! kernels {
@@ -16,6 +17,7 @@ pub(crate) mod bytes;
 pub mod cache;
 pub(crate) mod cast;
 pub(crate) mod compare;
+pub(crate) mod definition;
 pub(crate) mod digest;
 pub(crate) mod domains;
 pub mod extensions;
@@ -40,9 +42,64 @@ pub(crate) mod unicode;
 pub(crate) mod vectors;
 
 pub use text::{lower, upper};
-pub(crate) use times::{datetime, interval, make};
+pub(crate) use times::datetime;
 
 use phantom_base::{Error, sqlstate};
+
+/// The definitions of each module.
+pub(crate) const MODULES: &[&[definition::Function]] = &[
+    arrays::FUNCTIONS,
+    arrays::assign::FUNCTIONS,
+    arrays::build::FUNCTIONS,
+    arrays::percentile::FUNCTIONS,
+    bytes::FUNCTIONS,
+    cache::FUNCTIONS,
+    cast::FUNCTIONS,
+    compare::FUNCTIONS,
+    digest::FUNCTIONS,
+    domains::FUNCTIONS,
+    extensions::citext::FUNCTIONS,
+    extensions::passwords::FUNCTIONS,
+    extensions::pg_trgm::FUNCTIONS,
+    extensions::pgcrypto::FUNCTIONS,
+    extensions::unaccent::FUNCTIONS,
+    extensions::uuid_ossp::FUNCTIONS,
+    float::FUNCTIONS,
+    format::FUNCTIONS,
+    format::amount::FUNCTIONS,
+    format::datetime::FUNCTIONS,
+    integer::FUNCTIONS,
+    json::FUNCTIONS,
+    json::hstore::FUNCTIONS,
+    json::path::FUNCTIONS,
+    json::records::FUNCTIONS,
+    json::rows::FUNCTIONS,
+    json::subscripts::FUNCTIONS,
+    like::FUNCTIONS,
+    names::FUNCTIONS,
+    names::citus::FUNCTIONS,
+    names::labels::FUNCTIONS,
+    names::system::FUNCTIONS,
+    numeric::FUNCTIONS,
+    packed::addresses::FUNCTIONS,
+    packed::bits::FUNCTIONS,
+    packed::ranges::FUNCTIONS,
+    packed::text_search::FUNCTIONS,
+    packed::vectors::FUNCTIONS,
+    records::FUNCTIONS,
+    regex::FUNCTIONS,
+    rows::FUNCTIONS,
+    session::FUNCTIONS,
+    sets::FUNCTIONS,
+    tables::FUNCTIONS,
+    text::FUNCTIONS,
+    times::datetime::FUNCTIONS,
+    times::interval::FUNCTIONS,
+    times::make::FUNCTIONS,
+    times::periods::FUNCTIONS,
+    unicode::FUNCTIONS,
+    vectors::FUNCTIONS,
+];
 
 fn out_of_range(type_name: &str) -> Error {
     Error::new(sqlstate::NUMERIC_VALUE_OUT_OF_RANGE, format!("{type_name} out of range"))

@@ -4,6 +4,7 @@ use std::cmp::Ordering;
 
 use phantom_base::{Error, Result, sqlstate};
 
+use super::definition::{Function, function};
 use super::lanes::{Decimal, Float8, Int4, Int8, Kind, binary, by_row, unary};
 use super::out_of_range;
 use crate::{Datum, Kernel, Meter, Numeric};
@@ -34,23 +35,23 @@ unary! {
 }
 
 by_row! {
-    NUMERIC_LN(Decimal) -> Decimal = |a; meter| a.ln(meter);
-    NUMERIC_LOG10(Decimal) -> Decimal = |a; meter| a.log(&Numeric::from(10), meter);
-    NUMERIC_LOG(Decimal, Decimal) -> Decimal = |base, a; meter| a.log(base, meter);
-    NUMERIC_EXP(Decimal) -> Decimal = |a; meter| a.exp(meter);
-    NUMERIC_DIV_TRUNC(Decimal, Decimal) -> Decimal = |a, b; meter| {
-        whole_quotient(a, b, meter)
+    NUMERIC_LN(Decimal) -> Decimal = |a; cx| a.ln(&cx.meter);
+    NUMERIC_LOG10(Decimal) -> Decimal = |a; cx| a.log(&Numeric::from(10), &cx.meter);
+    NUMERIC_LOG(Decimal, Decimal) -> Decimal = |base, a; cx| a.log(base, &cx.meter);
+    NUMERIC_EXP(Decimal) -> Decimal = |a; cx| a.exp(&cx.meter);
+    NUMERIC_DIV_TRUNC(Decimal, Decimal) -> Decimal = |a, b; cx| {
+        whole_quotient(a, b, &cx.meter)
     };
     NUMERIC_SCALE(Decimal) -> Int4 = |a| Ok(a.scale() as i32);
     NUMERIC_TRIM_SCALE(Decimal) -> Decimal = |a| match a.min_scale() {
         Some(scale) => a.round(scale),
         None => Ok(a.clone()),
     };
-    NUMERIC_FAC(Int8) -> Decimal = |n; meter| factorial(n, meter);
+    NUMERIC_FAC(Int8) -> Decimal = |n; cx| factorial(n, &cx.meter);
 }
 
 /// The scale without trailing zeros; NULL for NaN and the infinities.
-pub(crate) const NUMERIC_MIN_SCALE: Kernel = Kernel::scalar(|arguments, _| {
+const NUMERIC_MIN_SCALE: Kernel = Kernel::scalar(|arguments, _| {
     Ok(Decimal::of(&arguments[0]).min_scale().map_or(Datum::Null, Datum::Int4))
 });
 
@@ -83,7 +84,7 @@ fn no_bucket(message: &str) -> Error {
 }
 
 /// `width_bucket(value, low, high, count)`
-pub(crate) const WIDTH_BUCKET_NUMERIC: Kernel = Kernel::scalar(|arguments, cx| {
+const WIDTH_BUCKET_NUMERIC: Kernel = Kernel::scalar(|arguments, cx| {
     let [value, low, high] = [0, 1, 2].map(|at: usize| Decimal::of(&arguments[at]));
     let count = Int4::of(&arguments[3]);
     if count <= 0 {
@@ -113,7 +114,7 @@ pub(crate) const WIDTH_BUCKET_NUMERIC: Kernel = Kernel::scalar(|arguments, cx| {
     Ok(Datum::Int4(bucket.to_i64("integer")? as i32 + 1))
 });
 
-pub(crate) const WIDTH_BUCKET_FLOAT8: Kernel = Kernel::scalar(|arguments, _| {
+const WIDTH_BUCKET_FLOAT8: Kernel = Kernel::scalar(|arguments, _| {
     let [value, low, high] = [0, 1, 2].map(|at: usize| Float8::of(&arguments[at]));
     let count = Int4::of(&arguments[3]);
     if count <= 0 {
@@ -138,3 +139,43 @@ pub(crate) const WIDTH_BUCKET_FLOAT8: Kernel = Kernel::scalar(|arguments, _| {
     let bucket = (f64::from(count) * ((value - low) / (high - low))) as i32;
     Ok(Datum::Int4(bucket.min(count - 1) + 1))
 });
+
+#[rustfmt::skip] // A line a function.
+pub(crate) const FUNCTIONS: &[Function] = &[
+    function("width_bucket(float8, float8, float8, int4)", WIDTH_BUCKET_FLOAT8),
+    function("factorial(int8)", NUMERIC_FAC),
+    function("log10(numeric)", NUMERIC_LOG10),
+    function("numeric(numeric, int4)", NUMERIC),
+    function("numeric_abs(numeric)", NUMERIC_ABS),
+    function("abs(numeric)", NUMERIC_ABS),
+    function("sign(numeric)", NUMERIC_SIGN),
+    function("round(numeric, int4)", NUMERIC_ROUND),
+    function("round(numeric)", ROUND_TO_WHOLE),
+    function("trunc(numeric, int4)", NUMERIC_TRUNC),
+    function("trunc(numeric)", TRUNC_TO_WHOLE),
+    function("ceil(numeric)", NUMERIC_CEIL),
+    function("floor(numeric)", NUMERIC_FLOOR),
+    function("numeric_add(numeric, numeric)", NUMERIC_ADD),
+    function("numeric_sub(numeric, numeric)", NUMERIC_SUB),
+    function("numeric_mul(numeric, numeric)", NUMERIC_MUL),
+    function("numeric_div(numeric, numeric)", NUMERIC_DIV),
+    function("mod(numeric, numeric)", NUMERIC_MOD),
+    function("numeric_mod(numeric, numeric)", NUMERIC_MOD),
+    function("sqrt(numeric)", NUMERIC_SQRT),
+    function("numeric_sqrt(numeric)", NUMERIC_SQRT),
+    function("exp(numeric)", NUMERIC_EXP),
+    function("ln(numeric)", NUMERIC_LN),
+    function("log(numeric, numeric)", NUMERIC_LOG),
+    function("pow(numeric, numeric)", NUMERIC_POWER),
+    function("numeric_power(numeric, numeric)", NUMERIC_POWER),
+    function("log(numeric)", NUMERIC_LOG10),
+    function("numeric_uminus(numeric)", NUMERIC_UMINUS),
+    function("numeric_uplus(numeric)", NUMERIC_UPLUS),
+    function("div(numeric, numeric)", NUMERIC_DIV_TRUNC),
+    function("ceiling(numeric)", NUMERIC_CEIL),
+    function("power(numeric, numeric)", NUMERIC_POWER),
+    function("width_bucket(numeric, numeric, numeric, int4)", WIDTH_BUCKET_NUMERIC),
+    function("scale(numeric)", NUMERIC_SCALE),
+    function("min_scale(numeric)", NUMERIC_MIN_SCALE),
+    function("trim_scale(numeric)", NUMERIC_TRIM_SCALE),
+];

@@ -4,10 +4,11 @@ use std::cmp::Ordering;
 
 use phantom_base::{Error, Result, sqlstate};
 
+use super::definition::{Function, function};
 use crate::codec::key::sort_key;
 use crate::functions::lanes::{Bool, Int4, Kind, Oid, Text};
 use crate::record::{Encoded, decode, pack};
-use crate::{Datum, EvalContext, Kernel, NO_TYPMOD, TypeId};
+use crate::{Addition, Datum, EvalContext, Kernel, NO_TYPMOD, TypeId, oids};
 
 fn bytes_of(row: &Datum) -> &[u8] {
     let Datum::Packed(_, bytes) = row else { panic!("{row:?} is no row value") };
@@ -21,14 +22,14 @@ fn elements(array: &Datum) -> Vec<Datum> {
 }
 
 /// `ROW(..)`: the types of the fields, their names or NULL, and then their values.
-pub(crate) const MAKE: Kernel = Kernel::typed(|ty, arguments, _| {
+const MAKE: Kernel = Kernel::typed(|ty, arguments, _| {
     let types: Vec<TypeId> = elements(&arguments[0]).iter().map(|it| TypeId(Oid::of(it))).collect();
     let names = elements(&arguments[1]);
     pack(ty, &types, &arguments[2..], &names.iter().map(Text::of).collect::<Vec<_>>())
 });
 
 /// `(row).field`: the row, and the field's index.
-pub(crate) const FIELD: Kernel = Kernel::typed(|_, arguments, _| {
+const FIELD: Kernel = Kernel::typed(|_, arguments, _| {
     let fields = Encoded::of(bytes_of(&arguments[0])).fields;
     let field = usize::try_from(Int4::of(&arguments[1])).ok().and_then(|at| fields.get(at));
     decode(*field.ok_or_else(|| Error::internal("a row value lacks a field of its type"))?)
@@ -42,7 +43,7 @@ pub(crate) const TO_RECORD: Kernel = Kernel::scalar(|arguments, _| {
 });
 
 /// `row IS NULL` if the second argument is true, and otherwise `row IS NOT NULL`.
-pub(crate) const NULL_TEST: Kernel = Kernel::scalar(|arguments, _| {
+const NULL_TEST: Kernel = Kernel::scalar(|arguments, _| {
     let is_null = Bool::of(&arguments[1]);
     if arguments[0].is_null() {
         return Ok(Datum::Bool(is_null));
@@ -91,3 +92,17 @@ comparisons! {
     LE = is_le;
     GE = is_ge;
 }
+
+#[rustfmt::skip] // A line a function.
+pub(crate) const FUNCTIONS: &[Function] = &[
+    function("record_eq(record, record)", EQ),
+    function("record_ne(record, record)", NE),
+    function("record_lt(record, record)", LT),
+    function("record_gt(record, record)", GT),
+    function("record_le(record, record)", LE),
+    function("record_ge(record, record)", GE),
+    function("(VARIADIC any) -> any nonstrict", MAKE).oid(oids::MAKE_ROW).since(Addition::UserTypes),
+    function("(any, int4, text) -> any", FIELD).oid(oids::ROW_FIELD).since(Addition::UserTypes),
+    function("(any, text[]) -> record", TO_RECORD).oid(oids::ROW_TO_RECORD).since(Addition::UserTypes),
+    function("(any, bool) -> bool nonstrict", NULL_TEST).oid(oids::ROW_NULL_TEST).since(Addition::UserTypes),
+];

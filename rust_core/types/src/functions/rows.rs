@@ -3,7 +3,8 @@
 use phantom_base::{Error, Result, SqlState, sqlstate};
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::{Datum, Kernel, NO_TYPMOD, codec, format};
+use super::definition::{Function, function};
+use crate::{Addition, Datum, Kernel, NO_TYPMOD, codec, format, oids};
 
 /// The SQLSTATEs of TABLESAMPLE.
 const INVALID_ARGUMENT: SqlState = SqlState(*b"2202H");
@@ -14,8 +15,8 @@ fn count(arguments: &[Datum], is_null: bool) -> Datum {
     Datum::Int4(i32::try_from(count).unwrap_or(i32::MAX))
 }
 
-pub(crate) const NUM_NULLS: Kernel = Kernel::scalar(|arguments, _| Ok(count(arguments, true)));
-pub(crate) const NUM_NONNULLS: Kernel = Kernel::scalar(|arguments, _| Ok(count(arguments, false)));
+const NUM_NULLS: Kernel = Kernel::scalar(|arguments, _| Ok(count(arguments, true)));
+const NUM_NONNULLS: Kernel = Kernel::scalar(|arguments, _| Ok(count(arguments, false)));
 
 /// Whether TABLESAMPLE keeps a row. The arguments are the percentage, a seed, and values that identify the row.
 pub(crate) const IS_SAMPLED: Kernel = Kernel::scalar(|arguments, _| {
@@ -38,7 +39,7 @@ pub(crate) const IS_SAMPLED: Kernel = Kernel::scalar(|arguments, _| {
 const NULL: u32 = u32::MAX;
 
 /// Packs values into a `bytea`: each in binary format, after its length.
-pub(crate) const PACK: Kernel = Kernel::scalar(|arguments, _| {
+const PACK: Kernel = Kernel::scalar(|arguments, _| {
     let (mut row, mut bytes) = (Vec::new(), Vec::new());
     for value in arguments {
         bytes.clear();
@@ -75,3 +76,12 @@ fn next_value<'r>(rest: &mut &'r [u8]) -> Result<Option<&'r [u8]>> {
 fn damaged() -> Error {
     Error::new(sqlstate::INVALID_BINARY_REPRESENTATION, "a packed row is damaged")
 }
+
+#[rustfmt::skip] // A line a function.
+pub(crate) const FUNCTIONS: &[Function] = &[
+    function("num_nulls(any)", NUM_NULLS).since(Addition::KeyCasts),
+    function("num_nonnulls(any)", NUM_NONNULLS).since(Addition::KeyCasts),
+    function("row is sampled(float4, float8, VARIADIC any) -> bool nonstrict", IS_SAMPLED).oid(oids::IS_SAMPLED).since(Addition::KeyCasts),
+    function("packed row(VARIADIC any) -> bytea nonstrict", PACK).oid(oids::PACK_ROW).since(Addition::KeyCasts),
+    function("column of a row(bytea, int4) -> any", UNPACK).oid(oids::UNPACK_ROW).since(Addition::KeyCasts),
+];

@@ -2,36 +2,35 @@
 
 use phantom_base::{Error, Result, sqlstate};
 
-use crate::{Datum, EvalContext, Kernel, Notification, Right, Securable, SequenceBounds};
+use super::definition::{Function, function};
+use crate::{Addition, Datum, EvalContext, Kernel, Notification, Right, Securable, SequenceBounds};
 
-pub(crate) const NOW: Kernel = Kernel::scalar(|_, cx| Ok(Datum::TimestampTz(cx.transaction_time)));
-pub(crate) const STATEMENT_TIMESTAMP: Kernel =
+const NOW: Kernel = Kernel::scalar(|_, cx| Ok(Datum::TimestampTz(cx.transaction_time)));
+const STATEMENT_TIMESTAMP: Kernel =
     Kernel::scalar(|_, cx| Ok(Datum::TimestampTz(cx.statement_time)));
 /// `clock_timestamp()`. The clock of the node that evaluates it may lag behind the gateway's.
-pub(crate) const CLOCK_TIMESTAMP: Kernel = Kernel::scalar(|_, cx| {
+const CLOCK_TIMESTAMP: Kernel = Kernel::scalar(|_, cx| {
     Ok(Datum::TimestampTz(cx.draws.wall_time().unwrap_or(i64::MIN).max(cx.statement_time)))
 });
-pub(crate) const CURRENT_DATABASE: Kernel =
-    Kernel::scalar(|_, cx| Ok(Datum::Text(cx.database.clone())));
-pub(crate) const PGSQL_VERSION: Kernel =
-    Kernel::scalar(|_, cx| Ok(Datum::Text(cx.server_version.clone())));
+const CURRENT_DATABASE: Kernel = Kernel::scalar(|_, cx| Ok(Datum::Text(cx.database.clone())));
+const PGSQL_VERSION: Kernel = Kernel::scalar(|_, cx| Ok(Datum::Text(cx.server_version.clone())));
 /// `pg_notify(channel, payload)`. The session sends it when its transaction commits.
-pub(crate) const PG_NOTIFY: Kernel = Kernel::scalar(|args, cx| {
+const PG_NOTIFY: Kernel = Kernel::scalar(|args, cx| {
     let text = |at: usize| if let Datum::Text(text) = &args[at] { text } else { "" };
     cx.draws.sequences.notify(Notification::new(text(0), text(1))?)?;
     Ok(Datum::text(""))
 });
 /// `nextval(regclass)`
-pub(crate) const NEXTVAL: Kernel = Kernel::scalar(|args, cx| match args {
+const NEXTVAL: Kernel = Kernel::scalar(|args, cx| match args {
     [Datum::Registered(_, sequence)] => cx.draws.sequences.next_value(*sequence).map(Datum::Int8),
     other => unreachable!("nextval of {other:?}"),
 });
 /// The fallback for `currval` and `lastval` if the session has not rewritten the call.
-pub(crate) const CURRVAL: Kernel =
+const CURRVAL: Kernel =
     Kernel::scalar(|_, _| Err(Error::unsupported("the current value of a sequence in this place")));
 /// The rewritten form of `currval` and `lastval`. Arguments: the sequence (NULL for any), the
 /// session's last value or NULL, and the error message to use if there is no value.
-pub(crate) const DRAWN: Kernel = Kernel::scalar(|args, cx| {
+const DRAWN: Kernel = Kernel::scalar(|args, cx| {
     let [sequence, known, Datum::Text(why)] = args else {
         unreachable!("the last value of {args:?}")
     };
@@ -46,7 +45,7 @@ pub(crate) const DRAWN: Kernel = Kernel::scalar(|args, cx| {
     }
 });
 /// `setval(sequence, value[, is_called])`. The caller that runs the statement applies the change.
-pub(crate) const SETVAL: Kernel = Kernel::scalar(|args, cx| match args {
+const SETVAL: Kernel = Kernel::scalar(|args, cx| match args {
     [Datum::Registered(_, oid), Datum::Int8(value), rest @ ..] => {
         check_may_set(cx, *oid)?;
         let SequenceBounds { name, min, max } = bounds(cx, *oid)?;
@@ -63,9 +62,8 @@ pub(crate) const SETVAL: Kernel = Kernel::scalar(|args, cx| match args {
     other => unreachable!("setval of {other:?}"),
 });
 /// The columns `last_value` and `is_called` of a sequence that is read as a relation.
-pub(crate) const LAST_VALUE: Kernel =
-    Kernel::scalar(|args, cx| Ok(Datum::Int8(state(args, cx)?.0)));
-pub(crate) const IS_CALLED: Kernel = Kernel::scalar(|args, cx| Ok(Datum::Bool(state(args, cx)?.1)));
+const LAST_VALUE: Kernel = Kernel::scalar(|args, cx| Ok(Datum::Int8(state(args, cx)?.0)));
+const IS_CALLED: Kernel = Kernel::scalar(|args, cx| Ok(Datum::Bool(state(args, cx)?.1)));
 
 fn state(args: &[Datum], cx: &EvalContext) -> Result<(i64, bool)> {
     match args {
@@ -75,7 +73,7 @@ fn state(args: &[Datum], cx: &EvalContext) -> Result<(i64, bool)> {
 }
 
 /// `random()`: a number in 0..1 with 53 random bits.
-pub(crate) const DRANDOM: Kernel = Kernel::scalar(|_, cx| {
+const DRANDOM: Kernel = Kernel::scalar(|_, cx| {
     Ok(Datum::Float8((cx.draws.next_u64() >> 11) as f64 / (1_u64 << 53) as f64))
 });
 
@@ -103,3 +101,23 @@ fn bounds(cx: &EvalContext, oid: u32) -> Result<SequenceBounds> {
         Error::new(sqlstate::UNDEFINED_TABLE, message)
     })
 }
+
+#[rustfmt::skip] // A line a function.
+pub(crate) const FUNCTIONS: &[Function] = &[
+    function("version()", PGSQL_VERSION),
+    function("current_database()", CURRENT_DATABASE),
+    function("now()", NOW),
+    function("nextval(regclass)", NEXTVAL),
+    function("currval(regclass)", CURRVAL),
+    function("setval(regclass, int8)", SETVAL),
+    function("random()", DRANDOM),
+    function("setval(regclass, int8, bool)", SETVAL),
+    function("lastval()", CURRVAL),
+    function("transaction_timestamp()", NOW),
+    function("statement_timestamp()", STATEMENT_TIMESTAMP),
+    function("clock_timestamp()", CLOCK_TIMESTAMP).since(Addition::KeyCasts),
+    function("pg_notify(text, text)", PG_NOTIFY),
+    function("(regclass) -> int8 volatile", LAST_VALUE).oid(9060),
+    function("(regclass) -> bool volatile", IS_CALLED).oid(9061),
+    function("(regclass, int8, text) -> int8 volatile nonstrict", DRAWN).oid(9062),
+];

@@ -4,12 +4,15 @@
 
 use phantom_base::{Error, Result, SqlState};
 
+use super::definition::{Function, function, set_function};
 use super::digest::lookup3;
 use super::names::oid_of;
 use super::sets::{RowsFn, Whole};
 use crate::context::catalog_view::read;
 use crate::format::show_stored;
-use crate::{Batch, Column, Datum, Definition, EvalContext, Kernel, TypeId, codec, format};
+use crate::{
+    Addition, Batch, Column, Datum, Definition, EvalContext, Kernel, TypeId, codec, format, oids,
+};
 
 /// The seed with which PostgreSQL hashes partition keys.
 const SEED: u64 = 0x7A5B_2236_7996_DCFD;
@@ -144,7 +147,7 @@ fn hash(value: &Datum) -> Result<u64> {
 }
 
 /// `row_security_active`, by OID or name.
-pub(crate) const ROW_SECURITY_ACTIVE: Kernel = Kernel::scalar(|arguments, cx| {
+const ROW_SECURITY_ACTIVE: Kernel = Kernel::scalar(|arguments, cx| {
     let oid = match &arguments[0] {
         Datum::Text(name) => read(TypeId::REGCLASS, name, &cx.format.names)?,
         oid => oid_of(oid)?,
@@ -160,7 +163,7 @@ fn defined(cx: &EvalContext, of: Definition) -> Datum {
 }
 
 /// `pg_get_partkeydef(oid)`
-pub(crate) const KEY_DEFINITION: Kernel = Kernel::scalar(|arguments, cx| {
+const KEY_DEFINITION: Kernel = Kernel::scalar(|arguments, cx| {
     Ok(defined(cx, Definition::PartitionKey(oid_of(&arguments[0])?)))
 });
 
@@ -182,11 +185,11 @@ fn ancestors(table: &Datum, cx: &EvalContext) -> Result<Vec<u32>> {
 }
 
 /// `pg_partition_root(regclass)`
-pub(crate) const ROOT: Kernel =
+const ROOT: Kernel =
     Kernel::scalar(|arguments, cx| Ok(regclass(ancestors(&arguments[0], cx)?.pop())));
 
 /// `pg_partition_ancestors(regclass)`
-pub(crate) const ANCESTORS: RowsFn = |types, arguments, cx| {
+const ANCESTORS: RowsFn = |types, arguments, cx| {
     let mut rows = Batch::with_types(types);
     for oid in ancestors(&arguments[0], cx)? {
         rows.push_row(&[regclass(Some(oid))]);
@@ -195,7 +198,7 @@ pub(crate) const ANCESTORS: RowsFn = |types, arguments, cx| {
 };
 
 /// `pg_partition_tree(regclass)`
-pub(crate) const TREE: RowsFn = |types, arguments, cx| {
+const TREE: RowsFn = |types, arguments, cx| {
     let mut rows = Batch::with_types(types);
     let first = ancestors(&arguments[0], cx)?.first().map(|oid| (*oid, 0));
     let mut pending: std::collections::VecDeque<(u32, i32)> = first.into_iter().collect();
@@ -207,3 +210,20 @@ pub(crate) const TREE: RowsFn = |types, arguments, cx| {
     }
     Ok(Whole::of(rows.into_columns()))
 };
+
+#[rustfmt::skip] // A line a function.
+pub(crate) const FUNCTIONS: &[Function] = &[
+    function("row_security_active(oid)", ROW_SECURITY_ACTIVE).since(Addition::RowSecurity).reads_catalog(),
+    function("row_security_active(text)", ROW_SECURITY_ACTIVE).since(Addition::RowSecurity).reads_catalog(),
+    function("pg_get_partkeydef(oid)", KEY_DEFINITION).reads_catalog(),
+    function("pg_get_partition_constraintdef(oid)", CONSTRAINT_DEFINITION).since(Addition::Partitions).reads_catalog(),
+    set_function("pg_partition_tree(regclass)", TREE).since(Addition::Partitions),
+    // Immutable in PostgreSQL, but it must not be folded without the catalog.
+    function("pg_partition_root(regclass) -> regclass stable", ROOT).oid(3424).since(Addition::Partitions).reads_catalog(),
+    set_function("pg_partition_ancestors(regclass)", ANCESTORS),
+    function("row policy(bool, VARIADIC any) -> bool stable nonstrict", POLICY).oid(oids::POLICY).since(Addition::RowSecurity),
+    function("row must satisfy(bool, VARIADIC any) -> bool stable nonstrict", REQUIRE).oid(oids::REQUIRE).since(Addition::RowSecurity),
+    function("partition of(bytea[], oid[], VARIADIC any) -> oid nonstrict", PARTITION_OF).oid(oids::PARTITION_OF).since(Addition::Partitions),
+    function("partition matches(VARIADIC any) -> bool nonstrict", PARTITION_MATCHES).oid(oids::PARTITION_MATCHES).since(Addition::Partitions),
+    function("partition hash(VARIADIC any) -> int8 nonstrict", PARTITION_HASH).oid(oids::PARTITION_HASH).since(Addition::Partitions),
+];

@@ -3,6 +3,7 @@
 use phantom_base::{Error, Result, sqlstate};
 pub use phantom_text::characters::{lower, upper};
 
+use super::definition::{Function, function};
 use super::lanes::{Int4, Kind, Text, binary, unary};
 use crate::{Datum, EvalContext, Kernel, format};
 
@@ -50,7 +51,7 @@ binary! {
     };
 }
 
-pub(crate) const TEXT_SUBSTR: Kernel = Kernel::scalar(|arguments, _| {
+const TEXT_SUBSTR: Kernel = Kernel::scalar(|arguments, _| {
     let text = Text::of(&arguments[0]);
     let (start, len) = (i64::from(Int4::of(&arguments[1])), i64::from(Int4::of(&arguments[2])));
     if len < 0 {
@@ -61,7 +62,7 @@ pub(crate) const TEXT_SUBSTR: Kernel = Kernel::scalar(|arguments, _| {
     Ok(Datum::text(&text[from..to]))
 });
 
-pub(crate) const REPLACE_TEXT: Kernel = Kernel::scalar(|arguments, cx| {
+const REPLACE_TEXT: Kernel = Kernel::scalar(|arguments, cx| {
     let (text, from) = (Text::of(&arguments[0]), Text::of(&arguments[1]));
     if from.is_empty() || !text.contains(from) {
         return Ok(arguments[0].clone());
@@ -91,11 +92,11 @@ pub(crate) const SPLIT_PART: Kernel = Kernel::scalar(|arguments, _| {
     Ok(Datum::text(split_part(text, separator, Int4::of(&arguments[2]))?))
 });
 
-pub(crate) const LPAD: Kernel = Kernel::scalar(|arguments, cx| pad(arguments, true, cx));
-pub(crate) const RPAD: Kernel = Kernel::scalar(|arguments, cx| pad(arguments, false, cx));
+const LPAD: Kernel = Kernel::scalar(|arguments, cx| pad(arguments, true, cx));
+const RPAD: Kernel = Kernel::scalar(|arguments, cx| pad(arguments, false, cx));
 
 /// `concat`: every value as its text, NULLs left out.
-pub(crate) const TEXT_CONCAT: Kernel = Kernel::scalar(|arguments, cx| {
+const TEXT_CONCAT: Kernel = Kernel::scalar(|arguments, cx| {
     cx.meter.afford(arguments.iter().map(Datum::heap_bytes).sum())?;
     let mut out = String::new();
     for value in arguments.iter().filter(|value| !value.is_null()) {
@@ -198,6 +199,43 @@ fn pad(arguments: &[Datum], left: bool, cx: &EvalContext) -> Result<Datum> {
 pub(super) fn too_large() -> Error {
     Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, "requested length too large")
 }
+
+#[rustfmt::skip] // A line a function.
+pub(crate) const FUNCTIONS: &[Function] = &[
+    function("position(text, text)", TEXTPOS).collated("string comparison"),
+    function("strpos(text, text)", TEXTPOS).collated("string comparison"),
+    function("lower(text)", LOWER).collated("lower() function").ascii_variant(9001),
+    function("upper(text)", UPPER).collated("upper() function").ascii_variant(9002),
+    function("lpad(text, int4, text)", LPAD),
+    function("rpad(text, int4, text)", RPAD),
+    function("ltrim(text, text)", LTRIM),
+    function("rtrim(text, text)", RTRIM),
+    function("substr(text, int4, int4)", TEXT_SUBSTR),
+    function("lpad(text, int4)", LPAD),
+    function("rpad(text, int4)", RPAD),
+    function("ltrim(text)", LTRIM1),
+    function("rtrim(text)", RTRIM1),
+    function("substr(text, int4)", TEXT_SUBSTR_NO_LEN),
+    function("btrim(text, text)", BTRIM),
+    function("btrim(text)", BTRIM1),
+    function("substring(text, int4, int4)", TEXT_SUBSTR),
+    function("substring(text, int4)", TEXT_SUBSTR_NO_LEN),
+    function("textlen(text)", TEXTLEN),
+    function("textcat(text, text)", TEXTCAT),
+    function("length(text)", TEXTLEN),
+    function("character_length(text)", TEXTLEN),
+    function("octet_length(text)", TEXTOCTETLEN),
+    function("char_length(text)", TEXTLEN),
+    function("repeat(text, int4)", REPEAT),
+    function("replace(text, text, text)", REPLACE_TEXT).collated("string comparison"),
+    function("split_part(text, text, int4)", SPLIT_PART).collated("string comparison"),
+    function("concat(any)", TEXT_CONCAT),
+    function("left(text, int4)", TEXT_LEFT),
+    function("right(text, int4)", TEXT_RIGHT),
+    function("reverse(text)", TEXT_REVERSE),
+    function("(text) -> text", LOWER_ASCII).oid(9001),
+    function("(text) -> text", UPPER_ASCII).oid(9002),
+];
 
 #[cfg(test)]
 mod tests {

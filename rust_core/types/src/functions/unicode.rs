@@ -3,8 +3,9 @@
 use phantom_base::{Error, Result, sqlstate};
 use unicode_normalization::UnicodeNormalization;
 
+use super::definition::{Function, function};
 use crate::kernel::GROWN_BYTES;
-use crate::{Datum, EvalContext, Kernel};
+use crate::{Addition, Datum, EvalContext, Kernel};
 
 /// The characters of the first argument in the form that the second names, by default NFC.
 fn normalized(arguments: &[Datum]) -> Result<Box<dyn Iterator<Item = char> + '_>> {
@@ -35,7 +36,16 @@ fn normalize(arguments: &[Datum], cx: &EvalContext) -> Result<Datum> {
     Ok(Datum::text(&text))
 }
 
-pub(crate) const NORMALIZE: Kernel = Kernel::scalar(normalize);
-pub(crate) const IS_NORMALIZED: Kernel = Kernel::scalar(|arguments, _| {
+const NORMALIZE: Kernel = Kernel::scalar(normalize);
+const IS_NORMALIZED: Kernel = Kernel::scalar(|arguments, _| {
     Ok(Datum::Bool(normalized(arguments)?.eq(arguments[0].as_str().unwrap_or_default().chars())))
 });
+
+#[rustfmt::skip] // A line a function.
+pub(crate) const FUNCTIONS: &[Function] = &[
+    function("normalize(text, text)", NORMALIZE).since(Addition::KeyCasts),
+    function("is_normalized(text, text)", IS_NORMALIZED).since(Addition::KeyCasts),
+    // Released nodes call these two overloads, which lack the parameter with a default.
+    function("normalize(text) -> text", NORMALIZE).oid(9723).since(Addition::KeyCasts),
+    function("is_normalized(text) -> bool", IS_NORMALIZED).oid(9724).since(Addition::KeyCasts),
+];

@@ -4,10 +4,11 @@ use std::sync::Arc;
 
 use phantom_base::{Error, Result, sqlstate};
 
+use super::definition::{Function, function};
 use super::lanes::{Bool, Float4, Float8, Int4, Kind, Vector, binary, by_row};
 use crate::float::{compare_vectors, parse_real};
 use crate::vector::{self, check_dimensions, check_element, check_same, computed, distance};
-use crate::{Array, Column, Datum, Kernel, Meter, Nulls, TypeId, ValueRef, Values};
+use crate::{Addition, Array, Column, Datum, Kernel, Meter, Nulls, TypeId, ValueRef, Values};
 
 /// Checks the operands of a distance, and charges for it.
 fn measured(a: &[f32], b: &[f32], meter: &Meter) -> Result<()> {
@@ -135,3 +136,39 @@ pub(super) fn array_of(vector: &[f32]) -> Datum {
     let elements = Column::from_parts(TypeId::FLOAT4, values, nulls);
     Datum::Array(Array::list(TypeId::FLOAT4_ARRAY, elements).into())
 }
+
+#[rustfmt::skip] // A line a function.
+pub(crate) const FUNCTIONS: &[Function] = &[
+    function("l2_distance(vector, vector) -> float8", L2_DISTANCE).extension_oid(9410).distance(),
+    function("vector_negative_inner_product(vector, vector) -> float8", NEGATIVE_INNER_PRODUCT).extension_oid(9411).distance(),
+    function("cosine_distance(vector, vector) -> float8", COSINE_DISTANCE).extension_oid(9412).distance(),
+    function("l1_distance(vector, vector) -> float8", L1_DISTANCE).extension_oid(9413),
+    function("inner_product(vector, vector) -> float8", INNER_PRODUCT).extension_oid(9414),
+    function("vector_l2_squared_distance(vector, vector) -> float8", L2_SQUARED_DISTANCE).extension_oid(9415),
+    function("vector_dims(vector) -> int4", DIMS).extension_oid(9416),
+    function("vector_norm(vector) -> float8", NORM).extension_oid(9417),
+    function("l2_normalize(vector) -> vector", L2_NORMALIZE).extension_oid(9418),
+    function("subvector(vector, int4, int4) -> vector", SUBVECTOR).extension_oid(9419),
+    function("vector_add(vector, vector) -> vector", ADD).extension_oid(9420),
+    function("vector_sub(vector, vector) -> vector", SUB).extension_oid(9421),
+    function("vector_mul(vector, vector) -> vector", MUL).extension_oid(9422),
+    function("vector_concat(vector, vector) -> vector", CONCAT).extension_oid(9423),
+    function("vector_eq(vector, vector) -> bool", EQ).extension_oid(9424),
+    function("vector_ne(vector, vector) -> bool", NE).extension_oid(9425),
+    function("vector_lt(vector, vector) -> bool", LT).extension_oid(9426),
+    function("vector_le(vector, vector) -> bool", LE).extension_oid(9427),
+    function("vector_gt(vector, vector) -> bool", GT).extension_oid(9428),
+    function("vector_ge(vector, vector) -> bool", GE).extension_oid(9429),
+    function("vector_cmp(vector, vector) -> int4", CMP).extension_oid(9430),
+    function("(vector, int4) -> vector", FIT).extension_oid(9431),
+    function("(int4[]) -> vector", FROM_ARRAY).extension_oid(9432),
+    function("(float4[]) -> vector", FROM_ARRAY).extension_oid(9433),
+    function("(float8[]) -> vector", FROM_ARRAY).extension_oid(9434),
+    function("(numeric[]) -> vector", FROM_ARRAY).extension_oid(9435),
+    function("(vector) -> float4[]", TO_ARRAY).extension_oid(9436),
+    function("ruvector_l2_distance(vector, vector) -> float4", L2_REAL).extension_oid(9442).since(Addition::SearchTypes),
+    function("ruvector_cosine_distance(vector, vector) -> float4", COSINE_REAL).extension_oid(9443).since(Addition::SearchTypes),
+    function("ruvector_inner_product(vector, vector) -> float4", INNER_PRODUCT_REAL).extension_oid(9444).since(Addition::SearchTypes),
+    function("ruvector_l1_distance(vector, vector) -> float4", L1_REAL).extension_oid(9445).since(Addition::SearchTypes),
+    function("ruvector_dims(vector) -> int4", DIMS).extension_oid(9446).since(Addition::SearchTypes),
+];

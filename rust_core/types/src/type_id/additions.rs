@@ -8,6 +8,8 @@ const SHOWN_OFFSET: u32 = 6_000;
 /// A group of types and functions. Its number is that of its feature bit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Addition {
+    /// `regprocedure`, TABLESAMPLE, and functions such as `corr`.
+    KeyCasts = 26,
     /// `halfvec`, `sparsevec` and the `ruvector_` names of vector functions.
     SearchTypes = 44,
     /// Routines, and the functions that describe them.
@@ -30,6 +32,8 @@ pub enum Addition {
     RowKeys = 58,
     /// Ranges, `jsonpath`, `citext`, `hstore`, `unaccent`, `crypt` and `json_populate_record`.
     RangesAndPaths = 59,
+    /// Release level 1: everything that came after the feature bits above.
+    Level1 = 60,
 }
 
 impl Addition {
@@ -121,6 +125,7 @@ impl TypeId {
     /// The addition that brought this type, or its element type.
     pub fn addition(self) -> Option<Addition> {
         match self.element().unwrap_or(self) {
+            Self::REGPROCEDURE => Some(Addition::KeyCasts),
             Self::HALFVEC | Self::SPARSEVEC => Some(Addition::SearchTypes),
             Self::TSVECTOR | Self::TSQUERY | Self::REGCONFIG => Some(Addition::TextSearch),
             Self::INET | Self::CIDR | Self::MACADDR | Self::BIT | Self::VARBIT => {
@@ -131,6 +136,12 @@ impl TypeId {
             }
             other => other.is_range().then_some(Addition::RangesAndPaths),
         }
+    }
+
+    /// The feature bits that a node needs to handle its values.
+    pub fn additions(self) -> u64 {
+        let addition = if self.has_rows() { Some(Addition::UserTypes) } else { self.addition() };
+        addition.map_or(0, Addition::bit)
     }
 
     /// Whether its values are `Datum::Packed`, and are not rows.

@@ -129,7 +129,7 @@ impl Each {
                     let rows = if is_empty {
                         None
                     } else {
-                        Some((call.procedure.rows)(&call.types, &values, cx.eval)?)
+                        Some((call.procedure.function)(&call.types, &values, cx.eval)?)
                     };
                     calls.push((rows, call.types.clone()));
                 }

@@ -1,12 +1,10 @@
 //! Finds the descriptors that need the feature bit `KEY_CASTS`. An older leader would compare the values of a
-//! foreign key without converting them, and could not read a column of `regprocedure`. An older gateway would
-//! drop a table's hints when it changes the table.
+//! foreign key without converting them. An older gateway would drop a table's hints when it changes the table.
 
 use phantom_query::catalog::{CatalogSnapshot, Hint, Object, Table};
 use phantom_query::equality::refers_directly;
 use phantom_replication::features::KEY_CASTS;
 use phantom_txn::catalog::OwnObjects;
-use phantom_types::TypeId;
 
 /// That bit if writing the objects over the catalog needs it, or else 0.
 pub(super) fn needs(catalog: &CatalogSnapshot, objects: &OwnObjects) -> u64 {
@@ -24,13 +22,9 @@ pub(super) fn needs(catalog: &CatalogSnapshot, objects: &OwnObjects) -> u64 {
             pairs.any(|(own, other)| !refers_directly(own.ty, other.ty))
         })
     };
-    let is_new = |ty: TypeId| ty.element().unwrap_or(ty) == TypeId::REGPROCEDURE;
     let is_needed = changed().any(|it| {
         let mut children = it.referenced_by.iter().filter_map(|oid| table(*oid));
-        it.columns.iter().any(|column| is_new(column.ty))
-            || !it.hints.iter().all(was_ignored)
-            || converts(it)
-            || children.any(converts)
+        !it.hints.iter().all(was_ignored) || converts(it) || children.any(converts)
     });
     if is_needed { KEY_CASTS } else { 0 }
 }

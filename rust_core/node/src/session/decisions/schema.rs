@@ -17,8 +17,7 @@ use phantom_base::{Error, Map, Set, sqlstate};
 use phantom_mvcc::key::group_of_set;
 use phantom_query::catalog::{CatalogSnapshot, Distribution, ForeignKey, Index, Object, Table};
 use phantom_replication::features::{
-    CACHE, CONSTRAINTS, DATABASES, ENUMERATIONS, FORMULAS, KEY_CASTS, LSNS, ROUTINES, SEARCH,
-    SHARDS,
+    CACHE, CONSTRAINTS, DATABASES, ENUMERATIONS, FORMULAS, LSNS, ROUTINES, SEARCH, SHARDS,
 };
 use phantom_replication::require_features;
 use phantom_sql::schema::SchemaChange;
@@ -318,7 +317,7 @@ impl Sessions {
         let parents = parents.filter_map(|oid| catalog.table_by_oid(oid).cloned());
         let tables = [Arc::clone(&table)].into_iter().chain(parents).collect();
         let planned = Arc::new(Planned::enforcing(tables, rules, formulas.into_iter().collect()));
-        let needed = planned.additions | if planned.has_migration_sql { KEY_CASTS } else { 0 };
+        let needed = planned.additions;
         if let Err(refused) = require_features(needed, services.leaders.common_features()) {
             return Some(Outcome::Failed(refused.to_client_error()));
         }

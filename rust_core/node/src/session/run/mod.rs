@@ -25,7 +25,7 @@ use phantom_base::{Error, GroupId};
 use phantom_exec::point::PointPlan;
 use phantom_query::bound::Command;
 use phantom_query::catalog::{NO_COLOCATION, Table};
-use phantom_replication::features::{ANALYSES, APPLICATION_SQL, KEY_CASTS, KEY_LISTS};
+use phantom_replication::features::{ANALYSES, APPLICATION_SQL, KEY_LISTS};
 use phantom_replication::require_features;
 use phantom_sql::schema::StepKind;
 use phantom_sql::settings::Settings;
@@ -199,8 +199,7 @@ impl Sessions {
         parameters: &[Datum],
     ) {
         let of_forms = if planned.has_application_sql { APPLICATION_SQL } else { 0 };
-        let needed =
-            of_forms | planned.additions | if planned.has_migration_sql { KEY_CASTS } else { 0 };
+        let needed = of_forms | planned.additions;
         if needed != 0
             && let Err(refused) = require_features(needed, services.leaders.common_features())
         {

@@ -6,6 +6,8 @@ use phantom_base::{Error, Result, sqlstate};
 use phantom_query::bound::{Expr, ExprKind, JoinTree};
 use phantom_types::{NO_TYPMOD, TypeId};
 
+use crate::bind::calls::matching::Matching;
+use crate::bind::calls::{CallSite, value_of};
 use crate::bind::expr::coerce::Context;
 use crate::bind::scope::Scope;
 use crate::bind::{Binder, Bound, BoundStatement, inner, strings_of};
@@ -92,27 +94,26 @@ pub(in crate::bind) fn distribution_call(
 
 /// Matches positional and named arguments to parameters. Returns `None` if they do not fit.
 pub(in crate::bind) fn arguments_by_position<'c>(
+    binder: &Binder<'_>,
     call: &'c protobuf::FuncCall,
     parameters: &[Parameter],
     required: usize,
 ) -> Option<Vec<Option<&'c Node>>> {
+    // The callers supply the values of omitted arguments.
+    let inputs =
+        parameters.iter().enumerate().map(|(at, (name, _))| phantom_types::catalog::Parameter {
+            name: Some(name),
+            default: (at >= required).then_some("NULL"),
+            is_variadic: false,
+        });
+    let site = CallSite::of(binder, call).ok()?;
+    let matching = Matching::of(&site, call.args.len(), &inputs.collect::<Vec<_>>())?;
+
     let mut given = vec![None; parameters.len()];
-    let mut has_names = false;
-    for (position, argument) in call.args.iter().enumerate() {
-        let (at, value) = match inner(Some(argument))? {
-            Node::NamedArgExpr(named) => {
-                has_names = true;
-                let at = parameters.iter().position(|(name, _)| *name == named.name)?;
-                (at, inner(named.arg.as_deref())?)
-            }
-            _ if has_names => return None,
-            value => (position, value),
-        };
-        if given.get_mut(at)?.replace(value).is_some() {
-            return None;
-        }
+    for (place, argument) in matching.places.into_iter().zip(&call.args) {
+        given[place] = inner(Some(value_of(argument)));
     }
-    given.iter().take(required).all(Option::is_some).then_some(given)
+    Some(given)
 }
 
 /// Refuses a Citus function in an unsupported position.
@@ -139,7 +140,7 @@ impl Binder<'_> {
     ) -> Result<Option<BoundStatement>> {
         let Some((function, call, name)) = distribution_call(select) else { return Ok(None) };
         let (parameters, required) = (function.parameters(), function.required());
-        let given = arguments_by_position(call, parameters, required);
+        let given = arguments_by_position(self, call, parameters, required);
         let given = given.ok_or_else(|| self.wrong_arguments(call, parameters, required))?;
         let arguments = self.call_arguments(call, parameters, &given)?;
         let change = DistributionChange::new(function, arguments);

@@ -14,6 +14,7 @@ use phantom_types::{Datum, NO_TYPMOD, TypeId};
 
 use super::constants::{bind_stored, stored_default};
 use crate::bind::Binder;
+use crate::bind::calls::builtin::call_by_name;
 use crate::bind::expr::coerce::{Context, can_coerce};
 use crate::bind::expr::location_of;
 
@@ -31,7 +32,7 @@ impl Binder<'_> {
                 self.lookups.note(*sequence, false);
                 let sequence = Datum::Registered(TypeId::REGCLASS, *sequence);
                 let sequence = Expr::constant(sequence, TypeId::REGCLASS);
-                let next = self.call_by_name(&["nextval"], vec![sequence], -1)?;
+                let next = call_by_name(self, "nextval", vec![sequence], -1)?;
                 self.coerce(next, column.ty, column.typmod, Context::Assignment, -1)
             }
             Some(ColumnDefault::Expression(text)) => self.default_of_text(text, column),

@@ -25,8 +25,8 @@ fn change(change: NamespaceChange) -> Body {
 pub(in crate::bind) fn has_function(name: &str) -> bool {
     // pgcrypto and citext have their own copies of these built-in functions.
     matches!(name, "gen_random_uuid" | "regexp_match" | "regexp_replace" | "regexp_split_to_array")
-        || catalog::procedures_named(name).any(|row| is_of_extension(row.oid))
-        || phantom_agg::aggregates_named(name).any(|row| is_of_extension(row.oid))
+        || catalog::procedures_named(name).any(|row| row.properties.is_of_extension)
+        || phantom_agg::aggregates_named(name).any(|row| row.properties.is_of_extension)
 }
 
 /// Whether a function is one of pgcrypto's that are not implemented.
@@ -39,7 +39,7 @@ pub(in crate::bind) fn is_absent_function(name: &str) -> bool {
 pub(in crate::bind) fn has_operator(name: &str) -> bool {
     // The pattern operators of `citext` become operators of `text`.
     name.trim_start_matches('!').starts_with('~')
-        || catalog::operators_named(name).any(|row| is_of_extension(row.oid))
+        || catalog::operators_named(name).any(|row| is_of_extension(row.procedure))
 }
 
 /// CREATE EXTENSION.

@@ -6,33 +6,27 @@ use phantom_base::{Error, Result, sqlstate};
 use phantom_query::bound::{Aggregate, Expr, ExprKind, Phase, Rows, SortKey};
 use phantom_types::{NO_TYPMOD, TypeId};
 
-use super::coerce::Context;
-use super::operator::{Unresolved, choose};
-use super::polymorphic::resolve;
-use super::{builtin, location_of};
+use super::location_of;
+use crate::bind::calls::builtin::{Overload, aggregates, types_of};
+use crate::bind::calls::{CallSite, value_of};
 use crate::bind::query::recursive::INVALID_RECURSION;
 use crate::bind::query::rows::column;
 use crate::bind::query::select::{order_of, too_many_targets};
 use crate::bind::scope::Scope;
-use crate::bind::{Binder, foreign, inner, words};
+use crate::bind::{Binder, inner, words};
 
 /// The maximum number of arguments and sort keys of an aggregate, as for a select list.
 const OPERANDS_MAX: usize = 1_664;
 
 impl Binder<'_> {
-    /// Binds a call of an aggregate. `shown` is its name as written.
-    pub(super) fn aggregate_call(
-        &mut self,
-        name: &str,
-        shown: &str,
-        call: &protobuf::FuncCall,
-    ) -> Result<Expr> {
+    /// Binds a call of an aggregate.
+    pub(super) fn aggregate_call(&mut self, call: &protobuf::FuncCall) -> Result<Expr> {
         if self.outer.is_empty() || self.inside_aggregate {
             self.check_aggregate_place(call.location)?;
         }
         // In a subquery, the operands determine which query level the aggregate belongs to.
         let clause = self.no_aggregates_in.take();
-        let aggregate = self.aggregate_of(name, shown, call);
+        let aggregate = self.aggregate_of(call);
         self.no_aggregates_in = clause;
         let aggregate = aggregate?;
         if let Some(depth) = self.depth_of(&aggregate) {
@@ -42,20 +36,20 @@ impl Binder<'_> {
         self.aggregate_reference(aggregate, call.location)
     }
 
-    fn aggregate_of(
-        &mut self,
-        name: &str,
-        shown: &str,
-        call: &protobuf::FuncCall,
-    ) -> Result<Aggregate> {
+    fn aggregate_of(&mut self, call: &protobuf::FuncCall) -> Result<Aggregate> {
         let (arguments, filter) = self.in_aggregate(|binder| binder.aggregate_operands(call))?;
-        let types: Vec<TypeId> = arguments.iter().map(|argument| argument.ty).collect();
-        let row = self.aggregate_row(name, shown, &types, call)?;
+        let overload = choose_aggregate(self, call, &arguments)?;
         let mut written = Vec::new();
         for argument in arguments.iter().filter(|_| !call.agg_order.is_empty()) {
             written.push(self.copy(argument)?);
         }
-        let (coerced, ty) = self.fitted((row.args, row.ret), arguments, call)?;
+        let ty = overload.concrete(overload.signature.ret)?;
+        let mut coerced = overload.bind(self, arguments, call.location)?;
+        if call.agg_distinct {
+            // DISTINCT compares, which needs a type.
+            let settled = coerced.into_iter().map(|it| self.settle(it, call.location));
+            coerced = settled.collect::<Result<_>>()?;
+        }
         let (sort, keys) = self.in_aggregate(|binder| binder.aggregate_order(call, &written))?;
         if call.agg_distinct {
             for (argument, node) in coerced.iter().zip(&call.args) {
@@ -64,7 +58,7 @@ impl Binder<'_> {
             }
         }
 
-        let (procedure, distinct) = (row.oid, call.agg_distinct);
+        let (procedure, distinct) = (overload.signature.oid, call.agg_distinct);
         Ok(Aggregate {
             procedure,
             arguments: coerced,
@@ -95,29 +89,6 @@ impl Binder<'_> {
         Ok(())
     }
 
-    /// Coerces arguments to a signature's types, and returns them with the result type.
-    pub(super) fn fitted(
-        &mut self,
-        signature: (&[TypeId], TypeId),
-        arguments: Vec<Expr>,
-        call: &protobuf::FuncCall,
-    ) -> Result<(Vec<Expr>, TypeId)> {
-        let types: Vec<TypeId> = arguments.iter().map(|argument| argument.ty).collect();
-        let (wanted, ty) = resolve(signature, &types)?;
-        let mut coerced = Vec::with_capacity(arguments.len());
-        for (argument, ty) in arguments.into_iter().zip(&wanted) {
-            let argument = match *ty {
-                // DISTINCT compares, which needs a type.
-                TypeId::ANY if call.agg_distinct => self.settle(argument, call.location)?,
-                TypeId::ANY => self.any(argument, call.location)?,
-                _ => argument,
-            };
-            let (context, location) = (Context::Implicit, call.location);
-            coerced.push(self.coerce(argument, *ty, NO_TYPMOD, context, location)?);
-        }
-        Ok((coerced, ty))
-    }
-
     pub(super) fn aggregate_reference(
         &mut self,
         aggregate: Aggregate,
@@ -133,34 +104,6 @@ impl Binder<'_> {
             self.error(sqlstate::PROGRAM_LIMIT_EXCEEDED, location, "too many aggregates")
         })?;
         Ok(Expr { kind: ExprKind::AggregateRef(at), ty, typmod: NO_TYPMOD })
-    }
-
-    /// Resolves an aggregate by name and argument types.
-    pub(super) fn aggregate_row(
-        &self,
-        name: &str,
-        shown: &str,
-        types: &[TypeId],
-        call: &protobuf::FuncCall,
-    ) -> Result<&'static phantom_agg::Aggregate> {
-        let candidates: Vec<_> = builtin::aggregates(name).collect();
-        let ours = candidates.iter().map(|row| row.args.to_vec()).collect();
-        let signatures = foreign::beside(ours, foreign::overloads(name));
-        let chosen = choose(types, &signatures);
-        let Some(row) = chosen.and_then(|at| candidates.get(at)) else {
-            if types.is_empty() && name == "count" {
-                let message = "count(*) must be used to call a parameterless aggregate function";
-                return Err(self.error(sqlstate::WRONG_OBJECT_TYPE, call.location, message));
-            }
-            let why = Unresolved::of(chosen, types, &signatures);
-            return Err(self.no_function(name, shown, (types, why), call.location));
-        };
-        if !call.agg_star && types.is_empty() {
-            let message =
-                format!("{name}(*) must be used to call a parameterless aggregate function");
-            return Err(self.error(sqlstate::WRONG_OBJECT_TYPE, call.location, message));
-        }
-        Ok(row)
     }
 
     /// Binds an operand of an aggregate, in which other aggregates are not allowed.
@@ -180,7 +123,7 @@ impl Binder<'_> {
     ) -> Result<(Vec<Expr>, Option<Expr>)> {
         let mut arguments = Vec::with_capacity(call.args.len());
         for argument in &call.args {
-            arguments.push(self.argument(call, argument)?);
+            arguments.push(self.argument(call, value_of(argument))?);
         }
         let filter = match inner(call.agg_filter.as_deref()) {
             None => None,
@@ -290,6 +233,22 @@ impl Binder<'_> {
         }
         expr.for_each_operand_mut(&mut |operand| self.pass_aggregates(operand));
     }
+}
+
+/// Resolves an aggregate by its name and arguments.
+pub(super) fn choose_aggregate(
+    binder: &Binder<'_>,
+    call: &protobuf::FuncCall,
+    arguments: &[Expr],
+) -> Result<Overload> {
+    let site = CallSite::of(binder, call)?;
+    let name = site.name();
+    let overload = Overload::choose(binder, &site, &types_of(arguments), aggregates(name))?;
+    if !call.agg_star && arguments.is_empty() {
+        let message = format!("{name}(*) must be used to call a parameterless aggregate function");
+        return Err(binder.error(sqlstate::WRONG_OBJECT_TYPE, call.location, message));
+    }
+    Ok(overload)
 }
 
 /// Whether an aggregate reads a column of a relation that `is_meant`.

@@ -9,6 +9,7 @@ use phantom_types::{Array, Datum, NO_TYPMOD, TypeId};
 use super::coerce::Context;
 use super::polymorphic::no_array_type;
 use super::{location_of, not};
+use crate::bind::calls::builtin::call_by_name;
 use crate::bind::{Binder, inner, words};
 
 /// The OIDs of unnamed procedures that implement array syntax.
@@ -180,7 +181,7 @@ impl Binder<'_> {
         let index = self.subscript(index)?;
         let from = self.binary_operator("+", index, one.clone(), -1)?;
         let text = self.coerce(name, TypeId::TEXT, NO_TYPMOD, Context::Implicit, -1)?;
-        let letter = self.call_by_name(&["substr"], vec![text, from, one], -1)?;
+        let letter = call_by_name(self, "substr", vec![text, from, one], -1)?;
         self.coerce(letter, TypeId::CHAR, NO_TYPMOD, Context::Explicit, -1)
     }
 

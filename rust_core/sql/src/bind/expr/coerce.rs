@@ -47,7 +47,7 @@ pub(in crate::bind) fn can_coerce(from: TypeId, to: TypeId, context: Context) ->
 }
 
 /// Whether PostgreSQL performs an explicit cast without a function: by relabelling or through text.
-pub(super) fn casts_without_function(from: TypeId, to: TypeId) -> bool {
+pub(in crate::bind) fn casts_without_function(from: TypeId, to: TypeId) -> bool {
     from == to
         || match method(from, to, Context::Explicit) {
             Some(Method::Relabel | Method::ByText) => true,

@@ -16,7 +16,7 @@ use phantom_query::bound::{Aggregate, Collate, Expr, ExprKind, JoinTree, Query, 
 use phantom_query::catalog::Collation;
 use phantom_types::{TypeId, catalog};
 
-use super::builtin;
+use crate::bind::calls::builtin;
 use crate::bind::{Binder, strings_of};
 
 /// How an expression's collation is derived.
@@ -298,17 +298,12 @@ impl Binder<'_> {
 /// functions do not.
 fn compares(expr: &Expr) -> Option<&'static str> {
     match &expr.kind {
-        ExprKind::Call(870, _) => Some("lower() function"),
-        ExprKind::Call(871, _) => Some("upper() function"),
-        ExprKind::Call(1633 | 1634, _) => Some("ILIKE"),
-        ExprKind::Call(1238 | 1239 | 1254 | 1256 | 1656..=1659 | 2284 | 2285, _) => {
-            Some("regular expression")
-        }
         ExprKind::Call(procedure, _) => {
             let is_comparison = |name| matches!(name, "=" | "<>" | "<" | "<=" | ">" | ">=");
             let mut rows = catalog::OPERATORS.iter().filter(|row| row.procedure == *procedure);
-            let compares = rows.any(|row| is_comparison(row.name)) || searches(*procedure);
-            compares.then_some("string comparison")
+            let declared = catalog::procedure(*procedure).and_then(|row| row.properties.collated);
+            declared
+                .or_else(|| rows.any(|row| is_comparison(row.name)).then_some("string comparison"))
         }
         ExprKind::Distinct(..)
         | ExprKind::NullIf(..)
@@ -317,12 +312,6 @@ fn compares(expr: &Expr) -> Option<&'static str> {
         | ExprKind::AnyOf { .. } => Some("string comparison"),
         _ => None,
     }
-}
-
-/// Whether a function searches for a substring.
-fn searches(procedure: u32) -> bool {
-    let name = catalog::procedure(procedure).map_or("", |row| row.name);
-    matches!(name, "strpos" | "position" | "replace" | "split_part")
 }
 
 /// Whether an aggregate is `max` or `min`.

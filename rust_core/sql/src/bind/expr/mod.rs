@@ -2,7 +2,6 @@
 
 mod aggregate;
 pub(super) mod array;
-pub(super) mod builtin;
 mod citext;
 pub(super) mod coerce;
 pub(super) mod collation;
@@ -13,7 +12,7 @@ pub(super) mod fields;
 pub(super) mod fold;
 mod function;
 pub(super) mod operator;
-mod percentile;
+pub(super) mod percentile;
 pub(super) mod polymorphic;
 mod records;
 mod row_values;
@@ -35,6 +34,7 @@ use super::ddl::enumeration::is_kept;
 use super::ddl::{check, index};
 use super::expr::coerce::Context;
 use super::{Binder, inner, names, strings_of, words};
+use crate::bind::calls::builtin::call_by_name;
 
 impl Binder<'_> {
     /// Binds an expression. Untyped literals and parameters get type `unknown`, and hold their
@@ -418,14 +418,12 @@ impl Binder<'_> {
         let op = function.op();
         Ok(match op {
             Op::SvfopCurrentDate => {
-                let now = self.call_by_name(&["now"], Vec::new(), function.location)?;
+                let now = call_by_name(self, "now", Vec::new(), function.location)?;
                 self.coerce(now, TypeId::DATE, NO_TYPMOD, Context::Explicit, function.location)?
             }
-            Op::SvfopCurrentTimestamp => {
-                self.call_by_name(&["now"], Vec::new(), function.location)?
-            }
+            Op::SvfopCurrentTimestamp => call_by_name(self, "now", Vec::new(), function.location)?,
             Op::SvfopCurrentTimestampN => {
-                let now = self.call_by_name(&["now"], Vec::new(), function.location)?;
+                let now = call_by_name(self, "now", Vec::new(), function.location)?;
                 let typmod = function.typmod;
                 self.coerce(now, TypeId::TIMESTAMPTZ, typmod, Context::Explicit, function.location)?
             }
@@ -435,7 +433,7 @@ impl Binder<'_> {
             | Op::SvfopLocaltimeN => {
                 let is_time = matches!(op, Op::SvfopLocaltime | Op::SvfopLocaltimeN);
                 let ty = if is_time { TypeId::TIME } else { TypeId::TIMESTAMP };
-                let now = self.call_by_name(&["now"], Vec::new(), function.location)?;
+                let now = call_by_name(self, "now", Vec::new(), function.location)?;
                 self.coerce(now, ty, function.typmod, Context::Explicit, function.location)?
             }
             Op::SvfopCurrentRole | Op::SvfopCurrentUser | Op::SvfopUser => {

@@ -90,7 +90,9 @@ impl Binder<'_> {
         let mut candidates: Vec<_> =
             catalog::operators_named(name).filter(|row| row.left.is_some()).collect();
         candidates.retain(|row| {
-            !(hides_trigrams && row.right == TypeId::TEXT && catalog::is_of_extension(row.oid))
+            !(hides_trigrams
+                && row.right == TypeId::TEXT
+                && catalog::is_of_extension(row.procedure))
         });
         // Nor may those of `hstore` make an operator over literals ambiguous.
         candidates

@@ -10,8 +10,9 @@ use phantom_query::bound::{Aggregate, Expr, ExprKind, Phase, Test};
 use phantom_types::{NO_TYPMOD, TypeId, catalog};
 
 use super::coerce::Context;
-use super::operator::{Unresolved, choose};
-use super::{builtin, location_of, not};
+use super::{location_of, not};
+use crate::bind::calls::CallSite;
+use crate::bind::calls::builtin::{self, Overload};
 use crate::bind::query::select::order_of;
 use crate::bind::{Binder, foreign, inner};
 
@@ -20,7 +21,7 @@ const ARRAY_AGG: u32 = 2335;
 /// PostgreSQL's other aggregates WITHIN GROUP.
 const ABSENT: [&str; 4] = ["rank", "dense_rank", "percent_rank", "cume_dist"];
 
-pub(super) fn is_percentile(name: &str) -> bool {
+pub(in crate::bind) fn is_percentile(name: &str) -> bool {
     matches!(name, "percentile_cont" | "percentile_disc" | "mode")
 }
 
@@ -46,6 +47,7 @@ impl Binder<'_> {
             arguments.push(self.in_aggregate(|binder| binder.child(by.node.as_deref()))?);
         }
         let types: Vec<TypeId> = arguments.iter().map(|argument| argument.ty).collect();
+        let site = CallSite::of(self, call)?;
         let wrong =
             |binder: &Self, code, message: String| Err(binder.error(code, location, message));
         if !is_percentile(name) {
@@ -55,18 +57,12 @@ impl Binder<'_> {
                 );
                 return wrong(self, sqlstate::WRONG_OBJECT_TYPE, message);
             }
-            self.call_by_name(&[name], arguments, location)?;
+            builtin::scalar_call(self, &site, arguments)?;
             let message =
                 format!("WITHIN GROUP specified, but {name} is not an aggregate function");
             return wrong(self, sqlstate::WRONG_OBJECT_TYPE, message);
         }
-        let signatures =
-            if name == "mode" { vec![vec![TypeId::ANYELEMENT]] } else { foreign::overloads(name) };
-        let chosen = choose(&types, &signatures);
-        let Some(wanted) = chosen.and_then(|at| signatures.get(at)) else {
-            let why = Unresolved::of(chosen, &types, &signatures);
-            return Err(self.no_function(name, name, (&types, why), location));
-        };
+        let wanted = Overload::choose(self, &site, &types, foreign::overloads(name))?.wanted;
         let (Some(value), [by]) = (arguments.pop(), order.as_slice()) else {
             let message = format!("WITHIN GROUP is required for ordered-set aggregate {name}");
             return wrong(self, sqlstate::WRONG_OBJECT_TYPE, message);

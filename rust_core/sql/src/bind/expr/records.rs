@@ -12,6 +12,7 @@ use phantom_types::{Datum, NO_TYPMOD, TypeId, catalog};
 
 use super::coerce::Context;
 use super::location_of;
+use crate::bind::calls::builtin::any_argument;
 use crate::bind::ddl::citus::name_of;
 use crate::bind::query::rows::{column, set_named};
 use crate::bind::routines::Resolved;
@@ -64,7 +65,8 @@ impl Binder<'_> {
             return Ok(presence);
         }
         // `unaccent` takes the name of its dictionary as text.
-        if let (Some("unaccent"), Some(Node::TypeCast(cast))) = (name_of(call), inner(Some(node)))
+        if strings_of(&call.funcname).last() == Some(&"unaccent")
+            && let Some(Node::TypeCast(cast)) = inner(Some(node))
             && cast
                 .type_name
                 .as_ref()
@@ -106,7 +108,7 @@ impl Binder<'_> {
         let (location, mut fields) = (node.map_or(-1, location_of), Vec::new());
         if let Some(values) = self.row_value(node)? {
             for (number, value) in (1..).zip(values) {
-                fields.push((format!("f{number}"), self.any(value, location)?));
+                fields.push((format!("f{number}"), any_argument(self, value, location)?));
             }
             return Ok(Some(object_of(fields)));
         }

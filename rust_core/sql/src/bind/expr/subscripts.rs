@@ -139,33 +139,4 @@ impl Binder<'_> {
         let value = self.coerce(value, part, typmod, Context::Assignment, location)?;
         Ok(Expr { kind: ExprKind::Call(procedure, [vec![old, value], place].concat()), ty, typmod })
     }
-
-    /// Packs the keys of `jsonb_extract_path(doc, 'a', 'b')` and similar calls into the array that
-    /// the function takes.
-    pub(super) fn pack_keys(
-        &mut self,
-        name: &str,
-        mut arguments: Vec<Expr>,
-        location: i32,
-    ) -> Result<Vec<Expr>> {
-        let are_keys = |keys: &[Expr]| {
-            keys.iter().all(|key| can_coerce(key.ty, TypeId::TEXT, Context::Implicit))
-        };
-        let fewest = if name == "jsonb_delete" { 3 } else { 2 };
-        if !takes_keys(name) || arguments.len() < fewest || !are_keys(&arguments[1..]) {
-            return Ok(arguments);
-        }
-        let keys = arguments.split_off(1).into_iter();
-        let keys =
-            keys.map(|key| self.coerce(key, TypeId::TEXT, NO_TYPMOD, Context::Implicit, location));
-        let kind = ExprKind::Call(super::array::OF_ELEMENTS, keys.collect::<Result<_>>()?);
-        arguments.push(Expr { kind, ty: TypeId::TEXT_ARRAY, typmod: NO_TYPMOD });
-        Ok(arguments)
-    }
-}
-
-/// Whether a function's last parameter is `VARIADIC text[]`.
-pub(super) fn takes_keys(name: &str) -> bool {
-    let of_either = name.strip_prefix("jsonb_").or(name.strip_prefix("json_"));
-    name == "jsonb_delete" || matches!(of_either, Some("extract_path" | "extract_path_text"))
 }

@@ -11,8 +11,10 @@ use phantom_query::catalog::Collation;
 use phantom_query::window_functions;
 use phantom_types::{NO_TYPMOD, TypeId};
 
-use super::operator::{Unresolved, choose};
-use super::{builtin, location_of};
+use super::aggregate::choose_aggregate;
+use super::location_of;
+use crate::bind::calls::CallSite;
+use crate::bind::calls::builtin::{self, Overload};
 use crate::bind::query::select::{self, order_of};
 use crate::bind::scope::{Range, RangeColumn};
 use crate::bind::{Binder, inner, words};
@@ -36,10 +38,10 @@ mod option {
 }
 
 impl Binder<'_> {
-    /// Binds `name(..) OVER ..`. `names` is the possibly qualified function name.
+    /// Binds `name(..) OVER ..`.
     pub(super) fn window_call(
         &mut self,
-        names: &[&str],
+        name: &str,
         call: &protobuf::FuncCall,
         over: &protobuf::WindowDef,
     ) -> Result<Expr> {
@@ -48,10 +50,9 @@ impl Binder<'_> {
         let operands = self.aggregate_operands(call);
         self.no_windows_in = around;
         let (arguments, filter) = operands?;
-        let (procedure, arguments, ty) = self.window_function(names, arguments, call)?;
+        let (procedure, arguments, ty) = self.window_function(name, arguments, call)?;
         let window = self.window(over)?;
         let call_of = WindowCall { procedure, arguments, filter, ty };
-        let name = names.last().copied().unwrap_or_default();
         let (relation, attnum) = self.add_window_call(window, call_of, name).ok_or_else(|| {
             self.error(sqlstate::PROGRAM_LIMIT_EXCEEDED, call.location, "too many window functions")
         })?;
@@ -76,16 +77,15 @@ impl Binder<'_> {
     /// Resolves a window function. Returns its OID, the coerced arguments and the result type.
     fn window_function(
         &mut self,
-        names: &[&str],
+        name: &str,
         arguments: Vec<Expr>,
         call: &protobuf::FuncCall,
     ) -> Result<(u32, Vec<Expr>, TypeId)> {
-        let (name, shown) = (names.last().copied().unwrap_or_default(), names.join("."));
-        let types: Vec<TypeId> = arguments.iter().map(|argument| argument.ty).collect();
+        let site = CallSite::of(self, call)?;
         let is_aggregate = builtin::aggregates(name).next().is_some();
-        let candidates: Vec<_> = window_functions::named(name).collect();
+        let candidates: Vec<_> = window_functions::named(name).map(|row| &row.signature).collect();
         if !is_aggregate && candidates.is_empty() {
-            self.call_by_name(names, arguments, call.location)?;
+            builtin::scalar_call(self, &site, arguments)?;
             let message = format!(
                 "OVER specified, but {name} is not a window function nor an aggregate function"
             );
@@ -105,19 +105,13 @@ impl Binder<'_> {
         if let Some((_, message)) = absent.iter().find(|(is_there, _)| *is_there) {
             return Err(self.error(sqlstate::FEATURE_NOT_SUPPORTED, call.location, *message));
         }
-        if is_aggregate {
-            let row = self.aggregate_row(name, &shown, &types, call)?;
-            let (arguments, ty) = self.fitted((row.args, row.ret), arguments, call)?;
-            return Ok((row.oid, arguments, ty));
-        }
-        let signatures: Vec<Vec<TypeId>> = candidates.iter().map(|row| row.args.to_vec()).collect();
-        let chosen = choose(&types, &signatures);
-        let Some(row) = chosen.and_then(|at| candidates.get(at)) else {
-            let why = Unresolved::of(chosen, &types, &signatures);
-            return Err(self.no_function(name, &shown, (&types, why), call.location));
+        let overload = if is_aggregate {
+            choose_aggregate(self, call, &arguments)?
+        } else {
+            Overload::choose(self, &site, &builtin::types_of(&arguments), candidates.into_iter())?
         };
-        let (arguments, ty) = self.fitted((row.args, row.ret), arguments, call)?;
-        Ok((row.oid, arguments, ty))
+        let ty = overload.concrete(overload.signature.ret)?;
+        Ok((overload.signature.oid, overload.bind(self, arguments, call.location)?, ty))
     }
 
     /// Adds a call to an equal existing window, or to a new one. Returns the column for its result.

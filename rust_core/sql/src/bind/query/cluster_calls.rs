@@ -51,7 +51,10 @@ impl Binder<'_> {
             return Err(self.unsupported(call.location, what));
         }
         let fitting = |function: &'static ClusterFunction| {
-            Some((function, arguments_by_position(call, function.parameters, function.required)?))
+            Some((
+                function,
+                arguments_by_position(self, call, function.parameters, function.required)?,
+            ))
         };
         let Some((function, given)) = functions_named(name).find_map(fitting) else {
             return Err(self.wrong_arguments(call, first.parameters, first.required));

@@ -14,7 +14,8 @@ use phantom_types::{Datum, NO_TYPMOD, TypeId};
 
 use super::rows::{arguments_mut, column, rewrite};
 use super::select::{GROUPED_MAX, too_many_targets};
-use crate::bind::expr::{builtin, location_of};
+use crate::bind::calls::builtin;
+use crate::bind::expr::location_of;
 use crate::bind::{Binder, inner};
 
 /// PostgreSQL's limits on the sets of a query, the elements of CUBE and the arguments of GROUPING.

@@ -13,21 +13,20 @@ use phantom_query::bound::{
     DERIVED, Derived, Expr, ExprKind, JoinTree, Nested, Query, Rows, SetCall, Target,
 };
 use phantom_query::catalog::Collation;
-use phantom_types::catalog::{self, SetProcedure};
+use phantom_types::catalog::{self, Signature};
 use phantom_types::{NO_TYPMOD, TypeId, quoted};
 
 use super::select::{TARGETS_MAX, too_many_targets};
-use crate::bind::expr::coerce::Context;
+use crate::bind::calls::CallSite;
+use crate::bind::calls::builtin::{Overload, types_of};
 use crate::bind::expr::domains::{domain_of, result_domain};
 use crate::bind::expr::location_of;
-use crate::bind::expr::operator::{Unresolved, choose};
-use crate::bind::expr::polymorphic::resolve;
 use crate::bind::names::column_name;
 use crate::bind::routines::Resolved;
 use crate::bind::routines::stage::has_call;
 use crate::bind::routines::table_rows::TableRows;
 use crate::bind::scope::{Range, RangeColumn, Scope};
-use crate::bind::{Binder, foreign, inner, strings_of};
+use crate::bind::{Binder, inner, strings_of};
 
 /// The set-returning functions of a select list.
 pub(in crate::bind) struct Listed {
@@ -48,12 +47,11 @@ pub(super) fn looks_back(node: &protobuf::Node) -> bool {
 }
 
 /// Any overload of the set-returning function that a call names.
-pub(in crate::bind) fn set_named(call: &protobuf::FuncCall) -> Option<&'static SetProcedure> {
+pub(in crate::bind) fn set_named(call: &protobuf::FuncCall) -> Option<&'static Signature> {
     let mut words = strings_of(&call.funcname);
     let (name, schema) = (words.pop()?, words.pop().unwrap_or("pg_catalog"));
-    catalog::set_procedures_named(name).find(|row| {
-        row.schema() == schema || schema == "public" && catalog::is_of_extension(row.oid)
-    })
+    catalog::set_procedures_named(name)
+        .find(|row| row.schema() == schema || schema == "public" && row.properties.is_of_extension)
 }
 
 /// Whether a node is a call of a set-returning function.
@@ -271,30 +269,14 @@ impl Binder<'_> {
             let message = format!("{name} is not an aggregate function");
             return Err(self.error(sqlstate::WRONG_OBJECT_TYPE, location, message));
         }
-        if call.func_variadic {
-            return Err(self.unsupported(location, "a VARIADIC argument"));
-        }
         let arguments = self.arguments(name, call)?;
-        let types: Vec<TypeId> = arguments.iter().map(|argument| argument.ty).collect();
-        let candidates: Vec<_> = catalog::set_procedures_named(name).collect();
-        let ours = candidates.iter().map(|row| row.args.to_vec()).collect();
-        let signatures = foreign::beside(ours, foreign::overloads(name));
-        let chosen = choose(&types, &signatures);
-        let Some(row) = chosen.and_then(|at| candidates.get(at)) else {
-            let why = Unresolved::of(chosen, &types, &signatures);
-            return Err(self.no_function(name, &words.join("."), (&types, why), location));
-        };
-        let mut columns = Vec::with_capacity(row.columns.len());
-        let mut wanted = row.args.to_vec();
-        for (_, ty) in row.columns {
-            let resolved = self.at(location, resolve((row.args, *ty), &types))?;
-            wanted = resolved.0;
-            columns.push(resolved.1);
-        }
-        let mut coerced = Vec::with_capacity(arguments.len());
-        for (argument, ty) in arguments.into_iter().zip(wanted) {
-            coerced.push(self.coerce(argument, ty, NO_TYPMOD, Context::Implicit, location)?);
-        }
+        let site = CallSite::of(self, call)?;
+        let supported = catalog::set_procedures_named(name);
+        let overload = Overload::choose(self, &site, &types_of(&arguments), supported)?;
+        let row = overload.signature;
+        let columns = row.columns.iter().map(|(_, ty)| overload.concrete(*ty)).collect();
+        let columns = self.at(location, columns)?;
+        let mut coerced = overload.bind(self, arguments, location)?;
         self.assign_each(&mut coerced)?;
         let names = row.columns.iter().map(|(name, _)| *name).collect();
         Ok((SetCall { procedure: row.oid, arguments: coerced, types: columns }, names))

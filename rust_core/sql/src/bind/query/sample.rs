@@ -8,6 +8,7 @@ use phantom_query::bound::{Expr, ExprKind, JoinTree, Nested, Query, Rows, Target
 use phantom_query::catalog::NO_COLOCATION;
 use phantom_types::{NO_TYPMOD, TypeId, catalog};
 
+use crate::bind::calls::builtin::call_by_name;
 use crate::bind::expr::coerce::{Context, can_coerce};
 use crate::bind::expr::location_of;
 use crate::bind::scope::{RangeColumn, Scope};
@@ -79,7 +80,7 @@ impl Binder<'_> {
         let percent = self.sample_argument(percent, TypeId::FLOAT4, "TABLESAMPLE")?;
         let seed = match sample.repeatable.as_deref() {
             Some(seed) => self.sample_argument(seed, TypeId::FLOAT8, "REPEATABLE")?,
-            None => self.call_by_name(&["random"], Vec::new(), sample.location)?,
+            None => call_by_name(self, "random", Vec::new(), sample.location)?,
         };
         Ok(vec![percent, seed])
     }

@@ -41,7 +41,7 @@ fn too_complex() -> Error {
 }
 
 /// The value of a SELECT that has only that.
-pub(super) fn expression_of(select: &str) -> Result<Node> {
+pub(in crate::bind) fn expression_of(select: &str) -> Result<Node> {
     match parse::parse(select)?.as_slice() {
         [parse::Statement { node: Node::SelectStmt(select), .. }] => {
             only_value(select).cloned().ok_or_else(too_complex)

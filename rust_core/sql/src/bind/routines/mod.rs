@@ -44,6 +44,7 @@ use super::{Binder, Bound, BoundStatement, inner};
 use crate::routine::staged::{Op, RESULT, Staged, Verb};
 use crate::routine::{Callee, Code, Fields};
 use crate::statement::Body;
+pub(super) use inline::expression_of;
 pub(super) use resolve::Resolved;
 use table_rows::TableRows;
 use variables::Variables;

@@ -15,6 +15,7 @@ use phantom_types::{Datum, EvalContext, NO_TYPMOD, TimeZone, TypeId, catalog, qu
 use super::inline::{expression_of, is_repeatable, needs_session};
 use super::stage::has_call;
 use super::variables::{Held, Variables};
+use crate::bind::calls::builtin::call_by_name;
 use crate::bind::expr::{collation, fold, is_null_test};
 use crate::bind::{Binder, Context};
 use crate::routine::program::{Op, Over, Query, Raise, Sql, Target};
@@ -566,7 +567,7 @@ impl<'b, 'a, 'l> Lowering<'b, 'a, 'l> {
                 let shown = ExprKind::Coalesce(vec![Expr { kind, ..text("") }, text("<NULL>")]);
                 parts.extend([Expr { kind: shown, ..text("") }, text(piece)]);
             }
-            let message = self.binder.call_by_name(&["concat"], parts, -1)?;
+            let message = call_by_name(self.binder, "concat", parts, -1)?;
             texts[0] = self.converted(message, (TypeId::TEXT, NO_TYPMOD))?;
         }
         for option in

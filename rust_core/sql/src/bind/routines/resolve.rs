@@ -1,7 +1,6 @@
 //! Resolves a call of a routine: chooses the overload, and puts the arguments in the order of its parameters.
 
 use pg_query::protobuf::FuncCall;
-use pg_query::protobuf::node::Node;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
 use phantom_query::bound::{Expr, ExprKind, SetCall};
@@ -11,11 +10,13 @@ use phantom_types::{Datum, KEPT_ROUTINES, NO_TYPMOD, TypeId, catalog, is_tempora
 
 use super::rows::RowValue;
 use crate::bind::access::{check_usage, may_use};
+use crate::bind::calls::matching::Matching;
+use crate::bind::calls::{CallSite, builtin, no_overload, value_of};
 use crate::bind::ddl::constants;
 use crate::bind::expr::coerce::Context;
 use crate::bind::expr::domains::result_domain;
 use crate::bind::expr::operator::{Unresolved, choose};
-use crate::bind::expr::{builtin, location_of, polymorphic};
+use crate::bind::expr::{location_of, polymorphic};
 use crate::bind::names::qualified;
 use crate::bind::query::rows::{column, set_named};
 use crate::bind::scope::RangeColumn;
@@ -33,7 +34,6 @@ pub(in crate::bind) enum Resolved {
 
 /// An argument as it was written.
 struct Argument {
-    name: Option<String>,
     value: Given,
     location: i32,
 }
@@ -86,34 +86,27 @@ fn scalar_type(declared: Declared, catalog: &CatalogSnapshot) -> Option<TypeId> 
 }
 
 impl Candidate {
-    /// Matches arguments with parameters by position and name; `None` if they do not fit.
+    /// Matches arguments with parameters; `None` if they do not fit.
     fn of(
         routine: &Arc<Routine>,
+        site: &CallSite<'_>,
         arguments: &[Argument],
-        says_variadic: bool,
         catalog: &CatalogSnapshot,
     ) -> Option<Self> {
         let parameters: Vec<(usize, &Parameter)> = supplied(routine).collect();
-        let variadic = parameters.iter().position(|(_, it)| it.mode == Mode::Variadic);
-        let variadic =
-            variadic.filter(|_| !says_variadic && arguments.iter().all(|it| it.name.is_none()));
-        let (mut places, mut types, mut is_expanded) = (Vec::new(), Vec::new(), false);
-        for (at, argument) in arguments.iter().enumerate() {
-            is_expanded = variadic.is_some_and(|first| at >= first);
-            let (place, parameter) = *match &argument.name {
-                Some(name) => parameters.iter().find(|(_, it)| it.name.as_ref() == Some(name)),
-                None => parameters.get(variadic.map_or(at, |last| at.min(last))),
-            }?;
-            if places.contains(&place) && !is_expanded {
-                return None;
-            }
+        let inputs = parameters.iter().map(|(_, it)| catalog::Parameter {
+            name: it.name.as_deref(),
+            default: it.default.as_deref(),
+            is_variadic: it.mode == Mode::Variadic,
+        });
+        let matching = Matching::of(site, arguments.len(), &inputs.collect::<Vec<_>>())?;
+
+        let mut places = Vec::new();
+        let mut types = Vec::new();
+        for (at, argument) in matching.places.iter().zip(arguments) {
+            let (place, parameter) = parameters[*at];
             let ty = match (scalar_type(parameter.declared, catalog), &argument.value) {
-                (Some(TypeId::ANYARRAY), Given::Value(_)) if is_expanded => TypeId::ANYELEMENT,
-                (Some(TypeId::ANYCOMPATIBLEARRAY), Given::Value(_)) if is_expanded => {
-                    TypeId::ANYCOMPATIBLE
-                }
-                (Some(ty), Given::Value(_)) if is_expanded => ty.element()?,
-                (Some(ty), Given::Value(_)) => ty,
+                (Some(ty), Given::Value(_)) => matching.argument_type(*at, ty),
                 (Some(ty), Given::Row(_)) if ty.is_composite() => ROW,
                 (None | Some(TypeId::ANYELEMENT), Given::Row(_))
                 | (None, Given::Value(Expr { kind: ExprKind::Const(Datum::Null), .. })) => ROW,
@@ -122,16 +115,18 @@ impl Candidate {
             places.push(place);
             types.push(ty);
         }
-        let has_value =
-            |(place, it): &(usize, &Parameter)| places.contains(place) || it.default.is_some();
-        let routine = Arc::clone(routine);
-        parameters.iter().all(has_value).then_some(Self { routine, places, types, is_expanded })
+        Some(Self {
+            routine: Arc::clone(routine),
+            places,
+            types,
+            is_expanded: matching.expanded.is_some(),
+        })
     }
 }
 
 /// Whether a name is that of a built-in aggregate, window function or set-returning function.
 fn is_special(call: &FuncCall, name: &str) -> bool {
-    set_named(call).is_some_and(|it| !catalog::is_of_extension(it.oid))
+    set_named(call).is_some_and(|it| !it.properties.is_of_extension)
         || builtin::aggregates(name).next().is_some()
         || window_functions::named(name).next().is_some()
 }
@@ -145,10 +140,35 @@ fn is_built_in(call: &FuncCall, name: &str) -> bool {
 }
 
 /// Whether a user has defined a function like one of an extension, which PostgreSQL has only on request.
-fn is_replaced(procedure: &catalog::Procedure, routines: &[Arc<Routine>]) -> bool {
+fn is_replaced(procedure: &catalog::Signature, routines: &[Arc<Routine>]) -> bool {
     let types = || procedure.args.iter().map(|ty| ty.0);
-    catalog::is_of_extension(procedure.oid)
+    procedure.properties.is_of_extension
         && routines.iter().any(|it| it.inputs().map(|it| it.declared.oid()).eq(types()))
+}
+
+/// A call with the types of its arguments, for errors.
+fn shown_call(binder: &Binder<'_>, site: &CallSite<'_>, arguments: &[Argument]) -> String {
+    let type_name = |argument: &Argument| match &argument.value {
+        Given::Value(value) => binder.called(value.ty),
+        Given::Row(_) => "record".to_owned(),
+    };
+    site.shown(arguments.iter().map(type_name).collect())
+}
+
+/// The error for a procedure that is called as a function, or the reverse.
+fn wrong_kind(
+    binder: &Binder<'_>,
+    site: &CallSite<'_>,
+    arguments: &[Argument],
+    is_procedure: bool,
+) -> Error {
+    let (what, hint) = if is_procedure {
+        ("is a procedure", "To call a procedure, use CALL.")
+    } else {
+        ("is not a procedure", "To call a function, use SELECT.")
+    };
+    let message = format!("{} {what}", shown_call(binder, site, arguments));
+    binder.error(sqlstate::WRONG_OBJECT_TYPE, site.location, message).with_hint(hint)
 }
 
 impl Binder<'_> {
@@ -213,7 +233,8 @@ impl Binder<'_> {
                 Given::Row(_) => unreachable!("no built-in function is chosen for a row"),
             };
             let arguments = arguments.into_iter().map(value).collect();
-            let value = self.call_by_name(&strings_of(&call.funcname), arguments, call.location)?;
+            let site = CallSite::of(self, call)?;
+            let value = builtin::scalar_call(self, &site, arguments)?;
             return Ok(Some(Resolved::Value(value, String::new())));
         };
         let (callee, arguments) = self.callee(&chosen, arguments, defined, call.location)?;
@@ -248,7 +269,7 @@ impl Binder<'_> {
         let routines = self.routines_named(call)?;
         let arguments = self.given_arguments(call)?;
         let Some(chosen) = self.choose_routine(call, &routines, &arguments, true)? else {
-            return Err(self.wrong_kind(call, &arguments, false));
+            return Err(wrong_kind(self, &CallSite::of(self, call)?, &arguments, false));
         };
         let outputs =
             chosen.routine.parameters.iter().enumerate().filter(|(_, it)| it.mode.is_output());
@@ -322,31 +343,13 @@ impl Binder<'_> {
 
     fn given_arguments(&mut self, call: &FuncCall) -> Result<Vec<Argument>> {
         let mut arguments: Vec<Argument> = Vec::with_capacity(call.args.len());
-        for node in call.args.iter().filter_map(|node| inner(Some(node))) {
-            let (name, value, location) = match node {
-                Node::NamedArgExpr(named) => {
-                    let value = inner(named.arg.as_deref()).expect("an argument has a value");
-                    (Some(named.name.clone()), value, named.location)
-                }
-                value => (None, value, location_of(value)),
-            };
-            let wrong = match &name {
-                Some(name) if arguments.iter().any(|it| it.name.as_ref() == Some(name)) => {
-                    Some(format!("argument name \"{name}\" used more than once"))
-                }
-                None if arguments.iter().any(|it| it.name.is_some()) => {
-                    Some("positional argument cannot follow named argument".to_owned())
-                }
-                _ => None,
-            };
-            if let Some(message) = wrong {
-                return Err(self.error(sqlstate::SYNTAX_ERROR, location, message));
-            }
+        for value in call.args.iter().filter_map(|node| inner(Some(value_of(node)))) {
+            let location = location_of(value);
             let value = match self.row_expression(value)? {
                 Some(row) => Given::Row(row),
                 None => Given::Value(self.expr(value)?),
             };
-            arguments.push(Argument { name, value, location });
+            arguments.push(Argument { value, location });
         }
         Ok(arguments)
     }
@@ -360,14 +363,15 @@ impl Binder<'_> {
         wants_procedure: bool,
     ) -> Result<Option<Candidate>> {
         self.routines.is_used = true;
-        let words = strings_of(&call.funcname);
+        let site = CallSite::of(self, call)?;
+        let words = &site.words;
         let types: Vec<TypeId> = arguments.iter().map(Argument::ty).collect();
-        let is_plain = |it: &Argument| it.name.is_none() && matches!(it.value, Given::Value(_));
         let mut signatures: Vec<Vec<TypeId>> = match words[..] {
-            [name] if arguments.iter().all(is_plain) => catalog::procedures_named(name)
-                .filter(|it| !is_replaced(it, routines))
-                .map(|it| builtin::signature(it, types.len()))
-                .collect(),
+            [name] if arguments.iter().all(|it| matches!(it.value, Given::Value(_))) => {
+                let visible =
+                    catalog::procedures_named(name).filter(|it| !is_replaced(it, routines));
+                builtin::overloads(&site, &types, visible).into_iter().map(|it| it.wanted).collect()
+            }
             _ => Vec::new(),
         };
         let built_in = signatures.len();
@@ -375,7 +379,7 @@ impl Binder<'_> {
         let mut tied = Vec::new();
         for new in routines
             .iter()
-            .filter_map(|it| Candidate::of(it, arguments, call.func_variadic, self.context.catalog))
+            .filter_map(|it| Candidate::of(it, &site, arguments, self.context.catalog))
         {
             // Of two with the same types, the earlier schema wins, and then the one that is not variadic.
             match candidates.iter_mut().find(|known| known.types == new.types) {
@@ -392,13 +396,15 @@ impl Binder<'_> {
         let Some(chosen) = chosen else {
             let is_ambiguous =
                 matches!(Unresolved::of(None, &types, &signatures), Unresolved::Ambiguous);
-            return Err(self.no_routine(call, arguments, wants_procedure, is_ambiguous));
+            let kind = if wants_procedure { "procedure" } else { "function" };
+            let error = no_overload(kind, &shown_call(self, &site, arguments), is_ambiguous);
+            return Err(self.located(call.location, error));
         };
         let Some(chosen) = chosen.checked_sub(built_in).map(|at| candidates.swap_remove(at)) else {
             return Ok(None);
         };
         if chosen.routine.is_procedure != wants_procedure {
-            return Err(self.wrong_kind(call, arguments, chosen.routine.is_procedure));
+            return Err(wrong_kind(self, &site, arguments, chosen.routine.is_procedure));
         }
         self.check_clauses(call)?;
         self.routines.called.insert(chosen.routine.oid);
@@ -436,52 +442,6 @@ impl Binder<'_> {
         Err(self.error(sqlstate::WRONG_OBJECT_TYPE, call.location, message))
     }
 
-    /// A call with the types of its arguments, for errors.
-    fn shown_call(&self, call: &FuncCall, arguments: &[Argument]) -> String {
-        let shown = |argument: &Argument| {
-            let ty = match &argument.value {
-                Given::Value(value) => self.called(value.ty),
-                Given::Row(_) => "record".to_owned(),
-            };
-            argument.name.as_ref().map_or_else(|| ty.clone(), |name| format!("{name} => {ty}"))
-        };
-        let arguments: Vec<String> = arguments.iter().map(shown).collect();
-        format!("{}({})", strings_of(&call.funcname).join("."), arguments.join(", "))
-    }
-
-    fn no_routine(
-        &self,
-        call: &FuncCall,
-        arguments: &[Argument],
-        is_procedure: bool,
-        is_ambiguous: bool,
-    ) -> Error {
-        let (kind, shown) =
-            (if is_procedure { "procedure" } else { "function" }, self.shown_call(call, arguments));
-        let (code, what, hint) = if is_ambiguous {
-            (
-                sqlstate::AMBIGUOUS_FUNCTION,
-                "is not unique",
-                format!("Could not choose a best candidate {kind}."),
-            )
-        } else {
-            let hint = format!("No {kind} matches the given name and argument types.");
-            (sqlstate::UNDEFINED_FUNCTION, "does not exist", hint)
-        };
-        self.error(code, call.location, format!("{kind} {shown} {what}"))
-            .with_hint(format!("{hint} You might need to add explicit type casts."))
-    }
-
-    fn wrong_kind(&self, call: &FuncCall, arguments: &[Argument], is_procedure: bool) -> Error {
-        let (what, hint) = if is_procedure {
-            ("is a procedure", "To call a procedure, use CALL.")
-        } else {
-            ("is not a procedure", "To call a function, use SELECT.")
-        };
-        let message = format!("{} {what}", self.shown_call(call, arguments));
-        self.error(sqlstate::WRONG_OBJECT_TYPE, call.location, message).with_hint(hint)
-    }
-
     /// The callee of a chosen routine, and the values of its input parameters.
     fn callee(
         &mut self,
@@ -500,7 +460,7 @@ impl Binder<'_> {
             let value = constants::bind_parameter_default(self, text);
             let value = Given::Value(value?);
             let ty = scalar_type(parameter.declared, self.context.catalog).unwrap_or(ROW);
-            given.push((place, ty, Argument { name: None, value, location }));
+            given.push((place, ty, Argument { value, location }));
         }
         let (wanted, types): (Vec<TypeId>, Vec<TypeId>) =
             given.iter().map(|(_, ty, it)| (*ty, it.ty())).unzip();
@@ -531,7 +491,7 @@ impl Binder<'_> {
         concrete: &dyn Fn(TypeId) -> Result<TypeId>,
     ) -> Result<(Shape, Vec<Expr>)> {
         let (mut values, mut row) = (Vec::new(), None);
-        for Argument { value, location, .. } in arguments {
+        for Argument { value, location } in arguments {
             match value {
                 Given::Value(value) => values.push((value, location)),
                 Given::Row(given) => row = Some(given),

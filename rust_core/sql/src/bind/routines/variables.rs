@@ -224,7 +224,7 @@ impl<'a> Binder<'a> {
 
 /// The rows that a `bytea` value holds. With `counted`, a last column numbers them.
 pub(super) fn packed_rows(packed: Expr, types: Vec<TypeId>, counted: bool) -> Rows {
-    let call = SetCall { procedure: PACKED_ROWS.oid, arguments: vec![packed], types };
+    let call = SetCall { procedure: PACKED_ROWS, arguments: vec![packed], types };
     Rows::Calls { of: vec![call], counted }
 }
 

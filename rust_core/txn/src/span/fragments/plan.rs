@@ -208,17 +208,20 @@ pub fn encode_facts(planned: &Planned, rows: &[u64]) -> Vec<u8> {
         volatility.is_none_or(|it| it == Volatility::Volatile)
     };
     let volatile = called.iter().copied().filter(is_volatile).collect();
+    let is_distance =
+        |oid: &u32| catalog::procedure(*oid).is_some_and(|it| it.properties.is_distance);
+    let distances = called.iter().copied().filter(is_distance).collect();
     let (listing, extremes) = (listing_aggregates().collect(), extreme_aggregates().collect());
     let (equalities, comparisons) = (of_operators(&["="]), of_operators(&["<", "<=", ">", ">="]));
     let mut bytes = Vec::new();
     let out = &mut Encoder::new(&mut bytes);
     let write = || -> Written {
-        out.array(7)?.bytes(&planned.encoded)?.array(rows.len() as u64)?;
+        out.array(8)?.bytes(&planned.encoded)?.array(rows.len() as u64)?;
         for (table, rows) in planned.tables.iter().zip(rows) {
             write_table(table, *rows, out)?;
             out.encode(searches(table, &called, &equalities))?;
         }
-        for oids in [equalities, comparisons, volatile, listing, extremes] {
+        for oids in [equalities, comparisons, volatile, listing, extremes, distances] {
             write_list(&oids, out, |oid, out| out.u32(*oid).map(drop))?;
         }
         Ok(())

@@ -6,9 +6,10 @@
 use phantom_base::{Error, Result, sqlstate};
 
 use super::{array, given, made};
+use crate::functions::definition::{Function, function};
 use crate::functions::lanes::{Int4, Kind};
 use crate::value::array::{Array, Dimension, count};
-use crate::{Column, Datum, Kernel, Meter};
+use crate::{Column, Datum, Kernel, Meter, oids};
 
 fn wrong(message: &str) -> Error {
     Error::new(sqlstate::ARRAY_SUBSCRIPT_ERROR, message)
@@ -99,3 +100,9 @@ fn assigned(whole: &Array, place: &[Dimension], values: &Column, meter: &Meter) 
     }
     Array::new(whole.ty(), dimensions, elements).map(made)
 }
+
+#[rustfmt::skip] // A line a function.
+pub(crate) const FUNCTIONS: &[Function] = &[
+    function("(anyarray, anyelement, VARIADIC int4) -> anyarray nonstrict", ELEMENT).oid(oids::ASSIGN_ELEMENT),
+    function("(anyarray, anyarray, VARIADIC int4) -> anyarray nonstrict", SLICE).oid(oids::ASSIGN_SLICE),
+];

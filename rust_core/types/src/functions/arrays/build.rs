@@ -7,6 +7,7 @@ use std::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
 
 use super::{array, given, is_same, made};
+use crate::functions::definition::{Function, function};
 use crate::functions::lanes::{Int4, Kind};
 use crate::value::array::{Array, DIMENSIONS_MAX, Dimension, count, too_deep};
 use crate::{Column, Datum, Kernel, TypeId};
@@ -20,11 +21,10 @@ fn mismatch(message: &str, detail: &str) -> Error {
 }
 
 /// `ARRAY[a, b]`
-pub(crate) const OF_ELEMENTS: Kernel =
-    Kernel::typed(|ty, arguments, _| Ok(made(Array::of(ty, arguments))));
+const OF_ELEMENTS: Kernel = Kernel::typed(|ty, arguments, _| Ok(made(Array::of(ty, arguments))));
 
 /// `ARRAY[[a, b], [c, d]]`: stacks arrays of the same type and shape.
-pub(crate) const OF_ARRAYS: Kernel = Kernel::typed(|ty, arguments, _| {
+const OF_ARRAYS: Kernel = Kernel::typed(|ty, arguments, _| {
     let parts = arguments.iter().filter_map(array).filter(|part| !part.is_empty());
     let parts: Vec<&Arc<Array>> = parts.collect();
     let Some(first) = parts.first() else { return Ok(made(Array::empty(ty))) };
@@ -49,7 +49,7 @@ pub(crate) const OF_ARRAYS: Kernel = Kernel::typed(|ty, arguments, _| {
 
 pub(crate) const ARRAY_APPEND: Kernel =
     Kernel::typed(|ty, arguments, _| extended(ty, &arguments[0], &arguments[1], true));
-pub(crate) const ARRAY_PREPEND: Kernel =
+const ARRAY_PREPEND: Kernel =
     Kernel::typed(|ty, arguments, _| extended(ty, &arguments[1], &arguments[0], false));
 
 /// Appends or prepends an element. A NULL array counts as empty.
@@ -75,7 +75,7 @@ fn extended(ty: TypeId, whole: &Datum, element: &Datum, at_end: bool) -> Result<
 }
 
 /// Concatenates two arrays. If one has a dimension less, it becomes an element of the other.
-pub(crate) const ARRAY_CAT: Kernel = Kernel::typed(|ty, arguments, _| {
+const ARRAY_CAT: Kernel = Kernel::typed(|ty, arguments, _| {
     let (Some(a), Some(b)) = (array(&arguments[0]), array(&arguments[1])) else {
         return Ok(arguments[usize::from(arguments[0].is_null())].clone());
     };
@@ -113,7 +113,7 @@ pub(crate) const ARRAY_CAT: Kernel = Kernel::typed(|ty, arguments, _| {
     Array::new(ty, dimensions, elements).map(made)
 });
 
-pub(crate) const ARRAY_REMOVE: Kernel = Kernel::typed(|ty, arguments, _| {
+const ARRAY_REMOVE: Kernel = Kernel::typed(|ty, arguments, _| {
     let Some(whole) = array(&arguments[0]) else { return Ok(Datum::Null) };
     if whole.dimensions().len() > 1 {
         return Err(Error::unsupported("removing elements from multidimensional arrays"));
@@ -128,7 +128,7 @@ pub(crate) const ARRAY_REMOVE: Kernel = Kernel::typed(|ty, arguments, _| {
     Array::new(ty, vec![Dimension { length: rows.len() as i32, lower }], elements).map(made)
 });
 
-pub(crate) const ARRAY_REPLACE: Kernel = Kernel::typed(|ty, arguments, _| {
+const ARRAY_REPLACE: Kernel = Kernel::typed(|ty, arguments, _| {
     let Some(whole) = array(&arguments[0]) else { return Ok(Datum::Null) };
     let mut elements = Column::with_capacity(element_of(ty), whole.len());
     for row in 0..whole.len() {
@@ -142,7 +142,7 @@ pub(crate) const ARRAY_REPLACE: Kernel = Kernel::typed(|ty, arguments, _| {
 });
 
 /// `array_fill(value, lengths[, lower bounds])`
-pub(crate) const ARRAY_FILL: Kernel = Kernel::typed(|ty, arguments, cx| {
+const ARRAY_FILL: Kernel = Kernel::typed(|ty, arguments, cx| {
     let null = |message| Error::new(sqlstate::NULL_VALUE_NOT_ALLOWED, message);
     let numbers = |datum: &Datum| -> Result<Vec<i32>> {
         let whole = array(datum)
@@ -180,7 +180,7 @@ pub(crate) const ARRAY_FILL: Kernel = Kernel::typed(|ty, arguments, cx| {
 });
 
 /// `array[i, ..]`
-pub(crate) const SUBSCRIPT: Kernel = Kernel::scalar(|arguments, _| {
+const SUBSCRIPT: Kernel = Kernel::scalar(|arguments, _| {
     let subscripts: Vec<i32> = arguments[1..].iter().map(Int4::of).collect();
     Ok(given(&arguments[0]).element(&subscripts))
 });
@@ -198,7 +198,7 @@ pub(crate) const SLICE: Kernel = Kernel::scalar(|arguments, _| {
     Ok(made(given(&arguments[0]).slice(&bounds)))
 });
 
-pub(crate) const TRIM_ARRAY: Kernel = Kernel::scalar(|arguments, _| {
+const TRIM_ARRAY: Kernel = Kernel::scalar(|arguments, _| {
     let (whole, n) = (given(&arguments[0]), Int4::of(&arguments[1]));
     let length = whole.dimensions().first().map_or(0, |dimension| dimension.length);
     if !(0..=length).contains(&n) {
@@ -211,3 +211,20 @@ pub(crate) const TRIM_ARRAY: Kernel = Kernel::scalar(|arguments, _| {
     }
     Ok(made(whole.slice(&[(None, Some(dimension.upper() - n))])))
 });
+
+#[rustfmt::skip] // A line a function.
+pub(crate) const FUNCTIONS: &[Function] = &[
+    function("array_append(anycompatiblearray, anycompatible)", ARRAY_APPEND),
+    function("array_prepend(anycompatible, anycompatiblearray)", ARRAY_PREPEND),
+    function("array_cat(anycompatiblearray, anycompatiblearray)", ARRAY_CAT),
+    function("array_fill(anyelement, int4[])", ARRAY_FILL),
+    function("array_fill(anyelement, int4[], int4[])", ARRAY_FILL),
+    function("array_remove(anycompatiblearray, anycompatible)", ARRAY_REMOVE),
+    function("array_replace(anycompatiblearray, anycompatible, anycompatible)", ARRAY_REPLACE),
+    function("trim_array(anyarray, int4)", TRIM_ARRAY),
+    // Constructs that PostgreSQL handles in its grammar.
+    function("(VARIADIC anynonarray) -> anyarray nonstrict", OF_ELEMENTS).oid(9020),
+    function("(VARIADIC anyarray) -> anyarray nonstrict", OF_ARRAYS).oid(9021),
+    function("(anyarray, VARIADIC int4) -> anyelement", SUBSCRIPT.in_constant_time()).oid(9022),
+    function("(anyarray, VARIADIC int4) -> anyarray", SLICE).oid(9023),
+];

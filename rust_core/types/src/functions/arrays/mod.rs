@@ -11,6 +11,7 @@ use std::sync::Arc;
 
 use phantom_base::{Error, Result, sqlstate};
 
+use super::definition::{Function, function, set_function};
 use crate::functions::lanes::{Int4, Kind, Text};
 use crate::value::array::{Array, Dimension};
 use crate::{Column, Datum, EvalContext, Kernel, Meter, TypeId, format};
@@ -61,19 +62,19 @@ fn dimension(arguments: &[Datum]) -> Option<Dimension> {
     given(&arguments[0]).dimensions().get(at).copied()
 }
 
-pub(crate) const ARRAY_LENGTH: Kernel =
+const ARRAY_LENGTH: Kernel =
     Kernel::scalar(|arguments, _| Ok(number(dimension(arguments).map(|one| one.length))));
-pub(crate) const ARRAY_LOWER: Kernel =
+const ARRAY_LOWER: Kernel =
     Kernel::scalar(|arguments, _| Ok(number(dimension(arguments).map(|one| one.lower))));
-pub(crate) const ARRAY_UPPER: Kernel =
+const ARRAY_UPPER: Kernel =
     Kernel::scalar(|arguments, _| Ok(number(dimension(arguments).map(Dimension::upper))));
-pub(crate) const ARRAY_CARDINALITY: Kernel =
+const ARRAY_CARDINALITY: Kernel =
     Kernel::scalar(|arguments, _| Ok(Datum::Int4(given(&arguments[0]).len() as i32)));
-pub(crate) const ARRAY_NDIMS: Kernel = Kernel::scalar(|arguments, _| {
+const ARRAY_NDIMS: Kernel = Kernel::scalar(|arguments, _| {
     let dimensions = given(&arguments[0]).dimensions().len() as i32;
     Ok(number((dimensions > 0).then_some(dimensions)))
 });
-pub(crate) const ARRAY_DIMS: Kernel = Kernel::scalar(|arguments, _| {
+const ARRAY_DIMS: Kernel = Kernel::scalar(|arguments, _| {
     let dimensions = given(&arguments[0]).dimensions();
     let shown = dimensions.iter().map(|one| format!("[{}:{}]", one.lower, one.upper()));
     let shown: String = shown.collect();
@@ -97,13 +98,13 @@ fn contains(whole: &Array, part: &Array, meter: &Meter) -> Result<bool> {
     Ok(true)
 }
 
-pub(crate) const ARRAYCONTAINS: Kernel = Kernel::scalar(|arguments, cx| {
+const ARRAYCONTAINS: Kernel = Kernel::scalar(|arguments, cx| {
     contains(given(&arguments[0]), given(&arguments[1]), &cx.meter).map(Datum::Bool)
 });
-pub(crate) const ARRAYCONTAINED: Kernel = Kernel::scalar(|arguments, cx| {
+const ARRAYCONTAINED: Kernel = Kernel::scalar(|arguments, cx| {
     contains(given(&arguments[1]), given(&arguments[0]), &cx.meter).map(Datum::Bool)
 });
-pub(crate) const ARRAYOVERLAP: Kernel = Kernel::scalar(|arguments, cx| {
+const ARRAYOVERLAP: Kernel = Kernel::scalar(|arguments, cx| {
     let (a, b) = (given(&arguments[0]), given(&arguments[1]));
     for row in 0..b.len() {
         if !b.elements().is_null(row) && has(a.elements(), (b.elements(), row), &cx.meter)? {
@@ -113,17 +114,17 @@ pub(crate) const ARRAYOVERLAP: Kernel = Kernel::scalar(|arguments, cx| {
     Ok(Datum::Bool(false))
 });
 
-pub(crate) const ARRAY_LARGER: Kernel = Kernel::scalar(|arguments, _| {
+const ARRAY_LARGER: Kernel = Kernel::scalar(|arguments, _| {
     let is_larger = given(&arguments[0]).compare(given(&arguments[1])).is_ge();
     Ok(arguments[usize::from(!is_larger)].clone())
 });
-pub(crate) const ARRAY_SMALLER: Kernel = Kernel::scalar(|arguments, _| {
+const ARRAY_SMALLER: Kernel = Kernel::scalar(|arguments, _| {
     let is_smaller = given(&arguments[0]).compare(given(&arguments[1])).is_le();
     Ok(arguments[usize::from(!is_smaller)].clone())
 });
 
 /// `array_position(array, element[, first])`.
-pub(crate) const ARRAY_POSITION: Kernel = Kernel::scalar(|arguments, _| {
+const ARRAY_POSITION: Kernel = Kernel::scalar(|arguments, _| {
     let Some(whole) = array(&arguments[0]) else { return Ok(Datum::Null) };
     let first = match arguments.get(2) {
         None => i32::MIN,
@@ -137,7 +138,7 @@ pub(crate) const ARRAY_POSITION: Kernel = Kernel::scalar(|arguments, _| {
     Ok(number(found))
 });
 
-pub(crate) const ARRAY_POSITIONS: Kernel = Kernel::scalar(|arguments, _| {
+const ARRAY_POSITIONS: Kernel = Kernel::scalar(|arguments, _| {
     let Some(whole) = array(&arguments[0]) else { return Ok(Datum::Null) };
     let found: Vec<Datum> = places(whole, &arguments[1])?.map(Datum::Int4).collect();
     Ok(made(Array::of(TypeId::INT4_ARRAY, &found)))
@@ -160,7 +161,7 @@ pub(super) fn is_same(elements: &Column, row: usize, wanted: &Datum) -> bool {
 }
 
 /// `width_bucket(value, thresholds)`: the number of sorted thresholds that the value has reached.
-pub(crate) const WIDTH_BUCKET_ARRAY: Kernel = Kernel::scalar(|arguments, _| {
+const WIDTH_BUCKET_ARRAY: Kernel = Kernel::scalar(|arguments, _| {
     let thresholds = given(&arguments[1]);
     if thresholds.dimensions().len() > 1 {
         let message = "thresholds must be one-dimensional array";
@@ -180,7 +181,7 @@ pub(crate) const WIDTH_BUCKET_ARRAY: Kernel = Kernel::scalar(|arguments, _| {
 });
 
 /// `array_to_string(array, separator[, null])`.
-pub(crate) const ARRAY_TO_TEXT: Kernel = Kernel::scalar(|arguments, cx| {
+const ARRAY_TO_TEXT: Kernel = Kernel::scalar(|arguments, cx| {
     let (Some(whole), false) = (array(&arguments[0]), arguments[1].is_null()) else {
         return Ok(Datum::Null);
     };
@@ -209,7 +210,7 @@ fn joined(whole: &Array, separator: &str, null: Option<&str>, cx: &EvalContext) 
 }
 
 /// `string_to_array(text, separator[, null])`: without a separator, character by character.
-pub(crate) const TEXT_TO_ARRAY: Kernel = Kernel::scalar(|arguments, _| {
+const TEXT_TO_ARRAY: Kernel = Kernel::scalar(|arguments, _| {
     if arguments[0].is_null() {
         return Ok(Datum::Null);
     }
@@ -227,3 +228,40 @@ pub(crate) const TEXT_TO_ARRAY: Kernel = Kernel::scalar(|arguments, _| {
     }
     Ok(made(Array::list(TypeId::TEXT_ARRAY, elements)))
 });
+
+#[rustfmt::skip] // A line a function.
+pub(crate) const FUNCTIONS: &[Function] = &[
+    function("string_to_array(text, text, text)", TEXT_TO_ARRAY),
+    function("array_to_string(anyarray, text, text)", ARRAY_TO_TEXT),
+    function("array_ne(anyarray, anyarray)", ARRAY_NE),
+    function("array_lt(anyarray, anyarray)", ARRAY_LT),
+    function("array_gt(anyarray, anyarray)", ARRAY_GT),
+    function("array_le(anyarray, anyarray)", ARRAY_LE),
+    function("string_to_array(text, text)", TEXT_TO_ARRAY),
+    function("array_to_string(anyarray, text)", ARRAY_TO_TEXT),
+    function("array_ge(anyarray, anyarray)", ARRAY_GE),
+    function("array_larger(anyarray, anyarray)", ARRAY_LARGER),
+    function("array_smaller(anyarray, anyarray)", ARRAY_SMALLER),
+    function("oidvectorne(oidvector, oidvector)", ARRAY_NE),
+    function("oidvectorlt(oidvector, oidvector)", ARRAY_LT),
+    function("oidvectorle(oidvector, oidvector)", ARRAY_LE),
+    function("oidvectoreq(oidvector, oidvector)", ARRAY_EQ),
+    function("oidvectorge(oidvector, oidvector)", ARRAY_GE),
+    function("oidvectorgt(oidvector, oidvector)", ARRAY_GT),
+    function("array_eq(anyarray, anyarray)", ARRAY_EQ),
+    function("array_dims(anyarray)", ARRAY_DIMS),
+    function("array_ndims(anyarray)", ARRAY_NDIMS.in_constant_time()),
+    function("array_lower(anyarray, int4)", ARRAY_LOWER.in_constant_time()),
+    function("array_upper(anyarray, int4)", ARRAY_UPPER.in_constant_time()),
+    function("array_length(anyarray, int4)", ARRAY_LENGTH.in_constant_time()),
+    function("arrayoverlap(anyarray, anyarray)", ARRAYOVERLAP),
+    function("arraycontains(anyarray, anyarray)", ARRAYCONTAINS),
+    function("arraycontained(anyarray, anyarray)", ARRAYCONTAINED),
+    function("cardinality(anyarray)", ARRAY_CARDINALITY.in_constant_time()),
+    function("width_bucket(anycompatible, anycompatiblearray)", WIDTH_BUCKET_ARRAY),
+    function("array_position(anycompatiblearray, anycompatible)", ARRAY_POSITION),
+    function("array_position(anycompatiblearray, anycompatible, int4)", ARRAY_POSITION),
+    function("array_positions(anycompatiblearray, anycompatible)", ARRAY_POSITIONS),
+    set_function("string_to_table(text, text)", |types, of, cx| super::sets::elements(TEXT_TO_ARRAY, types, of, cx)),
+    set_function("string_to_table(text, text, text)", |types, of, cx| super::sets::elements(TEXT_TO_ARRAY, types, of, cx)),
+];

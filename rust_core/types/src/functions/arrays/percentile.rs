@@ -3,16 +3,17 @@
 
 use phantom_base::{Error, Result, sqlstate};
 
-use crate::{Array, Column, Datum, Kernel, TypeId};
+use crate::functions::definition::{Function, function};
+use crate::{Addition, Array, Column, Datum, Kernel, TypeId};
 
 /// Picks the value at a fraction of a sorted, non-empty column.
 type Pick = fn(&Column, f64) -> Result<Datum>;
 
-pub(crate) const CONTINUOUS: Kernel = Kernel::typed(|ty, it, _| percentiles(ty, it, continuous));
-pub(crate) const DISCRETE: Kernel = Kernel::typed(|ty, it, _| percentiles(ty, it, discrete));
+const CONTINUOUS: Kernel = Kernel::typed(|ty, it, _| percentiles(ty, it, continuous));
+const DISCRETE: Kernel = Kernel::typed(|ty, it, _| percentiles(ty, it, discrete));
 
 /// `mode()`: the first of the most frequent values.
-pub(crate) const MODE: Kernel = Kernel::scalar(|arguments, _| {
+const MODE: Kernel = Kernel::scalar(|arguments, _| {
     let Some(values) = super::array(&arguments[0]).map(|it| it.elements()) else {
         return Ok(Datum::Null);
     };
@@ -70,3 +71,12 @@ fn continuous(values: &Column, fraction: f64) -> Result<Datum> {
         (other, _) => return Err(Error::internal(format!("{other:?} cannot be interpolated"))),
     })
 }
+
+#[rustfmt::skip] // A line a function.
+pub(crate) const FUNCTIONS: &[Function] = &[
+    function("percentile_cont of an array(float8, anyarray) -> anyelement nonstrict", CONTINUOUS).oid(9600),
+    function("percentile_cont of an array(float8[], anyarray) -> anyarray nonstrict", CONTINUOUS).oid(9601),
+    function("percentile_disc of an array(float8, anyarray) -> anyelement nonstrict", DISCRETE).oid(9602),
+    function("percentile_disc of an array(float8[], anyarray) -> anyarray nonstrict", DISCRETE).oid(9603),
+    function("mode of an array(anyarray) -> anyelement nonstrict", MODE).oid(9604).since(Addition::KeyCasts),
+];

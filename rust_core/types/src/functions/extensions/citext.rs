@@ -1,7 +1,9 @@
 //! The casts and searches of `citext`. The binder turns its patterns into those of `text` that ignore case.
 
+use crate::functions::definition::{Function, function};
 use crate::functions::format::TRANSLATE as TRANSLATE_TEXT;
 use crate::functions::lanes::{Int4, Kind, Text};
+use crate::functions::packed;
 use crate::functions::{lower, upper};
 use crate::packed::text_of;
 use crate::{Datum, Kernel, TypeId, format};
@@ -48,3 +50,22 @@ kernels! {
         TRANSLATE_TEXT.call((true, TypeId::TEXT), &[text, Text::datum(fold(text_of(&it[1]))), it[2].clone()], cx)
     });
 }
+
+#[rustfmt::skip] // A line a function.
+pub(crate) const FUNCTIONS: &[Function] = &[
+    function("citext_eq(citext, citext) -> bool", packed::EQ).extension_oid(9610),
+    function("citext_ne(citext, citext) -> bool", packed::NE).extension_oid(9611),
+    function("citext_lt(citext, citext) -> bool", packed::LT).extension_oid(9612),
+    function("citext_le(citext, citext) -> bool", packed::LE).extension_oid(9613),
+    function("citext_gt(citext, citext) -> bool", packed::GT).extension_oid(9614),
+    function("citext_ge(citext, citext) -> bool", packed::GE).extension_oid(9615),
+    function("citext_cmp(citext, citext) -> int4", packed::CMP).extension_oid(9616),
+    function("strpos(citext, citext) -> int4", STRPOS).extension_oid(9617).collated("string comparison"),
+    function("replace(citext, citext, citext) -> text", REPLACE).extension_oid(9618).collated("string comparison"),
+    function("split_part(citext, citext, int4) -> text", SPLIT_PART).extension_oid(9619).collated("string comparison"),
+    function("translate(citext, citext, text) -> text", TRANSLATE).extension_oid(9620),
+    function("(text) -> citext", OF_VALUE).extension_oid(9621),
+    function("(bpchar) -> citext", OF_VALUE).extension_oid(9622),
+    function("(bool) -> citext", OF_VALUE).extension_oid(9623),
+    function("(citext) -> text", TO_TEXT).extension_oid(9624),
+];

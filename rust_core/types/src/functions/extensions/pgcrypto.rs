@@ -3,6 +3,7 @@
 use phantom_base::{Error, Result, SqlState, sqlstate};
 
 use super::fill_random;
+use crate::functions::definition::{Function, function};
 use crate::functions::digest::Algorithm;
 use crate::{Datum, Kernel};
 
@@ -27,12 +28,12 @@ fn algorithm(name: &Datum) -> Result<Algorithm> {
     })
 }
 
-pub(crate) const DIGEST: Kernel = Kernel::scalar(|arguments, _| {
+const DIGEST: Kernel = Kernel::scalar(|arguments, _| {
     Ok(Datum::Bytes(algorithm(&arguments[1])?.digest(&[bytes_of(&arguments[0])]).into()))
 });
 
 /// RFC 2104.
-pub(crate) const HMAC: Kernel = Kernel::scalar(|arguments, _| {
+const HMAC: Kernel = Kernel::scalar(|arguments, _| {
     let (data, key, hash) =
         (bytes_of(&arguments[0]), bytes_of(&arguments[1]), algorithm(&arguments[2])?);
     let mut key = if key.len() > hash.block_bytes() { hash.digest(&[key]) } else { key.to_vec() };
@@ -42,7 +43,7 @@ pub(crate) const HMAC: Kernel = Kernel::scalar(|arguments, _| {
     Ok(Datum::Bytes(hash.digest(&[&padded(0x5C), &inner]).into()))
 });
 
-pub(crate) const GEN_RANDOM_BYTES: Kernel = Kernel::scalar(|arguments, cx| {
+const GEN_RANDOM_BYTES: Kernel = Kernel::scalar(|arguments, cx| {
     let length = arguments[0].as_i64().and_then(|length| usize::try_from(length).ok());
     let Some(length) = length.filter(|length| (1..=RANDOM_BYTES_MAX).contains(length)) else {
         return Err(Error::new(EXTERNAL_ROUTINE_INVOCATION_EXCEPTION, "Length not in range"));
@@ -51,3 +52,12 @@ pub(crate) const GEN_RANDOM_BYTES: Kernel = Kernel::scalar(|arguments, cx| {
     fill_random(&mut bytes, cx);
     Ok(Datum::Bytes(bytes.into()))
 });
+
+#[rustfmt::skip] // A line a function.
+pub(crate) const FUNCTIONS: &[Function] = &[
+    function("digest(text, text) -> bytea", DIGEST).extension_oid(9570),
+    function("digest(bytea, text) -> bytea", DIGEST).extension_oid(9571),
+    function("hmac(text, text, text) -> bytea", HMAC).extension_oid(9572),
+    function("hmac(bytea, bytea, text) -> bytea", HMAC).extension_oid(9573),
+    function("gen_random_bytes(int4) -> bytea volatile", GEN_RANDOM_BYTES).extension_oid(9574),
+];

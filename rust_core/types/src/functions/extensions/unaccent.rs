@@ -3,8 +3,9 @@
 use phantom_base::{Error, sqlstate};
 use unicode_normalization::char::{decompose_compatible, is_combining_mark};
 
+use crate::functions::definition::{Function, function};
 use crate::functions::lanes::{Kind, Text};
-use crate::{Datum, Kernel};
+use crate::{Addition, Datum, Kernel};
 
 /// The first and last code of each run of characters that change.
 #[rustfmt::skip] // A table.
@@ -83,7 +84,7 @@ fn push_unaccented(letter: char, out: &mut String) {
 }
 
 /// `unaccent([dictionary,] text)`
-pub(crate) const UNACCENT: Kernel = Kernel::scalar(|arguments, _| {
+const UNACCENT: Kernel = Kernel::scalar(|arguments, _| {
     if let [Datum::Text(name), _] = arguments
         && !matches!(&**name, "unaccent" | "public.unaccent")
     {
@@ -98,3 +99,9 @@ pub(crate) const UNACCENT: Kernel = Kernel::scalar(|arguments, _| {
         .for_each(|letter| push_unaccented(letter, &mut out));
     Ok(Text::datum(out))
 });
+
+#[rustfmt::skip] // A line a function.
+pub(crate) const FUNCTIONS: &[Function] = &[
+    function("unaccent(text) -> text stable", UNACCENT).extension_oid(9670).since(Addition::RangesAndPaths),
+    function("unaccent(text, text) -> text stable", UNACCENT).extension_oid(9671).since(Addition::RangesAndPaths),
+];

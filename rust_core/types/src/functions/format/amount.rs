@@ -6,6 +6,7 @@ use phantom_base::{Error, Result};
 
 use super::amount_template::{Place, Signing, Template};
 use super::datetime::ordinal;
+use crate::functions::definition::{Function, function};
 use crate::functions::lanes::{Kind, Text};
 use crate::{Datum, EvalContext, Kernel, Numeric};
 
@@ -230,7 +231,7 @@ fn write_exact(template: &Template, value: &Numeric) -> Result<Datum> {
     Ok(write(template, &shifted(template.shift as i32)?))
 }
 
-pub(crate) const NUMERIC_TO_CHAR: Kernel = Kernel::scalar(|arguments, cx| {
+const NUMERIC_TO_CHAR: Kernel = Kernel::scalar(|arguments, cx| {
     let Datum::Numeric(value) = &arguments[0] else { panic!("{arguments:?} are no numeric") };
     if !value.is_finite() {
         return Err(Error::unsupported("to_char of a numeric that is not finite"));
@@ -238,7 +239,7 @@ pub(crate) const NUMERIC_TO_CHAR: Kernel = Kernel::scalar(|arguments, cx| {
     write_exact(&template_of(arguments, cx)?, value)
 });
 
-pub(crate) const INTEGER_TO_CHAR: Kernel = Kernel::scalar(|arguments, cx| {
+const INTEGER_TO_CHAR: Kernel = Kernel::scalar(|arguments, cx| {
     let template = template_of(arguments, cx)?;
     match &arguments[0] {
         Datum::Int4(value) if template.has(&["EEEE"]) => {
@@ -248,7 +249,7 @@ pub(crate) const INTEGER_TO_CHAR: Kernel = Kernel::scalar(|arguments, cx| {
     }
 });
 
-pub(crate) const FLOAT_TO_CHAR: Kernel = Kernel::scalar(|arguments, cx| {
+const FLOAT_TO_CHAR: Kernel = Kernel::scalar(|arguments, cx| {
     let mut template = template_of(arguments, cx)?;
     let shift = if template.has(&["RN"]) { 0 } else { template.shift as i32 };
     let (value, significant) = match &arguments[0] {
@@ -271,3 +272,12 @@ pub(crate) const FLOAT_TO_CHAR: Kernel = Kernel::scalar(|arguments, cx| {
     template.fraction = digits;
     Ok(write(&template, &format!("{value:.digits$}")))
 });
+
+#[rustfmt::skip] // A line a function.
+pub(crate) const FUNCTIONS: &[Function] = &[
+    function("to_char(numeric, text)", NUMERIC_TO_CHAR),
+    function("to_char(int4, text)", INTEGER_TO_CHAR),
+    function("to_char(int8, text)", INTEGER_TO_CHAR),
+    function("to_char(float4, text)", FLOAT_TO_CHAR),
+    function("to_char(float8, text)", FLOAT_TO_CHAR),
+];

@@ -7,6 +7,7 @@ use phantom_base::{Error, Result, sqlstate};
 use super::reading::read;
 use super::template::{Case, Field, Piece, pieces};
 use crate::datetime::{Civil, civil_of_instant, days_of_civil, instant_of_local};
+use crate::functions::definition::{Function, function};
 use crate::functions::lanes::{Date, Float8, Kind, Span, Text, Timestamp, TimestampTz, by_row};
 use crate::functions::out_of_range;
 use crate::lexical::TO_STRING;
@@ -48,7 +49,7 @@ struct Moment {
     is_length: bool,
 }
 
-pub(crate) const TIMESTAMPTZ_TO_CHAR: Kernel = Kernel::scalar(|arguments, cx| {
+const TIMESTAMPTZ_TO_CHAR: Kernel = Kernel::scalar(|arguments, cx| {
     let micros = TimestampTz::of(&arguments[0]);
     if matches!(micros, i64::MAX | i64::MIN) {
         return Ok(Datum::Null);
@@ -59,7 +60,7 @@ pub(crate) const TIMESTAMPTZ_TO_CHAR: Kernel = Kernel::scalar(|arguments, cx| {
     write(&moment, Text::of(&arguments[1]), &cx.meter)
 });
 
-pub(crate) const TIMESTAMP_TO_CHAR: Kernel = Kernel::scalar(|arguments, cx| {
+const TIMESTAMP_TO_CHAR: Kernel = Kernel::scalar(|arguments, cx| {
     let micros = Timestamp::of(&arguments[0]);
     if matches!(micros, i64::MAX | i64::MIN) {
         return Ok(Datum::Null);
@@ -69,7 +70,7 @@ pub(crate) const TIMESTAMP_TO_CHAR: Kernel = Kernel::scalar(|arguments, cx| {
     write(&moment, Text::of(&arguments[1]), &cx.meter)
 });
 
-pub(crate) const INTERVAL_TO_CHAR: Kernel = Kernel::scalar(|arguments, cx| {
+const INTERVAL_TO_CHAR: Kernel = Kernel::scalar(|arguments, cx| {
     let Interval { months, days, micros } = Span::of(&arguments[0]);
     let seconds = micros / MICROS_PER_SECOND;
     let civil = Civil {
@@ -332,7 +333,7 @@ by_row! {
     };
 }
 
-pub(crate) const TO_TIMESTAMP: Kernel = Kernel::scalar(|arguments, cx| {
+const TO_TIMESTAMP: Kernel = Kernel::scalar(|arguments, cx| {
     let text = Text::of(&arguments[0]);
     let read = read(text, Text::of(&arguments[1]))?;
     let (days, time) = read.moment(text)?;
@@ -349,3 +350,13 @@ pub(crate) const TO_TIMESTAMP: Kernel = Kernel::scalar(|arguments, cx| {
     })?;
     Ok(Datum::TimestampTz(read.rounded(instant)))
 });
+
+#[rustfmt::skip] // A line a function.
+pub(crate) const FUNCTIONS: &[Function] = &[
+    function("to_timestamp(float8)", FLOAT8_TIMESTAMPTZ),
+    function("to_char(interval, text)", INTERVAL_TO_CHAR),
+    function("to_char(timestamptz, text)", TIMESTAMPTZ_TO_CHAR),
+    function("to_timestamp(text, text)", TO_TIMESTAMP),
+    function("to_date(text, text)", TO_DATE),
+    function("to_char(timestamp, text)", TIMESTAMP_TO_CHAR),
+];

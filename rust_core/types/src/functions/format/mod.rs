@@ -9,6 +9,7 @@ mod template;
 
 use phantom_base::{Error, Result, sqlstate};
 
+use super::definition::{Function, function};
 use super::lanes::{Bool, Bytes, Int4, Int8, Kind, Text, by_row};
 use crate::quoting::quoted;
 use crate::{Datum, EvalContext, Kernel, format as forms};
@@ -79,11 +80,11 @@ fn printed(value: &Datum, cx: &EvalContext) -> String {
 }
 
 /// `quote_literal(anyelement)`
-pub(crate) const QUOTE_ANY: Kernel =
+const QUOTE_ANY: Kernel =
     Kernel::scalar(|arguments, cx| Ok(Datum::text(&literal(&printed(&arguments[0], cx)))));
 
 /// `quote_nullable`: the word NULL for NULL.
-pub(crate) const QUOTE_NULLABLE: Kernel = Kernel::scalar(|arguments, cx| {
+const QUOTE_NULLABLE: Kernel = Kernel::scalar(|arguments, cx| {
     Ok(match &arguments[0] {
         Datum::Null => Datum::text("NULL"),
         value => Datum::text(&literal(&printed(value, cx))),
@@ -105,7 +106,7 @@ pub(crate) const TRANSLATE: Kernel = Kernel::scalar(|arguments, cx| {
 });
 
 /// `concat_ws(separator, values ..)`, NULLs left out.
-pub(crate) const CONCAT_WS: Kernel = Kernel::scalar(|arguments, cx| {
+const CONCAT_WS: Kernel = Kernel::scalar(|arguments, cx| {
     let [separator, values @ ..] = arguments else { return Ok(Datum::Null) };
     if separator.is_null() {
         return Ok(Datum::Null);
@@ -115,3 +116,24 @@ pub(crate) const CONCAT_WS: Kernel = Kernel::scalar(|arguments, cx| {
     let texts: Vec<String> = values.map(|value| printed(value, cx)).collect();
     Ok(Datum::text(&texts.join(Text::of(separator))))
 });
+
+#[rustfmt::skip] // A line a function.
+pub(crate) const FUNCTIONS: &[Function] = &[
+    function("initcap(text)", INITCAP),
+    function("translate(text, text, text)", TRANSLATE),
+    function("quote_ident(text)", QUOTE_IDENT),
+    function("quote_literal(text)", QUOTE_LITERAL),
+    function("quote_literal(anyelement)", QUOTE_ANY),
+    function("quote_nullable(text)", QUOTE_NULLABLE),
+    function("quote_nullable(anyelement)", QUOTE_NULLABLE),
+    function("ascii(text)", ASCII),
+    function("chr(int4)", CHR),
+    function("bit_length(bytea)", BYTEA_BIT_LENGTH),
+    function("bit_length(text)", TEXT_BIT_LENGTH),
+    function("to_hex(int4)", TO_HEX32),
+    function("to_hex(int8)", TO_HEX64),
+    function("concat_ws(text, any)", CONCAT_WS),
+    function("format(text, any)", TEXT_FORMAT).ignores_null_array(),
+    function("format(text)", TEXT_FORMAT),
+    function("starts_with(text, text)", STARTS_WITH),
+];

@@ -3,11 +3,13 @@
 use phantom_base::{Error, Result, sqlstate};
 
 use super::{jsonb, made, part, texts};
+use crate::functions::definition::{Function, function, set_function};
+use crate::functions::packed;
 use crate::functions::sets::{RowsFn, Whole};
 use crate::json::{self, Json};
 use crate::packed::bytes_of;
 use crate::packed::hstore::{null_key, pack, unpack};
-use crate::{Array, Column, Datum, Dimension, EvalContext, Kernel, TypeId, format, record};
+use crate::{Array, Column, Datum, Dimension, EvalContext, Kernel, TypeId, format, oids, record};
 
 fn pairs(value: &Datum) -> impl ExactSizeIterator<Item = (&str, Option<&str>)> {
     unpack(bytes_of(value))
@@ -163,6 +165,42 @@ kernels! {
     TO_JSONB_LOOSE = |it, _| json::parse(&loose(&it[0])).map(made);
 }
 
-pub(crate) const SKEYS: RowsFn = |_, it, _| Ok(Whole::of(vec![keys(&it[0])]));
-pub(crate) const SVALS: RowsFn = |_, it, _| Ok(Whole::of(vec![values(&it[0])]));
-pub(crate) const EACH: RowsFn = |_, it, _| Ok(Whole::of(vec![keys(&it[0]), values(&it[0])]));
+const SKEYS: RowsFn = |_, it, _| Ok(Whole::of(vec![keys(&it[0])]));
+const SVALS: RowsFn = |_, it, _| Ok(Whole::of(vec![values(&it[0])]));
+const EACH: RowsFn = |_, it, _| Ok(Whole::of(vec![keys(&it[0]), values(&it[0])]));
+
+#[rustfmt::skip] // A line a function.
+pub(crate) const FUNCTIONS: &[Function] = &[
+    function("fetchval(hstore, text) -> text", super::JSONB_OBJECT_FIELD_TEXT).extension_oid(9630),
+    function("hs_contains(hstore, hstore) -> bool", super::JSONB_CONTAINS).extension_oid(9631),
+    function("exist(hstore, text) -> bool", super::JSONB_EXISTS).extension_oid(9632),
+    function("exists_any(hstore, text[]) -> bool", super::JSONB_EXISTS_ANY).extension_oid(9633),
+    function("exists_all(hstore, text[]) -> bool", super::JSONB_EXISTS_ALL).extension_oid(9634),
+    function("hs_contained(hstore, hstore) -> bool", super::JSONB_CONTAINED).extension_oid(9635),
+    function("hstore(text[]) -> hstore", FROM_ARRAY).extension_oid(9636),
+    function("hstore_to_json(hstore) -> json", super::JSONB_JSON).extension_oid(9637),
+    function("hstore_to_jsonb(hstore) -> jsonb", TO_JSONB).extension_oid(9638),
+    function("slice_array(hstore, text[]) -> text[]", SLICE_ARRAY).extension_oid(9639),
+    function("slice(hstore, text[]) -> hstore", SLICE).extension_oid(9640),
+    function("populate_record(anyelement, hstore) -> anyelement nonstrict", super::records::POPULATE_RECORD).extension_oid(9641),
+    function("hstore_eq(hstore, hstore) -> bool", packed::EQ).extension_oid(9642),
+    function("hstore_ne(hstore, hstore) -> bool", packed::NE).extension_oid(9643),
+    function("defined(hstore, text) -> bool", DEFINED).extension_oid(9644),
+    function("delete(hstore, text) -> hstore", DELETE).extension_oid(9645),
+    function("delete(hstore, text[]) -> hstore", DELETE_ARRAY).extension_oid(9646),
+    function("delete(hstore, hstore) -> hstore", DELETE_HSTORE).extension_oid(9647),
+    function("hs_concat(hstore, hstore) -> hstore", CONCAT).extension_oid(9648),
+    function("hstore(text, text) -> hstore nonstrict", FROM_TEXT).extension_oid(9649),
+    function("hstore(text[], text[]) -> hstore nonstrict", FROM_ARRAYS).extension_oid(9650),
+    function("hstore(record) -> hstore", FROM_RECORD).extension_oid(9651),
+    function("hstore_to_json_loose(hstore) -> json", TO_JSON_LOOSE).extension_oid(9652),
+    function("hstore_to_jsonb_loose(hstore) -> jsonb", TO_JSONB_LOOSE).extension_oid(9653),
+    function("hstore_to_array(hstore) -> text[]", TO_ARRAY).extension_oid(9654),
+    function("hstore_to_matrix(hstore) -> text[]", TO_MATRIX).extension_oid(9655),
+    function("akeys(hstore) -> text[]", AKEYS).extension_oid(9656),
+    function("avals(hstore) -> text[]", AVALS).extension_oid(9657),
+    function("(hstore, text, text) -> hstore nonstrict", ASSIGN).extension_oid(oids::ASSIGN_HSTORE),
+    set_function("skeys(hstore) -> text set", SKEYS).extension_oid(9661),
+    set_function("svals(hstore) -> text set", SVALS).extension_oid(9662),
+    set_function("each(hstore, OUT key text, OUT value text) -> record set", EACH).extension_oid(9663),
+];

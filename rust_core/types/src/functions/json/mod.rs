@@ -12,6 +12,7 @@ pub(crate) mod subscripts;
 
 use phantom_base::{Error, Result, sqlstate};
 
+use super::definition::{Function, function};
 use crate::float::parse_real;
 use crate::functions::lanes::{Bool, Int2, Int4, Int8, Kind, Text};
 use crate::json::{self, Change, Json, Token, Tokens, View};
@@ -39,7 +40,7 @@ fn made(bytes: Vec<u8>) -> Datum {
 }
 
 /// The casts between `json` and `jsonb`.
-pub(crate) const JSON_JSONB: Kernel =
+const JSON_JSONB: Kernel =
     Kernel::scalar(|arguments, _| json::parse(json_text(&arguments[0])).map(made));
 pub(crate) const JSONB_JSON: Kernel = Kernel::scalar(|arguments, _| {
     let mut out = String::new();
@@ -221,20 +222,20 @@ fn length(of: Option<usize>, is_scalar: bool) -> Result<Datum> {
     Ok(Datum::Int4(count as i32))
 }
 
-pub(crate) const JSONB_ARRAY_LENGTH: Kernel = Kernel::scalar(|arguments, _| {
+const JSONB_ARRAY_LENGTH: Kernel = Kernel::scalar(|arguments, _| {
     let whole = jsonb(&arguments[0]);
     let count = if let View::Array(items) = whole.view() { Some(items.len()) } else { None };
     length(count, whole.is_scalar())
 });
-pub(crate) const JSON_ARRAY_LENGTH: Kernel =
+const JSON_ARRAY_LENGTH: Kernel =
     Kernel::scalar(|arguments, _| match parts(json_text(&arguments[0]))? {
         Parts::Array(elements) => length(Some(elements.len()), false),
         Parts::Object(_) => length(None, false),
         Parts::Scalar => length(None, true),
     });
-pub(crate) const JSONB_TYPEOF: Kernel =
+const JSONB_TYPEOF: Kernel =
     Kernel::scalar(|arguments, _| Ok(Datum::text(jsonb(&arguments[0]).kind())));
-pub(crate) const JSON_TYPEOF: Kernel = Kernel::scalar(|arguments, _| {
+const JSON_TYPEOF: Kernel = Kernel::scalar(|arguments, _| {
     Ok(Datum::text(match Tokens::new(json_text(&arguments[0])).next()? {
         Token::Sign('{') => "object",
         Token::Sign(_) => "array",
@@ -294,23 +295,23 @@ pub(crate) const JSONB_EXISTS_ALL: Kernel = Kernel::scalar(|arguments, _| {
     Ok(Datum::Bool(names.iter().flatten().all(|name| exists(whole, Text::of(name)))))
 });
 
-pub(crate) const JSONB_CONCAT: Kernel = Kernel::scalar(|arguments, _| {
+const JSONB_CONCAT: Kernel = Kernel::scalar(|arguments, _| {
     Ok(made(json::concat(jsonb(&arguments[0]), jsonb(&arguments[1]))))
 });
-pub(crate) const JSONB_DELETE: Kernel = Kernel::scalar(|arguments, _| {
+const JSONB_DELETE: Kernel = Kernel::scalar(|arguments, _| {
     json::without(jsonb(&arguments[0]), &[Text::of(&arguments[1])]).map(made)
 });
-pub(crate) const JSONB_DELETE_ARRAY: Kernel = Kernel::scalar(|arguments, _| {
+const JSONB_DELETE_ARRAY: Kernel = Kernel::scalar(|arguments, _| {
     let names = texts(&arguments[1]);
     let names: Vec<&str> = names.iter().flatten().map(Text::of).collect();
     json::without(jsonb(&arguments[0]), &names).map(made)
 });
-pub(crate) const JSONB_DELETE_IDX: Kernel = Kernel::scalar(|arguments, _| {
+const JSONB_DELETE_IDX: Kernel = Kernel::scalar(|arguments, _| {
     json::without_element(jsonb(&arguments[0]), Int4::of(&arguments[1])).map(made)
 });
-pub(crate) const JSONB_STRIP_NULLS: Kernel =
+const JSONB_STRIP_NULLS: Kernel =
     Kernel::scalar(|arguments, _| Ok(made(json::without_nulls(jsonb(&arguments[0])))));
-pub(crate) const JSONB_PRETTY: Kernel = Kernel::scalar(|arguments, _| {
+const JSONB_PRETTY: Kernel = Kernel::scalar(|arguments, _| {
     let mut out = String::new();
     json::write_pretty(jsonb(&arguments[0]), &mut out);
     Ok(Datum::text(&out))
@@ -327,7 +328,7 @@ fn with_path<T>(datum: &Datum, f: impl FnOnce(&[&str]) -> Result<T>) -> Result<T
     f(&steps)
 }
 
-pub(crate) const JSONB_DELETE_PATH: Kernel = Kernel::scalar(|arguments, _| {
+const JSONB_DELETE_PATH: Kernel = Kernel::scalar(|arguments, _| {
     with_path(&arguments[1], |path| json::without_path(jsonb(&arguments[0]), path)).map(made)
 });
 
@@ -349,10 +350,10 @@ fn changed<'a>(
     })
 }
 
-pub(crate) const JSONB_SET: Kernel = Kernel::scalar(|arguments, _| {
+const JSONB_SET: Kernel = Kernel::scalar(|arguments, _| {
     changed(arguments, |value, create| Change::Set(value, create.unwrap_or(true)))
 });
-pub(crate) const JSONB_INSERT: Kernel = Kernel::scalar(|arguments, _| {
+const JSONB_INSERT: Kernel = Kernel::scalar(|arguments, _| {
     changed(arguments, |value, behind| Change::Insert(value, behind.unwrap_or(false)))
 });
 
@@ -372,27 +373,27 @@ fn number(datum: &Datum, name: &str) -> Result<Numeric> {
     )
 }
 
-pub(crate) const JSONB_BOOL: Kernel = Kernel::scalar(|arguments, _| {
+const JSONB_BOOL: Kernel = Kernel::scalar(|arguments, _| {
     let value = |view: &View<'_>| if let View::Bool(value) = view { Some(*value) } else { None };
     cast(&arguments[0], "boolean", value).map(Datum::Bool)
 });
-pub(crate) const JSONB_NUMERIC: Kernel =
+const JSONB_NUMERIC: Kernel =
     Kernel::scalar(|arguments, _| number(&arguments[0], "numeric").map(Datum::Numeric));
-pub(crate) const JSONB_INT2: Kernel = Kernel::scalar(|arguments, _| {
+const JSONB_INT2: Kernel = Kernel::scalar(|arguments, _| {
     let value = number(&arguments[0], "smallint")?.to_i64("smallint")?;
     i16::try_from(value).map(Int2::datum).map_err(|_| crate::functions::out_of_range("smallint"))
 });
-pub(crate) const JSONB_INT4: Kernel = Kernel::scalar(|arguments, _| {
+const JSONB_INT4: Kernel = Kernel::scalar(|arguments, _| {
     let value = number(&arguments[0], "integer")?.to_i64("integer")?;
     i32::try_from(value).map(Int4::datum).map_err(|_| crate::functions::out_of_range("integer"))
 });
-pub(crate) const JSONB_INT8: Kernel = Kernel::scalar(|arguments, _| {
+const JSONB_INT8: Kernel = Kernel::scalar(|arguments, _| {
     number(&arguments[0], "bigint")?.to_i64("bigint").map(Int8::datum)
 });
-pub(crate) const JSONB_FLOAT4: Kernel = Kernel::scalar(|arguments, _| {
+const JSONB_FLOAT4: Kernel = Kernel::scalar(|arguments, _| {
     parse_real(&number(&arguments[0], "real")?.to_string()).map(Datum::Float4)
 });
-pub(crate) const JSONB_FLOAT8: Kernel = Kernel::scalar(|arguments, _| {
+const JSONB_FLOAT8: Kernel = Kernel::scalar(|arguments, _| {
     number(&arguments[0], "double precision")?.to_f64().map(Datum::Float8)
 });
 
@@ -474,8 +475,7 @@ fn as_type(text: String, is_jsonb: bool) -> Result<Datum> {
     if is_jsonb { json::parse(&text).map(made) } else { Ok(Datum::Json(text.into())) }
 }
 
-pub(crate) const TO_JSON: Kernel =
-    Kernel::scalar(|arguments, cx| as_type(to_json(&arguments[0], cx), false));
+const TO_JSON: Kernel = Kernel::scalar(|arguments, cx| as_type(to_json(&arguments[0], cx), false));
 pub(crate) const TO_JSONB: Kernel =
     Kernel::scalar(|arguments, cx| as_type(to_json(&arguments[0], cx), true));
 
@@ -553,3 +553,67 @@ builders! {
     JSON_BUILD_ARRAY JSONB_BUILD_ARRAY = built_array;
     JSON_BUILD_OBJECT JSONB_BUILD_OBJECT = built_object;
 }
+
+#[rustfmt::skip] // A line a function.
+pub(crate) const FUNCTIONS: &[Function] = &[
+    function("float8(jsonb)", JSONB_FLOAT8),
+    function("array_to_json(anyarray)", TO_JSON),
+    function("row_to_json(record)", TO_JSON),
+    function("to_json(anyelement)", TO_JSON),
+    function("json_build_array(any)", JSON_BUILD_ARRAY),
+    function("json_build_array()", JSON_BUILD_ARRAY),
+    function("json_build_object(any)", JSON_BUILD_OBJECT),
+    function("json_build_object()", JSON_BUILD_OBJECT),
+    function("jsonb_array_length(jsonb)", JSONB_ARRAY_LENGTH),
+    function("jsonb_typeof(jsonb)", JSONB_TYPEOF),
+    function("jsonb_object_field_text(jsonb, text)", JSONB_OBJECT_FIELD_TEXT),
+    function("jsonb_array_element(jsonb, int4)", JSONB_ARRAY_ELEMENT),
+    function("jsonb_array_element_text(jsonb, int4)", JSONB_ARRAY_ELEMENT_TEXT),
+    function("jsonb_extract_path(jsonb, text[])", JSONB_EXTRACT_PATH),
+    function("jsonb_strip_nulls(jsonb)", JSONB_STRIP_NULLS),
+    function("jsonb_build_array(any)", JSONB_BUILD_ARRAY),
+    function("jsonb_build_array()", JSONB_BUILD_ARRAY),
+    function("jsonb_build_object(any)", JSONB_BUILD_OBJECT),
+    function("jsonb_build_object()", JSONB_BUILD_OBJECT),
+    function("jsonb_concat(jsonb, jsonb)", JSONB_CONCAT),
+    function("jsonb_delete(jsonb, text)", JSONB_DELETE),
+    function("jsonb_delete(jsonb, int4)", JSONB_DELETE_IDX),
+    function("jsonb_delete_path(jsonb, text[])", JSONB_DELETE_PATH),
+    function("jsonb_set(jsonb, text[], jsonb, bool)", JSONB_SET),
+    function("jsonb_pretty(jsonb)", JSONB_PRETTY),
+    function("jsonb_delete(jsonb, text[])", JSONB_DELETE_ARRAY),
+    function("numeric(jsonb)", JSONB_NUMERIC),
+    function("int2(jsonb)", JSONB_INT2),
+    function("int4(jsonb)", JSONB_INT4),
+    function("int8(jsonb)", JSONB_INT8),
+    function("float4(jsonb)", JSONB_FLOAT4),
+    function("jsonb_object_field(jsonb, text)", JSONB_OBJECT_FIELD),
+    function("bool(jsonb)", JSONB_BOOL),
+    function("jsonb_insert(jsonb, text[], jsonb, bool)", JSONB_INSERT),
+    function("to_jsonb(anyelement)", TO_JSONB),
+    function("jsonb_extract_path_text(jsonb, text[])", JSONB_EXTRACT_PATH_TEXT),
+    function("json_object_field(json, text)", JSON_OBJECT_FIELD),
+    function("json_object_field_text(json, text)", JSON_OBJECT_FIELD_TEXT),
+    function("json_array_element(json, int4)", JSON_ARRAY_ELEMENT),
+    function("json_array_element_text(json, int4)", JSON_ARRAY_ELEMENT_TEXT),
+    function("json_extract_path(json, text[])", JSON_EXTRACT_PATH),
+    function("json_extract_path_text(json, text[])", JSON_EXTRACT_PATH_TEXT),
+    function("json_array_length(json)", JSON_ARRAY_LENGTH),
+    function("json_typeof(json)", JSON_TYPEOF),
+    function("jsonb_ne(jsonb, jsonb)", JSONB_NE),
+    function("jsonb_lt(jsonb, jsonb)", JSONB_LT),
+    function("jsonb_gt(jsonb, jsonb)", JSONB_GT),
+    function("jsonb_le(jsonb, jsonb)", JSONB_LE),
+    function("jsonb_ge(jsonb, jsonb)", JSONB_GE),
+    function("jsonb_eq(jsonb, jsonb)", JSONB_EQ),
+    function("jsonb_contains(jsonb, jsonb)", JSONB_CONTAINS),
+    function("jsonb_exists(jsonb, text)", JSONB_EXISTS),
+    function("jsonb_exists_any(jsonb, text[])", JSONB_EXISTS_ANY),
+    function("jsonb_exists_all(jsonb, text[])", JSONB_EXISTS_ALL),
+    function("jsonb_contained(jsonb, jsonb)", JSONB_CONTAINED),
+    function("(json) -> jsonb", JSON_JSONB).oid(9042),
+    function("(jsonb) -> json", JSONB_JSON).oid(9043),
+    // Released nodes call these two overloads, which lack the parameter with a default.
+    function("jsonb_set(jsonb, text[], jsonb) -> jsonb", JSONB_SET).oid(9044),
+    function("jsonb_insert(jsonb, text[], jsonb) -> jsonb", JSONB_INSERT).oid(9045),
+];

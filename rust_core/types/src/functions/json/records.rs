@@ -5,14 +5,15 @@ use std::borrow::Cow;
 use phantom_base::{Error, Result, sqlstate};
 
 use super::{Parts, invalid, json_text, jsonb, parts, text_part, write, write_name};
+use crate::functions::definition::{Function, function, set_function};
 use crate::functions::sets::{Rows, RowsFn, Whole};
 use crate::packed::bytes_of;
 use crate::record::{self, Attribute};
 use crate::value::array::DIMENSIONS_MAX;
-use crate::{Batch, Datum, EvalContext, Kernel, NO_TYPMOD, TypeId, format, json};
+use crate::{Addition, Batch, Datum, EvalContext, Kernel, NO_TYPMOD, TypeId, format, json, oids};
 
 /// Builds a row's object from alternating field names and values.
-pub(crate) const OF_FIELDS: Kernel = Kernel::scalar(|arguments, cx| {
+const OF_FIELDS: Kernel = Kernel::scalar(|arguments, cx| {
     let mut out = String::from("{");
     for (at, [name, value]) in arguments.as_chunks().0.iter().enumerate() {
         out.push_str(if at == 0 { "" } else { "," });
@@ -29,7 +30,7 @@ pub(crate) const TO_RECORD: RowsFn = |types, it, cx| {
     Template::of_columns(types, &it[1..], &Datum::Null)?.rows(types, &it[0], None, cx)
 };
 /// `json_to_recordset(array)`, with the same extra arguments.
-pub(crate) const TO_RECORDSET: RowsFn = |types, it, cx| {
+const TO_RECORDSET: RowsFn = |types, it, cx| {
     Template::of_columns(types, &it[1..], &Datum::Null)?.rows(types, &it[0], Some("to"), cx)
 };
 /// `json_populate_record(row, object)` for the row of a table, with the same extra arguments.
@@ -51,7 +52,7 @@ pub(crate) const POPULATE_RECORD: Kernel = Kernel::typed(|ty, it, cx| {
 });
 
 /// `json_populate_recordset(value, array)`
-pub(crate) const POPULATE_RECORDSET: RowsFn = |types, it, cx| {
+const POPULATE_RECORDSET: RowsFn = |types, it, cx| {
     let name = format!("{}_populate_recordset", type_of(&it[1]));
     Template::of_value(types[0], &it[0], &name, cx)?.rows(types, &it[1], Some("populate"), cx)
 };
@@ -231,3 +232,20 @@ fn in_array(element: TypeId, value: &str, depth: usize, cx: &EvalContext) -> Res
     let quoted = |text: String| format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\\\""));
     Ok(literal(element, value, &Datum::Null, cx)?.map_or_else(|| "NULL".to_owned(), quoted))
 }
+
+#[rustfmt::skip] // A line a function.
+pub(crate) const FUNCTIONS: &[Function] = &[
+    // `json_to_record` and `jsonb_to_record` are sets of one row here.
+    set_function("json_to_record(json) -> record set stable nonstrict", TO_RECORD).oid(3204),
+    set_function("json_to_recordset(json)", TO_RECORDSET),
+    function("jsonb_populate_record(anyelement, jsonb)", POPULATE_RECORD).since(Addition::RangesAndPaths),
+    set_function("jsonb_populate_recordset(anyelement, jsonb)", POPULATE_RECORDSET).since(Addition::RangesAndPaths),
+    set_function("jsonb_to_record(jsonb) -> record set stable nonstrict", TO_RECORD).oid(3490),
+    set_function("jsonb_to_recordset(jsonb)", TO_RECORDSET),
+    function("json_populate_record(anyelement, json, bool)", POPULATE_RECORD).since(Addition::RangesAndPaths),
+    set_function("json_populate_recordset(anyelement, json, bool)", POPULATE_RECORDSET).since(Addition::RangesAndPaths),
+    function("(VARIADIC any) -> json stable nonstrict", OF_FIELDS).oid(oids::ROW_TO_JSON),
+    // For the rows of tables. Only the binder calls these two.
+    set_function("populate a row(record, anyelement) -> record set stable nonstrict", POPULATE_ROW).oid(oids::POPULATE_ROW).since(Addition::RangesAndPaths),
+    set_function("populate rows(record, anyelement) -> record set stable nonstrict", POPULATE_ROWS).oid(oids::POPULATE_ROWS).since(Addition::RangesAndPaths),
+];

@@ -3,6 +3,7 @@
 use phantom_base::{Error, Result};
 
 use super::{Parts, invalid, json_text, jsonb, part, parts, text_part};
+use crate::functions::definition::{Function, set_function};
 use crate::functions::sets::{Rows, RowsFn, Whole};
 use crate::json::View;
 use crate::{Column, Datum, TypeId};
@@ -101,3 +102,17 @@ rows! {
     JSON_OBJECT_KEYS = names of "json_object_keys";
     JSONB_OBJECT_KEYS = names of "jsonb_object_keys";
 }
+
+#[rustfmt::skip] // A line a function.
+pub(crate) const FUNCTIONS: &[Function] = &[
+    set_function("jsonb_each(jsonb)", JSONB_EACH),
+    set_function("jsonb_array_elements(jsonb)", JSONB_ARRAY_ELEMENTS),
+    set_function("jsonb_array_elements_text(jsonb)", JSONB_ARRAY_ELEMENTS),
+    set_function("jsonb_object_keys(jsonb)", JSONB_OBJECT_KEYS),
+    set_function("jsonb_each_text(jsonb)", JSONB_EACH_TEXT),
+    set_function("json_array_elements(json)", JSON_ARRAY_ELEMENTS),
+    set_function("json_object_keys(json)", JSON_OBJECT_KEYS),
+    set_function("json_each(json)", JSON_EACH),
+    set_function("json_each_text(json)", JSON_EACH),
+    set_function("json_array_elements_text(json)", JSON_ARRAY_ELEMENTS_TEXT),
+];

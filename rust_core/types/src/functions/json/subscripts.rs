@@ -3,8 +3,9 @@
 use phantom_base::{Error, Result, sqlstate};
 
 use super::{invalid, jsonb, made, part};
+use crate::functions::definition::{Function, function};
 use crate::json::{self, Json, View};
-use crate::{Datum, Kernel, Meter};
+use crate::{Datum, Kernel, Meter, oids};
 
 /// A subscript as the step of a path.
 fn step(subscript: &Datum) -> Option<String> {
@@ -14,7 +15,7 @@ fn step(subscript: &Datum) -> Option<String> {
     }
 }
 
-pub(crate) const FETCH: Kernel = Kernel::scalar(|arguments, _| {
+const FETCH: Kernel = Kernel::scalar(|arguments, _| {
     let mut path = arguments[1..].iter();
     Ok(part(path.try_fold(jsonb(&arguments[0]), |found, next| found.step(&step(next)?)), false))
 });
@@ -93,3 +94,9 @@ fn assigned(
             .with_detail("The path assumes key is a composite object, but it is a scalar value.")),
     }
 }
+
+#[rustfmt::skip] // A line a function.
+pub(crate) const FUNCTIONS: &[Function] = &[
+    function("(jsonb, VARIADIC any) -> jsonb", FETCH).oid(oids::JSONB_SUBSCRIPT),
+    function("(jsonb, jsonb, VARIADIC any) -> jsonb nonstrict", ASSIGN).oid(oids::ASSIGN_JSONB),
+];

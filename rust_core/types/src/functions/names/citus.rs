@@ -3,7 +3,8 @@
 use phantom_base::{Error, sqlstate};
 
 use super::oid_of;
-use crate::{Datum, Kernel};
+use crate::functions::definition::{Function, function};
+use crate::{Addition, Datum, Kernel};
 
 /// `citus_version()`
 pub(crate) const VERSION: Kernel = Kernel::scalar(|_, _| {
@@ -11,7 +12,7 @@ pub(crate) const VERSION: Kernel = Kernel::scalar(|_, _| {
 });
 
 /// `get_shard_id_for_distribution_column(regclass[, value])`. A reference table needs no value.
-pub(crate) const SHARD_ID: Kernel = Kernel::scalar(|arguments, cx| {
+const SHARD_ID: Kernel = Kernel::scalar(|arguments, cx| {
     if arguments[0].is_null() {
         return Ok(Datum::Null);
     }
@@ -29,7 +30,7 @@ pub(crate) const SHARD_ID: Kernel = Kernel::scalar(|arguments, cx| {
 });
 
 /// `column_to_column_name(regclass, text)` and its inverse. `pg_dist_partition.partkey` is the name itself here.
-pub(crate) const COLUMN_NAME: Kernel = Kernel::scalar(|arguments, cx| {
+const COLUMN_NAME: Kernel = Kernel::scalar(|arguments, cx| {
     let (table, column) = (oid_of(&arguments[0])?, arguments[1].as_str().unwrap_or_default());
     if cx.format.names.has_column(table, column) {
         return Ok(arguments[1].clone());
@@ -38,3 +39,16 @@ pub(crate) const COLUMN_NAME: Kernel = Kernel::scalar(|arguments, cx| {
     let message = format!("column \"{column}\" of relation \"{name}\" does not exist");
     Err(Error::new(sqlstate::UNDEFINED_COLUMN, message))
 });
+
+#[rustfmt::skip] // A line a function.
+pub(crate) const FUNCTIONS: &[Function] = &[
+    function("citus_version() -> text", VERSION).oid(9200),
+    function("citus_relation_size(regclass) -> int8 volatile", super::system::RELATION_SIZE).oid(9201),
+    function("citus_table_size(regclass) -> int8 volatile", super::system::RELATION_SIZE).oid(9202),
+    function("citus_total_relation_size(regclass) -> int8 volatile", super::system::TOTAL_SIZE).oid(9203),
+    function("get_shard_id_for_distribution_column(regclass) -> int8 stable nonstrict", SHARD_ID).oid(9204).reads_catalog(),
+    function("get_shard_id_for_distribution_column(regclass, text) -> int8 stable nonstrict", SHARD_ID).oid(9205).reads_catalog(),
+    function("get_shard_id_for_distribution_column(regclass, any) -> int8 stable nonstrict", SHARD_ID).oid(9206).reads_catalog(),
+    function("column_to_column_name(regclass, text) -> text stable", COLUMN_NAME).oid(9207).since(Addition::KeyCasts).reads_catalog(),
+    function("column_name_to_column(regclass, text) -> text stable", COLUMN_NAME).oid(9208).since(Addition::KeyCasts).reads_catalog(),
+];

@@ -2,16 +2,17 @@
 
 use phantom_base::{Error, sqlstate};
 
+use crate::functions::definition::{Function, function};
 use crate::functions::lanes::{Kind, Oid};
 use crate::{Array, Datum, EvalContext, Kernel, NO_TYPMOD, TypeId};
 
-pub(crate) const ENUM_CMP: Kernel =
+const ENUM_CMP: Kernel =
     Kernel::scalar(|arguments, _| Ok(Datum::Int4(arguments[0].compare(&arguments[1]) as i32)));
-pub(crate) const ENUM_LARGER: Kernel = Kernel::scalar(|arguments, _| {
+const ENUM_LARGER: Kernel = Kernel::scalar(|arguments, _| {
     let is_larger = arguments[0].compare(&arguments[1]).is_ge();
     Ok(arguments[usize::from(!is_larger)].clone())
 });
-pub(crate) const ENUM_SMALLER: Kernel = Kernel::scalar(|arguments, _| {
+const ENUM_SMALLER: Kernel = Kernel::scalar(|arguments, _| {
     let is_smaller = arguments[0].compare(&arguments[1]).is_le();
     Ok(arguments[usize::from(!is_smaller)].clone())
 });
@@ -23,10 +24,10 @@ fn labels(ty: TypeId, cx: &EvalContext) -> Vec<Datum> {
 }
 
 /// `enum_first(anyenum)`
-pub(crate) const ENUM_FIRST: Kernel =
+const ENUM_FIRST: Kernel =
     Kernel::typed(|ty, _, cx| labels(ty, cx).first().cloned().ok_or_else(|| has_none(ty, cx)));
 /// `enum_last(anyenum)`
-pub(crate) const ENUM_LAST: Kernel =
+const ENUM_LAST: Kernel =
     Kernel::typed(|ty, _, cx| labels(ty, cx).last().cloned().ok_or_else(|| has_none(ty, cx)));
 
 fn has_none(ty: TypeId, cx: &EvalContext) -> Error {
@@ -37,8 +38,7 @@ fn has_none(ty: TypeId, cx: &EvalContext) -> Error {
 
 /// `enum_range(anyenum[, anyenum])`: with two arguments, the labels between them. NULL means
 /// unbounded.
-pub(crate) const ENUM_RANGE: Kernel =
-    Kernel::typed(|ty, arguments, cx| Ok(range(ty, arguments, cx)));
+const ENUM_RANGE: Kernel = Kernel::typed(|ty, arguments, cx| Ok(range(ty, arguments, cx)));
 
 fn range(ty: TypeId, arguments: &[Datum], cx: &EvalContext) -> Datum {
     let mut found = labels(ty.enumeration().unwrap_or(ty), cx);
@@ -50,3 +50,14 @@ fn range(ty: TypeId, arguments: &[Datum], cx: &EvalContext) -> Datum {
     let array = if found.is_empty() { Array::empty(ty) } else { Array::of(ty, &found) };
     Datum::Array(array.into())
 }
+
+#[rustfmt::skip] // A line a function.
+pub(crate) const FUNCTIONS: &[Function] = &[
+    function("enum_cmp(anyenum, anyenum)", ENUM_CMP),
+    function("enum_smaller(anyenum, anyenum)", ENUM_SMALLER),
+    function("enum_larger(anyenum, anyenum)", ENUM_LARGER),
+    function("enum_first(anyenum)", ENUM_FIRST).reads_catalog(),
+    function("enum_last(anyenum)", ENUM_LAST).reads_catalog(),
+    function("enum_range(anyenum, anyenum)", ENUM_RANGE).reads_catalog(),
+    function("enum_range(anyenum)", ENUM_RANGE).reads_catalog(),
+];

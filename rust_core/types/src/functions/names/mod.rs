@@ -6,10 +6,11 @@ pub(crate) mod system;
 
 use phantom_base::{Error, Result};
 
+use super::definition::{Function, function};
 use super::lanes::{Int4, Kind, Oid, Text};
 use super::out_of_range;
 use crate::context::catalog_view::{is_missing, read};
-use crate::{Datum, Kernel, TypeId};
+use crate::{Addition, Datum, Kernel, TypeId};
 
 pub(crate) fn oid_of(datum: &Datum) -> Result<u32> {
     match datum {
@@ -22,27 +23,26 @@ pub(crate) fn oid_of(datum: &Datum) -> Result<u32> {
 }
 
 /// Casts an integer or an OID to an OID alias type.
-pub(crate) const TO_REGISTERED: Kernel = Kernel::typed(|ty, arguments, _| {
+const TO_REGISTERED: Kernel = Kernel::typed(|ty, arguments, _| {
     if !ty.is_registered() || ty.is_enum() {
         return Err(Error::internal(format!("{ty} has no names")));
     }
     Ok(Datum::Registered(ty, oid_of(&arguments[0])?))
 });
-pub(crate) const REGISTERED_OID: Kernel =
-    Kernel::scalar(|arguments, _| oid_of(&arguments[0]).map(Datum::Oid));
-pub(crate) const REGISTERED_INT4: Kernel =
+const REGISTERED_OID: Kernel = Kernel::scalar(|arguments, _| oid_of(&arguments[0]).map(Datum::Oid));
+const REGISTERED_INT4: Kernel =
     Kernel::scalar(|arguments, _| Ok(Datum::Int4(oid_of(&arguments[0])?.cast_signed())));
-pub(crate) const REGISTERED_INT8: Kernel =
+const REGISTERED_INT8: Kernel =
     Kernel::scalar(|arguments, _| Ok(Datum::Int8(oid_of(&arguments[0])?.into())));
 
 /// `regclass(text)`
-pub(crate) const TEXT_REGCLASS: Kernel = Kernel::scalar(|arguments, cx| {
+const TEXT_REGCLASS: Kernel = Kernel::scalar(|arguments, cx| {
     let oid = read(TypeId::REGCLASS, Text::of(&arguments[0]), &cx.format.names)?;
     Ok(Datum::Registered(TypeId::REGCLASS, oid))
 });
 
 /// `to_regclass(text)` and its relatives, which return NULL if the object does not exist.
-pub(crate) const TO_REG: Kernel =
+const TO_REG: Kernel =
     Kernel::typed(|ty, arguments, cx| match read(ty, Text::of(&arguments[0]), &cx.format.names) {
         Ok(oid) => Ok(Datum::Registered(ty, oid)),
         Err(error) if is_missing(&error) => Ok(Datum::Null),
@@ -54,7 +54,7 @@ pub(crate) const TO_REG: Kernel =
     });
 
 /// `format_type(oid, typmod)`. A NULL modifier is left out of the name.
-pub(crate) const FORMAT_TYPE: Kernel = Kernel::scalar(|arguments, cx| {
+const FORMAT_TYPE: Kernel = Kernel::scalar(|arguments, cx| {
     if arguments[0].is_null() {
         return Ok(Datum::Null);
     }
@@ -71,3 +71,19 @@ pub(crate) const FORMAT_TYPE: Kernel = Kernel::scalar(|arguments, cx| {
     let name = name.or_else(|| cx.format.names.any_type_name(oid));
     Ok(Datum::text(&name.unwrap_or_else(|| if oid == 0 { "-" } else { "???" }.to_owned())))
 });
+
+#[rustfmt::skip] // A line a function.
+pub(crate) const FUNCTIONS: &[Function] = &[
+    function("regclass(text)", TEXT_REGCLASS).reads_catalog(),
+    function("format_type(oid, int4)", FORMAT_TYPE).reads_catalog(),
+    function("to_regprocedure(text)", TO_REG).since(Addition::KeyCasts).reads_catalog(),
+    function("to_regtype(text)", TO_REG).reads_catalog(),
+    function("to_regproc(text)", TO_REG).reads_catalog(),
+    function("to_regclass(text)", TO_REG).reads_catalog(),
+    function("to_regnamespace(text)", TO_REG).reads_catalog(),
+    function("to_regrole(text)", TO_REG).reads_catalog(),
+    function("(any) -> any", TO_REGISTERED).oid(9030),
+    function("(any) -> oid", REGISTERED_OID).oid(9031),
+    function("(any) -> int4", REGISTERED_INT4).oid(9032),
+    function("(any) -> int8", REGISTERED_INT8).oid(9033),
+];

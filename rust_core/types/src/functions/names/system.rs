@@ -6,19 +6,22 @@ use phantom_base::{Error, Result, sqlstate};
 use super::oid_of;
 use crate::context::catalog_view::{Part, Right, Securable, Sizes, is_temporary, read};
 use crate::format::show_stored;
+use crate::functions::definition::{Function, function};
 use crate::functions::lanes::{Bool, Int4, Int8, Kind, Text};
-use crate::{Array, Column, Datum, Definition, EvalContext, FIRST_USER_OID, Kernel, TypeId};
+use crate::{
+    Addition, Array, Column, Datum, Definition, EvalContext, FIRST_USER_OID, Kernel, TypeId, oids,
+};
 
 pub(crate) fn known(is_known: bool) -> Datum {
     if is_known { Datum::Bool(true) } else { Datum::Null }
 }
 
 /// `pg_table_is_visible(oid)`: whether the unqualified name resolves to this relation.
-pub(crate) const TABLE_IS_VISIBLE: Kernel = Kernel::scalar(|arguments, cx| {
+const TABLE_IS_VISIBLE: Kernel = Kernel::scalar(|arguments, cx| {
     Ok(cx.format.names.is_visible(oid_of(&arguments[0])?).map_or(Datum::Null, Datum::Bool))
 });
 /// `pg_type_is_visible(oid)`. Built-in types are in `pg_catalog`, which is always visible.
-pub(crate) const TYPE_IS_VISIBLE: Kernel = Kernel::scalar(|arguments, cx| {
+const TYPE_IS_VISIBLE: Kernel = Kernel::scalar(|arguments, cx| {
     let ty = TypeId(oid_of(&arguments[0])?);
     Ok(match ty.enumeration() {
         Some(of) => cx.format.names.is_visible_type(of).map_or(Datum::Null, Datum::Bool),
@@ -26,13 +29,13 @@ pub(crate) const TYPE_IS_VISIBLE: Kernel = Kernel::scalar(|arguments, cx| {
     })
 });
 /// Visibility for kinds of objects that users cannot create, so that only built-in ones exist.
-pub(crate) const SYSTEMS_IS_VISIBLE: Kernel =
+const SYSTEMS_IS_VISIBLE: Kernel =
     Kernel::scalar(|arguments, _| Ok(known(oid_of(&arguments[0])? < FIRST_USER_OID)));
 /// `pg_my_temp_schema()`: 0 until the session has one.
-pub(crate) const TEMPORARY_SCHEMA: Kernel =
+const TEMPORARY_SCHEMA: Kernel =
     Kernel::scalar(|_, cx| Ok(Datum::Oid(cx.format.names.temporary_oid())));
 /// `pg_is_other_temp_schema(oid)`
-pub(crate) const IS_OTHERS_TEMPORARY_SCHEMA: Kernel = Kernel::scalar(|arguments, cx| {
+const IS_OTHERS_TEMPORARY_SCHEMA: Kernel = Kernel::scalar(|arguments, cx| {
     let names = &cx.format.names;
     let schema = names.schema_name(oid_of(&arguments[0])?);
     let is_others = |schema: &str| is_temporary(schema) && names.temporary() != Some(schema);
@@ -43,14 +46,13 @@ pub(crate) const NOTHING: Kernel = Kernel::scalar(|_, _| Ok(Datum::Null));
 
 /// The fallback for `current_setting`, `set_config` and similar calls that the session has not
 /// already evaluated.
-pub(crate) const SETTING: Kernel =
-    Kernel::scalar(|_, _| Err(Error::unsupported("a setting in this place")));
+const SETTING: Kernel = Kernel::scalar(|_, _| Err(Error::unsupported("a setting in this place")));
 
 /// `pg_tablespace_location(oid)`: there are only the built-in tablespaces, whose location is empty.
-pub(crate) const TABLESPACE_LOCATION: Kernel = Kernel::scalar(|_, _| Ok(Datum::text("")));
+const TABLESPACE_LOCATION: Kernel = Kernel::scalar(|_, _| Ok(Datum::text("")));
 
 /// `pg_get_userbyid(oid)`
-pub(crate) const ROLE_NAME: Kernel = Kernel::scalar(|arguments, cx| {
+const ROLE_NAME: Kernel = Kernel::scalar(|arguments, cx| {
     let oid = oid_of(&arguments[0])?;
     let name = cx.format.names.role_name(oid);
     Ok(Datum::text(&name.unwrap_or_else(|| format!("unknown (OID={oid})"))))
@@ -58,7 +60,7 @@ pub(crate) const ROLE_NAME: Kernel = Kernel::scalar(|arguments, cx| {
 
 /// `pg_get_expr(text, oid[, pretty])`. Expressions are stored as display text, except for the names
 /// of sequences and types, and the format of constants.
-pub(crate) const EXPRESSION: Kernel = Kernel::scalar(|arguments, cx| {
+const EXPRESSION: Kernel = Kernel::scalar(|arguments, cx| {
     let (text, names) = (Text::of(&arguments[0]), &cx.format.names);
     let brief = match arguments.get(2) {
         Some(Datum::Bool(true)) => names.brief(oid_of(&arguments[1])?, text),
@@ -80,12 +82,12 @@ pub(crate) const CONSTRAINT_DEFINITION: Kernel = Kernel::scalar(|arguments, cx| 
     Ok(defined(cx, Definition::Constraint { oid, brief }))
 });
 /// `pg_get_triggerdef(oid[, pretty])`
-pub(crate) const TRIGGER_DEFINITION: Kernel = Kernel::scalar(|arguments, cx| {
+const TRIGGER_DEFINITION: Kernel = Kernel::scalar(|arguments, cx| {
     let (oid, brief) = (oid_of(&arguments[0])?, arguments.get(1).is_some_and(Bool::of));
     Ok(defined(cx, Definition::Trigger { oid, brief }))
 });
 /// `pg_get_viewdef`, by OID or name. The line-wrapping argument is ignored.
-pub(crate) const VIEW_DEFINITION: Kernel = Kernel::scalar(|arguments, cx| {
+const VIEW_DEFINITION: Kernel = Kernel::scalar(|arguments, cx| {
     let oid = match &arguments[0] {
         Datum::Text(name) => read(TypeId::REGCLASS, name, &cx.format.names)?,
         oid => oid_of(oid)?,
@@ -93,10 +95,10 @@ pub(crate) const VIEW_DEFINITION: Kernel = Kernel::scalar(|arguments, cx| {
     Ok(defined(cx, Definition::View(oid)))
 });
 /// `pg_get_ruledef(oid[, pretty])`. The only rules are those that define views.
-pub(crate) const RULE_DEFINITION: Kernel =
+const RULE_DEFINITION: Kernel =
     Kernel::scalar(|arguments, cx| Ok(defined(cx, Definition::Rule(oid_of(&arguments[0])?))));
 /// `pg_get_indexdef(oid[, column, pretty])`. `pretty` omits redundant parts.
-pub(crate) const INDEX_DEFINITION: Kernel = Kernel::scalar(|arguments, cx| {
+const INDEX_DEFINITION: Kernel = Kernel::scalar(|arguments, cx| {
     let oid = oid_of(&arguments[0])?;
     let (column, brief) = match arguments {
         [_, column, brief] => (Int4::of(column), Bool::of(brief)),
@@ -110,7 +112,7 @@ pub(crate) const INDEX_DEFINITION: Kernel = Kernel::scalar(|arguments, cx| {
 });
 
 /// `pg_relation_is_publishable(regclass)`: true for user tables.
-pub(crate) const IS_PUBLISHABLE: Kernel = Kernel::scalar(|arguments, cx| {
+const IS_PUBLISHABLE: Kernel = Kernel::scalar(|arguments, cx| {
     let oid = oid_of(&arguments[0])?;
     let is_known = cx.format.names.is_visible(oid).is_some();
     Ok(if is_known { Datum::Bool(oid >= FIRST_USER_OID) } else { Datum::Null })
@@ -118,7 +120,7 @@ pub(crate) const IS_PUBLISHABLE: Kernel = Kernel::scalar(|arguments, cx| {
 
 /// `acldefault("char", oid)`: the default privileges for a kind of object, first those of PUBLIC
 /// and then the owner's.
-pub(crate) const DEFAULT_RIGHTS: Kernel = Kernel::scalar(|arguments, cx| {
+const DEFAULT_RIGHTS: Kernel = Kernel::scalar(|arguments, cx| {
     let Datum::Char(kind) = arguments[0] else { unreachable!("the kind of something") };
     let (everybodys, owners) = match kind {
         b'c' => ("", ""),
@@ -152,17 +154,16 @@ pub(crate) const DEFAULT_RIGHTS: Kernel = Kernel::scalar(|arguments, cx| {
 
 /// The fallback for a function that the session must run before the statement, if it has not done
 /// so.
-pub(crate) const INTERNAL_REQUEST: Kernel =
+const INTERNAL_REQUEST: Kernel =
     Kernel::scalar(|_, _| Err(Error::unsupported("a function that waits or locks in this place")));
 
 /// `pg_cancel_backend(pid)` and `pg_terminate_backend(pid)`. They take effect when the statement
 /// ends.
-pub(crate) const CANCEL_SESSION: Kernel =
-    Kernel::scalar(|arguments, cx| signal(arguments, cx, false));
-pub(crate) const END_SESSION: Kernel = Kernel::scalar(|arguments, cx| signal(arguments, cx, true));
+const CANCEL_SESSION: Kernel = Kernel::scalar(|arguments, cx| signal(arguments, cx, false));
+const END_SESSION: Kernel = Kernel::scalar(|arguments, cx| signal(arguments, cx, true));
 
 /// `pg_blocking_pids(pid)`
-pub(crate) const BLOCKING: Kernel = Kernel::scalar(|arguments, cx| {
+const BLOCKING: Kernel = Kernel::scalar(|arguments, cx| {
     let pids = cx.draws.blocking(Int4::of(&arguments[0]).cast_unsigned());
     let pids = pids.ok_or_else(|| Error::unsupported("pg_blocking_pids in this place"))?;
     let pids: Vec<Datum> = pids.iter().map(|pid| Datum::Int4(pid.cast_signed())).collect();
@@ -202,8 +203,7 @@ fn size(arguments: &[Datum], cx: &EvalContext, parts: &[Part]) -> Result<Datum> 
 pub(crate) const RELATION_SIZE: Kernel =
     Kernel::scalar(|arguments, cx| size(arguments, cx, &[Part::Own]));
 /// `pg_indexes_size(regclass)`
-pub(crate) const INDEXES_SIZE: Kernel =
-    Kernel::scalar(|arguments, cx| size(arguments, cx, &[Part::Indexes]));
+const INDEXES_SIZE: Kernel = Kernel::scalar(|arguments, cx| size(arguments, cx, &[Part::Indexes]));
 /// `pg_total_relation_size(regclass)`
 pub(crate) const TOTAL_SIZE: Kernel =
     Kernel::scalar(|arguments, cx| size(arguments, cx, &[Part::Own, Part::Indexes]));
@@ -211,7 +211,7 @@ pub(crate) const TOTAL_SIZE: Kernel =
 const READ_ALL_STATS: u32 = 3375;
 
 /// `pg_database_size(name)`, or by its OID.
-pub(crate) const DATABASE_SIZE: Kernel = Kernel::scalar(|arguments, cx| {
+const DATABASE_SIZE: Kernel = Kernel::scalar(|arguments, cx| {
     let oid = database_of(&arguments[0], cx)?;
     let Some(bytes) = sizes(cx)?.database(oid) else { return Ok(Datum::Null) };
     let (rights, _) = cx.format.names.rights(None, Securable::Database(oid)).unwrap_or_default();
@@ -243,11 +243,11 @@ const UNITS: [(&str, i128); 6] = [
 ];
 
 /// `pg_size_pretty(bigint)`: in the first unit in which it has four digits or a few more, rounded half up.
-pub(crate) const SIZE_PRETTY: Kernel =
+const SIZE_PRETTY: Kernel =
     Kernel::scalar(|arguments, _| Ok(size_pretty(Int8::of(&arguments[0]).into())));
 
 /// `pg_size_pretty(numeric)`, which takes LSN differences. Only sizes in bytes keep their fraction.
-pub(crate) const NUMERIC_SIZE_PRETTY: Kernel = Kernel::scalar(|arguments, _| {
+const NUMERIC_SIZE_PRETTY: Kernel = Kernel::scalar(|arguments, _| {
     let Datum::Numeric(size) = &arguments[0] else { return Ok(Datum::Null) };
     let Some((whole, 0)) = size.trunc(0)?.as_i128() else {
         let message = "pg_size_pretty of what is no number of up to 38 digits is not supported";
@@ -277,22 +277,22 @@ pub fn size_pretty(mut size: i128) -> Datum {
 }
 
 /// `pg_is_wal_replay_paused()`: always false, since replay cannot be paused.
-pub(crate) const REPLAY_IS_PAUSED: Kernel = Kernel::scalar(|_, _| Ok(Datum::Bool(false)));
+const REPLAY_IS_PAUSED: Kernel = Kernel::scalar(|_, _| Ok(Datum::Bool(false)));
 
 /// The distance in bytes between two log positions.
-pub(crate) const LSN_DISTANCE: Kernel = Kernel::scalar(|arguments, _| {
+const LSN_DISTANCE: Kernel = Kernel::scalar(|arguments, _| {
     let [Datum::Lsn(to), Datum::Lsn(from)] = arguments else { return Ok(Datum::Null) };
     Ok(Datum::Numeric(crate::Numeric::from_i128(i128::from(*to) - i128::from(*from), 0)))
 });
 
 /// `obj_description(oid, catalog)`, or without the catalog.
-pub(crate) const OBJECT_COMMENT: Kernel = Kernel::scalar(|arguments, cx| {
+const OBJECT_COMMENT: Kernel = Kernel::scalar(|arguments, cx| {
     let oid = oid_of(&arguments[0])?;
     let comment = cx.format.names.comment(arguments.get(1).map(Text::of), oid, 0);
     Ok(comment.map_or(Datum::Null, |text| Datum::text(&text)))
 });
 /// `col_description(table, column)`
-pub(crate) const COLUMN_COMMENT: Kernel = Kernel::scalar(|arguments, cx| {
+const COLUMN_COMMENT: Kernel = Kernel::scalar(|arguments, cx| {
     let (table, column) = (oid_of(&arguments[0])?, Int4::of(&arguments[1]));
     let comment = cx.format.names.comment(Some("pg_class"), table, column);
     Ok(comment.map_or(Datum::Null, |text| Datum::text(&text)))
@@ -301,7 +301,7 @@ pub(crate) const COLUMN_COMMENT: Kernel = Kernel::scalar(|arguments, cx| {
 /// The encoding number of UTF8, the only supported encoding.
 const UTF8: i32 = 6;
 
-pub(crate) const ENCODING_NAME: Kernel = Kernel::scalar(|arguments, _| {
+const ENCODING_NAME: Kernel = Kernel::scalar(|arguments, _| {
     let number = Int4::of(&arguments[0]);
     match number {
         UTF8 => Ok(Datum::text("UTF8")),
@@ -379,18 +379,18 @@ const OF_TABLES: [Right; 7] = [
 const OF_COLUMNS: [Right; 4] = [Right::Select, Right::Insert, Right::Update, Right::References];
 const OF_SEQUENCES: [Right; 3] = [Right::Usage, Right::Select, Right::Update];
 
-pub(crate) const HAS_TABLE_PRIVILEGE: Kernel = Kernel::scalar(|arguments, cx| {
+const HAS_TABLE_PRIVILEGE: Kernel = Kernel::scalar(|arguments, cx| {
     let (role, table, wanted) = asked(arguments, cx)?;
     let table = Securable::Relation(relation_of(table, cx)?);
     has_one(&OF_TABLES, wanted, cx.format.names.rights(role, table))
 });
 /// `has_any_column_privilege`. There are no column-level grants, so the table's privileges decide.
-pub(crate) const HAS_ANY_COLUMN_PRIVILEGE: Kernel = Kernel::scalar(|arguments, cx| {
+const HAS_ANY_COLUMN_PRIVILEGE: Kernel = Kernel::scalar(|arguments, cx| {
     let (role, table, wanted) = asked(arguments, cx)?;
     let table = Securable::Relation(relation_of(table, cx)?);
     has_one(&OF_COLUMNS, wanted, cx.format.names.rights(role, table))
 });
-pub(crate) const HAS_SEQUENCE_PRIVILEGE: Kernel = Kernel::scalar(|arguments, cx| {
+const HAS_SEQUENCE_PRIVILEGE: Kernel = Kernel::scalar(|arguments, cx| {
     let (role, sequence, wanted) = asked(arguments, cx)?;
     let oid = relation_of(sequence, cx)?;
     if let (Datum::Text(name), None) = (sequence, cx.format.names.sequence(oid)) {
@@ -399,7 +399,7 @@ pub(crate) const HAS_SEQUENCE_PRIVILEGE: Kernel = Kernel::scalar(|arguments, cx|
     }
     has_one(&OF_SEQUENCES, wanted, cx.format.names.rights(role, Securable::Relation(oid)))
 });
-pub(crate) const HAS_SCHEMA_PRIVILEGE: Kernel = Kernel::scalar(|arguments, cx| {
+const HAS_SCHEMA_PRIVILEGE: Kernel = Kernel::scalar(|arguments, cx| {
     let (role, schema, wanted) = asked(arguments, cx)?;
     let oid = match schema {
         Datum::Text(name) => cx.format.names.schema(name).ok_or_else(|| {
@@ -412,7 +412,7 @@ pub(crate) const HAS_SCHEMA_PRIVILEGE: Kernel = Kernel::scalar(|arguments, cx| {
     has_one(&[Right::Create, Right::Usage], wanted, held)
 });
 /// `has_function_privilege`. Every role may execute the built-in functions.
-pub(crate) const HAS_FUNCTION_PRIVILEGE: Kernel = Kernel::scalar(|arguments, cx| {
+const HAS_FUNCTION_PRIVILEGE: Kernel = Kernel::scalar(|arguments, cx| {
     let (role, function, wanted) = asked(arguments, cx)?;
     let names = &cx.format.names;
     let oid = match function {
@@ -425,7 +425,7 @@ pub(crate) const HAS_FUNCTION_PRIVILEGE: Kernel = Kernel::scalar(|arguments, cx|
 });
 /// `pg_has_role([role,] role, text)`: whether one role is a member of another, or has its
 /// privileges.
-pub(crate) const HAS_ROLE: Kernel = Kernel::scalar(|arguments, cx| {
+const HAS_ROLE: Kernel = Kernel::scalar(|arguments, cx| {
     let (role, other, wanted) = asked(arguments, cx)?;
     let names = &cx.format.names;
     let (role, other) = (role.or(names.asker()).unwrap_or(10), role_of(other, cx)?);
@@ -442,14 +442,14 @@ pub(crate) const HAS_ROLE: Kernel = Kernel::scalar(|arguments, cx| {
     }
     Ok(Datum::Bool(has))
 });
-pub(crate) const HAS_DATABASE_PRIVILEGE: Kernel = Kernel::scalar(|arguments, cx| {
+const HAS_DATABASE_PRIVILEGE: Kernel = Kernel::scalar(|arguments, cx| {
     let (role, database, wanted) = asked(arguments, cx)?;
     let held = cx.format.names.rights(role, Securable::Database(database_of(database, cx)?));
     has_one(&[Right::Create, Right::Temporary, Right::Connect], wanted, held)
 });
 
 /// `pg_get_serial_sequence(text, text)`
-pub(crate) const SERIAL_SEQUENCE: Kernel = Kernel::scalar(|arguments, cx| {
+const SERIAL_SEQUENCE: Kernel = Kernel::scalar(|arguments, cx| {
     let (table, column) = (Text::of(&arguments[0]), Text::of(&arguments[1]));
     let oid = read(TypeId::REGCLASS, table, &cx.format.names)?;
     if !cx.format.names.has_column(oid, column) {
@@ -459,3 +459,145 @@ pub(crate) const SERIAL_SEQUENCE: Kernel = Kernel::scalar(|arguments, cx| {
     let sequence = cx.format.names.sequence_of(oid, column);
     Ok(sequence.map_or(Datum::Null, |name| Datum::text(&name)))
 });
+
+#[rustfmt::skip] // A line a function.
+pub(crate) const FUNCTIONS: &[Function] = &[
+    function("obj_description(oid, name)", OBJECT_COMMENT).reads_catalog(),
+    function("col_description(oid, int4)", COLUMN_COMMENT).reads_catalog(),
+    function("obj_description(oid)", OBJECT_COMMENT).reads_catalog(),
+    function("pg_get_constraintdef(oid)", CONSTRAINT_DEFINITION).reads_catalog(),
+    function("pg_get_ruledef(oid)", RULE_DEFINITION).since(Addition::KeyCasts).reads_catalog(),
+    function("pg_encoding_to_char(int4)", ENCODING_NAME),
+    function("pg_get_viewdef(text)", VIEW_DEFINITION).reads_catalog(),
+    function("pg_get_viewdef(oid)", VIEW_DEFINITION).reads_catalog(),
+    function("pg_get_userbyid(oid)", ROLE_NAME).reads_catalog(),
+    function("pg_get_indexdef(oid)", INDEX_DEFINITION).reads_catalog(),
+    function("pg_get_triggerdef(oid)", TRIGGER_DEFINITION).reads_catalog(),
+    function("pg_get_serial_sequence(text, text)", SERIAL_SEQUENCE).reads_catalog(),
+    function("pg_get_expr(text, oid)", EXPRESSION).reads_catalog(),
+    function("has_table_privilege(name, text, text)", HAS_TABLE_PRIVILEGE).reads_catalog(),
+    function("has_table_privilege(name, oid, text)", HAS_TABLE_PRIVILEGE).reads_catalog(),
+    function("has_table_privilege(oid, text, text)", HAS_TABLE_PRIVILEGE).reads_catalog(),
+    function("has_table_privilege(oid, oid, text)", HAS_TABLE_PRIVILEGE).reads_catalog(),
+    function("has_table_privilege(text, text)", HAS_TABLE_PRIVILEGE).reads_catalog(),
+    function("has_table_privilege(oid, text)", HAS_TABLE_PRIVILEGE).reads_catalog(),
+    function("shobj_description(oid, name)", OBJECT_COMMENT).reads_catalog(),
+    function("pg_backend_pid()", SETTING),
+    function("pg_conf_load_time()", SETTING),
+    function("current_setting(text)", SETTING),
+    function("set_config(text, text, bool)", SETTING),
+    function("pg_table_is_visible(oid)", TABLE_IS_VISIBLE).reads_catalog(),
+    function("pg_type_is_visible(oid)", TYPE_IS_VISIBLE).reads_catalog(),
+    function("pg_opclass_is_visible(oid)", SYSTEMS_IS_VISIBLE).reads_catalog(),
+    function("pg_conversion_is_visible(oid)", SYSTEMS_IS_VISIBLE).reads_catalog(),
+    function("pg_terminate_backend(int4, int8)", END_SESSION),
+    function("pg_database_size(name)", DATABASE_SIZE),
+    function("pg_cancel_backend(int4)", CANCEL_SESSION),
+    function("has_sequence_privilege(name, text, text)", HAS_SEQUENCE_PRIVILEGE).reads_catalog(),
+    function("has_sequence_privilege(name, oid, text)", HAS_SEQUENCE_PRIVILEGE).reads_catalog(),
+    function("has_sequence_privilege(oid, text, text)", HAS_SEQUENCE_PRIVILEGE).reads_catalog(),
+    function("has_sequence_privilege(oid, oid, text)", HAS_SEQUENCE_PRIVILEGE).reads_catalog(),
+    function("has_sequence_privilege(text, text)", HAS_SEQUENCE_PRIVILEGE).reads_catalog(),
+    function("has_sequence_privilege(oid, text)", HAS_SEQUENCE_PRIVILEGE).reads_catalog(),
+    function("has_database_privilege(name, text, text)", HAS_DATABASE_PRIVILEGE).reads_catalog(),
+    function("has_database_privilege(name, oid, text)", HAS_DATABASE_PRIVILEGE).reads_catalog(),
+    function("has_database_privilege(oid, text, text)", HAS_DATABASE_PRIVILEGE).reads_catalog(),
+    function("has_database_privilege(oid, oid, text)", HAS_DATABASE_PRIVILEGE).reads_catalog(),
+    function("has_database_privilege(text, text)", HAS_DATABASE_PRIVILEGE).reads_catalog(),
+    function("has_database_privilege(oid, text)", HAS_DATABASE_PRIVILEGE).reads_catalog(),
+    function("has_function_privilege(name, text, text)", HAS_FUNCTION_PRIVILEGE).since(Addition::Routines).reads_catalog(),
+    function("has_function_privilege(name, oid, text)", HAS_FUNCTION_PRIVILEGE).since(Addition::Routines).reads_catalog(),
+    function("has_function_privilege(oid, text, text)", HAS_FUNCTION_PRIVILEGE).since(Addition::Routines).reads_catalog(),
+    function("has_function_privilege(oid, oid, text)", HAS_FUNCTION_PRIVILEGE).since(Addition::Routines).reads_catalog(),
+    function("has_function_privilege(text, text)", HAS_FUNCTION_PRIVILEGE).since(Addition::Routines).reads_catalog(),
+    function("has_function_privilege(oid, text)", HAS_FUNCTION_PRIVILEGE).since(Addition::Routines).reads_catalog(),
+    function("has_schema_privilege(name, text, text)", HAS_SCHEMA_PRIVILEGE).reads_catalog(),
+    function("has_schema_privilege(name, oid, text)", HAS_SCHEMA_PRIVILEGE).reads_catalog(),
+    function("has_schema_privilege(oid, text, text)", HAS_SCHEMA_PRIVILEGE).reads_catalog(),
+    function("has_schema_privilege(oid, oid, text)", HAS_SCHEMA_PRIVILEGE).reads_catalog(),
+    function("has_schema_privilege(text, text)", HAS_SCHEMA_PRIVILEGE).reads_catalog(),
+    function("has_schema_privilege(oid, text)", HAS_SCHEMA_PRIVILEGE).reads_catalog(),
+    function("pg_total_relation_size(regclass)", TOTAL_SIZE),
+    function("pg_size_pretty(int8)", SIZE_PRETTY),
+    function("pg_database_size(oid)", DATABASE_SIZE),
+    function("pg_relation_size(regclass)", RELATION_SIZE),
+    function("pg_get_ruledef(oid, bool)", RULE_DEFINITION).since(Addition::KeyCasts).reads_catalog(),
+    function("pg_get_viewdef(text, bool)", VIEW_DEFINITION).reads_catalog(),
+    function("pg_get_viewdef(oid, bool)", VIEW_DEFINITION).reads_catalog(),
+    function("pg_get_indexdef(oid, int4, bool)", INDEX_DEFINITION).reads_catalog(),
+    function("pg_get_constraintdef(oid, bool)", CONSTRAINT_DEFINITION).reads_catalog(),
+    function("pg_get_expr(text, oid, bool)", EXPRESSION).reads_catalog(),
+    function("pg_postmaster_start_time()", SETTING),
+    function("pg_blocking_pids(int4)", BLOCKING),
+    function("pg_sleep(float8)", INTERNAL_REQUEST),
+    function("pg_has_role(name, name, text)", HAS_ROLE).reads_catalog(),
+    function("pg_has_role(name, oid, text)", HAS_ROLE).reads_catalog(),
+    function("pg_has_role(oid, name, text)", HAS_ROLE).reads_catalog(),
+    function("pg_has_role(oid, oid, text)", HAS_ROLE).reads_catalog(),
+    function("pg_has_role(name, text)", HAS_ROLE).reads_catalog(),
+    function("pg_has_role(oid, text)", HAS_ROLE).reads_catalog(),
+    function("pg_get_triggerdef(oid, bool)", TRIGGER_DEFINITION).reads_catalog(),
+    function("pg_current_wal_lsn()", SETTING),
+    function("pg_current_wal_insert_lsn()", SETTING),
+    function("pg_my_temp_schema()", TEMPORARY_SCHEMA),
+    function("pg_is_other_temp_schema(oid)", IS_OTHERS_TEMPORARY_SCHEMA).reads_catalog(),
+    function("pg_advisory_lock(int8)", INTERNAL_REQUEST),
+    function("pg_advisory_lock_shared(int8)", INTERNAL_REQUEST),
+    function("pg_try_advisory_lock(int8)", INTERNAL_REQUEST),
+    function("pg_try_advisory_lock_shared(int8)", INTERNAL_REQUEST),
+    function("pg_advisory_unlock(int8)", INTERNAL_REQUEST),
+    function("pg_advisory_unlock_shared(int8)", INTERNAL_REQUEST),
+    function("pg_advisory_lock(int4, int4)", INTERNAL_REQUEST),
+    function("pg_advisory_lock_shared(int4, int4)", INTERNAL_REQUEST),
+    function("pg_try_advisory_lock(int4, int4)", INTERNAL_REQUEST),
+    function("pg_try_advisory_lock_shared(int4, int4)", INTERNAL_REQUEST),
+    function("pg_advisory_unlock(int4, int4)", INTERNAL_REQUEST),
+    function("pg_advisory_unlock_shared(int4, int4)", INTERNAL_REQUEST),
+    function("pg_advisory_unlock_all()", INTERNAL_REQUEST),
+    function("txid_current()", SETTING),
+    function("pg_table_size(regclass)", RELATION_SIZE),
+    function("pg_indexes_size(regclass)", INDEXES_SIZE),
+    function("has_any_column_privilege(name, text, text)", HAS_ANY_COLUMN_PRIVILEGE).reads_catalog(),
+    function("has_any_column_privilege(name, oid, text)", HAS_ANY_COLUMN_PRIVILEGE).reads_catalog(),
+    function("has_any_column_privilege(oid, text, text)", HAS_ANY_COLUMN_PRIVILEGE).reads_catalog(),
+    function("has_any_column_privilege(oid, oid, text)", HAS_ANY_COLUMN_PRIVILEGE).reads_catalog(),
+    function("has_any_column_privilege(text, text)", HAS_ANY_COLUMN_PRIVILEGE).reads_catalog(),
+    function("has_any_column_privilege(oid, text)", HAS_ANY_COLUMN_PRIVILEGE).reads_catalog(),
+    function("pg_is_wal_replay_paused()", REPLAY_IS_PAUSED),
+    function("pg_advisory_xact_lock(int8)", INTERNAL_REQUEST),
+    function("pg_advisory_xact_lock_shared(int8)", INTERNAL_REQUEST),
+    function("pg_try_advisory_xact_lock(int8)", INTERNAL_REQUEST),
+    function("pg_try_advisory_xact_lock_shared(int8)", INTERNAL_REQUEST),
+    function("pg_advisory_xact_lock(int4, int4)", INTERNAL_REQUEST),
+    function("pg_advisory_xact_lock_shared(int4, int4)", INTERNAL_REQUEST),
+    function("pg_try_advisory_xact_lock(int4, int4)", INTERNAL_REQUEST),
+    function("pg_try_advisory_xact_lock_shared(int4, int4)", INTERNAL_REQUEST),
+    function("pg_trigger_depth()", SETTING).since(Addition::Routines),
+    function("pg_wal_lsn_diff(pg_lsn, pg_lsn)", LSN_DISTANCE),
+    function("pg_size_pretty(numeric)", NUMERIC_SIZE_PRETTY),
+    function("pg_lsn_mi(pg_lsn, pg_lsn)", LSN_DISTANCE),
+    function("current_setting(text, bool)", SETTING),
+    function("pg_current_wal_flush_lsn()", SETTING),
+    function("pg_statistics_obj_is_visible(oid)", NOTHING).reads_catalog(),
+    function("pg_ts_parser_is_visible(oid)", NOTHING).reads_catalog(),
+    function("pg_ts_dict_is_visible(oid)", NOTHING).reads_catalog(),
+    function("pg_ts_config_is_visible(oid)", NOTHING).reads_catalog(),
+    function("pg_ts_template_is_visible(oid)", NOTHING).reads_catalog(),
+    function("pg_tablespace_location(oid)", TABLESPACE_LOCATION).reads_catalog(),
+    function("pg_export_snapshot()", SETTING),
+    function("pg_is_in_recovery()", SETTING),
+    function("pg_collation_is_visible(oid)", SYSTEMS_IS_VISIBLE).reads_catalog(),
+    function("pg_last_wal_receive_lsn()", SETTING),
+    function("pg_last_wal_replay_lsn()", SETTING),
+    function("pg_opfamily_is_visible(oid)", SYSTEMS_IS_VISIBLE).reads_catalog(),
+    function("pg_last_xact_replay_timestamp()", SETTING),
+    // The type `aclitem` is absent.
+    function("acldefault(char, oid) -> text[]", DEFAULT_RIGHTS).oid(3943),
+    function("pg_relation_is_publishable(regclass)", IS_PUBLISHABLE).reads_catalog(),
+    function("pg_get_statisticsobjdef_columns(oid)", NOTHING).reads_catalog(),
+    function("(text) -> text stable", SETTING).oid(9063),
+    // Released nodes call this overload, which lacks the parameter with a default.
+    function("pg_terminate_backend(int4) -> bool volatile", END_SESSION).oid(9064),
+    function("phantom_session_token() -> int8 stable", SETTING).oid(9065),
+    function("phantom.import_snapshot(text) -> text volatile", SETTING).oid(oids::IMPORT_SNAPSHOT),
+];

@@ -2,10 +2,11 @@
 
 use phantom_base::{Error, Result, sqlstate};
 
+use crate::functions::definition::{Function, function};
 use crate::functions::lanes::{Int4, Int8, Kind};
 use crate::packed::address::Address;
 use crate::packed::bytes_of;
-use crate::{Datum, Kernel, TypeId};
+use crate::{Datum, Kernel, TypeId, oids};
 
 fn address(value: &Datum) -> Address {
     Address::of(bytes_of(value))
@@ -121,3 +122,56 @@ kernels! {
     MACADDR_AND = |it, _| Ok(mac(it, |_, a, b| a & b));
     MACADDR_OR = |it, _| Ok(mac(it, |_, a, b| a | b));
 }
+
+#[rustfmt::skip] // A line a function.
+pub(crate) const FUNCTIONS: &[Function] = &[
+    function("abbrev(inet)", INET_ABBREV),
+    function("abbrev(cidr)", CIDR_ABBREV),
+    function("set_masklen(inet, int4)", INET_SET_MASKLEN),
+    function("set_masklen(cidr, int4)", CIDR_SET_MASKLEN),
+    function("network(inet)", NETWORK_NETWORK),
+    function("netmask(inet)", NETWORK_NETMASK),
+    function("masklen(inet)", NETWORK_MASKLEN),
+    function("broadcast(inet)", NETWORK_BROADCAST),
+    function("host(inet)", NETWORK_HOST),
+    function("family(inet)", NETWORK_FAMILY),
+    function("text(inet)", NETWORK_SHOW),
+    function("trunc(macaddr)", MACADDR_TRUNC),
+    function("macaddr_eq(macaddr, macaddr)", super::EQ),
+    function("macaddr_lt(macaddr, macaddr)", super::LT),
+    function("macaddr_le(macaddr, macaddr)", super::LE),
+    function("macaddr_gt(macaddr, macaddr)", super::GT),
+    function("macaddr_ge(macaddr, macaddr)", super::GE),
+    function("macaddr_ne(macaddr, macaddr)", super::NE),
+    function("macaddr_cmp(macaddr, macaddr)", super::CMP),
+    function("network_eq(inet, inet)", super::EQ),
+    function("network_lt(inet, inet)", super::LT),
+    function("network_le(inet, inet)", super::LE),
+    function("network_gt(inet, inet)", super::GT),
+    function("network_ge(inet, inet)", super::GE),
+    function("network_ne(inet, inet)", super::NE),
+    function("network_cmp(inet, inet)", super::CMP),
+    function("network_sub(inet, inet)", NETWORK_SUB),
+    function("network_subeq(inet, inet)", NETWORK_SUBEQ),
+    function("network_sup(inet, inet)", NETWORK_SUP),
+    function("network_supeq(inet, inet)", NETWORK_SUPEQ),
+    function("hostmask(inet)", NETWORK_HOSTMASK),
+    function("cidr(inet)", NETWORK_NETWORK),
+    function("inetnot(inet)", INETNOT),
+    function("inetand(inet, inet)", INETAND),
+    function("inetor(inet, inet)", INETOR),
+    function("inetpl(inet, int8)", INETPL),
+    function("int8pl_inet(int8, inet)", INT8PL_INET),
+    function("inetmi_int8(inet, int8)", INETMI_INT8),
+    function("inetmi(inet, inet)", INETMI),
+    function("macaddr_not(macaddr)", MACADDR_NOT),
+    function("macaddr_and(macaddr, macaddr)", MACADDR_AND),
+    function("macaddr_or(macaddr, macaddr)", MACADDR_OR),
+    function("network_overlap(inet, inet)", NETWORK_OVERLAP),
+    function("inet_merge(inet, inet)", INET_MERGE),
+    function("inet_same_family(inet, inet)", INET_SAME_FAMILY),
+    function("(cidr) -> inet", super::RETYPE).oid(oids::CIDR_TO_INET),
+    function("(cidr) -> text", NETWORK_SHOW).oid(9861),
+    function("(inet) -> bpchar", TO_BPCHAR).oid(9862),
+    function("(cidr) -> bpchar", TO_BPCHAR).oid(9865),
+];

@@ -4,6 +4,7 @@ use std::iter::repeat_n;
 
 use phantom_base::{Error, Result, sqlstate};
 
+use crate::functions::definition::{Function, function};
 use crate::functions::lanes::{Bool, Int4, Kind};
 use crate::functions::out_of_range;
 use crate::packed::bits::{LENGTH_MISMATCH, fit, groups, len, made, pack, unpack};
@@ -164,3 +165,51 @@ kernels! {
     JACCARD_DISTANCE = |it, _| jaccard(it);
     BINARY_QUANTIZE = |it, _| Ok(quantized(&it[0]));
 }
+
+#[rustfmt::skip] // A line a function.
+pub(crate) const FUNCTIONS: &[Function] = &[
+    function("biteq(bit, bit)", super::EQ),
+    function("bitne(bit, bit)", super::NE),
+    function("bitge(bit, bit)", super::GE),
+    function("bitgt(bit, bit)", super::GT),
+    function("bitle(bit, bit)", super::LE),
+    function("bitlt(bit, bit)", super::LT),
+    function("bitcmp(bit, bit)", super::CMP),
+    function("varbiteq(varbit, varbit)", super::EQ),
+    function("varbitne(varbit, varbit)", super::NE),
+    function("varbitge(varbit, varbit)", super::GE),
+    function("varbitgt(varbit, varbit)", super::GT),
+    function("varbitle(varbit, varbit)", super::LE),
+    function("varbitlt(varbit, varbit)", super::LT),
+    function("varbitcmp(varbit, varbit)", super::CMP),
+    function("bitand(bit, bit)", BIT_AND),
+    function("bitor(bit, bit)", BIT_OR),
+    function("bitxor(bit, bit)", BITXOR),
+    function("bitnot(bit)", BITNOT),
+    function("bitshiftleft(bit, int4)", BITSHIFTLEFT),
+    function("bitshiftright(bit, int4)", BITSHIFTRIGHT),
+    function("bitcat(varbit, varbit)", BITCAT),
+    function("substring(bit, int4, int4)", BITSUBSTR),
+    function("length(bit)", BITLENGTH),
+    function("octet_length(bit)", BITOCTETLENGTH),
+    function("bit(int4, int4)", BITFROMINT),
+    function("int4(bit)", BITTOINT4),
+    function("bit(bit, int4, bool)", BIT),
+    function("varbit(varbit, int4, bool)", VARBIT),
+    function("position(bit, bit)", BITPOSITION),
+    function("substring(bit, int4)", BITSUBSTR),
+    function("bit_length(bit)", BITLENGTH),
+    function("bit(int8, int4)", BITFROMINT),
+    function("int8(bit)", BITTOINT8),
+    function("overlay(bit, bit, int4, int4)", BITOVERLAY),
+    function("overlay(bit, bit, int4)", BITOVERLAY),
+    function("get_bit(bit, int4)", BITGETBIT),
+    function("set_bit(bit, int4, int4)", BITSETBIT),
+    function("bit_count(bit)", BIT_BIT_COUNT),
+    function("hamming_distance(bit, bit) -> float8", HAMMING_DISTANCE).extension_oid(9540),
+    function("jaccard_distance(bit, bit) -> float8", JACCARD_DISTANCE).extension_oid(9541),
+    function("binary_quantize(vector) -> bit", BINARY_QUANTIZE).extension_oid(9542),
+    function("binary_quantize(halfvec) -> bit", BINARY_QUANTIZE).extension_oid(9543),
+    function("(bit) -> varbit", super::RETYPE).oid(9863),
+    function("(varbit) -> bit", super::RETYPE).oid(9864),
+];

@@ -3,6 +3,7 @@
 use phantom_base::{Error, Result, sqlstate};
 
 use crate::format::range::{Bounds, Cut, pack, unpack};
+use crate::functions::definition::{Function, function};
 use crate::{Datum, Kernel};
 
 fn bounds(range: &Datum) -> Bounds {
@@ -65,15 +66,15 @@ kernels! {
     ELEM_CONTAINED_BY_RANGE = |it, _| Ok(contains(&it[1], Some(point(&it[0]))));
 }
 
-pub(crate) const UNION: Kernel = Kernel::typed(|ty, it, _| pack(ty, merged(it, false)?));
+const UNION: Kernel = Kernel::typed(|ty, it, _| pack(ty, merged(it, false)?));
 pub(crate) const MERGE: Kernel = Kernel::typed(|ty, it, _| pack(ty, merged(it, true)?));
 
-pub(crate) const INTERSECT: Kernel = Kernel::typed(|ty, it, _| {
+const INTERSECT: Kernel = Kernel::typed(|ty, it, _| {
     let shared = bounds(&it[0]).zip(bounds(&it[1])).map(|([a, b], [c, d])| [c.max(a), b.min(d)]);
     pack(ty, shared.filter(|[lower, upper]| lower < upper))
 });
 
-pub(crate) const MINUS: Kernel = Kernel::typed(|ty, it, _| {
+const MINUS: Kernel = Kernel::typed(|ty, it, _| {
     let Some(([a, b], [c, d])) = bounds(&it[0]).zip(bounds(&it[1])) else {
         return Ok(it[0].clone());
     };
@@ -85,7 +86,7 @@ pub(crate) const MINUS: Kernel = Kernel::typed(|ty, it, _| {
     }
 });
 
-pub(crate) const CONSTRUCTOR: Kernel = Kernel::typed(|ty, it, _| {
+const CONSTRUCTOR: Kernel = Kernel::typed(|ty, it, _| {
     let message = "range constructor flags argument must not be null";
     let flags = it
         .get(2)
@@ -103,3 +104,47 @@ pub(crate) const CONSTRUCTOR: Kernel = Kernel::typed(|ty, it, _| {
         ]),
     )
 });
+
+#[rustfmt::skip] // A line a function.
+pub(crate) const FUNCTIONS: &[Function] = &[
+    function("int4range(int4, int4)", CONSTRUCTOR),
+    function("int4range(int4, int4, text)", CONSTRUCTOR),
+    function("numrange(numeric, numeric)", CONSTRUCTOR),
+    function("numrange(numeric, numeric, text)", CONSTRUCTOR),
+    function("lower(anyrange)", LOWER),
+    function("upper(anyrange)", UPPER),
+    function("isempty(anyrange)", EMPTY),
+    function("lower_inc(anyrange)", LOWER_INC),
+    function("upper_inc(anyrange)", UPPER_INC),
+    function("lower_inf(anyrange)", LOWER_INF),
+    function("upper_inf(anyrange)", UPPER_INF),
+    function("range_eq(anyrange, anyrange)", super::EQ),
+    function("range_ne(anyrange, anyrange)", super::NE),
+    function("range_overlaps(anyrange, anyrange)", OVERLAPS),
+    function("range_contains_elem(anyrange, anyelement)", CONTAINS_ELEM),
+    function("range_contains(anyrange, anyrange)", CONTAINS),
+    function("elem_contained_by_range(anyelement, anyrange)", ELEM_CONTAINED_BY_RANGE),
+    function("range_contained_by(anyrange, anyrange)", CONTAINED_BY),
+    function("range_adjacent(anyrange, anyrange)", ADJACENT),
+    function("range_before(anyrange, anyrange)", BEFORE),
+    function("range_after(anyrange, anyrange)", AFTER),
+    function("range_overleft(anyrange, anyrange)", OVERLEFT),
+    function("range_overright(anyrange, anyrange)", OVERRIGHT),
+    function("range_union(anyrange, anyrange)", UNION),
+    function("range_intersect(anyrange, anyrange)", INTERSECT),
+    function("range_minus(anyrange, anyrange)", MINUS),
+    function("range_cmp(anyrange, anyrange)", super::CMP),
+    function("range_lt(anyrange, anyrange)", super::LT),
+    function("range_le(anyrange, anyrange)", super::LE),
+    function("range_ge(anyrange, anyrange)", super::GE),
+    function("range_gt(anyrange, anyrange)", super::GT),
+    function("tsrange(timestamp, timestamp)", CONSTRUCTOR),
+    function("tsrange(timestamp, timestamp, text)", CONSTRUCTOR),
+    function("tstzrange(timestamptz, timestamptz)", CONSTRUCTOR),
+    function("tstzrange(timestamptz, timestamptz, text)", CONSTRUCTOR),
+    function("daterange(date, date)", CONSTRUCTOR),
+    function("daterange(date, date, text)", CONSTRUCTOR),
+    function("int8range(int8, int8)", CONSTRUCTOR),
+    function("int8range(int8, int8, text)", CONSTRUCTOR),
+    function("range_merge(anyrange, anyrange)", MERGE),
+];

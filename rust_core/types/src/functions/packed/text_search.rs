@@ -10,11 +10,12 @@ use phantom_text::vector::{self, Builder, Entry, Position, Vector, weight_of};
 use phantom_text::{headline, tokens};
 
 use crate::functions::arrays::{given, made};
+use crate::functions::definition::{Function, function, set_function};
 use crate::functions::lanes::{Char, Int4, Kind, Text};
 use crate::functions::sets::{RowsFn, Whole};
 use crate::json::{self, Json, Token, Tokens, View};
 use crate::packed::{bytes_of, query_of};
-use crate::{Array, Batch, Datum, EvalContext, Kernel, TypeId};
+use crate::{Addition, Array, Batch, Datum, EvalContext, Kernel, TypeId};
 
 /// `zero_length_character_string`
 const EMPTY_STRING: SqlState = SqlState(*b"2200F");
@@ -315,7 +316,7 @@ pub(crate) const UNNEST: RowsFn = |types, arguments, _| {
 };
 
 /// `ts_parse(parser, text)`: the kind and the text of each token.
-pub(crate) const PARSE: RowsFn = |types, arguments, cx| {
+const PARSE: RowsFn = |types, arguments, cx| {
     let (parser, text) = (Text::of(&arguments[0]), Text::of(&arguments[1]));
     if !["default", "pg_catalog.default"].contains(&parser) {
         let message = format!("text search parser \"{parser}\" does not exist");
@@ -329,3 +330,77 @@ pub(crate) const PARSE: RowsFn = |types, arguments, cx| {
     })?;
     Ok(Whole::of(rows.into_columns()))
 };
+
+#[rustfmt::skip] // A line a function.
+pub(crate) const FUNCTIONS: &[Function] = &[
+    function("ts_filter(tsvector, char[])", TSVECTOR_FILTER),
+    function("setweight(tsvector, char, text[])", TSVECTOR_SETWEIGHT),
+    function("ts_delete(tsvector, text)", TSVECTOR_DELETE),
+    set_function("unnest(tsvector)", UNNEST),
+    function("ts_delete(tsvector, text[])", TSVECTOR_DELETE),
+    function("tsvector_to_array(tsvector)", TSVECTOR_TO_ARRAY),
+    function("array_to_tsvector(text[])", ARRAY_TO_TSVECTOR),
+    function("tsvector_lt(tsvector, tsvector)", super::LT),
+    function("tsvector_le(tsvector, tsvector)", super::LE),
+    function("tsvector_eq(tsvector, tsvector)", super::EQ),
+    function("tsvector_ne(tsvector, tsvector)", super::NE),
+    function("tsvector_ge(tsvector, tsvector)", super::GE),
+    function("tsvector_gt(tsvector, tsvector)", super::GT),
+    function("tsvector_cmp(tsvector, tsvector)", super::CMP),
+    function("strip(tsvector)", TSVECTOR_STRIP),
+    function("setweight(tsvector, char)", TSVECTOR_SETWEIGHT),
+    function("tsvector_concat(tsvector, tsvector)", TSVECTOR_CONCAT),
+    function("ts_match_vq(tsvector, tsquery)", TS_MATCH_VQ),
+    function("ts_match_qv(tsquery, tsvector)", TS_MATCH_QV),
+    function("tsquery_lt(tsquery, tsquery)", super::LT),
+    function("tsquery_le(tsquery, tsquery)", super::LE),
+    function("tsquery_eq(tsquery, tsquery)", super::EQ),
+    function("tsquery_ne(tsquery, tsquery)", super::NE),
+    function("tsquery_ge(tsquery, tsquery)", super::GE),
+    function("tsquery_gt(tsquery, tsquery)", super::GT),
+    function("tsquery_cmp(tsquery, tsquery)", super::CMP),
+    function("tsquery_and(tsquery, tsquery)", TSQUERY_AND),
+    function("tsquery_or(tsquery, tsquery)", TSQUERY_OR),
+    function("tsquery_not(tsquery)", TSQUERY_NOT),
+    function("numnode(tsquery)", TSQUERY_NUMNODE),
+    function("querytree(tsquery)", TSQUERYTREE),
+    function("tsq_mcontains(tsquery, tsquery)", TSQ_MCONTAINS),
+    function("tsq_mcontained(tsquery, tsquery)", TSQ_MCONTAINED),
+    function("ts_rank(float4[], tsvector, tsquery, int4)", TS_RANK),
+    function("ts_rank(float4[], tsvector, tsquery)", TS_RANK),
+    function("ts_rank(tsvector, tsquery, int4)", TS_RANK),
+    function("ts_rank(tsvector, tsquery)", TS_RANK),
+    function("ts_rank_cd(float4[], tsvector, tsquery, int4)", TS_RANK_CD),
+    function("ts_rank_cd(float4[], tsvector, tsquery)", TS_RANK_CD),
+    function("ts_rank_cd(tsvector, tsquery, int4)", TS_RANK_CD),
+    function("ts_rank_cd(tsvector, tsquery)", TS_RANK_CD),
+    function("length(tsvector)", TSVECTOR_LENGTH),
+    set_function("ts_parse(text, text)", PARSE).since(Addition::TextSearch),
+    function("ts_headline(regconfig, text, tsquery, text)", TS_HEADLINE),
+    function("ts_headline(regconfig, text, tsquery)", TS_HEADLINE),
+    function("to_tsvector(regconfig, text)", TO_TSVECTOR),
+    function("to_tsquery(regconfig, text)", TO_TSQUERY),
+    function("plainto_tsquery(regconfig, text)", PLAINTO_TSQUERY),
+    function("to_tsvector(text)", TO_TSVECTOR),
+    function("to_tsquery(text)", TO_TSQUERY),
+    function("plainto_tsquery(text)", PLAINTO_TSQUERY),
+    function("ts_headline(text, tsquery, text)", TS_HEADLINE),
+    function("ts_headline(text, tsquery)", TS_HEADLINE),
+    function("get_current_ts_config()", GET_CURRENT_TS_CONFIG),
+    function("ts_match_tt(text, text)", TS_MATCH_VQ).since(Addition::TextSearch),
+    function("ts_match_tq(text, tsquery)", TS_MATCH_VQ),
+    function("to_tsvector(jsonb)", TO_TSVECTOR),
+    function("to_tsvector(json)", TO_TSVECTOR),
+    function("to_tsvector(regconfig, jsonb)", TO_TSVECTOR),
+    function("to_tsvector(regconfig, json)", TO_TSVECTOR),
+    function("jsonb_to_tsvector(jsonb, jsonb)", TO_TSVECTOR),
+    function("jsonb_to_tsvector(regconfig, jsonb, jsonb)", TO_TSVECTOR),
+    function("json_to_tsvector(json, jsonb)", TO_TSVECTOR),
+    function("json_to_tsvector(regconfig, json, jsonb)", TO_TSVECTOR),
+    function("phraseto_tsquery(text)", PHRASETO_TSQUERY),
+    function("tsquery_phrase(tsquery, tsquery)", TSQUERY_PHRASE),
+    function("tsquery_phrase(tsquery, tsquery, int4)", TSQUERY_PHRASE),
+    function("phraseto_tsquery(regconfig, text)", PHRASETO_TSQUERY),
+    function("websearch_to_tsquery(regconfig, text)", WEBSEARCH_TO_TSQUERY),
+    function("websearch_to_tsquery(text)", WEBSEARCH_TO_TSQUERY),
+];

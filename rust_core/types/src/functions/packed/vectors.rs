@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use phantom_base::{Error, Result, sqlstate};
 
+use crate::functions::definition::{Function, function};
 use crate::functions::lanes::{Int4, Kind};
 use crate::functions::vectors;
 use crate::vector::sparse::Sparse;
@@ -108,3 +109,58 @@ kernels! {
     TO_VECTOR = |it, _| dense(&it[0], TypeId::VECTOR).map(Datum::Vector);
     TO_ARRAY = |it, _| Ok(vectors::array_of(&halves(&it[0])));
 }
+
+#[rustfmt::skip] // A line a function.
+pub(crate) const FUNCTIONS: &[Function] = &[
+    function("l2_distance(halfvec, halfvec) -> float8", L2_DISTANCE).extension_oid(9470).distance(),
+    function("halfvec_negative_inner_product(halfvec, halfvec) -> float8", NEGATIVE_INNER_PRODUCT).extension_oid(9471).distance(),
+    function("cosine_distance(halfvec, halfvec) -> float8", COSINE_DISTANCE).extension_oid(9472).distance(),
+    function("l1_distance(halfvec, halfvec) -> float8", L1_DISTANCE).extension_oid(9473),
+    function("inner_product(halfvec, halfvec) -> float8", INNER_PRODUCT).extension_oid(9474),
+    function("vector_dims(halfvec) -> int4", DIMS).extension_oid(9476),
+    function("l2_norm(halfvec) -> float8", NORM).extension_oid(9477),
+    function("l2_normalize(halfvec) -> halfvec", L2_NORMALIZE).extension_oid(9478),
+    function("subvector(halfvec, int4, int4) -> halfvec", SUBVECTOR).extension_oid(9479),
+    function("halfvec_add(halfvec, halfvec) -> halfvec", ADD).extension_oid(9480),
+    function("halfvec_sub(halfvec, halfvec) -> halfvec", SUB).extension_oid(9481),
+    function("halfvec_mul(halfvec, halfvec) -> halfvec", MUL).extension_oid(9482),
+    function("halfvec_concat(halfvec, halfvec) -> halfvec", CONCAT).extension_oid(9483),
+    function("halfvec_eq(halfvec, halfvec) -> bool", super::EQ).extension_oid(9484),
+    function("halfvec_ne(halfvec, halfvec) -> bool", super::NE).extension_oid(9485),
+    function("halfvec_lt(halfvec, halfvec) -> bool", super::LT).extension_oid(9486),
+    function("halfvec_le(halfvec, halfvec) -> bool", super::LE).extension_oid(9487),
+    function("halfvec_gt(halfvec, halfvec) -> bool", super::GT).extension_oid(9488),
+    function("halfvec_ge(halfvec, halfvec) -> bool", super::GE).extension_oid(9489),
+    function("halfvec_cmp(halfvec, halfvec) -> int4", super::CMP).extension_oid(9490),
+    function("(halfvec, int4) -> halfvec", FIT).extension_oid(9491),
+    function("(int4[]) -> halfvec", TO_HALF).extension_oid(9492),
+    function("(float4[]) -> halfvec", TO_HALF).extension_oid(9493),
+    function("(float8[]) -> halfvec", TO_HALF).extension_oid(9494),
+    function("(numeric[]) -> halfvec", TO_HALF).extension_oid(9495),
+    function("(vector) -> halfvec", TO_HALF).extension_oid(9496),
+    function("(sparsevec) -> halfvec", TO_HALF).extension_oid(9497),
+    function("(halfvec) -> vector", TO_VECTOR).extension_oid(9498),
+    function("(halfvec) -> float4[]", TO_ARRAY).extension_oid(9499),
+    function("l2_distance(sparsevec, sparsevec) -> float8", L2_DISTANCE).extension_oid(9510),
+    function("sparsevec_negative_inner_product(sparsevec, sparsevec) -> float8", NEGATIVE_INNER_PRODUCT).extension_oid(9511),
+    function("cosine_distance(sparsevec, sparsevec) -> float8", COSINE_DISTANCE).extension_oid(9512),
+    function("l1_distance(sparsevec, sparsevec) -> float8", L1_DISTANCE).extension_oid(9513),
+    function("inner_product(sparsevec, sparsevec) -> float8", INNER_PRODUCT).extension_oid(9514),
+    function("l2_norm(sparsevec) -> float8", NORM).extension_oid(9517),
+    function("l2_normalize(sparsevec) -> sparsevec", L2_NORMALIZE).extension_oid(9518),
+    function("sparsevec_eq(sparsevec, sparsevec) -> bool", super::EQ).extension_oid(9524),
+    function("sparsevec_ne(sparsevec, sparsevec) -> bool", super::NE).extension_oid(9525),
+    function("sparsevec_lt(sparsevec, sparsevec) -> bool", super::LT).extension_oid(9526),
+    function("sparsevec_le(sparsevec, sparsevec) -> bool", super::LE).extension_oid(9527),
+    function("sparsevec_gt(sparsevec, sparsevec) -> bool", super::GT).extension_oid(9528),
+    function("sparsevec_ge(sparsevec, sparsevec) -> bool", super::GE).extension_oid(9529),
+    function("sparsevec_cmp(sparsevec, sparsevec) -> int4", super::CMP).extension_oid(9530),
+    function("(sparsevec, int4) -> sparsevec", FIT).extension_oid(9531),
+    function("(int4[]) -> sparsevec", TO_SPARSE).extension_oid(9532),
+    function("(float4[]) -> sparsevec", TO_SPARSE).extension_oid(9533),
+    function("(float8[]) -> sparsevec", TO_SPARSE).extension_oid(9534),
+    function("(numeric[]) -> sparsevec", TO_SPARSE).extension_oid(9535),
+    function("(vector) -> sparsevec", TO_SPARSE).extension_oid(9536),
+    function("(halfvec) -> sparsevec", TO_SPARSE).extension_oid(9537),
+    function("(sparsevec) -> vector", TO_VECTOR).extension_oid(9538),
+];

@@ -8,6 +8,7 @@ mod syntax;
 
 use phantom_base::{Error, Result, sqlstate};
 
+use super::definition::{Function, function, set_function};
 use super::lanes::{Int4, Kind, Text};
 use super::sets::{RowsFn, Whole};
 use crate::value::array::Array;
@@ -185,7 +186,7 @@ fn captured(arguments: &[Datum], last: &mut Last, _: &EvalContext) -> Result<Dat
 }
 
 /// `regexp_matches(text, pattern[, flags])`: a row for each match with `g`, else for the first.
-pub(crate) const REGEXP_MATCHES: RowsFn = |types, arguments, cx| {
+const REGEXP_MATCHES: RowsFn = |types, arguments, cx| {
     let flags = arguments.get(2).map_or(Ok(Flags::default()), |flags| Flags::parse(text(flags)))?;
     let whole = Text::of(&arguments[0]);
     let pattern = Pattern::new(Text::of(&arguments[1]), Flags { is_global: false, ..flags })?;
@@ -327,6 +328,36 @@ fn count(arguments: &[Datum], last: &mut Last, cx: &EvalContext) -> Result<Datum
     }
     Ok(Datum::Int4(count))
 }
+
+#[rustfmt::skip] // A line a function.
+pub(crate) const FUNCTIONS: &[Function] = &[
+    function("texticregexeq(text, text)", ICREGEXEQ).collated("regular expression"),
+    function("texticregexne(text, text)", ICREGEXNE).collated("regular expression"),
+    function("textregexeq(text, text)", REGEXEQ).collated("regular expression"),
+    function("textregexne(text, text)", REGEXNE).collated("regular expression"),
+    function("bpcharicregexeq(bpchar, text)", ICREGEXEQ).collated("regular expression"),
+    function("bpcharicregexne(bpchar, text)", ICREGEXNE).collated("regular expression"),
+    function("bpcharregexeq(bpchar, text)", REGEXEQ).collated("regular expression"),
+    function("bpcharregexne(bpchar, text)", REGEXNE).collated("regular expression"),
+    function("similar_to_escape(text, text)", SIMILAR_TO_ESCAPE_WITH),
+    function("similar_to_escape(text)", SIMILAR_TO_ESCAPE),
+    function("substring(text, text)", REGEXSUBSTR),
+    function("regexp_replace(text, text, text)", REGEXP_REPLACE).collated("regular expression"),
+    function("regexp_replace(text, text, text, text)", REGEXP_REPLACE).collated("regular expression"),
+    set_function("regexp_matches(text, text)", REGEXP_MATCHES),
+    set_function("regexp_matches(text, text, text)", REGEXP_MATCHES),
+    set_function("regexp_split_to_table(text, text)", |types, of, cx| super::sets::elements(REGEXP_SPLIT_TO_ARRAY, types, of, cx)),
+    set_function("regexp_split_to_table(text, text, text)", |types, of, cx| super::sets::elements(REGEXP_SPLIT_TO_ARRAY, types, of, cx)),
+    function("regexp_split_to_array(text, text)", REGEXP_SPLIT_TO_ARRAY),
+    function("regexp_split_to_array(text, text, text)", REGEXP_SPLIT_TO_ARRAY),
+    function("regexp_match(text, text)", REGEXP_MATCH),
+    function("regexp_match(text, text, text)", REGEXP_MATCH),
+    function("regexp_count(text, text)", REGEXP_COUNT),
+    function("regexp_count(text, text, int4)", REGEXP_COUNT),
+    function("regexp_count(text, text, int4, text)", REGEXP_COUNT),
+    function("regexp_like(text, text)", REGEXP_LIKE),
+    function("regexp_like(text, text, text)", REGEXP_LIKE),
+];
 
 #[cfg(test)]
 mod tests {

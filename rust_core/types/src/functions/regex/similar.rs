@@ -2,7 +2,7 @@
 
 use phantom_base::{Error, Result, sqlstate};
 
-use crate::functions::lanes::{Kind, Text, by_row};
+use crate::functions::lanes::{Text, by_row};
 
 by_row! {
     SIMILAR_TO_ESCAPE(Text) -> Text = |pattern| written(pattern, Some('\\'));

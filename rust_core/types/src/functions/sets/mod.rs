@@ -6,6 +6,7 @@ use std::ops::Range;
 
 use phantom_base::Result;
 
+use super::definition::{Function, set_function};
 use crate::functions::arrays;
 use crate::keywords::{CATEGORIES, LABELS_WITH_AS};
 use crate::{Batch, Column, Datum, EvalContext, Kernel, TypeId};
@@ -71,7 +72,7 @@ pub(crate) fn elements(
 }
 
 /// `pg_options_to_table(array)`: `{a=1,b=2}`
-pub(crate) const OPTIONS: RowsFn = |_, arguments, _| {
+const OPTIONS: RowsFn = |_, arguments, _| {
     let options = arrays::array(&arguments[0]).map(|array| array.elements().clone());
     let (mut names, mut values) = (Vec::new(), Vec::new());
     for row in 0..options.as_ref().map_or(0, Column::len) {
@@ -94,7 +95,7 @@ pub(crate) const UNNEST: RowsFn = |types, arguments, _| {
 
 /// `information_schema._pg_expandarray(array)`: each element of the first dimension with its
 /// position, from 1. The element is NULL if the array has several dimensions.
-pub(crate) const EXPAND_ARRAY: RowsFn = |types, arguments, _| {
+const EXPAND_ARRAY: RowsFn = |types, arguments, _| {
     let mut rows = Batch::with_types(types);
     if let Some(array) = arrays::array(&arguments[0]) {
         let dimensions = array.dimensions();
@@ -108,7 +109,7 @@ pub(crate) const EXPAND_ARRAY: RowsFn = |types, arguments, _| {
 };
 
 /// `pg_get_keywords()`
-pub(crate) const KEYWORDS: RowsFn = |types, _, _| {
+const KEYWORDS: RowsFn = |types, _, _| {
     let mut all = Vec::new();
     for (code, meaning, words) in CATEGORIES {
         all.extend(words.split_whitespace().map(|word| (word, code, meaning)));
@@ -123,3 +124,21 @@ pub(crate) const KEYWORDS: RowsFn = |types, _, _| {
     }
     Ok(Whole::of(rows.into_columns()))
 };
+
+#[rustfmt::skip] // A line a function.
+pub(crate) const FUNCTIONS: &[Function] = &[
+    set_function("generate_series(timestamp, timestamp, interval)", GENERATE_SERIES_TIMESTAMP),
+    set_function("generate_series(timestamptz, timestamptz, interval)", GENERATE_SERIES_TIMESTAMPTZ),
+    set_function("generate_series(int4, int4, int4)", GENERATE_SERIES),
+    set_function("generate_series(int4, int4)", GENERATE_SERIES),
+    set_function("generate_series(int8, int8, int8)", GENERATE_SERIES),
+    set_function("generate_series(int8, int8)", GENERATE_SERIES),
+    set_function("generate_subscripts(anyarray, int4, bool)", GENERATE_SUBSCRIPTS),
+    set_function("generate_subscripts(anyarray, int4)", GENERATE_SUBSCRIPTS),
+    set_function("pg_get_keywords()", KEYWORDS),
+    set_function("pg_options_to_table(text[])", OPTIONS),
+    set_function("unnest(anyarray)", UNNEST),
+    set_function("generate_series(numeric, numeric, numeric)", GENERATE_SERIES_NUMERIC),
+    set_function("generate_series(numeric, numeric)", GENERATE_SERIES_NUMERIC),
+    set_function("_pg_expandarray(anyarray, OUT x anyelement, OUT n int4) -> record set", EXPAND_ARRAY).oid(13_208),
+];

@@ -10,6 +10,7 @@ use crate::datetime::{
     fit_instant, instant_in, instant_in_range, instant_of_civil, instant_of_local, instant_part,
     instant_part_numeric, local_in, truncate, write_interval, zone_offset,
 };
+use crate::functions::definition::{Function, function};
 use crate::functions::lanes::{
     Bool, Date, Int4, Kind, Span, Text, Time, Timestamp, TimestampTz, binary, by_row, map1, unary,
 };
@@ -51,7 +52,7 @@ by_row! {
     };
 }
 
-pub(crate) const DATE_TIMESTAMPTZ: Kernel = Kernel::vector(
+const DATE_TIMESTAMPTZ: Kernel = Kernel::vector(
     |arguments, cx| Ok(Datum::TimestampTz(midnight(Date::of(&arguments[0]), &cx.format)?)),
     |arguments, selection, cx| {
         map1::<Date, TimestampTz>(arguments, selection, &cx.meter, |date| {
@@ -60,7 +61,7 @@ pub(crate) const DATE_TIMESTAMPTZ: Kernel = Kernel::vector(
     },
 );
 
-pub(crate) const TIMESTAMPTZ_DATE: Kernel = Kernel::vector(
+const TIMESTAMPTZ_DATE: Kernel = Kernel::vector(
     |arguments, cx| Ok(Datum::Date(date_of(TimestampTz::of(&arguments[0]), &cx.format))),
     |arguments, selection, cx| {
         map1::<TimestampTz, Date>(arguments, selection, &cx.meter, |micros| {
@@ -69,12 +70,12 @@ pub(crate) const TIMESTAMPTZ_DATE: Kernel = Kernel::vector(
     },
 );
 
-pub(crate) const TIMESTAMPTZ_TRUNC: Kernel = Kernel::scalar(|arguments, cx| {
+const TIMESTAMPTZ_TRUNC: Kernel = Kernel::scalar(|arguments, cx| {
     let (unit, micros) = (Text::of(&arguments[0]), TimestampTz::of(&arguments[1]));
     truncate(unit, micros, Some(&cx.format.time_zone)).map(Datum::TimestampTz)
 });
 
-pub(crate) const TIMESTAMPTZ_TRUNC_ZONE: Kernel = Kernel::scalar(|arguments, _| {
+const TIMESTAMPTZ_TRUNC_ZONE: Kernel = Kernel::scalar(|arguments, _| {
     let (unit, micros) = (Text::of(&arguments[0]), TimestampTz::of(&arguments[1]));
     if matches!(micros, INSTANT_INFINITY | INSTANT_NEGATIVE_INFINITY) {
         return Ok(Datum::TimestampTz(micros));
@@ -82,59 +83,59 @@ pub(crate) const TIMESTAMPTZ_TRUNC_ZONE: Kernel = Kernel::scalar(|arguments, _| 
     truncate(unit, micros, Some(&zone_offset(Text::of(&arguments[2]))?)).map(Datum::TimestampTz)
 });
 
-pub(crate) const EXTRACT_DATE: Kernel = Kernel::scalar(|arguments, _| {
+const EXTRACT_DATE: Kernel = Kernel::scalar(|arguments, _| {
     let part = date_part_numeric(Text::of(&arguments[0]), Date::of(&arguments[1]))?;
     Ok(part.map_or(Datum::Null, Datum::Numeric))
 });
 
-pub(crate) const EXTRACT_TIMESTAMPTZ: Kernel = Kernel::scalar(|arguments, cx| {
+const EXTRACT_TIMESTAMPTZ: Kernel = Kernel::scalar(|arguments, cx| {
     let (unit, micros) = (Text::of(&arguments[0]), TimestampTz::of(&arguments[1]));
     let part = instant_part_numeric(unit, micros, Some(&cx.format.time_zone))?;
     Ok(part.map_or(Datum::Null, Datum::Numeric))
 });
 
-pub(crate) const TIMESTAMPTZ_PART: Kernel = Kernel::scalar(|arguments, cx| {
+const TIMESTAMPTZ_PART: Kernel = Kernel::scalar(|arguments, cx| {
     let (unit, micros) = (Text::of(&arguments[0]), TimestampTz::of(&arguments[1]));
     let part = instant_part(unit, micros, Some(&cx.format.time_zone))?;
     Ok(part.map_or(Datum::Null, Datum::Float8))
 });
 
-pub(crate) const DATE_PART: Kernel = Kernel::scalar(|arguments, _| {
+const DATE_PART: Kernel = Kernel::scalar(|arguments, _| {
     let part = date_part_as_timestamp(Text::of(&arguments[0]), Date::of(&arguments[1]))?;
     Ok(part.map_or(Datum::Null, Datum::Float8))
 });
 
-pub(crate) const TIMESTAMP_TRUNC: Kernel = Kernel::scalar(|arguments, _| {
+const TIMESTAMP_TRUNC: Kernel = Kernel::scalar(|arguments, _| {
     let (unit, micros) = (Text::of(&arguments[0]), Timestamp::of(&arguments[1]));
     truncate(unit, micros, None).map(Datum::Timestamp)
 });
 
-pub(crate) const EXTRACT_TIMESTAMP: Kernel = Kernel::scalar(|arguments, _| {
+const EXTRACT_TIMESTAMP: Kernel = Kernel::scalar(|arguments, _| {
     let (unit, micros) = (Text::of(&arguments[0]), Timestamp::of(&arguments[1]));
     Ok(instant_part_numeric(unit, micros, None)?.map_or(Datum::Null, Datum::Numeric))
 });
 
-pub(crate) const TIMESTAMP_PART: Kernel = Kernel::scalar(|arguments, _| {
+const TIMESTAMP_PART: Kernel = Kernel::scalar(|arguments, _| {
     let (unit, micros) = (Text::of(&arguments[0]), Timestamp::of(&arguments[1]));
     Ok(instant_part(unit, micros, None)?.map_or(Datum::Null, Datum::Float8))
 });
 
 // An infinite timestamp has no time of day.
-pub(crate) const TIMESTAMP_TIME: Kernel = Kernel::scalar(|arguments, _| {
+const TIMESTAMP_TIME: Kernel = Kernel::scalar(|arguments, _| {
     let micros = Timestamp::of(&arguments[0]);
     let time = micros.rem_euclid(MICROS_PER_DAY);
     Ok(if is_finite_instant(micros) { Datum::Time(time) } else { Datum::Null })
 });
-pub(crate) const TIMESTAMPTZ_TIME: Kernel = Kernel::scalar(|arguments, cx| {
+const TIMESTAMPTZ_TIME: Kernel = Kernel::scalar(|arguments, cx| {
     let micros = TimestampTz::of(&arguments[0]);
     let time = civil_of_instant(micros, &cx.format.time_zone).0.time_micros();
     Ok(if is_finite_instant(micros) { Datum::Time(time) } else { Datum::Null })
 });
 
-pub(crate) const TIMESTAMP_TIMESTAMPTZ: Kernel = Kernel::scalar(|arguments, cx| {
+const TIMESTAMP_TIMESTAMPTZ: Kernel = Kernel::scalar(|arguments, cx| {
     instant_here(Timestamp::of(&arguments[0]), &cx.format).map(Datum::TimestampTz)
 });
-pub(crate) const TIMESTAMPTZ_TIMESTAMP: Kernel = Kernel::scalar(|arguments, cx| {
+const TIMESTAMPTZ_TIMESTAMP: Kernel = Kernel::scalar(|arguments, cx| {
     let micros = TimestampTz::of(&arguments[0]);
     if !is_finite_instant(micros) {
         return Ok(Datum::Timestamp(micros));
@@ -143,27 +144,27 @@ pub(crate) const TIMESTAMPTZ_TIMESTAMP: Kernel = Kernel::scalar(|arguments, cx| 
     let local = instant_of_civil(&civil, 0).ok_or_else(|| overflow("timestamp out of range"))?;
     Ok(Datum::Timestamp(local))
 });
-pub(crate) const DATETIME_TIMESTAMPTZ: Kernel = Kernel::scalar(|arguments, cx| {
+const DATETIME_TIMESTAMPTZ: Kernel = Kernel::scalar(|arguments, cx| {
     let local = at_time(Date::of(&arguments[0]), Time::of(&arguments[1]))?;
     instant_here(local, &cx.format).map(Datum::TimestampTz)
 });
 
 // AT TIME ZONE, with a zone name or a UTC offset.
-pub(crate) const TIMESTAMPTZ_ZONE: Kernel = Kernel::scalar(|arguments, _| {
+const TIMESTAMPTZ_ZONE: Kernel = Kernel::scalar(|arguments, _| {
     let (name, micros) = (Text::of(&arguments[0]), TimestampTz::of(&arguments[1]));
     let local = if is_finite_instant(micros) { local_in(name, micros)? } else { micros };
     Ok(Datum::Timestamp(local))
 });
-pub(crate) const TIMESTAMP_ZONE: Kernel = Kernel::scalar(|arguments, _| {
+const TIMESTAMP_ZONE: Kernel = Kernel::scalar(|arguments, _| {
     let (name, local) = (Text::of(&arguments[0]), Timestamp::of(&arguments[1]));
     let micros = if is_finite_instant(local) { instant_in(name, local)? } else { local };
     Ok(Datum::TimestampTz(micros))
 });
-pub(crate) const TIMESTAMPTZ_IZONE: Kernel = Kernel::scalar(|arguments, _| {
+const TIMESTAMPTZ_IZONE: Kernel = Kernel::scalar(|arguments, _| {
     let micros = TimestampTz::of(&arguments[1]);
     offset_by(Span::of(&arguments[0]), micros, 1).map(Datum::Timestamp)
 });
-pub(crate) const TIMESTAMP_IZONE: Kernel = Kernel::scalar(|arguments, _| {
+const TIMESTAMP_IZONE: Kernel = Kernel::scalar(|arguments, _| {
     let local = Timestamp::of(&arguments[1]);
     offset_by(Span::of(&arguments[0]), local, -1).map(Datum::TimestampTz)
 });
@@ -306,3 +307,42 @@ fn date_of(micros: i64, format: &SessionFormat) -> i32 {
 pub(crate) fn overflow(message: &str) -> Error {
     Error::new(sqlstate::DATETIME_FIELD_OVERFLOW, message)
 }
+
+#[rustfmt::skip] // A line a function.
+pub(crate) const FUNCTIONS: &[Function] = &[
+    function("timezone(interval, timestamptz)", TIMESTAMPTZ_IZONE),
+    function("date_mi(date, date)", DATE_MI),
+    function("date_pli(date, int4)", DATE_PLI),
+    function("date_mii(date, int4)", DATE_MII),
+    function("timezone(text, timestamptz)", TIMESTAMPTZ_ZONE),
+    function("date_part(text, timestamptz)", TIMESTAMPTZ_PART),
+    function("timestamptz(date)", DATE_TIMESTAMPTZ),
+    function("timestamptz(date, time)", DATETIME_TIMESTAMPTZ),
+    function("date(timestamptz)", TIMESTAMPTZ_DATE),
+    function("date_trunc(text, timestamptz)", TIMESTAMPTZ_TRUNC),
+    function("datetime_pl(date, time)", DATETIME_TIMESTAMP),
+    function("date_trunc(text, timestamptz, text)", TIMESTAMPTZ_TRUNC_ZONE),
+    function("timedate_pl(time, date)", TIMEDATE_PL),
+    function("time(timestamp)", TIMESTAMP_TIME),
+    function("isfinite(date)", DATE_FINITE),
+    function("date_part(text, date)", DATE_PART),
+    function("isfinite(timestamptz)", TIMESTAMPTZ_FINITE),
+    function("timestamp(timestamp, int4)", TIMESTAMP_SCALE),
+    function("timestamptz(timestamptz, int4)", TIMESTAMPTZ_SCALE),
+    function("time(time, int4)", TIME_SCALE),
+    function("time(timestamptz)", TIMESTAMPTZ_TIME),
+    function("date_trunc(text, timestamp)", TIMESTAMP_TRUNC),
+    function("date_part(text, timestamp)", TIMESTAMP_PART),
+    function("timestamp(date)", DATE_TIMESTAMP),
+    function("timestamp(date, time)", DATETIME_TIMESTAMP),
+    function("timestamp(timestamptz)", TIMESTAMPTZ_TIMESTAMP),
+    function("timestamptz(timestamp)", TIMESTAMP_TIMESTAMPTZ),
+    function("date(timestamp)", TIMESTAMP_DATE),
+    function("isfinite(timestamp)", TIMESTAMP_FINITE),
+    function("timezone(text, timestamp)", TIMESTAMP_ZONE),
+    function("timezone(interval, timestamp)", TIMESTAMP_IZONE),
+    function("integer_pl_date(int4, date)", INTEGER_PL_DATE),
+    function("extract(text, date)", EXTRACT_DATE),
+    function("extract(text, timestamp)", EXTRACT_TIMESTAMP),
+    function("extract(text, timestamptz)", EXTRACT_TIMESTAMPTZ),
+];

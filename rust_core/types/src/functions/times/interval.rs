@@ -8,6 +8,7 @@ use crate::datetime::{
     instant_of_civil, instant_of_local, interval_out_of_range, interval_part,
     interval_part_numeric, time_part, time_part_numeric, truncate_interval,
 };
+use crate::functions::definition::{Function, function};
 use crate::functions::division_by_zero;
 use crate::functions::lanes::{
     Bool, Date, Float8, Int4, Kind, Span, Text, Time, Timestamp, TimestampTz, by_row,
@@ -57,55 +58,55 @@ pub(crate) const TIMESTAMPTZ_PL_INTERVAL: Kernel = Kernel::scalar(|arguments, cx
     let (micros, a) = (TimestampTz::of(&arguments[0]), Span::of(&arguments[1]));
     shift(micros, a, Some(&cx.format.time_zone)).map(Datum::TimestampTz)
 });
-pub(crate) const INTERVAL_PL_TIMESTAMPTZ: Kernel = Kernel::scalar(|arguments, cx| {
+const INTERVAL_PL_TIMESTAMPTZ: Kernel = Kernel::scalar(|arguments, cx| {
     let (a, micros) = (Span::of(&arguments[0]), TimestampTz::of(&arguments[1]));
     shift(micros, a, Some(&cx.format.time_zone)).map(Datum::TimestampTz)
 });
-pub(crate) const TIMESTAMPTZ_MI_INTERVAL: Kernel = Kernel::scalar(|arguments, cx| {
+const TIMESTAMPTZ_MI_INTERVAL: Kernel = Kernel::scalar(|arguments, cx| {
     let (micros, a) = (TimestampTz::of(&arguments[0]), Span::of(&arguments[1]));
     shift(micros, back(a), Some(&cx.format.time_zone)).map(Datum::TimestampTz)
 });
 
-pub(crate) const TIMESTAMPTZ_AGE: Kernel = Kernel::scalar(|arguments, cx| {
+const TIMESTAMPTZ_AGE: Kernel = Kernel::scalar(|arguments, cx| {
     let (a, b) = (TimestampTz::of(&arguments[0]), TimestampTz::of(&arguments[1]));
     age(a, b, &cx.format.time_zone).map(Datum::Interval)
 });
 /// `age(timestamptz)`: the age at today's midnight in the session's zone.
-pub(crate) const TIMESTAMPTZ_AGE_TODAY: Kernel = Kernel::scalar(|arguments, cx| {
+const TIMESTAMPTZ_AGE_TODAY: Kernel = Kernel::scalar(|arguments, cx| {
     let civil = Civil::of_days(cx.current_date().into());
     let today = instant_of_local(&civil, &cx.format.time_zone).ok_or_else(beyond)?;
     age(today, TimestampTz::of(&arguments[0]), &cx.format.time_zone).map(Datum::Interval)
 });
-pub(crate) const TIMESTAMP_AGE_TODAY: Kernel = Kernel::scalar(|arguments, cx| {
+const TIMESTAMP_AGE_TODAY: Kernel = Kernel::scalar(|arguments, cx| {
     let today = date_as_timestamp(cx.current_date())?;
     age(today, Timestamp::of(&arguments[0]), &TimeZone::utc()).map(Datum::Interval)
 });
 
-pub(crate) const INTERVAL_TRUNC: Kernel = Kernel::scalar(|arguments, _| {
+const INTERVAL_TRUNC: Kernel = Kernel::scalar(|arguments, _| {
     truncate_interval(Text::of(&arguments[0]), Span::of(&arguments[1])).map(Datum::Interval)
 });
-pub(crate) const EXTRACT_INTERVAL: Kernel = Kernel::scalar(|arguments, _| {
+const EXTRACT_INTERVAL: Kernel = Kernel::scalar(|arguments, _| {
     let part = interval_part_numeric(Text::of(&arguments[0]), Span::of(&arguments[1]))?;
     Ok(part.map_or(Datum::Null, Datum::Numeric))
 });
-pub(crate) const INTERVAL_PART: Kernel = Kernel::scalar(|arguments, _| {
+const INTERVAL_PART: Kernel = Kernel::scalar(|arguments, _| {
     let part = interval_part(Text::of(&arguments[0]), Span::of(&arguments[1]))?;
     Ok(part.map_or(Datum::Null, Datum::Float8))
 });
-pub(crate) const EXTRACT_TIME: Kernel = Kernel::scalar(|arguments, _| {
+const EXTRACT_TIME: Kernel = Kernel::scalar(|arguments, _| {
     let part = time_part_numeric(Text::of(&arguments[0]), Time::of(&arguments[1]))?;
     Ok(part.map_or(Datum::Null, Datum::Numeric))
 });
-pub(crate) const TIME_PART: Kernel = Kernel::scalar(|arguments, _| {
+const TIME_PART: Kernel = Kernel::scalar(|arguments, _| {
     let part = time_part(Text::of(&arguments[0]), Time::of(&arguments[1]))?;
     Ok(part.map_or(Datum::Null, Datum::Float8))
 });
 
-pub(crate) const TIMESTAMP_BIN: Kernel = Kernel::scalar(|arguments, _| {
+const TIMESTAMP_BIN: Kernel = Kernel::scalar(|arguments, _| {
     let (micros, origin) = (Timestamp::of(&arguments[1]), Timestamp::of(&arguments[2]));
     finite_bin(Span::of(&arguments[0]), micros, origin).map(Datum::Timestamp)
 });
-pub(crate) const TIMESTAMPTZ_BIN: Kernel = Kernel::scalar(|arguments, _| {
+const TIMESTAMPTZ_BIN: Kernel = Kernel::scalar(|arguments, _| {
     let (micros, origin) = (TimestampTz::of(&arguments[1]), TimestampTz::of(&arguments[2]));
     finite_bin(Span::of(&arguments[0]), micros, origin).map(Datum::TimestampTz)
 });
@@ -200,3 +201,46 @@ fn finite_bin(stride: Interval, micros: i64, origin: i64) -> Result<i64> {
     }
     bin(stride, micros, origin)
 }
+
+#[rustfmt::skip] // A line a function.
+pub(crate) const FUNCTIONS: &[Function] = &[
+    function("interval_um(interval)", INTERVAL_UM),
+    function("interval_pl(interval, interval)", INTERVAL_PL),
+    function("interval_mi(interval, interval)", INTERVAL_MI),
+    function("date_part(text, interval)", INTERVAL_PART),
+    function("justify_hours(interval)", INTERVAL_JUSTIFY_HOURS),
+    function("timestamptz_mi(timestamptz, timestamptz)", TIMESTAMPTZ_MI),
+    function("timestamptz_pl_interval(timestamptz, interval)", TIMESTAMPTZ_PL_INTERVAL),
+    function("timestamptz_mi_interval(timestamptz, interval)", TIMESTAMPTZ_MI_INTERVAL),
+    function("age(timestamptz, timestamptz)", TIMESTAMPTZ_AGE),
+    function("interval(interval, int4)", INTERVAL_SCALE),
+    function("date_trunc(text, interval)", INTERVAL_TRUNC),
+    function("justify_days(interval)", INTERVAL_JUSTIFY_DAYS),
+    function("interval_div(interval, float8)", INTERVAL_DIV),
+    function("interval(time)", TIME_INTERVAL),
+    function("date_part(text, time)", TIME_PART),
+    function("age(timestamptz)", TIMESTAMPTZ_AGE_TODAY),
+    function("isfinite(interval)", INTERVAL_FINITE),
+    function("time(interval)", INTERVAL_TIME),
+    function("interval_mul(interval, float8)", INTERVAL_MUL),
+    function("mul_d_interval(float8, interval)", MUL_D_INTERVAL),
+    function("time_mi_time(time, time)", TIME_MI_TIME),
+    function("time_pl_interval(time, interval)", TIME_PL_INTERVAL),
+    function("time_mi_interval(time, interval)", TIME_MI_INTERVAL),
+    function("interval_pl_time(interval, time)", INTERVAL_PL_TIME),
+    function("timestamp_mi(timestamp, timestamp)", TIMESTAMP_MI),
+    function("timestamp_pl_interval(timestamp, interval)", TIMESTAMP_PL_INTERVAL),
+    function("timestamp_mi_interval(timestamp, interval)", TIMESTAMP_MI_INTERVAL),
+    function("age(timestamp, timestamp)", TIMESTAMP_AGE),
+    function("age(timestamp)", TIMESTAMP_AGE_TODAY),
+    function("date_pl_interval(date, interval)", DATE_PL_INTERVAL),
+    function("date_mi_interval(date, interval)", DATE_MI_INTERVAL),
+    function("interval_pl_date(interval, date)", INTERVAL_PL_DATE),
+    function("interval_pl_timestamp(interval, timestamp)", INTERVAL_PL_TIMESTAMP),
+    function("interval_pl_timestamptz(interval, timestamptz)", INTERVAL_PL_TIMESTAMPTZ),
+    function("justify_interval(interval)", INTERVAL_JUSTIFY_INTERVAL),
+    function("date_bin(interval, timestamp, timestamp)", TIMESTAMP_BIN),
+    function("date_bin(interval, timestamptz, timestamptz)", TIMESTAMPTZ_BIN),
+    function("extract(text, time)", EXTRACT_TIME),
+    function("extract(text, interval)", EXTRACT_INTERVAL),
+];

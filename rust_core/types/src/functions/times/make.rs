@@ -7,10 +7,11 @@ use crate::datetime::{
     Civil, MICROS_PER_DAY, date_in_range, days_of_month, instant_in_range, instant_of_local,
     interval_out_of_range,
 };
+use crate::functions::definition::{Function, function};
 use crate::functions::lanes::{Float8, Int4, Kind};
 use crate::{Datum, Interval, Kernel};
 
-pub(crate) const MAKE_INTERVAL: Kernel = Kernel::scalar(|arguments, _| {
+const MAKE_INTERVAL: Kernel = Kernel::scalar(|arguments, _| {
     let whole = |at: usize| i64::from(Int4::of(&arguments[at]));
     let seconds = Float8::of(&arguments[6]);
     let micros = (seconds * 1_000_000.0).round_ties_even();
@@ -26,7 +27,7 @@ pub(crate) const MAKE_INTERVAL: Kernel = Kernel::scalar(|arguments, _| {
     }))
 });
 
-pub(crate) const MAKE_DATE: Kernel = Kernel::scalar(|arguments, _| {
+const MAKE_DATE: Kernel = Kernel::scalar(|arguments, _| {
     let [year, month, day] = [0, 1, 2].map(|at| Int4::of(&arguments[at]));
     // The error shows a BC year in astronomical numbering, which has a year 0.
     let shown = if year < 0 { year.saturating_add(1) } else { year };
@@ -37,15 +38,15 @@ pub(crate) const MAKE_DATE: Kernel = Kernel::scalar(|arguments, _| {
     Ok(Datum::Date(days as i32))
 });
 
-pub(crate) const MAKE_TIME: Kernel = Kernel::scalar(|arguments, _| {
+const MAKE_TIME: Kernel = Kernel::scalar(|arguments, _| {
     let (hour, minute) = (Int4::of(&arguments[0]), Int4::of(&arguments[1]));
     time_of(hour, minute, Float8::of(&arguments[2])).map(Datum::Time)
 });
 
-pub(crate) const MAKE_TIMESTAMP: Kernel =
+const MAKE_TIMESTAMP: Kernel =
     Kernel::scalar(|arguments, _| local_of(arguments).map(Datum::Timestamp));
 
-pub(crate) const MAKE_TIMESTAMPTZ: Kernel = Kernel::scalar(|arguments, cx| {
+const MAKE_TIMESTAMPTZ: Kernel = Kernel::scalar(|arguments, cx| {
     let civil = Civil::of_micros(local_of(arguments)?);
     let micros = instant_of_local(&civil, &cx.format.time_zone);
     micros.map(Datum::TimestampTz).ok_or_else(|| overflow("timestamp out of range"))
@@ -100,3 +101,12 @@ fn shown_seconds(seconds: f64) -> String {
     crate::float::write_short_float(seconds, &mut shown);
     if shown.len() < 2 { format!("0{shown}") } else { shown }
 }
+
+#[rustfmt::skip] // A line a function.
+pub(crate) const FUNCTIONS: &[Function] = &[
+    function("make_timestamp(int4, int4, int4, int4, int4, float8)", MAKE_TIMESTAMP),
+    function("make_timestamptz(int4, int4, int4, int4, int4, float8)", MAKE_TIMESTAMPTZ),
+    function("make_interval(int4, int4, int4, int4, int4, int4, float8)", MAKE_INTERVAL),
+    function("make_date(int4, int4, int4)", MAKE_DATE),
+    function("make_time(int4, int4, float8)", MAKE_TIME),
+];

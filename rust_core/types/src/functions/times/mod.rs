@@ -3,3 +3,4 @@
 pub(crate) mod datetime;
 pub(crate) mod interval;
 pub(crate) mod make;
+pub(crate) mod periods;

@@ -8,6 +8,7 @@ use std::cell::RefCell;
 use phantom_base::{Error, Result, SqlState};
 
 use super::{invalid, jsonb, made};
+use crate::functions::definition::{Function, function, set_function};
 use crate::functions::regex::{Last, pattern_kernels};
 use crate::functions::sets::{RowsFn, Whole};
 use crate::json::path::Path;
@@ -87,8 +88,19 @@ pattern_kernels! {
     QUERY_FIRST -> JSONB = |it, last, cx| Ok(items(it, last, cx)?.into_iter().next().map_or(Datum::Null, made));
 }
 
-pub(crate) const QUERY: RowsFn = |_, arguments, cx| {
+const QUERY: RowsFn = |_, arguments, cx| {
     let items: Vec<Datum> =
         items(arguments, &mut Last::default(), cx)?.into_iter().map(made).collect();
     Ok(Whole::of(vec![Column::from_datums(TypeId::JSONB, &items)]))
 };
+
+#[rustfmt::skip] // A line a function.
+pub(crate) const FUNCTIONS: &[Function] = &[
+    function("jsonb_path_exists(jsonb, jsonpath, jsonb, bool)", EXISTS),
+    set_function("jsonb_path_query(jsonb, jsonpath, jsonb, bool)", QUERY),
+    function("jsonb_path_query_array(jsonb, jsonpath, jsonb, bool)", QUERY_ARRAY),
+    function("jsonb_path_query_first(jsonb, jsonpath, jsonb, bool)", QUERY_FIRST),
+    function("jsonb_path_match(jsonb, jsonpath, jsonb, bool)", MATCH),
+    function("jsonb_path_exists_opr(jsonb, jsonpath)", EXISTS),
+    function("jsonb_path_match_opr(jsonb, jsonpath)", MATCH),
+];

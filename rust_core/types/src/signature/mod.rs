@@ -1,0 +1,266 @@
+//! The signatures of built-in functions, aggregates and window functions.
+//!
+//! A definition (`Builtin`) names one of PostgreSQL's functions as `name(type, ..)`, and gets the
+//! rest of its `Signature` from `pg_proc`. A function that PostgreSQL lacks, or declares otherwise,
+//! has an OID and a whole declaration instead, in the syntax that `parse` describes.
+
+mod parse;
+
+use std::sync::LazyLock;
+
+use crate::oids::{FIRST_OF_INITDB, FIRST_OF_OURS};
+use crate::{Addition, TypeId, postgres};
+
+/// A procedure's volatility: what its result depends on besides its arguments.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Volatility {
+    /// Nothing: a call with constant arguments may be folded.
+    Immutable,
+    /// The statement's settings and time.
+    Stable,
+    /// Anything; it is called once for each row.
+    Volatile,
+}
+
+/// `prokind` and `proretset`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FunctionKind {
+    /// It returns one value.
+    Scalar,
+    /// It returns rows.
+    Set,
+    /// An aggregate.
+    Aggregate,
+    /// A window function.
+    Window,
+}
+
+/// The properties of an input parameter, apart from its type.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Parameter<'a> {
+    /// Its name, if it has one.
+    pub name: Option<&'a str>,
+    /// Its default, as SQL.
+    pub default: Option<&'a str>,
+    /// Whether it takes all remaining arguments.
+    pub is_variadic: bool,
+}
+
+/// A row of `pg_proc`, with the properties that the definition adds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Signature {
+    /// `oid`
+    pub oid: u32,
+    /// `proname`; empty if only the binder calls the function.
+    pub name: &'static str,
+    /// The kind of function.
+    pub kind: FunctionKind,
+    /// `proargtypes`
+    pub args: &'static [TypeId],
+    /// One parameter for each of `args`.
+    pub parameters: &'static [Parameter<'static>],
+    /// `prorettype`
+    pub ret: TypeId,
+    /// The result columns of a set-returning function. An unnamed column takes the function's name.
+    /// If there are none, the call defines them with two extra arguments each: name and type modifier.
+    pub columns: &'static [(&'static str, TypeId)],
+    /// `proisstrict`: a NULL argument gives NULL, or no rows, without a call.
+    pub strict: bool,
+    /// `provolatile`
+    pub volatility: Volatility,
+    /// The properties that `pg_proc` lacks.
+    pub properties: Properties,
+}
+
+/// The properties of a function that `pg_proc` lacks. `Builtin` has a method to set each.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[allow(clippy::struct_excessive_bools, reason = "independent columns of a table")]
+pub struct Properties {
+    /// The addition that brought the function, unless one of its types shows that.
+    pub since: Option<Addition>,
+    /// Whether it belongs to an extension, which PostgreSQL installs in the schema `public`.
+    pub is_of_extension: bool,
+    /// Whether it reads the catalog.
+    pub reads_catalog: bool,
+    /// If it needs a collation, the operation's name in the error for conflicting ones.
+    pub collated: Option<&'static str>,
+    /// The OID of its variant for collations that fold only ASCII letters.
+    pub ascii_variant: Option<u32>,
+    /// Whether a vector index can return rows in the order of its result.
+    pub is_distance: bool,
+    /// Whether `VARIADIC NULL` passes no values, instead of making the result NULL.
+    pub ignores_null_array: bool,
+}
+
+impl Properties {
+    const NONE: Self = Self {
+        since: None,
+        is_of_extension: false,
+        reads_catalog: false,
+        collated: None,
+        ascii_variant: None,
+        is_distance: false,
+        ignores_null_array: false,
+    };
+}
+
+impl Signature {
+    /// The function's schema.
+    pub fn schema(&self) -> &'static str {
+        if self.name.starts_with("_pg_") { "information_schema" } else { "pg_catalog" }
+    }
+
+    /// Whether PostgreSQL has the function without an extension.
+    pub fn is_of_postgres(&self) -> bool {
+        !(FIRST_OF_OURS..FIRST_OF_INITDB).contains(&self.oid)
+    }
+
+    /// The declared type of its VARIADIC parameter.
+    pub fn variadic(&self) -> Option<TypeId> {
+        self.args.last().copied().filter(|_| self.parameters.iter().any(|it| it.is_variadic))
+    }
+
+    /// Whether a bound call may have several values for the last parameter. For a VARIADIC
+    /// parameter of an array type, the binder builds one array instead.
+    pub fn repeats_last(&self) -> bool {
+        self.variadic().is_some_and(|ty| !ty.is_array())
+    }
+
+    /// The feature bits that a node needs to run the function.
+    pub fn additions(&self) -> u64 {
+        let columns = self.columns.iter().map(|(_, ty)| ty);
+        let result = (self.kind != FunctionKind::Set).then_some(&self.ret);
+        let types = self.args.iter().chain(columns).chain(result);
+        types.fold(self.properties.since.map_or(0, Addition::bit), |bits, ty| bits | ty.additions())
+    }
+}
+
+/// All of PostgreSQL's functions, sorted by name.
+pub(crate) static OF_POSTGRES: LazyLock<Vec<Signature>> = LazyLock::new(|| {
+    let parse = |line: &'static str| {
+        let (oid, declaration) = line.split_once(' ')?;
+        parse::declaration(oid.parse().ok()?, declaration)
+    };
+    let lines = postgres::PG_PROC.lines();
+    lines.map(|line| parse(line).unwrap_or_else(|| panic!("invalid function {line}"))).collect()
+});
+
+/// The signatures with a name, of a list that is sorted by name.
+pub(crate) fn named<'a>(sorted: &'a [Signature], name: &str) -> &'a [Signature] {
+    let rest = &sorted[sorted.partition_point(|it| it.name < name)..];
+    &rest[..rest.partition_point(|it| it.name == name)]
+}
+
+/// PostgreSQL's functions of a name, whether or not they are supported.
+pub fn postgres_overloads(name: &str) -> &'static [Signature] {
+    named(&OF_POSTGRES, name)
+}
+
+/// The definition of a built-in function, aggregate or window function.
+#[derive(Clone, Copy, Debug)]
+#[must_use]
+pub struct Builtin<B> {
+    text: &'static str,
+    oid: Option<u32>,
+    properties: Properties,
+    /// The implementation.
+    pub body: B,
+}
+
+/// Registers an implementation under a signature such as `max(int4)`.
+pub const fn builtin<B>(signature: &'static str, body: B) -> Builtin<B> {
+    Builtin { text: signature, oid: None, properties: Properties::NONE, body }
+}
+
+impl<B> Builtin<B> {
+    /// Gives the function an OID. Its signature is then a whole declaration.
+    pub const fn oid(mut self, oid: u32) -> Self {
+        self.oid = Some(oid);
+        self
+    }
+
+    /// Like `oid`, for a function of an extension.
+    pub const fn extension_oid(mut self, oid: u32) -> Self {
+        self.properties.is_of_extension = true;
+        self.oid(oid)
+    }
+
+    /// Refuses calls until all nodes have an addition.
+    pub const fn since(mut self, addition: Addition) -> Self {
+        self.properties.since = Some(addition);
+        self
+    }
+
+    /// See `Properties::reads_catalog`.
+    pub const fn reads_catalog(mut self) -> Self {
+        self.properties.reads_catalog = true;
+        self
+    }
+
+    /// See `Properties::collated`.
+    pub const fn collated(mut self, operation: &'static str) -> Self {
+        self.properties.collated = Some(operation);
+        self
+    }
+
+    /// See `Properties::ascii_variant`.
+    pub const fn ascii_variant(mut self, oid: u32) -> Self {
+        self.properties.ascii_variant = Some(oid);
+        self
+    }
+
+    /// See `Properties::is_distance`.
+    pub const fn distance(mut self) -> Self {
+        self.properties.is_distance = true;
+        self
+    }
+
+    /// See `Properties::ignores_null_array`.
+    pub const fn ignores_null_array(mut self) -> Self {
+        self.properties.ignores_null_array = true;
+        self
+    }
+
+    /// The whole signature. Call this once, because a declaration's lists are never freed.
+    pub fn resolve(&self) -> Signature {
+        let found = match self.oid {
+            Some(oid) => parse::declaration(oid, self.text),
+            None => parse::reference(self.text).and_then(|(name, types)| {
+                postgres_overloads(name).iter().find(|it| it.args == types).copied()
+            }),
+        };
+        let found = found.unwrap_or_else(|| panic!("unknown or invalid signature {}", self.text));
+        Signature { properties: self.properties, ..found }
+    }
+}
+
+/// A signature with its implementation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Implemented<B> {
+    /// The signature, whose fields can also be read directly.
+    pub signature: Signature,
+    /// The implementation.
+    pub function: B,
+}
+
+impl<B: Copy> Implemented<B> {
+    /// Resolves definitions, and sorts them by OID.
+    pub fn table(definitions: &[Builtin<B>]) -> Vec<Self> {
+        let resolve = |it: &Builtin<B>| Self { signature: it.resolve(), function: it.body };
+        let mut rows: Vec<Self> = definitions.iter().map(resolve).collect();
+        rows.sort_by_key(|row| row.oid);
+        for pair in rows.windows(2) {
+            assert_ne!(pair[0].oid, pair[1].oid, "function {} is defined twice", pair[0].name);
+        }
+        rows
+    }
+}
+
+impl<B> std::ops::Deref for Implemented<B> {
+    type Target = Signature;
+
+    #[inline]
+    fn deref(&self) -> &Signature {
+        &self.signature
+    }
+}
