@@ -28,6 +28,7 @@ from phantomdb.server.admin.reported import Reported
 from phantomdb.server.node.health import Starting
 
 REFERENCE = Path(__file__).parents[2] / "docs" / "reference"
+CORE = Path(__file__).parents[2] / "rust_core"
 NOTICE = "<!-- Generated from the code by tests/tidy/test_reference.py. Do not edit. -->"
 CLI_INTRODUCTION = """\
 Every command has `--help`. Where an option has an environment variable, the command line wins.
@@ -40,6 +41,22 @@ unknown, 130 interrupted."""
 METRICS_INTRODUCTION = """\
 Each node serves these at `/metrics`. Counters start at 0 with the process. Histogram buckets double
 from 62.5 µs to 16 s. The `patroni_` metrics have Patroni's names, so its dashboards work."""
+FUNCTIONS_INTRODUCTION = """\
+These behave as in PostgreSQL 15 or in their extension, unless [SQL](sql.md) says otherwise. They
+take named and `VARIADIC` arguments where PostgreSQL does. Its other functions fail with `0A000`.
+
+The lists omit the functions behind PostgreSQL's operators, and those that
+[manage shards](../guide/sharding.md). `current_schema`, `current_schemas`, `pg_typeof`, `mode`,
+`percentile_cont` and `percentile_disc` are supported too."""
+#: A definition's name and parameters, and the rest of its declaration if it has one.
+DEFINITION = re.compile(r'^    (?:\w*function|builtin)\("([\w.]+)\((.*?)\)(.*?)"', re.MULTILINE)
+#: The headings, by the flag in a declaration.
+FUNCTION_KINDS = {
+    "": "Scalar functions",
+    "set": "Set-returning functions",
+    "aggregate": "Aggregates",
+    "window": "Window functions",
+}
 
 
 def commands(group: click.Group, path: str) -> Iterator[tuple[str, click.Command]]:
@@ -123,7 +140,41 @@ def metrics_page() -> list[str]:
     return ["# Metrics", NOTICE, METRICS_INTRODUCTION, table(columns, sorted(rows))]
 
 
-@pytest.mark.parametrize(("name", "blocks"), [("cli.md", cli_page), ("metrics.md", metrics_page)])
+def inputs(parameters: str) -> list[str]:
+    listed = parameters.replace("pg_node_tree", "text").split(", ")
+    return [it for it in listed if it and not it.startswith("OUT ")]
+
+
+def definitions() -> Iterator[tuple[str, list[str], list[str]]]:
+    """Yield the name, the input parameters and the flags of each function that the core defines."""
+    declared = {}
+    extract = (CORE / "types" / "src" / "postgres" / "pg_proc.txt").read_text()
+    for name, parameters, rest in re.findall(r"(\w+)\((.*)\)(.*)", extract):
+        types = ", ".join(it.split(" = ")[0].split()[-1] for it in inputs(parameters))
+        declared[name, types] = parameters, rest
+    for path in CORE.glob("*/src/**/*.rs"):
+        for name, listed, own in DEFINITION.findall(path.read_text()):
+            parameters, rest = (listed, own) if own else declared[name, listed]
+            yield name, inputs(parameters), rest.split()[2:]
+
+
+def functions_page() -> list[str]:
+    overloads = {kind: defaultdict(list) for kind in FUNCTION_KINDS}
+    for name, parameters, flags in sorted(definitions()):
+        if "operator" not in flags:
+            kind = next((it for it in flags if it in FUNCTION_KINDS), "")
+            overloads[kind][name].append(f"`({', '.join(parameters)})`")
+    blocks = ["# Functions", NOTICE, FUNCTIONS_INTRODUCTION]
+    for kind, heading in FUNCTION_KINDS.items():
+        rows = [f"| `{name}` | {', '.join(lists)} |" for name, lists in overloads[kind].items()]
+        blocks += [f"## {heading}", table(["Name", "Parameters"], rows)]
+    return blocks
+
+
+PAGES = {"cli.md": cli_page, "functions.md": functions_page, "metrics.md": metrics_page}
+
+
+@pytest.mark.parametrize(("name", "blocks"), PAGES.items())
 def test_a_generated_page_is_current(name: str, blocks: Callable[[], list[str]]) -> None:
     text = re.sub(r"\|  (?=\|)", "| ", "\n\n".join(blocks())) + "\n"
     if os.environ.get("REWRITE"):
