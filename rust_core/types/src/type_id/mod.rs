@@ -620,7 +620,12 @@ fn pack_numeric(precision: i32, scale: i32) -> Result<i32> {
              {NUMERIC_SCALE_LIMIT}"
         )));
     }
-    Ok((precision << 16 | scale & 0x7ff) + HEADER)
+    Ok(numeric_modifier(precision, scale))
+}
+
+/// The modifier of `numeric(precision, scale)`, without a check of their ranges.
+pub(crate) fn numeric_modifier(precision: i32, scale: i32) -> i32 {
+    (precision << 16 | scale & 0x7ff) + HEADER
 }
 
 /// The name of `interval` with a modifier's fields and precision.

@@ -83,8 +83,8 @@ impl<'a> Writer<'a> {
         let template = self.template;
         for place in &template.places {
             match place {
-                Place::Digit(is_zero) => {
-                    if self.digit(*is_zero).is_none() {
+                Place::Digit(_) | Place::Point => {
+                    if self.digit(matches!(place, Place::Digit(true))).is_none() {
                         break;
                     }
                 }
@@ -92,6 +92,7 @@ impl<'a> Writer<'a> {
                 Place::Sign(shown) if shown.contains(self.sign) => self.out.push(self.sign),
                 Place::Group | Place::Sign(_) => self.blank(),
                 Place::Ending(is_upper) => self.ending(*is_upper),
+                Place::Currency => self.out.push(' '),
                 Place::Text(text) => self.out.push_str(text),
                 Place::Roman(_) => unreachable!("`write_roman` prints such a template"),
             }
@@ -176,6 +177,7 @@ fn write_roman(template: &Template, value: i64) -> String {
     let is_tight = template.has(&["FM"]);
     let shown = |place: &Place| match place {
         Place::Roman(is_upper) => roman(value, *is_upper, is_tight),
+        Place::Currency => " ".to_owned(),
         Place::Text(text) => text.clone(),
         Place::Group | Place::Sign(_) if !is_tight => " ".to_owned(),
         _ => String::new(),

@@ -13,8 +13,10 @@ const WORDS: [&str; 20] = [
 /// One position of a template.
 #[derive(Debug)]
 pub(super) enum Place {
-    /// `9`, `0`, `.` or `D`, which takes the number's next character. True for `0`.
+    /// `9` or `0`, which takes the number's next character. True for `0`.
     Digit(bool),
+    /// `.`, `D`
+    Point,
     /// `,`, `G`
     Group,
     /// `MI`, `PL` or `SG`, with the signs that it prints.
@@ -23,6 +25,8 @@ pub(super) enum Place {
     Ending(bool),
     /// `RN` (true), `rn`
     Roman(bool),
+    /// `L`. The symbol of the C locale is a space.
+    Currency,
     Text(String),
 }
 
@@ -139,14 +143,15 @@ impl Template {
         }
 
         self.places.push(match word {
-            "9" | "0" | "." | "D" => Place::Digit(word == "0"),
+            "9" | "0" => Place::Digit(word == "0"),
+            "." | "D" => Place::Point,
             "," | "G" => Place::Group,
             "MI" => Place::Sign("-"),
             "PL" => Place::Sign("+"),
             "SG" => Place::Sign("+-"),
             "TH" => Place::Ending(is_upper),
             "RN" => Place::Roman(is_upper),
-            "L" => Place::Text(" ".to_owned()),
+            "L" => Place::Currency,
             _ => return,
         });
     }
