@@ -1,4 +1,4 @@
-"""`to_char` has PostgreSQL's results and SQLSTATEs for drawn templates."""
+"""`to_char` and `to_number` have PostgreSQL's results and SQLSTATEs for drawn templates."""
 
 import os
 from random import Random
@@ -83,3 +83,22 @@ def test_a_drawn_template_prints_as_in_postgresql(oracle, node, kind):
             if found != wanted:
                 wrong.append(f"{drawn}: {found}, not {wanted}")
     assert not wrong, "\n".join([f"{len(wrong)} differ", *wrong[:8]])
+
+
+def test_a_drawn_template_reads_a_number_as_in_postgresql(oracle, node):
+    random, wrong, numbers = Random("to_number"), [], 0
+    with (
+        Database(oracle, "postgres").connect() as theirs,
+        Database(node.pg.port, "postgres").connect() as ours,
+    ):
+        for drawn in sorted({number_template(random) for _ in range(TEMPLATES)} | {""}):
+            noise = ["".join(random.choices("0112345 .,-+<$é", k=length)) for length in (3, 5, 9)]
+            printed = f"to_char({random.choice(FRACTIONS)}, '{drawn}')"
+            for text in (printed, *(f"'{it}'" for it in noise)):
+                query = f"SELECT to_number({text}, '{drawn}')::text"
+                wanted, found = (result(db, query) for db in (theirs, ours))
+                numbers += isinstance(wanted, list)
+                if found != wanted:
+                    wrong.append(f"{query}: {found}, not {wanted}")
+    assert not wrong, "\n".join([f"{len(wrong)} differ", *wrong[:8]])
+    assert numbers > TEMPLATES

@@ -1,14 +1,15 @@
-//! `to_char` of numbers. The rounded number's characters are dealt to the template's positions.
+//! `to_char` of numbers, and `to_number`. A number's characters are dealt to the template's positions.
 //!
 //! Odd templates give PostgreSQL's odd results: `99.` prints no point, and nothing after it.
 
-use phantom_base::{Error, Result};
+use phantom_base::{Error, Result, sqlstate};
 
 use super::amount_template::{Place, Signing, Template};
 use super::datetime::ordinal;
 use crate::functions::definition::{Function, function};
-use crate::functions::lanes::{Kind, Text};
-use crate::{Datum, EvalContext, Kernel, Numeric};
+use crate::functions::lanes::{Decimal, Kind, Text, by_row};
+use crate::type_id::numeric_modifier;
+use crate::{Addition, Datum, EvalContext, Kernel, Numeric};
 
 /// The significant digits of a float.
 const FLOAT_DIGITS: usize = 15;
@@ -275,6 +276,130 @@ const FLOAT_TO_CHAR: Kernel = Kernel::scalar(|arguments, cx| {
     Ok(write(&template, &format!("{value:.digits$}")))
 });
 
+/// Reads one number. A digit position consumes a byte even if that is no digit.
+struct Reader<'a> {
+    template: &'a Template,
+    rest: &'a [u8],
+    sign: Option<u8>,
+    /// The digits and the point that have been read.
+    number: String,
+    /// The number of digits after the point, once that has been read.
+    scale: Option<usize>,
+}
+
+impl Reader<'_> {
+    fn read(&mut self, place: &Place) {
+        match place {
+            Place::Digit(_) => self.digit(true),
+            Place::Point => self.digit(false),
+            Place::Group if !self.template.has(&["FM"]) => {
+                self.take(b",");
+            }
+            Place::Sign(signs) => match self.take(signs.as_bytes()) {
+                Some(sign) => self.sign = Some(sign),
+                None => self.skip_symbol(),
+            },
+            Place::Currency => self.skip_symbol(),
+            Place::Ending(_) if !self.template.has_point() => {
+                self.skip_symbol();
+                self.skip_symbol();
+            }
+            Place::Text(text) => text.chars().for_each(|_| self.skip_character()),
+            Place::Group | Place::Ending(_) | Place::Roman(_) => {}
+        }
+    }
+
+    /// Consumes the next byte if it is one of `wanted`.
+    fn take(&mut self, wanted: &[u8]) -> Option<u8> {
+        let (first, rest) = self.rest.split_first().filter(|(first, _)| wanted.contains(first))?;
+        self.rest = rest;
+        Some(*first)
+    }
+
+    fn skip_character(&mut self) {
+        let length = self.rest.first().map_or(0, |first| first.leading_ones().max(1));
+        self.rest = self.rest.get(length as usize..).unwrap_or_default();
+    }
+
+    /// Skips a character, unless it could be part of a number.
+    fn skip_symbol(&mut self) {
+        if self.rest.first().is_some_and(|first| !b"0123456789.,+-".contains(first)) {
+            self.skip_character();
+        }
+    }
+
+    fn has_digits(&self) -> bool {
+        self.number.len() > usize::from(self.scale.is_some())
+    }
+
+    /// Reads a digit or the point, and a sign next to it.
+    fn digit(&mut self, may_follow_sign: bool) {
+        let template = self.template;
+        self.take(b" ");
+        if may_follow_sign && self.sign.is_none() && !self.has_digits() {
+            let is_bracketed = template.signing == Signing::Brackets && self.take(b"<").is_some();
+            self.sign = if is_bracketed { Some(b'-') } else { self.take(b"+-") };
+        }
+
+        let Some(&byte) = self.rest.split_off_first() else { return };
+        let is_point = byte == b'.' && template.has_point() && self.scale.is_none();
+        let is_of_number = is_point || byte.is_ascii_digit();
+        if is_of_number {
+            // Surplus decimals are dropped, not rounded.
+            if self.scale == Some(template.fraction) {
+                return;
+            }
+            self.number.push(byte.into());
+            self.scale = if is_point { Some(0) } else { self.scale.map(|digits| digits + 1) };
+        }
+
+        // A short number's trailing sign comes before the template's position for it.
+        if self.sign.is_none() && self.has_digits() {
+            if is_of_number && template.has(&["S"]) {
+                self.sign = self.take(b"+-");
+            } else if b"+-".contains(&byte) && template.has(&["MI", "PL", "SG"]) {
+                self.sign = Some(byte);
+            }
+        }
+    }
+}
+
+fn to_number(text: &str, template: &str, cx: &EvalContext) -> Result<Option<Numeric>> {
+    if template.is_empty() {
+        return Ok(None);
+    }
+    cx.meter.afford(template.len().saturating_mul(size_of::<Place>()))?;
+    let template = &Template::parse(template)?;
+    if let Some(word) = ["EEEE", "RN"].into_iter().find(|word| template.has(&[word])) {
+        let message = format!("\"{word}\" not supported for input");
+        return Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
+    }
+
+    let mut reader =
+        Reader { template, rest: text.as_bytes(), sign: None, number: String::new(), scale: None };
+    template.places.iter().for_each(|place| reader.read(place));
+    let sign = char::from(reader.sign.unwrap_or(b' '));
+    let number = Numeric::parse(&format!("{sign}{}", reader.number.trim_end_matches('.')))?;
+
+    // Without a point in the text, the positions of the decimals may have read whole digits.
+    let scale = reader.scale.unwrap_or(0);
+    if let (Ok(precision), Ok(scale @ ..=1_000)) =
+        (i16::try_from(template.whole + scale), i16::try_from(scale))
+    {
+        number.fit(numeric_modifier(precision.into(), scale.into()))?;
+    }
+
+    if !template.has(&["V"]) {
+        return Ok(Some(number));
+    }
+    let factor = Numeric::from(10).power(&Numeric::from(-(template.shift as i64)), &cx.meter)?;
+    number.multiply_within(&factor, &cx.meter).map(Some)
+}
+
+by_row! {
+    TO_NUMBER(Text, Text) -> Option<Decimal> = |text, template; cx| to_number(text, template, cx);
+}
+
 #[rustfmt::skip] // A line a function.
 pub(crate) const FUNCTIONS: &[Function] = &[
     function("to_char(numeric, text)", NUMERIC_TO_CHAR),
@@ -282,4 +407,5 @@ pub(crate) const FUNCTIONS: &[Function] = &[
     function("to_char(int8, text)", INTEGER_TO_CHAR),
     function("to_char(float4, text)", FLOAT_TO_CHAR),
     function("to_char(float8, text)", FLOAT_TO_CHAR),
+    function("to_number(text, text)", TO_NUMBER).since(Addition::Level1),
 ];
