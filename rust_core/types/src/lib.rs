@@ -75,7 +75,9 @@ pub use sequences::{
     Notification, RowEvent, SequenceBounds, SequenceValues, SideEffects, has_used_up_values,
 };
 pub use spill::{SpillFile, SpillFiles};
-pub use type_id::{Addition, Category, FIRST_USER_OID, KEPT_SCHEMA, NO_TYPMOD, TypeId};
+pub use type_id::{
+    Addition, Category, FIRST_USER_OID, KEPT_SCHEMA, NO_TYPMOD, OperatorClass, TypeId,
+};
 pub use value::array::{Array, Dimension};
 pub use value::batch::{BATCH_ROWS, Batch, Column, Nulls, Selection, TextVector, Values};
 pub use value::datum::{Datum, ValueRef};

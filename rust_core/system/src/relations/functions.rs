@@ -6,7 +6,7 @@ use phantom_query::catalog::CatalogSnapshot;
 use phantom_query::catalog::system::rows::{Cell, Rows};
 use phantom_sql::schema::Extension;
 use phantom_types::catalog::{
-    FIRST_OF_OURS, FunctionKind, OPERATORS, Signature, Volatility, signatures,
+    FIRST_OF_OURS, FunctionKind, OPERATORS, Signature, Volatility, signature, signatures,
 };
 use phantom_types::{SCHEMAS, TypeId, support_routines};
 
@@ -31,7 +31,7 @@ pub fn pg_proc(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
     }
 
     // Drivers recognise kinds of types by the names of these.
-    for row in support_routines() {
+    for row in support_routines().filter(|row| signature(row.oid).is_none()) {
         rows.add(&[
             ("oid", row.oid.into()),
             ("proname", row.name.into()),

@@ -8,7 +8,7 @@ use phantom_types::functions::extensions::{BTREE_GIN_MARKER, PG_TRGM_MARKER};
 use phantom_types::inverted::Class;
 
 use super::types::add_ordered_classes;
-use phantom_sql::operator_classes::{OPERATOR_CLASSES, default_class_name, position};
+use phantom_sql::operator_classes::{default_class_name, position};
 
 /// The first OID of these classes. Each access method has 100: its named classes, and from 10 on
 /// one for each class of B-trees.
@@ -29,7 +29,7 @@ pub fn pg_opclass(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
             let ty = class.facts().0;
             Some((class_oid(kind, Some(class), ty), class.name(kind)?.to_owned(), ty, false))
         });
-        let defaults = OPERATOR_CLASSES.iter().filter_map(|&(_, _, _, taken)| {
+        let defaults = TypeId::operator_classes().filter_map(|(taken, _)| {
             let ty = match taken {
                 TypeId::ANYARRAY => TypeId::INT4_ARRAY,
                 TypeId::ANYRANGE => TypeId::INT4RANGE,

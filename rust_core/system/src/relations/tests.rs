@@ -91,7 +91,7 @@ fn a_key_is_a_relation_with_a_name() {
     };
     assert_eq!(
         definition(false),
-        "CREATE UNIQUE INDEX \"its key\" ON public.\"all types\" USING btree (bool)"
+        "CREATE UNIQUE INDEX \"its key\" ON public.\"all types\" USING btree (int4)"
     );
     assert!(definition(true).contains(" ON \"all types\" "));
     assert_eq!(catalog.name(oid + 1), None);

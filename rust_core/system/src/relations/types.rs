@@ -1,59 +1,38 @@
 //! `pg_type` and the catalogs of collations, operator classes and casts.
-//!
-//! `types.txt` has one line per type: its OID, whether it is passed by value, its alignment, its
-//! storage, then its functions for text and binary input and output, for modifiers, and for
-//! subscripts.
-
-use std::sync::OnceLock;
 
 use phantom_base::{Map, Result};
 use phantom_query::catalog::system::rows::Rows;
 use phantom_query::catalog::{CatalogSnapshot, Collation, POSTGRES};
 use phantom_types::catalog::{self, CASTS, CastContext, CastHow, FIRST_OF_OURS, Operator};
-use phantom_types::{Category, FIRST_USER_OID, TypeId};
+use phantom_types::postgres::{self, TypeStorage};
+use phantom_types::{Category, TypeId};
 
 use super::classes::is_text;
 use super::extensions::{add_hnsw_classes, schema_of_type};
-use phantom_sql::operator_classes::{OPERATOR_CLASSES, operator_class};
+use phantom_sql::operator_classes::operator_class;
 use phantom_sql::schema::Extension;
 
-const TEXT: &str = include_str!("types.txt");
-
-/// Functions of a type, in the order of the list.
+/// Functions of a type, in the order of `TypeStorage::functions`.
 const FUNCTIONS: [&str; 7] =
     ["typinput", "typoutput", "typreceive", "typsend", "typmodin", "typmodout", "typsubscript"];
 
 /// The properties of a type that matter only to PostgreSQL's own storage.
-pub(super) struct Facts {
-    pub by_value: bool,
-    pub alignment: &'static str,
-    pub storage: &'static str,
-    functions: [u32; FUNCTIONS.len()],
-}
-
-pub(super) fn facts(ty: TypeId) -> &'static Facts {
-    static ALL: OnceLock<Map<u32, Facts>> = OnceLock::new();
-    let all = ALL.get_or_init(|| TEXT.lines().map(read).collect());
-    // Two lines serve all enum types and their arrays, and those of `record` all composite types.
-    let like = match ty.enumeration() {
-        _ if ty.is_row() => TypeId::RECORD.0,
-        _ if ty.has_rows() => TypeId::RECORD_ARRAY.0,
-        of => of.map_or(ty.0, |of| FIRST_USER_OID + (ty.0 - of.0)),
+pub(super) fn facts(ty: TypeId) -> TypeStorage {
+    // The types of users and extensions are shown like similar built-in ones.
+    let like = match postgres::type_row(ty) {
+        None if ty.is_row() => TypeId::RECORD,
+        None if ty.has_rows() => TypeId::RECORD_ARRAY,
+        None if ty.is_array() => TypeId::TEXT_ARRAY,
+        _ => ty,
     };
-    all.get(&like).expect("a line for each type")
-}
-
-fn read(line: &'static str) -> (u32, Facts) {
-    let words: Vec<&str> = line.split(' ').collect();
-    let [oid, by_value, alignment, storage, functions @ ..] = words.as_slice() else {
-        panic!("a type is more than {line}");
-    };
-    let number = |word: &str| word.parse().expect("an OID");
-    let mut oids = [0; FUNCTIONS.len()];
-    for (oid, word) in oids.iter_mut().zip(functions) {
-        *oid = number(word);
+    match postgres::type_row(like) {
+        Some(row) => row.storage,
+        None if ty.is_enum() => postgres::ENUM_STORAGE,
+        None => {
+            let storage = if ty.has_vectors() { "e" } else { "x" };
+            TypeStorage { by_value: false, alignment: "i", storage, functions: [0; _] }
+        }
     }
-    (number(oid), Facts { by_value: *by_value == "t", alignment, storage, functions: oids })
 }
 
 pub fn pg_type(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
@@ -116,7 +95,7 @@ pub fn pg_type(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
 
 /// No range has a multirange type here.
 pub fn pg_range(_: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
-    for (ty, subtype) in TypeId::PLAIN.into_iter().filter_map(|it| Some((it, it.subtype()?))) {
+    for (ty, subtype) in TypeId::ALL.into_iter().filter_map(|it| Some((it, it.subtype()?))) {
         let function = |kind| {
             let name = format!("{}_{kind}", ty.name());
             phantom_types::support_routines().find(|it| it.name == name).map_or(0, |it| it.oid)
@@ -192,12 +171,12 @@ const FAMILIES: [(u32, &str); 4] =
     [(434, "datetime_ops"), (1970, "float_ops"), (1974, "network_ops"), (1976, "integer_ops")];
 
 pub(super) fn add_ordered_classes(rows: &mut Rows) -> Result<()> {
-    for (oid, name, family, ty) in OPERATOR_CLASSES {
+    for (ty, class) in TypeId::operator_classes() {
         rows.add(&[
-            ("oid", (*oid).into()),
-            ("opcname", (*name).into()),
-            ("opcfamily", (*family).into()),
-            ("opcintype", (*ty).into()),
+            ("oid", class.oid.into()),
+            ("opcname", class.name.into()),
+            ("opcfamily", class.family.into()),
+            ("opcintype", ty.into()),
         ])?;
     }
     add_hnsw_classes(rows)
@@ -208,16 +187,16 @@ pub fn pg_amop(_: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
     const STRATEGIES: [&str; 5] = ["<", "<=", "=", ">=", ">"];
     // PostgreSQL numbers them from here on, in an order of its own.
     let mut oid = 11_000;
-    for (_, _, family, ty) in OPERATOR_CLASSES {
+    for (ty, class) in TypeId::operator_classes() {
         for (strategy, name) in (1_i16..).zip(STRATEGIES) {
             let mut operators = catalog::operators_named(name);
-            let is_meant = |row: &&Operator| row.left == Some(*ty) && row.right == *ty;
+            let is_meant = |row: &&Operator| row.left == Some(ty) && row.right == ty;
             let Some(operator) = operators.find(is_meant) else { continue };
             rows.add(&[
                 ("oid", oid.into()),
-                ("amopfamily", (*family).into()),
-                ("amoplefttype", (*ty).into()),
-                ("amoprighttype", (*ty).into()),
+                ("amopfamily", class.family.into()),
+                ("amoplefttype", ty.into()),
+                ("amoprighttype", ty.into()),
                 ("amopstrategy", strategy.into()),
                 ("amopopr", operator.oid.into()),
             ])?;
@@ -229,47 +208,16 @@ pub fn pg_amop(_: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
 
 /// The comparison function of each operator class.
 pub fn pg_amproc(_: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
-    for (oid, (_, _, family, ty)) in (12_000..).zip(OPERATOR_CLASSES) {
-        let compares = match *ty {
-            TypeId::INT2 => 350,
-            TypeId::INT4 => 351,
-            TypeId::INT8 => 842,
-            TypeId::FLOAT4 => 354,
-            TypeId::FLOAT8 => 355,
-            TypeId::OID => 356,
-            TypeId::CHAR => 358,
-            TypeId::NAME => 359,
-            TypeId::TEXT => 360,
-            TypeId::ANYARRAY => 382,
-            TypeId::OIDVECTOR => 404,
-            TypeId::BPCHAR => 1078,
-            TypeId::DATE => 1092,
-            TypeId::TIME => 1107,
-            TypeId::TIMESTAMPTZ => 1314,
-            TypeId::INTERVAL => 1315,
-            TypeId::BOOL => 1693,
-            TypeId::NUMERIC => 1769,
-            TypeId::BYTEA => 1954,
-            TypeId::TIMESTAMP => 2045,
-            TypeId::UUID => 2960,
-            TypeId::PG_LSN => 3251,
-            TypeId::ANYENUM => 3514,
-            TypeId::JSONB => 4044,
-            TypeId::BIT => 1596,
-            TypeId::ANYRANGE => 3870,
-            TypeId::INET => 926,
-            TypeId::MACADDR => 836,
-            TypeId::VARBIT => 1672,
-            TypeId::TSVECTOR => 3622,
-            TypeId::TSQUERY => 3668,
-            _ => continue,
-        };
+    for (oid, (ty, class)) in (12_000..).zip(TypeId::operator_classes()) {
+        if class.compare == 0 {
+            continue;
+        }
         rows.add(&[
             ("oid", oid.into()),
-            ("amprocfamily", (*family).into()),
-            ("amproclefttype", (*ty).into()),
-            ("amprocrighttype", (*ty).into()),
-            ("amproc", compares.into()),
+            ("amprocfamily", class.family.into()),
+            ("amproclefttype", ty.into()),
+            ("amprocrighttype", ty.into()),
+            ("amproc", class.compare.into()),
         ])?;
     }
     Ok(())
@@ -277,9 +225,9 @@ pub fn pg_amproc(_: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
 
 pub fn pg_opfamily(_: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
     let mut families: Map<u32, &str> = Map::new();
-    for (_, name, family, ty) in OPERATOR_CLASSES {
-        if *ty != TypeId::NAME {
-            families.insert(*family, name);
+    for (ty, class) in TypeId::operator_classes() {
+        if ty != TypeId::NAME {
+            families.insert(class.family, class.name);
         }
     }
     families.extend(FAMILIES);

@@ -399,8 +399,8 @@ pub(crate) fn sort_key(ty: TypeId, bytes: &[u8]) -> std::borrow::Cow<'_, [u8]> {
             encode_column(&cut.value, &mut key);
             key.push(cut.is_after.into());
         }
-    } else if ty == TypeId::CITEXT {
-        key = phantom_text::characters::lower(&String::from_utf8_lossy(bytes)).into();
+    } else if let Some(sort_key) = crate::format::packed::forms(ty).sort_key {
+        key = sort_key(bytes);
     } else {
         return bytes.into();
     }

@@ -11,6 +11,7 @@
 //! Little endian.
 
 use super::array;
+use crate::format::packed::forms;
 use crate::{Datum, Interval, Numeric, TypeId, ValueRef};
 use crate::{json, vector};
 
@@ -132,7 +133,7 @@ pub(super) fn read_variable(ty: TypeId, bytes: &[u8]) -> Option<Datum> {
         TypeId::VECTOR => vector::forms::read_stored(bytes).map(Datum::Vector),
         _ if ty.is_row() => crate::record::checked(ty, bytes),
         _ if ty.is_range() => crate::format::read_binary(ty, crate::NO_TYPMOD, bytes, 0).ok(),
-        _ if ty.is_packed() => crate::packed::is_whole(ty, bytes).then(|| Datum::packed(ty, bytes)),
+        _ if ty.is_packed() => (forms(ty).is_valid)(bytes).then(|| Datum::packed(ty, bytes)),
         TypeId::BPCHAR => text().map(|text| Datum::Padded(text.into())),
         TypeId::JSON => text().map(|text| Datum::Json(text.into())),
         TypeId::JSONB => json::is_whole(bytes, 0).then(|| Datum::Jsonb(bytes.into())),

@@ -6,6 +6,7 @@
 use phantom_base::bytes::{Reader, Truncated};
 use phantom_base::{Error, Result, sqlstate};
 
+use super::packed::forms;
 use super::text::{read_text, validate_utf8, write_text};
 use super::{array, range};
 use crate::datetime::{
@@ -16,8 +17,7 @@ use crate::format::characters::{NAME_BYTES_MAX, fit_bpchar, fit_varchar};
 use crate::json::{self, Json};
 use crate::lexical::too_short;
 use crate::{
-    Datum, EvalContext, Interval, NO_TYPMOD, Numeric, SessionFormat, TypeId, ValueRef, packed,
-    vector,
+    Datum, EvalContext, Interval, NO_TYPMOD, Numeric, SessionFormat, TypeId, ValueRef, vector,
 };
 
 /// Appends a value's bytes as a client gets them, without a length; NULL has none.
@@ -97,33 +97,13 @@ pub fn write_binary<'a>(value: impl Into<ValueRef<'a>>, out: &mut Vec<u8>) {
         ValueRef::Lsn(value) => out.extend_from_slice(&value.to_be_bytes()),
         ValueRef::Uuid(value) => out.extend_from_slice(&value),
         ValueRef::Packed(ty, row) if ty.is_row() || ty.is_range() => out.extend_from_slice(row),
-        ValueRef::Packed(ty, value) => packed::write_binary(ty, value, out),
+        ValueRef::Packed(ty, value) => (forms(ty).write_binary)(ty, value, out),
         ValueRef::Vector(value) => vector::forms::write_binary(value, out),
         ValueRef::Array(value) => {
             array::write_binary((value, value.elements().ty().0), out, |element, out| {
                 write_binary(element, out);
             });
         }
-    }
-}
-
-fn read_packed(ty: TypeId, typmod: i32, reader: &mut Reader<'_>) -> Result<Datum> {
-    match ty {
-        TypeId::HSTORE => packed::hstore::read_binary(reader, validate_utf8),
-        TypeId::JSONPATH if reader.u8().map_err(|_| too_short())? != packed::JSONPATH_VERSION => {
-            Err(Error::new(
-                sqlstate::INVALID_BINARY_REPRESENTATION,
-                "unsupported jsonpath version number",
-            ))
-        }
-        TypeId::CITEXT | TypeId::JSONPATH => packed::read_text(
-            ty,
-            typmod,
-            validate_utf8(std::mem::replace(reader, Reader::new(&[])).rest())?,
-            &crate::Meter::default(),
-        ),
-        _ if ty.is_range() => range::pack(ty, range::read_binary(ty, reader)?),
-        _ => packed::read_binary(ty, typmod, std::mem::replace(reader, Reader::new(&[])).rest()),
     }
 }
 
@@ -181,9 +161,8 @@ pub fn read_binary(ty: TypeId, typmod: i32, bytes: &[u8], parameter: usize) -> R
         TypeId::PG_LSN => Datum::Lsn(u64::from_be_bytes(reader.array().map_err(short)?)),
         TypeId::UUID => Datum::Uuid(reader.array().map_err(short)?),
         TypeId::VECTOR => Datum::Vector(vector::forms::read_binary(&mut reader, typmod)?),
-        TypeId::HALFVEC => vector::half::read_binary(&mut reader, typmod)?,
-        TypeId::SPARSEVEC => vector::sparse::read_binary(&mut reader, typmod)?,
-        _ if ty.is_packed() => read_packed(ty, typmod, &mut reader)?,
+        _ if ty.is_range() => range::pack(ty, range::read_binary(ty, &mut reader)?)?,
+        _ if ty.is_packed() => (forms(ty).read_binary)(ty, typmod, &mut reader)?,
         TypeId::BYTEA => return Ok(Datum::Bytes(bytes.into())),
         _ if ty.is_row() => return crate::record::checked(ty, bytes).ok_or_else(too_short),
         _ if ty.is_array() => {

@@ -9,7 +9,9 @@ use phantom_base::Result;
 
 use super::{read_literal, write_text};
 use crate::context::catalog_view;
-use crate::{DateOrder, Datum, Draws, EvalContext, Meter, NO_TYPMOD, SessionFormat, TypeId};
+use crate::{
+    Category, DateOrder, Datum, Draws, EvalContext, Meter, NO_TYPMOD, SessionFormat, TypeId,
+};
 
 /// The start of a partition's bound, whose constants are shown without their types.
 const BOUND: &str = "FOR VALUES ";
@@ -17,9 +19,7 @@ const BOUND: &str = "FOR VALUES ";
 /// Whether a literal of this type may depend on the clock, on formatting settings or on the search path.
 pub fn depends_on_session(ty: TypeId) -> bool {
     let ty = ty.element().unwrap_or(ty);
-    let times =
-        [TypeId::DATE, TypeId::TIME, TypeId::TIMESTAMP, TypeId::TIMESTAMPTZ, TypeId::INTERVAL];
-    times.contains(&ty.subtype().unwrap_or(ty))
+    matches!(ty.subtype().unwrap_or(ty).category(), Category::DateTime | Category::TimeSpan)
         || ty.is_composite()
         || ty.is_registered() && !ty.is_enum() && ty != TypeId::REGCONFIG
 }

@@ -7,6 +7,7 @@ use phantom_base::{Error, Result, sqlstate};
 
 use super::array;
 use super::bytes::{parse_bytes, parse_lsn, parse_uuid, write_bytes, write_lsn, write_uuid};
+use super::packed::{TextInput, forms};
 use crate::context::catalog_view;
 use crate::datetime::{
     Today, fit_instant, read_date, read_instant, read_interval, read_time, read_timestamp,
@@ -17,9 +18,7 @@ use crate::format::characters::{fit_bpchar, fit_varchar, truncate_name};
 use crate::format::datetime::{write_date, write_instant, write_time_of_day, write_timestamp};
 use crate::json::{self, Json};
 use crate::lexical::{TO_STRING, invalid_input, is_space};
-use crate::{
-    Datum, EvalContext, FIRST_USER_OID, Numeric, SessionFormat, TypeId, ValueRef, packed, vector,
-};
+use crate::{Datum, EvalContext, FIRST_USER_OID, Numeric, SessionFormat, TypeId, ValueRef, vector};
 
 /// Appends a value's text; NULL has none.
 pub fn write_text<'a>(value: impl Into<ValueRef<'a>>, format: &SessionFormat, out: &mut String) {
@@ -47,7 +46,7 @@ pub fn write_text<'a>(value: impl Into<ValueRef<'a>>, format: &SessionFormat, ou
         ValueRef::Packed(ty, range) if ty.is_range() => {
             super::range::write_text(ty, range, format, out);
         }
-        ValueRef::Packed(ty, value) => packed::write_text(ty, value, out),
+        ValueRef::Packed(ty, value) => (forms(ty).write_text)(ty, value, out),
         ValueRef::Date(days) => write_date(days, format, out),
         ValueRef::TimestampTz(micros) => write_instant(micros, format, out),
         ValueRef::Timestamp(micros) => write_timestamp(micros, format, out),
@@ -102,7 +101,10 @@ pub fn read_literal(
         TypeId::UUID => Datum::Uuid(parse_uuid(text)?),
         TypeId::VECTOR => Datum::Vector(vector::forms::read_text(text, typmod)?),
         _ if ty.is_range() => super::range::read_text(ty, text, read_part)?,
-        _ if ty.is_packed() => packed::read_text(ty, typmod, text, &cx.meter)?,
+        _ if ty.is_packed() => (forms(ty).read_text)(
+            text,
+            &TextInput { ty, typmod, meter: &cx.meter, today: today() },
+        )?,
         TypeId::DATE => Datum::Date(read_date(text, today())?),
         TypeId::TIMESTAMPTZ => {
             Datum::TimestampTz(fit_instant(read_instant(text, today())?, typmod))

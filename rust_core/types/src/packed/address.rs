@@ -197,14 +197,14 @@ impl Address {
     }
 }
 
-pub(super) fn write_mac(bytes: &[u8], out: &mut String) {
+pub(crate) fn write_mac(bytes: &[u8], out: &mut String) {
     for (at, byte) in bytes.iter().enumerate() {
         write!(out, "{}{byte:02x}", if at == 0 { "" } else { ":" }).expect(TO_STRING);
     }
 }
 
 /// Reads six octets between colons or hyphens, or twelve digits in one, two or three groups.
-pub(super) fn read_mac(text: &str) -> Result<Vec<u8>> {
+pub(crate) fn read_mac(text: &str) -> Result<Vec<u8>> {
     let separator = text.chars().find(|c| ":-.".contains(*c)).unwrap_or(':');
     let groups: Vec<&str> = text.trim().split(separator).collect();
     let is_hex = |group: &&str| !group.is_empty() && group.bytes().all(|it| it.is_ascii_hexdigit());

@@ -25,7 +25,7 @@ pub(crate) fn groups(packed: &[u8]) -> &[u8] {
     &packed[..packed.len() - 1]
 }
 
-pub(super) fn is_whole(packed: &[u8]) -> bool {
+pub(crate) fn is_whole(packed: &[u8]) -> bool {
     packed.split_last().is_some_and(|(last, groups)| {
         let least = if groups.is_empty() { 7 } else { 1 };
         (least..=7).contains(last) && groups.iter().all(|group| *group >= GROUP)
@@ -80,7 +80,7 @@ pub(crate) fn fit(packed: &[u8], (ty, typmod): (TypeId, i32), is_explicit: bool)
 }
 
 /// Reads binary digits, which may follow a `b`, or hexadecimal ones behind an `x`.
-pub(super) fn read_text(text: &str) -> Result<Vec<u8>> {
+pub(crate) fn read_text(text: &str) -> Result<Vec<u8>> {
     let (digits, width, name) = match text.strip_prefix(['x', 'X']) {
         Some(digits) => (digits, 4, "hexadecimal"),
         None => (text.strip_prefix(['b', 'B']).unwrap_or(text), 1, "binary"),
@@ -94,7 +94,7 @@ pub(super) fn read_text(text: &str) -> Result<Vec<u8>> {
 }
 
 /// Appends the number of bits, and the bits in bytes.
-pub(super) fn write_binary(packed: &[u8], out: &mut Vec<u8>) {
+pub(crate) fn write_binary(packed: &[u8], out: &mut Vec<u8>) {
     out.extend((len(packed) as u32).to_be_bytes());
     let start = out.len();
     out.resize(start + len(packed).div_ceil(8), 0);
@@ -103,7 +103,7 @@ pub(super) fn write_binary(packed: &[u8], out: &mut Vec<u8>) {
     }
 }
 
-pub(super) fn read_binary(bytes: &[u8]) -> Result<Vec<u8>> {
+pub(crate) fn read_binary(bytes: &[u8]) -> Result<Vec<u8>> {
     let (count, bytes) = bytes.split_first_chunk().ok_or_else(too_short)?;
     let count = u32::from_be_bytes(*count) as usize;
     if count.div_ceil(8) != bytes.len() {

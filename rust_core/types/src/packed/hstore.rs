@@ -26,7 +26,7 @@ pub(crate) fn unpack(bytes: &[u8]) -> impl ExactSizeIterator<Item = (&str, Optio
     })
 }
 
-pub(super) fn is_whole(bytes: &[u8]) -> bool {
+pub(crate) fn is_whole(bytes: &[u8]) -> bool {
     json::is_whole(bytes, 0) && Json::new(bytes).kind() == "object"
 }
 
@@ -34,7 +34,7 @@ pub(crate) fn null_key() -> Error {
     Error::new(sqlstate::NULL_VALUE_NOT_ALLOWED, "null value not allowed for hstore key")
 }
 
-pub(super) fn write_text(bytes: &[u8], out: &mut String) {
+pub(crate) fn write_text(bytes: &[u8], out: &mut String) {
     let quoted = |text: &str| format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\\\""));
     for (at, (key, value)) in unpack(bytes).enumerate() {
         out.extend([
@@ -46,7 +46,7 @@ pub(super) fn write_text(bytes: &[u8], out: &mut String) {
     }
 }
 
-pub(super) fn write_binary(bytes: &[u8], out: &mut Vec<u8>) {
+pub(crate) fn write_binary(bytes: &[u8], out: &mut Vec<u8>) {
     out.extend((unpack(bytes).len() as u32).to_be_bytes());
     for text in unpack(bytes).flat_map(|(key, value)| [Some(key), value]) {
         out.extend(text.map_or(-1, |it| it.len() as i32).to_be_bytes());
@@ -70,7 +70,7 @@ pub(crate) fn read_binary(
 }
 
 /// Reads `key => value, ..`.
-pub(super) fn read_text(text: &str) -> Result<Datum> {
+pub(crate) fn read_text(text: &str) -> Result<Datum> {
     let (mut rest, mut pairs) = (text.trim_start_matches(is_space), Vec::new());
     while !rest.is_empty() {
         pairs.push(read_pair(&mut rest).ok_or_else(|| {

@@ -40,6 +40,14 @@ pub struct TypeStorage {
     pub functions: [u32; 7],
 }
 
+/// The storage of every enumerated type.
+pub const ENUM_STORAGE: TypeStorage = TypeStorage {
+    by_value: true,
+    alignment: "i",
+    storage: "p",
+    functions: [3506, 3507, 3532, 3533, 0, 0, 0],
+};
+
 /// A row of `pg_operator`.
 #[derive(Clone, Copy, Debug)]
 pub struct Operator {

@@ -6,14 +6,19 @@
 
 mod additions;
 mod arrays;
+mod builtin;
 pub(crate) mod interval;
+mod record;
 
 use std::fmt;
 
 use phantom_base::{Error, Result, sqlstate};
 
 pub use additions::Addition;
+pub(crate) use builtin::builtin_types;
 use interval::{interval_fields, interval_typmod, pack_interval};
+pub use record::OperatorClass;
+use record::Record;
 
 /// The first OID of user-defined objects, as in PostgreSQL.
 pub const FIRST_USER_OID: u32 = 16_384;
@@ -22,6 +27,9 @@ pub const FIRST_USER_OID: u32 = 16_384;
 const COMPOSITE_BITS: u32 = 3 << 29;
 /// Of those, the bit that is set in the OID of a domain.
 const DOMAIN_BIT: u32 = 1 << 30;
+
+/// See `TypeId::shown_oid`.
+const SHOWN_OFFSET: u32 = 6_000;
 
 /// The modifier of a type without one.
 pub const NO_TYPMOD: i32 = -1;
@@ -42,7 +50,7 @@ pub(crate) const VECTOR_DIMENSIONS_MAX: usize = 16_000;
 pub(crate) const SPARSE_DIMENSIONS_MAX: usize = 1_000_000_000;
 const FRACTION_DIGITS_MAX: i32 = 6;
 
-/// A type, by its OID in `pg_type`. Values have only the types listed here and user-defined ones.
+/// A type, by its OID in `pg_type`. Values have only the types listed in `builtin` and user-defined ones.
 /// A user's type has an even OID, and its array type the next one. High bits tell its kind.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct TypeId(pub u32);
@@ -105,257 +113,32 @@ impl Category {
     }
 }
 
-struct Facts {
-    name: &'static str,
-    sql_name: &'static str,
-    length: i16,
-    category: Category,
-    preferred: bool,
-}
-
 impl TypeId {
-    /// `boolean`
-    pub const BOOL: Self = Self(16);
-    /// `bytea`
-    pub const BYTEA: Self = Self(17);
-    /// `"char"`, one byte; not `character`.
-    pub const CHAR: Self = Self(18);
-    /// `name`: what `current_database()` returns.
-    pub const NAME: Self = Self(19);
-    /// `bigint`
-    pub const INT8: Self = Self(20);
-    /// `smallint`
-    pub const INT2: Self = Self(21);
-    /// `integer`
-    pub const INT4: Self = Self(23);
-    /// `regproc`: a function, by its OID.
-    pub const REGPROC: Self = Self(24);
-    /// `text`
-    pub const TEXT: Self = Self(25);
-    /// `oid`
-    pub const OID: Self = Self(26);
-    /// `json`: the text as it was written.
-    pub const JSON: Self = Self(114);
-    /// `real`
-    pub const FLOAT4: Self = Self(700);
-    /// `double precision`
-    pub const FLOAT8: Self = Self(701);
-    /// A literal whose type nothing has decided yet.
-    pub const UNKNOWN: Self = Self(705);
-    /// `character(n)`, padded with spaces.
-    pub const BPCHAR: Self = Self(1042);
-    /// `character varying`
-    pub const VARCHAR: Self = Self(1043);
-    /// `date`
-    pub const DATE: Self = Self(1082);
-    /// `time without time zone`
-    pub const TIME: Self = Self(1083);
-    /// `timestamp without time zone`
-    pub const TIMESTAMP: Self = Self(1114);
-    /// `timestamp with time zone`
-    pub const TIMESTAMPTZ: Self = Self(1184);
-    /// `interval`
-    pub const INTERVAL: Self = Self(1186);
-    /// `numeric`
-    pub const NUMERIC: Self = Self(1700);
-    /// `regprocedure`: a function with its argument types, by its OID.
-    pub const REGPROCEDURE: Self = Self(2202);
-    /// `regclass`: a relation, by its OID.
-    pub const REGCLASS: Self = Self(2205);
-    /// `regtype`: a type, by its OID.
-    pub const REGTYPE: Self = Self(2206);
-    /// `uuid`
-    pub const UUID: Self = Self(2950);
-    /// `pg_lsn`: a log position.
-    pub const PG_LSN: Self = Self(3220);
-    /// `jsonb`
-    pub const JSONB: Self = Self(3802);
-    /// `regnamespace`: a schema, by its OID.
-    pub const REGNAMESPACE: Self = Self(4089);
-    /// `regrole`: a role, by its OID.
-    pub const REGROLE: Self = Self(4096);
-    /// `vector`, of pgvector. It has no fixed OID in PostgreSQL, so clients look it up by name.
-    pub const VECTOR: Self = Self(9400);
-    /// `halfvec`, of pgvector.
-    pub const HALFVEC: Self = Self(9402);
-    /// `sparsevec`, of pgvector.
-    pub const SPARSEVEC: Self = Self(9404);
-    /// `void`: the result of a function that is called for its side effects. Its value is an empty
-    /// text.
-    pub const VOID: Self = Self(2278);
     /// `record`: a row value without a named type. No column has it, so it is not among `ALL`.
     pub const RECORD: Self = Self(2249);
     /// `record[]`
     pub const RECORD_ARRAY: Self = Self(2287);
-    /// `"any"`: an argument of any type (`concat`). No value has it.
-    pub const ANY: Self = Self(2276);
 
-    /// `anyarray`. This and the next five are the polymorphic types.
-    pub const ANYARRAY: Self = Self(2277);
-    /// `anyelement`
-    pub const ANYELEMENT: Self = Self(2283);
-    /// `anynonarray`
-    pub const ANYNONARRAY: Self = Self(2776);
-    /// `anyenum`
-    pub const ANYENUM: Self = Self(3500);
-    /// `anycompatible`
-    pub const ANYCOMPATIBLE: Self = Self(5077);
-    /// `anycompatiblearray`
-    pub const ANYCOMPATIBLEARRAY: Self = Self(5078);
-
-    /// The pseudo-types that stand for other types. No value has one of these.
-    pub const PSEUDO: [Self; 8] = [
-        Self::ANY,
-        Self::ANYARRAY,
-        Self::ANYELEMENT,
-        Self::ANYNONARRAY,
-        Self::ANYENUM,
-        Self::ANYRANGE,
-        Self::ANYCOMPATIBLE,
-        Self::ANYCOMPATIBLEARRAY,
-    ];
-
-    /// All types that values have.
-    pub const ALL: [Self; Self::PLAIN.len() + Self::ARRAYS.len()] = {
-        let mut all = [Self::BOOL; Self::PLAIN.len() + Self::ARRAYS.len()];
-        let mut at = 0;
-        while at < all.len() {
-            let is_plain = at < Self::PLAIN.len();
-            all[at] = if is_plain { Self::PLAIN[at] } else { Self::ARRAYS[at - Self::PLAIN.len()] };
-            at += 1;
-        }
-        all
-    };
-
-    /// All value types except arrays.
-    pub const PLAIN: [Self; 51] = [
-        Self::BOOL,
-        Self::BYTEA,
-        Self::CHAR,
-        Self::NAME,
-        Self::INT8,
-        Self::INT2,
-        Self::INT4,
-        Self::TEXT,
-        Self::OID,
-        Self::FLOAT4,
-        Self::FLOAT8,
-        Self::UNKNOWN,
-        Self::BPCHAR,
-        Self::VARCHAR,
-        Self::DATE,
-        Self::TIME,
-        Self::TIMESTAMP,
-        Self::TIMESTAMPTZ,
-        Self::INTERVAL,
-        Self::NUMERIC,
-        Self::UUID,
-        Self::JSON,
-        Self::JSONB,
-        Self::REGPROC,
-        Self::REGCLASS,
-        Self::REGTYPE,
-        Self::REGNAMESPACE,
-        Self::REGROLE,
-        Self::VOID,
-        Self::PG_LSN,
-        Self::VECTOR,
-        Self::REGPROCEDURE,
-        Self::HALFVEC,
-        Self::SPARSEVEC,
-        Self::TSVECTOR,
-        Self::TSQUERY,
-        Self::REGCONFIG,
-        Self::INET,
-        Self::CIDR,
-        Self::MACADDR,
-        Self::BIT,
-        Self::VARBIT,
-        Self::JSONPATH,
-        Self::CITEXT,
-        Self::HSTORE,
-        Self::INT4RANGE,
-        Self::NUMRANGE,
-        Self::TSRANGE,
-        Self::TSTZRANGE,
-        Self::DATERANGE,
-        Self::INT8RANGE,
-    ];
-
-    const fn facts(self) -> Option<Facts> {
-        use Category::{
-            Array, Boolean, DateTime, Enum, Internal, Numeric, Pseudo, String, TimeSpan, Unknown,
-            User,
-        };
-        let (name, sql_name, length, category, preferred) = match self {
-            Self::BOOL => ("bool", "boolean", 1, Boolean, true),
-            Self::BYTEA => ("bytea", "bytea", -1, User, false),
-            Self::CHAR => ("char", "\"char\"", 1, Internal, false),
-            Self::NAME => ("name", "name", 64, String, false),
-            Self::INT8 => ("int8", "bigint", 8, Numeric, false),
-            Self::INT2 => ("int2", "smallint", 2, Numeric, false),
-            Self::INT4 => ("int4", "integer", 4, Numeric, false),
-            Self::TEXT => ("text", "text", -1, String, true),
-            Self::OID => ("oid", "oid", 4, Numeric, true),
-            Self::FLOAT4 => ("float4", "real", 4, Numeric, false),
-            Self::FLOAT8 => ("float8", "double precision", 8, Numeric, true),
-            Self::UNKNOWN => ("unknown", "unknown", -2, Unknown, false),
-            Self::BPCHAR => ("bpchar", "character", -1, String, false),
-            Self::VARCHAR => ("varchar", "character varying", -1, String, false),
-            Self::DATE => ("date", "date", 4, DateTime, false),
-            Self::TIME => ("time", "time without time zone", 8, DateTime, false),
-            Self::TIMESTAMP => ("timestamp", "timestamp without time zone", 8, DateTime, false),
-            Self::TIMESTAMPTZ => ("timestamptz", "timestamp with time zone", 8, DateTime, true),
-            Self::INTERVAL => ("interval", "interval", 16, TimeSpan, true),
-            Self::NUMERIC => ("numeric", "numeric", -1, Numeric, false),
-            Self::UUID => ("uuid", "uuid", 16, User, false),
-            Self::PG_LSN => ("pg_lsn", "pg_lsn", 8, User, false),
-            // It is preferred so that `vector_dims('[1]')` is not ambiguous among the three.
-            Self::VECTOR => ("vector", "vector", -1, User, true),
-            Self::HALFVEC => ("halfvec", "halfvec", -1, User, false),
-            Self::SPARSEVEC => ("sparsevec", "sparsevec", -1, User, false),
-            Self::JSON => ("json", "json", -1, User, false),
-            Self::JSONB => ("jsonb", "jsonb", -1, User, false),
-            Self::REGPROC => ("regproc", "regproc", 4, Numeric, false),
-            Self::REGPROCEDURE => ("regprocedure", "regprocedure", 4, Numeric, false),
-            Self::REGCLASS => ("regclass", "regclass", 4, Numeric, false),
-            Self::REGTYPE => ("regtype", "regtype", 4, Numeric, false),
-            Self::REGNAMESPACE => ("regnamespace", "regnamespace", 4, Numeric, false),
-            Self::REGROLE => ("regrole", "regrole", 4, Numeric, false),
-            Self::VOID => ("void", "void", 4, Pseudo, false),
-            Self::ANY => ("any", "\"any\"", 4, Pseudo, false),
-            Self::ANYARRAY => ("anyarray", "anyarray", -1, Pseudo, false),
-            Self::ANYELEMENT => ("anyelement", "anyelement", 4, Pseudo, false),
-            Self::ANYNONARRAY => ("anynonarray", "anynonarray", 4, Pseudo, false),
-            Self::ANYENUM => ("anyenum", "anyenum", 4, Pseudo, false),
-            Self::ANYCOMPATIBLE => ("anycompatible", "anycompatible", 4, Pseudo, false),
-            Self::ANYCOMPATIBLEARRAY => {
-                ("anycompatiblearray", "anycompatiblearray", -1, Pseudo, false)
-            }
-            // The names of user-defined types are in the catalog: see `CatalogView::type_name`.
-            _ if self.is_domain() => return None,
-            _ if self.is_row() => ("record", "record", -1, Category::Composite, false),
-            _ if self.is_enum() => ("enum", "enum", 4, Enum, false),
-            _ => match arrays::names(self) {
-                Some((name, sql_name)) => (name, sql_name, -1, Array, false),
-                None => return self.facts_of_addition(),
-            },
-        };
-        Some(Facts { name, sql_name, length, category, preferred })
+    fn known(self) -> &'static Record {
+        self.record().unwrap_or_else(|| panic!("type {} is not one of ours", self.0))
     }
 
-    fn known(self) -> Facts {
-        self.facts().unwrap_or_else(|| panic!("type {} is not one of ours", self.0))
+    /// The OID that clients see. Drivers take any below 10,000 for one of PostgreSQL's own types, but descriptors
+    /// store such numbers for vectors.
+    pub fn shown_oid(self) -> u32 {
+        if self.has_vectors() { self.0 + SHOWN_OFFSET } else { self.0 }
     }
 
-    /// Whether this is a pseudo-type that stands for other types, so that no value has it.
-    pub fn is_pseudo(self) -> bool {
-        self.category() == Category::Pseudo && self != Self::VOID
+    /// The inverse of `shown_oid`. A stored OID stays as it is.
+    pub fn of_shown(oid: u32) -> Self {
+        Some(Self(oid.wrapping_sub(SHOWN_OFFSET)))
+            .filter(|it| it.has_vectors())
+            .unwrap_or(Self(oid))
     }
 
     /// The type with this OID, if it is one of ours.
     pub fn from_oid(oid: u32) -> Option<Self> {
-        Some(Self::of_shown(oid)).filter(|ty| ty.facts().is_some())
+        Some(Self::of_shown(oid)).filter(|ty| ty.record().is_some())
     }
 
     /// The type with this `typname` (`int4`, not `integer`; the parser has mapped the latter).
@@ -425,26 +208,12 @@ impl TypeId {
 
     /// Whether the type is the preferred one of its category.
     pub fn is_preferred(self) -> bool {
-        self.known().preferred
+        self.known().is_preferred
     }
 
     /// Whether values of the type are text.
     pub fn is_text(self) -> bool {
         matches!(self, Self::TEXT | Self::VARCHAR | Self::NAME | Self::UNKNOWN | Self::VOID)
-    }
-
-    /// Whether values are numbers that print as names: OID alias types and enums.
-    pub fn is_registered(self) -> bool {
-        matches!(
-            self,
-            Self::REGPROC
-                | Self::REGPROCEDURE
-                | Self::REGCLASS
-                | Self::REGTYPE
-                | Self::REGNAMESPACE
-                | Self::REGROLE
-                | Self::REGCONFIG
-        ) || self.is_enum()
     }
 
     /// Whether it is an enumerated type.
@@ -487,23 +256,19 @@ impl TypeId {
         matches!(self, Self::INT2 | Self::INT4 | Self::INT8)
     }
 
-    /// Whether the type accepts type modifiers.
-    pub fn has_modifiers(self) -> bool {
-        matches!(
-            self.element().unwrap_or(self),
-            Self::NUMERIC
-                | Self::VARCHAR
-                | Self::BPCHAR
-                | Self::TIME
-                | Self::TIMESTAMP
-                | Self::TIMESTAMPTZ
-                | Self::INTERVAL
-                | Self::VECTOR
-                | Self::HALFVEC
-                | Self::SPARSEVEC
-                | Self::BIT
-                | Self::VARBIT
-        )
+    /// Whether this is `bit` or `bit varying`.
+    pub fn is_bits(self) -> bool {
+        matches!(self, Self::BIT | Self::VARBIT)
+    }
+
+    /// Whether this is `inet` or `cidr`.
+    pub fn is_ip_address(self) -> bool {
+        matches!(self, Self::INET | Self::CIDR)
+    }
+
+    /// Whether its modifier is the number of decimals of a second.
+    fn has_precision(self) -> bool {
+        self.has_modifiers() && self.category() == Category::DateTime
     }
 
     /// Whether this is `real` or `double precision`.
@@ -533,9 +298,7 @@ impl TypeId {
             },
             Self::VARCHAR if typmod > HEADER => format!("character varying({})", typmod - HEADER),
             Self::BPCHAR if typmod > HEADER => format!("character({})", typmod - HEADER),
-            Self::TIMESTAMPTZ => format!("timestamp({typmod}) with time zone"),
-            Self::TIMESTAMP => format!("timestamp({typmod}) without time zone"),
-            Self::TIME => format!("time({typmod}) without time zone"),
+            _ if self.has_precision() => self.sql_name().replacen(' ', &format!("({typmod}) "), 1),
             Self::INTERVAL => format_interval(typmod),
             _ if self.has_vectors() || self.is_bits() => format!("{}({typmod})", self.sql_name()),
             _ => self.sql_name().to_owned(),
@@ -561,18 +324,13 @@ impl TypeId {
             }
             (_, &[dimensions]) if self.has_vectors() => pack_dimensions(self, dimensions),
             (Self::BPCHAR, &[length]) => pack_length(length, "char", LENGTH_MAX),
-            (Self::TIMESTAMPTZ | Self::TIMESTAMP | Self::TIME, &[digits]) if digits < 0 => {
-                let (name, zone) = match self {
-                    Self::TIMESTAMPTZ => ("TIMESTAMP", " WITH TIME ZONE"),
-                    Self::TIMESTAMP => ("TIMESTAMP", ""),
-                    _ => ("TIME", ""),
-                };
-                Err(invalid(format!("{name}({digits}){zone} precision must not be negative")))
+            (_, &[digits]) if self.has_precision() && digits < 0 => {
+                let name = self.sql_name().replacen(' ', &format!("({digits}) "), 1);
+                let name = name.trim_end_matches(" without time zone").to_ascii_uppercase();
+                Err(invalid(format!("{name} precision must not be negative")))
             }
             // PostgreSQL warns and uses 6. This code cannot emit a warning.
-            (Self::TIMESTAMPTZ | Self::TIMESTAMP | Self::TIME, &[digits]) => {
-                Ok(digits.min(FRACTION_DIGITS_MAX))
-            }
+            (_, &[digits]) if self.has_precision() => Ok(digits.min(FRACTION_DIGITS_MAX)),
             (Self::INTERVAL, &[fields]) => Ok(pack_interval(fields, None)),
             (Self::INTERVAL, &[_, digits]) if digits < 0 => {
                 Err(invalid(format!("INTERVAL({digits}) precision must not be negative")))
@@ -591,8 +349,8 @@ impl TypeId {
 
 impl fmt::Debug for TypeId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.facts() {
-            Some(facts) if self.0 < FIRST_USER_OID => f.write_str(facts.name),
+        match self.record() {
+            Some(record) if self.0 < FIRST_USER_OID => f.write_str(record.name),
             _ => write!(f, "type {}", self.0),
         }
     }

@@ -6,7 +6,7 @@
 
 use phantom_base::sync::Arc;
 use phantom_query::bound::{Expr, ExprKind, Pure, PureOp};
-use phantom_types::{KEPT_ROUTINES, KEPT_ZONE, SessionFormat, TimeZone, TypeId};
+use phantom_types::{KEPT_ROUTINES, KEPT_ZONE, SessionFormat, TimeZone};
 
 use crate::bind::Binder;
 use crate::routine::Callee;
@@ -65,14 +65,9 @@ fn has_default_formats(format: &SessionFormat) -> bool {
         }
 }
 
-/// Whether a body has a value that is, or may contain, a `timestamptz`.
+/// Whether a body has a value that is, or may contain, a time with a time zone.
 fn handles_instants(pure: &Pure) -> bool {
-    let has_instant = |expr: &Expr| {
-        expr.any(&mut |it| {
-            let ty = it.ty.element().unwrap_or(it.ty);
-            ty == TypeId::TIMESTAMPTZ || ty == TypeId::TSTZRANGE || ty.has_rows()
-        })
-    };
+    let has_instant = |expr: &Expr| expr.any(&mut |it| it.ty.is_zoned() || it.ty.has_rows());
     pure.code.iter().any(|op| match op {
         PureOp::Set { value, .. }
         | PureOp::Branch { condition: value, .. }

@@ -51,9 +51,6 @@ pub const ROLES: [(u32, &str); 13] = [
     (6182, "pg_write_all_data"),
 ];
 
-/// The types of PostgreSQL 15 that are absent here, which `regtype` still names. The first name of an OID is printed.
-const ABSENT_TYPES: &str = include_str!("absent_types.txt");
-
 /// Whether this is the name of a temporary schema.
 pub fn is_temporary(schema: &str) -> bool {
     schema.strip_prefix(TEMPORARY).is_some_and(|rest| rest.starts_with('_'))
@@ -345,10 +342,8 @@ impl CatalogView {
             return self.relation_name(oid);
         }
         let ty = TypeId::from_oid(oid).or(Some(TypeId(oid)).filter(|ty| ty.is_domain()));
-        ty.and_then(|ty| self.type_name(ty, -1)).or_else(|| {
-            let absent = numbered(ABSENT_TYPES).find(|(_, known)| *known == oid);
-            absent.map(|(name, _)| name.replace('~', " "))
-        })
+        ty.and_then(|ty| self.type_name(ty, -1))
+            .or_else(|| crate::postgres::type_row(TypeId(oid)).map(|row| row.sql_name.to_owned()))
     }
 
     /// The current role; `None` for a superuser.
@@ -625,13 +620,7 @@ pub(crate) fn write((ty, oid): (TypeId, u32), catalog_view: &CatalogView, out: &
 
 /// The names and OIDs of the support functions, such as the input functions of types.
 pub fn support_functions() -> impl Iterator<Item = (&'static str, u32)> {
-    routines::support_entries().map(|(name, oid, _)| (name, oid))
-}
-
-/// The entries of a list of `name=oid`, in which `~` stands for a blank.
-fn numbered(list: &'static str) -> impl Iterator<Item = (&'static str, u32)> {
-    let all = list.split_whitespace().filter_map(|word| word.split_once('='));
-    all.filter_map(|(name, oid)| Some((name, oid.parse().ok()?)))
+    routines::SUPPORT.iter().map(|row| (row.name, row.oid))
 }
 
 /// The OID of a support function.
@@ -641,9 +630,10 @@ pub(crate) fn support(name: &str) -> Option<u32> {
 
 /// The OID of a PostgreSQL type that is not supported here.
 fn absent_type(name: &str) -> Option<u32> {
-    let name = name.trim().to_ascii_lowercase().replace(' ', "~");
+    let name = name.trim().to_ascii_lowercase();
     let name = name.strip_prefix("pg_catalog.").unwrap_or(&name);
-    numbered(ABSENT_TYPES).find(|(known, _)| *known == name).map(|(_, oid)| oid)
+    let mut rows = crate::postgres::TYPES.iter();
+    rows.find(|row| row.name == name || row.sql_name == name).map(|row| row.ty.0)
 }
 
 /// A function's name, qualified if it is overloaded.

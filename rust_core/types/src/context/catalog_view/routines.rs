@@ -1,14 +1,29 @@
 //! Functions with their argument types, which `regprocedure` reads and prints: `lower(text)`.
 
-use phantom_base::{Error, Result, sqlstate};
+use std::sync::LazyLock;
+
+use phantom_base::{Error, Result, Set, sqlstate};
 
 use super::CatalogView;
 use super::read::{qualified, read};
-use crate::TypeId;
 use crate::quoting::quoted;
+use crate::signature::{OF_POSTGRES, Signature};
+use crate::{TypeId, postgres};
 
-/// The support functions, such as the I/O functions of types: `name=oid:result,argument..`, sorted by name.
-const SUPPORT: &str = include_str!("support.txt");
+/// The functions that other catalogs refer to: those of the supported types and access methods.
+pub(super) static SUPPORT: LazyLock<Vec<&Signature>> = LazyLock::new(|| {
+    let types = postgres::TYPES.iter().filter(|row| TypeId::from_oid(row.ty.0).is_some());
+    let of_types: Set<u32> = types
+        .flat_map(|row| row.storage.functions)
+        .chain(postgres::ENUM_STORAGE.functions)
+        .collect();
+    let is_support = |row: &&Signature| {
+        of_types.contains(&row.oid)
+            || ["bthandler", "heap_tableam_handler"].contains(&row.name)
+            || ["range_canonical", "range_subdiff"].iter().any(|end| row.name.ends_with(end))
+    };
+    OF_POSTGRES.iter().filter(is_support).collect()
+});
 
 /// A function or an aggregate. Its types are OIDs, because support functions take types that are absent here.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -33,22 +48,9 @@ impl Routine {
     }
 }
 
-/// The name, the OID and the list of types of each support function.
-pub(super) fn support_entries() -> impl Iterator<Item = (&'static str, u32, &'static str)> {
-    SUPPORT.split_whitespace().filter_map(|word| {
-        let (name, rest) = word.split_once('=')?;
-        let (oid, types) = rest.split_once(':')?;
-        Some((name, oid.parse().ok()?, types))
-    })
-}
-
 /// The support functions, such as the input functions of types.
 pub fn support_routines() -> impl Iterator<Item = Routine> {
-    support_entries().filter_map(|(name, oid, types)| {
-        let mut types = types.split(',').filter_map(|ty| ty.parse().ok());
-        let result = types.next()?;
-        Some(Routine { oid, schema: "pg_catalog", name, arguments: types.collect(), result })
-    })
+    SUPPORT.iter().map(|row| Routine::new(row.oid, row.name, row.args, row.ret))
 }
 
 impl CatalogView {

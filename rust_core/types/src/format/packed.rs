@@ -1,0 +1,171 @@
+//! The text, binary and key forms of packed types. A type's record names its `Forms`.
+
+use phantom_base::bytes::Reader;
+use phantom_base::{Error, Result, sqlstate};
+use phantom_text::characters::lower;
+use phantom_text::query::{self, Query};
+use phantom_text::vector::{self as lexemes, Vector};
+
+use super::text::validate_utf8;
+use crate::datetime::Today;
+use crate::json::path::Path;
+use crate::lexical::too_short;
+use crate::packed::address::{self, Address};
+use crate::packed::{bits, hstore, query_of};
+use crate::type_id::builtin_types;
+use crate::vector::half;
+use crate::vector::sparse::{self, Sparse};
+use crate::{Datum, Meter, TypeId, vector};
+
+/// Converts the packed bytes of a type's values. Both readers apply the type modifier.
+pub(crate) struct Forms {
+    /// Whether stored bytes are a value. The other functions may assume that.
+    pub is_valid: fn(&[u8]) -> bool,
+    pub read_text: fn(&str, &TextInput<'_>) -> Result<Datum>,
+    pub write_text: fn(TypeId, &[u8], &mut String),
+    pub read_binary: fn(TypeId, i32, &mut Reader<'_>) -> Result<Datum>,
+    pub write_binary: fn(TypeId, &[u8], &mut Vec<u8>),
+    /// `None` if the packed bytes compare like the values.
+    pub sort_key: Option<SortKey>,
+}
+
+/// Computes the bytes by which a value is compared, hashed and indexed.
+type SortKey = fn(&[u8]) -> Vec<u8>;
+
+/// The context in which a text is read.
+pub(crate) struct TextInput<'a> {
+    pub ty: TypeId,
+    pub typmod: i32,
+    pub meter: &'a Meter,
+    pub today: Today<'a>,
+}
+
+macro_rules! derive_forms {
+    ($($ty:ident = $oid:literal $(, $array:ident = $array_oid:literal)?:
+       $name:literal, $sql_name:literal, $record:expr $(, forms $forms:path)?;)+) => {
+        /// The forms of a packed type other than a range or a row.
+        pub(crate) fn forms(ty: TypeId) -> &'static Forms {
+            match ty {
+                $($(TypeId::$ty => &$forms,)?)+
+                _ => panic!("type {ty} has no packed forms"),
+            }
+        }
+    };
+}
+
+builtin_types!(derive_forms);
+
+fn take_rest<'a>(reader: &mut Reader<'a>) -> &'a [u8] {
+    std::mem::replace(reader, Reader::new(&[])).rest()
+}
+
+/// The version of `jsonpath` in its binary form.
+const JSONPATH_VERSION: u8 = 1;
+
+fn read_path(text: &str) -> Result<Datum> {
+    Ok(Datum::packed(TypeId::JSONPATH, Path::parse(text)?.to_string().into_bytes()))
+}
+
+const JSONPATH: Forms = Forms {
+    is_valid: |bytes| str::from_utf8(bytes).is_ok(),
+    read_text: |text, _| read_path(text),
+    write_text: |_, bytes, out| out.push_str(&String::from_utf8_lossy(bytes)),
+    read_binary: |_, _, reader| {
+        if reader.u8().map_err(|_| too_short())? != JSONPATH_VERSION {
+            let message = "unsupported jsonpath version number";
+            return Err(Error::new(sqlstate::INVALID_BINARY_REPRESENTATION, message));
+        }
+        read_path(validate_utf8(take_rest(reader))?)
+    },
+    write_binary: |_, bytes, out| out.extend([JSONPATH_VERSION].iter().chain(bytes)),
+    sort_key: None,
+};
+
+const CITEXT: Forms = Forms {
+    is_valid: |bytes| str::from_utf8(bytes).is_ok(),
+    read_text: |text, input| Ok(Datum::packed(input.ty, text.as_bytes())),
+    write_text: |_, bytes, out| out.push_str(&String::from_utf8_lossy(bytes)),
+    read_binary: |ty, _, reader| {
+        Ok(Datum::packed(ty, validate_utf8(take_rest(reader))?.as_bytes()))
+    },
+    write_binary: |_, bytes, out| out.extend_from_slice(bytes),
+    sort_key: Some(|bytes| lower(&String::from_utf8_lossy(bytes)).into()),
+};
+
+const HSTORE: Forms = Forms {
+    is_valid: hstore::is_whole,
+    read_text: |text, _| hstore::read_text(text),
+    write_text: |_, bytes, out| hstore::write_text(bytes, out),
+    read_binary: |_, _, reader| hstore::read_binary(reader, validate_utf8),
+    write_binary: |_, bytes, out| hstore::write_binary(bytes, out),
+    sort_key: None,
+};
+
+const HALFVEC: Forms = Forms {
+    is_valid: half::is_whole,
+    read_text: |text, input| half::read_text(text, input.typmod),
+    write_text: |_, bytes, out| vector::forms::write_text(&half::unpack(bytes), out),
+    read_binary: |_, typmod, reader| half::read_binary(reader, typmod),
+    write_binary: |_, bytes, out| half::write_binary(bytes, out),
+    sort_key: None,
+};
+
+const SPARSEVEC: Forms = Forms {
+    is_valid: sparse::is_whole,
+    read_text: |text, input| sparse::read_text(text, input.typmod),
+    write_text: |_, bytes, out| Sparse::unpack(bytes).write_text(out),
+    read_binary: |_, typmod, reader| sparse::read_binary(reader, typmod),
+    write_binary: |_, bytes, out| Sparse::unpack(bytes).write_binary(out),
+    sort_key: None,
+};
+
+const TSVECTOR: Forms = Forms {
+    is_valid: |bytes| Vector::is_whole(bytes),
+    read_text: |text, input| Ok(Datum::packed(input.ty, lexemes::read_text(text, input.meter)?)),
+    write_text: |_, bytes, out| Vector::new(bytes).write_text(out),
+    read_binary: |ty, _, reader| Ok(Datum::packed(ty, lexemes::read_binary(take_rest(reader))?)),
+    write_binary: |_, bytes, out| Vector::new(bytes).write_binary(out),
+    sort_key: None,
+};
+
+const TSQUERY: Forms = Forms {
+    is_valid: |bytes| Query::unpack(bytes).is_ok(),
+    read_text: |text, input| Ok(Datum::packed(input.ty, query::read_text(text, input.meter)?)),
+    write_text: |_, bytes, out| query_of(bytes).write_text(out),
+    read_binary: |ty, _, reader| Ok(Datum::packed(ty, Query::unpack(take_rest(reader))?.pack()?)),
+    write_binary: |_, bytes, out| out.extend_from_slice(bytes),
+    sort_key: None,
+};
+
+const ADDRESS: Forms = Forms {
+    is_valid: |bytes| Address::unpack(bytes).is_some(),
+    read_text: |text, input| Ok(Address::read_text(input.ty, text)?.pack(input.ty)),
+    write_text: |ty, bytes, out| out.push_str(&Address::of(bytes).text(ty == TypeId::CIDR)),
+    read_binary: |ty, _, reader| Ok(Address::read_binary(ty, take_rest(reader))?.pack(ty)),
+    write_binary: |ty, bytes, out| Address::of(bytes).write_binary(ty, out),
+    sort_key: None,
+};
+
+const MACADDR: Forms = Forms {
+    is_valid: |bytes| bytes.len() == address::MAC_BYTES,
+    read_text: |text, input| Ok(Datum::packed(input.ty, address::read_mac(text)?)),
+    write_text: |_, bytes, out| address::write_mac(bytes, out),
+    read_binary: |ty, _, reader| {
+        Ok(Datum::packed(ty, reader.take(address::MAC_BYTES).map_err(|_| too_short())?))
+    },
+    write_binary: |_, bytes, out| out.extend_from_slice(bytes),
+    sort_key: None,
+};
+
+const BITS: Forms = Forms {
+    is_valid: bits::is_whole,
+    read_text: |text, input| bits::fit(&bits::read_text(text)?, (input.ty, input.typmod), false),
+    write_text: |_, bytes, out| {
+        out.extend(bits::unpack(bytes).map(|bit| if bit { '1' } else { '0' }));
+    },
+    read_binary: |ty, typmod, reader| {
+        bits::fit(&bits::read_binary(take_rest(reader))?, (ty, typmod), false)
+    },
+    write_binary: |_, bytes, out| bits::write_binary(bytes, out),
+    sort_key: None,
+};
