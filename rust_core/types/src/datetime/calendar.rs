@@ -7,7 +7,7 @@ pub(crate) const DATE_NEGATIVE_INFINITY: i32 = i32::MIN;
 pub(crate) const INSTANT_INFINITY: i64 = i64::MAX;
 pub(crate) const INSTANT_NEGATIVE_INFINITY: i64 = i64::MIN;
 
-pub(super) const MICROS_PER_SECOND: i64 = 1_000_000;
+pub(crate) const MICROS_PER_SECOND: i64 = 1_000_000;
 pub(crate) const MICROS_PER_DAY: i64 = 86_400 * MICROS_PER_SECOND;
 /// 2000-01-01 as a Julian day.
 pub(super) const EPOCH_JULIAN_DAY: i64 = 2_451_545;

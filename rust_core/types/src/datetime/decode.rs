@@ -23,6 +23,13 @@ pub(super) struct Decoded {
     pub special: Option<Special>,
 }
 
+/// The result of parsing a time of day.
+pub(super) struct DecodedTime {
+    pub civil: Civil,
+    pub place: Place,
+    pub has_date: bool,
+}
+
 /// A keyword that replaces the whole date. Other fields are parsed but ignored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Special {
@@ -95,8 +102,8 @@ pub(super) fn decode_fields(text: &str, today: Today<'_>) -> Result<Decoded, (Fa
     decoder.finish().map_err(nameless)
 }
 
-/// Parses a time of day. An optional leading date and an optional zone do not affect the result.
-pub(super) fn decode_time(text: &str, today: Today<'_>) -> Result<Civil, (Fault, String)> {
+/// Parses a time of day, with an optional leading date and an optional zone.
+pub(super) fn decode_time(text: &str, today: Today<'_>) -> Result<DecodedTime, (Fault, String)> {
     let nameless = |fault| (fault, String::new());
     let fields = cut(text).ok_or_else(|| nameless(Fault::Format))?;
     let shape = |at: usize| fields.get(at).map(|(shape, _)| *shape);
@@ -242,16 +249,17 @@ impl<'a> Decoder<'a> {
         if is_date { Err(Fault::Format) } else { self.word(word) }
     }
 
-    fn finish_time(mut self) -> Step<Civil> {
+    fn finish_time(mut self) -> Step<DecodedTime> {
         self.check_date()?;
         self.apply_half_of_day()?;
         self.check_time()?;
         // A named zone's UTC offset depends on the date.
-        let needs_date = matches!(self.place, Place::Zone(_)) && !self.has(known::DATE);
+        let has_date = self.has(known::DATE);
+        let needs_date = !has_date && matches!(&self.place, Place::Zone(zone) if !zone.is_fixed());
         if !self.has(known::TIME) || needs_date {
             return Err(Fault::Format);
         }
-        Ok(self.civil)
+        Ok(DecodedTime { civil: self.civil, place: self.place, has_date })
     }
 
     fn word(&mut self, word: &str) -> Step<u32> {

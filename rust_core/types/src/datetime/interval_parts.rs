@@ -10,6 +10,7 @@ use crate::Numeric;
 
 const INTERVAL: &str = "interval";
 const TIME: &str = "time without time zone";
+const ZONED_TIME: &str = "time with time zone";
 const MICROS_PER_MINUTE: i64 = 60 * MICROS_PER_SECOND;
 const MICROS_PER_HOUR: i64 = 60 * MICROS_PER_MINUTE;
 /// Quarters of a day in a year of 365.25 days.
@@ -71,26 +72,35 @@ pub(crate) fn interval_part(name: &str, interval: Interval) -> Result<Option<f64
     Ok(interval_part_of(name, interval)?.float())
 }
 
-fn time_part_of(name: &str, micros: i64) -> Result<Part> {
-    let (unit, name) = unit_of(name, TIME)?;
-    match unit {
-        Unit::Epoch => Ok(Part::Scaled(micros, 6)),
-        Unit::Other => Err(unrecognized(&name, TIME)),
-        _ => clock_part(unit, micros).ok_or_else(|| unsupported(&name, TIME)),
+/// A field of a time of day, which may have an offset in seconds east of Greenwich.
+fn time_part_of(name: &str, micros: i64, offset_s: Option<i64>) -> Result<Part> {
+    let ty = if offset_s.is_some() { ZONED_TIME } else { TIME };
+    let (unit, name) = unit_of(name, ty)?;
+    match (unit, offset_s) {
+        (Unit::Epoch, _) => Ok(Part::Scaled(micros - offset_s.unwrap_or(0) * MICROS_PER_SECOND, 6)),
+        (Unit::Zone, Some(seconds)) => Ok(Part::Whole(seconds)),
+        (Unit::ZoneHour, Some(seconds)) => Ok(Part::Whole(seconds / 3600)),
+        (Unit::ZoneMinute, Some(seconds)) => Ok(Part::Whole(seconds / 60 % 60)),
+        (Unit::Other, _) => Err(unrecognized(&name, ty)),
+        _ => clock_part(unit, micros).ok_or_else(|| unsupported(&name, ty)),
     }
 }
 
 /// `extract(unit from time)`
-pub(crate) fn time_part_numeric(name: &str, micros: i64) -> Result<Option<Numeric>> {
-    time_part_of(name, micros)?.numeric()
+pub(crate) fn time_part_numeric(
+    name: &str,
+    micros: i64,
+    offset_s: Option<i64>,
+) -> Result<Option<Numeric>> {
+    time_part_of(name, micros, offset_s)?.numeric()
 }
 
 /// `date_part(unit, time)`
-pub(crate) fn time_part(name: &str, micros: i64) -> Result<Option<f64>> {
+pub(crate) fn time_part(name: &str, micros: i64, offset_s: Option<i64>) -> Result<Option<f64>> {
     if name.eq_ignore_ascii_case("epoch") {
-        return Ok(Some(micros as f64 / 1_000_000.0));
+        return Ok(Some(micros as f64 / 1_000_000.0 - offset_s.unwrap_or(0) as f64));
     }
-    Ok(time_part_of(name, micros)?.float())
+    Ok(time_part_of(name, micros, offset_s)?.float())
 }
 
 /// `date_trunc(unit, interval)`

@@ -19,8 +19,8 @@ mod zone;
 
 pub(crate) use calendar::{
     Civil, DATE_INFINITY, DATE_NEGATIVE_INFINITY, INSTANT_INFINITY, INSTANT_NEGATIVE_INFINITY,
-    MICROS_PER_DAY, civil_of_instant, date_in_range, days_of_civil, days_of_month,
-    instant_in_range, instant_of_civil, instant_of_local, iso_day_of_week,
+    MICROS_PER_DAY, MICROS_PER_SECOND, civil_of_instant, date_in_range, days_of_civil,
+    days_of_month, instant_in_range, instant_of_civil, instant_of_local, iso_day_of_week,
 };
 pub use interval::Interval;
 pub(crate) use interval::out_of_range as interval_out_of_range;
@@ -29,7 +29,8 @@ pub(crate) use interval_parts::{
 };
 pub(crate) use interval_text::{read_interval, write_interval};
 pub(crate) use parse::{
-    Today, instant_in, local_in, read_date, read_instant, read_time, read_timestamp, zone_offset,
+    Today, instant_in, local_in, read_date, read_instant, read_time, read_timestamp,
+    read_zoned_time, zone_offset,
 };
 pub(crate) use parts::{
     date_part_as_timestamp, date_part_numeric, instant_part, instant_part_numeric, truncate,

@@ -10,7 +10,7 @@ use super::calendar::{
     MICROS_PER_SECOND, UNIX_EPOCH_DAYS, civil_of_instant, date_in_range, instant_in_range,
     instant_of_civil, instant_of_local, julian_in_range,
 };
-use super::decode::{Decoded, Special, decode, decode_time};
+use super::decode::{Decoded, DecodedTime, Special, decode, decode_time};
 use crate::{DateOrder, TimeZone};
 
 /// The context for parsing dates: the current time, and the settings that resolve ambiguity.
@@ -149,8 +149,25 @@ pub(crate) fn read_timestamp(text: &str, today: Today<'_>) -> Result<i64> {
 
 /// Reads a time of day, in microseconds since midnight. Fails with 22007, 22008, 22009 or 22023.
 pub(crate) fn read_time(text: &str, today: Today<'_>) -> Result<i64> {
-    let civil = decode_time(text, today).map_err(|fault| refuse(fault, text, "time"))?;
-    Ok(civil.time_micros())
+    let decoded = decode_time(text, today).map_err(|fault| refuse(fault, text, "time"))?;
+    Ok(decoded.civil.time_micros())
+}
+
+/// Like `read_time`, and also returns the seconds east of Greenwich. A zone's offset is that on the
+/// date in the text, or else today's.
+pub(crate) fn read_zoned_time(text: &str, today: Today<'_>) -> Result<(i64, i32)> {
+    let DecodedTime { mut civil, place, has_date } =
+        decode_time(text, today).map_err(|fault| refuse(fault, text, "time with time zone"))?;
+    if let Place::Offset(seconds) = place {
+        return Ok((civil.time_micros(), seconds));
+    }
+    if !has_date {
+        let (Civil { year, month, day, .. }, _) = today.civil();
+        civil = Civil { year, month, day, ..civil };
+    }
+    let both = instant_of_civil(&civil, 0).zip(place.instant(&civil, today.zone));
+    let (local, instant) = both.ok_or_else(|| out_of_range("date", text))?;
+    Ok((civil.time_micros(), ((local - instant) / MICROS_PER_SECOND) as i32))
 }
 
 /// The local time of an instant in a zone (`instant AT TIME ZONE name`). Fails with 22023.

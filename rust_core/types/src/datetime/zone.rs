@@ -116,6 +116,14 @@ impl TimeZone {
         }
     }
 
+    /// Whether its offset has never changed.
+    pub(crate) fn is_fixed(&self) -> bool {
+        match &self.rules {
+            Rules::Fixed { .. } => true,
+            Rules::Named(rules) => rules.following(jiff::Timestamp::MIN).next().is_none(),
+        }
+    }
+
     /// The name that `SHOW TimeZone` prints.
     pub fn name(&self) -> &str {
         &self.name

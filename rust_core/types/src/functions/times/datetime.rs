@@ -257,7 +257,7 @@ fn instant_here(local: i64, format: &SessionFormat) -> Result<i64> {
         .ok_or_else(|| overflow("timestamp out of range"))
 }
 
-fn offset_by(zone: Interval, micros: i64, sign: i64) -> Result<i64> {
+pub(crate) fn offset_by(zone: Interval, micros: i64, sign: i64) -> Result<i64> {
     if !is_finite_instant(micros) {
         return Ok(micros);
     }

@@ -11,7 +11,7 @@ use crate::datetime::{
 use crate::functions::definition::{Function, function};
 use crate::functions::division_by_zero;
 use crate::functions::lanes::{
-    Bool, Date, Float8, Int4, Kind, Span, Text, Time, Timestamp, TimestampTz, by_row,
+    Bool, Date, Decimal, Float8, Int4, Kind, Span, Text, Time, Timestamp, TimestampTz, by_row,
 };
 use crate::{Datum, Interval, Kernel, TimeZone};
 
@@ -93,14 +93,11 @@ const INTERVAL_PART: Kernel = Kernel::scalar(|arguments, _| {
     let part = interval_part(Text::of(&arguments[0]), Span::of(&arguments[1]))?;
     Ok(part.map_or(Datum::Null, Datum::Float8))
 });
-const EXTRACT_TIME: Kernel = Kernel::scalar(|arguments, _| {
-    let part = time_part_numeric(Text::of(&arguments[0]), Time::of(&arguments[1]))?;
-    Ok(part.map_or(Datum::Null, Datum::Numeric))
-});
-const TIME_PART: Kernel = Kernel::scalar(|arguments, _| {
-    let part = time_part(Text::of(&arguments[0]), Time::of(&arguments[1]))?;
-    Ok(part.map_or(Datum::Null, Datum::Float8))
-});
+
+by_row! {
+    EXTRACT_TIME(Text, Time) -> Option<Decimal> = |unit, time| time_part_numeric(unit, time, None);
+    TIME_PART(Text, Time) -> Option<Float8> = |unit, time| time_part(unit, time, None);
+}
 
 const TIMESTAMP_BIN: Kernel = Kernel::scalar(|arguments, _| {
     let (micros, origin) = (Timestamp::of(&arguments[1]), Timestamp::of(&arguments[2]));
@@ -112,7 +109,7 @@ const TIMESTAMPTZ_BIN: Kernel = Kernel::scalar(|arguments, _| {
 });
 
 /// Adds microseconds to a time of day, wrapping around at midnight.
-fn on_clock(time: i64, micros: i64) -> i64 {
+pub(crate) fn on_clock(time: i64, micros: i64) -> i64 {
     (time + micros % MICROS_PER_DAY).rem_euclid(MICROS_PER_DAY)
 }
 

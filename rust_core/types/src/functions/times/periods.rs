@@ -5,7 +5,7 @@ use crate::functions::definition::{Function, sql_function};
 
 /// Periods overlap if one starts inside the other, or both start together. If an end is NULL, the
 /// other end counts as the start, and only the first of these cases can be decided.
-const ENDS: &str = "CASE
+pub(crate) const ENDS: &str = "CASE
     WHEN least($3, $4) < least($1, $2) AND least($1, $2) < greatest($3, $4) THEN true
     WHEN least($1, $2) < least($3, $4) AND least($3, $4) < greatest($1, $2) THEN true
     WHEN num_nulls($1, $2, $3, $4) = 0 THEN least($1, $2) = least($3, $4)
