@@ -13,7 +13,7 @@ OIDS = range(4001)
 #: The types that we have, and those that it leaves open.
 NUMBERS = (16, 20, 21, 23, 26, 700, 701, 1700)
 TEXTS = (17, 18, 19, 25, 705, 1042, 1043, 2950, 3220)
-TIMES = (1082, 1083, 1114, 1184, 1186)
+TIMES = (1082, 1083, 1114, 1184, 1186, 1266)
 JSON = (114, 3802)
 ADDRESSES = (650, 829, 869)
 BITS = (1560, 1562)
@@ -27,7 +27,7 @@ VECTORS = (22, 30)
 ARRAYS = (
     *(199, 1000, 1001, 1002, 1003, 1005, 1007, 1008, 1009, 1014, 1015, 1016, 1021, 1022),
     *(1028, 1115, 1182, 1183, 1185, 1187, 1231, 2207, 2210, 2211, 2951, 3221, 3807),
-    *(651, 1040, 1041, 1561, 1563, 3643, 3645, 3735),
+    *(651, 1040, 1041, 1270, 1561, 1563, 3643, 3645, 3735),
     *(oid + 1 for oid in RANGES),
 )
 #: The type `void`, which accepts any input.
@@ -74,7 +74,7 @@ def test_every_type_number_is_answered(node: NodeProcess, form: int) -> None:
 
 def test_a_type_that_is_absent_is_named(node: NodeProcess) -> None:
     with Frontend.connect(node.pg.port) as db:
-        for oid, name in [(142, "xml"), (1266, "time with time zone"), (600, "point")]:
+        for oid, name in [(142, "xml"), (791, "money[]"), (600, "point")]:
             db.send(script(oid, b"1", TEXT))
             assert db.answer().error["M"] == f"type {name} is not supported"
 

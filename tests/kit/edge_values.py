@@ -30,6 +30,7 @@ SCALARS = {
     "uuid": ["00000000-0000-0000-0000-000000000000", "ffffffff-ffff-ffff-ffff-ffffffffffff"],
     "date": [*_DATES, "5874897-12-31"],
     "time": ["00:00", "12:30:00.000001", "24:00"],
+    "timetz": ["00:00+15:59:59", "12:30:00.000001+00", "24:00-15:59:59"],
     "timestamp": _MOMENTS,
     "timestamptz": _MOMENTS,
     "interval": [

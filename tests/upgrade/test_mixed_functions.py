@@ -23,6 +23,10 @@ NEWER = [
     "SELECT concat(VARIADIC ARRAY[k]) FROM mixed_shards",
     "SELECT joined(ARRAY[name]) FROM mixed",
     "CREATE INDEX ON mixed (num_nulls(VARIADIC ARRAY[k]))",
+    "SELECT to_number(name, 'L9') FROM mixed WHERE k = 1",
+    "SELECT max(make_time(k, 0, 0)::timetz) OVER () FROM mixed",
+    "ALTER TABLE mixed ADD opens timetz[]",
+    "CREATE DOMAIN opening AS timetz",
 ]
 #: These bind to calls that older nodes know.
 OLDER = [

@@ -140,6 +140,12 @@ fn row(ty: TypeId) -> BoxedStrategy<Datum> {
         TypeId::HALFVEC => [-1e4..1e4_f32, -1.0..1.0]
             .prop_map(|it| phantom_types::vector::half::computed(&it).unwrap())
             .boxed(),
+        TypeId::TIMETZ => (0..86_400_000_000_i64, -50_000..50_000_i32)
+            .prop_map(move |(micros, west)| {
+                let bytes = [micros.to_be_bytes().as_slice(), &west.to_be_bytes()].concat();
+                phantom_types::format::read_binary(ty, -1, &bytes, 1).unwrap()
+            })
+            .boxed(),
         TypeId::INET => any::<u32>()
             .prop_map(move |it| {
                 let bytes = [[2, 32, 0, 4], it.to_be_bytes()].concat();

@@ -1,14 +1,18 @@
-//! Dates and instants as text, in the four styles.
+//! Dates and instants as text, in the four styles, and the forms of `timetz`.
 
 use std::fmt::Write as _;
 
+use phantom_base::{Error, Result, sqlstate};
+
+use super::packed::Forms;
 use crate::datetime::LocalOffset;
 use crate::datetime::{
     Civil, DATE_INFINITY, DATE_NEGATIVE_INFINITY, INSTANT_INFINITY, INSTANT_NEGATIVE_INFINITY,
-    MICROS_PER_DAY, civil_of_instant, iso_day_of_week,
+    MICROS_PER_DAY, MICROS_PER_SECOND, civil_of_instant, fit_instant, iso_day_of_week,
+    read_zoned_time,
 };
-use crate::lexical::TO_STRING;
-use crate::{DateOrder, DateOutput, SessionFormat};
+use crate::lexical::{TO_STRING, too_short};
+use crate::{DateOrder, DateOutput, Datum, SessionFormat, TypeId};
 
 const MONTHS: [&str; 12] =
     ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"];
@@ -157,3 +161,83 @@ fn write_abbreviation(offset: Option<&LocalOffset>, out: &mut String) {
         out.extend(offset.abbreviation.chars().take(ABBREVIATION_MAX));
     }
 }
+
+/// A `timetz`. It is packed as its microseconds in UTC and its seconds west of Greenwich, which is
+/// PostgreSQL's order. Both are big endian, with the sign bit inverted.
+#[derive(Clone, Copy)]
+pub(crate) struct ZonedTime {
+    /// Microseconds since local midnight.
+    pub micros: i64,
+    /// Seconds east of Greenwich.
+    pub offset_s: i64,
+}
+
+impl ZonedTime {
+    /// The largest offset that the text and binary forms allow.
+    const OFFSET_MAX_S: i64 = 16 * 3600 - 1;
+
+    /// Fails with 22008 or 22009 if a field is out of range.
+    pub fn new(micros: i64, offset_s: i64) -> Result<Self> {
+        if !(0..=MICROS_PER_DAY).contains(&micros) {
+            return Err(Error::new(sqlstate::DATETIME_FIELD_OVERFLOW, "time out of range"));
+        }
+        if offset_s.abs() > Self::OFFSET_MAX_S {
+            let message = "time zone displacement out of range";
+            return Err(Error::new(sqlstate::INVALID_TIME_ZONE_DISPLACEMENT_VALUE, message));
+        }
+        Ok(Self { micros, offset_s })
+    }
+
+    /// Microseconds since midnight in UTC. They may lie outside the day.
+    pub fn utc_micros(self) -> i64 {
+        self.micros - self.offset_s * MICROS_PER_SECOND
+    }
+
+    /// Rounds to the precision `typmod`.
+    pub fn fit(self, typmod: i32) -> Self {
+        Self { micros: fit_instant(self.micros, typmod), ..self }
+    }
+
+    pub fn pack(self) -> Datum {
+        let utc = (self.utc_micros() ^ i64::MIN).to_be_bytes();
+        let west = (-self.offset_s as i32 ^ i32::MIN).to_be_bytes();
+        Datum::packed(TypeId::TIMETZ, [utc.as_slice(), &west].concat())
+    }
+
+    fn unpack(bytes: &[u8]) -> Option<Self> {
+        let (utc, west) = bytes.split_first_chunk()?;
+        let utc = i64::from_be_bytes(*utc) ^ i64::MIN;
+        let offset_s = -i64::from(i32::from_be_bytes(west.try_into().ok()?) ^ i32::MIN);
+        Self::new(utc.checked_add(offset_s * MICROS_PER_SECOND)?, offset_s).ok()
+    }
+
+    /// The value of bytes that are known to be valid.
+    pub fn of(bytes: &[u8]) -> Self {
+        Self::unpack(bytes).expect("the bytes were checked when they were read")
+    }
+}
+
+pub(super) const TIMETZ: Forms = Forms {
+    is_valid: |bytes| ZonedTime::unpack(bytes).is_some(),
+    read_text: |text, input| {
+        let (micros, offset_s) = read_zoned_time(text, input.today)?;
+        Ok(ZonedTime::new(micros, offset_s.into())?.fit(input.typmod).pack())
+    },
+    write_text: |_, bytes, out| {
+        let time = ZonedTime::of(bytes);
+        write_time_of_day(time.micros, out);
+        write_offset(time.offset_s as i32, out);
+    },
+    read_binary: |_, typmod, reader| {
+        // PostgreSQL checks the time before it reads the offset.
+        let time = ZonedTime::new(reader.i64_be().map_err(|_| too_short())?, 0)?;
+        let west = reader.i32_be().map_err(|_| too_short())?;
+        Ok(ZonedTime::new(time.micros, -i64::from(west))?.fit(typmod).pack())
+    },
+    write_binary: |_, bytes, out| {
+        let time = ZonedTime::of(bytes);
+        out.extend(time.micros.to_be_bytes());
+        out.extend((-time.offset_s as i32).to_be_bytes());
+    },
+    sort_key: None,
+};

@@ -38,6 +38,7 @@ pub mod sets;
 pub(crate) mod tables;
 pub(crate) mod text;
 pub(crate) mod times;
+mod timetz;
 pub(crate) mod unicode;
 pub(crate) mod vectors;
 
@@ -97,6 +98,7 @@ pub(crate) const MODULES: &[&[definition::Function]] = &[
     times::interval::FUNCTIONS,
     times::make::FUNCTIONS,
     times::periods::FUNCTIONS,
+    timetz::FUNCTIONS,
     unicode::FUNCTIONS,
     vectors::FUNCTIONS,
 ];

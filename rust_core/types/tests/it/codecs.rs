@@ -313,6 +313,7 @@ fn packed(ty: TypeId) -> BoxedStrategy<Datum> {
         TypeId::TSQUERY => "!?[ab](:A)?( (&|<->) [ab]){0,2}",
         TypeId::INET => "1[01][.]0[.][01][.]1(/[12]?[0-9])?|[a-f]::[01](/[1-9])?",
         TypeId::CIDR => "1[01][.][01]/(16|24)|[a-f]::/(16|64)",
+        TypeId::TIMETZ => "[02][0-3]:00:00([.]5)?[+-]0[0-2]",
         TypeId::MACADDR => "[0f]{12}",
         TypeId::CITEXT => "[aAbB]{0,3}",
         TypeId::HSTORE => "([ab]=>(NULL|x),){0,3}",

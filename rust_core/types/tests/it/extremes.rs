@@ -356,6 +356,7 @@ fn packed(ty: TypeId) -> Vec<Datum> {
         TypeId::TSVECTOR => &["", "a b", "a:1,16383A b:16383"],
         TypeId::TSQUERY => &["", "!a", "a:* <16384> !b <16384> (a | b)"],
         TypeId::INET | TypeId::CIDR => &["0.0.0.0/0", "255.255.255.255", "::/0", "ffff::ffff"],
+        TypeId::TIMETZ => &["00:00+15:59:59", "23:59:59.999999+00", "24:00-15:59:59"],
         TypeId::MACADDR => &["000000000000", "ffffffffffff"],
         TypeId::CITEXT => &["", "A", "\u{130}a"],
         TypeId::HSTORE => &["", "a=>NULL", "\"\"=>1, f1=>t"],

@@ -48,6 +48,7 @@ const SAMPLES: &[(TypeId, &[&str])] = &[
     (TypeId::TSQUERY, &["!a:*B & ('b c' <2> d | e <-> f)"]),
     (TypeId::INET, &["10.1.2.3/8", "2001:db8::1.2.3.4/64"]),
     (TypeId::CIDR, &["10.1/16", "0x0a01"]),
+    (TypeId::TIMETZ, &["04:05:06.789-08:30", "2003-04-12 04:05 America/New_York", "04:05 PM MSK"]),
     (TypeId::MACADDR, &["08:00:2b:01:02:03", "0800.2b01.0203"]),
     (TypeId::VARBIT, &["b101100111", "x1f"]),
     (TypeId::PG_LSN, &["16/B374D848"]),

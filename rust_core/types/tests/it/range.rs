@@ -88,6 +88,7 @@ fn use_everywhere(value: &Datum, ty: TypeId, other: &Datum, cx: &EvalContext) {
                     _ => Datum::Timestamp(INSTANT_END - 1),
                 },
                 TypeId::TIME => Datum::Time(DAY),
+                TypeId::TIMETZ => read_text(*of, NO_TYPMOD, "24:00-15:59", cx).unwrap(),
                 TypeId::INTERVAL => {
                     Datum::Interval(Interval { months: -1, days: 1, micros: -DAY / 2 })
                 }
