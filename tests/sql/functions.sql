@@ -140,7 +140,7 @@ SELECT now() = now(), now() = current_timestamp, now() > timestamptz '2020-01-01
 
 SELECT current_timestamp IS NULL, current_timestamp(0) IS NULL, now() IS NULL, statement_timestamp() IS NULL
 
-SELECT current_time
+SELECT current_time = now()::timetz, current_time(0) = now()::timetz(0)
 
 SELECT localtimestamp <= now()
 

@@ -72,3 +72,7 @@ ALTER TABLE openings ALTER rounded TYPE timetz(3)
 SELECT format_type(atttypid, atttypmod), attlen FROM pg_attribute WHERE attrelid = 'openings'::regclass AND attnum > 0 ORDER BY attnum
 
 SELECT typname, typlen, typcategory, typarray, typinput::text, typmodout::text, typalign FROM pg_type WHERE oid IN ('timetz'::regtype, 'time with time zone[]'::regtype) ORDER BY oid
+
+CREATE INDEX ON openings ((t::text))
+
+SELECT current_time, current_time(2) LIMIT 0

@@ -436,6 +436,16 @@ impl Binder<'_> {
                 let now = call_by_name(self, "now", Vec::new(), function.location)?;
                 self.coerce(now, ty, function.typmod, Context::Explicit, function.location)?
             }
+            Op::SvfopCurrentTime | Op::SvfopCurrentTimeN => {
+                let now = call_by_name(self, "now", Vec::new(), function.location)?;
+                self.coerce(
+                    now,
+                    TypeId::TIMETZ,
+                    function.typmod,
+                    Context::Explicit,
+                    function.location,
+                )?
+            }
             Op::SvfopCurrentRole | Op::SvfopCurrentUser | Op::SvfopUser => {
                 self.asks_session = true;
                 Expr::constant(Datum::text(self.context.role), TypeId::NAME)
@@ -446,8 +456,8 @@ impl Binder<'_> {
             }
             Op::SvfopCurrentCatalog => Expr::constant(self.database().into(), TypeId::NAME),
             Op::SvfopCurrentSchema => self.current_schema(),
-            other => {
-                let what = names::sql_value_function_name(other);
+            Op::SqlvalueFunctionOpUndefined => {
+                let what = names::sql_value_function_name(op);
                 return Err(self.unsupported(function.location, what));
             }
         })
