@@ -100,7 +100,7 @@ fn sums_that_fit_no_type_are_refused() {
 
 #[test]
 fn no_rows_count_zero_and_sum_to_null() {
-    for aggregate in AGGREGATES {
+    for aggregate in AGGREGATES.iter() {
         let counts = ["count", "regr_count"].contains(&aggregate.name);
         let expected = if counts { Datum::Int8(0) } else { Datum::Null };
         assert_eq!(value_of(aggregate.oid, &[]), Ok(expected), "{}", aggregate.name);
@@ -139,6 +139,12 @@ fn row(ty: TypeId) -> BoxedStrategy<Datum> {
         TypeId::VECTOR => [-1e6..1e6_f32, -1.0..1.0].prop_map(|it| Datum::Vector(it.into())).boxed(),
         TypeId::HALFVEC => [-1e4..1e4_f32, -1.0..1.0]
             .prop_map(|it| phantom_types::vector::half::computed(&it).unwrap())
+            .boxed(),
+        TypeId::TIMETZ => (0..86_400_000_000_i64, -50_000..50_000_i32)
+            .prop_map(move |(micros, west)| {
+                let bytes = [micros.to_be_bytes().as_slice(), &west.to_be_bytes()].concat();
+                phantom_types::format::read_binary(ty, -1, &bytes, 1).unwrap()
+            })
             .boxed(),
         TypeId::INET => any::<u32>()
             .prop_map(move |it| {
