@@ -65,6 +65,7 @@ _COUNTERS = {
     "ingested_bytes": "Bytes of tables that bulk writes and snapshots have added without a flush.",
     "stalls": "Writes that waited for a flush or compaction.",
     "statement_repeats": "Statements restarted because a row had changed.",
+    "descriptors_visited": "Catalog objects that were listed, searched for or loaded.",
     "query_plans": "Distributed plans that the planner made. A repeated statement needs none.",
     "fragment_retries": "Fragments that a node lost or refused, and that were due to run again.",
     "commit_recoveries": "Commits across shards that this node took over from their coordinator.",

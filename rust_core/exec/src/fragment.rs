@@ -14,6 +14,7 @@ use crate::explain::Analyzed;
 use crate::memory::{Memory, Reservation};
 use crate::op::{Chunk, LockedRows};
 use crate::operator::{Operator, Progress, StepContext, Writer};
+use crate::program::Compiler;
 use crate::program::Failures;
 use crate::row_store::value_bytes;
 use crate::run::SortedRun;
@@ -133,14 +134,15 @@ impl Fragment {
     }
 
     fn build(input: FragmentInput, chunk: Option<Arc<dyn Chunk>>) -> Result<Self> {
-        let FragmentInput { mut query, tables, parameters, mut eval, .. } = input;
+        let FragmentInput { mut query, mut tables, parameters, mut eval, .. } = input;
         let FragmentInput { hidden_keys, memory, defers, clock, known, .. } = input;
         let is_bound = tables.len() == query.relations.len()
             && tables.iter().zip(&query.relations).all(|(table, of)| table.oid == of.table);
         if !is_bound {
             return Err(Error::internal("a query comes with the tables that it was bound to"));
         }
-        let system = system_rows(&tables, &mut eval)?;
+        let mut reserved = Memory::new(&memory);
+        let system = system_rows(&query, &mut tables, &parameters, &mut eval, &mut reserved)?;
         let (tables, known): (Arc<[_]>, Arc<[_]>) = (tables.into(), known.into());
         let mut analyzed = None;
         if query.analysis.is_some() {
@@ -168,8 +170,7 @@ impl Fragment {
             locks_row_by_row: query.has_locks() && query.may_leave_subquery_unread(),
             chunk,
         };
-        let mut memory = Memory::new(&inputs.memory);
-        memory.resize(&mut Reservation::new("The system's relations"), system.size_bytes())?;
+        let mut memory = reserved;
         eval.meter.begin(memory.free());
         let builder = Builder { query: &query, inputs: &inputs, eval: &eval };
         let root = if query.is_write() {
@@ -354,14 +355,21 @@ impl Fragment {
 }
 
 /// The rows of the system relations among `tables`.
-fn system_rows(tables: &[Arc<Table>], eval: &mut EvalContext) -> Result<SystemRows> {
+fn system_rows(
+    query: &Query,
+    tables: &mut [Arc<Table>],
+    parameters: &[Datum],
+    eval: &mut EvalContext,
+    memory: &mut Memory,
+) -> Result<SystemRows> {
     if tables.iter().all(|table| table.colocation != NO_COLOCATION) {
         return Ok(SystemRows::default());
     }
     // All system relations and catalog functions must see the same snapshot.
     let format = Arc::make_mut(&mut eval.format);
     format.names = format.names.fixed();
-    SystemRows::of(tables, &eval.format)
+    eval.meter.begin(memory.free());
+    SystemRows::of(query, tables, Compiler { parameters, eval, failures: None }, memory)
 }
 
 /// The number of rows that a step may examine before it yields. It is a count and not a time, so

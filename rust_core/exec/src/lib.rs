@@ -53,7 +53,6 @@ pub use path::{Place, Span};
 pub use report::{FragmentReport, NodeMeasurements, NodeReport, Placement, PlanReport};
 pub use run::SortedRun;
 pub use storage::{
-    Exchange, Fetch, Gathered, KeySpan, LockedRow, Neighbours, RowSource, RowWrite, ScannedRow,
-    Seen, SinceView, Storage, StoredRow, VectorSearch,
+    Exchange, Fetch, Gathered, KeySpan, LockedRow, Neighbours, NoStorage, RowSource, RowWrite,
+    ScannedRow, Seen, SinceView, Storage, StoredRow, VectorSearch,
 };
-pub use system_rows::SystemRows;

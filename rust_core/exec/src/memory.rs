@@ -27,6 +27,11 @@ pub(crate) struct Reservation {
 }
 
 impl Memory {
+    /// The limit and the account of the whole query.
+    pub fn of_query(&self) -> &QueryMemory {
+        &self.of
+    }
+
     /// An empty account with a query's limit.
     pub fn new(memory: &QueryMemory) -> Self {
         Self { used: 0, of: memory.clone(), share: memory.share(), spilled: 0 }

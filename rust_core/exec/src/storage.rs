@@ -2,7 +2,7 @@
 //! locks that it returns.
 
 use phantom_base::sync::Arc;
-use phantom_base::{Result, Set, Timestamp};
+use phantom_base::{Error, Result, Set, Timestamp};
 use phantom_query::bound::{LockStrength, WhenTaken};
 use phantom_query::catalog::Table;
 use phantom_types::{Batch, TypeId};
@@ -294,4 +294,35 @@ pub enum Gathered {
     Pending,
     /// All tasks have ended.
     End,
+}
+
+/// The storage of a query that reads no stored row.
+pub struct NoStorage;
+
+impl Storage for NoStorage {
+    fn get(&self, table: &Table, _key: &[u8]) -> Result<Option<StoredRow>> {
+        Err(Error::internal(format!("table {} is read where no rows are", table.name)))
+    }
+
+    fn get_cached(&self, table: &Table, key: &[u8]) -> Result<Fetch> {
+        self.get(table, key).map(Fetch::Found)
+    }
+
+    fn scan(
+        &self,
+        table: &Table,
+        _start: Option<&[u8]>,
+        _end: Option<&[u8]>,
+    ) -> Result<Box<dyn RowSource>> {
+        Err(Error::internal(format!("table {} is read where no rows are", table.name)))
+    }
+
+    fn scan_back(
+        &self,
+        table: &Table,
+        start: Option<&[u8]>,
+        end: Option<&[u8]>,
+    ) -> Result<Box<dyn RowSource>> {
+        self.scan(table, start, end)
+    }
 }

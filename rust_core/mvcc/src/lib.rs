@@ -27,5 +27,7 @@ pub mod run;
 pub use admission::{Admissions, Asked, Mode, Owner, Reads, RequestId, SortedKeys};
 pub use horizon::{Horizon, Reading};
 pub use intents::Fate;
-pub use overlay::{COVERED, DecidedRows, OWN, Overlay, Own, Seen, View, ViewIter};
+pub use overlay::{
+    COVERED, CatalogLog, CatalogWrites, DecidedRows, OWN, Overlay, Own, Seen, View, ViewIter,
+};
 pub use reader::{Entry, Reader, Row, RowIter, WrittenKeys};

@@ -74,6 +74,11 @@ pub enum Lexized {
 }
 
 impl Config {
+    /// Whether it has a list of stop words.
+    pub fn has_stop_words(&self) -> bool {
+        !self.stop_text.is_empty()
+    }
+
     /// The configuration with an OID.
     pub fn of(oid: u32) -> Option<&'static Self> {
         CONFIGS.iter().find(|config| config.oid == oid)

@@ -54,6 +54,7 @@ pub mod value;
 pub mod vector;
 
 pub use account::{Account, QueryMemory, Share};
+pub use context::catalog_view::{CatalogKey, ColumnFilter, RowRequest};
 pub use context::catalog_view::{
     CatalogView, Definition, ENUM_IN, EncodedRows, KEPT_ROUTINES, KEPT_ZONE, Label, Part, ROLES,
     Relations, Right, Routine, RoutinePart, SCHEMAS, Securable, Sizes, TEMPORARY, TableFacts,

@@ -5,6 +5,8 @@
 //! Each buffered row remembers the version that it replaces, which must still be the newest at
 //! commit.
 
+mod catalog_log;
+
 use std::ops::Bound;
 
 use phantom_base::sync::Arc;
@@ -12,7 +14,9 @@ use phantom_base::{Error, Map, Timestamp};
 use phantom_lsm::{Cached, Direction};
 use rpds::RedBlackTreeMapSync;
 
+use crate::key::RelationId;
 use crate::reader::{Entry, Reader, Row, RowIter};
+pub use catalog_log::{CatalogLog, CatalogWrites};
 
 /// The version of a row that the reader's own transaction has written.
 pub const OWN: Timestamp = Timestamp::MAX;
@@ -23,6 +27,9 @@ pub const COVERED: Timestamp = Timestamp(u64::MAX - 1);
 
 /// The estimated memory overhead of a buffered row, in bytes.
 const ROW_BYTES: usize = 64;
+
+/// The number of entries by which a `CatalogLog` may outgrow its buffer.
+const LOG_EXCESS_MAX: usize = 10_000;
 
 /// A row that a transaction has written.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -52,16 +59,36 @@ impl Own {
 
 /// The write buffer of a transaction, by full key. A clone takes constant time and shares the rows, so a
 /// statement can keep the state in which it began.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default)]
 pub struct Overlay {
     rows: RedBlackTreeMapSync<Vec<u8>, Own>,
     bytes: usize,
     /// Increases by one with each write, and to the next multiple of 2^32 with each undo. Equal
     /// copies that receive the same writes keep the same revision.
     revision: u64,
+    catalog_log: Option<CatalogLog>,
+}
+
+impl PartialEq for Overlay {
+    fn eq(&self, other: &Self) -> bool {
+        self.revision == other.revision && self.rows == other.rows
+    }
+}
+
+impl Eq for Overlay {}
+
+/// Whether a key is that of a descriptor, or of a table's statistics.
+fn is_catalog_key(key: &[u8]) -> bool {
+    key.starts_with(&RelationId::TABLES.prefix())
+        || key.starts_with(&RelationId::STATISTICS.prefix())
 }
 
 impl Overlay {
+    /// The log of its writes to the catalog; `None` if it has made none.
+    pub fn catalog_log(&self) -> Option<&CatalogLog> {
+        self.catalog_log.as_ref()
+    }
+
     /// Sets the revision, for an overlay that was rebuilt from another copy's rows.
     #[must_use]
     pub fn at_revision(mut self, revision: u64) -> Self {
@@ -92,6 +119,9 @@ impl Overlay {
             None => seen != OWN,
         };
         assert!(is_allowed, "a row is written over what was read there");
+        if is_catalog_key(&key) {
+            self.catalog_log.get_or_insert_default().push(&key, self.rows.size() + LOG_EXCESS_MAX);
+        }
         self.revision += 1;
         self.bytes += own.size_bytes(&key);
         self.rows.insert_mut(key, own);
@@ -100,6 +130,9 @@ impl Overlay {
     /// Undoes a write by restoring the key's previous entry, `before`.
     pub fn put_back(&mut self, key: Vec<u8>, before: Option<Own>) {
         self.revision = (self.revision | u64::from(u32::MAX)) + 1;
+        if is_catalog_key(&key) {
+            self.catalog_log.insert(CatalogLog::default()).push(&key, LOG_EXCESS_MAX);
+        }
         // A flush may have removed the key.
         self.bytes -= self.rows.get(&key).map_or(0, |written| written.size_bytes(&key));
         if let Some(before) = before {

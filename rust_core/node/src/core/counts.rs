@@ -65,6 +65,7 @@ impl NodeCore {
             ("clock_ms", self.replication.hlc().ms()),
             ("clock_bound_ms", self.replication.uncertainty_ms()),
             ("wall_clock_ms", self.clock.wall_ns() / MS),
+            ("descriptors_visited", phantom_query::catalog::descriptors_visited()),
             ("catalog_version", self.catalog.snapshot().version()),
         ];
         control::encode_numbers(&[&numbers[..], &fronts.numbers, &self.resource_stats()].concat())

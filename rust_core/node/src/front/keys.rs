@@ -10,7 +10,7 @@ use phantom_base::{GroupId, Random, Timestamp};
 use phantom_lsm::Cached;
 use phantom_mvcc::key::group_of_set;
 use phantom_mvcc::{Reader, Row};
-use phantom_query::catalog::{CatalogSnapshot, POSTGRES, Table, layout_of};
+use phantom_query::catalog::{CatalogSnapshot, POSTGRES, Table, Term, layout_of};
 use phantom_raft::BarrierOutcome;
 use phantom_sql::needs::{self, Need};
 use phantom_system::catalog_view;
@@ -88,7 +88,12 @@ impl<'a> Front<'a> {
     pub fn key_bindings(&self, version: &mut u64) -> Option<Vec<Binding>> {
         let catalog = self.state.resources.catalog.snapshot();
         let is_new = std::mem::replace(version, catalog.version()) != catalog.version();
-        is_new.then(|| catalog.tables().filter_map(|table| binding(&catalog, table)).collect())
+        is_new.then(|| {
+            catalog
+                .tables_with(Term::KeyPrefixes)
+                .filter_map(|table| binding(&catalog, table))
+                .collect()
+        })
     }
 
     /// Executes a command of the control plane for one of its sessions. Returns the result if it

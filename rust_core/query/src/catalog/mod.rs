@@ -11,7 +11,6 @@ mod enumeration;
 mod namespace;
 mod object;
 mod partition;
-mod pieces;
 mod policy;
 mod roles;
 mod routine;
@@ -20,6 +19,7 @@ mod sequence;
 mod snapshot;
 mod statistics;
 pub mod system;
+mod terms;
 mod trigger;
 mod view;
 
@@ -47,8 +47,9 @@ pub use rules::{
 };
 pub use rules::{more_fields, write_more};
 pub use sequence::{NEXTVAL, SETVAL, STATE, Sequence};
-pub use snapshot::CatalogSnapshot;
+pub use snapshot::{CatalogSnapshot, counted, descriptors_visited};
 pub use statistics::{BY_OID, ColumnStatistics, STATISTICS, Statistics, Valued, place_of};
 pub use system::NO_COLOCATION;
+pub use terms::Term;
 pub use trigger::{Firing, Timing, Trigger};
 pub use view::{View, ViewTable, ViewType};

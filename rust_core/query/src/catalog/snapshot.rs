@@ -1,30 +1,31 @@
 //! The catalog at one applied index of the system group: immutable, shared, cheap to replace. A new
-//! version shares with the one before it all pieces in which nothing has changed.
+//! version shares with the one before it all that has not changed.
+//!
+//! Methods that list all objects of a kind are for statements about all of them. Others use a `Term`.
 
-use phantom_base::sync::Arc;
+use phantom_base::Set;
+use phantom_base::sync::{Arc, AtomicU64, Ordering};
 use phantom_types::{FIRST_USER_OID, SCHEMAS, TypeId, quoted};
-use xxhash_rust::xxh3::xxh3_64;
+use rpds::RedBlackTreeMapSync as SharedMap;
 
 use super::descriptor::Table;
-use super::pieces::Pieces;
 use super::system::{self, numbers};
+use super::terms::{Term, TermIndex};
 use super::{Database, Enumeration, FIRST_DATABASE, ForeignKey, Index, Namespace, Object, Role};
 use crate::catalog::{Routine, Statistics, Trigger};
 
-/// The number of low OID bits that vary within one piece.
-const TABLE_BITS: u32 = 6;
-/// The number of pieces in the map of names, which are assigned by hash.
-const NAME_PIECES: u64 = 1_024;
+static VISITED: AtomicU64 = AtomicU64::new(0);
 
-/// The piece of an OID. OIDs are assigned in order, so the pieces fill up one by one.
-fn piece_of(oid: u32) -> u32 {
-    oid >> TABLE_BITS
+/// How many descriptors this process has listed, found by a term, or put into a snapshot.
+pub fn descriptors_visited() -> u64 {
+    VISITED.load(Ordering::Relaxed)
 }
 
-/// The piece of a name.
-fn name_piece((schema, name): &(String, String)) -> u32 {
-    let hash = xxh3_64(name.as_bytes()) ^ xxh3_64(schema.as_bytes()).rotate_left(1);
-    (hash % NAME_PIECES) as u32
+/// Counts the items that are taken from an iterator as visited descriptors.
+pub fn counted<T>(items: impl Iterator<Item = T>) -> impl Iterator<Item = T> {
+    items.inspect(|_| {
+        VISITED.fetch_add(1, Ordering::Relaxed);
+    })
 }
 
 /// Whether a schema is built in.
@@ -32,14 +33,22 @@ fn is_systems(schema: &str) -> bool {
     SCHEMAS.iter().any(|(_, known)| *known == schema)
 }
 
-/// The OIDs of a table's indexes, foreign keys and triggers, and the storage ids of its inverted
-/// indexes.
-fn parts_of(table: &Table) -> impl Iterator<Item = u32> {
+/// The OIDs of an object's indexes, constraints, triggers and policies, and the storage ids of its
+/// inverted indexes.
+fn parts_of(object: &Object) -> Vec<u32> {
+    let table = match object {
+        Object::Table(table) => table,
+        Object::Enumeration(domain) => return domain.checks.iter().map(|it| it.oid).collect(),
+        _ => return Vec::new(),
+    };
     let inverted = table.indexes.iter().filter(|index| index.method.inverted().is_some());
-    let indexes =
-        table.indexes.iter().map(|index| index.oid).chain(inverted.map(|it| it.storage_id));
-    let triggers = table.triggers.iter().map(|trigger| trigger.oid);
-    indexes.chain(table.foreign_keys.iter().map(|key| key.oid)).chain(triggers)
+    let mut parts: Vec<u32> = inverted.map(|index| index.storage_id).collect();
+    parts.extend(table.indexes.iter().map(|index| index.oid));
+    parts.extend(table.foreign_keys.iter().map(|key| key.oid));
+    parts.extend(table.checks.iter().map(|check| check.oid));
+    parts.extend(table.triggers.iter().map(|trigger| trigger.oid));
+    parts.extend(table.security.policies.iter().map(|policy| policy.oid));
+    parts
 }
 
 /// The OIDs and names of a table's indexes, starting with that of its primary key.
@@ -53,22 +62,23 @@ fn index_names(table: &Table) -> impl Iterator<Item = (u32, &str)> {
 #[derive(Clone, Debug, Default)]
 pub struct CatalogSnapshot {
     version: u64,
-    tables: Pieces<u32, Arc<Table>>,
-    namespaces: Pieces<u32, Arc<Namespace>>,
-    roles: Pieces<u32, Arc<Role>>,
-    enumerations: Pieces<u32, Arc<Enumeration>>,
-    databases: Pieces<u32, Arc<Database>>,
-    routines: Pieces<u32, Arc<Routine>>,
+    tables: SharedMap<u32, Arc<Table>>,
+    namespaces: SharedMap<u32, Arc<Namespace>>,
+    roles: SharedMap<u32, Arc<Role>>,
+    enumerations: SharedMap<u32, Arc<Enumeration>>,
+    databases: SharedMap<u32, Arc<Database>>,
+    routines: SharedMap<u32, Arc<Routine>>,
     /// The overloads of each qualified routine name, in OID order.
-    overloads: Pieces<(String, String), Vec<Arc<Routine>>>,
+    overloads: SharedMap<(String, String), Vec<Arc<Routine>>>,
     /// The database from which it is seen, if that is not the first.
     seen_from: Option<u32>,
     /// The OIDs of all objects by qualified name. The name of an index maps to its table.
-    names: Pieces<(String, String), u32>,
-    /// The OID of the table that owns each index, foreign key and trigger.
-    owners: Pieces<u32, u32>,
+    names: SharedMap<(String, String), u32>,
+    /// The OID of the object that each index, constraint, trigger and policy is a part of.
+    owners: SharedMap<u32, u32>,
+    terms: TermIndex,
     /// The statistics of ANALYZE, by table OID.
-    statistics: Pieces<u32, Arc<Statistics>>,
+    statistics: SharedMap<u32, Arc<Statistics>>,
 }
 
 impl CatalogSnapshot {
@@ -84,7 +94,7 @@ impl CatalogSnapshot {
         }
         // The lookup has to allocate its key, but only plan cache misses come here.
         let key = (schema.to_owned(), name.to_owned());
-        let table = self.table_by_oid(*self.names.get(name_piece(&key), &key)?);
+        let table = self.table_by_oid(*self.names.get(&key)?);
         table.filter(|table| table.name == name)
     }
 
@@ -94,14 +104,12 @@ impl CatalogSnapshot {
             return Some(&relation.table);
         }
         let key = (schema.to_owned(), name.to_owned());
-        match self.names.get(name_piece(&key), &key) {
+        match self.names.get(&key) {
             Some(oid) => self.table_by_oid(*oid),
             // Release 0.1 let other relations have the names of primary keys.
-            None => self.tables().find(|table| {
-                !table.primary_key.is_empty()
-                    && table.primary_key_name == name
-                    && table.schema == schema
-            }),
+            None => self
+                .tables_with(Term::name(schema, name))
+                .find(|table| !table.primary_key.is_empty() && table.primary_key_name == name),
         }
     }
 
@@ -110,7 +118,7 @@ impl CatalogSnapshot {
         if oid < FIRST_USER_OID {
             return system::relation(oid).map(|relation| &relation.table);
         }
-        self.tables.get(piece_of(oid), &oid)
+        self.tables.get(&oid)
     }
 
     /// Whether the snapshot has exactly this descriptor. Comparing versions is not enough: after a
@@ -121,7 +129,7 @@ impl CatalogSnapshot {
 
     /// Whether a relation number is that of the entries of an inverted index.
     pub fn is_inverted(&self, storage_id: u32) -> bool {
-        let table = self.owners.get(piece_of(storage_id), &storage_id);
+        let table = self.owners.get(&storage_id);
         let mut indexes =
             table.and_then(|oid| self.table_by_oid(*oid)).into_iter().flat_map(|it| &it.indexes);
         indexes.any(|index| index.storage_id == storage_id && index.method.inverted().is_some())
@@ -129,7 +137,7 @@ impl CatalogSnapshot {
 
     /// The index of that OID, and its table; not that of a primary key.
     pub fn index_by_oid(&self, oid: u32) -> Option<(&Arc<Table>, &Index)> {
-        let table = self.table_by_oid(*self.owners.get(piece_of(oid), &oid)?)?;
+        let table = self.table_by_oid(*self.owners.get(&oid)?)?;
         Some((table, table.indexes.iter().find(|index| index.oid == oid)?))
     }
 
@@ -161,27 +169,29 @@ impl CatalogSnapshot {
 
     /// The foreign key of that OID, and its table.
     pub fn foreign_key_by_oid(&self, oid: u32) -> Option<(&Arc<Table>, &ForeignKey)> {
-        let table = self.table_by_oid(*self.owners.get(piece_of(oid), &oid)?)?;
+        let table = self.table_by_oid(*self.owners.get(&oid)?)?;
         Some((table, table.foreign_keys.iter().find(|key| key.oid == oid)?))
     }
 
     /// The descriptor of the schema of that name, if it has one.
     pub fn namespace(&self, name: &str) -> Option<&Arc<Namespace>> {
         // Most databases have none, and this runs for every statement.
-        self.namespaces.values().next()?;
+        if self.namespaces.is_empty() {
+            return None;
+        }
         let key = (String::new(), name.to_owned());
-        self.namespace_by_oid(*self.names.get(name_piece(&key), &key)?)
+        self.namespace_by_oid(*self.names.get(&key)?)
     }
 
     /// The descriptor of a schema, by the descriptor's OID.
     pub fn namespace_by_oid(&self, oid: u32) -> Option<&Arc<Namespace>> {
-        self.namespaces.get(piece_of(oid), &oid)
+        self.namespaces.get(&oid)
     }
 
     /// All schemas with their OIDs: the built-in ones, then those of users.
     pub fn schemas(&self) -> impl Iterator<Item = (u32, &str)> {
         let systems = SCHEMAS.iter().copied().filter(|(_, name)| self.has_schema(name));
-        let others = self.namespaces.values().map(|it| (it.oid, it.name.as_str()));
+        let others = counted(self.namespaces.values()).map(|it| (it.oid, it.name.as_str()));
         systems.chain(others.filter(|(_, name)| !is_systems(name)))
     }
 
@@ -196,10 +206,18 @@ impl CatalogSnapshot {
         systems.or_else(|| self.namespace(name).map(|it| it.oid))
     }
 
+    /// The name of the schema with that OID.
+    pub fn schema_name(&self, oid: u32) -> Option<&str> {
+        match SCHEMAS.iter().find(|(known, _)| *known == oid) {
+            Some((_, name)) => self.has_schema(name).then_some(*name),
+            None => Some(&*self.namespace_by_oid(oid)?.name).filter(|name| !is_systems(name)),
+        }
+    }
+
     /// The role of that name.
     pub fn role(&self, name: &str) -> Option<&Arc<Role>> {
         let key = (Role::SCHEMA.to_owned(), name.to_owned());
-        match self.names.get(name_piece(&key), &key) {
+        match self.names.get(&key) {
             Some(oid) => self.role_by_oid(*oid),
             None => self.known_roles().find(|role| role.name == name),
         }
@@ -207,7 +225,7 @@ impl CatalogSnapshot {
 
     /// The role of that OID.
     pub fn role_by_oid(&self, oid: u32) -> Option<&Arc<Role>> {
-        let stored = self.roles.get(piece_of(oid), &oid);
+        let stored = self.roles.get(&oid);
         stored.or_else(|| Role::known().iter().find(|role| role.oid == oid))
     }
 
@@ -217,7 +235,7 @@ impl CatalogSnapshot {
     }
 
     fn known_roles(&self) -> impl Iterator<Item = &Arc<Role>> {
-        Role::known().iter().filter(|it| self.roles.get(piece_of(it.oid), &it.oid).is_none())
+        Role::known().iter().filter(|it| self.roles.get(&it.oid).is_none())
     }
 
     /// The database that it shows.
@@ -232,7 +250,7 @@ impl CatalogSnapshot {
     /// The database of that OID.
     pub fn database_by_oid(&self, oid: u32) -> Option<&Arc<Database>> {
         let first = Some(Database::first()).filter(|first| first.oid == oid);
-        self.databases.get(piece_of(oid), &oid).or(first)
+        self.databases.get(&oid).or(first)
     }
 
     /// The database of that name.
@@ -249,7 +267,7 @@ impl CatalogSnapshot {
 
     /// Whether there are databases other than the initial one.
     pub fn has_databases(&self) -> bool {
-        self.databases.values().any(|it| it.oid != FIRST_DATABASE)
+        self.databases.size() > usize::from(self.databases.contains_key(&FIRST_DATABASE))
     }
 
     /// The catalog as it is seen from one database.
@@ -269,7 +287,7 @@ impl CatalogSnapshot {
         let oids = oids.chain(self.enumerations.values().map(|it| it.oid));
         let oids = oids.chain(self.databases.values().map(|it| it.oid));
         let oids = oids.chain(self.routines.values().map(|it| it.oid));
-        oids.filter_map(|oid| self.object_by_oid(oid))
+        counted(oids).filter_map(|oid| self.object_by_oid(oid))
     }
 
     /// The functions and procedures of that name, in OID order.
@@ -279,33 +297,33 @@ impl CatalogSnapshot {
         name: &str,
     ) -> impl Iterator<Item = &Arc<Routine>> + use<'_> {
         let key = self.has_routines().then(|| (schema.to_owned(), name.to_owned()));
-        key.and_then(|key| self.overloads.get(name_piece(&key), &key)).into_iter().flatten()
+        key.and_then(|key| self.overloads.get(&key)).into_iter().flatten()
     }
 
     /// The function or procedure of that OID.
     pub fn routine(&self, oid: u32) -> Option<&Arc<Routine>> {
-        self.routines.get(piece_of(oid), &oid)
+        self.routines.get(&oid)
     }
 
     /// The routine with a `Routine::unique_name` in a reserved schema (`Routine::names_of`).
     pub fn routine_named(&self, place: &str, name: &str) -> Option<&Arc<Routine>> {
         let key = (place.to_owned(), name.to_owned());
-        self.routine(*self.names.get(name_piece(&key), &key)?)
+        self.routine(*self.names.get(&key)?)
     }
 
     /// Whether users have defined any function or procedure.
     pub fn has_routines(&self) -> bool {
-        self.routines.values().next().is_some()
+        !self.routines.is_empty()
     }
 
     /// All functions and procedures of users, in OID order.
     pub fn all_routines(&self) -> impl Iterator<Item = &Arc<Routine>> {
-        self.routines.values()
+        counted(self.routines.values())
     }
 
     /// The trigger of that OID, and its table.
     pub fn trigger_by_oid(&self, oid: u32) -> Option<(&Arc<Table>, &Trigger)> {
-        let table = self.table_by_oid(*self.owners.get(piece_of(oid), &oid)?)?;
+        let table = self.table_by_oid(*self.owners.get(&oid)?)?;
         Some((table, table.triggers.iter().find(|trigger| trigger.oid == oid)?))
     }
 
@@ -317,14 +335,16 @@ impl CatalogSnapshot {
     /// The enum type of that name in a reserved schema (`Enumeration::names_of`).
     pub fn enumeration_named(&self, place: &str, name: &str) -> Option<&Arc<Enumeration>> {
         // Most databases have none.
-        self.enumerations.values().next()?;
+        if self.enumerations.is_empty() {
+            return None;
+        }
         let key = (place.to_owned(), name.to_owned());
-        self.enumeration_by_oid(*self.names.get(name_piece(&key), &key)?)
+        self.enumeration_by_oid(*self.names.get(&key)?)
     }
 
     /// The enumerated type of that OID.
     pub fn enumeration_by_oid(&self, oid: u32) -> Option<&Arc<Enumeration>> {
-        self.enumerations.get(piece_of(oid), &oid)
+        self.enumerations.get(&oid)
     }
 
     /// Whether a type exists: it is built in, or an enum type of this snapshot.
@@ -342,7 +362,7 @@ impl CatalogSnapshot {
 
     /// All enumerated types in OID order.
     pub fn enumerations(&self) -> impl Iterator<Item = &Arc<Enumeration>> {
-        self.enumerations.values()
+        counted(self.enumerations.values())
     }
 
     /// Whether a qualified name is taken. An empty schema means the names of schemas.
@@ -351,14 +371,14 @@ impl CatalogSnapshot {
         if schema.is_empty() {
             return self.has_schema(name);
         }
-        let is_of_others = !is_systems(schema) && self.namespaces.values().next().is_none();
-        !is_of_others && self.names.get(name_piece(key), key).is_some()
+        let is_of_others = !is_systems(schema) && self.namespaces.is_empty();
+        !is_of_others && self.names.get(key).is_some()
     }
 
     /// Whether any object has that OID, including indexes and foreign keys.
     pub fn has_object(&self, oid: u32) -> bool {
-        self.owners.get(piece_of(oid), &oid).is_some()
-            || self.tables.get(piece_of(oid), &oid).is_some()
+        self.owners.get(&oid).is_some()
+            || self.tables.get(&oid).is_some()
             || self.namespace_by_oid(oid).is_some()
             || self.role_by_oid(oid).is_some()
             || self.database_by_oid(oid).is_some()
@@ -369,11 +389,11 @@ impl CatalogSnapshot {
 
     /// The object of that OID.
     pub fn object_by_oid(&self, oid: u32) -> Option<Object> {
-        let table = self.tables.get(piece_of(oid), &oid).map(|it| Object::Table(Table::clone(it)));
+        let table = self.tables.get(&oid).map(|it| Object::Table(Table::clone(it)));
         let namespace = || self.namespace_by_oid(oid).map(|it| Namespace::clone(it).into());
-        let role = || self.roles.get(piece_of(oid), &oid).map(|it| Role::clone(it).into());
+        let role = || self.roles.get(&oid).map(|it| Role::clone(it).into());
         let of_types = || self.enumeration_by_oid(oid).map(|it| Enumeration::clone(it).into());
-        let database = || self.databases.get(piece_of(oid), &oid);
+        let database = || self.databases.get(&oid);
         let database = || database().map(|it| Database::clone(it).into());
         let routine = || self.routine(oid).map(|it| Routine::clone(it).into());
         table.or_else(namespace).or_else(role).or_else(of_types).or_else(database).or_else(routine)
@@ -381,7 +401,7 @@ impl CatalogSnapshot {
 
     /// The statistics of the table of that OID.
     pub fn statistics_by_oid(&self, oid: u32) -> Option<&Arc<Statistics>> {
-        self.statistics.get(piece_of(oid), &oid)
+        self.statistics.get(&oid)
     }
 
     /// A copy with changed statistics; `None` removes those of a table.
@@ -390,8 +410,8 @@ impl CatalogSnapshot {
         let mut next = self.clone();
         for (oid, change) in changes {
             match change {
-                Some(statistics) => next.statistics.insert(piece_of(oid), oid, statistics),
-                None => drop(next.statistics.remove(piece_of(oid), &oid)),
+                Some(statistics) => next.statistics.insert_mut(oid, statistics),
+                None => _ = next.statistics.remove_mut(&oid),
             }
         }
         next
@@ -399,7 +419,41 @@ impl CatalogSnapshot {
 
     /// All tables of users in OID order.
     pub fn tables(&self) -> impl Iterator<Item = &Arc<Table>> {
-        self.tables.values()
+        counted(self.tables.values())
+    }
+
+    /// The OIDs of the objects with a term, in order.
+    pub fn find(&self, term: Term) -> impl Iterator<Item = u32> {
+        counted(self.terms.find(term))
+    }
+
+    /// The OIDs of the objects that have a `Term::Name` with this name, in any schema.
+    pub fn find_name(&self, name: &str) -> impl Iterator<Item = u32> {
+        counted(self.terms.find_name(name))
+    }
+
+    /// The tables with a term, in OID order.
+    pub fn tables_with(&self, term: Term) -> impl Iterator<Item = &Arc<Table>> {
+        self.find(term).filter_map(|oid| self.tables.get(&oid))
+    }
+
+    /// The OIDs of the objects that have any of the terms.
+    pub fn find_any(&self, terms: impl IntoIterator<Item = Term>) -> Set<u32> {
+        terms.into_iter().flat_map(|term| self.find(term)).collect()
+    }
+
+    /// The tables, views and sequences that depend directly on any of these objects, in OID order.
+    pub fn dependent_tables(&self, oids: impl IntoIterator<Item = u32>) -> Vec<&Arc<Table>> {
+        let found = self.find_any(oids.into_iter().map(Term::DependsOn));
+        found.iter().filter_map(|oid| self.tables.get(oid)).collect()
+    }
+
+    /// The OID of the descriptor that has an index, constraint, rule, trigger or policy. The OID of a
+    /// table is returned as it is.
+    pub fn container_of(&self, part: u32) -> u32 {
+        let derived_from = numbers::table_of_index(part).or(numbers::table_of_constraint(part));
+        let oid = derived_from.unwrap_or(part);
+        self.owners.get(&oid).copied().unwrap_or(oid)
     }
 
     /// The snapshot after some changes of descriptors: `None` is a removed row.
@@ -408,34 +462,35 @@ impl CatalogSnapshot {
         assert!(version > self.version, "catalog {} was shown after {version}", self.version);
         let mut next = self.clone();
         next.version = version;
-        for (oid, change) in changes {
+        for (oid, change) in counted(changes.into_iter()) {
             next.forget(oid);
             let Some(object) = change.map(Into::into) else { continue };
             assert_eq!(object.oid(), oid, "a descriptor is stored under its own OID");
             for key in object.names() {
-                next.names.insert(name_piece(&key), key, oid);
+                next.names.insert_mut(key, oid);
             }
+            for part in parts_of(&object) {
+                next.owners.insert_mut(part, oid);
+            }
+            next.terms.insert(&object);
             match object {
                 Object::Table(table) => {
-                    for part in parts_of(&table) {
-                        next.owners.insert(piece_of(part), part, oid);
-                    }
-                    next.tables.insert(piece_of(oid), oid, Arc::new(table));
+                    next.tables.insert_mut(oid, Arc::new(table));
                 }
                 Object::Namespace(namespace) => {
-                    next.namespaces.insert(piece_of(oid), oid, Arc::new(namespace));
+                    next.namespaces.insert_mut(oid, Arc::new(namespace));
                 }
-                Object::Role(role) => next.roles.insert(piece_of(oid), oid, Arc::new(role)),
+                Object::Role(role) => next.roles.insert_mut(oid, Arc::new(role)),
                 Object::Enumeration(of) => {
-                    next.enumerations.insert(piece_of(oid), oid, Arc::new(of));
+                    next.enumerations.insert_mut(oid, Arc::new(of));
                 }
                 Object::Database(database) => {
-                    next.databases.insert(piece_of(oid), oid, Arc::new(database));
+                    next.databases.insert_mut(oid, Arc::new(database));
                 }
                 Object::Routine(routine) => {
                     let routine = Arc::new(routine);
                     next.change_overloads(&routine, |all| all.push(Arc::clone(&routine)));
-                    next.routines.insert(piece_of(oid), oid, routine);
+                    next.routines.insert_mut(oid, routine);
                 }
             }
         }
@@ -445,11 +500,13 @@ impl CatalogSnapshot {
     /// Changes the list of the routines that have the name of `routine`.
     fn change_overloads(&mut self, routine: &Routine, change: impl FnOnce(&mut Vec<Arc<Routine>>)) {
         let key = (routine.schema.clone(), routine.name.clone());
-        let mut all = self.overloads.remove(name_piece(&key), &key).unwrap_or_default();
+        let mut all = self.overloads.get(&key).cloned().unwrap_or_default();
         change(&mut all);
         all.sort_by_key(|it| it.oid);
-        if !all.is_empty() {
-            self.overloads.insert(name_piece(&key), key, all);
+        if all.is_empty() {
+            self.overloads.remove_mut(&key);
+        } else {
+            self.overloads.insert_mut(key, all);
         }
     }
 
@@ -457,20 +514,21 @@ impl CatalogSnapshot {
     fn forget(&mut self, oid: u32) {
         let Some(old) = self.object_by_oid(oid) else { return };
         for key in old.names() {
-            let piece = name_piece(&key);
-            if self.names.get(piece, &key) == Some(&oid) {
-                self.names.remove(piece, &key);
+            if self.names.get(&key) == Some(&oid) {
+                self.names.remove_mut(&key);
             }
         }
-        for part in old.table().into_iter().flat_map(parts_of) {
-            self.owners.remove(piece_of(part), &part);
+        self.terms.remove(&old);
+        for part in parts_of(&old) {
+            self.owners.remove_mut(&part);
         }
-        self.tables.remove(piece_of(oid), &oid);
-        self.namespaces.remove(piece_of(oid), &oid);
-        self.roles.remove(piece_of(oid), &oid);
-        self.enumerations.remove(piece_of(oid), &oid);
-        self.databases.remove(piece_of(oid), &oid);
-        if let Some(routine) = self.routines.remove(piece_of(oid), &oid) {
+        self.tables.remove_mut(&oid);
+        self.namespaces.remove_mut(&oid);
+        self.roles.remove_mut(&oid);
+        self.enumerations.remove_mut(&oid);
+        self.databases.remove_mut(&oid);
+        if let Some(routine) = self.routines.get(&oid).cloned() {
+            self.routines.remove_mut(&oid);
             self.change_overloads(&routine, |all| all.retain(|it| it.oid != oid));
         }
     }
@@ -506,15 +564,16 @@ mod tests {
     }
 
     #[test]
-    fn a_changed_snapshot_shares_its_unchanged_pieces() {
+    fn a_changed_snapshot_shares_its_unchanged_descriptors() {
         let table = |oid: u32| Table { oid, name: format!("t{oid}"), ..flights() };
         let first = flights().oid;
         let all = (first..first + 1_000).map(|oid| (oid, Some(table(oid)))).collect();
         let before = CatalogSnapshot::default().with(3, all);
         let changes = vec![(first + 7, None), (first + 2_000, Some(table(first + 2_000)))];
         let after = before.with(4, changes);
-        assert!(after.tables.own_pieces(&before.tables) <= 2);
-        assert!(after.names.own_pieces(&before.names) <= 2);
+        assert!(Arc::ptr_eq(&after.tables[&first], &before.tables[&first]));
+        assert_eq!(after.find(Term::Schema("public".into())).count(), 1_000);
+        assert_eq!(after.find_name(&format!("t{}", first + 7)).count(), 0);
         assert!(after.table("public", &format!("t{}", first + 7)).is_none());
         assert!(after.table("public", &format!("t{}", first + 2_000)).is_some());
         let oids: Vec<u32> = after.tables().map(|table| table.oid).collect();

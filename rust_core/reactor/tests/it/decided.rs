@@ -1,4 +1,4 @@
-//! The control plane is asked where a query runs only once per statement and catalog version.
+//! The control plane is asked where a query runs only once per statement, until one of its tables changes.
 
 use phantom_base::GroupId;
 use phantom_query::catalog::Table;
@@ -70,12 +70,12 @@ fn an_insert_requests_no_plan() {
 }
 
 #[test]
-fn a_plan_is_asked_for_again_once_the_catalog_has_changed() {
+fn a_plan_is_asked_for_again_once_its_table_has_changed() {
     let (mut cluster, mut client) = started();
     assert_eq!(plans(&mut cluster, &mut client, 2, "1"), 2);
     // Another table is created.
     cluster.create(0, &control::table(1, "nests", &[("id", TypeId::INT8, -1)]));
-    assert_eq!(plans(&mut cluster, &mut client, 2, "1"), 2);
+    assert_eq!(plans(&mut cluster, &mut client, 2, "1"), 0);
     // The table was altered, or moved: it has another descriptor.
     let altered = control::change(&Table { version: 2, ..birds(0) });
     cluster.write_rows(0, GroupId::ROWS, &altered);

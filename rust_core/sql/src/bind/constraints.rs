@@ -7,7 +7,7 @@ use pg_query::protobuf;
 use pg_query::protobuf::node::Node;
 use phantom_base::{Error, Result, sqlstate};
 use phantom_query::bound::{Command, Query, Relation};
-use phantom_query::catalog::{Deferral, ForeignKey, Table};
+use phantom_query::catalog::{Deferral, ForeignKey, Table, Term};
 
 use super::{Binder, Bound, BoundStatement, inner};
 use crate::schema::foreign_keys::BY_OID;
@@ -56,14 +56,14 @@ impl Binder<'_> {
         };
         let catalog = self.context.catalog;
         let has_it = |schema: &String| {
-            let mut tables = catalog.tables().filter(|table| table.schema == *schema);
+            let mut tables = catalog.tables_with(Term::name(schema, name));
             tables.any(|table| table.has_constraint(name))
         };
         let Some(schema) = schemas.iter().find(|schema| has_it(schema)) else {
             let message = format!("constraint \"{name}\" does not exist");
             return Err(Error::new(sqlstate::UNDEFINED_OBJECT, message));
         };
-        let of_schema = catalog.tables().filter(|table| table.schema == *schema);
+        let of_schema = catalog.tables_with(Term::name(schema, name));
         for table in of_schema.filter(|table| table.has_constraint(name)) {
             let is_it = |key: &&ForeignKey| key.name == *name && key.deferral != Deferral::Never;
             match table.foreign_keys.iter().find(is_it) {

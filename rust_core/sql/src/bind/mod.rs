@@ -34,6 +34,7 @@ mod temporary;
 mod tests;
 mod utility;
 mod vacuum;
+mod view;
 mod words;
 
 use std::cell::RefCell;
@@ -52,9 +53,8 @@ use crate::statement::cluster_calls::ClusterCall;
 use crate::statement::{Body, Declared, Prepared, ResultColumn};
 use crate::{needs, parse};
 use ddl::constants::Origin;
+use ddl::extension;
 pub use ddl::stored::index_formulas;
-pub use ddl::view::{grouping_keys, view_definition};
-use ddl::{extension, view};
 use query::cluster_calls;
 use query::nested::Level;
 use query::rows::Listed;
@@ -63,6 +63,7 @@ pub use routines::nested::bind_nested;
 use scope::{Range, Scope};
 pub use shape::prepare_shape;
 pub use split::{Piece, Splitter, split};
+pub use view::{grouping_keys, system_query, used_columns, view_definition};
 
 /// The maximum number of expression nodes that one statement may copy. IN, BETWEEN and CASE repeat
 /// operands, so nesting them could expand a short text exponentially.

@@ -9,8 +9,8 @@ use phantom_base::{Error, Result, sqlstate};
 use phantom_query::catalog::{Table, system};
 use phantom_types::TEMPORARY;
 
-use super::Binder;
 use super::access::may_use;
+use super::{Binder, view};
 use crate::schema::TableName;
 
 impl Binder<'_> {
@@ -65,7 +65,7 @@ impl Binder<'_> {
     pub(super) fn relation(&self, schema: &str, name: &str) -> Option<Arc<Table>> {
         let catalog = self.context.catalog;
         let schema = self.schema_meant(schema);
-        if let Some(seen) = self.in_view(schema, name) {
+        if let Some(seen) = view::table_at_creation(self, schema, name) {
             return Some(seen);
         }
         if !schema.is_empty() {

@@ -2,7 +2,7 @@
 //! tables.
 
 use phantom_base::{Error, Result, Set, sqlstate};
-use phantom_query::catalog::{CatalogSnapshot, Check, Column, Enumeration, Object, Table};
+use phantom_query::catalog::{CatalogSnapshot, Check, Column, Enumeration, Object, Table, Term};
 
 use super::write::Out;
 use super::{Action, AlterDomain, SchemaChange, TableName, Written};
@@ -225,9 +225,12 @@ impl SchemaChange {
 
     /// The types in the schemas that it moves or drops.
     pub fn types_inside<'c>(&self, catalog: &'c CatalogSnapshot) -> Vec<&'c Enumeration> {
-        let moved = self.moved_schemas();
-        let all = catalog.enumerations().map(|it| &**it);
-        all.filter(|it| moved.contains(&it.schema)).collect()
+        let inside = catalog.find_any(self.moved_schemas().iter().cloned().map(Term::Schema));
+        inside
+            .into_iter()
+            .filter_map(|oid| catalog.enumeration_by_oid(oid))
+            .map(|it| &**it)
+            .collect()
     }
 
     /// The types in the schemas that it moves or drops, and those that are made of a type that it may drop.
@@ -237,8 +240,12 @@ impl SchemaChange {
         if let Self::Enumeration(change) = self {
             gone.extend(change.locked(catalog).map(|it| it.oid));
         }
-        let all = catalog.enumerations().map(|it| &**it).filter(|_| !gone.is_empty());
-        all.filter(|it| inside.contains(&it.oid) || !it.dependencies().is_disjoint(&gone)).collect()
+        let dependents = catalog.find_any(gone.into_iter().map(Term::DependsOn));
+        inside
+            .union(&dependents)
+            .filter_map(|oid| catalog.enumeration_by_oid(*oid))
+            .map(|it| &**it)
+            .collect()
     }
 
     /// The tables that depend on types which the change may drop.
@@ -247,12 +254,8 @@ impl SchemaChange {
         if let Self::Enumeration(change) = self {
             gone.extend(change.locked(catalog));
         }
-        if gone.is_empty() {
-            return Vec::new();
-        }
-        let gone: Set<u32> = gone.into_iter().map(|it| it.oid).collect();
-        let tables = catalog.tables().map(|it| &**it);
-        tables.filter(|table| !table.enumerations().is_disjoint(&gone)).collect()
+        let tables = catalog.dependent_tables(gone.into_iter().map(|it| it.oid));
+        tables.into_iter().map(|it| &**it).collect()
     }
 
     /// Checks that a relation's new name is not a type's, since a relation also defines a row type.

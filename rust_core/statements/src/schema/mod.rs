@@ -25,7 +25,7 @@ use std::sync::Arc;
 use phantom_query::bound::IndexFormulas;
 use phantom_query::catalog::{
     CatalogSnapshot, Check, Column, Comment, Database, Formula, Hint, Identity, KeyExpression,
-    KeyPrefixes, Sequence, Table, View,
+    KeyPrefixes, Sequence, Table, Term, View,
 };
 use phantom_types::is_temporary;
 
@@ -548,8 +548,15 @@ impl SchemaChange {
                 || schemas.contains(&relation.schema)
                 || owner.is_some_and(|it| is_named(it))
         };
+
+        // The dependents of a named table include its sequences.
+        let targets = names.iter().filter_map(|(schema, name)| catalog.table(schema, name));
+        let mut candidates: Vec<u32> = targets.map(|table| table.oid).collect();
+        candidates.extend(catalog.find_any(candidates.iter().copied().map(Term::DependsOn)));
+        candidates.extend(catalog.find_any(schemas.iter().cloned().map(Term::Schema)));
+
         let mut found = Vec::new();
-        for table in catalog.tables() {
+        for table in catalog.dependent_tables(candidates) {
             let drawn = table.columns.iter().filter_map(Column::sequence);
             // A table's own sequences are dropped with it.
             let drawn = drawn.filter(|_| !is_named(table) && !schemas.contains(&table.schema));

@@ -1,6 +1,6 @@
 //! CREATE, ALTER and DROP SCHEMA. The names of schemas live in the schema whose name is empty.
 
-use phantom_query::catalog::{CatalogSnapshot, Table};
+use phantom_query::catalog::{CatalogSnapshot, Table, Term};
 
 use super::write::Out;
 use super::{Extension, TableName, Written};
@@ -98,8 +98,8 @@ impl NamespaceChange {
             Self::Clear(name) => std::slice::from_ref(name),
             _ => self.moved(),
         };
-        let is_inside = |table: &&Table| schemas.contains(&table.schema);
-        catalog.tables().map(|table| &**table).filter(is_inside)
+        let inside = catalog.find_any(schemas.iter().cloned().map(Term::Schema));
+        inside.into_iter().filter_map(|oid| catalog.table_by_oid(oid)).map(|table| &**table)
     }
 
     pub(super) fn write(&self, catalog: &CatalogSnapshot, out: &mut Out<'_>) -> Written {

@@ -246,7 +246,7 @@ impl Asked<'_> {
             return Ok(());
         }
 
-        for sequence in self.catalog.tables() {
+        for sequence in self.catalog.dependent_tables(emptied.iter().copied()) {
             let column = sequence.sequence.and_then(|it| it.owner);
             if column.is_some_and(|(table, _)| emptied.contains(&table))
                 && !self.catalog.acts_for(self.role, sequence.access.owner)

@@ -3,7 +3,7 @@
 
 use phantom_base::Set;
 use phantom_base::sync::Arc;
-use phantom_query::catalog::{CatalogSnapshot, Index, Routine, Table};
+use phantom_query::catalog::{CatalogSnapshot, Index, Routine, Table, Term};
 use phantom_types::kept_calls;
 
 use super::write::Out;
@@ -157,7 +157,8 @@ impl SchemaChange {
         if schemas.is_empty() {
             return Vec::new();
         }
-        catalog.all_routines().filter(|it| schemas.contains(&it.schema)).collect()
+        let inside = catalog.find_any(schemas.iter().cloned().map(Term::Schema));
+        inside.into_iter().filter_map(|oid| catalog.routine(oid)).collect()
     }
 
     /// Whether the change may drop or redefine something that a routine or its callers depend on.
@@ -177,21 +178,23 @@ pub fn index_calls(index: &Index, routine: u32) -> bool {
 
 /// The tables with an index that calls a routine.
 pub fn indexed_by(catalog: &CatalogSnapshot, routine: u32) -> impl Iterator<Item = &Arc<Table>> {
-    catalog.tables().filter(move |table| table.indexes.iter().any(|it| index_calls(it, routine)))
+    catalog
+        .tables_with(Term::DependsOn(routine))
+        .filter(move |table| table.indexes.iter().any(|it| index_calls(it, routine)))
 }
 
 /// Adds the routines that depend on `reached` to it, and returns the tables that call any of its
 /// routines and are not in it yet.
 pub fn callers<'c>(catalog: &'c CatalogSnapshot, reached: &mut Set<u32>) -> Vec<&'c Arc<Table>> {
     loop {
-        let others = catalog.all_routines().filter(|it| !reached.contains(&it.oid));
-        let dependent = others.filter(|it| !it.dependencies().is_disjoint(reached));
-        let dependent: Vec<u32> = dependent.map(|it| it.oid).collect();
+        let mut dependent = catalog.find_any(reached.iter().copied().map(Term::DependsOn));
+        dependent.retain(|oid| !reached.contains(oid) && catalog.routine(*oid).is_some());
         if dependent.is_empty() {
             break;
         }
         reached.extend(dependent);
     }
-    let others = catalog.tables().filter(|it| !reached.contains(&it.oid));
+    let dependents = catalog.dependent_tables(reached.iter().copied());
+    let others = dependents.into_iter().filter(|it| !reached.contains(&it.oid));
     others.filter(|it| !it.routines().is_disjoint(reached)).collect()
 }

@@ -3,6 +3,7 @@
 use std::convert::Infallible;
 
 use minicbor::Encoder;
+use phantom_base::Set;
 use phantom_query::catalog::{CatalogSnapshot, Table, more_fields, write_formulas, write_more};
 
 use super::{
@@ -71,12 +72,7 @@ impl SchemaChange {
                     out.str(name)?;
                 }
                 out.bool(*cascades)?;
-                // Send all owned sequences, since CASCADE may truncate more tables. The control
-                // plane filters them.
-                let owned = catalog.tables().filter(|table| {
-                    table.sequence.is_some_and(|sequence| sequence.owner.is_some())
-                });
-                let restarted: Vec<_> = owned.filter(|_| *restarts).collect();
+                let restarted = if *restarts { restartable(names, catalog) } else { Vec::new() };
                 out.array(restarted.len() as u64)?;
                 for sequence in restarted {
                     out.bytes(&sequence.encode())?;
@@ -97,8 +93,7 @@ impl Drop {
         out.bool(self.if_exists)?.bool(self.cascades)?;
         let tables = self.names.iter().filter_map(|(schema, name)| catalog.table(schema, name));
         let all = tables.flat_map(|it| catalog.partition_tree(it));
-        let names: Vec<_> = all.map(|it| (it.schema.clone(), it.name.clone())).collect();
-        let owned: Vec<_> = owned_by(&names, catalog).collect();
+        let owned = owned_by(&all.map(|it| it.oid).collect(), catalog);
         out.array(owned.len() as u64)?;
         for sequence in owned {
             out.u32(sequence.oid)?;
@@ -116,16 +111,33 @@ fn freed(table: &Table, actions: &[Action]) -> Vec<String> {
 }
 
 /// The sequences that columns of these tables own.
-fn owned_by<'a>(
-    names: &[TableName],
-    catalog: &'a CatalogSnapshot,
-) -> impl Iterator<Item = &'a Table> {
-    let tables = names.iter().filter_map(|(schema, name)| catalog.table(schema, name));
-    let tables: Vec<u32> = tables.map(|table| table.oid).collect();
-    catalog.tables().map(|table| &**table).filter(move |table| {
+fn owned_by<'a>(tables: &Set<u32>, catalog: &'a CatalogSnapshot) -> Vec<&'a Table> {
+    let is_owned = |table: &&Table| {
         let owner = table.sequence.and_then(|sequence| sequence.owner);
         owner.is_some_and(|(table, _)| tables.contains(&table))
-    })
+    };
+    let dependents = catalog.dependent_tables(tables.iter().copied());
+    dependents.into_iter().map(|table| &**table).filter(is_owned).collect()
+}
+
+/// The sequences of all tables that a TRUNCATE may reach. The control plane picks those of the
+/// tables that it empties.
+fn restartable<'a>(names: &[TableName], catalog: &'a CatalogSnapshot) -> Vec<&'a Table> {
+    let mut pending: Vec<_> =
+        names.iter().filter_map(|(schema, name)| catalog.table(schema, name)).collect();
+    let mut reached = Set::new();
+    while let Some(table) = pending.pop() {
+        if reached.insert(table.oid) {
+            pending.extend(
+                catalog
+                    .dependent_tables([table.oid])
+                    .into_iter()
+                    .filter(|it| it.sequence.is_none()),
+            );
+            pending.extend(table.partition.as_ref().and_then(|it| catalog.table_by_oid(it.parent)));
+        }
+    }
+    owned_by(&reached, catalog)
 }
 
 impl CreateSequence {
@@ -218,7 +230,8 @@ impl<'a> Names<'a> {
     /// Writes the sequences that the table's columns own and, if it is itself a sequence, its
     /// owning table.
     fn write_owned(&self, out: &mut Out<'_>) -> Written {
-        let owned: Vec<_> = owned_by(std::slice::from_ref(&self.table), self.catalog).collect();
+        let table = self.catalog.table(&self.table.0, &self.table.1);
+        let owned = owned_by(&table.iter().map(|it| it.oid).collect(), self.catalog);
         out.array(owned.len() as u64)?;
         for sequence in owned {
             out.bytes(&sequence.encode())?;

@@ -5,13 +5,13 @@ use std::ops::Deref;
 
 use phantom_base::Result;
 use phantom_base::sync::Arc;
-use phantom_query::catalog::system::{self, STATS};
-use phantom_query::catalog::{Access, CatalogSnapshot, Column, Index, Sequence, Table, rights_to};
+use phantom_query::catalog::system;
+use phantom_query::catalog::{Access, CatalogSnapshot, Column, Index, Sequence, Term, rights_to};
 use phantom_types::record::Attribute;
 use phantom_types::{
     CatalogView, Datum, Definition, EncodedRows, EvalContext, Label, Relations, Right, Routine,
-    Securable, SequenceBounds, SessionFormat, TableFacts, UserRoutine, is_temporary, quoted,
-    with_routine_names, with_type_names,
+    RowRequest, Securable, SequenceBounds, TableFacts, UserRoutine, quoted, with_routine_names,
+    with_type_names,
 };
 
 /// Implements `Relations` for a shared or borrowed snapshot.
@@ -29,7 +29,7 @@ pub(super) fn with_names(catalog: &CatalogSnapshot, text: &str) -> String {
 }
 
 /// A routine's name, qualified unless it is in `public`.
-pub(crate) fn routine_name(catalog: &CatalogSnapshot, oid: u32) -> Option<String> {
+fn routine_name(catalog: &CatalogSnapshot, oid: u32) -> Option<String> {
     let routine = catalog.routine(oid)?;
     let (schema, name) = (quoted(&routine.schema), quoted(&routine.name));
     Some(if schema == "public" { name } else { format!("{schema}.{name}") })
@@ -61,7 +61,7 @@ impl<C: Deref<Target = CatalogSnapshot> + Send + Sync> Relations for SystemCatal
     }
 
     fn schema_name(&self, oid: u32) -> Option<String> {
-        self.0.schemas().find(|(known, _)| *known == oid).map(|(_, name)| name.to_owned())
+        self.0.schema_name(oid).map(str::to_owned)
     }
 
     fn database_named(&self, name: &str) -> Option<u32> {
@@ -137,7 +137,7 @@ impl<C: Deref<Target = CatalogSnapshot> + Send + Sync> Relations for SystemCatal
         let attnum = table.attnum(column)?;
         let owner = Some((table.oid, attnum));
         let other = || {
-            let mut sequences = self.0.tables().filter(|it| it.sequence.is_some());
+            let mut sequences = self.0.tables_with(Term::DependsOn(table.oid));
             sequences.find(|it| it.sequence.is_some_and(|it| it.owner == owner)).map(|it| it.oid)
         };
         table.column(attnum)?.sequence().or_else(other)
@@ -187,12 +187,8 @@ impl<C: Deref<Target = CatalogSnapshot> + Send + Sync> Relations for SystemCatal
         Some(SequenceBounds { name: table.name.clone(), min, max })
     }
 
-    fn rows(&self, oid: u32, format: &SessionFormat) -> Result<EncodedRows> {
-        let seen = self.without_others(oid, format.names.temporary());
-        match seen.or_else(|| self.without_unread(oid, format.names.asker()?)) {
-            Some(seen) => super::rows(&seen, oid, format),
-            None => super::rows(&self.0, oid, format),
-        }
+    fn rows(&self, request: RowRequest<'_>) -> Result<EncodedRows> {
+        super::rows(&self.0, request)
     }
 
     fn shard_id(&self, table: u32, value: &Datum, eval: &EvalContext) -> Result<Option<i64>> {
@@ -202,32 +198,5 @@ impl<C: Deref<Target = CatalogSnapshot> + Send + Sync> Relations for SystemCatal
 
     fn fixed(&self) -> Option<Arc<dyn Relations>> {
         None
-    }
-}
-
-impl<C: Deref<Target = CatalogSnapshot> + Send + Sync> SystemCatalog<C> {
-    /// The catalog without other sessions' temporary tables, which `information_schema` hides;
-    /// `None` if that changes nothing.
-    fn without_others(&self, relation: u32, own: Option<&str>) -> Option<CatalogSnapshot> {
-        system::relation(relation).filter(|it| it.table.schema == "information_schema")?;
-        let is_others = |name: &str| is_temporary(name) && own != Some(name);
-        self.0.schemas().find(|(_, name)| is_others(name))?;
-        let others = self.0.tables().filter(|table| is_others(&table.schema));
-        Some(self.0.with(self.0.version() + 1, others.map(|it| (it.oid, None::<Table>)).collect()))
-    }
-
-    /// The catalog without the statistics of tables that a role may not read, whose values
-    /// `pg_stats` would show; `None` if that changes nothing.
-    fn without_unread(&self, relation: u32, role: u32) -> Option<CatalogSnapshot> {
-        if relation != STATS || self.0.is_superuser(role) {
-            return None;
-        }
-        let may_read = |table: &&Arc<Table>| {
-            let held = self.rights(role, Securable::Relation(table.oid));
-            held.is_some_and(|(held, _)| held & Right::Select as u16 != 0)
-        };
-        let unread =
-            self.0.tables().filter(|table| !may_read(table) || self.0.is_restricted(table, role));
-        Some(self.0.with_statistics(unread.map(|table| (table.oid, None)).collect()))
     }
 }

@@ -16,13 +16,14 @@ use phantom_types::{TEMPORARY, TypeId, is_temporary, quoted};
 
 use super::extensions::{hnsw_class, hnsw_clause, hnsw_method};
 use super::hints::{of_column, parameters, with_clause};
+use super::selection::Selection;
 use super::types::{collation_of, facts};
 use super::{partitions, sequences};
 use phantom_sql::operator_classes::operator_class;
 
 /// Calls `with` for each user and system relation.
-pub(super) fn each_table(
-    catalog: &CatalogSnapshot,
+fn each_table(
+    catalog: &Selection<'_>,
     mut with: impl FnMut(&Table, Kind) -> Result<()>,
 ) -> Result<()> {
     let has_citus = catalog.has_schema(phantom_sql::schema::CITUS_SCHEMA);
@@ -30,7 +31,10 @@ pub(super) fn each_table(
         !phantom_sql::statement::cluster_calls::RESULTS.contains(&oid)
             && (has_citus || !super::shards::RELATIONS.contains(&oid))
     };
-    for relation in system::all().filter(|relation| is_listed(relation.table.oid)) {
+    for relation in catalog
+        .system_relations()
+        .filter(|relation| is_listed(relation.table.oid) && !relation.is_internal())
+    {
         with(&relation.table, if relation.is_view { Kind::View } else { Kind::Table })?;
     }
     catalog.tables().try_for_each(|table| {
@@ -46,7 +50,7 @@ pub(super) fn each_table(
 
 /// The kind of a relation that has a descriptor.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Kind {
+enum Kind {
     Table,
     View,
     Sequence,
@@ -256,7 +260,7 @@ pub(super) fn referenced_index<'t>(key: &ForeignKey, parent: &'t Table) -> Optio
 }
 
 /// The SQL words of a referential action.
-pub(super) fn rule(of: Referential) -> &'static str {
+fn rule(of: Referential) -> &'static str {
     match of {
         Referential::NoAction => "NO ACTION",
         Referential::Restrict => "RESTRICT",
@@ -307,7 +311,7 @@ fn has_index(table: &Table) -> bool {
     !(table.primary_key.is_empty() && table.indexes.is_empty())
 }
 
-pub fn pg_class(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
+pub fn pg_class(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
     each_table(catalog, |table, kind| {
         let (method, storage, letter, identity) = match kind {
             Kind::Table if system::relation(table.oid).is_some() => {
@@ -394,7 +398,7 @@ fn add_indexes(
     Ok(())
 }
 
-pub fn pg_attribute(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
+pub fn pg_attribute(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
     each_table(catalog, |table, _| {
         for (attnum, column) in (1_u16..).zip(columns_of(table)) {
             let options: Vec<String> = parameters(table, Hint::TABLE, attnum).collect();
@@ -466,7 +470,7 @@ pub(super) fn attribute<'a>(
     rows.add(&row)
 }
 
-pub fn pg_index(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
+pub fn pg_index(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
     for table in catalog.tables() {
         for index in indexes_of(table) {
             let count = index.keys.len();
@@ -499,75 +503,20 @@ pub fn pg_index(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
 }
 
 /// All CHECK constraints, with their tables.
-pub(super) fn checks(catalog: &CatalogSnapshot) -> impl Iterator<Item = (&Table, &Check)> {
+pub(super) fn checks<'c>(catalog: &Selection<'c>) -> impl Iterator<Item = (&'c Table, &'c Check)> {
     catalog.tables().flat_map(|table| table.checks.iter().map(|check| (&**table, check)))
 }
 
 /// The clause of a CHECK constraint.
 pub fn check_definition(catalog: &CatalogSnapshot, oid: u32, brief: bool) -> Option<String> {
-    let (table, check) = checks(catalog).find(|(_, check)| check.oid == oid)?;
+    let table = catalog.table_by_oid(catalog.container_of(oid))?;
+    let check = table.checks.iter().find(|check| check.oid == oid)?;
     let unproven = if check.is_unproven { " NOT VALID" } else { "" };
     Some(format!("CHECK ({}){unproven}", check.text(table, brief)))
 }
 
-pub fn pg_tables(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
-    each_table(catalog, |table, kind| {
-        if kind != Kind::Table {
-            return Ok(());
-        }
-        rows.add(&[
-            ("schemaname", (&table.schema).into()),
-            ("tablename", (&table.name).into()),
-            ("tableowner", (&owner_of(catalog, table)).into()),
-            ("hasindexes", has_index(table).into()),
-            ("rowsecurity", table.security.is_enabled.into()),
-        ])
-    })
-}
-
-pub fn pg_indexes(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
-    for table in catalog.tables() {
-        for index in indexes_of(table) {
-            rows.add(&[
-                ("schemaname", (&table.schema).into()),
-                ("tablename", (&table.name).into()),
-                ("indexname", index.name.into()),
-                ("indexdef", (&rows.expression(&index.definition(table, false))).into()),
-            ])?;
-        }
-    }
-    Ok(())
-}
-
-pub fn pg_views(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
-    each_table(catalog, |table, kind| {
-        if kind != Kind::View {
-            return Ok(());
-        }
-        // System views have no defining query here.
-        rows.add(&[
-            ("schemaname", (&table.schema).into()),
-            ("viewname", (&table.name).into()),
-            ("definition", view_definition(catalog, table, rows).as_deref().into()),
-        ])
-    })
-}
-
-pub fn pg_matviews(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
-    catalog.tables().filter(|it| it.is_materialized()).try_for_each(|table| {
-        rows.add(&[
-            ("schemaname", (&table.schema).into()),
-            ("matviewname", (&table.name).into()),
-            ("matviewowner", (&owner_of(catalog, table)).into()),
-            ("hasindexes", has_index(table).into()),
-            ("ispopulated", table.is_populated.into()),
-            ("definition", view_definition(catalog, table, rows).as_deref().into()),
-        ])
-    })
-}
-
 /// The `_RETURN` rule of each view.
-pub fn pg_rewrite(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
+pub fn pg_rewrite(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
     catalog.tables().filter(|table| table.view.is_some()).try_for_each(|table| {
         rows.add(&[
             ("oid", constraint_of(table.oid).into()),
@@ -579,16 +528,6 @@ pub fn pg_rewrite(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
             ("ev_qual", "<>".into()),
         ])
     })
-}
-
-/// The query of a view, as a statement.
-pub(super) fn view_definition(
-    catalog: &CatalogSnapshot,
-    table: &Table,
-    rows: &Rows,
-) -> Option<String> {
-    phantom_sql::bind::view_definition(catalog, catalog.table_by_oid(table.oid)?)
-        .map(|it| rows.with_constants(&it))
 }
 
 /// Whether a type is collatable.

@@ -1,13 +1,14 @@
 //! System catalogs of schemas, databases, roles and access methods.
 
 use phantom_base::Result;
-use phantom_base::sync::Arc;
 use phantom_query::catalog::system::numbers::{
     AUTHIDS, BTREE, HEAP, HNSW, IVFFLAT, ROUTINES, SCHEMAS as NAMESPACES, TYPES,
 };
 use phantom_query::catalog::system::rows::{Cell, Rows, texts};
 use phantom_query::catalog::{Attribute, CatalogSnapshot, InvertedKind, Membership, Role};
 use phantom_types::SCHEMAS;
+
+use super::selection::Selection;
 
 /// The comment that PostgreSQL's `initdb` puts on the schema `public`.
 const OF_PUBLIC: &str = "standard public schema";
@@ -20,7 +21,7 @@ pub fn comment_of_schema<'c>(catalog: &'c CatalogSnapshot, name: &str) -> Option
     }
 }
 
-pub fn pg_description(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
+pub fn pg_description(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
     let comments = catalog.tables().flat_map(|table| &table.comments);
     let comments = comments.map(|it| ((it.class, it.oid), it.column, it.text.as_str()));
     let schemas = catalog
@@ -58,7 +59,7 @@ pub fn pg_init_privs(_: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
     Ok(())
 }
 
-pub fn pg_namespace(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
+pub fn pg_namespace(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
     catalog.schemas().try_for_each(|(oid, name)| {
         let access = catalog.access_of_schema(name);
         let rights = access.shown(catalog);
@@ -85,15 +86,15 @@ pub fn pg_database(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
     })
 }
 
-/// Each role attribute, with its column in `pg_authid` and `pg_roles`, and in the views of users.
-const ATTRIBUTES: [(Attribute, &str, &str); 7] = [
-    (Attribute::Superuser, "rolsuper", "usesuper"),
-    (Attribute::Inherit, "rolinherit", ""),
-    (Attribute::CreateRole, "rolcreaterole", ""),
-    (Attribute::CreateDb, "rolcreatedb", "usecreatedb"),
-    (Attribute::Login, "rolcanlogin", ""),
-    (Attribute::Replication, "rolreplication", "userepl"),
-    (Attribute::BypassRls, "rolbypassrls", "usebypassrls"),
+/// Each role attribute, with its column in `pg_authid`.
+const ATTRIBUTES: [(Attribute, &str); 7] = [
+    (Attribute::Superuser, "rolsuper"),
+    (Attribute::Inherit, "rolinherit"),
+    (Attribute::CreateRole, "rolcreaterole"),
+    (Attribute::CreateDb, "rolcreatedb"),
+    (Attribute::Login, "rolcanlogin"),
+    (Attribute::Replication, "rolreplication"),
+    (Attribute::BypassRls, "rolbypassrls"),
 ];
 
 /// A role's default settings, as `name=value` strings.
@@ -105,27 +106,15 @@ fn config(settings: &[String]) -> Cell<'_> {
     if settings.is_empty() { Cell::Null } else { texts(settings) }
 }
 
-fn add_role(role: &Role, rows: &mut Rows, others: [(&str, Cell<'_>); 1]) -> Result<()> {
-    let [other] = others;
-    let mut values = vec![("oid", role.oid.into()), ("rolname", (&role.name).into())];
-    values.extend(ATTRIBUTES.map(|(it, column, _)| (column, role.has(it).into())));
-    values.push(("rolconnlimit", role.connection_limit.into()));
-    values.push(("rolvaliduntil", role.valid_until.into()));
-    values.push(other);
-    rows.add(&values)
-}
-
 /// Only superusers may read the stored passwords.
 pub fn pg_authid(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
     catalog.roles().try_for_each(|role| {
-        add_role(role, rows, [("rolpassword", role.password.as_deref().into())])
-    })
-}
-
-pub fn pg_roles(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
-    catalog.roles().try_for_each(|role| {
-        let settings = settings_of(role);
-        add_role(role, rows, [("rolconfig", config(&settings))])
+        let mut values = vec![("oid", role.oid.into()), ("rolname", (&role.name).into())];
+        values.extend(ATTRIBUTES.map(|(it, column)| (column, role.has(it).into())));
+        values.push(("rolconnlimit", role.connection_limit.into()));
+        values.push(("rolpassword", role.password.as_deref().into()));
+        values.push(("rolvaliduntil", role.valid_until.into()));
+        rows.add(&values)
     })
 }
 
@@ -194,49 +183,6 @@ pub fn pg_shdescription(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()
         ])?;
     }
     Ok(())
-}
-
-/// As in PostgreSQL, groups are the roles that cannot log in.
-pub fn pg_group(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
-    for group in catalog.roles().filter(|role| !role.has(Attribute::Login)) {
-        let is_member = |role: &&Arc<Role>| role.member_of.iter().any(|it| it.role == group.oid);
-        let members = catalog.roles().filter(is_member).map(|role| role.oid.into());
-        rows.add(&[
-            ("groname", (&group.name).into()),
-            ("grosysid", group.oid.into()),
-            ("grolist", Cell::Numbers(members.collect())),
-        ])?;
-    }
-    Ok(())
-}
-
-fn users(
-    catalog: &CatalogSnapshot,
-    rows: &mut Rows,
-    password: impl Fn(&Role) -> Option<&str>,
-) -> Result<()> {
-    for role in catalog.roles().filter(|role| role.has(Attribute::Login)) {
-        let settings = settings_of(role);
-        let mut values = vec![("usename", (&role.name).into()), ("usesysid", role.oid.into())];
-        let shown = ATTRIBUTES.into_iter().filter(|(_, _, column)| !column.is_empty());
-        values.extend(shown.map(|(it, _, column)| (column, role.has(it).into())));
-        values.push(("valuntil", role.valid_until.into()));
-        values.push(("useconfig", config(&settings)));
-        if let Some(password) = password(role) {
-            values.push(("passwd", password.into()));
-        }
-        rows.add(&values)?;
-    }
-    Ok(())
-}
-
-pub fn pg_user(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
-    users(catalog, rows, |_| None)
-}
-
-/// Like `pg_authid`, readable only by superusers.
-pub fn pg_shadow(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
-    users(catalog, rows, |role| role.password.as_deref())
 }
 
 /// The access methods of tables and indexes.

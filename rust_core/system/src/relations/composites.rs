@@ -1,17 +1,18 @@
 //! The relations that describe the attributes of composite types. Each has the OID of its type.
 
 use phantom_base::Result;
+use phantom_query::catalog::Enumeration;
 use phantom_query::catalog::system::numbers::{CLASSES, TYPES};
 use phantom_query::catalog::system::rows::Rows;
-use phantom_query::catalog::{CatalogSnapshot, Enumeration};
 
 use super::classes;
+use super::selection::Selection;
 
-fn all(catalog: &CatalogSnapshot) -> impl Iterator<Item = &Enumeration> {
+fn all<'c>(catalog: &Selection<'c>) -> impl Iterator<Item = &'c Enumeration> {
     catalog.enumerations().map(|it| &**it).filter(|it| it.ty().is_composite())
 }
 
-pub fn pg_class(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
+pub fn pg_class(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
     classes::pg_class(catalog, rows)?;
     all(catalog).try_for_each(|of| {
         rows.add(&[
@@ -28,7 +29,7 @@ pub fn pg_class(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
     })
 }
 
-pub fn pg_attribute(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
+pub fn pg_attribute(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
     classes::pg_attribute(catalog, rows)?;
     for of in all(catalog) {
         for (attnum, column) in (1..).zip(&of.columns) {
@@ -39,7 +40,7 @@ pub fn pg_attribute(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
 }
 
 /// Adds the dependencies of users' types to `pg_depend`.
-pub(super) fn add_dependencies(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
+pub(super) fn add_dependencies(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
     for of in catalog.enumerations() {
         let relation = of.ty().is_composite().then_some((CLASSES, (TYPES, of.oid), "i"));
         let parts = of.dependencies().into_iter().map(|oid| (TYPES, (TYPES, oid), "n"));

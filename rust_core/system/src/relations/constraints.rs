@@ -6,6 +6,7 @@ use phantom_query::catalog::{CatalogSnapshot, Deferral, Referential, Table};
 
 use super::classes::{checks, indexes_of, referenced_index, schema};
 use super::partitions::inheritance;
+use super::selection::Selection;
 
 /// Adds the row of a table's named constraint.
 fn add<'a>(
@@ -34,7 +35,7 @@ fn letter(of: Referential) -> &'static str {
     }
 }
 
-pub fn pg_constraint(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
+pub fn pg_constraint(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
     for table in catalog.tables() {
         for index in indexes_of(table) {
             let Some(oid) = index.constraint(table) else { continue };

@@ -1,17 +1,17 @@
-//! Domains in `pg_type`, `pg_constraint` and `information_schema`.
+//! Domains in `pg_type` and `pg_constraint`.
 
 use phantom_base::Result;
 use phantom_query::catalog::system::rows::{Cell, Rows};
 use phantom_query::catalog::{CatalogSnapshot, Check, Column, Enumeration};
 
-use super::viewer::Viewer;
-use super::{constraints, information, sequences};
+use super::constraints;
+use super::selection::Selection;
 
-fn all(catalog: &CatalogSnapshot) -> impl Iterator<Item = (&Enumeration, &Column)> {
+fn all<'c>(catalog: &Selection<'c>) -> impl Iterator<Item = (&'c Enumeration, &'c Column)> {
     catalog.enumerations().filter_map(|of| Some((&**of, of.base()?)))
 }
 
-fn checks(catalog: &CatalogSnapshot) -> impl Iterator<Item = (&Enumeration, &Check)> {
+fn checks<'c>(catalog: &Selection<'c>) -> impl Iterator<Item = (&'c Enumeration, &'c Check)> {
     all(catalog).flat_map(|(of, _)| of.checks.iter().map(move |check| (of, check)))
 }
 
@@ -38,7 +38,7 @@ pub(super) fn of_type<'a>(
     ]
 }
 
-pub fn pg_constraint(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
+pub fn pg_constraint(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
     constraints::pg_constraint(catalog, rows)?;
     checks(catalog).try_for_each(|(of, check)| {
         rows.add(&[
@@ -58,67 +58,8 @@ pub fn pg_constraint(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
 
 /// The definition of a domain's constraint, as `pg_get_constraintdef` returns it.
 pub(super) fn check_definition(catalog: &CatalogSnapshot, oid: u32, brief: bool) -> Option<String> {
-    let (_, check) = checks(catalog).find(|(_, check)| check.oid == oid)?;
+    let domain = catalog.enumeration_by_oid(catalog.container_of(oid))?;
+    let check = domain.checks.iter().find(|check| check.oid == oid)?;
     let unproven = if check.is_unproven { " NOT VALID" } else { "" };
     Some(format!("CHECK ({}){unproven}", check.text_over("VALUE", brief)))
-}
-
-/// The columns by which `information_schema` names a domain.
-pub(super) fn named<'a>(
-    catalog: &'a CatalogSnapshot,
-    of: &'a Enumeration,
-) -> [(&'static str, Cell<'a>); 3] {
-    [
-        ("domain_catalog", (&catalog.database().name).into()),
-        ("domain_schema", (&of.schema).into()),
-        ("domain_name", (&of.name).into()),
-    ]
-}
-
-pub fn domains(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
-    for (of, base) in all(catalog) {
-        let default = sequences::default(base).map(|it| rows.expression(&it));
-        let declared = phantom_query::catalog::Declared::Scalar(base.ty);
-        let [data_type, schema, name] = super::routines::described(catalog, declared);
-        let values = [
-            ("data_type", (&data_type).into()),
-            ("domain_default", default.as_ref().into()),
-            ("udt_catalog", (&catalog.database().name).into()),
-            ("udt_schema", (&schema).into()),
-            ("udt_name", (&name).into()),
-            ("dtd_identifier", "1".into()),
-        ];
-        let values = named(catalog, of).into_iter().chain(values).chain(information::sizes(base));
-        rows.add(&values.collect::<Vec<_>>())?;
-    }
-    Ok(())
-}
-
-pub fn domain_constraints(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
-    checks(catalog).try_for_each(|(of, check)| {
-        let values = [
-            ("constraint_catalog", (&catalog.database().name).into()),
-            ("constraint_schema", (&of.schema).into()),
-            ("constraint_name", (&check.name).into()),
-            ("is_deferrable", "NO".into()),
-            ("initially_deferred", "NO".into()),
-        ];
-        rows.add(&values.into_iter().chain(named(catalog, of)).collect::<Vec<_>>())
-    })
-}
-
-pub fn column_domain_usage(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
-    let viewer = Viewer::of(catalog, rows);
-    for table in catalog.tables() {
-        for column in &table.columns {
-            let domain = column.domain.and_then(|oid| catalog.enumeration_by_oid(oid));
-            let Some(of) = domain.filter(|it| viewer.owns(&it.access)) else {
-                continue;
-            };
-            let values =
-                named(catalog, of).into_iter().chain(information::of_table(catalog, table));
-            rows.add(&values.chain([("column_name", (&column.name).into())]).collect::<Vec<_>>())?;
-        }
-    }
-    Ok(())
 }

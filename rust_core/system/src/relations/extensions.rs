@@ -10,7 +10,7 @@ use phantom_sql::schema::{EXTENSIONS, Extension, PLPGSQL};
 
 const PG_CATALOG: u32 = 11;
 /// The OID of `pg_extension`.
-const RELATION: u32 = 3079;
+pub(super) const RELATION: u32 = 3079;
 /// The OID of the extension `plpgsql`. It is below those of users, so dumps leave it out.
 const PLPGSQL_OID: u32 = 13_559;
 
@@ -41,6 +41,22 @@ pub fn pg_available_extensions(catalog: &CatalogSnapshot, rows: &mut Rows) -> Re
             ("name", extension.name.into()),
             ("default_version", extension.version.into()),
             ("installed_version", installed.into()),
+            ("comment", extension.comment.into()),
+        ])
+    })
+}
+
+/// Each extension has one version, and any role that may create schemas may install it.
+pub fn pg_available_extension_versions(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
+    EXTENSIONS.iter().chain([&PLPGSQL]).try_for_each(|extension| {
+        rows.add(&[
+            ("name", extension.name.into()),
+            ("version", extension.version.into()),
+            ("installed", catalog.has_schema(extension.marker).into()),
+            ("superuser", true.into()),
+            ("trusted", true.into()),
+            ("relocatable", false.into()),
+            ("schema", (!extension.is_in_public).then_some("pg_catalog").into()),
             ("comment", extension.comment.into()),
         ])
     })

@@ -10,6 +10,8 @@ use phantom_types::catalog::{
 };
 use phantom_types::{SCHEMAS, TypeId, support_routines};
 
+use super::selection::Selection;
+
 fn types(of: &[TypeId]) -> Cell<'static> {
     Cell::Numbers(of.iter().map(|ty| ty.shown_oid().into()).collect())
 }
@@ -22,7 +24,7 @@ fn letter(volatility: Volatility) -> Cell<'static> {
     })
 }
 
-pub fn pg_proc(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
+pub fn pg_proc(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
     // Our own functions implement syntax for which PostgreSQL has none, so they are omitted.
     let functions = signatures().filter(|row| row.is_of_postgres());
     let aggregates = AGGREGATES.iter().filter(|row| !Extension::is_missing(catalog, row.ret));

@@ -4,19 +4,19 @@
 //! catalog     the snapshot as functions see it   classes      tables, columns, keys, indexes
 //! cluster     schemas, the database, roles       types        types, collations, operator classes, casts
 //! sequences   sequences and defaults             functions    functions and operators
-//! statistics  pg_stats                           information  information_schema
+//! statistics  pg_stats                           selection    the objects that a query asks for
 //! extensions  installed and available ones       live         sessions, locks, replicas, shards
-//! hints       storage parameters                 usage        pg_stat_user_tables and the like
+//! hints       storage parameters                 text_search  configurations and dictionaries
 //! routines    functions and procedures of users  triggers     triggers
 //! policies    row security                       partitions   partition keys and bounds
-//! viewer      the objects that a role may see
+//! owners      dependencies on roles              views        SQL views that a plan scans
 //! ```
 //!
 //! - They have descriptors (`phantom_query::catalog::system`) but no stored rows.
 //!   Rows are generated once per query, from its catalog
 //!   snapshot. Only the binder tracks which statement reads which relation.
-//! - A relation that neither `MAKERS` nor `usage` knows is empty, because this release has no such objects.
-//!   Where an empty result would be wrong, the relation is not listed and using it is `0A000`.
+//! - A view that can be derived from these is SQL, beside the descriptors, and has no code here.
+//! - Reading any other relation is an error unless `generate` knows it, or it is declared `empty`.
 //! - The binder refuses writes to them.
 
 mod catalog;
@@ -28,31 +28,32 @@ mod domains;
 mod extensions;
 mod functions;
 mod hints;
-mod information;
-
 mod inverted;
 mod live;
+mod owners;
 mod partitions;
 mod policies;
 #[cfg(test)]
 mod role_tests;
 mod routines;
+mod selection;
 mod sequences;
 mod statistics;
 #[cfg(test)]
 mod tests;
+mod text_search;
+mod time_zones;
 mod triggers;
 mod types;
-mod usage;
-mod viewer;
+mod views;
 
-use phantom_base::Result;
 use phantom_base::sync::Arc;
+use phantom_base::{Error, Result};
 use phantom_query::catalog::system::rows::Rows;
 use phantom_query::catalog::system::{named, numbers, relation};
 use phantom_query::catalog::{CatalogSnapshot, Table};
 use phantom_types::functions::extensions::PG_TRGM_MARKER;
-use phantom_types::{CatalogView, Definition, EncodedRows, SessionFormat};
+use phantom_types::{CatalogView, Definition, EncodedRows, EvalContext, RowRequest};
 
 pub use catalog::{SystemCatalog, catalog_view};
 pub use live::databases::{ARCHIVER, BACKGROUND_WRITER, DATABASES, Usage, databases, idle_process};
@@ -62,103 +63,96 @@ pub use live::{ACTIVITY, Activity, LockedBy, ShownLock, activity, is_live, locks
 pub use live::{progress, shards};
 
 use classes::{ShownIndex, indexes_of};
+use selection::Selection;
 use statistics::pg_stats;
 
-/// Makes all rows of a relation.
-type Maker = fn(&CatalogSnapshot, &mut Rows) -> Result<()>;
-
-/// The relations that have rows, by name: those of `pg_catalog` begin with `pg_`.
-const MAKERS: &[(&str, Maker)] = &[
-    ("pg_am", cluster::pg_am),
-    ("pg_amop", types::pg_amop),
-    ("pg_amproc", types::pg_amproc),
-    ("pg_attrdef", sequences::pg_attrdef),
-    ("pg_attribute", composites::pg_attribute),
-    ("pg_auth_members", cluster::pg_auth_members),
-    ("pg_authid", cluster::pg_authid),
-    ("pg_available_extensions", extensions::pg_available_extensions),
-    ("pg_cast", types::pg_cast),
-    ("pg_class", composites::pg_class),
-    ("pg_collation", types::pg_collation),
-    ("pg_constraint", domains::pg_constraint),
-    ("pg_database", cluster::pg_database),
-    ("pg_db_role_setting", cluster::pg_db_role_setting),
-    ("pg_default_acl", cluster::pg_default_acl),
-    ("pg_depend", |catalog, rows| {
-        sequences::pg_depend(catalog, rows)?;
-        composites::add_dependencies(catalog, rows)
-    }),
-    ("pg_description", cluster::pg_description),
-    ("pg_dist_colocation", shards::pg_dist_colocation),
-    ("pg_dist_partition", shards::pg_dist_partition),
-    ("pg_dist_shard", shards::pg_dist_shard),
-    ("pg_enum", types::pg_enum),
-    ("pg_extension", extensions::pg_extension),
-    ("pg_group", cluster::pg_group),
-    ("pg_index", classes::pg_index),
-    ("pg_indexes", classes::pg_indexes),
-    ("pg_inherits", partitions::pg_inherits),
-    ("pg_init_privs", cluster::pg_init_privs),
-    ("pg_language", routines::pg_language),
-    ("pg_matviews", classes::pg_matviews),
-    ("pg_namespace", cluster::pg_namespace),
-    ("pg_opclass", inverted::pg_opclass),
-    ("pg_operator", functions::pg_operator),
-    ("pg_opfamily", types::pg_opfamily),
-    ("pg_partitioned_table", partitions::pg_partitioned_table),
-    ("pg_policies", policies::pg_policies),
-    ("pg_policy", policies::pg_policy),
-    ("pg_proc", functions::pg_proc),
-    ("pg_range", types::pg_range),
-    ("pg_rewrite", classes::pg_rewrite),
-    ("pg_roles", cluster::pg_roles),
-    ("pg_seclabel", labels::pg_seclabel),
-    ("pg_seclabels", labels::pg_seclabels),
-    ("pg_sequence", sequences::pg_sequence),
-    ("pg_sequences", sequences::pg_sequences),
-    ("pg_shadow", cluster::pg_shadow),
-    ("pg_shdescription", cluster::pg_shdescription),
-    ("pg_stats", pg_stats),
-    ("pg_tables", classes::pg_tables),
-    ("pg_tablespace", cluster::pg_tablespace),
-    ("pg_trigger", triggers::pg_trigger),
-    ("pg_ts_config", types::pg_ts_config),
-    ("pg_type", types::pg_type),
-    ("pg_user", cluster::pg_user),
-    ("pg_views", classes::pg_views),
-    ("character_sets", information::character_sets),
-    ("check_constraints", information::check_constraints),
-    ("column_domain_usage", domains::column_domain_usage),
-    ("columns", information::columns),
-    ("constraint_column_usage", information::constraint_column_usage),
-    ("domain_constraints", domains::domain_constraints),
-    ("domains", domains::domains),
-    ("information_schema_catalog_name", information::information_schema_catalog_name),
-    ("key_column_usage", information::key_column_usage),
-    ("parameters", routines::parameters),
-    ("referential_constraints", information::referential_constraints),
-    ("role_table_grants", information::role_table_grants),
-    ("routines", routines::routines),
-    ("schemata", information::schemata),
-    ("sequences", sequences::sequences_of_schema),
-    ("table_constraints", information::table_constraints),
-    ("table_privileges", information::table_privileges),
-    ("tables", information::tables),
-    ("triggered_update_columns", triggers::triggered_update_columns),
-    ("triggers", triggers::triggers),
-    ("views", information::views),
-];
+/// Generates the rows of a relation.
+fn generate(
+    name: &str,
+    catalog: &Selection<'_>,
+    eval: &EvalContext,
+    rows: &mut Rows,
+) -> Result<()> {
+    match name {
+        "pg_am" => cluster::pg_am(catalog, rows),
+        "pg_amop" => types::pg_amop(catalog, rows),
+        "pg_amproc" => types::pg_amproc(catalog, rows),
+        "pg_attrdef" => sequences::pg_attrdef(catalog, rows),
+        "pg_attribute" => composites::pg_attribute(catalog, rows),
+        "pg_auth_members" => cluster::pg_auth_members(catalog, rows),
+        "pg_authid" => cluster::pg_authid(catalog, rows),
+        "pg_available_extension_versions" => {
+            extensions::pg_available_extension_versions(catalog, rows)
+        }
+        "pg_available_extensions" => extensions::pg_available_extensions(catalog, rows),
+        "pg_cast" => types::pg_cast(catalog, rows),
+        "pg_class" => composites::pg_class(catalog, rows),
+        "pg_collation" => types::pg_collation(catalog, rows),
+        "pg_constraint" => domains::pg_constraint(catalog, rows),
+        "pg_database" => cluster::pg_database(catalog, rows),
+        "pg_db_role_setting" => cluster::pg_db_role_setting(catalog, rows),
+        "pg_default_acl" => cluster::pg_default_acl(catalog, rows),
+        "pg_depend" => sequences::pg_depend(catalog, rows),
+        "pg_description" => cluster::pg_description(catalog, rows),
+        "pg_dist_colocation" => shards::pg_dist_colocation(catalog, rows),
+        "pg_dist_partition" => shards::pg_dist_partition(catalog, rows),
+        "pg_dist_shard" => shards::pg_dist_shard(catalog, rows),
+        "pg_enum" => types::pg_enum(catalog, rows),
+        "pg_extension" => extensions::pg_extension(catalog, rows),
+        "pg_index" => classes::pg_index(catalog, rows),
+        "pg_inherits" => partitions::pg_inherits(catalog, rows),
+        "pg_init_privs" => cluster::pg_init_privs(catalog, rows),
+        "pg_language" => routines::pg_language(catalog, rows),
+        "pg_namespace" => cluster::pg_namespace(catalog, rows),
+        "pg_opclass" => inverted::pg_opclass(catalog, rows),
+        "pg_operator" => functions::pg_operator(catalog, rows),
+        "pg_opfamily" => types::pg_opfamily(catalog, rows),
+        "pg_partitioned_table" => partitions::pg_partitioned_table(catalog, rows),
+        "pg_policy" => policies::pg_policy(catalog, rows),
+        "pg_proc" => functions::pg_proc(catalog, rows),
+        "pg_range" => types::pg_range(catalog, rows),
+        "pg_rewrite" => classes::pg_rewrite(catalog, rows),
+        "pg_seclabel" => labels::pg_seclabel(catalog, rows),
+        "pg_sequence" => sequences::pg_sequence(catalog, rows),
+        "pg_sequences" => sequences::pg_sequences(catalog, rows),
+        "pg_shdepend" => owners::pg_shdepend(catalog, rows),
+        "pg_shdescription" => cluster::pg_shdescription(catalog, rows),
+        "pg_stats" => pg_stats(catalog, rows),
+        "pg_tablespace" => cluster::pg_tablespace(catalog, rows),
+        "pg_timezone_names" => time_zones::pg_timezone_names(eval, rows),
+        "pg_trigger" => triggers::pg_trigger(catalog, rows),
+        "pg_ts_config" => text_search::pg_ts_config(rows),
+        "pg_ts_config_map" => text_search::pg_ts_config_map(rows),
+        "pg_ts_dict" => text_search::pg_ts_dict(rows),
+        "pg_ts_parser" => text_search::pg_ts_parser(rows),
+        "pg_ts_template" => text_search::pg_ts_template(rows),
+        "pg_type" => types::pg_type(catalog, rows),
+        _ => Err(Error::internal(format!("system relation {name} has no source of rows"))),
+    }
+}
 
 /// The rows of a system relation, from a catalog snapshot.
 ///
 /// # Errors
 /// `54000` for a row that is too long.
-pub fn rows(catalog: &CatalogSnapshot, oid: u32, format: &SessionFormat) -> Result<EncodedRows> {
-    let relation = relation(oid).expect("the binder found it");
-    let mut rows = Rows::for_session(relation, format.clone());
-    match MAKERS.iter().find(|(name, _)| *name == relation.table.name) {
-        Some((_, maker)) => maker(catalog, &mut rows)?,
-        None => usage::add_rows(&relation.table.name, catalog, &mut rows)?,
+pub fn rows(catalog: &CatalogSnapshot, request: RowRequest<'_>) -> Result<EncodedRows> {
+    let relation = relation(request.relation).expect("only system relations are requested");
+    if relation.table.is_view() {
+        return views::rows(catalog, relation, request);
+    }
+    if is_live(&relation.table) {
+        // A session supplies these rows only to the queries that it runs itself.
+        return Err(Error::unsupported(format!("{} in this place", relation.table.name)));
+    }
+
+    let mut rows = Rows::for_request(relation, request);
+    if !relation.is_empty {
+        generate(
+            &relation.table.name,
+            &Selection::new(catalog, relation, request.filters),
+            request.eval,
+            &mut rows,
+        )?;
     }
     Ok(rows.finish())
 }
@@ -191,14 +185,13 @@ pub fn comment(
     if let Some(routine) = catalog.routine(oid).filter(|_| is_meant(numbers::ROUTINES)) {
         return routine.comment.clone().filter(|_| column == 0);
     }
-    let mut schemas = catalog.schemas().filter(|_| column == 0 && is_meant(numbers::SCHEMAS));
-    if let Some((_, schema)) = schemas.find(|(known, _)| *known == oid) {
+    if let Some(schema) =
+        catalog.schema_name(oid).filter(|_| column == 0 && is_meant(numbers::SCHEMAS))
+    {
         return cluster::comment_of_schema(catalog, schema).map(str::to_owned);
     }
-    // Most requests name the table that holds the comment, so search it first.
-    let own = catalog.table_by_oid(oid).into_iter();
-    let mut all = own.chain(catalog.tables()).flat_map(|table| &table.comments);
-    let found = all.find(|comment| {
+    let table = catalog.table_by_oid(catalog.container_of(oid))?;
+    let found = table.comments.iter().find(|comment| {
         (comment.oid, i32::from(comment.column)) == (oid, column) && is_meant(comment.class)
     });
     found.map(|comment| comment.text.clone())

@@ -10,9 +10,10 @@ use phantom_types::{Datum, TypeId};
 
 use super::classes::indexes_of;
 use super::routines::literal;
+use super::selection::Selection;
 use super::types::collation_of;
 
-pub fn pg_inherits(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
+pub fn pg_inherits(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
     for table in catalog.tables() {
         let Some(parent) = catalog.parent_of(table) else { continue };
         let indexes = indexes_of(table)
@@ -31,7 +32,7 @@ pub fn pg_inherits(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
 }
 
 /// Adds to `pg_depend` that the indexes of partitions, and their constraints, belong to those of their parents.
-pub(super) fn add_dependencies(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
+pub(super) fn add_dependencies(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
     for table in catalog.tables() {
         let Some(parent) = catalog.parent_of(table) else { continue };
         let inherited = indexes_of(parent);
@@ -58,7 +59,7 @@ pub(super) fn add_dependencies(catalog: &CatalogSnapshot, rows: &mut Rows) -> Re
     Ok(())
 }
 
-pub fn pg_partitioned_table(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
+pub fn pg_partitioned_table(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
     for table in catalog.tables() {
         let Some(by) = &table.partitioning else { continue };
         let default = catalog

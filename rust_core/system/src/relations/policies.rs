@@ -1,11 +1,13 @@
-//! Policies in `pg_policy` and `pg_policies`.
+//! Policies in `pg_policy`.
 
 use phantom_base::Result;
 use phantom_base::sync::Arc;
 use phantom_query::catalog::system::rows::{Cell, Rows};
 use phantom_query::catalog::{CatalogSnapshot, Policy, PolicyCondition, Table};
 
-fn all(catalog: &CatalogSnapshot) -> impl Iterator<Item = (&Table, &Policy)> {
+use super::selection::Selection;
+
+fn all<'c>(catalog: &Selection<'c>) -> impl Iterator<Item = (&'c Table, &'c Policy)> {
     catalog.tables().flat_map(|table| table.security.policies.iter().map(move |it| (&**table, it)))
 }
 
@@ -27,7 +29,7 @@ fn conditions(catalog: &CatalogSnapshot, table: &Table, policy: &Policy) -> [Opt
     [&policy.using, &policy.check].map(|it| it.as_ref().and_then(text))
 }
 
-pub fn pg_policy(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
+pub fn pg_policy(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
     all(catalog).try_for_each(|(table, policy)| {
         let [using, check] = conditions(catalog, table, policy);
         rows.add(&[
@@ -39,33 +41,6 @@ pub fn pg_policy(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
             ("polroles", Cell::Numbers(policy.roles.iter().copied().map(i64::from).collect())),
             ("polqual", using.as_ref().into()),
             ("polwithcheck", check.as_ref().into()),
-        ])
-    })
-}
-
-pub fn pg_policies(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
-    all(catalog).try_for_each(|(table, policy)| {
-        let [using, check] =
-            conditions(catalog, table, policy).map(|it| it.map(|it| rows.expression(&it)));
-        let mut roles: Vec<&str> = policy
-            .roles
-            .iter()
-            .map(|it| catalog.role_by_oid(*it).map_or("public", |it| &it.name))
-            .collect();
-        roles.sort_unstable();
-        let command = Policy::COMMANDS
-            .iter()
-            .find(|(letter, _)| *letter == policy.command)
-            .map(|(_, word)| *word);
-        rows.add(&[
-            ("schemaname", (&table.schema).into()),
-            ("tablename", (&table.name).into()),
-            ("policyname", (&policy.name).into()),
-            ("permissive", if policy.is_permissive { "PERMISSIVE" } else { "RESTRICTIVE" }.into()),
-            ("roles", Cell::Texts(roles)),
-            ("cmd", command.into()),
-            ("qual", using.as_ref().into()),
-            ("with_check", check.as_ref().into()),
         ])
     })
 }

@@ -1,5 +1,4 @@
-//! Users' functions and procedures in `pg_proc`, `pg_depend` and `information_schema`, and their
-//! definitions.
+//! Users' functions and procedures in `pg_proc` and `pg_depend`, and their definitions.
 
 use std::fmt::Write as _;
 
@@ -16,7 +15,7 @@ use phantom_types::{
     CatalogView, RoutinePart, TEMPORARY, TypeId, is_temporary, kept_calls, quoted,
 };
 
-use super::viewer::Viewer;
+use super::selection::Selection;
 
 /// The OID of `pg_language`.
 const LANGUAGES: u32 = 2612;
@@ -142,7 +141,7 @@ fn expressions(table: &Table) -> Vec<((u32, u32), &str)> {
 }
 
 /// Adds the dependencies of routines and triggers to `pg_depend`, and those of other objects on routines.
-pub(super) fn add_dependencies(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
+pub(super) fn add_dependencies(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
     let mut add = |of: (u32, u32), on: (u32, u32), kind: &str| {
         rows.add(&[
             ("classid", of.0.into()),
@@ -304,121 +303,4 @@ pub(super) fn definition(
             parameter.default.as_ref().map(|text| names.named(text))
         }
     }
-}
-
-/// A type's `data_type`, schema and name in `information_schema`.
-pub(super) fn described(catalog: &CatalogSnapshot, declared: Declared) -> [String; 3] {
-    let of_user = |data_type: &str, schema: &str, name| [data_type.into(), schema.into(), name];
-    match declared {
-        Declared::Row(oid) => {
-            let (schema, name) = catalog.relation_name(oid).unwrap_or_default();
-            of_user("USER-DEFINED", &schema, name)
-        }
-        Declared::Domain(oid) => {
-            let domain = catalog.enumeration_by_oid(oid).map(|it| (&*it.schema, it.name.clone()));
-            let (schema, name) = domain.unwrap_or_default();
-            of_user("USER-DEFINED", schema, name)
-        }
-        Declared::Scalar(ty) => {
-            let found = ty.enumeration().and_then(|of| catalog.enumeration_by_oid(of.0));
-            match (found, ty.is_array()) {
-                (Some(of), true) => of_user("ARRAY", &of.schema, format!("_{}", of.name)),
-                (Some(of), false) => of_user("USER-DEFINED", &of.schema, of.name.clone()),
-                (None, is_array)
-                    if phantom_sql::schema::Extension::of_type(catalog, ty).is_some() =>
-                {
-                    of_user(
-                        if is_array { "ARRAY" } else { "USER-DEFINED" },
-                        "public",
-                        ty.name().to_owned(),
-                    )
-                }
-                (None, true) => of_user("ARRAY", "pg_catalog", ty.name().to_owned()),
-                (None, false) => of_user(ty.sql_name(), "pg_catalog", ty.name().to_owned()),
-            }
-        }
-        pseudo => of_user(&pseudo.name(catalog), "pg_catalog", pseudo.name(catalog)),
-    }
-}
-
-/// The name by which `information_schema` tells overloads apart.
-fn specific_name(routine: &Routine) -> String {
-    phantom_sql::schema::object_name(&routine.name, "", &routine.oid.to_string())
-}
-
-fn yes_or_no(flag: bool) -> Cell<'static> {
-    Cell::Text(if flag { "YES" } else { "NO" })
-}
-
-/// `information_schema.routines`, without the built-in functions.
-pub fn routines(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
-    let viewer = Viewer::of(catalog, rows);
-    let database = &catalog.database().name;
-    for routine in catalog.all_routines().filter(|it| viewer.sees_routine(it)) {
-        let (specific, kind) = (specific_name(routine), routine.kind().to_uppercase());
-        let language = routine.language.name().to_uppercase();
-        let [data_type, schema, name] = described(catalog, routine.result);
-        let security = if routine.is_security_definer { "DEFINER" } else { "INVOKER" };
-        let mut values = vec![
-            ("specific_catalog", database.into()),
-            ("specific_schema", (&routine.schema).into()),
-            ("specific_name", (&specific).into()),
-            ("routine_catalog", database.into()),
-            ("routine_schema", (&routine.schema).into()),
-            ("routine_name", (&routine.name).into()),
-            ("routine_type", (&kind).into()),
-            ("routine_body", if language == "SQL" { "SQL" } else { "EXTERNAL" }.into()),
-            (
-                "routine_definition",
-                viewer.owns(&routine.access).then(|| quoted_source(routine)).into(),
-            ),
-            ("external_language", (&language).into()),
-            ("is_deterministic", yes_or_no(routine.volatility == Volatility::Immutable)),
-            ("security_type", security.into()),
-        ];
-        let of_function = [
-            ("data_type", (&data_type).into()),
-            ("type_udt_catalog", database.into()),
-            ("type_udt_schema", (&schema).into()),
-            ("type_udt_name", (&name).into()),
-            ("dtd_identifier", "0".into()),
-            ("is_null_call", yes_or_no(routine.is_strict)),
-        ];
-        values.extend(of_function.into_iter().filter(|_| !routine.is_procedure));
-        rows.add(&values)?;
-    }
-    Ok(())
-}
-
-/// `information_schema.parameters`, without those of the built-in functions.
-pub fn parameters(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
-    let viewer = Viewer::of(catalog, rows);
-    let database = &catalog.database().name;
-    for routine in catalog.all_routines().filter(|it| viewer.sees_routine(it)) {
-        for (number, parameter) in (1_i32..).zip(&routine.parameters) {
-            let [data_type, schema, name] = described(catalog, parameter.declared);
-            let mode = match parameter.mode {
-                Mode::In | Mode::Variadic => "IN",
-                Mode::Out | Mode::Table => "OUT",
-                Mode::InOut => "INOUT",
-            };
-            let default = parameter.default.as_ref().filter(|_| viewer.owns(&routine.access));
-            let default = default.map(|text| rows.expression(text));
-            rows.add(&[
-                ("specific_catalog", database.into()),
-                ("specific_schema", (&routine.schema).into()),
-                ("specific_name", (&specific_name(routine)).into()),
-                ("ordinal_position", number.into()),
-                ("parameter_mode", mode.into()),
-                ("parameter_name", parameter.name.as_ref().into()),
-                ("data_type", (&data_type).into()),
-                ("udt_catalog", database.into()),
-                ("udt_schema", (&schema).into()),
-                ("udt_name", (&name).into()),
-                ("dtd_identifier", (&number.to_string()).into()),
-                ("parameter_default", default.as_ref().into()),
-            ])?;
-        }
-    }
-    Ok(())
 }

@@ -6,15 +6,16 @@ use phantom_query::catalog::system::numbers::{
 };
 use phantom_query::catalog::system::rows::Rows;
 use phantom_query::catalog::{
-    CatalogSnapshot, Column, ColumnDefault, Identity, REGCLASS_CAST, Sequence, Table,
+    Column, ColumnDefault, Formula, Identity, REGCLASS_CAST, Sequence, Table,
 };
+use phantom_sql::bind::{grouping_keys, used_columns};
 use phantom_types::TypeId;
 
 use super::classes::owner_of;
-use super::viewer::{ANY, Viewer};
+use super::selection::Selection;
 
 /// The sequences of a catalog.
-fn sequences(catalog: &CatalogSnapshot) -> impl Iterator<Item = (&Table, &Sequence)> {
+fn sequences<'c>(catalog: &Selection<'c>) -> impl Iterator<Item = (&'c Table, &'c Sequence)> {
     catalog.tables().filter_map(|table| Some((&**table, table.sequence.as_ref()?)))
 }
 
@@ -55,7 +56,7 @@ pub(super) fn identity(column: &Column) -> Option<Identity> {
     }
 }
 
-pub fn pg_attrdef(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
+pub fn pg_attrdef(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
     for table in catalog.tables() {
         for (attnum, column) in (1..).zip(&table.columns) {
             let generated = column.generated.as_ref().map(|formula| formula.text(table, false));
@@ -74,7 +75,7 @@ pub fn pg_attrdef(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
 
 /// The dependencies of sequences, defaults and constraints on columns, of defaults on sequences,
 /// and of views on the relations that they read. Dump tools derive their order from these.
-pub fn pg_depend(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
+pub fn pg_depend(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
     let mut add = |of: (u32, u32), on: (u32, i64), kind: &str| {
         rows.add(&[
             ("classid", of.0.into()),
@@ -100,6 +101,9 @@ pub fn pg_depend(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
             for relation in column.sequence().into_iter().chain(column.default_relations()) {
                 add(own, (relation, 0), "n")?;
             }
+            for input in column.generated.iter().flat_map(Formula::columns) {
+                add(own, (table.oid, input.into()), "n")?;
+            }
         }
         for check in &table.checks {
             for column in check.columns() {
@@ -114,13 +118,6 @@ pub fn pg_depend(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
                 add((POLICIES, policy.oid), (read.oid, 0), "n")?;
             }
         }
-        if let Some(view) = &table.view {
-            let rule = (RULES, constraint_of(table.oid));
-            add(rule, (table.oid, 0), "i")?;
-            for read in &view.tables {
-                add(rule, (read.oid, 0), "n")?;
-            }
-        }
     }
     for (sequence, Sequence { owner, .. }) in sequences(catalog) {
         let Some((table, attnum)) = *owner else { continue };
@@ -129,15 +126,16 @@ pub fn pg_depend(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
         let kind = if is_part { "i" } else { "a" };
         add((CLASSES, sequence.oid), (table, attnum.into()), kind)?;
     }
-    add_grouping_keys(catalog, rows)?;
+    add_rules(catalog, rows)?;
     add_materialized_views(catalog, rows)?;
     super::partitions::add_dependencies(catalog, rows)?;
     super::routines::add_dependencies(catalog, rows)?;
+    super::composites::add_dependencies(catalog, rows)?;
     super::extensions::add_members(catalog, rows)
 }
 
 /// The dependencies of materialized views on their schemas. A dump orders their refreshes only if it finds these.
-fn add_materialized_views(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
+fn add_materialized_views(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
     catalog.tables().filter(|it| it.is_materialized()).try_for_each(|view| {
         rows.add(&[
             ("classid", CLASSES.into()),
@@ -151,25 +149,38 @@ fn add_materialized_views(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<
     })
 }
 
-/// The dependencies of views on primary keys. A dump then defines such a view only after the key.
-fn add_grouping_keys(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
-    for view in catalog.tables() {
-        for table in phantom_sql::bind::grouping_keys(catalog, view) {
+/// The dependencies of views on the relations and columns that they read, and on the primary keys that
+/// they group by. A dump then defines such a view only after the key.
+fn add_rules(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
+    // Some views must be bound for this, which is not worth doing in vain.
+    if !rows.accepts("classid", RULES.into()) {
+        return Ok(());
+    }
+    for view in catalog.tables().filter(|table| table.view.is_some()) {
+        let columns = used_columns(catalog, view)
+            .into_iter()
+            .map(|(table, attnum)| (CLASSES, table, attnum, "n"));
+        let keys = grouping_keys(catalog, view)
+            .into_iter()
+            .map(|table| (CONSTRAINTS, constraint_of(table), 0, "n"));
+        for (class, oid, attnum, kind) in
+            [(CLASSES, view.oid, 0, "i")].into_iter().chain(columns).chain(keys)
+        {
             rows.add(&[
                 ("classid", RULES.into()),
                 ("objid", constraint_of(view.oid).into()),
                 ("objsubid", 0.into()),
-                ("refclassid", CONSTRAINTS.into()),
-                ("refobjid", constraint_of(table).into()),
-                ("refobjsubid", 0.into()),
-                ("deptype", "n".into()),
+                ("refclassid", class.into()),
+                ("refobjid", oid.into()),
+                ("refobjsubid", attnum.into()),
+                ("deptype", kind.into()),
             ])?;
         }
     }
     Ok(())
 }
 
-pub fn pg_sequence(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
+pub fn pg_sequence(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
     sequences(catalog).try_for_each(|(table, sequence)| {
         rows.add(&[
             ("seqrelid", table.oid.into()),
@@ -185,7 +196,7 @@ pub fn pg_sequence(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
 }
 
 /// The catalog has no last values: the binder supplies them (`Binder::show_last_values`).
-pub fn pg_sequences(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
+pub fn pg_sequences(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
     sequences(catalog).try_for_each(|(table, sequence)| {
         rows.add(&[
             ("schemaname", (&table.schema).into()),
@@ -200,36 +211,4 @@ pub fn pg_sequences(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
             ("cache_size", sequence.cache.into()),
         ])
     })
-}
-
-/// `information_schema.sequences`, which omits the sequences of identity columns.
-pub fn sequences_of_schema(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
-    let viewer = Viewer::of(catalog, rows);
-    for (table, sequence) in sequences(catalog) {
-        let owner = sequence.owner.and_then(|(table, attnum)| {
-            catalog.table_by_oid(table).and_then(|table| table.column(attnum))
-        });
-        if owner.is_some_and(|column| identity(column).is_some()) || !viewer.sees_table(table, ANY)
-        {
-            continue;
-        }
-        let [start, min, max, increment] =
-            [sequence.start, sequence.min, sequence.max, sequence.increment]
-                .map(|value| value.to_string());
-        rows.add(&[
-            ("sequence_catalog", (&catalog.database().name).into()),
-            ("sequence_schema", (&table.schema).into()),
-            ("sequence_name", (&table.name).into()),
-            ("data_type", sequence.ty.sql_name().into()),
-            ("numeric_precision", i32::from(8 * sequence.ty.length()).into()),
-            ("numeric_precision_radix", 2.into()),
-            ("numeric_scale", 0.into()),
-            ("start_value", (&start).into()),
-            ("minimum_value", (&min).into()),
-            ("maximum_value", (&max).into()),
-            ("increment", (&increment).into()),
-            ("cycle_option", if sequence.cycles { "YES" } else { "NO" }.into()),
-        ])?;
-    }
-    Ok(())
 }

@@ -3,13 +3,22 @@
 use phantom_base::Result;
 use phantom_base::sync::Arc;
 use phantom_query::catalog::system::rows::{Cell, Rows};
-use phantom_query::catalog::{CatalogSnapshot, Valued};
-use phantom_types::{SessionFormat, format};
+use phantom_query::catalog::{CatalogSnapshot, Table, Valued};
+use phantom_types::{Right, SessionFormat, format};
 
-pub fn pg_stats(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
-    let names = super::catalog_view(Arc::new(catalog.clone()));
+use super::selection::Selection;
+
+pub fn pg_stats(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
+    let names = super::catalog_view(Arc::new(CatalogSnapshot::clone(catalog)));
     let format = SessionFormat { names, ..SessionFormat::default() };
-    for table in catalog.tables() {
+
+    // Statistics hold values of a table, so only a role that may read all of its rows sees them.
+    let reader = rows.role();
+    let may_read = |table: &Table, role: u32| {
+        catalog.rights_of(role, &catalog.access_of(table), Right::Select as u16) != 0
+            && !catalog.is_restricted(table, role)
+    };
+    for table in catalog.tables().filter(|table| reader.is_none_or(|role| may_read(table, role))) {
         let Some(statistics) = catalog.statistics(table) else { continue };
         for (attnum, column) in (1..).zip(&table.columns) {
             let Some(of) = statistics.column(table, attnum) else { continue };

@@ -1,9 +1,10 @@
 //! Each system relation's rows must match its descriptor, and list the objects that users
 //! create.
 
-use phantom_exec::SystemRows;
 use phantom_query::catalog::{Column, FIRST_USER_OID, system};
-use phantom_types::{CatalogView, Datum, Relations};
+use phantom_types::{
+    CatalogKey, CatalogView, ColumnFilter, Datum, Draws, Meter, QueryMemory, Relations,
+};
 
 use super::*;
 
@@ -25,12 +26,28 @@ fn catalog() -> CatalogSnapshot {
     CatalogSnapshot::default().with(1, vec![(table.oid, Some(table))])
 }
 
+fn rows_of(catalog: &CatalogSnapshot, relation: u32, filters: &[ColumnFilter]) -> EncodedRows {
+    let eval = EvalContext {
+        transaction_time: 0,
+        statement_time: 0,
+        format: Arc::default(),
+        database: "postgres".into(),
+        server_version: "".into(),
+        meter: Meter::folding(),
+        draws: Draws::default(),
+    };
+    rows(
+        catalog,
+        RowRequest { relation, filters, eval: &eval, memory: &QueryMemory::alone(1 << 30) },
+    )
+    .unwrap()
+}
+
 /// The values of one column of a relation.
 fn column(catalog: &CatalogSnapshot, relation: &str, name: &str) -> Vec<Datum> {
     let found = named("pg_catalog", relation).expect("it is there");
     let at = usize::from(found.table.attnum(name).expect("it has the column")) - 1;
-    let rows = rows(catalog, found.table.oid, &phantom_types::SessionFormat::default())
-        .expect("rows are short");
+    let rows = rows_of(catalog, found.table.oid, &[]);
     let value = |row: &Vec<u8>| found.layout.open(row).unwrap().column(at).unwrap().unwrap();
     rows.iter().map(value).collect()
 }
@@ -38,26 +55,16 @@ fn column(catalog: &CatalogSnapshot, relation: &str, name: &str) -> Vec<Datum> {
 #[test]
 fn each_relation_has_rows_that_are_read_again() {
     let catalog = catalog();
-    for relation in system::all() {
+    // The views in SQL need a session, and are read by `tests/sql/test_system_views.py`.
+    for relation in system::all().filter(|it| !it.table.is_view() && !is_live(&it.table)) {
         let defaults = vec![Datum::Null; relation.table.columns.len()];
-        for row in rows(&catalog, relation.table.oid, &phantom_types::SessionFormat::default())
-            .unwrap()
-            .iter()
-        {
+        for row in rows_of(&catalog, relation.table.oid, &[]).iter() {
             let values = relation.layout.open(row).unwrap().values(&defaults).unwrap();
             for (value, column) in values.iter().zip(&relation.table.columns) {
                 let is_missing = column.not_null && value.is_null();
                 assert!(!is_missing, "{}.{} is NULL", relation.table.name, column.name);
             }
         }
-    }
-}
-
-#[test]
-fn each_row_generator_names_a_relation() {
-    for (name, _) in MAKERS {
-        let is_known = |schema| named(schema, name).is_some();
-        assert!(is_known("pg_catalog") || is_known("information_schema"), "{name}");
     }
 }
 
@@ -98,11 +105,7 @@ fn a_key_is_a_relation_with_a_name() {
 }
 
 #[test]
-fn a_query_sees_one_catalog_as_long_as_it_runs() {
-    let seen = catalog_view(Arc::new(catalog()));
-    let tables = ["pg_class", "pg_class", "pg_type"];
-    let tables = tables.map(|name| Arc::clone(&named("pg_catalog", name).unwrap().table));
-    let format = phantom_types::SessionFormat { names: seen.fixed(), ..Default::default() };
-    let rows = SystemRows::of(&tables, &format).unwrap();
-    assert!(!rows.is_empty() && rows.size_bytes() > 0);
+fn a_filter_leaves_out_the_other_rows() {
+    let by_name = ColumnFilter { column: 1, keys: [CatalogKey::Name("its key".into())].into() };
+    assert_eq!(rows_of(&catalog(), numbers::CLASSES, &[by_name]).len(), 1);
 }

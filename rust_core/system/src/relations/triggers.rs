@@ -1,21 +1,20 @@
-//! Triggers in `pg_trigger` and `information_schema`, and their definitions.
+//! Triggers in `pg_trigger`, and their definitions.
 
 use std::fmt::Write as _;
 
 use phantom_base::Result;
 use phantom_query::catalog::system::rows::{Cell, Rows};
-use phantom_query::catalog::{CatalogSnapshot, Table, Timing, Trigger};
+use phantom_query::catalog::{Table, Timing, Trigger};
 use phantom_types::{CatalogView, TEMPORARY, is_temporary, quoted};
 
-use super::catalog::routine_name;
 use super::routines::literal;
-use super::viewer::{BEYOND_SELECT, OF_COLUMNS, Viewer};
+use super::selection::Selection;
 
-fn all(catalog: &CatalogSnapshot) -> impl Iterator<Item = (&Table, &Trigger)> {
+fn all<'c>(catalog: &Selection<'c>) -> impl Iterator<Item = (&'c Table, &'c Trigger)> {
     catalog.tables().flat_map(|table| table.triggers.iter().map(move |it| (&**table, it)))
 }
 
-pub fn pg_trigger(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
+pub fn pg_trigger(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
     for (table, trigger) in all(catalog) {
         let inherited = catalog.parent_of(table).and_then(|it| {
             it.triggers.iter().find(|it| it.is_for_each_row && it.name == trigger.name)
@@ -97,63 +96,4 @@ pub(super) fn definition(
         let _ = write!(text, "WHEN ({}) ", names.named(&when.text(table, brief)));
     }
     Some(text + &action(trigger, &names.user_routine_name(trigger.function)?))
-}
-
-fn identity<'a>(
-    catalog: &'a CatalogSnapshot,
-    table: &'a Table,
-    trigger: &'a Trigger,
-) -> Vec<(&'static str, Cell<'a>)> {
-    let database = &catalog.database().name;
-    vec![
-        ("trigger_catalog", database.into()),
-        ("trigger_schema", (&table.schema).into()),
-        ("trigger_name", (&trigger.name).into()),
-        ("event_object_catalog", database.into()),
-        ("event_object_schema", (&table.schema).into()),
-        ("event_object_table", (&table.name).into()),
-    ]
-}
-
-/// `information_schema.triggers`: a row for each event but TRUNCATE.
-pub fn triggers(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
-    let viewer = Viewer::of(catalog, rows);
-    for (table, trigger) in all(catalog).filter(|(it, _)| viewer.sees_table(it, BEYOND_SELECT)) {
-        let condition = trigger.condition(table).filter(|_| viewer.owns(&table.access));
-        let condition = condition.map(|text| rows.expression(&text));
-        let action = action(trigger, &routine_name(catalog, trigger.function).unwrap_or_default());
-        let (timing, level) = kind(trigger);
-        for event in events(trigger).filter(|event| *event != "TRUNCATE") {
-            let until = table.triggers.iter().filter(|it| it.name <= trigger.name);
-            let alike = until.filter(|it| kind(it) == (timing, level));
-            let order = alike.filter(|it| events(it).any(|own| own == event)).count();
-            let mut values = identity(catalog, table, trigger);
-            values.extend([
-                ("event_manipulation", event.into()),
-                ("action_order", order.into()),
-                ("action_condition", condition.as_ref().into()),
-                ("action_statement", (&action).into()),
-                ("action_orientation", level.into()),
-                ("action_timing", timing.into()),
-                ("action_reference_old_table", trigger.old_table.as_ref().into()),
-                ("action_reference_new_table", trigger.new_table.as_ref().into()),
-            ]);
-            rows.add(&values)?;
-        }
-    }
-    Ok(())
-}
-
-pub fn triggered_update_columns(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
-    let viewer = Viewer::of(catalog, rows);
-    for (table, trigger) in
-        all(catalog).filter(|(it, _)| viewer.sees_table(it, BEYOND_SELECT & OF_COLUMNS))
-    {
-        for column in updated_columns(table, trigger) {
-            let mut values = identity(catalog, table, trigger);
-            values.push(("event_object_column", column.into()));
-            rows.add(&values)?;
-        }
-    }
-    Ok(())
 }

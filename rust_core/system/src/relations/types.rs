@@ -9,6 +9,7 @@ use phantom_types::{Category, TypeId};
 
 use super::classes::is_text;
 use super::extensions::{add_hnsw_classes, schema_of_type};
+use super::selection::Selection;
 use phantom_sql::operator_classes::operator_class;
 use phantom_sql::schema::Extension;
 
@@ -35,7 +36,7 @@ pub(super) fn facts(ty: TypeId) -> TypeStorage {
     }
 }
 
-pub fn pg_type(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
+pub fn pg_type(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
     let systems = TypeId::ALL.into_iter().chain(TypeId::PSEUDO);
     let systems = systems.filter(|ty| !Extension::is_missing(catalog, *ty));
     let systems =
@@ -113,7 +114,7 @@ pub fn pg_range(_: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
     Ok(())
 }
 
-pub fn pg_enum(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
+pub fn pg_enum(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
     for of in catalog.enumerations() {
         for (order, label) in (1_i16..).zip(&*of.labels) {
             rows.add(&[
@@ -235,19 +236,6 @@ pub fn pg_opfamily(_: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
         rows.add(&[("oid", oid.into()), ("opfname", name.into())])?;
     }
     Ok(())
-}
-
-/// All configurations use the default parser.
-pub fn pg_ts_config(_: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
-    phantom_types::TEXT_CONFIGS.iter().try_for_each(|config| {
-        rows.add(&[
-            ("oid", config.oid.into()),
-            ("cfgname", config.name.into()),
-            ("cfgnamespace", 11.into()),
-            ("cfgowner", POSTGRES.into()),
-            ("cfgparser", 3722.into()),
-        ])
-    })
 }
 
 pub fn pg_cast(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {

@@ -31,16 +31,17 @@ use phantom_replication::entry::BoundTable;
 use phantom_replication::{Applied, Observer, Replaced};
 use phantom_system::SystemCatalog;
 use phantom_types::{
-    CatalogView, Datum, Definition, EncodedRows, EvalContext, Label, Part, Relations, Securable,
-    SequenceBounds, SessionFormat, Sizes,
+    CatalogView, Datum, Definition, EncodedRows, EvalContext, Label, Part, Relations, RowRequest,
+    Securable, SequenceBounds, Sizes,
 };
 
 use churn::Churn;
 use former::FormerTables;
 use holds::Holds;
+use own::seen_from;
 use sizes::SizeCache;
 
-pub use own::{OwnObjects, own_objects, own_statistics, seen_from};
+pub use own::OwnObjects;
 pub use placement::{Placement, SYSTEM_SET, ShardSizes};
 
 const _: () = assert!(RelationId::STATISTICS.number == STATISTICS, "both crates mean one relation");
@@ -228,8 +229,8 @@ impl Relations for Catalog {
         self.relations().sequence(oid)
     }
 
-    fn rows(&self, oid: u32, format: &SessionFormat) -> phantom_base::Result<EncodedRows> {
-        self.relations().rows(oid, format)
+    fn rows(&self, request: RowRequest<'_>) -> phantom_base::Result<EncodedRows> {
+        self.relations().rows(request)
     }
 
     fn shard_id(

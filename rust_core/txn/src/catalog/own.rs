@@ -2,11 +2,14 @@
 //!
 //! The transaction's own descriptors overlay the applied ones, just as its rows overlay committed
 //! rows. Both its gateway and the leader of its rows use this view.
+//!
+//! The view is cached with the write buffer, and takes later writes as differences. It is built anew
+//! after a schema change is rolled back, or when the applied catalog changes.
 
 use phantom_base::sync::Arc;
-use phantom_base::{Error, Result};
-use phantom_mvcc::Overlay;
+use phantom_base::{Error, Map, Result, Set};
 use phantom_mvcc::key::RelationId;
+use phantom_mvcc::{CatalogWrites, Overlay, Own};
 use phantom_query::catalog::{CatalogSnapshot, FIRST_DATABASE, Object, Statistics, Table};
 use phantom_query::statistics::Known;
 
@@ -15,31 +18,39 @@ use super::{Catalog, KnownTables, key_number};
 /// The descriptors that a transaction has written, by OID; `None` marks a dropped object.
 pub type OwnObjects = Vec<(u32, Option<Object>)>;
 
-/// The descriptors that a transaction has written or dropped.
-///
-/// # Errors
-/// `XX001` for rows that no replica could apply.
-pub fn own_objects(own: &Overlay) -> Result<OwnObjects> {
-    let tables = RelationId::TABLES;
-    let rows = own.span(&tables.prefix(), &tables.end());
-    rows.map(|(key, own)| {
-        let oid = RelationId::parse(key).and_then(|(_, columns)| key_number(columns));
-        let object = own.row.as_deref().map(Object::decode).transpose()?;
-        match oid {
-            Some(oid) if object.as_ref().is_none_or(|object| object.oid() == oid) => {
-                Ok((oid, object))
-            }
-            _ => Err(Error::internal("a descriptor stands under a key that is not its own")),
-        }
-    })
-    .collect()
+type Row<'a> = (&'a Vec<u8>, &'a Own);
+
+/// The buffered rows of a relation: all of them, or only those with certain keys.
+fn rows_of<'a>(
+    own: &'a Overlay,
+    relation: RelationId,
+    keys: Option<&Set<&'a Vec<u8>>>,
+) -> Vec<Row<'a>> {
+    let prefix = relation.prefix();
+    let Some(keys) = keys else { return own.span(&prefix, &relation.end()).collect() };
+    let keys = keys.iter().filter(|key| key.starts_with(&prefix));
+    keys.filter_map(|key| Some((*key, own.get(key)?))).collect()
 }
 
-/// The table statistics that a transaction has written.
-pub fn own_statistics(own: &Overlay) -> KnownTables {
-    let relation = RelationId::STATISTICS;
-    let rows = own.span(&relation.prefix(), &relation.end());
-    let known = rows.filter_map(|(key, own)| {
+/// Decodes the descriptors that a transaction has written or dropped.
+fn decode_objects(rows: Vec<Row<'_>>) -> Result<OwnObjects> {
+    rows.into_iter()
+        .map(|(key, own)| {
+            let oid = RelationId::parse(key).and_then(|(_, columns)| key_number(columns));
+            let object = own.row.as_deref().map(Object::decode).transpose()?;
+            match oid {
+                Some(oid) if object.as_ref().is_none_or(|object| object.oid() == oid) => {
+                    Ok((oid, object))
+                }
+                _ => Err(Error::internal("a descriptor stands under a key that is not its own")),
+            }
+        })
+        .collect()
+}
+
+/// Decodes the table statistics that a transaction has written.
+fn decode_statistics(rows: Vec<Row<'_>>) -> KnownTables {
+    let known = rows.into_iter().filter_map(|(key, own)| {
         let oid = RelationId::parse(key).and_then(|(_, columns)| key_number(columns))?;
         let statistics = own.row.as_deref().and_then(|row| Statistics::decode(row).ok()?);
         Some((oid, statistics.map(Arc::new)))
@@ -48,22 +59,55 @@ pub fn own_statistics(own: &Overlay) -> KnownTables {
 }
 
 /// The changes as seen from a database.
-pub fn seen_from(database: u32, changes: &OwnObjects) -> OwnObjects {
+pub(super) fn seen_from(database: u32, changes: &OwnObjects) -> OwnObjects {
     let seen = |object: &Object| object.clone().seen_from(database);
     changes.iter().map(|(oid, object)| (*oid, object.as_ref().and_then(seen))).collect()
 }
 
-/// Overlays a transaction's changes on a catalog snapshot.
+/// A transaction's catalog, and the state from which it was derived.
+struct OwnCatalog {
+    applied_version: u64,
+    keys: CatalogWrites,
+    catalog: Arc<CatalogSnapshot>,
+}
+
+/// A transaction's catalogs by database; `None` is the catalog of all databases.
+type OwnCatalogs = Map<Option<u32>, OwnCatalog>;
+
+/// Overlays a transaction's changes on the applied catalog of a database, or on that of all databases.
 fn with_own(
     applied: Arc<CatalogSnapshot>,
-    changed: OwnObjects,
     own: &Overlay,
-) -> Arc<CatalogSnapshot> {
-    let known = own_statistics(own);
-    if changed.is_empty() && known.is_empty() {
-        return applied;
+    database: Option<u32>,
+) -> Result<Arc<CatalogSnapshot>> {
+    let Some(log) = own.catalog_log() else { return Ok(applied) };
+    let applied_version = applied.version();
+
+    // The cache is taken out, so that no lock is held while rows are decoded.
+    let cache = log.cache.lock().take();
+    let mut cache: Box<OwnCatalogs> = cache.and_then(|it| it.downcast().ok()).unwrap_or_default();
+    let cached = cache.get(&database).filter(|it| it.applied_version == applied_version);
+    let continued =
+        cached.and_then(|it| Some((&it.catalog, log.keys.since(&it.keys)?.collect::<Set<_>>())));
+    let (base, keys) = continued.unzip();
+    let base = base.unwrap_or(&applied);
+
+    let mut changed = decode_objects(rows_of(own, RelationId::TABLES, keys.as_ref()))?;
+    if let Some(database) = database {
+        changed = seen_from(database, &changed);
     }
-    Arc::new(applied.with(applied.version() + 1, changed).with_statistics(known))
+    let known = decode_statistics(rows_of(own, RelationId::STATISTICS, keys.as_ref()));
+    let catalog = if changed.is_empty() && known.is_empty() {
+        Arc::clone(base)
+    } else {
+        Arc::new(base.with(base.version() + 1, changed).with_statistics(known))
+    };
+
+    let derived =
+        OwnCatalog { applied_version, keys: log.keys.clone(), catalog: Arc::clone(&catalog) };
+    cache.insert(database, derived);
+    *log.cache.lock() = Some(cache);
+    Ok(catalog)
 }
 
 impl Catalog {
@@ -71,20 +115,17 @@ impl Catalog {
     /// first database. The snapshot's version is meaningless.
     ///
     /// # Errors
-    /// Any error from `own_objects`.
+    /// `XX001` for rows that no replica could apply.
     pub fn seen_by(&self, own: &Overlay, database: Option<u32>) -> Result<Arc<CatalogSnapshot>> {
-        let applied = self.of_database(database);
-        let changed = seen_from(database.unwrap_or(FIRST_DATABASE), &own_objects(own)?);
-        Ok(with_own(applied, changed, own))
+        with_own(self.of_database(database), own, Some(database.unwrap_or(FIRST_DATABASE)))
     }
 
     /// Like `seen_by`, across all databases.
     ///
     /// # Errors
-    /// Any error from `own_objects`.
+    /// As `seen_by`.
     pub fn all_seen_by(&self, own: &Overlay) -> Result<Arc<CatalogSnapshot>> {
-        let (applied, changed) = (self.snapshot(), own_objects(own)?);
-        Ok(with_own(applied, changed, own))
+        with_own(self.snapshot(), own, None)
     }
 
     /// About how many rows each table has: by its statistics, or else by its size.
@@ -101,7 +142,8 @@ impl Catalog {
     /// The statistics and sizes of a statement's tables, as seen by a transaction with the writes
     /// `own`.
     pub fn known(&self, tables: &[Arc<Table>], own: &Overlay) -> Vec<Option<Known>> {
-        let (mut catalog, own) = (self.snapshot(), own_statistics(own));
+        let mut catalog = self.snapshot();
+        let own = decode_statistics(rows_of(own, RelationId::STATISTICS, None));
         if !own.is_empty() {
             self.sizes.clear();
             catalog = Arc::new(catalog.with_statistics(own));

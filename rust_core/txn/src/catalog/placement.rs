@@ -7,7 +7,7 @@ use minicbor::Encoder;
 use phantom_base::sync::Ordering;
 use phantom_base::{Error, GroupId, Map, NodeId, Result, Set};
 use phantom_mvcc::key::{FIRST_SET, RelationId, set_of_group};
-use phantom_query::catalog::{Distribution, FIRST_DATABASE, FIRST_SHARD_SET, Table};
+use phantom_query::catalog::{FIRST_DATABASE, FIRST_SHARD_SET, Table, Term};
 
 use super::Catalog;
 
@@ -84,7 +84,9 @@ impl Catalog {
     /// Measures the distributed tables and their indexes in some local sets. May block on the disk.
     pub fn measure(&self, sets: &Set<u32>) -> ShardSizes {
         let mut sizes: ShardSizes = sets.iter().map(|set| (*set, Map::new())).collect();
-        for table in self.snapshot().tables().filter(|table| table.is_distributed()) {
+        for table in
+            self.snapshot().tables_with(Term::NotLocal).filter(|table| table.is_distributed())
+        {
             for (set, relations) in sizes.range_mut(table.sets()) {
                 let numbers =
                     table.indexes.iter().map(|it| it.storage_id).chain([table.storage_id]);
@@ -103,7 +105,9 @@ impl Catalog {
     /// Writes [[table's OID, set, bytes]..] for all shards of the distributed tables of all databases.
     pub fn encode_shard_sizes(&self) -> Vec<u8> {
         let mut sizes = Vec::new();
-        for table in self.snapshot().tables().filter(|table| table.is_distributed()) {
+        for table in
+            self.snapshot().tables_with(Term::NotLocal).filter(|table| table.is_distributed())
+        {
             sizes.extend(table.sets().map(|set| (table.oid, set, self.shard_bytes(table, set))));
         }
         let mut bytes = Vec::new();
@@ -116,7 +120,7 @@ impl Catalog {
         let mut found = Vec::new();
         for database in self.snapshot().databases() {
             let seen = self.of_database(Some(database.oid).filter(|oid| *oid != FIRST_DATABASE));
-            let tables = seen.tables().filter(|table| table.distribution != Distribution::Local);
+            let tables = seen.tables_with(Term::NotLocal);
             found.extend(tables.map(|table| (database.name.clone(), table.encode())));
         }
         let mut bytes = Vec::new();

@@ -21,7 +21,7 @@ use phantom_index::derived::{Files, Generation, Index, Replacement, remove_files
 use phantom_index::search::{Documents, TextBody};
 use phantom_mvcc::key::{RelationId, group_of_set};
 use phantom_mvcc::{Horizon, Overlay, Reader};
-use phantom_query::catalog::{Table, layout_of};
+use phantom_query::catalog::{Table, Term, layout_of};
 use phantom_replication::Replication;
 use phantom_runtime::{Mailbox, Pool, Runtime};
 use phantom_vfs::Vfs;
@@ -141,7 +141,7 @@ impl Indexes {
         let catalog = self.node.catalog.snapshot();
         if self.tables.0 != catalog.version() {
             let before = std::mem::take(&mut self.tables.1);
-            let tables = catalog.tables().filter_map(|table| {
+            let tables = catalog.tables_with(Term::NotLocal).filter_map(|table| {
                 let known = before.get(&table.oid).filter(|(it, _)| it.version == table.version);
                 let format =
                     known.map(|it| it.1.clone()).or_else(|| format_of(table)?.ok().map(Arc::new));

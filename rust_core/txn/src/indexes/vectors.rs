@@ -16,7 +16,7 @@ use phantom_index::vectors::{Build, Options, Query, VectorBody, Vectors};
 use phantom_lsm::Sight;
 use phantom_mvcc::key::{RelationId, group_of_set};
 use phantom_mvcc::{Overlay, Reader, View};
-use phantom_query::catalog::{self, Table, layout_of};
+use phantom_query::catalog::{self, Table, Term, layout_of};
 use phantom_replication::Replication;
 use phantom_runtime::{Mailbox, Pool, Runtime};
 
@@ -163,7 +163,7 @@ impl VectorIndexes {
         if self.tables.0 != catalog.version() {
             let catalog = catalog.snapshot();
             self.tables =
-                (catalog.version(), catalog.tables().filter(|it| it.has_hnsw()).cloned().collect());
+                (catalog.version(), catalog.tables_with(Term::VectorIndex).cloned().collect());
         }
         let mut before = std::mem::take(&mut self.open);
         for table in &self.tables.1 {

@@ -47,6 +47,8 @@ pub struct LocalOffset {
     pub seconds: i32,
     /// `CET`, `-03`, `LMT`
     pub abbreviation: String,
+    /// Whether it is daylight saving time.
+    pub is_dst: bool,
 }
 
 impl PartialEq for TimeZone {
@@ -105,6 +107,11 @@ impl TimeZone {
         Some(Self { name, rules: Rules::Named(rules) })
     }
 
+    /// All zones of the tz database.
+    pub fn all() -> impl Iterator<Item = Self> {
+        jiff::tz::db().available().filter_map(|name| Self::from_name(name.as_str()))
+    }
+
     /// A zone with a fixed offset of `seconds` east of Greenwich.
     pub fn fixed(seconds: i32) -> Self {
         let abbreviation = short_offset(seconds);
@@ -133,7 +140,11 @@ impl TimeZone {
     pub fn offset_at(&self, micros: i64) -> LocalOffset {
         let rules = match &self.rules {
             Rules::Fixed { seconds, abbreviation } => {
-                return LocalOffset { seconds: *seconds, abbreviation: abbreviation.to_string() };
+                return LocalOffset {
+                    seconds: *seconds,
+                    abbreviation: abbreviation.to_string(),
+                    is_dst: false,
+                };
             }
             Rules::Named(rules) => rules,
         };
@@ -141,6 +152,7 @@ impl TimeZone {
         LocalOffset {
             seconds: info.offset().seconds(),
             abbreviation: info.abbreviation().to_owned(),
+            is_dst: info.dst().is_dst(),
         }
     }
 

@@ -91,7 +91,7 @@ fn decode_plan(bytes: &[u8]) -> Result<Answer, minicbor::decode::Error> {
     let mut input = Decoder::new(bytes);
     let has_plan = input.array()? == Some(4);
     let format = input.u32()?;
-    let catalog_version = input.u64()?;
+    let _catalog_version = input.u64()?;
     let fragments = input.array()?.unwrap_or(0);
     if format != PLAN_FORMAT || fragments != 1 {
         let message = format!("a plan of format {format} with {fragments} fragments");
@@ -101,7 +101,7 @@ fn decode_plan(bytes: &[u8]) -> Result<Answer, minicbor::decode::Error> {
     let group = GroupId(input.u64()?);
     input.skip()?;
     let plan = has_plan.then(|| input.bytes().map(<[u8]>::to_vec)).transpose()?;
-    Ok(Answer::Plan(Route { catalog_version, group: (group != HERE).then_some(group) }, plan))
+    Ok(Answer::Plan(Route { group: (group != HERE).then_some(group) }, plan))
 }
 
 fn decode_object(

@@ -174,7 +174,8 @@ fn connected<'c>(
             let tables = table.stored_queries().flat_map(|view| &view.tables);
             !found.contains(&table.oid) && tables.map(|it| it.oid).any(|oid| found.contains(&oid))
         };
-        let views: Vec<u32> = catalog.tables().filter(reads).map(|table| table.oid).collect();
+        let dependents = catalog.dependent_tables(found.iter().copied());
+        let views: Vec<u32> = dependents.into_iter().filter(reads).map(|table| table.oid).collect();
         if views.is_empty() {
             break;
         }

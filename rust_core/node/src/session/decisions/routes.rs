@@ -1,21 +1,23 @@
 //! A cache of the control plane's routes and distributed plans for queries that are not by key.
 //!
-//! The control plane is asked once for each statement and catalog version. Routes are keyed by the
-//! hash of the plan, and any change of the catalog invalidates them.
+//! The control plane is asked once for each statement. Its answer is keyed by the hash of the query, and
+//! holds until the descriptor or the statistics of one of the query's tables change.
 
 use std::cell::Cell;
+use std::sync::Weak;
 
 use phantom_base::sync::Arc;
 use phantom_base::{GroupId, Nanos};
+use phantom_query::catalog::{CatalogSnapshot, Statistics, Table};
+use phantom_sql::statement::Planned;
 use phantom_txn::cache::{Bounds, Cache};
 use phantom_txn::span::Plan;
 
-/// The memory of one route with its index entry, in bytes.
+/// The memory of one route with its index entry and without its dependencies, in bytes.
 const ROUTE_BYTES: usize = 64;
 /// As many as there are statements in the plan cache.
 const ROUTES_MAX: usize = 8_192;
-const BOUNDS: Bounds =
-    Bounds { count: ROUTES_MAX, bytes: ROUTES_MAX * ROUTE_BYTES, largest: ROUTE_BYTES };
+const BOUNDS: Bounds = Bounds { count: ROUTES_MAX, bytes: 1 << 20, largest: 64 << 10 };
 /// The limits of distributed plans, by their encoded size.
 const PLAN_BOUNDS: Bounds = Bounds { count: ROUTES_MAX, bytes: 8 << 20, largest: 256 << 10 };
 /// The sizes of a cached plan's tables are looked at again after this long.
@@ -26,16 +28,39 @@ const ROWS_NEGLIGIBLE: u64 = 5_000;
 /// The place where a query runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Route {
-    /// The catalog version that the route was decided for.
-    pub catalog_version: u64,
     /// The group whose leader runs the query; `None` runs it on this node.
     pub group: Option<GroupId>,
+}
+
+/// The descriptors and statistics on which a decision rests. They are compared by identity, since
+/// versions are used again after a rollback.
+struct Dependencies(Vec<(Weak<Table>, Option<Weak<Statistics>>)>);
+
+impl Dependencies {
+    fn of(query: &Planned, catalog: &CatalogSnapshot) -> Self {
+        let of_table = |table: &Arc<Table>| {
+            (Arc::downgrade(table), catalog.statistics(table).map(Arc::downgrade))
+        };
+        Self(query.tables.iter().map(of_table).collect())
+    }
+
+    fn are_current(&self, query: &Planned, catalog: &CatalogSnapshot) -> bool {
+        self.0.iter().zip(&query.tables).all(|((descriptor, statistics), table)| {
+            descriptor.as_ptr() == Arc::as_ptr(table)
+                && statistics.as_ref().map(Weak::as_ptr)
+                    == catalog.statistics(table).map(Arc::as_ptr)
+        })
+    }
+
+    fn size_bytes(&self) -> usize {
+        size_of_val(self.0.as_slice())
+    }
 }
 
 /// A distributed plan, with the state of the tables that it was made for.
 struct CachedPlan {
     plan: Arc<Plan>,
-    catalog_version: u64,
+    dependencies: Dependencies,
     rows: Vec<u64>,
     /// When the tables' row counts were last found to be about the same.
     checked_at: Cell<Nanos>,
@@ -43,7 +68,7 @@ struct CachedPlan {
 
 /// Cached routes and distributed plans, by the hash of their query.
 pub struct Routes {
-    groups: Cache<u128, Route>,
+    groups: Cache<u128, (Route, Dependencies)>,
     plans: Cache<u128, CachedPlan>,
     plan_requests: u64,
 }
@@ -55,27 +80,30 @@ impl Default for Routes {
 }
 
 impl Routes {
-    /// The route of a statement, if it was decided for this catalog version.
-    pub fn get(&self, statement: u128, catalog_version: u64) -> Option<Route> {
-        let route = self.groups.get(&statement).copied();
-        route.filter(|route| route.catalog_version == catalog_version)
+    /// The cached route of a query.
+    pub fn get(&self, query: &Planned, catalog: &CatalogSnapshot) -> Option<Route> {
+        let (route, dependencies) = self.groups.get(&query.hash)?;
+        dependencies.are_current(query, catalog).then_some(*route)
     }
 
     /// Caches a route.
-    pub fn keep(&mut self, statement: u128, route: Route) {
-        self.groups.insert(statement, route, ROUTE_BYTES);
+    pub fn keep(&mut self, query: &Planned, catalog: &CatalogSnapshot, route: Route) {
+        let dependencies = Dependencies::of(query, catalog);
+        let size_bytes = ROUTE_BYTES + dependencies.size_bytes();
+        self.groups.insert(query.hash, (route, dependencies), size_bytes);
     }
 
-    /// The distributed plan of a statement, if it was made for this catalog version and no table has
-    /// since grown or shrunk by more than half. `rows` estimates the tables' rows.
+    /// The cached distributed plan of a query, unless a table has since grown or shrunk by more than
+    /// half. `rows` estimates the tables' rows.
     pub fn plan(
         &self,
-        statement: u128,
-        (catalog_version, now): (u64, Nanos),
+        query: &Planned,
+        catalog: &CatalogSnapshot,
+        now: Nanos,
         rows: impl FnOnce() -> Vec<u64>,
     ) -> Option<Arc<Plan>> {
         let cached =
-            self.plans.get(&statement).filter(|it| it.catalog_version == catalog_version)?;
+            self.plans.get(&query.hash).filter(|it| it.dependencies.are_current(query, catalog))?;
         if now >= cached.checked_at.get() + SIZES_VALID_NS {
             let is_similar = |(a, b): (u64, &u64)| a.max(*b) <= 2 * a.min(*b).max(ROWS_NEGLIGIBLE);
             if !rows().into_iter().zip(&cached.rows).all(is_similar) {
@@ -89,13 +117,16 @@ impl Routes {
     /// Caches a distributed plan whose encoding has this size.
     pub fn keep_plan(
         &mut self,
-        statement: u128,
-        (catalog_version, now): (u64, Nanos),
+        query: &Planned,
+        catalog: &CatalogSnapshot,
+        now: Nanos,
         rows: Vec<u64>,
         (plan, size_bytes): (Arc<Plan>, usize),
     ) {
-        let cached = CachedPlan { plan, catalog_version, rows, checked_at: Cell::new(now) };
-        self.plans.insert(statement, cached, size_bytes);
+        let dependencies = Dependencies::of(query, catalog);
+        let size_bytes = size_bytes + dependencies.size_bytes();
+        let cached = CachedPlan { plan, dependencies, rows, checked_at: Cell::new(now) };
+        self.plans.insert(query.hash, cached, size_bytes);
     }
 
     /// Counts a request for a distributed plan.

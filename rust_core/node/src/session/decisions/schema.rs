@@ -15,7 +15,9 @@
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Set, sqlstate};
 use phantom_mvcc::key::group_of_set;
-use phantom_query::catalog::{CatalogSnapshot, Distribution, ForeignKey, Index, Object, Table};
+use phantom_query::catalog::{
+    CatalogSnapshot, Distribution, ForeignKey, Index, Object, Table, Term,
+};
 use phantom_replication::features::{
     CACHE, CONSTRAINTS, DATABASES, ENUMERATIONS, FORMULAS, LSNS, ROUTINES, SEARCH, SHARDS,
 };
@@ -476,7 +478,7 @@ fn needs_barrier(catalog: &CatalogSnapshot, objects: &OwnObjects) -> bool {
             || new.is_some_and(has_any)
             || catalog.routine(*oid).is_some()
             || catalog.role_by_oid(*oid).is_some()
-                && catalog.tables().any(|it| it.security.is_enabled)
+                && catalog.find(Term::RowSecurity).next().is_some()
             || matches!(object, Some(Object::Database(it)) if it.has_defaults())
             || matches!(object, Some(Object::Routine(_)))
     })

@@ -9,7 +9,7 @@ use std::net::SocketAddr;
 
 use phantom_base::sync::{Arc, Mutex};
 use phantom_base::{Error, Map, Nanos, sqlstate};
-use phantom_query::catalog::{Attribute, CatalogSnapshot, Database, FIRST_DATABASE, Role};
+use phantom_query::catalog::{Attribute, CatalogSnapshot, Database, FIRST_DATABASE, Role, Term};
 use phantom_sql::settings::{LOGIN_FROM, Networks};
 use phantom_types::{CatalogView, Right};
 use phantom_wire::pg::{Login, Outcome};
@@ -231,7 +231,7 @@ impl Sessions {
         let verifier = self.verifier(services, name, role).to_string();
         let bypasses =
             catalog.is_superuser(oid) || role.is_some_and(|it| it.has(Attribute::BypassRls));
-        let is_restricted = !bypasses && catalog.tables().any(|it| it.security.is_enabled);
+        let is_restricted = !bypasses && catalog.find(Term::RowSecurity).next().is_some();
         control::encode_ok(|out| {
             out.encode((oid, verifier, catalog.is_superuser(oid), names, is_restricted)).map(drop)
         })

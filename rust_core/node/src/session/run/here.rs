@@ -3,7 +3,7 @@
 use phantom_base::panics::contain;
 use phantom_base::sync::{Arc, AtomicBool, Ordering};
 use phantom_base::{Error, Nanos};
-use phantom_exec::{Finished, Fragment, FragmentInput, Step, StepBudget, Storage};
+use phantom_exec::{Finished, Fragment, FragmentInput, NoStorage, Step, StepBudget};
 use phantom_txn::gateway::Delivery;
 use phantom_txn::heavy::{Ticket, Waiter};
 use phantom_txn::leader::cancelled;
@@ -168,43 +168,5 @@ impl Sessions {
             Err(error) => running.stage = Stage::Ended(Outcome::Failed(error)),
         }
         self.hand_over(services, id);
-    }
-}
-
-struct NoStorage;
-
-impl Storage for NoStorage {
-    fn get(
-        &self,
-        table: &phantom_query::catalog::Table,
-        _key: &[u8],
-    ) -> phantom_base::Result<Option<phantom_exec::StoredRow>> {
-        Err(Error::internal(format!("table {} is read where no rows are", table.name)))
-    }
-
-    fn get_cached(
-        &self,
-        table: &phantom_query::catalog::Table,
-        key: &[u8],
-    ) -> phantom_base::Result<phantom_exec::Fetch> {
-        self.get(table, key).map(phantom_exec::Fetch::Found)
-    }
-
-    fn scan(
-        &self,
-        table: &phantom_query::catalog::Table,
-        _start: Option<&[u8]>,
-        _end: Option<&[u8]>,
-    ) -> phantom_base::Result<Box<dyn phantom_exec::RowSource>> {
-        Err(Error::internal(format!("table {} is read where no rows are", table.name)))
-    }
-
-    fn scan_back(
-        &self,
-        table: &phantom_query::catalog::Table,
-        start: Option<&[u8]>,
-        end: Option<&[u8]>,
-    ) -> phantom_base::Result<Box<dyn phantom_exec::RowSource>> {
-        self.scan(table, start, end)
     }
 }

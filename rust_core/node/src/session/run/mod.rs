@@ -230,7 +230,7 @@ impl Sessions {
                 self.start_at_table(services, id, planned, false);
             }
             _ if planned.asks.catalog && reads_nothing => {
-                self.follow(services, id, Route { catalog_version: 0, group: None });
+                self.follow(services, id, Route { group: None });
             }
             Some(point) if reads_nothing => {
                 self.run_inline(services, id, (planned, point), parameters, &OwnRows::default());
@@ -246,7 +246,7 @@ impl Sessions {
             }
             None if placing::is_distributed(planned) && !is_analysis => {
                 let group = Some(self.catalog.group());
-                self.follow(services, id, Route { catalog_version: 0, group });
+                self.follow(services, id, Route { group });
             }
             // An INSERT that touches one table needs no routing, however many rows it has.
             None if matches!(planned.query.command, Command::Insert(_))
@@ -265,12 +265,12 @@ impl Sessions {
                 self.start_at_table(services, id, planned, false);
             }
             None => {
-                let catalog_version = self.catalog_of(id).version();
-                if let Some(route) = self.routes.get(planned.hash, catalog_version) {
+                if let Some(route) = self.routes.get(planned, &self.catalog.snapshot()) {
                     self.follow(services, id, route);
                 } else {
                     let session = self.live.get_mut(&id).expect("it has just asked");
                     session.timing.wait(services.now, Some(Wait::Decision));
+                    let catalog_version = self.catalog_of(id).version();
                     self.ask(id, "plan", encode_query(planned, catalog_version, None));
                 }
             }
@@ -471,7 +471,7 @@ impl Sessions {
             Answer::Plan(route, Some(plan)) => self.on_plan(services, id, route, &plan),
             Answer::Plan(route, None) => {
                 if let Some(planned) = session.running.as_ref().and_then(Running::query) {
-                    self.routes.keep(planned.hash, route);
+                    self.routes.keep(planned, &self.catalog.snapshot(), route);
                 }
                 self.follow(services, id, route);
             }

@@ -69,11 +69,11 @@ impl Sessions {
         if let Some(reason) = reason {
             return self.run_plan(services, id, query, Arc::new(Plan::spanning(reason)));
         }
-        let version = self.catalog_of(id).version();
+        let catalog = self.catalog_of(id);
         let rows = || self.catalog.estimated_rows(&query.tables);
         let cached = self
             .plans_are_shared(id)
-            .then(|| self.routes.plan(query.hash, (version, services.now), rows));
+            .then(|| self.routes.plan(query, &catalog, services.now, rows));
         if let Some(plan) = cached.flatten() {
             return self.run_plan(services, id, query, plan);
         }
@@ -81,14 +81,18 @@ impl Sessions {
         if !is_distributed && rows.iter().all(|rows| *rows < PARALLEL_ROWS_MIN) {
             if self.plans_are_shared(id) {
                 let plan = Arc::new(Plan::spanning(""));
-                self.routes.keep_plan(query.hash, (version, services.now), rows, (plan, 0));
+                self.routes.keep_plan(query, &catalog, services.now, rows, (plan, 0));
             }
             return false;
         }
         let session = self.live.get_mut(&id).expect("its statement runs");
         session.timing.wait(services.now, Some(Wait::Decision));
         self.routes.count_request();
-        self.ask(id, "plan", encode_query(query, version, Some(&encode_facts(query, &rows))));
+        self.ask(
+            id,
+            "plan",
+            encode_query(query, catalog.version(), Some(&encode_facts(query, &rows))),
+        );
         true
     }
 
@@ -107,14 +111,20 @@ impl Sessions {
             Plan::spanning(&format!("the planner's answer is invalid: {error}"))
         }));
         if self.plans_are_shared(id) {
-            let (rows, as_of) =
-                (self.catalog.estimated_rows(&query.tables), (route.catalog_version, services.now));
-            self.routes.keep_plan(query.hash, as_of, rows, (Arc::clone(&plan), encoded.len()));
-            self.routes.keep(query.hash, route);
+            let catalog = self.catalog.snapshot();
+            let rows = self.catalog.estimated_rows(&query.tables);
+            self.routes.keep_plan(
+                query,
+                &catalog,
+                services.now,
+                rows,
+                (Arc::clone(&plan), encoded.len()),
+            );
+            self.routes.keep(query, &catalog, route);
         }
         if !self.run_plan(services, id, query, plan) {
             let group = route.group.filter(|_| planned.explained.is_none());
-            self.follow(services, id, Route { group, ..route });
+            self.follow(services, id, Route { group });
         }
     }
 
@@ -135,7 +145,7 @@ impl Sessions {
         true
     }
 
-    /// False in a transaction with descriptors of its own, which no catalog version names.
+    /// False in a transaction with descriptors of its own, whose plans would displace those of other sessions.
     fn plans_are_shared(&self, id: SessionId) -> bool {
         let transaction = self.live.get(&id).and_then(|session| session.transaction.as_ref());
         transaction.is_none_or(|transaction| !transaction.changes_catalog)

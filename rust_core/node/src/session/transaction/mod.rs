@@ -25,7 +25,7 @@ use phantom_sql::schema::StepKind;
 use phantom_sql::settings::Isolation;
 use phantom_sql::statement::Planned;
 use phantom_system::catalog_view;
-use phantom_txn::catalog::{own_objects, own_statistics, seen_from};
+use phantom_txn::catalog::OwnObjects;
 use phantom_txn::gateway::{Input, Part, Spanned};
 use phantom_txn::leader::work::{Kept, Level};
 use phantom_types::CatalogView;
@@ -197,10 +197,13 @@ impl Sessions {
             Some((of, catalog)) if *of == basis => return Arc::clone(catalog),
             _ => {}
         }
-        let own = own_objects(rows).expect("what was decoded before it was written");
-        let own = seen_from(database.unwrap_or(FIRST_DATABASE), &own);
-        let catalog = applied.with(self.front.take(&mut self.own_catalogs), own);
-        let catalog = Arc::new(catalog.with_statistics(own_statistics(rows)));
+        let own = self
+            .catalog
+            .seen_by(rows, database)
+            .expect("descriptors are checked before they are written");
+        // Cached plans are valid for one version, so this catalog needs one that no other has.
+        let catalog =
+            Arc::new(own.with(self.front.take(&mut self.own_catalogs), OwnObjects::new()));
         transaction.catalog = Some((basis, Arc::clone(&catalog)));
         pg.see(catalog_view(Arc::clone(&catalog)));
         catalog

@@ -37,6 +37,14 @@ impl Hint {
     pub const COMPRESSION: &str = "COMPRESSION";
     /// CLUSTER ON an index.
     pub const CLUSTER: &str = "CLUSTER";
+
+    /// Reads the value of a Boolean parameter, which may be abbreviated.
+    pub fn parse_bool(text: &str) -> Option<bool> {
+        let text = text.to_ascii_lowercase();
+        let begins = |word: &&str| word.starts_with(&text) && !matches!(&*text, "" | "o");
+        let is_true = ["true", "yes", "on", "1"].iter().any(begins);
+        (is_true || ["false", "no", "off", "0"].iter().any(begins)).then_some(is_true)
+    }
 }
 
 impl Table {

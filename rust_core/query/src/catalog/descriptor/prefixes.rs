@@ -6,6 +6,7 @@ use phantom_base::{Error, Result, sqlstate};
 use phantom_types::{Right, is_temporary};
 
 use super::Table;
+use crate::catalog::Term;
 use crate::catalog::{CatalogSnapshot, FIRST_DATABASE};
 
 /// The longest prefix, in bytes.
@@ -95,7 +96,10 @@ impl CatalogSnapshot {
 
     /// Checks that no key could match both `prefix` and another prefix.
     fn check_overlap(&self, table: &Table, name: &str, prefix: &str) -> Result<()> {
-        let others = self.tables().map(|other| &**other).filter(|other| other.oid != table.oid);
+        let others = self
+            .tables_with(Term::KeyPrefixes)
+            .map(|other| &**other)
+            .filter(|other| other.oid != table.oid);
         for other in others.chain([table]) {
             for (option, taken) in other.prefixes.options() {
                 let is_itself = other.oid == table.oid && option == name;

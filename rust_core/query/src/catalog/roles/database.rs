@@ -84,7 +84,7 @@ impl DefaultAccess {
         if self.schema == 0 {
             return Some(text);
         }
-        let (_, schema) = catalog.schemas().find(|(oid, _)| *oid == self.schema)?;
+        let schema = catalog.schema_name(self.schema)?;
         Some(format!("{text} in schema {}", schema_shown(schema)))
     }
 }

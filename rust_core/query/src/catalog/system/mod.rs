@@ -1,14 +1,16 @@
 //! The descriptors of system relations.
 //!
-//! `relations.txt` defines each: a line with schema, name, OID and kind, then its columns as
-//! `name:type`. A `?` after the type makes a table's column nullable. A default value follows `=`,
-//! with `~` for a blank.
+//! Views that derive from other relations are SQL (`views`). `relations.txt` defines the rest: a line with
+//! schema, name, OID and kind, then the columns as `name:type`. A `?` after the type makes a table's
+//! column nullable. A default value follows `=`, with `~` for a blank. The first line may end with lookup
+//! columns, as `kind=column` (`Lookup`), or with `empty` if no object of that kind can exist.
 //!
 //! Columns and OIDs are those of PostgreSQL 15. An unsupported type is replaced by one with the
 //! same text form: a domain's base type, `oid` for `xid`, `text` for `pg_node_tree`.
 
 pub mod numbers;
 pub mod rows;
+mod views;
 
 use std::sync::OnceLock;
 
@@ -17,13 +19,11 @@ use phantom_base::sync::Arc;
 use phantom_types::codec::row::RowLayout;
 use phantom_types::{Datum, TypeId};
 
-use crate::catalog::{Column, Table, layout_of};
+use crate::catalog::{Column, Table, View, layout_of};
 use rows::Cell;
 
 const TEXT: &str = include_str!("relations.txt");
 
-/// The OID of `pg_stats`, which hides the tables that the current role may not read.
-pub const STATS: u32 = 12_053;
 /// The OID of `pg_locks`.
 pub const LOCKS: u32 = 12_073;
 
@@ -33,16 +33,67 @@ pub const NO_COLOCATION: u32 = 0;
 /// nodes of different releases reject each other's plans.
 const VERSION: u32 = 1;
 
+/// How the value in a column leads to the descriptors from which its rows are generated. Kinds that
+/// lead to fewer descriptors come first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Lookup {
+    /// `oid`: the OID of the object, or of a part of it.
+    Oid,
+    /// `oid?`: the same, but 0 in the rows of other objects.
+    OptionalOid,
+    /// `name`: the name of the object, or of one of its indexes or constraints.
+    Name,
+    /// `reference`: like `oid`, for the object itself or one that it depends on.
+    Reference,
+    /// `schema`: the OID or the name of the object's schema.
+    Schema,
+}
+
+impl Lookup {
+    fn parse(word: &str) -> Option<Self> {
+        Some(match word {
+            "oid" => Self::Oid,
+            "oid?" => Self::OptionalOid,
+            "name" => Self::Name,
+            "reference" => Self::Reference,
+            "schema" => Self::Schema,
+            _ => return None,
+        })
+    }
+}
+
 /// A system relation.
 pub struct Relation {
     /// Its descriptor.
     pub table: Arc<Table>,
     /// Whether it is a view in PostgreSQL.
     pub is_view: bool,
+    /// Whether it is declared to have no rows.
+    pub is_empty: bool,
     /// The default value of each column.
     pub defaults: Vec<Datum>,
     /// Its row layout.
     pub layout: RowLayout,
+    /// The columns by which rows are found without generating all of them, by position.
+    pub lookups: Map<usize, Lookup>,
+}
+
+impl Relation {
+    fn new(table: Table) -> Self {
+        Self {
+            is_view: table.is_view(),
+            is_empty: false,
+            defaults: Vec::new(),
+            layout: layout_of(&table),
+            lookups: Map::new(),
+            table: Arc::new(table),
+        }
+    }
+
+    /// Whether it only serves other views, and is not listed in `pg_class`.
+    pub fn is_internal(&self) -> bool {
+        self.table.name.starts_with('_')
+    }
 }
 
 #[derive(Default)]
@@ -51,16 +102,34 @@ struct Relations {
     by_name: Map<(&'static str, &'static str), u32>,
 }
 
+impl Relations {
+    fn add(&mut self, name: (&'static str, &'static str), relation: Relation) {
+        let oid = relation.table.oid;
+        assert!(self.by_name.insert(name, oid).is_none(), "{name:?} is defined twice");
+        assert!(self.by_oid.insert(oid, relation).is_none(), "two system relations have OID {oid}");
+    }
+
+    fn add_view(&mut self, view: &views::Definition) {
+        let columns = match view.filtered_relation() {
+            Some(other) => self.by_oid[&self.by_name[&(view.schema, other)]].table.columns.clone(),
+            None => view.columns().map(|(name, ty)| typed_column(name, ty)).collect(),
+        };
+        let query = View { text: view.query.to_owned(), tables: Vec::new(), types: Vec::new() };
+        let table =
+            Table { view: Some(query), ..descriptor(view.schema, view.name, view.oid, columns) };
+        self.add((view.schema, view.name), Relation::new(table));
+    }
+}
+
 fn relations() -> &'static Relations {
     static ALL: OnceLock<Relations> = OnceLock::new();
     ALL.get_or_init(|| {
         let mut all = Relations::default();
         for paragraph in paragraphs() {
             let (name, relation) = read(&paragraph);
-            let oid = relation.table.oid;
-            all.by_name.insert(name, oid);
-            all.by_oid.insert(oid, relation);
+            all.add(name, relation);
         }
+        views::all().for_each(|view| all.add_view(&view));
         all
     })
 }
@@ -90,16 +159,39 @@ fn read(lines: &[&'static str]) -> ((&'static str, &'static str), Relation) {
             column.split_once('=').map_or((column, None), |(a, b)| (a, Some(b)));
         let (column, ty) = column.split_once(':').expect(FORM);
         let (ty, is_nullable) = ty.strip_suffix('?').map_or((ty, is_view), |ty| (ty, true));
-        let (ty, modifier) = ty.split_once('(').map_or((ty, None), |(ty, it)| (ty, Some(it)));
-        let ty = TypeId::from_name(ty).expect("a type of this release");
-        let modifier = modifier.map(|it| it.trim_end_matches(')').parse().expect(FORM));
+        let column = Column { not_null: !is_nullable, ..typed_column(column, ty) };
         let default = default.map(|text| text.replace('~', " "));
-        defaults.push(default.map_or(Datum::Null, |text| Cell::read(ty, &text)));
-        let typmod = ty.pack_typmod(modifier.as_slice()).expect(FORM);
-        columns.push(Column { typmod, not_null: !is_nullable, ..Column::new(column, ty) });
+        defaults.push(default.map_or(Datum::Null, |text| Cell::read(column.ty, &text)));
+        columns.push(column);
     }
-    let oid = oid.parse().expect(FORM);
-    let table = Table {
+    let table = descriptor(schema, name, oid.parse().expect(FORM), columns);
+
+    let is_empty = head.clone().eq(["empty"]);
+    let lookup = |word: &str| {
+        let (kind, column) = word.split_once('=')?;
+        Some((usize::from(table.attnum(column)?) - 1, Lookup::parse(kind)?))
+    };
+    let lookups = head.filter(|_| !is_empty).map(|word| lookup(word).expect(FORM)).collect();
+    ((schema, name), Relation { is_view, is_empty, defaults, lookups, ..Relation::new(table) })
+}
+
+/// A column whose type is written with its name in `pg_type`, as in `int4`, `varchar(3)` or `text[]`.
+fn typed_column(name: &str, written: &str) -> Column {
+    let parse = || {
+        let mut parts = written.trim_matches(['"', ')']).split('(');
+        let ty = parts.next()?;
+        let ty = match ty.strip_suffix("[]") {
+            Some(element) => TypeId::from_name(element)?.array()?,
+            None => TypeId::from_name(ty)?,
+        };
+        let modifier = parts.next().map(str::parse).transpose().ok()?;
+        Some(Column { typmod: ty.pack_typmod(modifier.as_slice()).ok()?, ..Column::new(name, ty) })
+    };
+    parse().unwrap_or_else(|| panic!("system column {name} has the unknown type {written}"))
+}
+
+fn descriptor(schema: &str, name: &str, oid: u32, columns: Vec<Column>) -> Table {
+    Table {
         oid,
         version: VERSION,
         storage_id: oid,
@@ -108,9 +200,7 @@ fn read(lines: &[&'static str]) -> ((&'static str, &'static str), Relation) {
         name: name.to_owned(),
         columns,
         ..Table::default()
-    };
-    let layout = layout_of(&table);
-    ((schema, name), Relation { table: Arc::new(table), is_view, defaults, layout })
+    }
 }
 
 /// The relation of this OID.

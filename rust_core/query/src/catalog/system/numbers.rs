@@ -9,6 +9,9 @@ const INDEX: u32 = 1 << 30;
 /// The bit of a constraint.
 const CONSTRAINT: u32 = 1 << 29;
 
+/// The bits of a column's number in the OID of its default.
+const COLUMN_BITS: u32 = 11;
+
 /// The OID of `pg_class`.
 pub const CLASSES: u32 = 1259;
 /// `pg_type`
@@ -50,9 +53,14 @@ pub fn constraint_of(table: u32) -> u32 {
     table | CONSTRAINT
 }
 
-/// The OID of a column's default. It is never looked up, and only has to be unique.
+/// The OID of a column's default. It has the column's number in its low bits.
 pub fn default_of(table: u32, attnum: u16) -> u32 {
-    (table << 11 | u32::from(attnum)) | INDEX | CONSTRAINT
+    (table << COLUMN_BITS | u32::from(attnum)) | INDEX | CONSTRAINT
+}
+
+/// If `oid` is that of a default, the `default_of` column 0 of its table.
+pub fn first_default(oid: u32) -> u32 {
+    oid >> COLUMN_BITS << COLUMN_BITS
 }
 
 /// The table whose primary key an index is, if it is one.

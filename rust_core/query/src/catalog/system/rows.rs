@@ -2,7 +2,7 @@
 
 use phantom_base::Result;
 use phantom_base::sync::Arc;
-use phantom_types::{Array, Column, Datum, Interval, SessionFormat, TypeId, format};
+use phantom_types::{Array, CatalogKey, Column, ColumnFilter, Datum, Interval, RowRequest, TypeId};
 
 use super::Relation;
 
@@ -148,34 +148,43 @@ pub fn texts(texts: &[String]) -> Cell<'_> {
 pub struct Rows {
     relation: &'static Relation,
     encoded: Vec<Vec<u8>>,
-    /// The format, search path and role of the session that reads them.
-    format: SessionFormat,
+    /// The role that reads them; `None` for a superuser.
+    role: Option<u32>,
+    filters: Vec<ColumnFilter>,
 }
 
 impl Rows {
     /// An empty set of rows.
     pub fn of(relation: &'static Relation) -> Self {
-        Self::for_session(relation, SessionFormat::default())
+        Self { relation, encoded: Vec::new(), role: None, filters: Vec::new() }
     }
 
-    /// An empty set of rows that depend on the session that reads them.
-    pub fn for_session(relation: &'static Relation, format: SessionFormat) -> Self {
-        Self { relation, encoded: Vec::new(), format }
+    /// An empty set of rows for a query. It ignores the rows that fail the request's filters.
+    pub fn for_request(relation: &'static Relation, request: RowRequest<'_>) -> Self {
+        let role = request.eval.format.names.asker();
+        Self { relation, encoded: Vec::new(), role, filters: request.filters.to_vec() }
+    }
+
+    /// Whether the filters let a row have this value in a column.
+    pub fn accepts(&self, column: &str, value: Cell<'_>) -> bool {
+        let values = [(column, value)];
+        let mut own =
+            self.filters.iter().filter(|it| self.relation.table.columns[it.column].name == column);
+        own.all(|filter| self.passes(filter, &values))
+    }
+
+    fn passes(&self, filter: &ColumnFilter, values: &[(&str, Cell<'_>)]) -> bool {
+        let column = &self.relation.table.columns[filter.column];
+        let key = match values.iter().rfind(|(name, _)| *name == column.name) {
+            Some((_, value)) => CatalogKey::of(&value.datum(column.ty)),
+            None => CatalogKey::of(&self.relation.defaults[filter.column]),
+        };
+        key.is_some_and(|key| filter.keys.contains(&key))
     }
 
     /// The session's role; `None` for a superuser.
     pub fn role(&self) -> Option<u32> {
-        self.format.names.asker()
-    }
-
-    /// A stored expression as the session sees it: with names for numbers, and with constants in its format.
-    pub fn expression(&self, stored: &str) -> String {
-        self.with_constants(&self.format.names.named(stored))
-    }
-
-    /// A stored text with its constants in the session's format.
-    pub fn with_constants(&self, stored: &str) -> String {
-        format::show_stored(stored, &self.format)
+        self.role
     }
 
     /// Adds a row that has these values in columns of these names.
@@ -183,6 +192,10 @@ impl Rows {
     /// # Errors
     /// `54000` for one that is too long.
     pub fn add(&mut self, values: &[(&str, Cell<'_>)]) -> Result<()> {
+        if !self.filters.iter().all(|filter| self.passes(filter, values)) {
+            return Ok(());
+        }
+
         let Relation { table, defaults, layout, .. } = self.relation;
         let mut row = defaults.clone();
         let mut from = 0;

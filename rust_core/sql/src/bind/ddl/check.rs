@@ -8,7 +8,7 @@ use pg_query::protobuf::{self, ConstrType};
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
 use phantom_query::bound::{Checked, Expr, ExprKind, shown};
-use phantom_query::catalog::{Check, Table};
+use phantom_query::catalog::{Check, Table, Term};
 use phantom_types::quoted;
 
 use super::constants::{bind_stored, keyword, with_keywords};
@@ -46,20 +46,17 @@ impl Binder<'_> {
                     [only] => table.column(*only).map_or("", |column| &column.name),
                     _ => "",
                 };
-                let schema = || {
-                    self.context
-                        .catalog
-                        .tables()
-                        .filter(|it| it.schema == table.schema && it.oid != table.oid)
+                let is_taken_in_schema = |name: &str| {
+                    let mut others =
+                        self.context.catalog.tables_with(Term::name(&table.schema, name));
+                    others.any(|other| other.oid != table.oid && other.has_constraint(name))
                 };
                 let names = (0..).map(|n| match n {
                     0 => object_name(&table.name, column, "check"),
                     n => object_name(&table.name, column, &format!("check{n}")),
                 });
                 let mut free = names.filter(|name| {
-                    !is_taken(name)
-                        && !table.has_constraint(name)
-                        && !schema().any(|table| table.has_constraint(name))
+                    !is_taken(name) && !table.has_constraint(name) && !is_taken_in_schema(name)
                 });
                 check.name = free.next().expect("some number is free");
             } else if is_taken(&check.name) {

@@ -5,7 +5,7 @@ use pg_query::protobuf::{self, ObjectType};
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, SqlState, sqlstate};
 use phantom_query::catalog::system::numbers::{CLASSES, CONSTRAINTS, constraint_of, index_of};
-use phantom_query::catalog::{Comment, Table};
+use phantom_query::catalog::{Comment, Table, Term};
 
 use crate::bind::names::refuse_system_catalog;
 use crate::bind::{Binder, inner, strings_of, words};
@@ -121,7 +121,7 @@ impl Binder<'_> {
 
     pub(in crate::bind) fn commented_index(&self, names: &[&str]) -> Result<(Arc<Table>, u32)> {
         self.found(names, |schema, name| {
-            let mut tables = self.context.catalog.tables().filter(|table| table.schema == schema);
+            let mut tables = self.context.catalog.tables_with(Term::name(schema, name));
             tables.find_map(|table| {
                 let is_key = table.primary_key_name == name && !table.primary_key.is_empty();
                 let own = || table.indexes.iter().find(|index| index.name == name);

@@ -14,8 +14,8 @@ use phantom_types::{Datum, EvalContext, KEPT_ROUTINES, NO_TYPMOD, SessionFormat,
 
 use super::check::parsed;
 use super::default::{SELECT, text_of};
-use super::view::tokens::Editor;
 use crate::bind::expr::location_of;
+use crate::bind::view::tokens::Editor;
 use crate::bind::{Binder, inner};
 
 /// The values of the literals that depend on the session, by byte offset. BETWEEN and IN can bind one literal

@@ -75,19 +75,11 @@ fn invalid(message: String) -> Error {
     Error::new(sqlstate::INVALID_PARAMETER_VALUE, message)
 }
 
-/// The boolean that a word or its beginning means.
-fn as_bool(text: &str) -> Option<bool> {
-    let text = text.to_ascii_lowercase();
-    let begins = |word: &&str| word.starts_with(&text) && !matches!(&*text, "" | "o");
-    let is_true = ["true", "yes", "on", "1"].iter().any(begins);
-    (is_true || ["false", "no", "off", "0"].iter().any(begins)).then_some(is_true)
-}
-
 impl Values {
     fn check(self, name: &str, text: &str) -> Result<()> {
         let number = text.trim().parse::<f64>().ok().filter(|number| number.is_finite());
         let (kind, bounds) = match self {
-            Self::Bool | Self::Auto if as_bool(text).is_some() => return Ok(()),
+            Self::Bool | Self::Auto if Hint::parse_bool(text).is_some() => return Ok(()),
             Self::Auto if text.eq_ignore_ascii_case("auto") => return Ok(()),
             Self::Bool => ("boolean", None),
             Self::Auto => ("enum", None),
@@ -140,7 +132,7 @@ fn parameters(
             if !(namespace.is_empty() || is_of_table && namespace == "toast") {
                 return Err(invalid(format!("unrecognized parameter namespace \"{namespace}\"")));
             }
-            if name == "oids" && is_of_table && as_bool(&value) == Some(false) {
+            if name == "oids" && is_of_table && Hint::parse_bool(&value) == Some(false) {
                 continue;
             }
             let values = known.iter().find(|(known, _)| known == name);
@@ -181,11 +173,6 @@ pub(super) fn of_view(
         }
     }
     parameters(options, OF_VIEWS, has_values)
-}
-
-/// Whether a view reads its tables as the current role, not as its owner.
-pub(super) fn is_security_invoker(view: &Table) -> bool {
-    view.hints.iter().any(|it| it.name == Hint::INVOKER && as_bool(&it.value) == Some(true))
 }
 
 /// The storage parameters of a new index.

@@ -37,4 +37,4 @@ pub(super) mod stored;
 mod table;
 mod table_options;
 mod trigger;
-pub(super) mod view;
+mod view;

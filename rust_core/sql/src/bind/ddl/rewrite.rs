@@ -6,7 +6,7 @@
 
 use phantom_base::{Error, Map, Result, Set, sqlstate};
 use phantom_query::catalog::system::numbers::{CLASSES, CONSTRAINTS, constraint_of, index_of};
-use phantom_query::catalog::{Column, ColumnDefault, Comment, Table};
+use phantom_query::catalog::{Column, ColumnDefault, Comment, Table, Term};
 use phantom_types::quoted;
 
 use crate::bind::{Binder, grouping_keys};
@@ -62,7 +62,7 @@ impl Binder<'_> {
             return false;
         }
         let catalog = self.context.catalog;
-        let readers = catalog.tables().filter(|it| {
+        let readers = catalog.tables_with(Term::DependsOn(table.oid)).filter(|it| {
             it.view.iter().flat_map(|view| &view.tables).any(|read| read.oid == table.oid)
         });
         let views = readers.filter(|view| grouping_keys(catalog, view).contains(&table.oid));

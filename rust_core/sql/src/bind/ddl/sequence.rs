@@ -11,7 +11,7 @@ use phantom_query::catalog::{
 use phantom_types::{Datum, NO_TYPMOD, Right, TypeId, is_temporary};
 
 use crate::bind::scope::{RangeColumn, Scope};
-use crate::bind::{Binder, inner, strings_of};
+use crate::bind::{Binder, inner, strings_of, view};
 use crate::schema::{AlterSequence, CreateSequence, SchemaChange};
 use crate::statement::Body;
 
@@ -139,7 +139,7 @@ impl Binder<'_> {
     ) -> Result<Option<(JoinTree, Scope)>> {
         let found = self.relation(&range.schemaname, &range.relname);
         let Some(found) = found.filter(|table| table.sequence.is_some()) else { return Ok(None) };
-        self.reads(range, &found);
+        view::record_read(self, range, &found);
         let oid = Expr::constant(Datum::Registered(TypeId::REGCLASS, found.oid), TypeId::REGCLASS);
         let [last_value, is_called] = STATE.map(|call| ExprKind::Call(call, vec![oid.clone()]));
         let of = |kind, ty| Expr { kind, ty, typmod: NO_TYPMOD };

@@ -14,8 +14,8 @@ use super::collation::is_collatable;
 use crate::bind::access::{check_literal, check_usage};
 use crate::bind::ddl::constants;
 use crate::bind::ddl::enumeration::is_kept;
-use crate::bind::ddl::view::row_labels;
 use crate::bind::names::qualified;
+use crate::bind::view::{self, row_labels};
 use crate::bind::{Binder, foreign, inner, strings_of};
 pub(in crate::bind) use phantom_types::catalog::CastContext as Context;
 
@@ -201,10 +201,12 @@ impl Binder<'_> {
         }
         if ty.enumeration().is_some_and(TypeId::is_enum) {
             let label = self.label(ty, &text, false);
-            return self.at(location, label).inspect(|label| self.note_labels(location, label));
+            return self
+                .at(location, label)
+                .inspect(|label| view::note_labels(self, location, label));
         }
         let renamed = row_labels::current_text(self, ty, &text, location);
-        if let Some(value) = self.literal_in_view(ty, &text, location) {
+        if let Some(value) = view::literal(self, ty, &text, location) {
             return Ok(value);
         }
         let parsed = constants::read_literal(

@@ -31,7 +31,7 @@ use phantom_query::bound::{Expr, ExprKind, Test};
 use phantom_types::{Array, Column, Datum, NO_TYPMOD, Numeric, TypeId};
 
 use super::ddl::enumeration::is_kept;
-use super::ddl::view::row_labels;
+use super::view::row_labels;
 use super::ddl::{check, index};
 use super::expr::coerce::Context;
 use super::{Binder, inner, names, strings_of, words};

@@ -5,14 +5,14 @@ use pg_query::protobuf::{self, JoinType};
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
 use phantom_query::bound::{Expr, ExprKind, JoinKind, JoinTree, Relation};
-use phantom_query::catalog::{Table, system};
+use phantom_query::catalog::{NO_COLOCATION, Table, system};
 use phantom_types::{NO_TYPMOD, TypeId};
 
 use super::nested::rename;
 use super::rows::looks_back;
 use crate::bind::expr::coerce::Context;
 use crate::bind::scope::{Item, Range, RangeColumn, Scope, Visible};
-use crate::bind::{Binder, inner, names, string_of, words};
+use crate::bind::{Binder, inner, names, string_of, view, words};
 use crate::schema::StepKind;
 
 /// The maximum number of tables in a query. Range table indexes have 16 bits.
@@ -49,7 +49,7 @@ impl Binder<'_> {
                     shown
                 } else if let Some(sequence) = self.range_sequence(range)? {
                     sequence
-                } else if let Some(view) = self.range_view(range)? {
+                } else if let Some(view) = view::expand(self, range)? {
                     view
                 } else {
                     let table = self.range_variable(range)?;
@@ -105,7 +105,7 @@ impl Binder<'_> {
         range: &protobuf::RangeVar,
     ) -> Result<Arc<Table>> {
         let table = self.look_up(range)?;
-        self.reads(range, &table);
+        view::record_read(self, range, &table);
         if !range.inh && table.partitioning.is_some() {
             self.without_partitions.insert(self.relations.len() as u16);
         }
@@ -123,7 +123,7 @@ impl Binder<'_> {
             let message = format!("a query can use at most {RELATIONS_MAX} tables");
             return Err(Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message));
         }
-        if let Some(owner) = self.view_reader() {
+        if let Some(owner) = view::reader(self) {
             let relation = u16::try_from(self.relations.len()).expect("bounded by RELATIONS_MAX");
             self.seen.owners.insert(relation, owner);
         }
@@ -167,7 +167,8 @@ impl Binder<'_> {
         if table.as_ref().is_some_and(|table| table.sequence.is_some()) {
             return Err(self.unsupported(range.location, "a sequence in the place of a table"));
         }
-        if table.as_ref().is_some_and(|table| table.is_view()) {
+        if table.as_ref().is_some_and(|table| table.is_view() && table.colocation != NO_COLOCATION)
+        {
             return Err(self.unsupported(range.location, "a view in the place of a table"));
         }
         table.ok_or_else(|| {
@@ -206,7 +207,7 @@ impl Binder<'_> {
         if let Some(alias) = alias.filter(|alias| !alias.colnames.is_empty()) {
             let columns = (1..)
                 .zip(&mut shown.columns)
-                .filter(|(attnum, _)| self.takes_alias(table, *attnum));
+                .filter(|(attnum, _)| view::takes_alias(self, table, *attnum));
             let columns: Vec<&mut RangeColumn> = columns.map(|(_, column)| column).collect();
             let mut renamed: Vec<RangeColumn> = columns.iter().map(|it| (**it).clone()).collect();
             rename(&mut renamed, &alias.colnames, ("table", &alias.aliasname))?;

@@ -20,7 +20,7 @@ use super::{
 use crate::bind::expr::collation;
 use crate::bind::routines::stage::has_call;
 use crate::bind::scope::{Range, Scope};
-use crate::bind::{Binder, inner};
+use crate::bind::{Binder, inner, view};
 use crate::needs::{self, Need};
 use crate::parse;
 use crate::schema::{StepKind, emptied_table_error};
@@ -382,8 +382,7 @@ impl Applier<'_, '_> {
             .ok_or_else(|| Error::internal("a policy has no condition"))?;
         let bound = self.binder.isolated(None, |binder| {
             binder.views.push(Arc::new(stored.as_view(&of.table, of.role)));
-            let table = binder
-                .in_view(&named.schema, &named.name)
+            let table = view::table_at_creation(binder, &named.schema, &named.name)
                 .expect("the query reads the policy's table");
             binder.scope = Scope::of(of.relation, &Range::of_table(&named.name, table), false);
             let mut bound = binder.condition(node, "POLICY", "policy expressions")?;

@@ -5,16 +5,15 @@
 
 use phantom_base::{Map, Result};
 use phantom_query::catalog::system::numbers::CLASSES;
-use phantom_query::catalog::system::rows::{Cell, Rows};
-use phantom_query::catalog::{CatalogSnapshot, Distribution, Table};
-use phantom_types::quoted;
+use phantom_query::catalog::system::rows::Rows;
+use phantom_query::catalog::{CatalogSnapshot, Distribution, Table, Term};
 
 use phantom_sql::schema::labels::{Label, PROVIDER, colocations};
 
 /// The tables that are not local, each with its label.
 fn labels(catalog: &CatalogSnapshot) -> impl Iterator<Item = (&Table, String)> {
     let mut by_count: Map<u32, Vec<&Table>> = Map::new();
-    catalog.tables().filter_map(move |table| {
+    catalog.tables_with(Term::NotLocal).filter_map(move |table| {
         let Some(sharding) = table.sharding() else {
             return (table.distribution == Distribution::Reference)
                 .then(|| (&**table, Label::Reference.to_string()));
@@ -28,27 +27,14 @@ fn labels(catalog: &CatalogSnapshot) -> impl Iterator<Item = (&Table, String)> {
     })
 }
 
-fn cells<'a>(table: &Table, label: &'a str) -> Vec<(&'static str, Cell<'a>)> {
-    vec![
-        ("objoid", table.oid.into()),
-        ("classoid", CLASSES.into()),
-        ("objsubid", 0.into()),
-        ("provider", PROVIDER.into()),
-        ("label", label.into()),
-    ]
-}
-
 pub(crate) fn pg_seclabel(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
-    labels(catalog).try_for_each(|(table, label)| rows.add(&cells(table, &label)))
-}
-
-pub(crate) fn pg_seclabels(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
     labels(catalog).try_for_each(|(table, label)| {
-        let name = format!("{}.{}", quoted(&table.schema), quoted(&table.name));
-        let mut cells = cells(table, &label);
-        cells.push(("objtype", "table".into()));
-        cells.push(("objnamespace", catalog.schema_oid(&table.schema).into()));
-        cells.push(("objname", (&name).into()));
-        rows.add(&cells)
+        rows.add(&[
+            ("objoid", table.oid.into()),
+            ("classoid", CLASSES.into()),
+            ("objsubid", 0.into()),
+            ("provider", PROVIDER.into()),
+            ("label", (&label).into()),
+        ])
     })
 }

@@ -7,6 +7,7 @@
 pub(crate) mod extensions;
 mod labels;
 mod read;
+mod request;
 mod right;
 mod routines;
 mod user_routines;
@@ -16,9 +17,10 @@ use std::sync::Arc;
 use phantom_base::{Error, Result};
 
 use crate::quoting::quoted;
-use crate::{Datum, EvalContext, SequenceBounds, SessionFormat, TypeId};
+use crate::{Datum, EvalContext, SequenceBounds, TypeId};
 pub use labels::{ENUM_IN, Label, with_type_names};
 pub(crate) use read::{is_missing, read};
+pub use request::{CatalogKey, ColumnFilter, RowRequest};
 pub use right::Right;
 pub use routines::{Routine, support_routines};
 pub use user_routines::{
@@ -191,11 +193,11 @@ pub trait Relations: Send + Sync {
     /// A sequence's name and bounds; `None` if `oid` is not a sequence.
     fn sequence(&self, oid: u32) -> Option<SequenceBounds>;
 
-    /// The rows of a system catalog, as seen by a session with this format, search path and role.
+    /// The rows of a system catalog.
     ///
     /// # Errors
     /// `54000` for a row that is too long.
-    fn rows(&self, oid: u32, format: &SessionFormat) -> Result<EncodedRows>;
+    fn rows(&self, request: RowRequest<'_>) -> Result<EncodedRows>;
 
     /// The id of the shard of a table that holds a distribution value; `None` if there is no such shard.
     ///
@@ -559,13 +561,15 @@ impl CatalogView {
     ///
     /// # Errors
     /// Errors from `Relations::rows`; `XX000` where there is no catalog.
-    pub fn rows(&self, oid: u32, format: &SessionFormat) -> Result<EncodedRows> {
-        if let Some((_, rows)) = self.live.iter().find(|(relation, _)| *relation == oid) {
+    pub fn rows(&self, request: RowRequest<'_>) -> Result<EncodedRows> {
+        if let Some((_, rows)) =
+            self.live.iter().find(|(relation, _)| *relation == request.relation)
+        {
             return Ok(Arc::clone(rows));
         }
         let relations = self.relations.as_ref();
         let relations = relations.ok_or_else(|| Error::internal("no catalog is at hand"))?;
-        relations.rows(oid, format)
+        relations.rows(request)
     }
 
     /// See `Relations::shard_id`.

@@ -9,7 +9,7 @@ use phantom_types::{Datum, KEPT_ROUTINES, SessionFormat, format, quoted};
 
 use crate::bind::access::check_named_tables;
 use crate::bind::ddl::constants::{bind_definition, write_literals};
-use crate::bind::ddl::view::tokens::Editor;
+use crate::bind::view::tokens::Editor;
 use crate::bind::{Binder, Context};
 use crate::parse;
 use crate::routine::program::Conflict;

@@ -7,14 +7,12 @@ use phantom_types::quoted;
 
 use crate::bind::Binder;
 use crate::bind::ddl::inherit::name_of;
-use crate::schema::{Action, AlterTable, SchemaChange, Step, StepKind};
+use crate::bind::view::REFRESHED;
+use crate::schema::{Action, AlterTable, SchemaChange, Step};
 use crate::statement::Body;
 
-/// The alias under which that step reads the view's query instead of its rows.
-const QUERY: &str = "........pg.query........";
-
 fn filling(view: &str, owner: &str) -> Step {
-    let text = format!("INSERT INTO {view} SELECT * FROM {view} AS \"{QUERY}\"");
+    let text = format!("INSERT INTO {view} SELECT * FROM {view} AS \"{REFRESHED}\"");
     Step { owner: Some(owner.to_owned()), ..Step::of(text) }
 }
 
@@ -40,7 +38,7 @@ fn updating(table: &Table, owner: &str) -> Result<Step> {
     let (old, new) = (keys.join(", o."), keys.join(", n."));
     let same = format!("(o.{old}) = (n.{new}) AND {} = {}", image("o"), image("n"));
     let text = format!(
-        "WITH n AS (SELECT * FROM {view} AS \"{QUERY}\"), \
+        "WITH n AS (SELECT * FROM {view} AS \"{REFRESHED}\"), \
          twice AS (SELECT 1 FROM n WHERE (n.{new}) IS NOT NULL GROUP BY {} HAVING count(*) > 1), \
          added AS (INSERT INTO {view} SELECT * FROM n \
            WHERE NOT EXISTS (SELECT FROM twice) AND NOT EXISTS (SELECT FROM {view} o WHERE {same})), \
@@ -57,15 +55,6 @@ fn updating(table: &Table, owner: &str) -> Result<Step> {
 }
 
 impl Binder<'_> {
-    /// Whether a name in FROM stands for the query of a materialized view.
-    pub(super) fn is_refreshed(&self, table: &Table, range: &protobuf::RangeVar) -> bool {
-        table.is_materialized()
-            && self.views.is_empty()
-            && !self.routines.has_variables()
-            && self.step_kind() == Some(StepKind::Refresh)
-            && range.alias.as_ref().is_some_and(|it| it.aliasname == QUERY)
-    }
-
     pub(in crate::bind) fn create_materialized(
         &mut self,
         create: &protobuf::CreateTableAsStmt,

@@ -1,44 +1,26 @@
-//! Views: CREATE VIEW, and expanding a view reference into its query.
+//! CREATE VIEW, and the stored form of a query.
 
-mod definition;
 mod materialized;
-mod notes;
-mod print;
-pub(in crate::bind) mod row_labels;
-pub(super) mod tokens;
 
 use pg_query::DeparseOptions;
 use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, ViewCheckOption};
-use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Result, Set, sqlstate};
-use phantom_query::bound::{Expr, ExprKind, JoinTree, Nested, Query, Rows};
-use phantom_query::catalog::{Column, FIRST_USER_OID, Hint, Table, View, ViewTable};
-use phantom_types::format::depends_on_session;
-use phantom_types::{Datum, KEPT_ROUTINES, Right, TypeId, is_temporary, quoted};
+use phantom_query::bound::Query;
+use phantom_query::catalog::{Column, Hint, View, ViewTable};
+use phantom_types::{KEPT_ROUTINES, TypeId, is_temporary, quoted};
 
 use super::constants::{Literals, bind_definition, write_literals};
 use super::hints;
-use crate::bind::access::{check_named_tables, note_relation};
+use crate::bind::access::check_named_tables;
 use crate::bind::query::nested::Selected;
-use crate::bind::scope::{RangeColumn, Scope};
+use crate::bind::scope::RangeColumn;
+use crate::bind::view::columns_of;
+use crate::bind::view::tokens::Editor;
 use crate::bind::{Binder, inner, string_of};
-use crate::needs::Need;
 use crate::parse;
 use crate::schema::{CreateView, SchemaChange};
 use crate::statement::Body;
-pub use definition::{grouping_keys, view_definition};
-use notes::Literal;
-pub(in crate::bind) use notes::Notes;
-use tokens::Editor;
-
-/// The maximum number of views in one statement, including nested ones. Without it, a few views
-/// that each read another twice would expand exponentially.
-const VIEWS_MAX: usize = 500;
-/// The maximum total size of their texts, since each reference is parsed again.
-const VIEW_BYTES_MAX: usize = 4 << 20;
-/// The maximum nesting depth of views, since they are bound recursively.
-const VIEWS_NESTED_MAX: usize = 64;
 
 impl Binder<'_> {
     pub(in crate::bind) fn create_view(&mut self, create: &protobuf::ViewStmt) -> Result<Body> {
@@ -181,198 +163,6 @@ impl Binder<'_> {
         tables
     }
 
-    /// Records a table that the statement names directly, not through a view.
-    pub(in crate::bind) fn reads(&mut self, range: &protobuf::RangeVar, table: &Table) {
-        note_relation(self, table.oid);
-        if !self.views.is_empty() || table.oid < FIRST_USER_OID {
-            return;
-        }
-        if let (true, Ok(at)) = (range.schemaname.is_empty(), usize::try_from(range.location)) {
-            self.unqualified.push((at, table.schema.clone()));
-        }
-        if self.read.iter().any(|known| known.oid == table.oid && known.schema == table.schema) {
-            return;
-        }
-        let columns = (1..).zip(&table.columns).filter(|(_, column)| !column.is_dropped);
-        self.read.push(ViewTable {
-            schema: table.schema.clone(),
-            name: table.name.clone(),
-            oid: table.oid,
-            columns: columns.map(|(attnum, column)| (attnum, column.name.clone())).collect(),
-            used: Vec::new(),
-        });
-    }
-
-    /// The value of a literal of a type like `regclass`, if the view being expanded determines it.
-    pub(in crate::bind) fn literal_in_view(
-        &self,
-        ty: TypeId,
-        text: &str,
-        location: i32,
-    ) -> Option<Expr> {
-        let view = self.views.last()?.view.as_ref()?;
-        let mut oid = None;
-        if ty == TypeId::REGCLASS {
-            self.note(|notes| {
-                notes.literals.insert(location, Literal::Relation(text.into()));
-            });
-            oid = view.relation_of_literal(text);
-        } else if depends_on_session(ty) {
-            self.note(|notes| notes.constants.entry(location).or_default().push(ty));
-        }
-        // The printer has no session to resolve names in, and needs no values.
-        let is_name =
-            ty.has_rows() || depends_on_session(ty) && ty.element().unwrap_or(ty).is_registered();
-        let value = oid
-            .map(|oid| Datum::Registered(ty, oid))
-            .or((is_name && self.is_printing()).then_some(Datum::Null));
-        value.map(|value| Expr::constant(value, ty))
-    }
-
-    /// Notes the labels that a literal names.
-    pub(in crate::bind) fn note_labels(&self, location: i32, labels: &Expr) {
-        if let ExprKind::Const(value) = &labels.kind {
-            self.note(|notes| {
-                notes.literals.insert(location, Literal::Labels(value.clone()));
-            });
-        }
-    }
-
-    /// Whether a column takes part in a column alias list. In a view, only the columns that existed
-    /// at its creation do.
-    pub(in crate::bind) fn takes_alias(&self, table: &Table, attnum: u16) -> bool {
-        let view = self.views.last().and_then(|it| it.view.as_ref());
-        let mut seen =
-            view.iter().flat_map(|view| &view.tables).filter(|it| it.oid == table.oid).peekable();
-        if seen.peek().is_none() {
-            return table.column(attnum).is_some_and(|column| !column.is_dropped);
-        }
-        seen.any(|it| it.columns.iter().any(|(known, _)| *known == attnum))
-    }
-
-    /// Resolves a table name as of the creation of the view being expanded; `None` outside a view.
-    pub(in crate::bind) fn in_view(&self, schema: &str, name: &str) -> Option<Arc<Table>> {
-        let view = self.views.last()?.view.as_ref()?;
-        let mut tables = view.tables.iter();
-        let seen = tables.find(|table| table.schema == schema && table.name == name)?;
-        let now = self.context.catalog.table_by_oid(seen.oid)?;
-        let mut table = Table::clone(now);
-        for (attnum, column) in (1..).zip(&mut table.columns) {
-            match seen.columns.iter().find(|(known, _)| *known == attnum) {
-                Some((_, name)) if !column.is_dropped => column.name.clone_from(name),
-                _ => column.is_dropped = true,
-            }
-        }
-        Some(Arc::new(table))
-    }
-
-    /// The role as which the view being expanded reads its relations; `None` for the current role.
-    pub(in crate::bind) fn view_reader(&self) -> Option<u32> {
-        self.views.last().filter(|it| !hints::is_security_invoker(it)).map(|it| it.access.owner)
-    }
-
-    /// Binds a view in FROM as a subquery with the view's name.
-    pub(in crate::bind) fn range_view(
-        &mut self,
-        range: &protobuf::RangeVar,
-    ) -> Result<Option<(JoinTree, Scope)>> {
-        let found = self.relation(&range.schemaname, &range.relname);
-        let Some(table) = found.filter(|it| it.is_view() || self.is_refreshed(it, range)) else {
-            return Ok(None);
-        };
-        let view = table.view.as_ref().expect("it was just looked at");
-        self.reads(range, &table);
-        self.check_views(&table)?;
-        let by = self.view_reader();
-        let rights = Right::Select as u16;
-        let place = self.seen.views.len();
-        self.seen.views.push(Need { of: table.oid, rights, any: false, by, is_named: true });
-        let mut statements = parse::parse(&view.text)?.into_iter();
-        let query = statements.next().expect("CREATE VIEW has written a query");
-        let common = std::mem::take(&mut self.common);
-        let outer = std::mem::take(&mut self.outer);
-        self.views.push(Arc::clone(&table));
-        let bound = self.inner_select(&query.node, true);
-        self.views.pop();
-        (self.common, self.outer) = (common, outer);
-        let Selected { query, mut columns } = bound?;
-        for (column, of_view) in columns.iter_mut().zip(&table.columns) {
-            of_view.name.clone_into(&mut column.name);
-        }
-        for ((attnum, column), _) in (1..).zip(&mut columns).zip(&table.columns) {
-            column.origin = (table.oid, attnum);
-        }
-        let mut rows = Rows::Query(Box::new(Nested::of(query)));
-        let seen = table.columns.iter().filter(|column| !column.is_dropped).count();
-        if columns.len() < seen {
-            // Earlier releases let a table lose a column that a view read through a function.
-            let message = format!("view \"{}\" reads a column that was dropped", table.name);
-            return Err(Error::new(sqlstate::UNDEFINED_COLUMN, message)
-                .with_hint("Drop the view, and create it again."));
-        }
-        if columns.len() > seen {
-            // Inside another view, it has only the columns that it had when that view was created.
-            let all = columns.clone();
-            let mut first = self.inside(|binder| Ok(binder.select_from(rows, all)))?.query;
-            first.targets.truncate(seen);
-            columns.truncate(seen);
-            rows = Rows::Query(Box::new(Nested::of(first)));
-        }
-        let alias = range.alias.clone().unwrap_or_else(|| protobuf::Alias {
-            aliasname: range.relname.clone(),
-            colnames: Vec::new(),
-        });
-        self.rests_on.push(self.context.catalog.table_by_oid(table.oid).cloned().expect("found"));
-        // Execution checks that the view is unchanged, as it does for tables.
-        self.add_relation(&table)?;
-        let (tree, scope) = self.range_of(rows, columns, Some(&alias))?;
-        self.seen.view_places.extend(scope.relations.iter().map(|relation| (*relation, place)));
-        Ok(Some((tree, scope)))
-    }
-
-    /// # Errors
-    /// `42P17` for a view that reads itself, `54001` for views that are too deep, `54000` for too many.
-    fn check_views(&self, table: &Table) -> Result<()> {
-        if self.views.iter().any(|outer| outer.oid == table.oid) {
-            let message =
-                format!("infinite recursion detected in rules for relation \"{}\"", table.name);
-            return Err(Error::new(sqlstate::INVALID_OBJECT_DEFINITION, message));
-        }
-        if self.views.len() >= VIEWS_NESTED_MAX {
-            let message = format!("views can read each other {VIEWS_NESTED_MAX} deep");
-            return Err(Error::new(sqlstate::STATEMENT_TOO_COMPLEX, message));
-        }
-        let views = self.views.iter().map(|it| &**it).chain([table]);
-        let texts = views.filter_map(|it| it.view.as_ref()).map(|view| view.text.as_str());
-        parse::check_depth_of([self.text].into_iter().chain(texts))?;
-        if self.rests_on.len() >= VIEWS_MAX {
-            let message = format!("a query can use at most {VIEWS_MAX} views");
-            return Err(Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message));
-        }
-        let all = self.rests_on.iter().map(|it| &**it).chain([table]);
-        let bytes: usize = all.filter_map(|it| it.view.as_ref()).map(|it| it.text.len()).sum();
-        if bytes > VIEW_BYTES_MAX {
-            let message = format!("the views of a query can have at most {VIEW_BYTES_MAX} bytes");
-            return Err(Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message));
-        }
-        Ok(())
-    }
-}
-
-/// The columns that a query reads, anywhere.
-fn columns_of(query: &Query, used: &mut Set<(u16, u16)>) {
-    query.for_each_expr(&mut |expr| {
-        expr.any(&mut |expr| {
-            if let ExprKind::Column { relation, attnum } = expr.kind {
-                used.insert((relation, attnum));
-            }
-            false
-        });
-    });
-    query.for_each_query(&mut |inside| columns_of(inside, used));
-}
-
-impl Binder<'_> {
     /// Checks that a replaced view keeps its existing columns.
     ///
     /// # Errors

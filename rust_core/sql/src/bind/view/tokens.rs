@@ -25,7 +25,7 @@ const CLAUSES: [&str; 13] = [
 const INSIDE_AFTER: [&str; 3] = ["DISTINCT", "WITHIN", "COLLATION"];
 
 /// A text, and the changes that are to be made to it.
-pub(in crate::bind::ddl) struct Editor<'t> {
+pub(in crate::bind) struct Editor<'t> {
     text: &'t str,
     tokens: Vec<Range<usize>>,
     /// New texts, by the first byte that they replace and the byte after the last.

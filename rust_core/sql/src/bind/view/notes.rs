@@ -41,6 +41,8 @@ pub(in crate::bind) struct Notes {
     pub constants: Map<i32, Vec<TypeId>>,
     /// The OIDs of tables whose primary key lets GROUP BY omit their other columns.
     pub grouping_keys: Set<u32>,
+    /// The columns that the bound query reads, by relation and column number.
+    pub used: Set<(u16, u16)>,
 }
 
 /// A table, view or sequence in FROM.
@@ -99,7 +101,10 @@ impl Binder<'_> {
             notes.item_names.extend(scope.items.iter().map(|item| item.name.clone()));
             notes.column_names.extend(scope.visible.iter().map(|column| column.name.clone()));
             let Some((range, relation)) = range.zip(scope.relations.first()) else { return };
-            let Some(table) = self.in_view(&range.schemaname, &range.relname) else { return };
+            let Some(table) = super::table_at_creation(self, &range.schemaname, &range.relname)
+            else {
+                return;
+            };
             let named = |it: &Visible| Some((column_of(&it.value)?.1, it.name.clone()));
             let columns = scope.visible.iter().filter_map(named).collect();
             notes

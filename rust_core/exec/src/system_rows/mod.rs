@@ -2,49 +2,58 @@
 //!
 //! A generated row's key is its position, by which a transient index finds it again.
 
-use std::collections::btree_map::Entry;
+mod generate;
+mod restrictions;
 
 use phantom_base::sync::Arc;
 use phantom_base::{Map, Result, Timestamp};
-use phantom_query::bound::LockStrength;
+use phantom_query::bound::{LockStrength, Query};
 use phantom_query::catalog::{NO_COLOCATION, Table};
-use phantom_types::{EncodedRows, SessionFormat};
+use phantom_types::EncodedRows;
 
+use crate::memory::Memory;
 use crate::path::Place;
+use crate::program::Compiler;
 use crate::storage::{
     Fetch, Neighbours, RowSource, ScannedRow, SinceView, Storage, StoredRow, VectorSearch,
 };
 
 const KEY_BYTES: usize = size_of::<usize>();
 
-/// The rows of the system relations that a query reads, by OID. They are fixed while it runs.
+/// The rows for each of a query's scans of a system relation. They are fixed while it runs.
 #[derive(Default)]
-pub struct SystemRows(Map<u32, EncodedRows>);
+pub(crate) struct SystemRows(Map<u32, EncodedRows>);
 
 impl SystemRows {
-    /// Generates the rows from the catalog that the query sees.
+    /// Generates the rows from the catalog that the query sees, and reserves their memory.
+    ///
+    /// Two scans of one relation may need different rows. So each gets a descriptor of its own in
+    /// `tables`, whose storage id is its position there.
     ///
     /// # Errors
-    /// Errors from `CatalogView::rows`.
-    pub fn of(tables: &[Arc<Table>], format: &SessionFormat) -> Result<Self> {
+    /// Errors from `CatalogView::rows`; `53200` if the rows exceed the query's memory.
+    pub fn of(
+        query: &Query,
+        tables: &mut [Arc<Table>],
+        compiler: Compiler<'_>,
+        memory: &mut Memory,
+    ) -> Result<Self> {
+        let scans = restrictions::of_scans(query, tables, compiler);
         let mut all = Map::new();
-        for table in tables.iter().filter(|table| table.colocation == NO_COLOCATION) {
-            if let Entry::Vacant(missing) = all.entry(table.oid) {
-                missing.insert(format.names.rows(table.oid, format)?);
-            }
+        for (scan, rows) in generate::rows(scans, tables, compiler, memory)? {
+            Arc::make_mut(&mut tables[usize::from(scan)]).storage_id = scan.into();
+            all.insert(scan.into(), rows);
         }
         Ok(Self(all))
+    }
+
+    fn get(&self, table: &Table) -> Option<&EncodedRows> {
+        self.0.get(&table.storage_id).filter(|_| table.colocation == NO_COLOCATION)
     }
 
     /// Whether the query reads no system relation.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
-    }
-
-    /// Its memory use in bytes.
-    pub fn size_bytes(&self) -> usize {
-        let rows = self.0.values().flat_map(|rows| rows.iter());
-        rows.map(|row| row.capacity() + size_of::<Vec<u8>>()).sum()
     }
 
     /// Layers these rows over the stored ones.
@@ -61,7 +70,7 @@ pub(crate) struct Before<'a> {
 
 impl Storage for Before<'_> {
     fn get(&self, table: &Table, key: &[u8]) -> Result<Option<StoredRow>> {
-        let Some(rows) = self.system.0.get(&table.oid) else { return self.stored.get(table, key) };
+        let Some(rows) = self.system.get(table) else { return self.stored.get(table, key) };
         let position = usize::from_be_bytes(key.try_into().expect("a scan has made the key"));
         let stored = |bytes: &Vec<u8>| StoredRow { bytes: bytes.clone(), version: Timestamp::MIN };
         Ok(rows.get(position).map(stored))
@@ -102,7 +111,7 @@ impl Storage for Before<'_> {
         start: Option<&[u8]>,
         end: Option<&[u8]>,
     ) -> Result<Box<dyn RowSource>> {
-        match self.system.0.get(&table.oid) {
+        match self.system.get(table) {
             Some(rows) => {
                 Ok(Box::new(Scan { rows: Arc::clone(rows), next: 0, key: [0; KEY_BYTES] }))
             }

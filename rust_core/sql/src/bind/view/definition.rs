@@ -1,0 +1,102 @@
+//! A view's definition for the catalog: its query with current names, and the columns and primary keys
+//! that it relies on.
+//!
+//! These come from binding the stored text again, so they are right for views of every release.
+//! System views request them from SQL workers, which cannot parse, so the work runs on the parser's
+//! own thread.
+
+use std::cell::RefCell;
+
+use pg_query::protobuf::node::Node;
+use phantom_base::sync::Arc;
+use phantom_base::{Error, Result, Set};
+use phantom_query::catalog::{CatalogSnapshot, NO_COLOCATION, Table};
+use phantom_types::{quoted, with_routine_names};
+
+use super::notes::Notes;
+use super::print::Printer;
+use crate::bind::ddl::stored::with_binder;
+use crate::bind::prepare;
+use crate::parse;
+use crate::statement::{Body, Planned};
+
+/// The query of a view, as `pg_get_viewdef` returns it; `None` for other relations.
+pub fn view_definition(catalog: &CatalogSnapshot, view: &Arc<Table>) -> Option<String> {
+    let (stored, schemas) = (&view.view.as_ref()?.text, catalog);
+    if view.colocation == NO_COLOCATION {
+        return Some(format!(" {stored};"));
+    }
+    let (catalog, view) = (catalog.clone(), Arc::clone(view));
+    let printed = parse::on_parser_thread(move || {
+        let (query, names, notes) = bind(&catalog, &view)?;
+        let Node::SelectStmt(query) = &query else {
+            return Err(Error::internal("a view has no query"));
+        };
+        Printer::new(&catalog, &view, &notes)?.print(query, &names)
+    });
+    // A view that no longer binds shows its text, from which its owner can mend it.
+    let schema = |oid| schemas.routine(oid).map(|it| quoted(&it.schema));
+    Some(format!(" {};", with_routine_names(printed.as_ref().unwrap_or(stored), &schema)))
+}
+
+/// The OIDs of the tables whose primary keys a view's GROUP BY relies on.
+pub fn grouping_keys(catalog: &CatalogSnapshot, view: &Arc<Table>) -> Set<u32> {
+    if !view.view.as_ref().is_some_and(|view| view.text.contains("GROUP BY")) {
+        return Set::new();
+    }
+    let (catalog, view) = (catalog.clone(), Arc::clone(view));
+    let keys = parse::on_parser_thread(move || Ok(bind(&catalog, &view)?.2.grouping_keys));
+    keys.unwrap_or_default()
+}
+
+/// The columns that a view reads, by relation OID and number. The number is 0 for a relation of which it
+/// reads none.
+pub fn used_columns(catalog: &CatalogSnapshot, view: &Arc<Table>) -> Set<(u32, u16)> {
+    let tables = view.view.as_ref().map_or(&[][..], |view| &view.tables);
+    let mut used = Set::new();
+    for table in tables {
+        used.extend(table.used.iter().map(|attnum| (table.oid, *attnum)));
+    }
+
+    // For a view of views, the descriptor has the columns of their tables instead of theirs.
+    if tables.iter().filter_map(|it| catalog.table_by_oid(it.oid)).any(|it| it.is_view()) {
+        let (catalog, view) = (catalog.clone(), Arc::clone(view));
+        if let Ok(notes) = parse::on_parser_thread(move || Ok(bind(&catalog, &view)?.2)) {
+            let written = notes.columns.values().filter_map(|(_, reference)| reference.column);
+            let of_source =
+                |(relation, attnum): (u16, u16)| Some((notes.sources.get(&relation)?.oid, attnum));
+            used = written.chain(notes.used.iter().copied()).filter_map(of_source).collect();
+        }
+    }
+
+    let with_columns: Set<u32> = used.iter().map(|(oid, _)| *oid).collect();
+    used.extend(tables.iter().filter(|it| !with_columns.contains(&it.oid)).map(|it| (it.oid, 0)));
+    used
+}
+
+/// Binds a query of system views, without checking privileges.
+pub fn system_query(catalog: &CatalogSnapshot, text: String) -> Result<Arc<Planned>> {
+    let catalog = catalog.clone();
+    parse::on_parser_thread(move || {
+        match with_binder(&catalog, |binder| prepare(&text, &[], binder.context))?.body {
+            Body::Query(planned) => Ok(planned),
+            _ => Err(Error::internal("a system view is not a plain query")),
+        }
+    })
+}
+
+/// Binds a view's text. Returns its syntax tree, the names of its result columns, and the notes.
+fn bind(catalog: &CatalogSnapshot, view: &Arc<Table>) -> Result<(Node, Vec<String>, Notes)> {
+    let text = view.view.as_ref().map_or("", |view| view.text.as_str());
+    let query =
+        parse::parse(text)?.pop().ok_or_else(|| Error::internal("a view has no query"))?.node;
+    let (columns, notes) = with_binder(catalog, |binder| {
+        binder.notes = Some(RefCell::default());
+        binder.views.push(Arc::clone(view));
+        let selected = binder.for_printing(|binder| binder.inner_select(&query, true))?;
+        let mut notes = binder.notes.take().unwrap_or_default().into_inner();
+        super::columns_of(&selected.query, &mut notes.used);
+        Ok((selected.columns, notes))
+    })?;
+    Ok((query, columns.into_iter().map(|column| column.name).collect(), notes))
+}

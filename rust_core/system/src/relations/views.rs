@@ -1,0 +1,68 @@
+//! Materializes a SQL view that a plan scans like a table.
+//!
+//! The binder expands most references to views. It leaves those that may run once for each outer row,
+//! so that the executor can index their rows. Plans from nodes of earlier releases scan all views.
+
+use phantom_base::Result;
+use phantom_base::sync::Arc;
+use phantom_exec::{Fragment, FragmentInput, NoStorage, Step, StepBudget};
+use phantom_query::catalog::system::Relation;
+use phantom_query::catalog::{CatalogSnapshot, Table};
+use phantom_types::{CatalogKey, ColumnFilter, Datum, EncodedRows, RowRequest, TypeId, quoted};
+
+use super::routines::literal;
+
+/// A filter with more values than this is not written into the view's query.
+const KEYS_MAX: usize = 1_000;
+
+fn condition(view: &Table, filter: &ColumnFilter) -> Option<String> {
+    let column = view.columns.get(filter.column)?;
+    if filter.keys.len() > KEYS_MAX || !matches!(column.ty, TypeId::NAME | TypeId::OID) {
+        return None;
+    }
+    let values = filter.keys.iter().map(|key| match key {
+        CatalogKey::Oid(oid) => format!("'{oid}'"),
+        CatalogKey::Name(name) => literal(name),
+    });
+    Some(format!(" AND {} IN ({})", quoted(&column.name), values.collect::<Vec<_>>().join(", ")))
+}
+
+/// Runs the view's query for the reader.
+pub(super) fn rows(
+    catalog: &CatalogSnapshot,
+    view: &Relation,
+    request: RowRequest<'_>,
+) -> Result<EncodedRows> {
+    if request.filters.iter().any(|filter| filter.keys.is_empty()) {
+        return Ok(EncodedRows::default());
+    }
+    let mut text = format!("SELECT * FROM {}.{} WHERE true", view.table.schema, view.table.name);
+    text.extend(request.filters.iter().filter_map(|filter| condition(&view.table, filter)));
+    let planned = phantom_sql::bind::system_query(catalog, text)?;
+
+    let mut fragment = Fragment::new(FragmentInput {
+        query: Arc::clone(&planned.query),
+        tables: planned.tables.clone(),
+        parameters: Arc::default(),
+        eval: request.eval.clone(),
+        hidden_keys: Vec::new(),
+        memory: request.memory.clone(),
+        defers: false,
+        clock: None,
+        known: Vec::new(),
+    })?;
+    let mut rows = Vec::new();
+    loop {
+        let batch = match fragment.step(&NoStorage, StepBudget::WORKER)? {
+            Step::Batch(batch) => batch,
+            Step::Yield => continue,
+            Step::Done(_) => return Ok(rows.into()),
+        };
+        for row in 0..batch.rows() {
+            let values: Vec<Datum> = batch.columns().iter().map(|it| it.datum(row)).collect();
+            let mut encoded = Vec::new();
+            view.layout.encode(&values, &mut encoded)?;
+            rows.push(encoded);
+        }
+    }
+}
