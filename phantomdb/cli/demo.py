@@ -96,13 +96,15 @@ def demo(
     ):
         trouble, add_node = "kill-leader", True
     if trouble not in ("none", {"flights": "kill-leader", "bank": "failover"}.get(load)):
-        raise click.UsageError(f"--trouble {trouble} does not go with --load {load}")
+        raise click.UsageError(f"--trouble {trouble} cannot be used with --load {load}")
     if trouble != "none" and nodes == "1":
-        raise click.UsageError(f"--trouble {trouble} needs --nodes 3: one has nobody to take over")
+        raise click.UsageError(
+            f"--trouble {trouble} needs --nodes 3: a single node cannot fail over"
+        )
     if load == "wave" and nodes == "1":
         raise click.UsageError("--load wave needs --nodes 3: scaling never goes below that")
     if add_node and load != "flights":
-        raise click.UsageError(f"--add-node does not go with --load {load}")
+        raise click.UsageError(f"--add-node cannot be used with --load {load}")
     # SIGTERM ends it as Ctrl-C does: with all of its processes.
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     world = RealWorld.make()

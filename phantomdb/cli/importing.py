@@ -35,7 +35,7 @@ def _encoding(_: click.Context, __: click.Parameter, value: str | None) -> str |
     try:
         "".encode(value or "ascii")  # Refuses codecs that are no text encodings, too.
     except LookupError:
-        raise click.BadParameter(f"no encoding is called {value!r}") from None
+        raise click.BadParameter(f"unknown encoding {value!r}") from None
     return value
 
 
@@ -162,7 +162,7 @@ def _run(
             with connection.transaction():
                 with output.progress("importing", plan.row_count) as advance:
                     load(connection, target, plan, _in_steps(advance))
-                outcome = "It is unknown whether the rows were imported: look before you retry."
+                outcome = "It is unknown whether the rows were imported: check before you retry."
     except psycopg.Error as error:
         is_refusal = error.sqlstate is not None and error.sqlstate[:2] in ("23", "42")
         is_refusal = is_refusal or error.sqlstate == "40001"

@@ -103,7 +103,7 @@ def send(
         with connection.getresponse() as response:
             fits = response.length is not None and response.length <= bytes_max
             if needs_length and not fits:
-                raise NotANode(f"{address} answers without a plausible length")
+                raise NotANode(f"{address} sent an invalid Content-Length")
             received = response.read(None if fits else bytes_max)
     except (OSError, http.client.HTTPException) as error:
         why = error if isinstance(error, OSError) else "the response is not valid HTTP"

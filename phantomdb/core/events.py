@@ -379,7 +379,7 @@ def decode_event(raw: tuple[Any, ...]) -> Event | Reply:
         case "core":
             return _of_core(fields[0])
     found = _PLAIN.get(kind)
-    assert found is not None, f"an event of kind {kind}"
+    assert found is not None, f"unknown event kind {kind}"
     return found(*fields)
 
 
@@ -440,4 +440,4 @@ def _of_core(encoded: bytes) -> Event:
             return LeaderLost(tuple(fields[0]))
         case "network":
             return NetworkChanged(Network(fields[0]))
-    raise AssertionError(f"an event of kind {kind}")
+    raise AssertionError(f"unknown event kind {kind}")

@@ -71,4 +71,4 @@ def decode_session_event(event: int, kind: str, body: bytes) -> SessionEvent:
         case "call":
             function, role, database, arguments = cbor2.loads(body)
             return CallWanted(event, function, role, database, dict(arguments))
-    raise AssertionError(f"a session request of kind {kind}")
+    raise AssertionError(f"unknown kind of session request: {kind}")

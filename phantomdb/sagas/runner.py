@@ -270,7 +270,7 @@ class Runner:
             result = definition.function(step)
             check_ran(result, "the step")
             return payload.encode(result, f"the result of step {step.name!r}")
-        assert definition.compensate is not None, "the machine passes over steps without one"
+        assert definition.compensate is not None, "steps without a compensation are skipped"
         check_ran(definition.compensate(step), "the compensation")
         return None
 

@@ -306,7 +306,7 @@ class Cluster:
         serves_resp: bool = False,
         serves_search: bool = False,
     ) -> None:
-        assert nodes > 0, "a cluster has a node"
+        assert nodes > 0, "a cluster needs at least one node"
         ports = free_ports((3 + serves_resp + serves_search) * nodes, random)
         addresses = [Address("127.0.0.1", port) for port in ports]
         self._clock = clock

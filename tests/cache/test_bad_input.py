@@ -35,7 +35,7 @@ def test_the_largest_keys_fields_and_values_are_stored(raw):
         (["XGROUP", "CREATE", "a", LONG_KEY, 0, "MKSTREAM"], "name is longer"),
         (["SETBIT", "a", 8 * limits.VALUE_BYTES_MAX, 1], "at most 32000000 bits"),
         (["CONFIG", "SET", "notify-keyspace-events", "KEA"], "only the events x"),
-        (["SADD", "a", *range(limits.ARGUMENTS_MAX)], "may have 65536 arguments"),
+        (["SADD", "a", *range(limits.ARGUMENTS_MAX)], "at most 65536 arguments"),
         (["SRANDMEMBER", "a", -(2**62)], "out of range"),
         (["INCRBYFLOAT", "a", "1e9999"], "NaN or Infinity"),
         (["INCRBY", "a", "9" * 5_000], "not an integer"),

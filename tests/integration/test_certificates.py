@@ -118,7 +118,7 @@ def test_a_node_certificate_is_refused_for_a_client(strict: NodeProcess, made: M
     folder = made.node("n9")
     words = made.client("alice") | {"user": "n9"}
     words |= {"sslcert": str(folder / "node.crt"), "sslkey": str(folder / "node.key")}
-    assert "is no client's" in refusal(strict, **words)
+    assert "is not a client certificate" in refusal(strict, **words)
 
 
 def test_strangers_and_old_certificates_are_refused(
@@ -286,7 +286,7 @@ def test_a_node_that_does_not_encrypt_joins_nobody(tmp_path: Path) -> None:
     with certified_nodes(tmp_path, [ours, ours, None]) as nodes:
         for node, why in zip(
             [nodes[0], nodes[2]],
-            ["perhaps nothing is encrypted there", "it encrypts, and this node does not"],
+            ["the peer may not use TLS", "the peer uses TLS, but this node does not"],
             strict=True,
         ):
             wait_until(node, why, partial(has_said, node, why))
@@ -302,7 +302,7 @@ def test_a_node_of_another_authority_joins_nobody(tmp_path: Path) -> None:
             )
         assert all("formed cluster" not in node.log_tail() for node in nodes)
         n1, _, stranger = nodes
-        another = "the certificate is of another authority"
+        another = "the certificate is signed by another authority"
         for node, other in [(n1, stranger), (stranger, n1)]:
             # Each end logs the failures of both directions, once a minute.
             for said in [f"a link to {other.peer} failed: {another}", "a link from "]:

@@ -136,7 +136,7 @@ def test_a_folder_with_other_peoples_files_is_refused(tmp_path: Path, name: str)
     (data / name).write_text("mine")
     code, said = refused(data)
     assert code == 3
-    assert "which no node has put there" in said
+    assert "which no node created" in said
     assert [path.name for path in data.iterdir()] == [name], "nothing was put beside it"
     assert (data / name).read_text() == "mine"
 

@@ -147,7 +147,7 @@ def _show(output: TerminalOutput, report: Mapping[str, Any]) -> None:
     output.table(columns, [[*it.values()] for it in report["groups"]])
     if report["cut"]:
         output.say(f"The cut is at {report['cut']}, in the cluster's time.")
-        output.say("Whatever was committed later is lost; how much, the survivors cannot show.")
+        output.say("Later commits are lost; the survivors cannot show how many.")
     else:
         output.say("All that the survivors have is kept. Commits that they lack are lost.")
     if discarded := report["discarded_rows"]:

@@ -425,7 +425,7 @@ def _decode_of_relations(
             return distribution.decode(fields, existing)
         case "clear_schema":
             return ClearSchema(fields[0], related)
-    raise AssertionError(f"a schema change of kind {kind}")
+    raise AssertionError(f"unknown kind of schema change: {kind}")
 
 
 def _create_table(fields: list[Any], existing: tuple[Table | None, ...]) -> CreateTable:

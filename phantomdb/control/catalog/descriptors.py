@@ -564,7 +564,7 @@ class Table:
     def decode(cls, encoded: bytes) -> "Table":
         """Decode a descriptor, ignoring fields that a newer release has appended."""
         values = cbor2.loads(encoded)
-        assert values[0] <= FORMAT_MATERIALIZED, f"a descriptor of format {values[0]}"
+        assert values[0] <= FORMAT_MATERIALIZED, f"unknown descriptor format {values[0]}"
         _, oid, version, storage_id, colocation, kind, schema, name, columns, key, key_name = (
             values[:11]
         )

@@ -63,7 +63,7 @@ class Dialler:
         answer = messages.decode(answered.message)
         certified = answered.certified
         if isinstance(answer, Candidate) and certified not in (None, answer.name):
-            raise MalformedMessage(f"{answer.name} shows the certificate of {certified}")
+            raise MalformedMessage(f"{answer.name} presents the certificate of {certified}")
         return answer
 
 

@@ -156,7 +156,7 @@ class Formation:
             return self._candidate()
         if isinstance(message, Form):
             return Formed(cluster_of(message).to_bytes(8, "big"), self._take(message))
-        raise MalformedMessage(f"{type(message).__name__} before a cluster is formed")
+        raise MalformedMessage(f"unexpected {type(message).__name__} before a cluster is formed")
 
     def _candidate(self) -> Candidate:
         own = self._own

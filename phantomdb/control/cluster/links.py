@@ -397,7 +397,9 @@ class Links:
             raise LinkRefused(f"it answers with {type(answer).__name__}")
         refusal = self._refusal(answer, certified)
         if refusal is None and answer.node != peer:
-            refusal = Refusal("NOT_MEMBER", f"node {answer.node} answers where {peer} should")
+            refusal = Refusal(
+                "NOT_MEMBER", f"expected node {peer}, but node {answer.node} answered"
+            )
         if refusal is not None:
             raise LinkRefused(f"{refusal.code}: {refusal.detail}")
         return answer

@@ -172,7 +172,7 @@ class Membership:
     def on_update(self, update: NodeListUpdate) -> None:
         """Take another node's list. Raises `MalformedMessage`."""
         if update.cluster != self._node.cluster.to_bytes(8, "big"):
-            raise MalformedMessage("the list of nodes is of another cluster")
+            raise MalformedMessage("the list of nodes belongs to another cluster")
         nodes = NodeList.decode(update.nodes)
         known = self.nodes
         if nodes.version > known.version and any(map(known.is_removed, nodes.live)):

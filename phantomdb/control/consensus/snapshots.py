@@ -189,7 +189,7 @@ class Snapshots:
                 case SnapshotRefused(_, reason):
                     raise Refused(f"node {peer} has refused: {reason[:200]!r}")
                 case other:
-                    raise AssertionError(f"{other} is no message of a sender")
+                    raise AssertionError(f"unexpected message from the sender: {other}")
 
     async def _receive(self, peer: int, inbox: _Inbox) -> SnapshotMessage:
         """Return the peer's next message. Raises `Refused` if it is silent or unreachable."""
@@ -208,7 +208,7 @@ class Snapshots:
         if earlier := self._sending.pop((peer, wanted.group), None):
             earlier.cancel()
         if node_of(wanted.replica) != peer:
-            self._refuse(peer, wanted, "the replica is not on the node that asks")
+            self._refuse(peer, wanted, "the replica is not on the requesting node")
         elif self._nursery is None or len(self._sending) >= TRANSFERS_MAX:
             self._refuse(peer, wanted, "it is sending other snapshots")
         else:

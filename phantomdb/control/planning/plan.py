@@ -52,7 +52,7 @@ class Query:
     def decode(cls, encoded: bytes) -> "Query":
         """Decode a session's request."""
         format_, catalog_version, command, relations, *facts = cbor2.loads(encoded)
-        assert format_ == FORMAT, f"a query of format {format_}"
+        assert format_ == FORMAT, f"unknown query format {format_}"
         used = tuple(Relation(*relation) for relation in relations)
         return cls(catalog_version, Command(command), used, *facts)
 

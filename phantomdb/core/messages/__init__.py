@@ -89,9 +89,9 @@ def _check_types(value: Message) -> None:
     for name, wanted, _ in _FIELDS[value.tag]:
         found = getattr(value, name)
         if not isinstance(found, wanted) or (isinstance(found, bool) and wanted is not bool):
-            raise TypeError(f"{name} is {type(found).__name__}")
+            raise TypeError(f"{name} has the wrong type {type(found).__name__}")
         if isinstance(found, int) and not 0 <= found <= _NUMBER_MAX:
-            raise ValueError(f"{name} is {found}")
+            raise ValueError(f"{name} is out of range: {found}")
 
 
 def _check_texts(texts: Sequence[object]) -> None:
@@ -202,7 +202,7 @@ class Hello(Message):
     def __post_init__(self) -> None:
         """Refuse numbers and addresses that no node has."""
         if max(self.node, self.incarnation, self.via) > _KEY_MAX:
-            raise ValueError("a node id and an incarnation have 32 bits")
+            raise ValueError("a node id and an incarnation must fit in 32 bits")
         if self.address:
             Address.parse(str(self.address))
 
@@ -318,11 +318,11 @@ class NodeReport(Message):
         """Reject values that could not be displayed."""
         _check_texts([text for pair in dict(self.tags).items() for text in pair])
         if not all(type(node) is int and 0 <= node <= _KEY_MAX for node in self.linked):
-            raise ValueError("a node id has 32 bits")
+            raise ValueError("a node id must fit in 32 bits")
         if not all(type(it) is int and 0 <= it <= _NUMBER_MAX for it in self.usage):
-            raise ValueError("a figure of usage has 64 bits")
+            raise ValueError("a usage figure must fit in 64 bits")
         if self.position > _NUMBER_MAX >> 1 or self.lag_ms > _NUMBER_MAX >> 11:
-            raise ValueError("a position and a lag in microseconds have 63 bits")
+            raise ValueError("a position and a lag in microseconds must fit in 63 bits")
 
 
 @message(tag=11)

@@ -12,7 +12,7 @@ STREAMS = 1 << 32
 
 def _check_values(values: Sequence[object]) -> None:
     if not all(type(value) in (int, bytes) for value in values):
-        raise TypeError("a cache message holds only integers and bytes")
+        raise TypeError("a cache message must contain only integers and bytes")
 
 
 @message(tag=50)

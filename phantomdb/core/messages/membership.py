@@ -35,11 +35,11 @@ class Join(Message):
         """Reject values that the list of nodes must not hold."""
         labels = dict(self.labels)
         if len(self.uuid) != _UUID_BYTES or len(labels) > LABELS_MAX:
-            raise ValueError(f"a node has a UUID and at most {LABELS_MAX} labels")
+            raise ValueError(f"a node needs a UUID and at most {LABELS_MAX} labels")
         if not all(map(NodeSettings.is_name, [self.name, *labels, *labels.values()])):
             raise ValueError("a name or a label has invalid characters")
         if len(self.address) > _ADDRESS_MAX:
-            raise ValueError("an address is HOST:PORT")
+            raise ValueError("an address must be HOST:PORT")
         Address.parse(str(self.address))
 
 

@@ -155,7 +155,7 @@ class Advisor:
         for policy in (it for it in policies if it["paused"]):
             title = f"The scaling policy {policy['name']} is paused"
             resume = self._command("scale", "policy", "resume", policy["name"])
-            yield Problem("warning", title, policy["paused"], [("Mend the cause, then", resume)])
+            yield Problem("warning", title, policy["paused"], [("Fix the cause, then", resume)])
 
     def of_holds(self, holds: Sequence[Json]) -> Iterator[Problem]:
         """Yield the problems in `/v1/holds`. A link reports its own."""
@@ -190,7 +190,7 @@ class Advisor:
             if state in ("stopped", "paused"):
                 detail = link["reason"].rstrip(".") or "No write reaches the other cluster"
                 detail += ". If it had --repair or a --resolver, give that again."
-                purpose = "Run it again" if state == "stopped" else "Mend the cause, then"
+                purpose = "Run it again" if state == "stopped" else "Fix the cause, then"
                 yield Problem("critical", f"The link {name} is {state}", detail, [(purpose, again)])
             elif state == "waiting" or (state == "running" and (link["lag_s"] or 0) > LAG_S):
                 how = "is waiting" if state == "waiting" else f"lags by {duration(link['lag_s'])}"
@@ -230,7 +230,7 @@ class Advisor:
         for saga in [it for it in sagas if it["state"] == "stuck"][:LISTED_MAX]:
             steps = [
                 ("See its attempts", command("show", saga["id"])),
-                ("Mend the cause, then", command("retry", saga["id"])),
+                ("Fix the cause, then", command("retry", saga["id"])),
             ]
             title = f"The saga {saga['name']} {saga['key'] or saga['id']} is stuck"
             yield Problem("critical", title, saga["error"] or "", steps)

@@ -92,7 +92,7 @@ class ListenerEvents:
             case Panic(boundary, location, message):
                 logger.error("contained a panic in the %s, at %s: %s", boundary, location, message)
             case _:
-                raise AssertionError(f"{event} before there is a core")
+                raise AssertionError(f"unexpected {event} before the core is open")
 
 
 class Events:

@@ -123,7 +123,7 @@ class NodeHealth:
     def profile(self, phase: str) -> Profile:
         """Return the data that the reactor needs from Python to answer health checks."""
         own, known = self._roster.own, self._configured.known
-        assert own.report is not None, "a node has its own"
+        assert own.report is not None, "this node has a report"
         copies = self._survey.uneven_copies()
         # Positions are sums over a node's groups, so they compare only if all have the same.
         base = own.report.position if copies else None

@@ -248,7 +248,7 @@ class Parts:
     def _publish(self) -> None:
         """Give the core this node's description now, without waiting for the next report."""
         report = self.roster.own.report
-        assert report is not None, "a node has its own"
+        assert report is not None, "this node has a report"
         self._reactor.describe(self.health.profile(report.phase))
 
     def _transfer_targets(self, groups: list[int]) -> dict[int, int]:

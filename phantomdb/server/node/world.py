@@ -306,7 +306,7 @@ class RealWorld:
             async def wait() -> Request:
                 async for number in signals:
                     return Request(signal.Signals(number).name)
-                raise AssertionError("signals come for as long as they are received")
+                raise AssertionError("the signal stream never ends")
 
             yield wait
 

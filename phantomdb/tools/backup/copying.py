@@ -157,7 +157,9 @@ class Copier:
         full = self._folder.newest(self._folder.index(), "full")
         if full is None or full.end.ts <= last.end.ts:
             self._source.release(self.hold_name)
-            hint = "The backups so far are whole. Run `phantomdb backup create`, then follow again."
+            hint = (
+                "The backups so far are intact. Run `phantomdb backup create`, then follow again."
+            )
             raise Gap(gap.message, hint=hint)
         return full
 

@@ -188,7 +188,7 @@ class Folder:
             full = sorted(it.number for it in pieces if it.kind == "full")
             changes = [it.number for it in pieces if it.kind == "changes"]
             if not full:
-                raise Corrupted(f"{self.path} has no full backup whose manifest is whole")
+                raise Corrupted(f"{self.path} has no full backup with an intact manifest")
             index = replace(
                 index,
                 cluster=index.cluster or cluster or "",
@@ -206,7 +206,7 @@ class Folder:
         found = self._read_all(lambda name: files.read_document(self.storage, name), names)
         whole = [it for it in found if isinstance(it, dict) and "id" in it]
         if not whole:
-            raise Corrupted(f"{self.path} has no manifest that is whole")
+            raise Corrupted(f"{self.path} has no intact manifest")
         [(folder_id, _)] = Counter(it["id"] for it in whole).most_common(1)
         own = [it for it in whole if it["id"] == folder_id]
         return Index(folder_id, max(it.get("cluster", "") for it in own), key=own[0].get("key"))

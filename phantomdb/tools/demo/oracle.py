@@ -97,7 +97,7 @@ def _plain(value: Value) -> int | float | str | None:
         case date():
             return value.isoformat()
         case _:
-            raise TypeError(f"no question answers with a {type(value).__name__}")
+            raise TypeError(f"unexpected result type {type(value).__name__}")
 
 
 def _class(type_: str) -> str:

@@ -51,7 +51,7 @@ class Plan:
     adds_node: bool = False
 
     def __post_init__(self) -> None:
-        assert self.nodes > 1 or not self.has_trouble, "one node has nobody to take over"
+        assert self.nodes > 1 or not self.has_trouble, "a single node cannot fail over"
 
 
 class DemoFailed(PhantomError):

@@ -34,8 +34,8 @@ class Outcome(Enum):
     """The known effect of a failed statement."""
 
     REFUSED = "nothing was done"
-    RETRY = "nothing was done, and it may go better soon"
-    UNKNOWN = "it may have happened or not"
+    RETRY = "nothing was done, and a retry may succeed"
+    UNKNOWN = "the outcome is unknown"
 
 
 def connect(address: Address, *, statement_timeout_s: int = STATEMENT_TIMEOUT_S) -> Connection:

@@ -47,7 +47,7 @@ def check_western(path: Path) -> None:
     line, word = next(differing, words[0])
     readings = (f"{word.decode(name, 'replace')[:_SHOWN_MAX]!r} in {name}" for name in names)
     raise BadFile(
-        f"line {line} is not UTF-8, and its encoding is in doubt",
+        f"line {line} is not UTF-8, and its encoding is ambiguous",
         hint=f"It has {', '.join(readings)}. " * bool(names) + "Name the encoding with --encoding.",
     )
 

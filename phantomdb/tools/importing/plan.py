@@ -145,7 +145,7 @@ def _suggests(kind: Kind, text: str) -> bool:
 def _unreadable(survey: _Survey, line: int, text: str, column: Column) -> BadFile:
     kind, place = survey.kind, f'line {line}: {text!r} in column "{column.name}"'
     if not any(kind.read(text, it) for it in kind.conventions):
-        return BadFile(f"{place} is no {kind.name}", hint="If it means NULL, pass it to --null.")
+        return BadFile(f"{place} is not a {kind.name}", hint="If it means NULL, pass it to --null.")
     against = "the lines before it" if len(survey.allowed) > 1 else kind.option
     return BadFile(f"{place} is a {kind.name} whose spelling contradicts {against}")
 

@@ -47,7 +47,7 @@ class Catalog:
         positions = {key: int.from_bytes(value, "big", signed=True) for key, value, _ in rows}
         writes = []
         for it in self.sequences:
-            assert it.sequence is not None, "its kind says so"
+            assert it.sequence is not None, "the descriptor matches its kind"
             value = _advanced(it.sequence, positions.get(it.storage_id))
             if value is not None:
                 row = value.to_bytes(8, "big", signed=True)

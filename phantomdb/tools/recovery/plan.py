@@ -76,7 +76,7 @@ def make_plan(survivors: Sequence[Survivor], *, latest: bool, empty: Collection[
     if missing := [it for it in (SYSTEM_GROUP, ROWS_GROUP) if it not in replicas]:
         what = "the cluster's metadata" if missing[0] == SYSTEM_GROUP else "the catalog"
         hint = "Name the directory of another node too, or restore a backup."
-        raise Refused(f"no survivor has a whole copy of {what}", hint=hint)
+        raise Refused(f"no survivor has a complete copy of {what}", hint=hint)
     newest = cutting.longest(replicas[ROWS_GROUP])
     # Without shards, all transactions are in one log, and any prefix of that is consistent.
     if latest or not Catalog.read(by_node[newest.node], NEWEST).shards():
@@ -113,7 +113,7 @@ def _at_the_cut(survivors: Mapping[int, Survivor], replicas: cutting.Replicas) -
 
     def source(group: int, cut: int) -> Replica:
         if not cut:
-            message = "the survivors do not show up to when they have all commits"
+            message = "the survivors record no time up to which they have all commits"
             hint = "Nodes record that once all of them run this release and have shards."
             raise Refused(message, hint=f"{hint} {_LATEST}")
         if (found := cutting.source_at(replicas[group], cut)) is None:

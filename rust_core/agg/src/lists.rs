@@ -34,7 +34,7 @@ impl List {
             return Ok(Datum::Array(Array::list(ty, values.clone()).into()));
         }
         let wrong = |message| Err(Error::new(sqlstate::ARRAY_SUBSCRIPT_ERROR, message));
-        let mut elements = Column::new(ty.element().expect("an array is of something"));
+        let mut elements = Column::new(ty.element().expect("an array type has an element type"));
         let mut shape: Option<Vec<Dimension>> = None;
         for row in 0..values.len() {
             let Datum::Array(part) = values.datum(row) else {
@@ -50,7 +50,7 @@ impl List {
             }
             elements.append(part.elements());
         }
-        let length = i32::try_from(values.len()).expect("a column is shorter than that");
+        let length = i32::try_from(values.len()).expect("the column's length fits the prefix");
         let mut dimensions = vec![Dimension { length, lower: 1 }];
         dimensions.extend(shape.unwrap_or_default());
         Array::new(ty, dimensions, elements).map(|array| Datum::Array(array.into()))

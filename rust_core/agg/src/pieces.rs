@@ -65,7 +65,8 @@ impl Pieces {
         if ty == TypeId::BYTEA {
             return Ok(Datum::Bytes(pieces.into()));
         }
-        let text = std::str::from_utf8(pieces).map_err(|_| corrupt("has a text that is none"))?;
+        let text =
+            std::str::from_utf8(pieces).map_err(|_| corrupt("has text that is not UTF-8"))?;
         match function {
             Function::JsonArray => whole(format!("[{text}]"), ty),
             Function::JsonObject => whole(format!("{{ {text} }}"), ty),
@@ -89,7 +90,7 @@ impl Pieces {
         let start = reader.u32().map_err(short)? as usize;
         let bytes = reader.take(reader.rest().len()).map_err(short)?.to_vec();
         if start > bytes.len() {
-            return Err(corrupt("has a delimiter without an end"));
+            return Err(corrupt("has an unterminated delimiter"));
         }
         Ok(Self { bytes, start: Some(start) })
     }
@@ -101,6 +102,6 @@ fn bytes_of(value: ValueRef<'_>) -> &[u8] {
         ValueRef::Text(text) => text.as_bytes(),
         ValueRef::Bytes(bytes) => bytes,
         ValueRef::Null => &[],
-        other => panic!("{other:?} is no text"),
+        other => panic!("expected text, got {other:?}"),
     }
 }

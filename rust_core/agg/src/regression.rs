@@ -43,7 +43,9 @@ impl Pairs {
 
     /// The result; NULL where it is undefined. Fails with 22003 if it overflows.
     pub fn finish(&self, function: Function) -> Result<Datum> {
-        let Function::Regression(of) = function else { unreachable!("{function:?} has no pairs") };
+        let Function::Regression(of) = function else {
+            unreachable!("{function:?} is not a regression aggregate")
+        };
         let [x, y, xx, yy, xy] = &self.0;
         match of {
             Regression::Count => return Ok(Datum::Int8(x.count)),

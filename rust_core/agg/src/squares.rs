@@ -44,7 +44,7 @@ impl Squares {
                 values.add(&value)?;
                 squares.add(&value.multiply(&value)?)?;
             }
-            (Self::Floats(_), value) => panic!("{value:?} is no float"),
+            (Self::Floats(_), value) => panic!("expected a float, got {value:?}"),
         }
         Ok(())
     }
@@ -64,7 +64,7 @@ impl Squares {
                     to.sum.merge(&from.sum);
                 }
             }
-            _ => panic!("states of one aggregate are of one kind"),
+            _ => panic!("cannot merge states of different kinds"),
         }
         Ok(())
     }

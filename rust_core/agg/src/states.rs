@@ -135,7 +135,7 @@ impl States {
 
     /// Extends the states to `groups` groups. New ones are empty.
     pub fn grow(&mut self, groups: usize) {
-        assert!(groups >= self.groups(), "groups are not taken away");
+        assert!(groups >= self.groups(), "the group count must not shrink");
         match &mut self.vectors {
             Vectors::Counts(states) => states.resize(groups, 0),
             Vectors::Integers(states) => states.resize(groups, IntegerSum::default()),
@@ -166,13 +166,13 @@ impl States {
         format: &SessionFormat,
     ) -> Result<()> {
         if let Groups::Each(groups) = groups {
-            assert_eq!(groups.len(), selection.len(), "a group for each row that counts");
+            assert_eq!(groups.len(), selection.len(), "each selected row needs a group");
         }
         let Some(column) = arguments.first() else {
             self.count_rows(groups, selection);
             return Ok(());
         };
-        assert_eq!(column.len(), selection.of(), "a column of the batch");
+        assert_eq!(column.len(), selection.of(), "the column must be as long as the batch");
         if self.phase == Phase::Final {
             return self.combine_column(groups, column, selection);
         }
@@ -264,7 +264,7 @@ impl States {
             (Vectors::Bits(states), _) => each_row(groups, column, selection, |group, row| {
                 add_bits(&mut states[group], column.value(row).as_i64(), function);
             }),
-            _ => panic!("{} of a column of {}", self.aggregate.name, column.ty()),
+            _ => panic!("{} cannot aggregate type {}", self.aggregate.name, column.ty()),
         }
         Ok(())
     }
@@ -286,7 +286,7 @@ impl States {
                     let values = (value(0, row), value(1, row));
                     states[group].add(self.aggregate.function, values, format)?
                 }
-                _ => unreachable!("what shows an order is listed"),
+                _ => unreachable!("order-sensitive aggregates keep a list"),
             };
         }
         Ok(())
@@ -294,7 +294,7 @@ impl States {
 
     /// Merges a group of `other`, which is of the same aggregate. Fails with 22003 on overflow.
     pub fn combine(&mut self, group: usize, other: &Self, other_group: usize) -> Result<()> {
-        assert_eq!(self.aggregate, other.aggregate, "states of one aggregate");
+        assert_eq!(self.aggregate, other.aggregate, "merged states of different aggregates");
         let greater = self.aggregate.function == Function::Max;
         let all = self.aggregate.function == Function::All;
         match (&mut self.vectors, &other.vectors) {
@@ -353,7 +353,7 @@ impl States {
             (Vectors::Pieces(to), Vectors::Pieces(from)) => {
                 self.heap_bytes += to[group].append(&from[other_group]);
             }
-            _ => panic!("states of one aggregate are of one kind"),
+            _ => panic!("cannot merge states of different kinds"),
         }
         Ok(())
     }
@@ -442,7 +442,7 @@ impl States {
             Vectors::Pairs(states) => states[group].finish(self.aggregate.function),
             Vectors::Squares(states) => match self.aggregate.function {
                 Function::Spread(spread) => states[group].finish(spread),
-                other => unreachable!("{other:?} sums no squares"),
+                other => unreachable!("{other:?} is not a variance aggregate"),
             },
             Vectors::Extremes(states) => Ok(states[group].clone()),
             Vectors::Booleans(states) => Ok(states[group].map_or(Datum::Null, Datum::Bool)),

@@ -82,7 +82,7 @@ impl NumericSum {
     pub fn read(reader: &mut Reader<'_>) -> Result<Self> {
         let count = reader.i64().map_err(short)?;
         let sum = Numeric::read_stored(reader.take(reader.rest().len()).map_err(short)?);
-        Ok(Self { count, sum: sum.ok_or_else(|| corrupt("has a sum that is none"))? })
+        Ok(Self { count, sum: sum.ok_or_else(|| corrupt("has an invalid sum"))? })
     }
 }
 
@@ -130,7 +130,7 @@ impl FloatSum {
             limbs.push(reader.i64().map_err(short)?);
         }
         let mut sum =
-            ExactSum::from_parts(first, limbs).ok_or_else(|| corrupt("has a sum that is none"))?;
+            ExactSum::from_parts(first, limbs).ok_or_else(|| corrupt("has an invalid sum"))?;
         sum.flags = flags;
         Ok(Self { count, sum })
     }

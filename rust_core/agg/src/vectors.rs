@@ -31,7 +31,7 @@ impl VectorSum {
         match value {
             ValueRef::Vector(vector) => self.add_elements(vector, is_average),
             ValueRef::Packed(_, packed) => self.add_elements(&half::unpack(packed), is_average),
-            other => panic!("{other:?} is no vector"),
+            other => panic!("expected a vector, got {other:?}"),
         }
     }
 

@@ -113,7 +113,7 @@ impl Hlc {
         let after = |last| Timestamp(last).next().max(Timestamp::from_ms(physical_ms));
         let update = |last| Some(after(last).0).filter(|next| *next > last);
         let before = self.last.fetch_update(Ordering::AcqRel, Ordering::Acquire, update);
-        after(before.expect("the clock has not reached its end"))
+        after(before.expect("the clock does not overflow"))
     }
 
     /// Merges a received timestamp, so that later ticks are above it. A timestamp that is too far

@@ -63,11 +63,7 @@ impl Term {
     /// The term after this one.
     #[must_use]
     pub fn next(self) -> Self {
-        Self(
-            self.0
-                .checked_add(1)
-                .expect("a term is counted by elections, and 2^64 of them never happen"),
-        )
+        Self(self.0.checked_add(1).expect("a 64-bit term does not overflow"))
     }
 }
 
@@ -75,11 +71,7 @@ impl LogIndex {
     /// The index after this one.
     #[must_use]
     pub fn next(self) -> Self {
-        Self(
-            self.0
-                .checked_add(1)
-                .expect("an index is counted by entries, and 2^64 of them never happen"),
-        )
+        Self(self.0.checked_add(1).expect("a 64-bit log index does not overflow"))
     }
 
     /// The index before this one; saturates at 0.

@@ -30,7 +30,7 @@ impl Waker {
 
     /// Signals the owner. Returns true if the caller must wake it: the owner is asleep, and no
     /// other producer has woken it yet.
-    #[must_use = "who sleeps hears nothing by itself"]
+    #[must_use = "the caller must wake a sleeping owner"]
     pub fn ring(&self) -> bool {
         self.has_rung.store(true, Ordering::Release);
         fence(Ordering::SeqCst); // Against that of `prepare_to_sleep`.

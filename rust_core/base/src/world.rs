@@ -24,7 +24,7 @@ pub trait Random: Send {
 
     /// A number in `0..bound`, almost uniform; `bound` is at least 1.
     fn below(&mut self, bound: u64) -> u64 {
-        assert!(bound > 0, "an empty range has no member");
+        assert!(bound > 0, "cannot draw from an empty range");
         // Lemire's multiply-shift; the bias is under bound / 2^64.
         ((u128::from(self.next_u64()) * u128::from(bound)) >> 64) as u64
     }

@@ -65,7 +65,7 @@ impl KeptIndex {
             return Ok((condition, expressions.iter()));
         }
         Err(Error::internal(format!(
-            "index \"{}\" is written without its formulas",
+            "index \"{}\" is written without its expressions",
             self.index.name
         )))
     }
@@ -98,7 +98,7 @@ impl KeptIndex {
         for (position, attnum) in self.index.columns().enumerate() {
             let made;
             let value = if attnum == 0 {
-                made = scope.value(expressions.next().expect("there is one for each"), row)?;
+                made = scope.value(expressions.next().expect("the key has an expression"), row)?;
                 &made
             } else {
                 row.get(usize::from(attnum) - 1).expect("a row has all columns of its table")
@@ -177,7 +177,7 @@ impl Indexes {
             index: index.clone(),
             relation: index.relation(table).into(),
             formulas: formulas.iter().find(|formulas| formulas.index == index.oid).cloned(),
-            classes: index.classes(table).expect("they were checked with the descriptor"),
+            classes: index.classes(table).expect("the descriptor was validated"),
         });
         Self(kept.collect())
     }
@@ -204,7 +204,7 @@ impl Indexes {
     }
 
     pub fn get(&self, at: usize) -> &KeptIndex {
-        self.0.get(at).expect("an index is named by its place")
+        self.0.get(at).expect("the index position is in range")
     }
 
     /// The entries of a row, sorted.
@@ -293,7 +293,7 @@ impl EarlierWrites {
 
     /// Adds a write. If the key was written before, `seen` keeps the value of the first write.
     pub fn add(&self, mut write: RowWrite) {
-        let mut all = self.0.as_ref().expect("only a shared set is added to").lock();
+        let mut all = self.0.as_ref().expect("the set is shared").lock();
         let of_table = all.entry(write.table.oid).or_default();
         write.seen = of_table.get(&write.key).map_or(write.seen, |first| first.seen);
         of_table.insert(write.key.clone(), write);
@@ -426,7 +426,7 @@ impl EntryWrites {
     /// `XX000` if it belongs to none of the indexes.
     pub fn adopt(&mut self, write: RowWrite) -> Result<()> {
         let at = self.indexes.iter().position(|index| index.relation.oid == write.table.oid);
-        let at = at.ok_or_else(|| Error::internal("an entry of no index"))?;
+        let at = at.ok_or_else(|| Error::internal("entry belongs to an unknown index"))?;
         self.set(at, write.key, write.row.map(Arc::from), write.seen);
         Ok(())
     }
@@ -445,16 +445,16 @@ impl EntryWrites {
 
 /// The error for an entry that outlived its row.
 pub(crate) fn names_no_row(table: &Table) -> Error {
-    let message = format!("an index of table \"{}\" names a row that is not there", table.name);
+    let message = format!("an index of table \"{}\" points to a missing row", table.name);
     Error::new(sqlstate::INDEX_CORRUPTED, message)
-        .with_hint("Drop the indexes of the table and create them anew.")
+        .with_hint("Drop the table's indexes and create them again.")
 }
 
 fn lacks_entry(index: &Index, is_new: bool) -> Error {
     if is_new {
         let message = format!("index \"{}\" lacks an entry of a row", index.name);
         return Error::new(sqlstate::INDEX_CORRUPTED, message)
-            .with_hint("Drop the index and create it anew.");
+            .with_hint("Drop the index and create it again.");
     }
     let message = format!(
         "could not serialize access: index \"{}\" is newer than the transaction's snapshot",

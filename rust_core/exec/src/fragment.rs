@@ -138,13 +138,13 @@ impl Fragment {
         let is_bound = tables.len() == query.relations.len()
             && tables.iter().zip(&query.relations).all(|(table, of)| table.oid == of.table);
         if !is_bound {
-            return Err(Error::internal("a query comes with the tables that it was bound to"));
+            return Err(Error::internal("tables do not match the query's relations"));
         }
         let system = system_rows(&tables, &mut eval)?;
         let (tables, known): (Arc<[_]>, Arc<[_]>) = (tables.into(), known.into());
         let mut analyzed = None;
         if query.analysis.is_some() {
-            let clock = clock.ok_or_else(|| Error::internal("times are told without a clock"))?;
+            let clock = clock.ok_or_else(|| Error::internal("EXPLAIN ANALYZE needs a clock"))?;
             let new =
                 Analyzed::new(&query, (tables.clone(), known.clone()), parameters.clone(), clock);
             query = Arc::clone(&new.query);
@@ -169,7 +169,7 @@ impl Fragment {
             chunk,
         };
         let mut memory = Memory::new(&inputs.memory);
-        memory.resize(&mut Reservation::new("The system's relations"), system.size_bytes())?;
+        memory.resize(&mut Reservation::new("System catalog scan"), system.size_bytes())?;
         eval.meter.begin(memory.free());
         let builder = Builder { query: &query, inputs: &inputs, eval: &eval };
         let root = if query.is_write() {
@@ -212,7 +212,7 @@ impl Fragment {
             self.reserve_pending()?;
             return Ok(Step::Batch(batch));
         }
-        assert!(!self.has_ended, "a fragment ends once");
+        assert!(!self.has_ended, "stepped a finished fragment");
         self.eval.meter.begin(self.memory.free());
         let before;
         let storage = if self.system.is_empty() {

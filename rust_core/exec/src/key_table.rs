@@ -35,7 +35,7 @@ impl KeyTable {
         match self.probe(hash, key) {
             Ok(number) => (number, false),
             Err(slot) => {
-                let number = u32::try_from(self.len()).expect("memory ends before numbers do");
+                let number = u32::try_from(self.len()).expect("the memory limit bounds the count");
                 self.bytes.extend_from_slice(key);
                 self.ends.push(self.bytes.len());
                 *self.slots.get_mut(slot).expect("a probe stays in the table") = (hash, number + 1);
@@ -63,7 +63,7 @@ impl KeyTable {
         let mask = self.slots.len() - 1;
         let mut slot = hash as usize & mask;
         loop {
-            let (found, taken) = *self.slots.get(slot).expect("masked");
+            let (found, taken) = *self.slots.get(slot).expect("the masked index is in range");
             let Some(number) = taken.checked_sub(1) else { return Err(slot) };
             if found == hash && is_same(self.key(number as usize), key) {
                 return Ok(number);
@@ -76,7 +76,7 @@ impl KeyTable {
     pub fn key(&self, at: usize) -> &[u8] {
         let start = at.checked_sub(1).and_then(|before| self.ends.get(before)).copied();
         let end = self.ends.get(at).copied().unwrap_or(0);
-        self.bytes.get(start.unwrap_or(0)..end).expect("ends ascend")
+        self.bytes.get(start.unwrap_or(0)..end).expect("offsets ascend")
     }
 
     fn grow(&mut self) {
@@ -88,7 +88,7 @@ impl KeyTable {
             while slots.get(slot).is_some_and(|(_, taken)| *taken != 0) {
                 slot = (slot + 1) & mask;
             }
-            *slots.get_mut(slot).expect("masked") = (*hash, *number);
+            *slots.get_mut(slot).expect("the masked index is in range") = (*hash, *number);
         }
         self.slots = slots;
     }

@@ -107,7 +107,7 @@ impl Memory {
     pub fn spill_file(&self) -> Result<Arc<dyn SpillFile>> {
         self.of.mark_spilled();
         let files = self.of.account.as_deref().and_then(Account::spill_files);
-        Ok(files.expect("without files nothing is told to spill").create()?.into())
+        Ok(files.expect("spilling requires temporary files").create()?.into())
     }
 
     /// Counts bytes that were written to a temporary file.

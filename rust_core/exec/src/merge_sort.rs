@@ -30,7 +30,7 @@ impl MergeSort {
 
     /// Prepares to sort the numbers `0..count`.
     pub fn new(count: usize) -> Self {
-        let count = u32::try_from(count).expect("memory ends before numbers do");
+        let count = u32::try_from(count).expect("the memory limit bounds the count");
         let numbers = (0..count).collect();
         Self { numbers, sorted: 0, width: RUN, merged: Vec::new(), left: 0, right: 0 }
     }
@@ -47,7 +47,7 @@ impl MergeSort {
                 return false;
             }
             let end = (self.sorted + RUN).min(count);
-            let run = self.numbers.get_mut(self.sorted..end).expect("a run ends with the numbers");
+            let run = self.numbers.get_mut(self.sorted..end).expect("the run is within the input");
             run.sort_by(|a, b| compare(*a, *b));
             self.sorted = end;
         }
@@ -92,7 +92,7 @@ impl MergeSort {
             };
             let (next, at) =
                 if takes_left { (left, &mut self.left) } else { (right, &mut self.right) };
-            self.merged.push(*next.expect("one run has a number left"));
+            self.merged.push(*next.expect("one run is not exhausted"));
             *at += 1;
         }
         rows

@@ -118,7 +118,7 @@ impl<'a> StepContext<'a> {
 
     /// Gives back rows that were taken and not examined.
     pub fn give_back(&mut self, rows: usize) {
-        self.rows += u32::try_from(rows).expect("no more than was taken");
+        self.rows += u32::try_from(rows).expect("the refund is at most the charge");
     }
 }
 

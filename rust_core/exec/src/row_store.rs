@@ -48,7 +48,7 @@ impl RowStore {
 
     /// Appends all rows of a batch.
     pub fn push(&mut self, batch: &Batch) {
-        assert_eq!(batch.columns().len(), self.columns.len(), "batches of one shape");
+        assert_eq!(batch.columns().len(), self.columns.len(), "batches differ in width");
         for (to, from) in self.columns.iter_mut().zip(batch.columns()) {
             to.append(from);
         }
@@ -112,7 +112,8 @@ pub(crate) fn compare_across(
 ) -> Ordering {
     for key in keys {
         let at = usize::from(key.target);
-        let [left, right] = [left, right].map(|columns| columns.get(at).expect("keys are columns"));
+        let [left, right] =
+            [left, right].map(|columns| columns.get(at).expect("the key is in range"));
         let order = match (left.is_null(a), right.is_null(b)) {
             (true, true) => Ordering::Equal,
             (true, false) if key.nulls_first => Ordering::Less,

@@ -227,7 +227,7 @@ impl Framing {
 pub(crate) fn holds_frame_from(database: &[u8; 16], bytes: &[u8], known: Lsn) -> bool {
     let marks = bytes.windows(8).skip(8).zip(0u64..);
     marks.into_iter().any(|(mark, at)| {
-        let lsn = u64::from_le_bytes(mark.try_into().expect("windows of eight"));
+        let lsn = u64::from_le_bytes(mark.try_into().expect("a window has eight bytes"));
         lsn.checked_sub(at).is_some_and(|base| {
             base >= known.0 && Framing::new(database, Lsn(base)).frame(bytes, at).is_some()
         })

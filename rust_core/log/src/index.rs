@@ -65,10 +65,10 @@ impl StreamState {
             return Err(Misfit("an append without entries truncates nothing"));
         }
         if first <= self.floor {
-            return Err(Misfit("entries are appended at or below those released"));
+            return Err(Misfit("appended entries overlap released ones"));
         }
         if first > self.last() + 1 {
-            return Err(Misfit("entries are appended behind a gap"));
+            return Err(Misfit("appended entries leave a gap"));
         }
         Ok(())
     }
@@ -270,14 +270,14 @@ impl Index {
     /// The segment that holds an address.
     pub fn segment_of(&mut self, lsn: Lsn) -> &mut Segment {
         let found = self.segments.range_mut(..=lsn).next_back();
-        found.expect("what lives in a segment keeps it").1
+        found.expect("a segment with live records is retained").1
     }
 
     /// The segment that holds an address that was written: its base, number and file.
     pub fn file_of(&self, lsn: Lsn) -> (Lsn, (u64, Arc<dyn VfsFile>)) {
         let found = self.segments.range(..=lsn).next_back();
-        let (base, segment) = found.expect("what lives in a segment keeps it");
-        let file = segment.file.clone().expect("what was written has a file");
+        let (base, segment) = found.expect("a segment with live records is retained");
+        let file = segment.file.clone().expect("a written segment has a file");
         (*base, (segment.number, file))
     }
 

@@ -236,7 +236,7 @@ impl Log {
     /// Reports the result of an I/O step. The first failure poisons the log.
     pub fn done(&self, work: Work, result: io::Result<()>) {
         let mut state = self.state.lock();
-        assert!(state.queue.busy, "a step ends that was never handed out");
+        assert!(state.queue.busy, "finished a step that never started");
         state.queue.busy = false;
         match (result, work.0) {
             (Err(error), kind) => {
@@ -244,7 +244,7 @@ impl Log {
                 state.queue.poison(cause);
             }
             (Ok(()), Kind::Make { making, file }) => {
-                let file = file.expect("run made the file");
+                let file = file.expect("the step created the file");
                 state.index.segment_of(making.header.base).file = Some(file.clone());
                 state.queue.active = Some(file);
                 state.queue.ahead.is_making = false;
@@ -502,7 +502,7 @@ impl Log {
             match framing.decode(&bytes, at - page) {
                 Found::Record(record) => return Ok(record.payload.into_owned()),
                 Found::Bad(bad) if bad < bytes.len() as u64 || n < PAGE as usize => {
-                    let (file, what) = (path, "an entry's frame");
+                    let (file, what) = (path, "invalid entry frame");
                     return Err(Error::Corruption { file, offset: page + bad, what });
                 }
                 _ => {}

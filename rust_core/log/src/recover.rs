@@ -76,7 +76,7 @@ pub(crate) fn recover(
         recovery.remove(&temporary_path_of(dir, number))?;
     }
     if recovery.index.without_floor() {
-        let what = "a stream begins behind entries that nobody released";
+        let what = "a stream lacks entries that were never released";
         return Err(Error::Corruption { file: dir.to_owned(), offset: 0, what });
     }
     Ok(recovery.outcome)
@@ -117,7 +117,11 @@ impl Recovery<'_> {
                     mark!("log_file_without_header_removed");
                     continue;
                 }
-                return Err(Error::Corruption { file: path, offset: 0, what: "the file's header" });
+                return Err(Error::Corruption {
+                    file: path,
+                    offset: 0,
+                    what: "invalid file header",
+                });
             };
             self.check_header(&header, *number, &path)?;
             let framing = Framing::new(&self.options.database, header.base);
@@ -163,7 +167,7 @@ impl Recovery<'_> {
         let (file, bytes) = self.load(&path, mode)?;
         let len = bytes.len() as u64;
         let Some(header) = FileHeader::decode(&bytes, MAGIC) else {
-            return Err(Error::Corruption { file: path, offset: 0, what: "the file's header" });
+            return Err(Error::Corruption { file: path, offset: 0, what: "invalid file header" });
         };
         self.check_header(&header, number, &path)?;
         if header.base < self.outcome.end {
@@ -192,7 +196,11 @@ impl Recovery<'_> {
             }
             Stop::At { bad, end } => {
                 if !is_last || framing.proves_durable(&bytes, bad) {
-                    let what = if bad < len { "a durable frame" } else { "the trailer is missing" };
+                    let what = if bad < len {
+                        "invalid frame in synced data"
+                    } else {
+                        "the trailer is missing"
+                    };
                     return Err(Error::Corruption { file: path, offset: bad, what });
                 }
                 let torn = framing.last_sign(&bytes, bad).unwrap_or(end);
@@ -212,13 +220,13 @@ impl Recovery<'_> {
     fn check_header(&self, header: &FileHeader, number: u64, path: &Path) -> Result<()> {
         let file = path.to_owned();
         if header.format > FORMAT {
-            let what = "the segment is of a newer release";
+            let what = "the segment is from a newer release";
             return Err(Error::Unsupported { file, offset: 8, what });
         }
         let wrong = if header.database != self.options.database {
-            Some("the segment is of another database")
+            Some("the segment belongs to another database")
         } else if header.file != number {
-            Some("the segment has another number")
+            Some("the segment's number does not match its name")
         } else {
             None
         };
@@ -240,12 +248,12 @@ impl Recovery<'_> {
             let refuse =
                 |what| Error::Corruption { file: path.to_owned(), offset: record.at, what };
             if record.kind == codec::MOVED || record.kind > codec::TRAILER || record.kind == 0 {
-                let (file, what) = (path.to_owned(), "a record of this kind is not read");
+                let (file, what) = (path.to_owned(), "unknown record kind");
                 return Err(Error::Unsupported { file, offset: record.at, what });
             }
             let mut entries = Vec::new();
             let decoded = codec::decode(record.kind, &record.payload, &mut entries);
-            let decoded = decoded.map_err(|_| refuse("a record is shorter than its kind"))?;
+            let decoded = decoded.map_err(|_| refuse("truncated record"))?;
             let base = framing.base.0;
             if let Some(found) = decoded {
                 let (from, to) = (Lsn(base + record.at), Lsn(base + record.end));

@@ -110,7 +110,7 @@ impl Batch {
 
     /// The packed form.
     pub fn bytes(&self) -> &[u8] {
-        self.bytes.get(self.start..).expect("it was begun there")
+        self.bytes.get(self.start..).expect("the batch starts within the buffer")
     }
 
     /// The size of the buffer in bytes, with the `head` given to `behind`.
@@ -257,7 +257,7 @@ impl<'a> Iterator for Ops<'a> {
 fn malformed(at: usize, truncated: Option<Truncated>) -> Error {
     match truncated {
         None => Error::Unsupported {
-            what: format!("the operation at byte {at} of a batch is of no known kind"),
+            what: format!("the operation at byte {at} of a batch has an unknown kind"),
         },
         Some(truncated) => {
             Error::InvalidArgument { what: format!("a packed batch is cut short: {truncated}") }

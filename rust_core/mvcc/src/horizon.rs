@@ -331,7 +331,7 @@ impl Horizon {
         let groups: Vec<GroupId> = state.records.keys().copied().collect();
         for group in groups {
             let oldest = state.oldest(group);
-            state.records.get_mut(&group).expect("just seen").settle(oldest);
+            state.records.get_mut(&group).expect("the group has records").settle(oldest);
         }
         horizon
     }
@@ -356,7 +356,7 @@ impl Reading {
     /// Another guard for the same read.
     #[must_use]
     pub fn again(&self) -> Self {
-        const COUNTED: &str = "it was counted when it began";
+        const COUNTED: &str = "the read is registered";
         let mut state = self.horizon.0.lock();
         if let Some(group) = self.behind {
             *state
@@ -386,15 +386,15 @@ impl Drop for Reading {
     fn drop(&mut self) {
         let mut state = self.horizon.0.lock();
         if let Some(group) = self.behind {
-            let reads = state.behind.get_mut(&group).expect("it was counted when it began");
-            let count = reads.get_mut(&self.at).expect("it was counted when it began");
+            let reads = state.behind.get_mut(&group).expect("the read is registered");
+            let count = reads.get_mut(&self.at).expect("the read is registered");
             *count -= 1;
             if *count == 0 {
                 reads.remove(&self.at);
             }
             return;
         }
-        let place = state.place(self.at).expect("it was counted when it began");
+        let place = state.place(self.at).expect("the read is registered");
         state.running[place].1 -= 1;
         if state.running[place].1 == 0 {
             state.running.remove(place);

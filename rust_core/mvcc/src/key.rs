@@ -94,7 +94,7 @@ impl RelationId {
     pub fn end(self) -> [u8; RELATION_BYTES] {
         let id = u64::from(self.set) << 32 | u64::from(self.number);
         // The last relation of the last set is never used.
-        id.checked_add(1).expect("relation numbers are allocated from below").to_be_bytes()
+        id.checked_add(1).expect("relation numbers do not overflow").to_be_bytes()
     }
 
     /// Splits a key into its relation and key columns.

@@ -219,7 +219,7 @@ fn checked((version, value): (u64, Slice)) -> Result<Row, phantom_base::Error> {
 }
 
 fn unknown_flags() -> phantom_base::Error {
-    phantom_base::Error::new(sqlstate::DATA_CORRUPTED, "a value has flags of no release")
+    phantom_base::Error::new(sqlstate::DATA_CORRUPTED, "a stored value has unknown flags")
 }
 
 fn answer(error: &phantom_lsm::Error) -> phantom_base::Error {

@@ -66,7 +66,7 @@ pub fn decode_settings(bytes: &[u8]) -> Result<NodeSettings, Error> {
             sql_memory_bytes: number()?,
             slow_statement_ns: input.u64()?.saturating_mul(1_000_000),
             network: Network::named(input.str()?)
-                .ok_or_else(|| minicbor::decode::Error::message("no network of that name"))?,
+                .ok_or_else(|| minicbor::decode::Error::message("unknown network profile"))?,
             keep_versions_ns: KEEP_VERSIONS_NS,
             intents_from_bytes: INTENTS_FROM_BYTES,
             lazy_ns: phantom_replication::LAZY_NS,
@@ -202,7 +202,7 @@ pub fn encode_event(event: &Event) -> Vec<u8> {
     let mut out = Encoder::new(&mut bytes);
     let mut write = || -> Written {
         match event {
-            Event::ElectionDue(groups) => unreachable!("{groups:?} are told by themselves"),
+            Event::ElectionDue(groups) => unreachable!("unexpected group event {groups:?}"),
             Event::BecameLeader { gid, term } => {
                 out.array(3)?.str("became_leader")?.u64(gid.0)?.u64(term.0)?;
             }

@@ -32,7 +32,7 @@ pub(super) fn check_depth(text: &str) -> Result<usize> {
             Token::Open => open.push(Bracket::default()),
             Token::Close => {
                 if open.len() > 1 {
-                    let closed = open.pop().expect("one more than one");
+                    let closed = open.pop().expect("a bracket is open");
                     depth -= closed.depth();
                 }
                 // The bracket as a whole was one operand of the chain around it.

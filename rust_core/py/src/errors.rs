@@ -6,7 +6,7 @@ pyo3::create_exception!(
     phantomdb,
     CoreError,
     pyo3::exceptions::PyException,
-    "An answer of the core: (SQLSTATE, message)."
+    "An error from the core: (SQLSTATE, message)."
 );
 
 /// Converts an error of the core to a Python exception: (SQLSTATE, message).

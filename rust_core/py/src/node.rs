@@ -44,14 +44,14 @@ impl NodeCore {
     /// Takes the core and its runtime, to hand them to a reactor.
     pub fn take(&self) -> PyResult<(core::NodeCore, Arc<Runtime>)> {
         let core = self.core.lock().take();
-        let core = core.ok_or_else(|| CoreError::new_err(("55000", "a reactor has this node")))?;
+        let core = core.ok_or_else(|| CoreError::new_err(("55000", "a reactor owns this node")))?;
         Ok((core, Arc::clone(&self.runtime)))
     }
 
     fn ask(&self, question: impl FnOnce(&core::NodeCore) -> Vec<u8>) -> PyResult<Vec<u8>> {
         match self.core.lock().as_ref() {
             Some(core) => Ok(question(core)),
-            None => Err(CoreError::new_err(("55000", "a reactor has this node"))),
+            None => Err(CoreError::new_err(("55000", "a reactor owns this node"))),
         }
     }
 }

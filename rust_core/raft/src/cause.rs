@@ -28,11 +28,11 @@ impl ElectionCause {
 
 impl Elections {
     pub(crate) fn count(&mut self, cause: ElectionCause) {
-        *self.0.get_mut(cause.place()).expect("a place for each cause") += 1;
+        *self.0.get_mut(cause.place()).expect("each cause has a counter") += 1;
     }
 
     /// The number of campaigns with that cause.
     pub fn by(&self, cause: ElectionCause) -> u64 {
-        self.0.get(cause.place()).copied().expect("a place for each cause")
+        self.0.get(cause.place()).copied().expect("each cause has a counter")
     }
 }

@@ -85,7 +85,7 @@ impl GroupLog {
     /// Rebuilds the view after a restart, when every entry is durable.
     pub fn restore(gid: GroupId, entries: &dyn Entries) -> Self {
         let (first, last) = entries.bounds(gid);
-        assert!(first.0 >= 1 && first.0 <= last.0 + 1, "{gid}: bounds {first}..={last}");
+        assert!(first.0 >= 1 && first.0 <= last.0 + 1, "{gid}: invalid bounds {first}..={last}");
         let term_at = |i: u64| entries.term_at(gid, LogIndex(i)).expect("an index within bounds");
         let mut before = Position::default();
         if first > LogIndex(1) {
@@ -143,7 +143,7 @@ impl GroupLog {
             return None;
         }
         let run = self.runs.partition_point(|(start, _)| *start <= index);
-        let (_, term) = self.runs.get(run - 1).expect("runs cover what is kept");
+        let (_, term) = self.runs.get(run - 1).expect("term runs cover the retained log");
         Some(*term)
     }
 
@@ -167,7 +167,7 @@ impl GroupLog {
         let Some(head) = entries.first() else { return };
         assert!(
             head.index >= self.first && head.index <= self.last.next(),
-            "{:?} leaves a gap after {} or cuts what was released below {}",
+            "{:?} leaves a gap after {} or overwrites released entries below {}",
             head.position(),
             self.last,
             self.first
@@ -178,7 +178,11 @@ impl GroupLog {
         for entry in entries {
             assert_eq!(entry.index, self.last.next(), "entries have no gaps");
             let newest = self.runs.last().map_or(self.before.term, |(_, term)| *term);
-            assert!(entry.term >= newest, "{:?} after an entry of {newest}", entry.position());
+            assert!(
+                entry.term >= newest,
+                "{:?} follows an entry of the newer term {newest}",
+                entry.position()
+            );
             if entry.term > newest || self.runs.is_empty() {
                 self.runs.push((entry.index, entry.term));
             }
@@ -211,8 +215,8 @@ impl GroupLog {
         if upto < self.first {
             return;
         }
-        assert!(upto <= self.durable, "release {upto} of {}", self.durable);
-        let term = self.term_at(upto).expect("what is durable is kept");
+        assert!(upto <= self.durable, "cannot release up to {upto}, beyond {}", self.durable);
+        let term = self.term_at(upto).expect("durable entries are retained");
         self.before = Position { index: upto, term };
         self.first = upto.next();
         let gone = self.runs.partition_point(|(start, _)| *start <= self.first) - 1;
@@ -246,13 +250,18 @@ impl GroupLog {
         bytes_max: usize,
         source: &dyn Entries,
     ) -> Vec<Entry> {
-        assert!(from >= self.first && from <= self.last, "{gid}: {from} is not kept");
+        assert!(from >= self.first && from <= self.last, "{gid}: entry {from} is not retained");
         if from <= self.durable {
             let mut entries = source.read(gid, from, bytes_max);
             entries.retain(|entry| entry.index <= self.durable);
             for (entry, i) in entries.iter().zip(from.0..) {
-                assert_eq!(entry.index, LogIndex(i), "{gid}: the log reads in order");
-                assert_eq!(Some(entry.term), self.term_at(entry.index), "{gid}: {}", entry.index);
+                assert_eq!(entry.index, LogIndex(i), "{gid}: entries read out of order");
+                assert_eq!(
+                    Some(entry.term),
+                    self.term_at(entry.index),
+                    "{gid}: wrong term at {}",
+                    entry.index
+                );
             }
             return entries;
         }
@@ -268,7 +277,7 @@ impl GroupLog {
 
     fn assert_whole(&self) {
         let expected = self.last.0 - self.durable.0;
-        assert_eq!(self.tail.len() as u64, expected, "the tail holds what is not durable");
+        assert_eq!(self.tail.len() as u64, expected, "the tail must hold all unsynced entries");
     }
 }
 

@@ -66,21 +66,21 @@ pub enum Refused {
     #[error("this node leads the group already")]
     Leads,
     /// This replica cannot campaign while it is in contact with a leader or supports one.
-    #[error("this node hears the leader of the group")]
+    #[error("this node is in contact with the group's leader")]
     SupportsLeader,
     /// A leadership transfer has no eligible target.
     #[error("no other member of the group could lead it now")]
     NoTransferTarget,
     /// This replica cannot campaign while its recent vote may still elect
     /// another.
-    #[error("this node has just voted for another")]
+    #[error("this node has just voted for another candidate")]
     SupportsCandidate,
     /// This replica cannot campaign because it lacks entries that were already
     /// released.
     #[error("this replica is too far behind to take part")]
     TooFarBehind,
     /// This replica cannot campaign because it has no vote.
-    #[error("this replica is no voter of the group")]
+    #[error("this replica is not a voter of the group")]
     NoVoter,
     /// This replica cannot campaign because its node must lead nothing for now.
     #[error("this node leads no group until it has installed its catalog")]

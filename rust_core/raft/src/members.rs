@@ -147,7 +147,7 @@ impl Members {
             (Step::AddLearner, None, _) => {
                 next.additions += 1;
                 if next.additions > ADDITIONS_MAX {
-                    return Err(ChangeRefused::Invalid("has 65,535 additions at most"));
+                    return Err(ChangeRefused::Invalid("can have at most 65,535 additions"));
                 }
                 let replica = ReplicaId(next.additions << NODE_BITS | node.0);
                 next.learners.push(Member { node, replica });
@@ -170,13 +170,13 @@ impl Members {
                 && member.replica.0 >> NODE_BITS <= self.additions
         };
         if !(1..=VOTERS_MAX).contains(&self.voters.len()) {
-            Some("has one to six voters")
+            Some("must have one to six voters")
         } else if nodes.len() != self.all().count() {
-            Some("has one replica on a node")
+            Some("can have only one replica on a node")
         } else if nodes.len() > MEMBERS_MAX {
-            Some("has 64 members at most")
+            Some("can have at most 64 members")
         } else if !self.all().all(is_named) {
-            Some("has replica ids that name nodes from 1 to 65,535")
+            Some("must have node ids from 1 to 65,535")
         } else {
             None
         }

@@ -109,7 +109,7 @@ pub struct Progress {
 impl Progress {
     /// The progress of a follower that is only known to hold entries up to `matched`.
     pub fn new(member: Member, matched: LogIndex, next: LogIndex, now: Nanos) -> Self {
-        assert!(matched < next, "{member:?} matches {matched}, and {next} comes next");
+        assert!(matched < next, "{member:?}: next index {next} is not above match {matched}");
         Self {
             member,
             is_voter: true,
@@ -179,11 +179,11 @@ impl Progress {
                 *again = Some(now + wait);
             }
             State::Replicate(window) => {
-                assert!(last >= self.next, "replication sends what comes next");
+                assert!(last >= self.next, "append ends before the next index");
                 window.push(last, bytes, now, large);
                 self.next = last.next();
             }
-            State::TooFarBehind => unreachable!("nothing is sent to who is too far behind"),
+            State::TooFarBehind => unreachable!("append sent to a follower that needs a snapshot"),
         }
     }
 

@@ -35,7 +35,7 @@ pub enum MalformedParcel {
     #[error("unknown kind of message: {0}")]
     UnknownKind(u8),
     /// A flag that is neither 0 nor 1.
-    #[error("{0} is no yes or no")]
+    #[error("invalid boolean {0}")]
     BadFlag(u8),
     /// Entries whose terms decrease, or exceed the sender's term.
     #[error("entries out of order")]

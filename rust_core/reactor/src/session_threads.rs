@@ -28,8 +28,7 @@ impl SessionThreads {
     ) -> Result<Self, Error> {
         let (running, ended) = channel();
         for connections in all {
-            let (number, runtime) =
-                connections.session_thread().expect("they are a session thread's");
+            let (number, runtime) = connections.session_thread().expect("this is a session thread");
             let new = || Sleeper::new(RealNet::new(number, spawner)?, None, Arc::clone(clock));
             let mut sleeper = new().map_err(|error| broken(&error))?;
             sleeper.watch(runtime)?;

@@ -26,7 +26,7 @@ impl Sleeper {
     /// Any operating system error.
     pub fn new(net: RealNet, commands: Option<Waker>, clock: Arc<dyn Clock>) -> io::Result<Self> {
         if let Some(waker) = &commands {
-            net.watch(waker.fd().expect("it was made with one"))?;
+            net.watch(waker.fd().expect("the waker has a descriptor"))?;
         }
         Ok(Self { net, commands, runtime: None, clock, idle: IdlePoll::default() })
     }

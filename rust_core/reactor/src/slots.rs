@@ -90,7 +90,7 @@ impl<T> Slots<T> {
     pub fn next(&self) -> ConnId {
         let slot = self.free.last().copied();
         let slot = slot.unwrap_or_else(|| {
-            u32::try_from(self.places.len()).expect("a process has fewer descriptors")
+            u32::try_from(self.places.len()).expect("the descriptor limit bounds the slots")
         });
         let generation = self.places.get(slot as usize).map_or(0, |place| place.generation + 1);
         ConnId { slot, generation, thread: self.thread }
@@ -111,8 +111,8 @@ impl<T> Slots<T> {
         while self.places.len() <= id.slot() {
             self.places.push(Place { generation: 0, value: None });
         }
-        let place = self.places.get_mut(id.slot()).expect("made above");
-        assert!(place.value.is_none(), "{id} is taken");
+        let place = self.places.get_mut(id.slot()).expect("the slot exists");
+        assert!(place.value.is_none(), "{id} is in use");
         *place = Place { generation: id.generation, value: Some(value) };
         self.len += 1;
     }

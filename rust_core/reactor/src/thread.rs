@@ -175,7 +175,7 @@ impl Reactor {
 
     /// Readable while there are events.
     pub fn wakefd(&self) -> BorrowedFd<'_> {
-        self.shared.events_waker.fd().expect("it was made with one")
+        self.shared.events_waker.fd().expect("the waker has a descriptor")
     }
 
     /// The oldest events that were not taken, in order; the descriptor stays readable while there
@@ -443,7 +443,10 @@ impl Thread {
         let error = if is_gone {
             Error::new(sqlstate::CANNOT_CONNECT_NOW, "this node's control plane does not answer")
         } else {
-            Error::new(sqlstate::INSUFFICIENT_RESOURCES, "too much waits for a decision")
+            Error::new(
+                sqlstate::INSUFFICIENT_RESOURCES,
+                "too many requests await the control plane",
+            )
         };
         let answer = control::encode_unanswered(&error);
         for (session, event) in unanswered {

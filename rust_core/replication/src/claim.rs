@@ -72,7 +72,7 @@ fn refuse_strangers(fs: &Arc<dyn Vfs>, dir: &Path) -> io::Result<()> {
     let names = fs.list(dir)?;
     let stranger = names.iter().find(|name| !name.to_str().is_some_and(may_be_there));
     stranger.map_or(Ok(()), |name| {
-        let why = format!("it holds {}, which no node has put there", name.display());
+        let why = format!("it holds {}, which no node created", name.display());
         Err(io::Error::new(io::ErrorKind::DirectoryNotEmpty, why))
     })
 }

@@ -126,7 +126,7 @@ pub enum MalformedEntry {
     #[error(transparent)]
     Truncated(#[from] Truncated),
     /// A kind, flag or epoch of a newer release.
-    #[error("an entry of kind {kind}, flags {flags}, epoch {epoch}")]
+    #[error("unsupported entry: kind {kind}, flags {flags}, epoch {epoch}")]
     Unknown {
         /// Its kind.
         kind: u8,

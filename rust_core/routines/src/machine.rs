@@ -172,7 +172,7 @@ impl Machine {
 
     fn run_routine(&mut self, reply: Reply, cx: &mut Context<'_>) -> Stop {
         let Some((Frame::Routine(frame), outer)) = self.frames.split_last_mut() else {
-            unreachable!("the caller matched it");
+            unreachable!("the top frame is a routine");
         };
         // Any other frame ends this search at once, so its cost does not grow with the depth of a recursion.
         let calls = outer.iter().rev().take_while(|it| match it {

@@ -174,7 +174,7 @@ impl Queue {
     /// The fields of an encoded row.
     fn values(&self, (at, watched): (usize, &Watched), row: &[u8]) -> Result<Vec<Datum>> {
         let layout =
-            self.layouts.get(at).ok_or_else(|| Error::internal("a row before its statement"))?;
+            self.layouts.get(at).ok_or_else(|| Error::internal("trigger row has no layout"))?;
         let mut columns = layout.open(row)?.values(layout.defaults())?;
         let field =
             |attnum: u16| std::mem::replace(&mut columns[usize::from(attnum) - 1], Datum::Null);

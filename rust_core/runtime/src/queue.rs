@@ -41,7 +41,7 @@ pub struct JobQueue {
 impl JobQueue {
     pub fn push(&self, job: Steps) {
         let mut waiting = self.waiting.lock();
-        assert!(!waiting.closed, "a job after the runtime was closed");
+        assert!(!waiting.closed, "job submitted after the runtime was closed");
         waiting.new.push_back(job);
         // Unlock first, so that the woken worker does not block on the mutex.
         drop(waiting);
@@ -110,7 +110,7 @@ pub struct ParseQueue {
 impl ParseQueue {
     pub fn push(&self, steps: Steps, is_long: bool) {
         let mut lanes = self.lanes.lock();
-        assert!(!lanes.closed, "a job after the runtime was closed");
+        assert!(!lanes.closed, "job submitted after the runtime was closed");
         if is_long { &mut lanes.long } else { &mut lanes.short }.push_back(steps);
         drop(lanes);
         // Not every worker takes every job.

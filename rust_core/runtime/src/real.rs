@@ -33,7 +33,7 @@ impl Clock for RealClock {
     #[expect(clippy::disallowed_methods, reason = "this is where clocks come from")]
     fn wall_ns(&self) -> Nanos {
         let since = SystemTime::now().duration_since(UNIX_EPOCH);
-        Nanos::try_from(since.expect("the clock stands after 1970").as_nanos())
+        Nanos::try_from(since.expect("the system time is after 1970").as_nanos())
             .expect("nanoseconds since 1970 fit 64 bits until 2554")
     }
 
@@ -56,7 +56,7 @@ pub fn share_arenas() {
     // SAFETY: it takes two numbers and changes only how many arenas are made from now on.
     let is_set = unsafe { libc::mallopt(libc::M_ARENA_MAX, ARENAS) };
     #[cfg(target_env = "gnu")]
-    assert_eq!(is_set, 1, "the allocator knows its own option");
+    assert_eq!(is_set, 1, "the allocator rejected an option");
 }
 
 /// Returns freed memory to the system. This blocks allocating threads for some milliseconds, so
@@ -101,8 +101,6 @@ impl Spawner for RealSpawner {
             let _guard = AbortOnPanic;
             body();
         };
-        builder
-            .spawn(guarded)
-            .expect("a process may have the few threads that a node makes at start");
+        builder.spawn(guarded).expect("the system can start another thread");
     }
 }

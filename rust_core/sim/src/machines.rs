@@ -142,7 +142,7 @@ impl<P> Machines<P> {
 
     /// The process of a machine, which must be up.
     pub fn up(&mut self, n: usize) -> &mut P {
-        self.nodes[n].up.as_mut().expect("it runs")
+        self.nodes[n].up.as_mut().expect("the node is up")
     }
 
     /// Returns a number that is unique in this simulation.
@@ -164,7 +164,7 @@ impl<P> Machines<P> {
     /// Counts a start of a machine, and returns the resources of its new process.
     pub(crate) fn next_boot(&mut self, n: usize) -> Boot {
         let node = &mut self.nodes[n];
-        assert!(node.up.is_none(), "{} runs", node.id);
+        assert!(node.up.is_none(), "{} is already up", node.id);
         node.starts += 1;
         let random = SeededRandom::new(self.seed).fork(node.starts << 8 | n as u64);
         let runtime = Arc::new(Runtime::inline(Arc::new(RealSpawner), random.fork(1)));

@@ -144,7 +144,7 @@ pub trait Simulation: DerefMut<Target = Machines<Self::Process>> + Sized {
             (0..self.nodes.len()).for_each(|n| self.run(n, u64::MAX));
             self.deliver();
         }
-        panic!("the cluster does not come to rest");
+        panic!("the cluster never becomes idle");
     }
 
     /// Runs without new faults until `look` returns a value. `what` names it in a failure.

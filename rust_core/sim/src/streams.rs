@@ -143,7 +143,7 @@ impl<const STREAMS: usize> Links<STREAMS> {
     ) -> Option<Vec<u8>> {
         let queue = &mut self.way(from, to).streams[stream];
         let due = queue.front().is_some_and(|packet| packet.at <= now);
-        due.then(|| queue.pop_front().expect("just seen").bytes)
+        due.then(|| queue.pop_front().expect("the queue is not empty").bytes)
     }
 
     /// Requeues bytes that the receiver has not accepted.

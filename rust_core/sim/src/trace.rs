@@ -11,20 +11,21 @@ const SEED: &str = "PHANTOM_TRACE_SEED";
 /// otherwise.
 pub fn print_on_request<T: std::fmt::Debug>(traced: impl FnOnce(u64) -> T) {
     if let Ok(seed) = std::env::var(SEED) {
-        let seed = seed.parse().expect("a seed");
+        let seed = seed.parse().expect("the seed is a number");
         println!("trace {:x?}", traced(seed));
     }
 }
 
 fn trace_in_a_process(seed: u64, noise: &str) -> String {
-    let output = Command::new(std::env::current_exe().expect("this test"))
+    let output = Command::new(std::env::current_exe().expect("the test has a path"))
         .args(["--exact", "trace::prints_the_trace_of_a_seed", "--nocapture"])
         .env(SEED, seed.to_string())
         .env("PHANTOM_NOISE", noise)
         .output()
-        .expect("the same program");
-    let text = String::from_utf8(output.stdout).expect("text");
-    let line = text.lines().find_map(|line| line.split_once("trace ")).expect("a trace");
+        .expect("the test program starts");
+    let text = String::from_utf8(output.stdout).expect("the output is UTF-8");
+    let line =
+        text.lines().find_map(|line| line.split_once("trace ")).expect("the output has a trace");
     line.1.to_owned()
 }
 

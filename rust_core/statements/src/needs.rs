@@ -156,7 +156,7 @@ pub fn of(query: &Query, seen: Seen, catalog: &CatalogSnapshot) -> Vec<Need> {
     needs.extend(seen.views);
     needs.extend(seen.routines.into_iter().map(Need::execute));
     let relation = |(at, rights): (u16, u16)| {
-        let relation = query.relations.get(usize::from(at)).expect("it stands in the statement");
+        let relation = query.relations.get(usize::from(at)).expect("the relation is in the query");
         let by = seen.owners.get(&at).copied();
         Need { of: relation.table, rights, any: false, by, is_named: true }
     };

@@ -101,7 +101,7 @@ impl Config {
             Kind::Blank | Kind::Tag | Kind::Protocol | Kind::Entity => Lexized::Ignored,
             // Russian texts quote English words.
             Kind::AsciiWord | Kind::AsciiHyphenated | Kind::AsciiPart if self.name == "russian" => {
-                Self::of(ENGLISH).expect("it is built in").stem(token)
+                Self::of(ENGLISH).expect("English is built in").stem(token)
             }
             Kind::AsciiWord
             | Kind::AsciiHyphenated

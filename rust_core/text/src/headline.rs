@@ -289,7 +289,7 @@ impl Headline<'_> {
             let merit = (run.last >= last, run.matches, !self.is_bad_end(run.last));
             best = best.filter(|(_, known)| *known >= merit).or(Some((run, merit)));
         }
-        self.show(best.expect("there is a cover").0);
+        self.show(best.expect("a cover was found").0);
         Ok(())
     }
 

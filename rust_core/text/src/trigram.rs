@@ -122,7 +122,7 @@ pub fn word_similarity(
     budget.afford(lowered.len() * CHARACTER_BYTES)?;
     let (text, ends) = listed(lowered);
     let kinds = distinct(text.clone());
-    let kind_of = |it| kinds.binary_search(it).expect("it is one of them");
+    let kind_of = |it| kinds.binary_search(it).expect("the kind is listed");
     let text: Vec<(usize, bool)> =
         text.iter().map(|it| (kind_of(it), wanted.binary_search(it).is_ok())).collect();
     let is_boundary = |at: usize| at == 0 || ends.binary_search(&at).is_ok();

@@ -109,13 +109,15 @@ impl<'a> Vector<'a> {
 
     /// The number of its lexemes.
     pub fn count(self) -> usize {
-        Binary(&self.0[4..]).u32().expect("it has a header")
+        Binary(&self.0[4..]).u32().expect("the vector has a header")
     }
 
     /// The lexeme with this number.
     pub fn entry(self, at: usize) -> Entry<'a> {
         let start = Binary(&self.0[self.0.len() - 4 * (self.count() - at)..]).u32();
-        start.and_then(|start| Entry::read(&mut Binary(&self.0[start..]))).expect("it was checked")
+        start
+            .and_then(|start| Entry::read(&mut Binary(&self.0[start..])))
+            .expect("the vector was validated")
     }
 
     /// Its lexemes in order.
@@ -165,7 +167,7 @@ impl<'a> Vector<'a> {
             write_lexeme(entry.lexeme, out);
             for (at, position) in entry.positions().enumerate() {
                 let separator = if at == 0 { ':' } else { ',' };
-                write!(out, "{separator}{}", position.at).expect("a String takes every write");
+                write!(out, "{separator}{}", position.at).expect("writing to a String cannot fail");
                 out.extend((position.weight > 0).then(|| position.letter()));
             }
         }

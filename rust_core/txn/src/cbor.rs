@@ -8,7 +8,7 @@ use phantom_replication::entry::TxnId;
 use phantom_types::Notification;
 
 /// Why encoding into a vector cannot fail.
-pub const WRITES: &str = "a Vec takes every write";
+pub const WRITES: &str = "writing to a Vec cannot fail";
 
 /// The result of encoding into a vector.
 pub type Written = Result<(), minicbor::encode::Error<std::convert::Infallible>>;
@@ -45,7 +45,9 @@ pub fn counted(input: &mut Decoder<'_>) -> Read<u64> {
 pub fn expect_fields(input: &mut Decoder<'_>, expected: u64) -> Read<()> {
     match counted(input)? {
         found if found == expected => Ok(()),
-        found => Err(DecodeError::message(format!("array of {found} where {expected} belong"))),
+        found => {
+            Err(DecodeError::message(format!("expected an array of {expected} items, got {found}")))
+        }
     }
 }
 
@@ -78,11 +80,11 @@ pub(crate) fn maybe<T>(
 pub(crate) fn read_mode(input: &mut Decoder<'_>) -> Read<Mode> {
     let mode = input.u8()?;
     let known = Mode::ALL.into_iter().find(|known| *known as u8 == mode);
-    known.ok_or_else(|| DecodeError::message(format!("a lock of mode {mode}")))
+    known.ok_or_else(|| DecodeError::message(format!("unknown lock mode {mode}")))
 }
 
 pub(crate) fn read_txn(input: &mut Decoder<'_>) -> Read<TxnId> {
-    input.bytes()?.try_into().map_err(|_| DecodeError::message("a transaction's id"))
+    input.bytes()?.try_into().map_err(|_| DecodeError::message("invalid transaction ID"))
 }
 
 /// Writes [[channel, payload]..].

@@ -61,7 +61,7 @@ fn encode_column(column: &Column, rows: &[usize], out: &mut Vec<u8>) {
                     format::write_binary(column.value(*row), out);
                 }
                 let length = u32::try_from(out.len() - start - 4).expect("a value is under 4 GiB");
-                let place = out.get_mut(start..start + 4).expect("it was pushed before the value");
+                let place = out.get_mut(start..start + 4).expect("the length prefix was reserved");
                 place.copy_from_slice(&length.to_le_bytes());
             }
         }
@@ -157,7 +157,7 @@ fn take_texts(count: usize, reader: &mut Reader<'_>) -> Result<TextVector> {
 }
 
 fn damaged() -> Error {
-    Error::internal("rows of a leader are not what they should be")
+    Error::internal("the leader sent malformed rows")
 }
 
 #[cfg(test)]

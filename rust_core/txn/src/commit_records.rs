@@ -90,7 +90,9 @@ impl Record {
             (7, 0) => true,
             (3, 1) => false,
             (fields, tag) => {
-                return Err(DecodeError::message(format!("record {tag} of {fields} fields")));
+                return Err(DecodeError::message(format!(
+                    "unknown record {tag} with {fields} fields"
+                )));
             }
         };
         let stamp = Timestamp(input.u64()?);

@@ -26,7 +26,7 @@ impl Observer for RecordWatcher {
                     continue;
                 }
                 let record = read_record(op.key, op.value);
-                let (group, at, fate) = record.expect("leaders write records that read");
+                let (group, at, fate) = record.expect("leaders write valid records");
                 is_open |= fate == Fate::Pending;
                 self.0.set_fate(group, at, fate);
             }

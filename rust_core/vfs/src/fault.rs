@@ -230,7 +230,7 @@ fn parse_rule(line: &str) -> Result<Rule, String> {
             "nth" => rule.nth = Some(number(value)?),
             "every" => rule.every = Some(number(value)?.max(1)),
             "chance" => rule.chance = Some(value.parse().map_err(|e| format!("{value}: {e}"))?),
-            _ => return Err(format!("`{name}` is no predicate")),
+            _ => return Err(format!("unknown predicate `{name}`")),
         }
     }
     Ok(rule)
@@ -246,7 +246,7 @@ fn parse_action(text: &str) -> Result<Action, String> {
         ("error", "ENOSPC") => Ok(Action::Error(SimErrno::Enospc)),
         ("short", n) => Ok(Action::Short(number(n)? as usize)),
         ("crash", policy) => Ok(Action::Crash(policy.parse()?)),
-        _ => Err(format!("`{text}` is no action; there are error(EIO|ENOSPC), short(N), crash(P)")),
+        _ => Err(format!("unknown action `{text}`; use error(EIO|ENOSPC), short(N) or crash(P)")),
     }
 }
 

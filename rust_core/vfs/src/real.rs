@@ -89,10 +89,13 @@ impl Vfs for RealFs {
         let refuse = |why: String| Err(io::Error::new(io::ErrorKind::PermissionDenied, why));
         let own = rustix::process::geteuid().as_raw();
         if found.uid() != own {
-            return refuse(format!("it belongs to user {}, and this is user {own}", found.uid()));
+            return refuse(format!(
+                "it belongs to user {}, but this process runs as user {own}",
+                found.uid()
+            ));
         }
         if mode & OTHERS_WRITE != 0 {
-            let how = "take their rights away with chmod 700, if nothing in it is theirs";
+            let how = "check its contents, then run chmod 700 on it";
             return refuse(format!("others may write to it (mode {mode:04o}); {how}"));
         }
         if mode != DIR_MODE {

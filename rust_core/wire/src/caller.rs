@@ -69,7 +69,7 @@ impl Caller {
         if !self.prepared.contains_key(text) {
             self.prepare(text);
         }
-        let name = self.prepared.get(text).expect("it was just prepared");
+        let name = self.prepared.get(text).expect("the statement is prepared");
         let count = u16::try_from(parameters.len()).expect("the caller has checked the count");
         message(&mut self.out, b'B', |out| {
             out.push(0);

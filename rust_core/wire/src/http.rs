@@ -18,7 +18,7 @@ const BODY_BYTES_MAX: usize = 64 << 10;
 const LARGE_BODY_BYTES_MAX: usize = 100 << 20;
 /// The line before a chunk, in bytes.
 const CHUNK_LINE_BYTES_MAX: usize = 1 << 10;
-const TOO_LARGE: &str = "a body has at most 100 MiB";
+const TOO_LARGE: &str = "the body exceeds 100 MiB";
 /// The interim response for a client that sent `Expect: 100-continue`.
 pub const CONTINUE: &[u8] = b"HTTP/1.1 100 Continue\r\n\r\n";
 /// The media type of most answers.
@@ -84,7 +84,7 @@ impl Request {
         let (most, why) = if is_large {
             (LARGE_BODY_BYTES_MAX, TOO_LARGE)
         } else {
-            (BODY_BYTES_MAX, "a body has at most 64 KiB")
+            (BODY_BYTES_MAX, "the body exceeds 64 KiB")
         };
         let length = length.parse().ok().filter(|length| *length <= most);
         length.map(Some).ok_or_else(|| Response::refusal(413, why))
@@ -171,7 +171,7 @@ impl HttpSession {
     pub fn parse(&mut self, has_ended: bool) -> Parsed {
         let parsed = match self.read() {
             Ok(Parsed::Nothing) if has_ended && !self.is_idle() => {
-                Err(Response::refusal(400, "the request is not whole"))
+                Err(Response::refusal(400, "the request is incomplete"))
             }
             parsed => parsed,
         };
@@ -215,9 +215,9 @@ impl HttpSession {
             Ok(httparse::Status::Complete(length)) => length,
             Ok(httparse::Status::Partial) if self.input.len() < HEAD_BYTES_MAX => return Ok(None),
             Ok(httparse::Status::Partial) | Err(httparse::Error::TooManyHeaders) => {
-                return Err(Response::refusal(431, "a head has at most 16 KiB and 100 lines"));
+                return Err(Response::refusal(431, "the headers exceed 16 KiB or 100 lines"));
             }
-            Err(_) => return Err(Response::refusal(400, "these bytes are no request of HTTP 1")),
+            Err(_) => return Err(Response::refusal(400, "the request is not valid HTTP/1")),
         };
         let target = head.path.unwrap_or_default();
         let (path, query) = target.split_once('?').unwrap_or((target, ""));
@@ -233,7 +233,7 @@ impl HttpSession {
         };
         let is_old = head.version == Some(0);
         if !is_old && request.values("host").count() != 1 {
-            return Err(Response::refusal(400, "a request names one Host"));
+            return Err(Response::refusal(400, "a request needs exactly one Host header"));
         }
         self.is_last = is_old || request.says("connection", "close");
         self.method.clone_from(&request.method);
@@ -249,7 +249,7 @@ impl HttpSession {
         let mut head =
             format!("HTTP/1.1 {status} {}\r\ncontent-length: {}\r\n", reason(*status), body.len());
         for (name, value) in headers {
-            write!(head, "{name}: {value}\r\n").expect("a String takes every write");
+            write!(head, "{name}: {value}\r\n").expect("writing to a String cannot fail");
         }
         head.push_str(if self.is_last { "connection: close\r\n\r\n" } else { "\r\n" });
         let body = if self.method == "HEAD" { &[] } else { body };

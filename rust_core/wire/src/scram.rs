@@ -18,7 +18,7 @@ use base64ct::{Base64, Encoding};
 use phantom_base::{Error, Result, sqlstate};
 
 /// How often a password is hashed: the least that RFC 7677 allows, and PostgreSQL's number.
-const ITERATIONS: NonZeroU32 = NonZeroU32::new(4_096).expect("it is not 0");
+const ITERATIONS: NonZeroU32 = NonZeroU32::new(4_096).expect("4096 is not zero");
 const KEY_BYTES: usize = digest::SHA256_OUTPUT_LEN;
 /// The length of a salt, in bytes.
 pub const SALT_BYTES: usize = 16;
@@ -91,11 +91,11 @@ impl fmt::Debug for Source {
 
 fn sign(key: &[u8], message: &[u8]) -> Key {
     let key = hmac::Key::new(hmac::HMAC_SHA256, key);
-    hmac::sign(&key, message).as_ref().try_into().expect("HMAC-SHA-256 has so many bytes")
+    hmac::sign(&key, message).as_ref().try_into().expect("HMAC-SHA-256 has 32 bytes")
 }
 
 fn hash(bytes: &[u8]) -> Key {
-    digest::digest(&digest::SHA256, bytes).as_ref().try_into().expect("SHA-256 has so many bytes")
+    digest::digest(&digest::SHA256, bytes).as_ref().try_into().expect("SHA-256 has 32 bytes")
 }
 
 /// The stored form of a password.

@@ -386,7 +386,7 @@ def test_a_sequence_is_altered_and_a_restart_gives_it_new_storage() -> None:
 
 
 def test_a_change_that_the_core_does_not_write_is_a_bug() -> None:
-    with pytest.raises(AssertionError, match="a schema change of kind rain"):
+    with pytest.raises(AssertionError, match="unknown kind of schema change: rain"):
         changes.decode(cbor2.dumps([["rain"], [], [], [], None]))
 
 

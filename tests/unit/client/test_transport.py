@@ -51,7 +51,7 @@ def test_a_whole_response_leaves_the_connection_reusable():
 def test_a_body_past_the_limit_is_cut_off_or_refused():
     response = send(WHOLE, bytes_max=2)
     assert (response.body, response.is_reusable) == (b"he", False)
-    with pytest.raises(NotANode, match="plausible length"):
+    with pytest.raises(NotANode, match="invalid Content-Length"):
         send(WHOLE, bytes_max=2, needs_length=True)
 
 

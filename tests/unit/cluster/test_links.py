@@ -167,7 +167,7 @@ def test_a_repeated_stream_or_one_from_another_process_is_refused(fixture: Fixtu
         assert isinstance(answer, Refusal)
         assert answer.code == "NOT_MEMBER"
     # The streams of a failed link are forgotten.
-    fixture.links.went(LinkDown(1, NAME, "it took too long"))
+    fixture.links.went(LinkDown(1, NAME, "it timed out"))
     assert fixture.greet(hello(1, 0)) is None
 
 
@@ -351,7 +351,7 @@ async def test_a_link_that_does_not_come_up_is_given_up(
 ) -> None:
     first = await dialling.answer(hello(3))
     await dialling.answer(hello(3))
-    dialling.core.emit("link_down", 3, first.link, "it took too long")
+    dialling.core.emit("link_down", 3, first.link, "it timed out")
     await wait_all_tasks_blocked()
     assert len(dialling.core.take("close")) == 2
     await trio.sleep(1)

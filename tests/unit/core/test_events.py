@@ -77,11 +77,11 @@ def test_each_event_of_the_reactor_is_read(
 
 
 def test_an_unknown_event_is_a_bug() -> None:
-    with pytest.raises(AssertionError, match="an event of kind weather"):
+    with pytest.raises(AssertionError, match="unknown event kind weather"):
         decode_event(("core", cbor2.dumps(["weather", 1])))
-    with pytest.raises(AssertionError, match="an event of kind snow"):
+    with pytest.raises(AssertionError, match="unknown event kind snow"):
         decode_event(("snow", 1))
-    with pytest.raises(AssertionError, match="a session request of kind rain"):
+    with pytest.raises(AssertionError, match="unknown kind of session request: rain"):
         decode_session_event(1, "rain", b"")
 
 

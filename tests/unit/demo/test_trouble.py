@@ -153,7 +153,7 @@ class TestWhatWasRead:
             ([], "3 acknowledged rows are missing, the first is 1"),
             ([1, 2, 4, 5], "1 rows that were refused are there: 4"),
             ([1, 2, 5, 9], "1 rows that were refused are there: 9"),
-            ([1, 2, 2, 5], "1 rows come twice"),
+            ([1, 2, 2, 5], "1 rows are duplicated"),
         ],
     )
     def test_wrong_rows_are_reported(self, there: list[int], message: str):

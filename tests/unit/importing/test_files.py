@@ -125,7 +125,7 @@ def test_a_doubt_names_its_line_and_the_option_that_decides(
         ('id,full_name\n1,"open\n2,b', "line 2 has a quote"),
         ("id,full_name\n1,a,b", "line 2 has 'b' in field 3"),
         ("id,sold\n1,13/01/2024\n2,01/13/2024", "line 3: .* contradicts the lines before"),
-        ("id,sold\n1,2024-01-01 10:30", "is no date"),
+        ("id,sold\n1,2024-01-01 10:30", "is not a date"),
         ("id,ID\n1,2", 'fields for column "id"'),
     ],
 )

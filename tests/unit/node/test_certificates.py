@@ -68,8 +68,12 @@ def test_invalid_files_fail_the_start(authority: Authority, tmp_path: Path) -> N
     assert Certificates(settings).own is not None
     other = Authority.make("bank", now=now(), days=1)
     for file, content, why in [
-        ("ca.crt", other.files.certificate, "would be refused: the certificate is of another"),
-        ("node.key", other.files.key, "it is not that of node.crt"),
+        (
+            "ca.crt",
+            other.files.certificate,
+            "would be refused: the certificate is signed by another",
+        ),
+        ("node.key", other.files.key, "it does not match node.crt"),
         ("node.crt", b"", "node.crt holds no certificate"),
         ("node.crt", None, "node.crt cannot be read: No such file"),
     ]:

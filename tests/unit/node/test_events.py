@@ -132,5 +132,5 @@ async def test_the_departure_of_the_last_client_is_noticed(recorder: Recorder) -
 
 
 def test_a_core_event_before_there_is_a_core_is_a_bug(recorder: Recorder) -> None:
-    with pytest.raises(AssertionError, match="before there is a core"):
+    with pytest.raises(AssertionError, match="before the core is open"):
         listeners(recorder).take(events.BecameLeader(1, 5))

@@ -508,4 +508,4 @@ def decode(kind: str, fields: Sequence[Any], encoded: Sequence[bytes]) -> RoleCh
         case "drop_role":
             names, if_exists, held = words
             return DropRole(roles, tuple(names), if_exists, tuple(map(tuple, held)))
-    raise AssertionError(f"a change of roles of kind {kind}")
+    raise AssertionError(f"unknown kind of role change: {kind}")

@@ -204,4 +204,4 @@ def decode(
         case "drop_database":
             if_exists, inside = arguments
             return DropDatabase(name, if_exists, tuple(inside), existing)
-    raise AssertionError(f"a change of databases of kind {kind}")
+    raise AssertionError(f"unknown kind of database change: {kind}")

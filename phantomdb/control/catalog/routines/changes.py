@@ -172,4 +172,4 @@ def decode(
             return AlterRoutine(targets[0], lambda it: _moved(it, own))
         case "comment":
             return AlterRoutine(targets[0], lambda it: replace(it, comment=own[0]))
-    raise AssertionError(f"a change of routines of kind {kind}")
+    raise AssertionError(f"unknown kind of routine change: {kind}")

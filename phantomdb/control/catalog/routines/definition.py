@@ -43,7 +43,7 @@ def _with_hint(routine: Routine, name: str, value: str) -> Routine:
         case "cost":
             hints = routine.hints._replace(cost=value)
         case _:
-            assert name == "rows", f"an option called {name}"
+            assert name == "rows", f"unknown routine option {name}"
             if not routine.returns_set:
                 raise UsageError("ROWS is not applicable when function does not return a set")
             hints = routine.hints._replace(rows=value)

@@ -94,7 +94,7 @@ class Joining:
         if isinstance(message, Probe) and self._search is not None:
             return Refusal("NOT_READY", "waits to join a cluster, and does not form one")
         # Until the directory is open there is no record, and the sender retries.
-        raise MalformedMessage(f"{type(message).__name__} before this node is open")
+        raise MalformedMessage(f"unexpected {type(message).__name__} before this node is open")
 
     async def _find_cluster(self, own: Self) -> None:
         if await self._may_form(own):

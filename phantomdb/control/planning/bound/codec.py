@@ -137,7 +137,7 @@ def _query(raw: Raw) -> Query:
     padded = [*raw, *[()] * _QUERY_FIELDS][:_QUERY_FIELDS]
     format_, command, _, items, filter_, grouping, targets, is_distinct = padded[:8]
     sort, limit, offset, _, commons, locks, distinct_on, windows = padded[8:]
-    assert format_ == FORMAT, "the core and the planner are of one release"
+    assert format_ == FORMAT, "the core and the planner must use the same format"
     written = (Target(_expr(it), is_hidden=True) for it in _written_values(command))
     return Query(
         items=tuple(map(_item, items)),

@@ -59,4 +59,4 @@ class ObjectNumbers:
             except Conflict:
                 continue
             return range(first, first + count)
-        raise Conflict("object numbers: too many nodes want some at once")
+        raise Conflict("cannot allocate OIDs: too many concurrent requests")

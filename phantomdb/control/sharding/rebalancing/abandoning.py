@@ -45,7 +45,7 @@ async def assess(survey: Survey, groups: Collection[int]) -> Loss:
     """Return the cost of abandoning these groups. Raises `CannotAbandon` or `UsageError`."""
     if not survey.membership.has_feature(messages.RECOVERY):
         hint = "Every member must have run this release. Use `phantomdb recover` instead."
-        raise CannotAbandon("some member's release cannot found a shard again", hint=hint)
+        raise CannotAbandon("some member's release cannot recreate a shard", hint=hint)
     await survey.node.barrier(ROWS_GROUP)
     found = [(db, Table.decode(it)) for db, it in await survey.node.distributed_tables()]
     cluster = await survey.look()

@@ -58,7 +58,7 @@ class Operations:
         raise Conflict("the placements keep changing", hint="Try again.")
 
     async def _begin(self, state: Rebalancing) -> Job:
-        assert state.job is not None, "the caller has begun it"
+        assert state.job is not None, "the job has started"
         await self.survey.commit(self._store.writes(state), decision_of(state.job))
         return state.job
 

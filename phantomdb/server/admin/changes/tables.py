@@ -90,7 +90,7 @@ class _Reading:
 
     def seek(self, part: int, resume: int, start: bytes) -> None:
         if part >= len(self.parts) or start[:8] != self.parts[part][1].start:
-            raise UsageError('"cursor" is not one of this window')
+            raise UsageError('"cursor" does not belong to this window')
         table, keys = self.parts[part]
         self.done, self.parts[part] = part, (table, replace(keys, start=start, resume=resume))
 
@@ -109,7 +109,7 @@ async def read_changes(call: Call) -> Response:
     pattern = r"([0-9]{1,9}(?:,[0-9]{1,9})*):([0-9]{1,9}):([0-9]{1,18}):((?:[0-9a-f]{2})+)"
     position = re.fullmatch(pattern, cursor)
     if cursor and not (position and position[1].count(",") == len(names) and body.get("to")):
-        raise UsageError('"cursor" is not one of this window')
+        raise UsageError('"cursor" does not belong to this window')
     after, upto = await window(node, body)
     if position:
         oids = [int(oid) for oid in position[1].split(",")]

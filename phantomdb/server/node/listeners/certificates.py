@@ -117,6 +117,6 @@ class Certificates:
 
     def _shown(self) -> str:
         own = self.own
-        assert own is not None, "nothing is shown where there is none"
+        assert own is not None, "a certificate is loaded"
         end = datetime.fromtimestamp(own.ends_s, UTC)
         return f"node.crt of {own.name} is valid until {end:%Y-%m-%d %H:%M} UTC"

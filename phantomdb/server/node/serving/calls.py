@@ -73,7 +73,7 @@ class Calls:
         if kind == ERROR:
             raise by_sqlstate(fields[0], fields[1], hint=fields[2])
         if kind == BUG:
-            raise RuntimeError(f"the other process has failed the call {topic}, and logged why")
+            raise RuntimeError(f"the call {topic} failed in the other process; see the log")
         return fields[0]
 
     def close(self) -> None:

@@ -122,7 +122,7 @@ def _look_up(services: Server, words: Args) -> Command[Keyspace] | Command[Clien
     if not command.accepts(words):
         raise wrong_arity(command.name)
     if len(words) > ARGUMENTS_MAX:
-        raise ReplyError(f"ERR a command may have {ARGUMENTS_MAX} arguments")
+        raise ReplyError(f"ERR a command may have at most {ARGUMENTS_MAX} arguments")
     return command
 
 

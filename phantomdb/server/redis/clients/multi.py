@@ -104,7 +104,7 @@ async def _watch(client: Client, args: Args) -> Reply:
         raise ReplyError("ERR WATCH inside MULTI is not allowed")
     keys = [(client.database, key) for key in args]
     if len(client.watched.keys() | keys) > WATCHED_MAX:
-        raise ReplyError(f"ERR a connection may watch {WATCHED_MAX} keys")
+        raise ReplyError(f"ERR a connection may watch at most {WATCHED_MAX} keys")
     versions: dict[Key, Version] = {}
 
     async def read(databases: Databases) -> Reply:

@@ -46,9 +46,9 @@ async def _subscribe(client: Client, args: Args, *, prefix: bytes) -> Reply:
     topics, own = client.topics(prefix)
     check_names(args)
     if client.subscriptions + len(set(args) - own.keys()) > SUBSCRIPTIONS_MAX:
-        raise ReplyError(f"ERR a connection may have {SUBSCRIPTIONS_MAX} subscriptions")
+        raise ReplyError(f"ERR a connection may have at most {SUBSCRIPTIONS_MAX} subscriptions")
     if is_pattern and len(topics.subscribers.keys() | args) > PATTERNS_MAX:
-        raise ReplyError(f"ERR a node may have {PATTERNS_MAX} patterns")
+        raise ReplyError(f"ERR a node may have at most {PATTERNS_MAX} patterns")
     distinct = Slices(dict.fromkeys(args if is_pattern else ()), 1)
     matchers = {it: (matcher(it), cost_of(it)) async for [it] in distinct}
     costs = topics.costs | {name: cost for name, (_, cost) in matchers.items()}

@@ -115,7 +115,7 @@ class _Run:
             response = await process.ask(Resume(start.number, reply, foreseen))
             for words, expected in foreseen[: response.taken]:
                 reply = await self._call(words)
-                assert reply == expected, "the keys are locked, so DEL finds what was foreseen"
+                assert reply == expected, "DEL must find the predicted keys, which are locked"
         return response.reply
 
     async def _answer(self, request: Call | Log) -> Reply:

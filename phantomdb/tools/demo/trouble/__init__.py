@@ -75,7 +75,7 @@ class Writes:
         found = [
             f"{len(lost)} acknowledged rows are missing, the first is {min(lost)}" if lost else "",
             f"{len(ghosts)} rows that were refused are there: {min(ghosts)}" if ghosts else "",
-            f"{twice} rows come twice" if twice else "",
+            f"{twice} rows are duplicated" if twice else "",
         ]
         return [text for text in found if text]
 

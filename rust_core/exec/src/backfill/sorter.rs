@@ -40,7 +40,7 @@ impl Place {
     fn pair<'b>(&self, bytes: &'b [u8]) -> (&'b [u8], &'b [u8]) {
         let (at, key_len) = (self.at as usize, self.key_len as usize);
         let pair = bytes.get(at..at + key_len + self.value_len as usize);
-        pair.expect("it was pushed").split_at(key_len)
+        pair.expect("the pair was buffered").split_at(key_len)
     }
 }
 
@@ -107,7 +107,7 @@ pub(super) struct Sorter {
 impl Sorter {
     pub fn new() -> Self {
         let (bytes, places, piles) = Default::default();
-        let held = Reservation::new("Entries of indexes");
+        let held = Reservation::new("Index maintenance");
         Self { bytes, places, piles, kept_bytes: 0, file: None, held }
     }
 

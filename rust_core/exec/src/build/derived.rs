@@ -67,7 +67,7 @@ impl Builder<'_> {
             Rows::Common(number) => {
                 let common = self.inputs.common.get(number);
                 let (rows, own) = common.ok_or_else(|| {
-                    Error::internal(format!("query {number} of WITH is read where it is not"))
+                    Error::internal(format!("WITH query {number} is not in scope"))
                 })?;
                 check_types(own, types)?;
                 Box::new(CommonReader::new(rows.clone()))
@@ -98,7 +98,9 @@ impl Builder<'_> {
         let combine = |left, right| -> Box<dyn Operator> {
             Box::new(Combine::new(operation, all, (left, right)))
         };
-        arms.into_iter().reduce(combine).ok_or_else(|| Error::internal("a set of no queries"))
+        arms.into_iter()
+            .reduce(combine)
+            .ok_or_else(|| Error::internal("set operation has no inputs"))
     }
 
     /// Builds a subquery whose outer references are already known.
@@ -138,7 +140,11 @@ fn visible_types(query: &Query) -> Vec<TypeId> {
 fn check_types(found: &[TypeId], wanted: &[TypeId]) -> Result<()> {
     let fits = found.len() == wanted.len()
         && found.iter().zip(wanted).all(|(found, wanted)| same_form(*found, *wanted));
-    if fits { Ok(()) } else { Err(Error::internal(format!("{found:?} where {wanted:?} belong"))) }
+    if fits {
+        Ok(())
+    } else {
+        Err(Error::internal(format!("expected column types {wanted:?}, got {found:?}")))
+    }
 }
 
 /// Replaces a subquery's outer references with parameters, numbered from `first`.
@@ -146,7 +152,7 @@ pub(crate) fn parameterized(nested: &Nested, first: usize) -> Result<Query> {
     let mut numbers = Map::new();
     for (at, outer) in nested.outer.iter().enumerate() {
         let number = u16::try_from(first + at).map_err(|_| {
-            let message = "a query inside another reads too many values";
+            let message = "subquery has too many outer references";
             Error::new(sqlstate::STATEMENT_TOO_COMPLEX, message)
         })?;
         numbers.insert((outer.relation, outer.attnum), number);

@@ -58,7 +58,9 @@ impl Builder<'_> {
                 let types = of.iter().flat_map(|call| &call.types).copied();
                 let types = types.chain(counted.then_some(TypeId::INT8));
                 if of.is_empty() || !types.eq(derived.types.iter().copied()) {
-                    return Err(Error::internal("functions that return other columns"));
+                    return Err(Error::internal(
+                        "functions in FROM return unexpected column types",
+                    ));
                 }
                 let calls = of.iter().map(|call| self.set_call(call, shape));
                 Ok(Maker::Calls { of: calls.collect::<Result<_>>()?, counted: *counted })
@@ -68,13 +70,15 @@ impl Builder<'_> {
                 let query = parameterized(nested, self.inputs.parameters.len())?;
                 let types: Vec<TypeId> = query.visible_targets().map(|of| of.expr.ty).collect();
                 if !types.iter().zip(&derived.types).all(|(a, b)| same_form(*a, *b)) {
-                    return Err(Error::internal("a subquery that returns other columns"));
+                    return Err(Error::internal(
+                        "lateral subquery returns unexpected column types",
+                    ));
                 }
                 let outer = self.compiler().compile_all(outer, shape)?;
                 let (inputs, exported) = (self.inputs.clone(), exported.to_vec());
                 Ok(Maker::Query { query: Box::new(query), inputs, outer, exported })
             }
-            _ => Err(Error::internal("rows that are made for none")),
+            _ => Err(Error::internal("lateral source is not a function or subquery")),
         }
     }
 
@@ -97,7 +101,7 @@ impl Builder<'_> {
                 && columns.zip(call.types.iter().copied()).all(fits)
         });
         let procedure = procedure.ok_or_else(|| {
-            Error::internal(format!("function {} is not called so", call.procedure))
+            Error::internal(format!("wrong signature for function {}", call.procedure))
         })?;
         let arguments = self.compiler().compile_all(&call.arguments, shape)?;
         Ok(EachCall { procedure, arguments, types: call.types.clone() })

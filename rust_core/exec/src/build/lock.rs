@@ -51,7 +51,7 @@ impl Builder<'_> {
         for lock in &self.query.locks {
             let table = self.inputs.tables.get(usize::from(lock.relation));
             rows.push(RowsOf {
-                table: table.ok_or_else(|| Error::internal("a lock of no table"))?.clone(),
+                table: table.ok_or_else(|| Error::internal("locked table is missing"))?.clone(),
                 lock: *lock,
                 key: place(Source::Key(lock.relation))?,
                 version: place(Source::Version(lock.relation))?,
@@ -87,7 +87,7 @@ impl Builder<'_> {
         };
         let place = |source| {
             let at = self.identities().position(|identity| identity == source);
-            at.map(|at| width + at).ok_or_else(|| Error::internal("a lock without an identity"))
+            at.map(|at| width + at).ok_or_else(|| Error::internal("row lock lacks a row identity"))
         };
         let rows = self.locked(place)?;
         Ok(Box::new(LockRows::new(input, rows, width, self.inputs.locked.clone())))

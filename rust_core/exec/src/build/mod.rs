@@ -211,7 +211,7 @@ impl Builder<'_> {
         if has_on {
             let on: Vec<usize> = query.distinct_on.iter().copied().map(usize::from).collect();
             if !query.distinct || on.iter().any(|at| *at >= query.targets.len()) {
-                return Err(Error::internal("DISTINCT ON is over no target"));
+                return Err(Error::internal("DISTINCT ON key is not in the target list"));
             }
             operator = self.counted(Role::Unique, Box::new(Distinct::in_order(operator, on)));
         }
@@ -231,7 +231,7 @@ impl Builder<'_> {
         let (keys, bound) =
             (self.query.sort.clone(), bound.and_then(|it| usize::try_from(it).ok()));
         if keys.iter().any(|key| usize::from(key.target) >= self.query.targets.len()) {
-            return Err(Error::internal("a sort key is no target"));
+            return Err(Error::internal("sort key is not in the target list"));
         }
         let sort: Box<dyn Operator> = match wanted {
             Some(it) => Box::new(IncrementalSort::new(input, types, keys, (bound, it.presorted))),
@@ -393,9 +393,11 @@ impl Builder<'_> {
         let row = match (aggregate.phase, aggregate.arguments.as_slice()) {
             (Phase::Final, [Expr { ty: TypeId::BYTEA, .. }]) => {
                 let row = phantom_agg::aggregate(aggregate.procedure);
-                row.ok_or_else(|| Error::internal("states are combined by no aggregate"))?
+                row.ok_or_else(|| Error::internal("final aggregate is unknown"))?
             }
-            (Phase::Final, _) => return Err(Error::internal("a final aggregate takes one state")),
+            (Phase::Final, _) => {
+                return Err(Error::internal("final aggregate needs one state argument"));
+            }
             _ => aggregate_row(aggregate.procedure, &aggregate.arguments, aggregate.ty)?,
         };
         let operands = aggregate.arguments.iter().chain(&aggregate.keys);
@@ -406,7 +408,7 @@ impl Builder<'_> {
         };
         let sort = taken_order(aggregate, row.function.shows_order());
         if sort.iter().any(|key| usize::from(key.target) >= operands.len()) {
-            return Err(Error::internal("a sort key is no operand"));
+            return Err(Error::internal("aggregate sort key is out of range"));
         }
         let states = States::returning(row, aggregate.ty).in_phase(aggregate.phase);
         let distinct = aggregate.distinct;
@@ -417,7 +419,7 @@ impl Builder<'_> {
     fn row_count(&self, expr: Option<&Expr>, clause: Clause) -> Result<Option<u64>> {
         let Some(expr) = expr else { return Ok(None) };
         if expr.ty != TypeId::INT8 {
-            return Err(Error::internal("a row count is bigint"));
+            return Err(Error::internal("LIMIT or OFFSET is not a bigint"));
         }
         let mut program = self.compiler().compile(expr, &Shape::default())?;
         let one = Batch::new(Vec::new(), 1);
@@ -451,7 +453,7 @@ fn aggregate_row(
             && row.args.iter().zip(arguments).all(takes)
             && returned.is_some_and(|returned| same_form(returned, ty))
     });
-    row.ok_or_else(|| Error::internal(format!("aggregate {procedure} is not called so")))
+    row.ok_or_else(|| Error::internal(format!("wrong signature for aggregate {procedure}")))
 }
 
 /// The sort keys of an aggregate's input; empty if the order does not matter. As in PostgreSQL,

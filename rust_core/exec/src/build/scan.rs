@@ -45,7 +45,7 @@ impl Builder<'_> {
     pub(super) fn scan(&self, plan: &ScanPlan<'_>, needed: &Set<Source>) -> Result<Built> {
         let relation = plan.relation;
         let table = self.inputs.tables.get(usize::from(relation));
-        let table = table.ok_or_else(|| Error::internal("a relation without a table"))?;
+        let table = table.ok_or_else(|| Error::internal("scanned table is missing"))?;
         let columns = columns_of(relation, needed);
         let mut shape = self.scan_shape(relation, &columns)?;
         let with_identity = needed.contains(&Source::Key(relation));
@@ -71,7 +71,8 @@ impl Builder<'_> {
         }
         let (access, first) = (plan.access.clone(), first_rows_of(plan.wanted.as_ref()));
         if let (Some(nearest), Some(wanted)) = (plan.nearest, &plan.wanted) {
-            let index = table.indexes.get(nearest.index).expect("it was found there").storage_id;
+            let index =
+                table.indexes.get(nearest.index).expect("the planned index exists").storage_id;
             #[expect(clippy::cast_sign_loss, reason = "it is a LIMIT")]
             let wanted = (wanted.rows as usize, wanted.presorted.clone());
             let vector = self.single_value(nearest.vector)?;

@@ -46,7 +46,7 @@ impl Builder<'_> {
             let write = Arc::new(common.query.clone());
             let rows = self.inputs.common.get(&common.number).map(|(rows, _)| Arc::clone(rows));
             let rows = rows.filter(|_| !write.has_writes_in_with());
-            let rows = rows.ok_or_else(|| Error::internal("a write stands in an inner WITH"))?;
+            let rows = rows.ok_or_else(|| Error::internal("nested WITH contains a write"))?;
             let inputs = Builder { query: &write, ..*self }.with_common()?;
             let builder = Builder { query: &write, inputs: &inputs, eval: self.eval };
             let writer = builder.any_write((&write, of), &mut keys, &earlier)?;

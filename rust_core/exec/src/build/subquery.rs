@@ -68,7 +68,7 @@ impl Builder<'_> {
             }
         };
         if !fits {
-            return Err(Error::internal("a query in an expression has another type"));
+            return Err(Error::internal("subquery returns an unexpected type"));
         }
         let outer = nested.outer.iter().map(|outer| &outer.value);
         let parts = SubqueryParts {

@@ -29,7 +29,7 @@ impl Builder<'_> {
         for sort in &window.sort {
             let at = usize::from(sort.target);
             if at >= window.order.len() {
-                return Err(Error::internal("a window is sorted by what it has not"));
+                return Err(Error::internal("window sort key is out of range"));
             }
             order.push(SortKey { target: key(partition.len() + at).target, ..*sort });
         }
@@ -46,7 +46,7 @@ impl Builder<'_> {
             calls.push(OverCall { over: over(call)?, arguments, filter, ty: call.ty });
         }
         if first(programs.len()) > usize::from(u16::MAX) {
-            return Err(Error::internal("a window over too many columns"));
+            return Err(Error::internal("window has too many input columns"));
         }
         let frame = self.row_frame(window)?;
         let own = programs.iter().map(Program::ty);
@@ -73,7 +73,7 @@ impl Builder<'_> {
             && frame.end != FrameEnd::First
             && (frame.by_rows || [start, end].iter().flatten().all(|offset| *offset == 0));
         if !is_known {
-            return Err(Error::internal("a frame of this form is not made"));
+            return Err(Error::internal("invalid window frame"));
         }
         Ok(RowFrame { by_rows: frame.by_rows, start, end })
     }
@@ -113,7 +113,7 @@ fn over(call: &WindowCall) -> Result<Over> {
             && same_form(if row.ret.is_pseudo() { value } else { row.ret }, call.ty)
     });
     let row = row.ok_or_else(|| {
-        Error::internal(format!("window function {} is not called so", call.procedure))
+        Error::internal(format!("wrong signature for window function {}", call.procedure))
     })?;
     Ok(Over::Place(row.function))
 }

@@ -62,7 +62,7 @@ impl Builder<'_> {
             && query.offset.is_none()
             && query.targets.iter().all(|target| !target.hidden);
         let table = self.inputs.tables.get(usize::from(query.target)).filter(|_| is_plain);
-        table.ok_or_else(|| Error::internal("a write of this form is not made"))
+        table.ok_or_else(|| Error::internal("invalid plan for a write"))
     }
 
     /// An INSERT, UPDATE or DELETE, without its foreign keys.
@@ -77,7 +77,7 @@ impl Builder<'_> {
             Command::Insert(insert) => self.insert(table, insert, (query, hidden_keys), earlier)?,
             Command::Update { assignments } => self.modify(table, Some(assignments), earlier)?,
             Command::Delete => self.modify(table, None, earlier)?,
-            _ => return Err(Error::internal("a command of this kind writes no rows")),
+            _ => return Err(Error::internal("command is not a write")),
         };
         let targets: Vec<&Expr> = query.targets.iter().map(|target| &target.expr).collect();
         let (Some(subqueries), shape) = self.subquery_values(&targets, shape)? else {
@@ -106,7 +106,7 @@ impl Builder<'_> {
                 let (query, parameters) = (query.clone(), self.inputs.parameters.clone());
                 NewRows::Written { query, parameters, next: 0 }
             }
-            _ => return Err(Error::internal("an INSERT of this form is not made")),
+            _ => return Err(Error::internal("invalid row source for INSERT")),
         })
     }
 
@@ -250,11 +250,11 @@ impl Builder<'_> {
         for key in table.foreign_keys.iter().filter(|key| rules.contains(&key.oid)) {
             let parent = self.inputs.tables.iter().find(|table| table.oid == key.parent);
             let place = parent.and_then(|parent| ParentKey::of(key, parent));
-            let place = place.ok_or_else(|| Error::internal("a foreign key refers to no key"))?;
-            parents.push((key.clone(), Arc::clone(parent.expect("it has a key")), place));
+            let place = place.ok_or_else(|| Error::internal("referenced key is missing"))?;
+            parents.push((key.clone(), Arc::clone(parent.expect("the parent exists")), place));
         }
         if indexes.iter().count() + parents.len() != rules.len() {
-            return Err(Error::internal("a rule is enforced that the table has not"));
+            return Err(Error::internal("constraint to validate is not on the table"));
         }
         let mut read: Set<u16> = indexes.iter().flat_map(|kept| kept.index.reads()).collect();
         read.extend(parents.iter().flat_map(|(key, ..)| &key.columns));
@@ -293,7 +293,7 @@ impl Builder<'_> {
         for (attnum, value) in assignments {
             let column = table.column(*attnum).filter(|_| seen.insert(*attnum));
             if !column.is_some_and(|column| same_form(column.ty, value.ty)) {
-                return Err(Error::internal(format!("an assignment to column {attnum}")));
+                return Err(Error::internal(format!("invalid assignment to column {attnum}")));
             }
             programs.push((usize::from(*attnum) - 1, self.compiler().compile(value, shape)?));
         }
@@ -316,5 +316,9 @@ fn over_relation(mut expr: Expr, target: u16) -> Expr {
 fn check_row(table: &Table, row: &[Expr]) -> Result<()> {
     let fits = row.len() == table.columns.len()
         && row.iter().zip(&table.columns).all(|(expr, column)| same_form(expr.ty, column.ty));
-    if fits { Ok(()) } else { Err(Error::internal("a row of INSERT does not fit its table")) }
+    if fits {
+        Ok(())
+    } else {
+        Err(Error::internal("INSERT row does not match the table's columns"))
+    }
 }

@@ -74,7 +74,7 @@ impl Analyzed {
             return Ok(Progress::Done);
         }
         let query = Arc::clone(&self.query);
-        let analysis = query.analysis.as_ref().expect("only such a query is analyzed");
+        let analysis = query.analysis.as_ref().expect("the query has EXPLAIN ANALYZE");
         let progress = match analysis.mode {
             AnalysisMode::PlanOnly => Progress::Done,
             AnalysisMode::Run | AnalysisMode::Task => self.watch.step(root, cx)?,

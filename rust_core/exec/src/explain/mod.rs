@@ -293,7 +293,8 @@ impl Explainer<'_> {
         Ok(match plan {
             Plan::OneRow => Step::new("Result"),
             Plan::Scan(scan) => {
-                let table = self.tables.get(usize::from(scan.relation)).expect("it was planned");
+                let table =
+                    self.tables.get(usize::from(scan.relation)).expect("the table is bound");
                 let count = self.count(query, plan.role());
                 ScanStep { explainer: self, query, plan: scan, table, count }.step()?
             }

@@ -110,7 +110,7 @@ impl Aggregator {
         // If no row is selected, the empty `groups` is a valid list.
         let is_one = groups.is_empty() && !selection.is_empty();
         let of = if is_one { Groups::One(0) } else { Groups::Each(groups) };
-        let arguments = batch.columns().get(..self.arguments).expect("they come first");
+        let arguments = batch.columns().get(..self.arguments).expect("arguments come first");
         self.states.accumulate(of, arguments, selection, &cx.eval.format)
     }
 
@@ -143,7 +143,7 @@ impl Aggregator {
             return Ok(Fed::Nothing);
         }
         let (batch, groups) = ordered.take(rows);
-        let arguments = batch.columns().get(..self.arguments).expect("they come first");
+        let arguments = batch.columns().get(..self.arguments).expect("arguments come first");
         let groups = Groups::Each(&groups);
         self.states.accumulate(groups, arguments, batch.selection(), &cx.eval.format)?;
         Ok(Fed::Some)

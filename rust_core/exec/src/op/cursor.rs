@@ -185,7 +185,7 @@ impl Cursor {
 
     /// Like `advance`, within a span that is read in a mixed order.
     fn advance_groups(&mut self, storage: &dyn Storage) -> Result<Option<Row>> {
-        let groups = self.groups.as_mut().expect("the caller has checked");
+        let groups = self.groups.as_mut().expect("the cursor has groups");
         if let Some(row) = groups.ready.pop() {
             return Ok(Some(row));
         }
@@ -250,7 +250,7 @@ impl Groups {
 
     /// Reads one row. Returns the span of its group if that has turned out to be large.
     fn read(&mut self) -> Result<Option<Span>> {
-        let Some(row) = self.source.as_mut().expect("it was opened").next()? else {
+        let Some(row) = self.source.as_mut().expect("the source is open").next()? else {
             (self.ready, self.rest) = (std::mem::take(&mut self.current), None);
             return Ok(None);
         };
@@ -266,7 +266,7 @@ impl Groups {
             return Ok(None);
         }
         self.current.clear();
-        let span = self.rest.take().expect("it has rows");
+        let span = self.rest.take().expect("the span has rows");
         let group = span.and(&Span::under(prefix));
         let rest = if self.is_backward {
             Some(Span { end: Some(prefix.to_vec()), ..span })

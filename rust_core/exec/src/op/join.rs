@@ -162,7 +162,7 @@ impl HashJoin {
         self.fed.retain_mut(|(feed, fed)| feed.add(fed, &keys, batch.rows()));
         let mut key = Vec::with_capacity(64);
         for row in 0..batch.rows() {
-            let number = u32::try_from(self.next.len()).expect("memory ends before numbers do");
+            let number = u32::try_from(self.next.len()).expect("the memory limit bounds the count");
             self.next.push(NONE);
             if row_key(&keys, row, &mut key) {
                 continue;
@@ -341,9 +341,9 @@ impl HashJoin {
             }
             probe.waiting = Some(pairs);
         }
-        let subqueries = self.parts.subqueries.as_mut().expect("pairs wait for them");
+        let subqueries = self.parts.subqueries.as_mut().expect("the join has subqueries");
         let Some(values) = subqueries.poll(cx)? else { return Ok(None) };
-        let pairs = probe.waiting.take().expect("they were supplied");
+        let pairs = probe.waiting.take().expect("pairs are waiting");
         narrowed(&mut self.parts.nested, values.columns(), pairs, cx).map(Some)
     }
 
@@ -361,7 +361,8 @@ impl HashJoin {
             return Batch::new(Vec::new(), 0);
         }
         let padded = self.pads_in_order().then(|| {
-            let nulls = u32::try_from(self.built.len() - 1).expect("memory ends before numbers do");
+            let nulls =
+                u32::try_from(self.built.len() - 1).expect("the memory limit bounds the count");
             probe.with_unmatched((lefts, rights), nulls)
         });
         let (lefts, rights) =
@@ -432,7 +433,7 @@ impl HashJoin {
             }
             let start = self.looked_at;
             self.looked_at += wanted;
-            let of = self.partnered.get(start..start + wanted).expect("as many as there are");
+            let of = self.partnered.get(start..start + wanted).expect("each row has a match flag");
             let rows = rows_with(of, start, wanted_flag);
             if rows.is_empty() {
                 continue;

@@ -68,7 +68,7 @@ impl OrderedRows {
 
     /// The next rows in order, and their groups.
     pub fn take(&mut self, rows: usize) -> (Batch, Vec<u32>) {
-        let next = self.order.get(self.taken..self.taken + rows).expect("so many are left");
+        let next = self.order.get(self.taken..self.taken + rows).expect("enough rows remain");
         self.taken += rows;
         let groups = next.iter().filter_map(|row| self.groups.get(*row as usize).copied());
         (self.rows.gather(next), groups.collect())

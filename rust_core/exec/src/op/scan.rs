@@ -223,7 +223,7 @@ impl RawRows {
     fn slices(&self) -> Vec<&[u8]> {
         let mut start = 0;
         let slice = |end: &usize| {
-            let bytes = self.bytes.get(start..*end).expect("ends ascend");
+            let bytes = self.bytes.get(start..*end).expect("offsets ascend");
             start = *end;
             bytes
         };

@@ -50,7 +50,10 @@ impl Sort {
         keys: Vec<SortKey>,
         bound: Option<usize>,
     ) -> Self {
-        assert!(keys.iter().all(|key| usize::from(key.target) < types.len()), "keys are columns");
+        assert!(
+            keys.iter().all(|key| usize::from(key.target) < types.len()),
+            "sort key is out of range"
+        );
         let held = Reservation::new(if bound.is_some() { "TopN" } else { "Sort" });
         Self {
             input,
@@ -168,7 +171,7 @@ impl Operator for Sort {
                 return self.emit((BATCH_BYTES / (row_bytes + 1)).clamp(1, BATCH_ROWS), cx);
             }
             let progress = self.emit(SortedRuns::block_rows(row_bytes), cx)?;
-            let runs = self.runs.as_mut().expect("it has spilled");
+            let runs = self.runs.as_mut().expect("the sort has spilled");
             match progress {
                 Progress::Batch(batch) => runs.push(&batch, cx.memory)?,
                 Progress::Yield => return Ok(Progress::Yield),

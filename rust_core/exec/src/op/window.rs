@@ -211,13 +211,13 @@ impl WindowRows {
             if self.made.get(at).is_some_and(|made| made.len() == wanted) {
                 continue;
             }
-            let call = self.parts.calls.get(at).expect("counted");
+            let call = self.parts.calls.get(at).expect("the call exists");
             let value = match &call.over {
                 Over::Place(function) => Some(self.value(*function, &call.arguments, &frame)?),
                 Over::Rows(_) => self.aggregated(at, &frame, cx)?,
             };
             let Some(value) = value else { return Ok(false) };
-            self.made.get_mut(at).expect("one for each call").push(&value);
+            self.made.get_mut(at).expect("each call has a slot").push(&value);
         }
         Ok(true)
     }
@@ -229,9 +229,9 @@ impl WindowRows {
         frame: &Range<usize>,
         cx: &mut StepContext<'_>,
     ) -> Result<Option<Datum>> {
-        let call = self.parts.calls.get(at).expect("counted");
-        let taken = self.taken.get_mut(at).expect("one for each call");
-        let Over::Rows(fresh) = &call.over else { unreachable!("the caller matched it") };
+        let call = self.parts.calls.get(at).expect("the call exists");
+        let taken = self.taken.get_mut(at).expect("each call has a slot");
+        let Over::Rows(fresh) = &call.over else { unreachable!("the call is an aggregate") };
         let goes_on = taken.rows.start == frame.start && taken.rows.end <= frame.end;
         let states = match &mut taken.states {
             Some(states) if goes_on => states,
@@ -248,7 +248,7 @@ impl WindowRows {
                 return Ok(None);
             }
             let order = self.order.as_deref().unwrap_or_default();
-            let next = order.get(taken.rows.end..taken.rows.end + rows).expect("within the rows");
+            let next = order.get(taken.rows.end..taken.rows.end + rows).expect("rows are in range");
             take_rows(states, call, (self.rows.columns(), next), cx.eval)?;
             (taken.rows.end, taken.value) = (taken.rows.end + rows, None);
         }
@@ -261,7 +261,7 @@ impl WindowRows {
     /// The value of an argument at a position.
     fn argument(&self, column: usize, place: usize) -> Datum {
         let order = self.order.as_deref().unwrap_or_default();
-        let row = order.get(place).expect("a place of a row");
+        let row = order.get(place).expect("the row position is in range");
         self.rows.columns().get(column).expect("arguments are columns").datum(*row as usize)
     }
 

@@ -450,7 +450,7 @@ impl Choice {
 
     fn access(mut self, keeps_index: bool) -> Access {
         if self.indexes.iter().any(|it| it.rows == 0.0) {
-            let table = self.table.path.of_table().expect("it reads the table");
+            let table = self.table.path.of_table().expect("the path scans the table");
             return Access::only(Ranges::of_keys(&table.relation, Vec::new()));
         }
         let is_estimated = |it: &&Candidate| self.costs.has_statistics || it.path.is_by_key();

@@ -88,7 +88,7 @@ impl<'q> Chain<'q> {
     ) -> Side<'q> {
         let (driver, scan) = self.driver;
         let mut side = graph.take_leaf(driver);
-        *side.plan.as_scan_mut().expect("only a scan drives") = scan;
+        *side.plan.as_scan_mut().expect("the driving input is a scan") = scan;
         for Link { leaf, leaves, is_lookup } in self.links {
             let attached = graph.take_attachment(leaf);
             let (kind, on) =
@@ -98,7 +98,7 @@ impl<'q> Chain<'q> {
                 Plan::Filter { input, .. } => input.as_mut(),
                 plan => plan,
             };
-            let Plan::Join(joined) = joined else { unreachable!("it was just joined") };
+            let Plan::Join(joined) = joined else { unreachable!("the plan is a join") };
             joined.order = Some(wanted.presorted.clone());
             joined.lookup =
                 is_lookup.then(|| lookup::inner_feed(joined, with)).flatten().map(Arc::new);

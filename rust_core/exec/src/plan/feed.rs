@@ -110,7 +110,7 @@ fn prefix_of(lookup: &Lookup, fed: &[&Column], row: usize) -> Vec<u8> {
         match part {
             KeyPart::Constant(key) => prefix.extend_from_slice(key),
             KeyPart::Fed(at) => {
-                let column = fed.get(*at).expect("a look-up names the columns of its feed");
+                let column = fed.get(*at).expect("the feed has the lookup's columns");
                 codec::key::encode_column(column.value(row), &mut prefix);
             }
         }

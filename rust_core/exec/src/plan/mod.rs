@@ -391,8 +391,8 @@ fn next_item<'q>(
     let at = open.iter().filter_map(connected).filter(&is_ready).min();
     // An item that needs a missing relation is rejected when it is compiled.
     let at = at.or_else(|| items.keys().copied().find(&is_ready));
-    let at = at.or_else(|| items.keys().next().copied()).expect("the caller has looked");
-    items.remove(&at).expect("it is one of them")
+    let at = at.or_else(|| items.keys().next().copied()).expect("an item is left");
+    items.remove(&at).expect("the item exists")
 }
 
 fn planned<'q>(item: Item<'q>, wanted: Option<&Wanted<'q>>, with: &Estimator<'_>) -> Side<'q> {

@@ -286,7 +286,7 @@ impl<'q> Graph<'q> {
     }
 
     pub fn tree(&self, at: usize) -> Tree {
-        *self.trees.get(at).expect("trees are named by their positions")
+        *self.trees.get(at).expect("the tree index is in range")
     }
 
     fn attachment(&self, at: usize) -> Option<&Attachment<'q>> {
@@ -375,7 +375,7 @@ impl<'q> Graph<'q> {
             });
             let Some((tree, _)) = best else {
                 assert_eq!(roots.len(), 1, "ON reads only the leaves before it");
-                return roots.pop().expect("there is one");
+                return roots.pop().expect("one root remains");
             };
             roots.retain(|at| self.tree(*at).leaves & tree.leaves == 0);
             roots.push(self.add_tree(tree));

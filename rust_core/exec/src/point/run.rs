@@ -252,7 +252,7 @@ impl PointRun<'_> {
         for parent in self.plan.parents.iter().filter(|of| !(touched.defers && of.is_deferred)) {
             let table = self.table();
             let key = table.foreign_keys.get(parent.foreign_key);
-            let key = key.expect("the plan is of this table");
+            let key = key.expect("the plan belongs to this table");
             let is_written = |row: &&NewRow| effect.writes.iter().any(|write| write.key == row.key);
             let mut rows = touched.rows.iter().filter(|row| key.refuses_nulls(&row.values));
             if rows.any(|row| is_written(&row)) {
@@ -275,7 +275,7 @@ impl PointRun<'_> {
             if let Some(row) = touched.rows.iter().find(is_written) {
                 let table = self.table();
                 let foreign_key = table.foreign_keys.get(parent.foreign_key);
-                let foreign_key = foreign_key.expect("the plan is of this table");
+                let foreign_key = foreign_key.expect("the plan belongs to this table");
                 return Err(missing_parent(
                     table,
                     foreign_key,
@@ -328,14 +328,14 @@ impl PointRun<'_> {
             Command::Update { assignments } => {
                 let new = self.completed(updated((&old, old.as_slice()), assignments, scope)?)?;
                 let key = key.to_vec();
-                assert_eq!(key_of(table, &new)?, key, "a point plan leaves its key as it is");
+                assert_eq!(key_of(table, &new)?, key, "a point plan changed the row's key");
                 self.leave(&old, &key, Some(&new), effect)?;
                 effect.writes.push(self.write(key, &new, seen)?);
                 self.report(Some(&old), Some(&new), effect)?;
                 self.return_row(new.as_slice(), effect)
             }
             Command::Insert(_) | Command::Enforce(_) | Command::Settle(_) | Command::Analyze(_) => {
-                unreachable!("it finds no rows by key")
+                unreachable!("the command has no point plan")
             }
         }
     }
@@ -396,7 +396,7 @@ impl PointRun<'_> {
         let table = self.table();
         let mut is_own = vec![false; found.len()];
         for NewRow { key, values, .. } in &touched.rows {
-            let at = touched.keys.binary_search(key).expect("the keys are those of the rows");
+            let at = touched.keys.binary_search(key).expect("each row's key is listed");
             let is_own = is_own.get_mut(at).expect("each key was looked up");
             let stored = found.get(at).and_then(Option::as_ref);
             let (row, seen) = match (&insert.update, stored) {
@@ -478,10 +478,10 @@ impl PointRun<'_> {
         touched: &'t Touched,
         row: &'t NewRow,
     ) -> impl Iterator<Item = (usize, Option<&'t KeptIndex>)> {
-        let own = touched.keys.binary_search(&row.key).expect("the keys are those of the rows");
+        let own = touched.keys.binary_search(&row.key).expect("each row's key is listed");
         let entries = row.compared().map(|(at, entry)| {
             let place = touched.entries.binary_search_by(|(of, key)| (of, key).cmp(&(&at, entry)));
-            let place = place.expect("the entries are those of the rows");
+            let place = place.expect("each index entry is listed");
             (touched.keys.len() + place, Some(self.plan.indexes.get(at)))
         });
         std::iter::once((own, None)).chain(entries)
@@ -570,7 +570,7 @@ fn updated<C: Columns + ?Sized>(
     let mut new = old.to_vec();
     for (attnum, value) in assignments {
         let slot = usize::from(*attnum).checked_sub(1).and_then(|at| new.get_mut(at));
-        let slot = slot.ok_or_else(|| Error::internal("an assignment to no column"))?;
+        let slot = slot.ok_or_else(|| Error::internal("assigned column does not exist"))?;
         *slot = scope.value(value, columns)?;
     }
     Ok(new)

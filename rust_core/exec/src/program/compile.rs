@@ -143,7 +143,7 @@ struct Builder<'a> {
 /// Refuses a type that no value has.
 fn check_known(ty: TypeId) -> Result<()> {
     let is_known = TypeId::ALL.contains(&ty) || ty.enumeration().is_some() || ty.has_rows();
-    is_known.then_some(()).ok_or_else(|| Error::internal(format!("no value has {ty}")))
+    is_known.then_some(()).ok_or_else(|| Error::internal(format!("unknown type {ty}")))
 }
 
 impl Builder<'_> {
@@ -171,7 +171,7 @@ impl Builder<'_> {
             ExprKind::CastByText(of) => self.cast_by_text(of, expr.ty, at),
             ExprKind::Relabel(of) | ExprKind::Collate(_, of) => {
                 // Only the program's result carries a type, so relabelling needs no instruction.
-                expect_type(of, expr.ty, "what is relabelled")?;
+                expect_type(of, expr.ty, "a relabelled value")?;
                 self.expr(of, at)
             }
             ExprKind::And(of) => self.connective(expr, of, false, at),
@@ -211,10 +211,11 @@ impl Builder<'_> {
             }
             ExprKind::Steps(steps) => self.steps(steps, expr.ty, at),
             ExprKind::Previous => {
-                let (operand, ty) = self.previous.take().ok_or_else(|| {
-                    Error::internal("the value of a step is read where it is not")
-                })?;
-                expect_type(expr, ty, "the value of a step")?;
+                let (operand, ty) = self
+                    .previous
+                    .take()
+                    .ok_or_else(|| Error::internal("chain value is read outside a chain"))?;
+                expect_type(expr, ty, "the value of a chain step")?;
                 Ok(operand)
             }
         }
@@ -233,7 +234,7 @@ impl Builder<'_> {
     fn extreme(&mut self, greatest: bool, of: &[Expr], ty: TypeId, at: usize) -> Result<Operand> {
         let mut operands = Vec::with_capacity(of.len());
         for candidate in of {
-            expect_type(candidate, ty, "a candidate of GREATEST or LEAST")?;
+            expect_type(candidate, ty, "an argument of GREATEST or LEAST")?;
             operands.push(self.expr(candidate, at)?);
         }
         if let Some(values) = self.values_of(&operands).filter(|_| ty.is_integer()) {
@@ -257,16 +258,16 @@ impl Builder<'_> {
             let operand = self.expr(step, at)?;
             last = Some((operand, step.ty));
         }
-        let (operand, last) = last.ok_or_else(|| Error::internal("no steps"))?;
+        let (operand, last) = last.ok_or_else(|| Error::internal("empty chain"))?;
         if !same_form(last, ty) {
-            return Err(Error::internal(format!("steps to {last}, not {ty}")));
+            return Err(Error::internal(format!("chain has type {last}, not {ty}")));
         }
         Ok(operand)
     }
 
     fn typed_constant(&mut self, value: Datum, ty: TypeId) -> Result<Operand> {
         if !value.fits(ty) {
-            return Err(Error::internal(format!("a value that is no {ty}")));
+            return Err(Error::internal(format!("value is not of type {ty}")));
         }
         Ok(self.constant(value))
     }
@@ -277,7 +278,7 @@ impl Builder<'_> {
     }
 
     fn source(&self, expr: &Expr) -> Result<Operand> {
-        let source = Source::of(expr).expect("the caller matched it");
+        let source = Source::of(expr).expect("the expression is an input");
         let (at, ty) = self.shape.find(source)?;
         expect_type(expr, ty, "a column")?;
         Ok(Operand::Column(at))
@@ -436,7 +437,7 @@ impl Builder<'_> {
         let mut open = at;
         let mut pieces = Vec::with_capacity(of.len());
         for candidate in of {
-            expect_type(candidate, ty, "a candidate of COALESCE")?;
+            expect_type(candidate, ty, "an argument of COALESCE")?;
             let value = self.expr(candidate, open)?;
             let found = self.narrow(value, Keep::NotNull, open);
             let rest = self.narrow(value, Keep::Null, open);
@@ -502,7 +503,7 @@ impl Builder<'_> {
         at: usize,
     ) -> Result<Operand> {
         let element = array.ty.element();
-        let element = element.ok_or_else(|| Error::internal("ANY of what is no array"))?;
+        let element = element.ok_or_else(|| Error::internal("operand of ANY is not an array"))?;
         let procedure = procedure_of(oid, &[needle.ty, element], TypeId::BOOL)?;
         let is_hashed = !all && is_equality(oid) && same_keys(needle.ty, element);
         let needle = self.expr(needle, at)?;
@@ -531,7 +532,7 @@ impl Builder<'_> {
         };
         match value {
             Some(value) if !value.fits(expr.ty) => {
-                Err(Error::internal(format!("a value that is no {}", expr.ty)))
+                Err(Error::internal(format!("value is not of type {}", expr.ty)))
             }
             value => Ok(value.cloned()),
         }
@@ -575,7 +576,7 @@ impl InSet {
 /// The function with this OID, if it takes and returns these types.
 fn procedure_of(oid: u32, types: &[TypeId], ret: TypeId) -> Result<&'static Procedure> {
     let procedure = catalog::procedure(oid)
-        .ok_or_else(|| Error::internal(format!("function {oid} is not one of ours")))?;
+        .ok_or_else(|| Error::internal(format!("unknown built-in function {oid}")))?;
     let counted = match procedure.variadic {
         None => types.len() == procedure.args.len(),
         Some(_) => types.len() >= procedure.args.len(),

@@ -270,7 +270,7 @@ impl Program {
 
     fn take_register(&mut self, at: usize, held: usize, eval: &EvalContext) -> Column {
         let register = self.registers.get_mut(at).and_then(Option::take);
-        eval.meter.settle(held + self.grown.get(at).expect("as many as registers"));
+        eval.meter.settle(held + self.grown.get(at).expect("each register has a charge"));
         register.expect("the last instruction wrote the result")
     }
 }

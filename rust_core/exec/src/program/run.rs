@@ -41,17 +41,17 @@ impl Program {
                 match op {
                     Op::Narrow { of, keep, .. } => frame.narrow(*of, *keep, from, &mut rows),
                     Op::Decide { truth, of, decides, .. } => {
-                        let truth = truths.get_mut(*truth).expect("the compiler counted truths");
+                        let truth = truths.get_mut(*truth).expect("the truth register exists");
                         frame.decide(*of, *decides, from, truth, &mut rows);
                     }
-                    _ => unreachable!("matched above"),
+                    _ => unreachable!("the variant was matched above"),
                 }
                 *selections.get_mut(*into - 1).expect("the compiler counted slots") = rows;
                 continue;
             }
             let rows = slot_of(selections, *slot, selection);
             if let Op::Begin { truth, decides } = op {
-                let truth = truths.get_mut(*truth).expect("the compiler counted truths");
+                let truth = truths.get_mut(*truth).expect("the truth register exists");
                 truth.clear();
                 truth.resize(selection.of(), if *decides { Truth::False } else { Truth::True });
                 continue;
@@ -69,16 +69,16 @@ impl Program {
                     frame.choose(pieces, *ty, |slot| slot_of(selections, slot, selection), rows)?
                 }
                 Op::Truth { truth } => {
-                    truth_column(truths.get(*truth).expect("the compiler counted truths"))
+                    truth_column(truths.get(*truth).expect("the truth register exists"))
                 }
                 Op::In { needle, set } => {
-                    frame.is_in(*needle, sets.get(*set).expect("the compiler made it"), rows)
+                    frame.is_in(*needle, sets.get(*set).expect("the set was compiled"), rows)
                 }
                 op => frame.compute(op, rows)?,
             };
             *registers.get_mut(*out).expect("the compiler counted registers") = Some(column);
             // The register's previous value was only just dropped, so release its charge now.
-            let grown = grown.get_mut(*out).expect("as many as registers");
+            let grown = grown.get_mut(*out).expect("each register has a charge");
             let taken = eval.meter.held() - held;
             eval.meter.settle(held + taken - std::mem::replace(grown, taken));
         }
@@ -97,7 +97,7 @@ fn slot_of<'a>(selections: &'a [Vec<u32>], slot: usize, outer: Selection<'a>) ->
 }
 
 fn take_slot(selections: &mut [Vec<u32>], slot: usize) -> Vec<u32> {
-    let at = slot.checked_sub(1).expect("slot 0 is the caller's");
+    let at = slot.checked_sub(1).expect("slot 0 is read-only");
     std::mem::take(selections.get_mut(at).expect("the compiler counted slots"))
 }
 
@@ -110,7 +110,7 @@ impl<'a> Frame<'a> {
                 Argument::Column(register.expect("an operand is written before it is read"))
             }
             Operand::Constant(at) => {
-                Argument::Constant(self.constants.get(at).expect("the compiler made it"))
+                Argument::Constant(self.constants.get(at).expect("the constant was compiled"))
             }
         }
     }
@@ -183,7 +183,7 @@ impl<'a> Frame<'a> {
                     best
                 })?
             }
-            _ => unreachable!("{op:?} is the caller's"),
+            _ => unreachable!("the caller handles {op:?}"),
         })
     }
 
@@ -215,7 +215,7 @@ impl<'a> Frame<'a> {
         let number = numbers.datum(row).as_i64().and_then(|number| usize::try_from(number).ok());
         let failures = failures.lock();
         let error = number.and_then(|number| failures.get(number)).cloned();
-        Err(error.unwrap_or_else(|| Error::internal("an error that nobody has kept")))
+        Err(error.unwrap_or_else(|| Error::internal("deferred error is missing")))
     }
 
     fn narrow(&self, of: Operand, keep: Keep, from: Selection<'_>, into: &mut Vec<u32>) {
@@ -245,7 +245,7 @@ impl<'a> Frame<'a> {
         }
         let of = self.argument(of);
         for row in from.iter() {
-            let state = truth.get_mut(row).expect("a truth for each row");
+            let state = truth.get_mut(row).expect("each row has a truth value");
             match truth_of(of, row) {
                 Some(value) if value == decides => {
                     *state = if decides { Truth::True } else { Truth::False };
@@ -290,7 +290,7 @@ impl<'a> Frame<'a> {
         for (piece, (piece_slot, operand)) in (0..).zip(pieces) {
             let chosen = slot(*piece_slot);
             for row in chosen.iter() {
-                *piece_of.get_mut(row).expect("a slot's rows are the batch's") = piece;
+                *piece_of.get_mut(row).expect("selected rows are in the batch") = piece;
             }
             // The instructions for an empty slot were skipped, so its operand has no value.
             arguments.push((!chosen.is_empty()).then(|| self.argument(*operand)));

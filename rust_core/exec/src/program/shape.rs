@@ -67,7 +67,7 @@ impl Shape {
     /// Appends a column.
     pub fn push(&mut self, source: Source, ty: TypeId) {
         let known = self.places.insert(source, self.types.len());
-        assert!(known.is_none(), "{source:?} is in the shape once");
+        assert!(known.is_none(), "{source:?} is in the shape twice");
         self.types.push(ty);
     }
 
@@ -92,6 +92,6 @@ impl Shape {
     pub fn find(&self, source: Source) -> Result<(usize, TypeId)> {
         let at = self.places.get(&source).copied();
         at.and_then(|at| Some((at, *self.types.get(at)?)))
-            .ok_or_else(|| Error::internal(format!("{source:?} is read where it is not")))
+            .ok_or_else(|| Error::internal(format!("{source:?} is not in the input")))
     }
 }

@@ -110,7 +110,7 @@ impl SortedRuns {
         let count = (memory.spare_bytes() / block_bytes).clamp(2, FAN_IN_MAX).min(self.runs.len());
         memory.resize(&mut self.held, count * block_bytes)?;
         for position in 0..count {
-            let mut run = self.runs.pop_front().expect("they were counted");
+            let mut run = self.runs.pop_front().expect("a run remains");
             let block = run.next_block()?.expect("a run has rows");
             self.place(Box::new(Head { position, run, block, row: 0 }), keys);
         }

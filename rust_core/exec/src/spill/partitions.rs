@@ -53,7 +53,7 @@ impl Partitions {
         let mut lists = vec![Vec::new(); COUNT];
         for row in rows {
             let hash = mix(hashes.get(row as usize).copied().unwrap_or(0), self.level.into());
-            lists.get_mut(hash as usize % COUNT).expect("one for each remainder").push(row);
+            lists.get_mut(hash as usize % COUNT).expect("the partition exists").push(row);
         }
         for (writer, rows) in self.writers.iter_mut().zip(lists).filter(|(_, it)| !it.is_empty()) {
             let columns = columns.iter().map(|column| column.gather(&rows)).collect();

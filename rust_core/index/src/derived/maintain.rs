@@ -143,7 +143,7 @@ impl<F: Format> Maintenance<F> {
         if self.next < self.origins.len() || !self.format.work(&mut builder.body)? {
             return Ok(None);
         }
-        let mut new = self.builder.take().expect("matched above").finish(&self.format)?;
+        let mut new = self.builder.take().expect("a builder is open").finish(&self.format)?;
         let was_saved = self.parts.iter().any(|part| part.segment.is_saved());
         if self.must_save || was_saved || new.size_bytes() >= SAVED_BYTES {
             new = self.files.save(&*self.format, &new)?;

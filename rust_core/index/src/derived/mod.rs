@@ -139,7 +139,7 @@ impl<B: Send + Sync> Index<B> {
         reader: Reader,
         aborted: &[u64],
     ) -> Refresh<F> {
-        assert!(!std::mem::replace(&mut self.is_refreshing, true), "one refresh at a time");
+        assert!(!std::mem::replace(&mut self.is_refreshing, true), "a refresh is already running");
         let keys = self.notes.take(reader.sight(), aborted).filter(|_| self.generation.is_some());
         let parts = self.generation.as_ref().map(|generation| generation.parts.clone());
         let replacement = self.replacement.take();

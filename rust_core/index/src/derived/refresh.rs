@@ -147,7 +147,7 @@ impl<F: Format> Refresh<F> {
                 let Some(row) = rows.as_mut().expect("opened by begin").next()? else {
                     return Ok(false);
                 };
-                let (_, key) = RelationId::parse(row.key).expect("the scan is of one relation");
+                let (_, key) = RelationId::parse(row.key).expect("the key has a relation prefix");
                 let mut parts = self.parts.iter_mut().zip(next);
                 if !parts.any(|(part, next)| revive(part, next, key, row.version)) {
                     self.added.add(&self.files, key, row.version, row.row)?;

@@ -159,7 +159,7 @@ impl<F: Format> SegmentBuilder<F> {
             format.finish_at(self.body, HEADER_BYTES + self.entries.len() + self.keys.len())?;
         let mut bytes =
             [MAGIC, header.as_flattened(), &self.entries, &self.keys, &body, &[0; 8]].concat();
-        let (content, sum) = bytes.split_last_chunk_mut::<8>().expect("just appended");
+        let (content, sum) = bytes.split_last_chunk_mut::<8>().expect("the checksum was appended");
         *sum = xxh3_64(content).to_le_bytes();
         Segment::open(format, Bytes::new(bytes), None)
     }

@@ -212,7 +212,7 @@ impl Search {
         }
         let mut reply = json!({"total": self.total, "max_score": self.max_score});
         (reply["hits"], reply["aggs"]) = (hits.into(), self.aggregations.finish());
-        Ok(serde_json::to_vec(&reply).expect("a value can be written"))
+        Ok(serde_json::to_vec(&reply).expect("the value is serializable"))
     }
 }
 

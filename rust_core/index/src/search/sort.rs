@@ -38,7 +38,7 @@ pub struct Hit {
 }
 
 fn float_bits(value: f64) -> u64 {
-    Scalar::Float(value).bits().expect("it is a number")
+    Scalar::Float(value).bits().expect("a float is numeric")
 }
 
 fn score_bits(score: f32) -> u64 {
@@ -66,7 +66,7 @@ impl Key {
         let at = sort.field.unwrap_or_default();
         let field = (sort.by == SortBy::Field).then(|| mapping.field(at)).transpose()?;
         let convert = |value: &Value| {
-            let refused = || bad_request(format!("{value} is no value of its sort key"));
+            let refused = || bad_request(format!("{value} is not a valid value for its sort key"));
             Ok::<_, phantom_base::Error>(match (field, sort.by) {
                 (Some(field), _) => match field.operand(value)? {
                     Scalar::Text(text) => SortValue::Bytes(text.as_bytes().to_vec()),

@@ -107,7 +107,7 @@ impl Vectors {
         let before = builder.values.len();
         if let Some(vector) = vector {
             if vector.len() != self.options.dimensions {
-                return Err(Error::internal("a vector does not fit its index"));
+                return Err(Error::internal("a vector does not match its index"));
             }
             match self.options.metric {
                 Metric::Cosine => builder.values.extend(normalized(vector).into_iter().flatten()),
@@ -199,7 +199,7 @@ impl Format for Vectors {
 
     fn open(&self, bytes: Bytes) -> Result<VectorBody> {
         let unfit =
-            || Error::new(sqlstate::INDEX_CORRUPTED, "a segment does not fit its vector index");
+            || Error::new(sqlstate::INDEX_CORRUPTED, "a segment does not match its vector index");
         let header = bytes.as_chunks().0.first_chunk().ok_or_else(unfit)?;
         let [links, metric, dimensions, count, padding] =
             header.map(|it| u32::from_le_bytes(it) as usize);

@@ -163,7 +163,7 @@ impl Queue {
     pub fn place(&mut self, kind: u8, payload: &[u8], now: impl Fn() -> Nanos) -> Placed {
         let begun = self.make_space(payload.len(), &now);
         let closed = self.end;
-        let tail = self.tail.as_mut().expect("there is space, hence a segment");
+        let tail = self.tail.as_mut().expect("a segment is open");
         let end_of = frame::end_of(tail.at, payload.len());
         let bytes = match self.steps.back_mut() {
             Some(Step::Write { bytes, end, .. })
@@ -182,7 +182,7 @@ impl Queue {
                 });
                 match self.steps.back_mut() {
                     Some(Step::Write { bytes, .. }) => bytes,
-                    _ => unreachable!("it was just pushed"),
+                    _ => unreachable!("the last step is a write"),
                 }
             }
         };
@@ -231,12 +231,12 @@ impl Queue {
     }
 
     fn close_segment(&mut self, now: &impl Fn() -> Nanos) {
-        let tail = self.tail.as_ref().expect("only a segment that was begun is closed");
+        let tail = self.tail.as_ref().expect("a segment is open");
         let end = frame::end_of(tail.at, 0);
         assert!(end <= tail.capacity, "the trailer ends at {end} of {}", tail.capacity);
         let was_idle = self.last_is_idle;
         // A closed segment is synced as a whole, so its trailer need not fit into a group.
-        let tail = self.tail.as_mut().expect("as above");
+        let tail = self.tail.as_mut().expect("a segment is open");
         let mut bytes = Vec::new();
         tail.framing.encode(&mut bytes, tail.at, self.durable, codec::TRAILER, &[]);
         let end_lsn = Lsn(tail.framing.base.0 + end);
@@ -279,7 +279,7 @@ impl Queue {
                 Some(Step::Write { offset, bytes, end, .. }) => {
                     Next::Write { file: self.active(), offset, bytes, end }
                 }
-                _ => unreachable!("the front was looked at"),
+                _ => unreachable!("the first step was matched above"),
             },
             None if sync_due => self.sync(),
             None => return None,
@@ -324,7 +324,7 @@ impl Queue {
         self.published.set_rests_until(self.pace.rests_until());
         self.durable = self.durable.max(upto);
         self.published.set_durable(self.durable);
-        assert!(self.durable <= self.written, "{} is durable, unwritten", self.durable);
+        assert!(self.durable <= self.written, "{} is durable but not written", self.durable);
         while self.unsynced.front().is_some_and(|(start, _)| *start < self.durable) {
             self.unsynced.pop_front();
         }

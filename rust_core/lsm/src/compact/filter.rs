@@ -167,7 +167,10 @@ pub(crate) struct Filter {
 impl Filter {
     /// Creates a filter. `boundaries` must be sorted and not empty.
     pub fn new(boundaries: Vec<u64>, versioned: bool, garbage: Garbage) -> Self {
-        assert!(boundaries.is_sorted() && !boundaries.is_empty(), "{boundaries:?}");
+        assert!(
+            boundaries.is_sorted() && !boundaries.is_empty(),
+            "invalid boundaries {boundaries:?}"
+        );
         Self {
             boundaries,
             versioned,

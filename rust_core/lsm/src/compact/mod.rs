@@ -57,7 +57,7 @@ pub(crate) fn write_tables(
         if verdict != Verdict::Drop {
             let logical = key::logical(user_key, output.versioned);
             if builder.as_ref().is_some_and(|b| b.size() >= output.table_bytes) && logical != last {
-                let full = builder.take().expect("it was just looked at");
+                let full = builder.take().expect("a table builder is open");
                 tables.push(full.finish().map_err(|e| failed(&e))?);
             }
             let table = match &mut builder {

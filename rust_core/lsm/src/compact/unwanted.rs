@@ -49,11 +49,8 @@ pub(crate) struct Unwanted {
 impl Unwanted {
     /// `spans` must be sorted, and must neither overlap nor touch.
     pub fn new(spans: Vec<(KeySpan, u64)>) -> Self {
-        assert!(
-            spans.iter().all(|((start, end), _)| start < end),
-            "a span that ends before it begins"
-        );
-        assert!(spans.windows(2).all(|pair| pair[0].0.1 < pair[1].0.0), "spans that are not apart");
+        assert!(spans.iter().all(|((start, end), _)| start < end), "a span is empty or reversed");
+        assert!(spans.windows(2).all(|pair| pair[0].0.1 < pair[1].0.0), "spans overlap");
         Self { spans: spans.into() }
     }
 

@@ -345,7 +345,7 @@ impl Change {
         for built in built {
             let mut table = Table::open(&*inner.fs, &inner.tables_dir, built.file, built.size)?;
             table.epoch = epoch;
-            assert_eq!(table.properties, built.properties, "a table reads as it was written");
+            assert_eq!(table.properties, built.properties, "table properties changed on reading");
             let placed = Placed { keyspace: id, level: level as u8, file: built.file };
             self.edit.added.push((placed, built.size));
             self.added.push((keyspace, level, Arc::new(table)));

@@ -115,7 +115,7 @@ fn open_log(
         Ok(())
     })?;
     if log.end() < replay.flushed_lsn {
-        let what = "the log ends before what tables hold of it";
+        let what = "the log ends before the flushed position";
         return Err(Error::Corruption { file: dir.to_owned(), offset: 0, what });
     }
     match replay.error.take() {
@@ -130,7 +130,7 @@ fn check(options: &mut EngineOptions) -> Result<()> {
         return refuse("memory_bytes is below 16 MiB");
     }
     if options.keyspaces.is_empty() || options.keyspaces.len() > KEYSPACES_MAX {
-        return refuse("there are 1 to 64 keyspaces");
+        return refuse("there must be 1 to 64 keyspaces");
     }
     let ids: Set<_> = options.keyspaces.iter().map(|k| k.id).collect();
     if ids.len() != options.keyspaces.len() {
@@ -144,10 +144,10 @@ fn check(options: &mut EngineOptions) -> Result<()> {
         return refuse("segment_bytes is not a multiple of 32 KiB");
     }
     if options.block_bytes == 0 || options.table_bytes == 0 || options.l0_compact == 0 {
-        return refuse("block_bytes, table_bytes and l0_compact are above 0");
+        return refuse("block_bytes, table_bytes and l0_compact must be positive");
     }
     if options.l0_max < options.l0_compact || options.frozen_max == 0 {
-        return refuse("writes would wait for work that is never due");
+        return refuse("l0_max must be at least l0_compact, and frozen_max positive");
     }
     if options.memtable_bytes == 0 {
         options.memtable_bytes = options.memory_bytes / 32 * 3;
@@ -191,7 +191,7 @@ fn refuse_a_lost_current(fs: &dyn Vfs, dir: &Path, dirs: &[&PathBuf]) -> Result<
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
             Err(error) => return Err(failed("list", other)(error)),
             Ok(_) => {
-                let what = "CURRENT is missing beside files that it should know";
+                let what = "CURRENT is missing, but data files exist";
                 return Err(Error::Corruption { file: dir.join("CURRENT"), offset: 0, what });
             }
         }
@@ -202,7 +202,7 @@ fn refuse_a_lost_current(fs: &dyn Vfs, dir: &Path, dirs: &[&PathBuf]) -> Result<
 fn check_keyspaces(state: &mut State, options: &EngineOptions) -> Result<()> {
     for known in state.keyspaces.values() {
         if !options.keyspaces.contains(known) {
-            let what = format!("the database has {known:?}, which is not declared so");
+            let what = format!("stored keyspace {known:?} does not match the options");
             return Err(Error::InvalidArgument { what });
         }
     }
@@ -227,7 +227,8 @@ fn open_tables(
                 || properties.versioned != keyspace.versioned
                 || level >= LEVELS
             {
-                let (file, what) = (path_of(dir, placed.file), "the table's keyspace or level");
+                let (file, what) =
+                    (path_of(dir, placed.file), "wrong keyspace or level in the table");
                 return Err(Error::Corruption { file, offset: 0, what });
             }
             added.push((level, Arc::new(table)));

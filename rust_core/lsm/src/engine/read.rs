@@ -40,7 +40,7 @@ impl std::ops::Deref for Slice {
             Pinned::Block(block, range) => block.bytes(range.clone()),
             Pinned::Memtable(memtable, keyspace, at) => {
                 let entry = memtable.lists[*keyspace].entry(*at);
-                entry.expect("a slice stands on an entry").value
+                entry.expect("the slice is positioned on an entry").value
             }
         }
     }
@@ -73,7 +73,7 @@ impl<T> Cached<T> {
     fn hit(self) -> T {
         match self {
             Self::Hit(answer) => answer,
-            Self::Miss => unreachable!("a read that may wait does not miss"),
+            Self::Miss => unreachable!("a blocking read cannot miss"),
         }
     }
 }
@@ -205,7 +205,7 @@ impl Engine {
         self.inner.prepare_read(Some(at), k)?;
         let (keyspace, options) = self.inner.keyspace(k)?;
         if options.versioned {
-            return Err(Error::InvalidArgument { what: format!("{k:?} is read at a timestamp") });
+            return Err(Error::InvalidArgument { what: format!("{k:?} needs a read timestamp") });
         }
         let (merge, view) = self.inner.open(at.seq().0, keyspace, span, d);
         Iter::new(merge, at.seq().0, span, d, view)
@@ -343,7 +343,7 @@ impl Inner {
     ) -> Result<Cached<Option<Slice>>> {
         let (keyspace, options) = self.keyspace(k)?;
         if options.versioned {
-            return Err(Error::InvalidArgument { what: format!("{k:?} is read at a timestamp") });
+            return Err(Error::InvalidArgument { what: format!("{k:?} needs a read timestamp") });
         }
         let view = self.view_at(at.map_or(u64::MAX, |at| at.seq().0));
         let seq = at.map_or_else(|| self.visible.load(Ordering::Acquire), |at| at.seq().0);

@@ -297,7 +297,7 @@ impl Inner {
         if check.since < SPACE_STEP && !check.read_only {
             return Ok(());
         }
-        let space = self.fs.space().map_err(|e| Error::io("ask for the disk's space", &e))?;
+        let space = self.fs.space().map_err(|e| Error::io("read the disk's free space", &e))?;
         let reserve = disk_reserve(self.options.disk_reserve, space.total);
         check.read_only = space.free < reserve.saturating_add(bytes);
         check.since = 0;
@@ -310,7 +310,7 @@ impl Inner {
     /// Refuses a compaction that could use up the free space that flushes, the log and votes need.
     /// Its inputs and its output coexist for a while.
     pub(super) fn admit_compaction(&self, bytes: u64) -> Result<()> {
-        let space = self.fs.space().map_err(|e| Error::io("ask for the disk's space", &e))?;
+        let space = self.fs.space().map_err(|e| Error::io("read the disk's free space", &e))?;
         let kept = disk_reserve(self.options.disk_reserve, space.total) / 4;
         if space.free < kept.saturating_add(bytes) {
             mark!("compaction_waits_for_space");

@@ -236,8 +236,8 @@ impl State {
         let old: Vec<Vec<u8>> = old.map(|(start, _)| start.clone()).collect();
         for pair in old.windows(2).rev() {
             if self.spans[&pair[0]].end == pair[1] {
-                let next = self.spans.remove(&pair[1]).expect("it was listed");
-                let span = self.spans.get_mut(&pair[0]).expect("it was listed");
+                let next = self.spans.remove(&pair[1]).expect("the span exists");
+                let span = self.spans.get_mut(&pair[0]).expect("the span exists");
                 span.evidence = span.evidence.and(&next.evidence);
                 (span.end, span.used) = (next.end, span.used.max(next.used));
             }

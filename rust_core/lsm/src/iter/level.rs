@@ -62,13 +62,13 @@ impl LevelCursor {
 
     #[inline]
     pub fn next(&mut self) -> Result<()> {
-        let (_, cursor) = self.open.as_mut().expect("next is asked of a cursor on an entry");
+        let (_, cursor) = self.open.as_mut().expect("next needs a positioned cursor");
         cursor.next()?;
         if cursor.entry().is_some() { Ok(()) } else { self.skip_forward() }
     }
 
     pub fn prev(&mut self) -> Result<()> {
-        let (_, cursor) = self.open.as_mut().expect("prev is asked of a cursor on an entry");
+        let (_, cursor) = self.open.as_mut().expect("prev needs a positioned cursor");
         cursor.prev()?;
         self.skip_backward()
     }

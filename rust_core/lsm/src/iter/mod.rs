@@ -120,7 +120,7 @@ impl Merge {
     }
 
     pub fn step(&mut self) -> Result<()> {
-        let i = *self.order.last().expect("step is asked of a merge on an entry");
+        let i = *self.order.last().expect("step needs a positioned merge");
         self.sources[i].step(self.direction)?;
         let others = self.order.len() - 1;
         // Usually the same source stays first.
@@ -139,7 +139,7 @@ impl Merge {
 
     #[inline(always)]
     fn comes_before(&self, entry: (&[u8], u64), other: usize) -> bool {
-        let (key, tag, _) = self.sources[other].entry().expect("it is in the order");
+        let (key, tag, _) = self.sources[other].entry().expect("the source has an entry");
         let order = key::compare(entry, (key, tag));
         match self.direction {
             Direction::Forward => order == Ordering::Less,

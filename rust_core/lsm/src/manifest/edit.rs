@@ -129,7 +129,7 @@ impl State {
         }
         self.positions.retain(|_, value| *value != 0);
         for table in &edit.removed {
-            self.tables.remove(table).ok_or("an edit removes a table that is not there")?;
+            self.tables.remove(table).ok_or("an edit removes an unknown table")?;
         }
         for (table, size) in &edit.added {
             if self.tables.insert(*table, *size).is_some() {

@@ -74,9 +74,9 @@ pub(crate) fn load(fs: &dyn Vfs, dir: &Path) -> Result<Option<(u64, [u8; 16], St
     let head = |bytes: &[u8], magic, file: &Path| {
         let corrupt = |what| Error::Corruption { file: file.to_owned(), offset: 0, what };
         let header =
-            FileHeader::decode(bytes, magic).ok_or_else(|| corrupt("the file's header"))?;
+            FileHeader::decode(bytes, magic).ok_or_else(|| corrupt("invalid file header"))?;
         if header.format > FORMAT {
-            let what = format!("{} is of a newer release", file.display());
+            let what = format!("{} is from a newer release", file.display());
             return Err(Error::Unsupported { what });
         }
         Ok(header)
@@ -99,7 +99,7 @@ pub(crate) fn load(fs: &dyn Vfs, dir: &Path) -> Result<Option<(u64, [u8; 16], St
                     let edit = Edit::decode(&record.payload)
                         .map_err(|_| corrupt(record.at, "an edit is cut short"))?;
                     let edit = edit.ok_or_else(|| Error::Unsupported {
-                        what: format!("{} has an edit of a newer release", path.display()),
+                        what: format!("{} has an edit from a newer release", path.display()),
                     })?;
                     state.apply(&edit).map_err(|what| corrupt(record.at, what))?;
                     edits += 1;
@@ -107,14 +107,14 @@ pub(crate) fn load(fs: &dyn Vfs, dir: &Path) -> Result<Option<(u64, [u8; 16], St
                 at = record.end;
             }
             Found::Bad(bad) if framing.proves_durable(&bytes, bad) => {
-                return Err(corrupt(bad, "a durable edit"));
+                return Err(corrupt(bad, "invalid edit in synced data"));
             }
             Found::End | Found::Bad(_) => break,
         }
     }
     if edits == 0 {
         // CURRENT named it only after its snapshot was synced.
-        return Err(corrupt(FILE_HEADER, "the manifest's snapshot"));
+        return Err(corrupt(FILE_HEADER, "invalid manifest snapshot"));
     }
     Ok(Some((pointer.file, header.database, state)))
 }

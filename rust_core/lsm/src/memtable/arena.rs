@@ -27,7 +27,7 @@ impl Arena {
     /// `bytes` of memory, aligned to 8, uninitialized, valid until the arena drops.
     pub fn allocate(&mut self, bytes: usize) -> NonNull<u8> {
         let bytes = bytes.next_multiple_of(ALIGN);
-        assert!(bytes > 0, "a piece of nothing");
+        assert!(bytes > 0, "cannot allocate zero bytes");
         if bytes > self.rest {
             if bytes > CHUNK_MAX / 4 {
                 return self.chunk(bytes);

@@ -126,8 +126,8 @@ impl SkipList {
 
     /// Adds a write. Internal keys are unique: a sequence number is used once.
     pub fn insert(&self, key: &[u8], tag: u64, value: &[u8]) {
-        assert!(u16::try_from(key.len()).is_ok(), "a key of {} bytes", key.len());
-        assert!(u32::try_from(value.len()).is_ok(), "a value of {} bytes", value.len());
+        assert!(u16::try_from(key.len()).is_ok(), "key too long: {} bytes", key.len());
+        assert!(u32::try_from(value.len()).is_ok(), "value too long: {} bytes", value.len());
         let mut writer = self.writer.lock();
         let writer = &mut *writer;
         let height = writer.height();
@@ -349,7 +349,7 @@ impl SkipList {
     }
 
     pub fn next(&self, at: Position) -> Position {
-        debug_assert!(!at.is_none(), "there is nothing behind the end");
+        debug_assert!(!at.is_none(), "advanced past the end of the list");
         Position(self.link(at.0, 0).load(Ordering::Acquire))
     }
 

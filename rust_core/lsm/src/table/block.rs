@@ -91,13 +91,13 @@ pub(crate) fn encode(raw: &[u8], out: &mut Vec<u8>, file: u64, offset: u64) {
 /// Verifies and decompresses the output of `encode`; the error names the check that failed.
 pub(crate) fn decode(mut stored: Vec<u8>, file: u64, offset: u64) -> Result<Vec<u8>, &'static str> {
     let Some((covered, crc)) = stored.split_last_chunk::<4>() else {
-        return Err("a block without a trailer");
+        return Err("block trailer is missing");
     };
     if checksum(covered, file, offset).to_le_bytes() != *crc {
-        return Err("a block's checksum");
+        return Err("block checksum mismatch");
     }
     let Some((packed, [codec, raw_len @ ..])) = covered.split_last_chunk::<5>() else {
-        return Err("a block without a trailer");
+        return Err("block trailer is missing");
     };
     let raw_len = u32::from_le_bytes(*raw_len) as usize;
     match *codec {
@@ -107,9 +107,9 @@ pub(crate) fn decode(mut stored: Vec<u8>, file: u64, offset: u64) -> Result<Vec<
         }
         LZ4 if raw_len <= RAW_BYTES_MAX => {
             let raw = lz4_flex::block::decompress(packed, raw_len);
-            raw.ok().filter(|raw| raw.len() == raw_len).ok_or("a block's compression")
+            raw.ok().filter(|raw| raw.len() == raw_len).ok_or("block does not decompress")
         }
-        _ => Err("a block's codec or length"),
+        _ => Err("invalid block codec or length"),
     }
 }
 
@@ -247,7 +247,7 @@ impl Block {
     /// The search tracks only how long a prefix the previous entry has in common with the target.
     /// An entry that shares more than that with its predecessor is also before the target.
     pub fn search(&self, key: &[u8], tag: u64) -> Result<Option<Hit>, &'static str> {
-        const WRONG: &str = "a block's entry";
+        const WRONG: &str = "invalid block entry";
         let mut at = self.restart_before(key, tag).ok_or(WRONG)?;
         let mut matched = 0;
         while at < self.restarts_at {

@@ -78,7 +78,7 @@ impl TableBuilder {
         let first = self.properties.entries == 0;
         assert!(
             first || key::compare((&self.last.0, self.last.1), (key, tag)).is_lt(),
-            "entries of a table must rise"
+            "table entries are out of order"
         );
         let versioned = self.properties.versioned;
         let logical = key::logical(key, versioned);
@@ -143,7 +143,7 @@ impl TableBuilder {
 
     /// Writes the rest and syncs the file. A table has at least one entry.
     pub fn finish(mut self) -> io::Result<Built> {
-        assert!(self.properties.entries > 0, "a table without entries");
+        assert!(self.properties.entries > 0, "cannot finish an empty table");
         self.end_block()?;
         self.properties.largest.clone_from(&self.last.0);
         let filter = bloom::build(&self.hashes);

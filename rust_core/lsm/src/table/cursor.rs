@@ -51,7 +51,7 @@ impl Place {
 
 impl TableCursor {
     pub fn new(table: Arc<Table>, cache: Arc<BlockCache>, access: Access) -> Self {
-        assert!(access != Access::CachedOnly, "a cursor may read");
+        assert!(access != Access::CachedOnly, "a cursor needs disk access");
         let place = Place { seq_tag: table.seq_tag, ..Place::default() };
         Self { table, cache, access, block: None, place, valid: false }
     }
@@ -85,7 +85,7 @@ impl TableCursor {
     fn corrupt(&self) -> Error {
         let at = self.block.as_ref().and_then(|(i, _)| self.table.index.block(*i));
         let at = at.expect("a block is open");
-        self.table.corrupt(at, "a block's entry")
+        self.table.corrupt(at, "invalid block entry")
     }
 
     /// Reads the entry at an offset; `self.place` must hold the previous key.
@@ -161,7 +161,7 @@ impl TableCursor {
 
     #[inline]
     pub fn next(&mut self) -> Result<()> {
-        let (i, block) = self.block.as_ref().expect("next is asked of a cursor on an entry");
+        let (i, block) = self.block.as_ref().expect("next needs a positioned cursor");
         if self.place.end < block.end() {
             let end = self.place.end;
             return self.place.go(block, end).ok_or_else(|| self.corrupt());
@@ -174,7 +174,7 @@ impl TableCursor {
     }
 
     pub fn prev(&mut self) -> Result<()> {
-        let (i, block) = self.block.clone().expect("prev is asked of a cursor on an entry");
+        let (i, block) = self.block.clone().expect("prev needs a positioned cursor");
         if self.place.at == 0 {
             return self.enter_last(i.checked_sub(1));
         }

@@ -64,11 +64,13 @@ impl Footer {
 
     /// Reads a footer; `Err` is a failed check, `Ok(None)` a newer format.
     pub fn decode(bytes: &[u8]) -> Result<Option<Self>, &'static str> {
-        let Some((covered, crc)) = bytes.split_at_checked(60) else { return Err("a short footer") };
+        let Some((covered, crc)) = bytes.split_at_checked(60) else {
+            return Err("truncated footer");
+        };
         if crc32c::crc32c(covered).to_le_bytes() != crc {
-            return Err("the footer's checksum");
+            return Err("footer checksum mismatch");
         }
-        Self::fields(covered).map_err(|_| "the footer's fields")
+        Self::fields(covered).map_err(|_| "invalid footer fields")
     }
 
     fn fields(covered: &[u8]) -> Result<Option<Self>, Truncated> {

@@ -92,20 +92,20 @@ impl Table {
         };
         let footer_at = size.saturating_sub(FOOTER_BYTES as u64);
         if handle.len().map_err(|e| failed(&e))? != size {
-            return Err(corrupt(0, "the table's size"));
+            return Err(corrupt(0, "wrong table size"));
         }
         let mut bytes = [0; FOOTER_BYTES];
         read_exact_at(&*handle, &mut bytes, footer_at).map_err(|e| failed(&e))?;
         let footer = Footer::decode(&bytes).map_err(|what| corrupt(footer_at, what))?;
         let footer = footer.ok_or_else(|| Error::Unsupported {
-            what: format!("{} is of a newer release", path.display()),
+            what: format!("{} is from a newer release", path.display()),
         })?;
         if footer.file != file {
-            return Err(corrupt(footer_at, "the table's number"));
+            return Err(corrupt(footer_at, "wrong table number"));
         }
         let part = |(offset, len): (u64, u32)| {
             if offset + u64::from(len) > footer_at {
-                return Err(corrupt(footer_at, "the footer's places"));
+                return Err(corrupt(footer_at, "footer offsets are out of range"));
             }
             let mut stored = vec![0; len as usize];
             read_exact_at(&*handle, &mut stored, offset).map_err(|e| failed(&e))?;
@@ -113,19 +113,16 @@ impl Table {
         };
         let filter = part(footer.filter)?;
         let index = Index::decode(&part(footer.index)?)
-            .map_err(|_| corrupt(footer.index.0, "the index"))?;
+            .map_err(|_| corrupt(footer.index.0, "invalid index"))?;
         let properties = Properties::decode(&part(footer.properties)?)
-            .map_err(|_| corrupt(footer.properties.0, "the properties"))?;
+            .map_err(|_| corrupt(footer.properties.0, "invalid properties"))?;
         Ok(Self { file, size, properties, epoch: 0, seq_tag: 0, path, handle, filter, index })
     }
 
     /// Gives all entries a sequence number in memory. They must be stored with number 0, and no two
     /// may have the same key.
     pub fn set_seq(&mut self, seq: u64) {
-        assert_eq!(
-            self.properties.max_seq, 0,
-            "a table has either stored numbers or one in memory"
-        );
+        assert_eq!(self.properties.max_seq, 0, "the table already stores sequence numbers");
         (self.properties.max_seq, self.seq_tag) = (seq, seq << 8);
     }
 
@@ -194,7 +191,7 @@ impl Table {
 
     /// A data block, from the cache or the disk; `None` only with `CachedOnly`.
     fn load(&self, cache: &BlockCache, i: usize, access: Access) -> Result<Option<Arc<Block>>> {
-        let at = self.index.block(i).expect("the caller stays inside the index");
+        let at = self.index.block(i).expect("the block number is in range");
         if access != Access::Pass {
             if let Some(block) = cache.get(self.file, at.offset) {
                 return Ok(Some(block));
@@ -208,7 +205,8 @@ impl Table {
             .map_err(|e| Error::io(format!("read {}", self.path.display()), &e))?;
         let raw = block::decode(stored, self.file, at.offset);
         let raw = raw.map_err(|what| self.corrupt(at, what))?;
-        let block = Block::new(raw).ok_or_else(|| self.corrupt(at, "a block's restarts"))?;
+        let block =
+            Block::new(raw).ok_or_else(|| self.corrupt(at, "invalid block restart points"))?;
         let block = Arc::new(block);
         if access == Access::Fill {
             cache.insert(self.file, at.offset, block.clone());
@@ -237,9 +235,9 @@ impl Table {
             return Ok(Found::Absent);
         }
         let Some(block) = self.load(cache, i, access)? else { return Ok(Found::Miss) };
-        let corrupt = |what| self.corrupt(self.index.block(i).expect("it was just read"), what);
+        let corrupt = |what| self.corrupt(self.index.block(i).expect("the block is indexed"), what);
         let Some(hit) = block.search(target, tag).map_err(corrupt)? else {
-            return Err(corrupt("a block ends before its index says"));
+            return Err(corrupt("block ends before its index key"));
         };
         let entry = hit.entry;
         let suffix = block.bytes(entry.suffix.clone());
@@ -281,7 +279,7 @@ impl Table {
         while let Some((key, tag, _)) = cursor.entry() {
             let rises = last.as_ref().is_none_or(|l| key::compare((&l.0, l.1), (key, tag)).is_lt());
             if !rises {
-                let what = "entries that do not rise";
+                let what = "entries are out of order";
                 return Err(Error::Corruption { file: self.path.clone(), offset: 0, what });
             }
             let mut bytes = last.take().map_or_else(Vec::new, |l| l.0);
@@ -292,7 +290,7 @@ impl Table {
             cursor.next()?;
         }
         if entries != self.properties.entries {
-            let what = "the number of entries";
+            let what = "wrong number of entries";
             return Err(Error::Corruption { file: self.path.clone(), offset: 0, what });
         }
         Ok(())

@@ -208,13 +208,13 @@ impl Admissions {
         owner: Owner,
         mut wanted: Vec<(Vec<u8>, Mode)>,
     ) -> Asked {
-        assert!(!self.reads.contains_key(&request), "request {request} is a read's");
-        assert!(!self.waits.contains_key(&request), "request {request} waits already");
+        assert!(!self.reads.contains_key(&request), "request {request} is already a read");
+        assert!(!self.waits.contains_key(&request), "request {request} is already waiting");
         wanted.sort_unstable_by(|(a, of_a), (b, of_b)| a.cmp(b).then(of_b.cmp(of_a)));
         wanted.dedup_by(|(next, _), (key, _)| next == key);
         self.convert_latched(owner, &wanted);
         let holding = self.owners.entry(owner).or_default();
-        assert!(holding.waiting.is_none(), "{owner} asks for one thing at a time");
+        assert!(holding.waiting.is_none(), "{owner} already has a waiting request");
         let companions = holding.companions.clone();
         let had_any = !holding.taken.is_empty();
         let mut missing = Vec::new();
@@ -255,7 +255,7 @@ impl Admissions {
         let may_be_awaited = had_any || holds_any || !companions.is_empty();
         if may_be_awaited && self.is_in_a_circle(request) {
             let freed = self.leave_queues(request);
-            assert!(freed.is_empty(), "who has just come was in nobody's way");
+            assert!(freed.is_empty(), "a new request cannot have blocked others");
             return Asked::Deadlock;
         }
         Asked::Waits
@@ -269,7 +269,7 @@ impl Admissions {
         owner: Owner,
         keys: Arc<dyn SortedKeys>,
     ) -> bool {
-        assert!(self.owners.contains_key(&owner), "{owner} locks its tables first");
+        assert!(self.owners.contains_key(&owner), "{owner} must lock its tables first");
         let is_locked = keys.bounds().is_some_and(|(first, last)| {
             let mut locked =
                 self.queues.range::<[u8], _>((Bound::Included(first), Bound::Included(last)));
@@ -311,7 +311,7 @@ impl Admissions {
 
     /// Lets later requests pass one that waits for `key`, if they conflict with no holder.
     pub fn let_pass(&mut self, request: RequestId, key: &[u8]) {
-        self.queues.get_mut(key).expect("the request waits there").yielding = Some(request);
+        self.queues.get_mut(key).expect("the key has a queue").yielding = Some(request);
     }
 
     /// Whether an owner would wait for a lock.
@@ -344,7 +344,7 @@ impl Admissions {
 
     /// Makes two owners companions (owners of one session) until one of them finishes.
     pub fn attach(&mut self, owner: Owner, other: Owner) {
-        assert!(owner != other, "{owner} is nobody's companion but another's");
+        assert!(owner != other, "{owner} cannot be its own companion");
         for (one, other) in [(owner, other), (other, owner)] {
             let companions = &mut self.owners.entry(one).or_default().companions;
             if !companions.contains(&other) {
@@ -395,15 +395,15 @@ impl Admissions {
 
     /// The owners that block a request: conflicting holders of its keys, and earlier waiters.
     fn in_the_way_of(&self, request: RequestId) -> Set<Owner> {
-        let wait = self.waits.get(&request).expect("the caller looked");
+        let wait = self.waits.get(&request).expect("the request is waiting");
         let mut found = Set::new();
         for key in &wait.missing {
-            let queue = self.queues.get(key).expect("whoever waits stands in its queues");
+            let queue = self.queues.get(key).expect("a waiter is in its queues");
             let before = queue.behind.iter().take_while(|(other, _)| *other != request);
             let before = before.filter_map(|(other, _)| self.waits.get(other));
             found.extend(before.map(|other| other.owner));
             let wanted = queue.behind.iter().find(|(other, _)| *other == request);
-            let (_, mode) = wanted.expect("whoever waits stands in its queues");
+            let (_, mode) = wanted.expect("a waiter is in its queues");
             let holders = queue.holders().filter(|(_, held)| held.conflicts(*mode));
             found.extend(holders.map(|(holder, _)| holder));
         }
@@ -416,7 +416,7 @@ impl Admissions {
 
     /// Whether a request is in a cycle of the wait-for graph.
     fn is_in_a_circle(&self, request: RequestId) -> bool {
-        let owner = self.waits.get(&request).expect("the caller has put it there").owner;
+        let owner = self.waits.get(&request).expect("the request is waiting").owner;
         let (mut seen, mut next) = (Set::new(), vec![request]);
         while let Some(request) = next.pop() {
             for other in self.in_the_way_of(request) {
@@ -435,7 +435,7 @@ impl Admissions {
     /// Records that an owner's entry was proposed with a commit timestamp. The owner must not be
     /// waiting. `is_wide` means that it also commits rows that it has not locked.
     pub fn proposed(&mut self, owner: Owner, commit: Timestamp, is_wide: bool) {
-        let holding = self.owners.get_mut(&owner).expect("only who was admitted is proposed");
+        let holding = self.owners.get_mut(&owner).expect("the proposer was admitted");
         assert!(holding.waiting.is_none(), "{owner} was proposed before it held its locks");
         assert!(holding.commit.is_none(), "{owner} was proposed twice");
         holding.commit = Some(commit);
@@ -462,7 +462,7 @@ impl Admissions {
     /// Admits a read at timestamp `r`. Returns false, and queues the read, if a proposed commit at
     /// or below `r` touches its keys.
     pub fn read(&mut self, request: RequestId, reads: &Reads, r: Timestamp) -> bool {
-        assert!(!self.owners.contains_key(&request), "request {request} is a write's");
+        assert!(!self.owners.contains_key(&request), "request {request} is already a write");
         assert!(!self.reads.contains_key(&request), "request {request} is in use");
         let is_below = |commit: &Timestamp| *commit <= r;
         if !self.proposed.values().any(is_below) {
@@ -472,7 +472,7 @@ impl Admissions {
         let mut in_the_way: Set<Owner> = wide.copied().collect();
         let mut look = |queue: &Queue| {
             for (holder, _) in queue.holders() {
-                let holding = self.owners.get(&holder).expect("queues name owners");
+                let holding = self.owners.get(&holder).expect("a holder is a known owner");
                 if holding.commit.is_some_and(|commit| commit <= r) {
                     in_the_way.insert(holder);
                 }
@@ -493,7 +493,7 @@ impl Admissions {
         }
         self.reads.insert(request, in_the_way.len());
         for holder in in_the_way {
-            let holding = self.owners.get_mut(&holder).expect("looked up above");
+            let holding = self.owners.get_mut(&holder).expect("the holder exists");
             holding.readers.push(request);
         }
         false
@@ -503,13 +503,12 @@ impl Admissions {
     /// requests and reads that are now unblocked.
     pub fn finish(&mut self, owner: Owner) -> Vec<RequestId> {
         let mut ready = self.give_up(owner);
-        let holding = self.owners.remove(&owner).expect("only who was admitted is finished");
+        let holding = self.owners.remove(&owner).expect("the owner was admitted");
         self.proposed.remove(&owner);
         self.wide.remove(&owner);
         self.bulk.remove(owner);
         for companion in &holding.companions {
-            let other =
-                self.owners.get_mut(companion).expect("companions know of each other's end");
+            let other = self.owners.get_mut(companion).expect("a companion is a known owner");
             other.companions.retain(|it| *it != owner);
         }
         for (key, _) in holding.taken.iter().filter(|(_, before)| before.is_none()) {
@@ -534,12 +533,12 @@ impl Admissions {
 
     /// Takes a request out of all queues in which it waits.
     fn leave_queues(&mut self, request: RequestId) -> Vec<RequestId> {
-        let wait = self.waits.remove(&request).expect("the caller looked");
-        let owner = self.owners.get_mut(&wait.owner).expect("waits name owners");
+        let wait = self.waits.remove(&request).expect("the request is waiting");
+        let owner = self.owners.get_mut(&wait.owner).expect("a waiter is a known owner");
         owner.waiting = None;
         let mut ready = Vec::new();
         for key in &wait.missing {
-            let queue = self.queues.get_mut(key).expect("whoever waits stands in its queues");
+            let queue = self.queues.get_mut(key).expect("a waiter is in its queues");
             queue.behind.retain(|(waiting, _)| *waiting != request);
             self.promote(key, &mut ready);
         }
@@ -547,7 +546,7 @@ impl Admissions {
     }
 
     fn leave(&mut self, key: &[u8], owner: Owner, ready: &mut Vec<RequestId>) {
-        let queue = self.queues.get_mut(key).expect("a holder stands in its queues");
+        let queue = self.queues.get_mut(key).expect("a holder is in its queues");
         if queue.leave(owner) {
             self.promote(key, ready);
             return;
@@ -557,7 +556,7 @@ impl Admissions {
             self.queues.remove(key);
             return;
         };
-        let wait = self.waits.get(&next).expect("queues name requests that wait");
+        let wait = self.waits.get(&next).expect("a queued request is waiting");
         queue.holder = (wait.owner, mode);
         self.granted(next, key, None, ready);
         self.promote(key, ready);
@@ -566,10 +565,11 @@ impl Admissions {
     /// Grants a key to its waiters in order, until one conflicts with the holders.
     fn promote(&mut self, key: &[u8], ready: &mut Vec<RequestId>) {
         loop {
-            let queue = self.queues.get_mut(key).expect("it has a holder");
+            let queue = self.queues.get_mut(key).expect("a held key has a queue");
             let Some((next, mode)) = queue.behind.front().copied() else { return };
-            let owner = self.waits.get(&next).expect("queues name requests that wait").owner;
-            let companions = &self.owners.get(&owner).expect("waits name owners").companions;
+            let owner = self.waits.get(&next).expect("a queued request is waiting").owner;
+            let companions =
+                &self.owners.get(&owner).expect("a waiter is a known owner").companions;
             if queue.is_closed_to(owner, companions, mode) {
                 return;
             }
@@ -587,9 +587,9 @@ impl Admissions {
         before: Option<Mode>,
         ready: &mut Vec<RequestId>,
     ) {
-        let wait = self.waits.get_mut(&request).expect("only who waits is granted anything");
+        let wait = self.waits.get_mut(&request).expect("the granted request is waiting");
         wait.missing.retain(|missing| missing != key);
-        let holding = self.owners.get_mut(&wait.owner).expect("waits name owners");
+        let holding = self.owners.get_mut(&wait.owner).expect("a waiter is a known owner");
         holding.taken.push((key.to_vec(), before));
         if wait.missing.is_empty() {
             holding.waiting = None;
@@ -636,21 +636,21 @@ impl Admissions {
                     other == owner || held.conflicts(*mode) && !companions.contains(other)
                 };
                 if others.any(excludes) {
-                    broken.push(format!("{key:?} has holders that exclude each other"));
+                    broken.push(format!("{key:?} has conflicting holders"));
                 }
                 if !self
                     .owners
                     .get(owner)
                     .is_some_and(|holding| holding.taken.contains(&(key.clone(), None)))
                 {
-                    broken.push(format!("{key:?} is held by {owner}, who does not know it"));
+                    broken.push(format!("{key:?} is missing from the locks of its holder {owner}"));
                 }
             }
             if let Some((first, mode)) = queue.behind.front()
                 && let Some(wait) = self.waits.get(first)
                 && !queue.is_closed_to(wait.owner, self.companions(wait.owner), *mode)
             {
-                broken.push(format!("request {first} waits for a key that is open to it"));
+                broken.push(format!("request {first} waits for an available key"));
             }
         }
         for (request, wait) in &self.waits {
@@ -659,12 +659,13 @@ impl Admissions {
                 queue.is_some_and(|queue| queue.behind.iter().any(|(it, _)| it == request))
             };
             if wait.missing.is_empty() || !wait.missing.iter().all(stands) {
-                broken.push(format!("request {request} waits for nobody's end"));
+                broken.push(format!("request {request} waits but is not queued"));
             }
             let is_known =
                 self.owners.get(&wait.owner).is_some_and(|it| it.waiting == Some(*request));
             if !is_known {
-                broken.push(format!("request {request} waits unknown to {}", wait.owner));
+                broken
+                    .push(format!("request {request} is not recorded by its owner {}", wait.owner));
             }
         }
         broken

@@ -51,7 +51,7 @@ impl Admissions {
                 stays.push((key, before));
             }
         }
-        let taken = &mut self.owners.get_mut(&owner).expect("it has not ended").taken;
+        let taken = &mut self.owners.get_mut(&owner).expect("the owner is live").taken;
         let at = mark.min(taken.len());
         taken.splice(at..at, stays.into_iter().rev());
         ready
@@ -63,7 +63,7 @@ impl Admissions {
         (owner, mode): (Owner, Mode),
         ready: &mut Vec<RequestId>,
     ) {
-        let queue = self.queues.get_mut(key).expect("a holder stands in its queues");
+        let queue = self.queues.get_mut(key).expect("a holder is in its queues");
         let all = [&mut queue.holder].into_iter().chain(&mut queue.beside);
         for (_, held) in all.filter(|(holder, _)| *holder == owner) {
             *held = mode.min(*held);

@@ -91,7 +91,7 @@ impl Overlay {
             }
             None => seen != OWN,
         };
-        assert!(is_allowed, "a row is written over what was read there");
+        assert!(is_allowed, "a write does not match the version that was read");
         self.revision += 1;
         self.bytes += own.size_bytes(&key);
         self.rows.insert_mut(key, own);
@@ -406,7 +406,7 @@ impl ViewIter {
                 (None, _) => break false,
             }
         };
-        let merged = self.merged.as_mut().expect("the loop has looked at it");
+        let merged = self.merged.as_mut().expect("the merged iterator exists");
         if is_own {
             return Ok(merged.own_entry());
         }

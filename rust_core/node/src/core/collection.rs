@@ -31,7 +31,7 @@ use super::barriers::Purpose;
 /// The horizon advances this many times within the retention period of versions.
 const MOVES: u64 = 8;
 const MS: Nanos = 1_000_000;
-const VERSIONED: &str = "the keyspace of versions has versions";
+const VERSIONED: &str = "the row keyspace is versioned";
 
 /// The spans of a set that no descriptor names, and the timestamp up to which their rows go.
 type Dropped = (Vec<KeySpan>, Timestamp);
@@ -206,7 +206,7 @@ impl NodeCore {
                 };
                 Some((set, (spans, at)))
             });
-            results.set(found.collect()).expect("only this worker sets it");
+            results.set(found.collect()).expect("only this worker sets the results");
         };
         self.runtime.submit(Pool::Background, Box::new(search));
     }

@@ -106,7 +106,7 @@ impl NodeCore {
         let group = || {
             let set = number.checked_sub(1).and_then(|set| u32::try_from(set).ok());
             let group = set.and_then(|set| self.catalog.group_of(set).ok());
-            group.ok_or_else(|| DecodeError::message(format!("no cluster has a group {number}")))
+            group.ok_or_else(|| DecodeError::message(format!("invalid group number {number}")))
         };
         Ok(match name {
             "change_members" => {
@@ -120,7 +120,7 @@ impl NodeCore {
             "read_snapshot" => Command::ReadSnapshot(number),
             "close_snapshot" => Command::CloseSnapshot(number),
             "install_chunk" => Command::InstallChunk(group()?, input.bytes()?),
-            _ => return Err(DecodeError::message(format!("no command {name}"))),
+            _ => return Err(DecodeError::message(format!("unknown command {name}"))),
         })
     }
 
@@ -200,7 +200,7 @@ fn read_step(input: &mut Decoder<'_>) -> Read<Step> {
         "promote" => Step::Promote,
         "demote" => Step::Demote,
         "remove" => Step::Remove,
-        other => return Err(DecodeError::message(format!("no step {other}"))),
+        other => return Err(DecodeError::message(format!("unknown step {other}"))),
     })
 }
 

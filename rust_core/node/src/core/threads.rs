@@ -95,7 +95,7 @@ impl SessionThreads {
 
     pub fn confirm_loss(&mut self, front: usize, peer: NodeId) {
         let unseen = self.of(front).and_then(|thread| thread.unseen_losses.get_mut(&peer));
-        *unseen.expect("a front confirms what it was told") -= 1;
+        *unseen.expect("a front confirms only sent updates") -= 1;
     }
 
     /// Whether a front's next message for a peer is meant for the present link.

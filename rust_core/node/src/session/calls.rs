@@ -29,7 +29,7 @@ impl Sessions {
         statement: Arc<Prepared>,
         parameters: &[Datum],
     ) {
-        let session = self.live.get_mut(&id).expect("its statement runs");
+        let session = self.live.get_mut(&id).expect("the session is live");
         if let Some(deadline) = session.running.take().and_then(|running| running.deadline) {
             self.deadlines.remove(&(deadline, id));
         }
@@ -44,7 +44,7 @@ impl Sessions {
         id: SessionId,
         may_be_current: bool,
     ) -> bool {
-        let session = self.live.get_mut(&id).expect("its statement runs");
+        let session = self.live.get_mut(&id).expect("the session is live");
         let Some(again) = session.again.take_if(|again| again.statement.nested.is_some()) else {
             return false;
         };

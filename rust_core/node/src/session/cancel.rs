@@ -107,9 +107,9 @@ impl Sessions {
         why: &Error,
     ) {
         phantom_base::mark!("a_cancelled_write_was_not_told");
-        let message = format!("{}, and what has become of it is unknown", why.message);
+        let message = format!("{}, and its outcome is unknown", why.message);
         let error = Error::new(sqlstate::STATEMENT_COMPLETION_UNKNOWN, message)
-            .with_hint("Look whether it took effect before you send it again.");
+            .with_hint("Check whether it took effect before you send it again.");
         let Some(session) = self.live.get_mut(&id) else { return };
         session.cancel(error);
         self.advance(services, id);

@@ -428,7 +428,7 @@ impl Sessions {
                 self.live.get_mut(&id).into_iter().for_each(|it| it.close_views());
             }
             Request::More => {
-                let session = self.live.get_mut(&id).expect("it has just asked");
+                let session = self.live.get_mut(&id).expect("the session is live");
                 session.timing.asked_for_more(services.now);
                 if let Some(running) = session.running.as_mut() {
                     running.output.is_wanted = true;
@@ -450,7 +450,7 @@ impl Sessions {
     }
 
     fn time_text(&mut self, now: Nanos, id: SessionId, text: &Arc<str>) {
-        let session = self.live.get_mut(&id).expect("it has just asked");
+        let session = self.live.get_mut(&id).expect("the session is live");
         session.timing.begin(now, text);
         let shown = slow::cut(text);
         session.text = if shown.len() < text.len() { shown.into() } else { Arc::clone(text) };
@@ -486,7 +486,7 @@ impl Sessions {
     fn ask(&mut self, id: SessionId, kind: &'static str, body: Vec<u8>) {
         let event = SessionEvent { id: self.next_event, kind, body };
         self.next_event += 1;
-        let session = self.live.get_mut(&id).expect("it has just asked");
+        let session = self.live.get_mut(&id).expect("the session is live");
         session.asked = Some(event.id);
         session.event = Some(event);
         self.notify.insert(id);

@@ -18,9 +18,9 @@ impl Sessions {
         let catalog = self.catalog_of(id);
         let group = self.catalog.group();
         let catalog_version = self.snapshot().version();
-        let session = self.live.get_mut(&id).expect("the caller looked it up");
+        let session = self.live.get_mut(&id).expect("the session is live");
 
-        let running = session.running.as_mut().expect("the caller looked it up");
+        let running = session.running.as_mut().expect("a statement is running");
         let sets = std::mem::take(&mut running.sets);
         for (sequence, ..) in &sets {
             self.draws.forget(*sequence);
@@ -54,10 +54,11 @@ impl Sessions {
 fn put(catalog: &CatalogSnapshot, (oid, value, is_called): (u32, i64, bool)) -> Result<RowPut> {
     let table = catalog.table_by_oid(oid);
     let found = table.and_then(|table| Some((table.storage_id, table.sequence?)));
-    let (storage, sequence) = found.ok_or_else(|| Error::internal("a sequence went away"))?;
+    let (storage, sequence) = found.ok_or_else(|| Error::internal("sequence no longer exists"))?;
     let last = if is_called { Some(value) } else { value.checked_sub(sequence.increment) };
-    let last =
-        last.ok_or_else(|| Error::unsupported("setval of the end of bigint, not called,"))?;
+    let last = last.ok_or_else(|| {
+        Error::unsupported("setval() at the limit of bigint with is_called = false")
+    })?;
     let relation = RelationId::SEQUENCES;
     Ok(RowPut {
         relation: u64::from(relation.set) << 32 | u64::from(relation.number),

@@ -293,7 +293,7 @@ impl Running {
 impl Session {
     /// A request of the running statement to a group's leader, outside any transaction.
     pub fn request(&self, id: SessionId, group: GroupId, work: Work) -> Start {
-        let running = self.running.as_ref().expect("its statement runs");
+        let running = self.running.as_ref().expect("a statement is running");
         Start {
             pid: self.pg.identity().pid,
             held: self.held().filter(|_| group == GroupId::ROWS),

@@ -72,7 +72,7 @@ impl Sessions {
         }
         let message = "terminating connection because its temporary tables were lost";
         let error = Error::new(sqlstate::ADMIN_SHUTDOWN, message)
-            .with_detail("The node was away for so long that others have dropped them.");
+            .with_detail("The node was unreachable for so long that the cluster dropped them.");
         session.cancel(error.with_severity(Severity::Fatal));
         self.ready.insert(id);
         false

@@ -12,7 +12,7 @@ use phantom_wire::http::Response;
 
 use crate::resp::{Resp, mode_of};
 
-const WRITES: &str = "a Vec takes every write";
+const WRITES: &str = "writing to a Vec cannot fail";
 /// The operations on sessions (`rust_core/node/src/session/own/control.rs`).
 const OPEN: u8 = 0;
 const CLOSE: u8 = 2;
@@ -79,7 +79,7 @@ fn command(name: &str, input: &mut Decoder<'_>) -> Result<Command, Error> {
             "close" => RespCommand::Close(conn(input)?),
             "set_clock_gain" => RespCommand::SetClockGain(input.i64()?),
             "set_bound_gets" => RespCommand::SetBoundGets(input.u64()?, input.decode()?),
-            _ => return Err(Error::message(format!("{name} is no command"))),
+            _ => return Err(Error::message(format!("unknown command {name}"))),
         }),
     })
 }

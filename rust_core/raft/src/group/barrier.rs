@@ -119,7 +119,7 @@ impl Group {
                 .into_iter()
                 .map(|waiter| match waiter {
                     Waiter::Own(token) => token,
-                    Waiter::Follower { .. } => unreachable!("only a leader is asked"),
+                    Waiter::Follower { .. } => unreachable!("read barrier on a non-leader"),
                 })
                 .collect();
             self.barriers.asks.push(Ask { request, tokens, asked_at: cx.now });
@@ -165,7 +165,7 @@ impl Group {
 
     pub(super) fn close_rounds(&mut self, cx: &mut Context<'_>) {
         while self.barriers.rounds.front().is_some_and(|round| self.is_confirmed(round)) {
-            let round = self.barriers.rounds.pop_front().expect("just seen");
+            let round = self.barriers.rounds.pop_front().expect("the queue is not empty");
             for waiter in round.waiters {
                 self.confirm(waiter, round.index, round.stamp, cx);
             }

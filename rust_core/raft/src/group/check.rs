@@ -15,26 +15,32 @@ impl Group {
             }
         };
         let last = self.log.last_position();
-        must(self.commit <= last.index, "what is committed is in the log");
-        must(self.handed <= self.commit, "only what is committed is handed out");
-        must(self.applied <= self.handed, "only what was handed out is applied");
-        must(self.handed <= self.log.durable(), "only what is durable is handed out");
-        must(last.term <= self.term, "no entry is of a newer term");
-        must(self.log.first().previous() <= self.applied, "only what is applied is released");
+        must(self.commit <= last.index, "committed entries are in the log");
+        must(self.handed <= self.commit, "only committed entries are delivered");
+        must(self.applied <= self.handed, "only delivered entries are applied");
+        must(self.handed <= self.log.durable(), "only durable entries are delivered");
+        must(last.term <= self.term, "no entry has a future term");
+        must(self.log.first().previous() <= self.applied, "only applied entries are released");
         match &self.role {
             Role::Leader(leader) => {
-                must(self.leader == Some(self.me.replica), "a leader knows itself");
+                must(self.leader == Some(self.me.replica), "a leader records itself as leader");
                 must(self.vote == Some(self.me.replica), "a leader voted for itself");
                 must(last.term == self.term, "a leader has an entry of its term");
                 must(self.members().has_vote(self.me.replica), "a leader is a voter");
                 must(!self.is_installing, "a leader installs no snapshot");
                 let ahead = |index: LogIndex| index > last.index;
                 for follower in &leader.followers {
-                    must(!ahead(follower.matched), "nobody matches more than there is");
-                    must(follower.next > follower.matched, "what matches is not sent again");
+                    must(!ahead(follower.matched), "the match index is within the log");
+                    must(
+                        follower.next > follower.matched,
+                        "the next index is above the match index",
+                    );
                     if let State::Replicate(window) = &follower.state {
                         let sent = window.last();
-                        must(sent.is_none_or(|i| i < follower.next), "what is in flight was sent");
+                        must(
+                            sent.is_none_or(|i| i < follower.next),
+                            "entries in flight precede next",
+                        );
                     }
                 }
             }
@@ -42,7 +48,7 @@ impl Group {
                 must(self.vote == Some(self.me.replica), "a candidate voted for itself");
                 must(self.leader.is_none(), "a candidate knows no leader of its term");
             }
-            Role::PreCandidate(_) => must(self.leader.is_none(), "who hears a leader asks nobody"),
+            Role::PreCandidate(_) => must(self.leader.is_none(), "a pre-candidate has no leader"),
             Role::Follower => {
                 must(self.leader != Some(self.me.replica), "a follower does not lead");
             }

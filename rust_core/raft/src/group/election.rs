@@ -194,7 +194,7 @@ impl Group {
         why: LostWhy,
         cx: &mut Context<'_>,
     ) {
-        assert!(term >= self.term, "{}: terms never fall", self.gid);
+        assert!(term >= self.term, "{}: the term decreased", self.gid);
         if let Role::Leader(led) = &self.role {
             cx.out.uncommitted -= led.uncommitted_bytes();
             if why == LostWhy::NewerTerm {

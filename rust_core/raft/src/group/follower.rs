@@ -54,7 +54,7 @@ impl Group {
     pub(super) fn append(&mut self, entries: &[Entry], commit: LogIndex, cx: &mut Context<'_>) {
         let (Some(head), Some(tail)) = (entries.first(), entries.last()) else { return };
         assert!(head.index > self.commit, "{}: truncates committed {}", self.gid, head.index);
-        assert!(tail.term <= self.term, "{}: {:?} is of the future", self.gid, tail.position());
+        assert!(tail.term <= self.term, "{}: {:?} has a future term", self.gid, tail.position());
         let cuts = head.index <= self.log.last();
         if cuts {
             mark!("entries_cut");
@@ -77,7 +77,7 @@ impl Group {
     pub(super) fn learn_commit(&mut self, commit: LogIndex) {
         assert!(
             commit <= self.log.last(),
-            "{}: the leader counted entries up to {commit} that end at {}",
+            "{}: commit index {commit} is beyond the last index {}",
             self.gid,
             self.log.last()
         );

@@ -30,7 +30,7 @@ impl Group {
         {
             return Err(Refused::NoTransferTarget);
         }
-        let Role::Leader(leader) = &mut self.role else { unreachable!("it leads") };
+        let Role::Leader(leader) = &mut self.role else { unreachable!("this replica leads") };
         leader.leaving_since.get_or_insert(cx.now);
         leader.transfer_target = transfer_target;
         Ok(())
@@ -55,7 +55,7 @@ impl Group {
             return;
         }
         let last = self.log.last();
-        let Role::Leader(leader) = &self.role else { unreachable!("it leaves") };
+        let Role::Leader(leader) = &self.role else { unreachable!("this replica leads") };
         let Some(ready) =
             self.transfer_targets(leader.transfer_target, cx).find(|f| f.matched == last)
         else {
@@ -66,7 +66,7 @@ impl Group {
         let served = cx.support.hlc();
         self.broadcast(self.term, &Body::Handover { transfer_target, served }, cx);
         if mutant!("lease_kept_after_transfer") {
-            let Role::Leader(leader) = &mut self.role else { unreachable!("it leads") };
+            let Role::Leader(leader) = &mut self.role else { unreachable!("this replica leads") };
             leader.leaving_since = None;
             return;
         }

@@ -190,7 +190,7 @@ impl Group {
         let Role::Leader(leader) = &mut self.role else { return };
         leader.unsent = true;
         while leader.uncommitted.front().is_some_and(|(index, _)| *index <= reached) {
-            let (_, bytes) = leader.uncommitted.pop_front().expect("just seen");
+            let (_, bytes) = leader.uncommitted.pop_front().expect("the queue is not empty");
             leader.uncommitted_bytes -= bytes;
             cx.out.uncommitted -= bytes;
         }

@@ -165,7 +165,7 @@ impl Group {
         let Role::Leader(leader) = &self.role else { return Timestamp::MIN };
         let mut untils = [Timestamp::MIN; VOTERS_MAX];
         let mut places = untils.iter_mut();
-        *places.next().expect("a place for each voter") = cx.support.own(now);
+        *places.next().expect("each voter has a slot") = cx.support.own(now);
         let mut count = 1;
         let counts = |f: &&Progress| f.is_voter || mutant!("learner_supports_a_lease");
         for (follower, place) in leader.followers.iter().filter(counts).zip(places) {

@@ -128,11 +128,11 @@ pub struct Group {
 impl Group {
     pub fn restore(restored: Restored, entries: &dyn Entries, cx: &mut Context<'_>) -> Self {
         let Restored { gid, me, members, hard, applied, spares_full, is_installing } = restored;
-        assert_eq!(members.check(), Ok(()), "{gid}: {members:?}");
-        assert_eq!(me.node, cx.identity.node, "{gid}: a replica of this node");
+        assert_eq!(members.check(), Ok(()), "{gid}: invalid members {members:?}");
+        assert_eq!(me.node, cx.identity.node, "{gid}: the replica belongs to another node");
         let log = GroupLog::restore(gid, entries);
         assert!(applied <= log.last(), "{gid}: applied {applied}, log ends at {}", log.last());
-        assert!(hard.term >= log.last_position().term, "{gid}: a term precedes its entries");
+        assert!(hard.term >= log.last_position().term, "{gid}: the log is ahead of the term");
         // A commit index is logged before the entries that came with it, so it may exceed the log.
         // An applied entry was committed, whatever the last state record says.
         let commit = hard.commit.max(applied).min(log.last());
@@ -328,7 +328,7 @@ impl Group {
     /// Sends at once. Only for messages that do not depend on this node's disk.
     fn send(&self, to: ReplicaId, term: Term, body: Body, cx: &mut Context<'_>) {
         let member = Member::of(to);
-        assert_ne!(member, self.me, "nobody writes to itself");
+        assert_ne!(member, self.me, "a node cannot message itself");
         let message = Message { gid: self.gid, from: self.me.replica, to, term, body };
         cx.out.messages.push((member.node, Parcel::Group(message)));
     }

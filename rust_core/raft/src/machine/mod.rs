@@ -77,8 +77,11 @@ impl Machine {
         noop: impl Into<Arc<[u8]>>,
         random: Box<dyn Random>,
     ) -> Self {
-        assert!(identity.node != NodeId::NONE, "a node has a number");
-        assert!(identity.incarnation < 1 << (64 - CONTEXT_BITS), "{identity:?}");
+        assert!(identity.node != NodeId::NONE, "node ID must not be zero");
+        assert!(
+            identity.incarnation < 1 << (64 - CONTEXT_BITS),
+            "incarnation overflow: {identity:?}"
+        );
         Self {
             identity,
             limits,
@@ -109,7 +112,7 @@ impl Machine {
     /// Adds a replica with the state that the log holds for it.
     pub fn add_group(&mut self, now: Nanos, restored: Restored, entries: &dyn Entries) {
         let gid = restored.gid;
-        assert!(!self.groups.contains_key(&gid), "{gid} exists");
+        assert!(!self.groups.contains_key(&gid), "{gid} already exists");
         let (mut cx, _) = self.split(now);
         let group = Group::restore(restored, entries, &mut cx);
         let peers = group.members().nodes().filter(|peer| *peer != self.identity.node);
@@ -176,7 +179,7 @@ impl Machine {
     /// Handles a parcel from a peer; parcels for unknown groups are dropped. After an error the
     /// caller must close the peer's link.
     pub fn step(&mut self, now: Nanos, from: NodeId, parcel: Parcel) -> Result<(), Contradiction> {
-        assert!(from != self.identity.node, "nobody writes to itself");
+        assert!(from != self.identity.node, "a node cannot message itself");
         if self.stopped {
             return Ok(());
         }
@@ -429,7 +432,7 @@ impl Machine {
         };
         if !ready.records.is_empty() {
             // The batch's end is not known before `pushed`.
-            assert!(out.unpushed.is_none(), "the records of the Ready before were not pushed");
+            assert!(out.unpushed.is_none(), "the previous Ready's records were not pushed");
             out.unpushed = Some(out.batch);
             out.batch = out.batch.next();
         }
@@ -499,13 +502,13 @@ impl Machine {
     /// The caller has applied up to `index`.
     pub fn applied(&mut self, now: Nanos, gid: GroupId, index: LogIndex) {
         let (mut cx, groups) = self.split(now);
-        groups.get_mut(&gid).expect("only own groups are applied").applied(index, &mut cx);
+        groups.get_mut(&gid).expect("the applied group is local").applied(index, &mut cx);
         self.touched.insert(gid);
     }
 
     /// The caller has released entries up to `upto` in the log.
     pub fn released(&mut self, gid: GroupId, upto: LogIndex) {
-        self.groups.get_mut(&gid).expect("only own groups are released").released(upto);
+        self.groups.get_mut(&gid).expect("the released group is local").released(upto);
     }
 
     /// Up to where all members of the group hold its entries durably, as far as is known here.

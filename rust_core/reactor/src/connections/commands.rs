@@ -148,7 +148,7 @@ impl Connections {
             Command::Look(token) => self.events.push_back(answered(token, true)),
             Command::StepDown(group) => drop(core.replication().step_down(group)),
             Command::Control(peer, message) => core.send_control(peer, message),
-            command => unreachable!("{command:?} is no command of the core"),
+            command => unreachable!("{command:?} is not a core command"),
         }
     }
 
@@ -179,7 +179,7 @@ impl Connections {
         }
         let Some(streams) = complete else { return self.write_one(net, id, now) };
         self.link_down(net, peer, &Ending::Replaced, now);
-        let core = self.backend.core().expect("seen above");
+        let core = self.backend.core().expect("the core is open");
         if let Err(error) = core.connected(peer, incarnation, features) {
             for stream in streams {
                 self.close(net, stream, &Ending::BadFrame(error.to_string()), now);

@@ -73,7 +73,7 @@ impl Ending {
             // A node without TLS reads our handshake as the length of a 369 MiB message, and
             // closes.
             ConnectionReset | UnexpectedEof if filter.is_dialling() => {
-                let why = "it was ended within the handshake: perhaps nothing is encrypted there";
+                let why = "connection closed during the handshake: the peer may not use TLS";
                 Self::BadTls(why.to_owned())
             }
             _ => Self::Lost(error.to_string()),
@@ -111,15 +111,15 @@ impl fmt::Display for Ending {
             Self::SessionEnded => "its session has ended",
             Self::Refused => "it was refused",
             Self::Drained => "the listeners are closed",
-            Self::GraceOver => "the grace is over",
-            Self::TookTooLong => "it took too long",
+            Self::GraceOver => "the grace period has ended",
+            Self::TookTooLong => "it timed out",
             Self::Lost(why) | Self::BadTls(why) | Self::Malformed(why) | Self::BadFrame(why) => why,
             Self::Unfinished => "it ended before its handshake",
             Self::Answered => "it was answered",
-            Self::Replaced => "a newer link takes its place",
+            Self::Replaced => "a newer link replaced it",
             Self::HungUp => "the peer has hung up",
-            Self::Unwanted => "the control plane does not want it",
-            Self::OtherStream => "a connection of the same link has gone, or has its place",
+            Self::Unwanted => "the control plane closed it",
+            Self::OtherStream => "another stream of the link was closed or replaced it",
             Self::NoCore => "the node has no core",
         })
     }
@@ -132,7 +132,7 @@ pub struct Endings([u64; Ending::NAMES.len()]);
 impl Endings {
     /// Counts a closed connection.
     pub fn count(&mut self, ending: &Ending) {
-        *self.0.get_mut(ending.number()).expect("each reason has a place") += 1;
+        *self.0.get_mut(ending.number()).expect("each reason has a counter") += 1;
     }
 
     /// The name and count of each reason.

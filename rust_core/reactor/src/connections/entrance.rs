@@ -73,7 +73,7 @@ impl Entrance {
     /// Starts without listeners, with the given connection limits.
     pub fn new(limits: &Limits) -> Self {
         let quota = |slots| {
-            assert!(slots > 0, "a listener lets somebody in");
+            assert!(slots > 0, "a listener must admit at least one connection");
             Quota { slots, taken: 0 }
         };
         let (clients, peers) = (quota(limits.clients_max), quota(limits.peers_max));
@@ -165,7 +165,9 @@ impl Entrance {
         all.filter(|(_, state)| {
             matches!(state.kind, Kind::Clients | Kind::Readers | Kind::Resp | Kind::Search)
         })
-        .map(|(at, state)| (ListenerId(u32::try_from(at).expect("a handful of listeners")), state))
+        .map(|(at, state)| {
+            (ListenerId(u32::try_from(at).expect("the listener count is small")), state)
+        })
     }
 }
 
@@ -191,7 +193,7 @@ impl Connections {
     pub(super) fn let_in(&mut self, net: &mut dyn Net, now: Nanos) -> Result<bool, Error> {
         let mut moved = false;
         for at in 0..self.entrance.states.len() {
-            let listener = ListenerId(u32::try_from(at).expect("a handful of listeners"));
+            let listener = ListenerId(u32::try_from(at).expect("the listener count is small"));
             for _ in 0..ACCEPTS_A_TURN {
                 let Some(kind) = self.entrance.lets_in(listener, now) else {
                     if self.entrance.take_full_report(listener, now) {

@@ -57,11 +57,11 @@ impl Greeting {
                     LENGTH_BYTES + length - self.received.len()
                 }
                 Some(_) if TLS.iter().any(|first| self.received.starts_with(first)) => {
-                    let why = "it encrypts, and this node does not";
+                    let why = "the peer uses TLS, but this node does not";
                     return Ok(Disposition::Closes(Ending::BadTls(why.to_owned())));
                 }
                 Some(length) => {
-                    let why = format!("a message of {length} bytes");
+                    let why = format!("invalid handshake length of {length} bytes");
                     return Ok(Disposition::Closes(Ending::Malformed(why)));
                 }
             };

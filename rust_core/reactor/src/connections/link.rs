@@ -90,7 +90,7 @@ impl Links {
             .arriving
             .entry((peer, name))
             .or_insert_with(|| Arriving { incarnation, streams: Streams::default() });
-        let place = link.streams.get_mut(usize::from(stream.0)).expect("checked above");
+        let place = link.streams.get_mut(usize::from(stream.0)).expect("the stream is in range");
         if place.is_some() || link.incarnation != incarnation {
             return Err(());
         }
@@ -103,7 +103,7 @@ impl Links {
     /// Makes a complete link the peer's current one.
     pub fn rise(&mut self, peer: NodeId, name: LinkName, streams: [ConnId; STREAMS]) {
         let older = self.up.insert(peer, Up { name, streams, ended: 0 });
-        assert!(older.is_none(), "{peer} has one link");
+        assert!(older.is_none(), "{peer} already has a link");
     }
 
     /// Abandons an incomplete link, and returns its streams if it existed.

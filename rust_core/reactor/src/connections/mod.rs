@@ -266,7 +266,7 @@ impl Connections {
     /// threads, whose turns the caller must run.
     #[must_use]
     pub fn attach(&mut self, mut core: NodeCore) -> Vec<Self> {
-        assert!(matches!(self.backend, Backend::None), "one core for a node's life");
+        assert!(matches!(self.backend, Backend::None), "the node already has a core");
         let fronts = core.take_thread_fronts().into_iter();
         let threads = fronts.map(|front| self.add_thread(front, core.runtime())).collect();
         (self.backend, self.stirred) = (Backend::Core(Box::new(core)), true);
@@ -727,5 +727,5 @@ impl Connections {
 }
 
 fn broken_listener(error: &io::Error) -> Error {
-    Error::new(sqlstate::IO_ERROR, format!("a listener takes no connections: {error}"))
+    Error::new(sqlstate::IO_ERROR, format!("cannot accept connections: {error}"))
 }

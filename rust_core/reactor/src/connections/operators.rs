@@ -112,7 +112,7 @@ impl Operator {
             return Ok(Disposition::Stays);
         }
         let size = if self.is_search { context.buffer.len() } else { READ_BYTES };
-        let into = context.buffer.get_mut(..size).expect("that of clients is larger");
+        let into = context.buffer.get_mut(..size).expect("the shared buffer is large enough");
         let Some(count) = socket.recv(context.net, into)? else { return Ok(Disposition::Stays) };
         self.has_ended |= count == 0;
         if self.phase == Phase::Reading {

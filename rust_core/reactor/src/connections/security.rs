@@ -51,9 +51,10 @@ impl Security {
         let shown = encryption.and_then(|tls| tls.other());
         let own = self.certificates.as_ref().map(|it| it.own());
         match shown {
-            Some(it) if it.is_node => {
-                refused(format!("the certificate of node \"{}\" is no client's", it.name), CLIENT)
-            }
+            Some(it) if it.is_node => refused(
+                format!("the certificate of node \"{}\" is not a client certificate", it.name),
+                CLIENT,
+            ),
             Some(it) if own.is_some_and(|own| own.cluster != it.cluster) => {
                 let (name, cluster) = (&it.name, &it.cluster);
                 refused(format!("the certificate of \"{name}\" is for \"{cluster}\""), CLIENT)
@@ -66,7 +67,7 @@ impl Security {
                 // A Unix socket cannot be eavesdropped on.
                 None if is_path(&socket.address) => Admission::Password(None),
                 None => refused(
-                    "a connection from elsewhere must be encrypted".to_owned(),
+                    "remote connections must be encrypted".to_owned(),
                     "Connect with sslmode=verify-full, and a password or a client certificate.",
                 ),
             },

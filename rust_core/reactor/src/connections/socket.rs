@@ -230,11 +230,11 @@ impl Socket {
 
     /// Completes a hand-over. Any unsent bytes go back to the front of the send buffer.
     pub fn take_back(&mut self, net: &mut dyn Net) {
-        assert!(self.unsent.is_away, "{} gets back what it has handed over", self.id);
+        assert!(self.unsent.is_away, "{} has no send in flight", self.id);
         self.unsent.is_away = false;
         let mut rest = net.take_back(self.id);
         if !rest.is_empty() {
-            assert_eq!(self.unsent.sent, 0, "nothing overtakes what is away");
+            assert_eq!(self.unsent.sent, 0, "bytes overtook a send in flight");
             rest.append(&mut self.unsent.bytes);
             self.unsent.bytes = rest;
         }

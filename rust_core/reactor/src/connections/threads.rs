@@ -83,7 +83,8 @@ impl Threads {
     /// Hands a new connection to a session thread.
     pub fn assign(&mut self, socket: Released, accepted: Accepted) {
         let in_turn = (1..=self.all.len()).map(|step| (self.last + step) % self.all.len());
-        self.last = in_turn.min_by_key(|at| self.all[*at].clients).expect("there is a thread");
+        self.last =
+            in_turn.min_by_key(|at| self.all[*at].clients).expect("a session thread exists");
         let thread = &mut self.all[self.last];
         thread.clients += 1;
         thread.orders.post(Order::Serve(socket, accepted));

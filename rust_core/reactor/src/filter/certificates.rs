@@ -81,7 +81,7 @@ impl Certificates {
         CertifiedKey::from_der(chain.clone(), key.clone_key(), &provider).map_err(|error| {
             let is_anothers = matches!(error, rustls::Error::InconsistentKeys(_));
             let why =
-                if is_anothers { "it is not that of node.crt".to_owned() } else { why(&error) };
+                if is_anothers { "it does not match node.crt".to_owned() } else { why(&error) };
             wrong(&format!("node.key: {why}"))
         })?;
 
@@ -147,7 +147,7 @@ impl Certificates {
     /// The node's side of a connection that it has dialled.
     pub fn dial_side(&self) -> Tls {
         // The name is neither sent (SNI is off) nor verified.
-        let name = ServerName::try_from("node").expect("it is a name");
+        let name = ServerName::try_from("node").expect("the server name is valid");
         Tls::new(ClientConnection::new(Arc::clone(&self.dials), name).expect(CONFIGURED))
     }
 }
@@ -251,7 +251,7 @@ impl Nodes {
             return Err(CertificateError::InvalidPurpose.into());
         }
         if found.cluster != self.own.cluster {
-            let why = format!("{} is of cluster {:?}", found.name, found.cluster);
+            let why = format!("{} belongs to cluster {:?}", found.name, found.cluster);
             return Err(strange(io::Error::other(why)));
         }
         Ok(())

@@ -69,7 +69,7 @@ impl Identity {
         let found = found.tbs_certificate();
         let usage = found
             .get_extension::<ExtendedKeyUsage>()
-            .map_err(|error| bad(format!("a certificate with a strange usage: {error}")))?;
+            .map_err(|error| bad(format!("a certificate with an invalid key usage: {error}")))?;
         Ok(Self {
             name: text(found.subject(), COMMON_NAME)?
                 .ok_or_else(|| bad("a certificate without a common name"))?,
@@ -89,11 +89,11 @@ fn text(name: &Name, attribute: ObjectIdentifier) -> io::Result<Option<String>> 
         return Err(bad("a certificate with two names"));
     }
     let text = DirectoryString::try_from(&value.value)
-        .map_err(|error| bad(format!("a certificate with a strange name: {error}")))?;
+        .map_err(|error| bad(format!("a certificate with an invalid name: {error}")))?;
     let text = text.value().into_owned();
     // C code would stop at the first NUL, and read a different name.
     if text.is_empty() || text.contains('\0') {
-        return Err(bad("a certificate with a strange name"));
+        return Err(bad("a certificate with an invalid name"));
     }
     Ok(Some(text))
 }

@@ -181,17 +181,17 @@ fn why(error: &rustls::Error) -> String {
     use rustls::{CertificateError, Error};
     let certificate = match error {
         Error::InvalidCertificate(error) => error,
-        Error::NoCertificatesPresented => return "no certificate is shown".to_owned(),
+        Error::NoCertificatesPresented => return "no certificate was presented".to_owned(),
         Error::AlertReceived(alert) => return refusal(*alert),
         Error::InvalidMessage(_) | Error::InappropriateMessage { .. } => {
-            return format!("the other side speaks no TLS, or wrongly: {error}");
+            return format!("the other side does not speak valid TLS: {error}");
         }
         error => return error.to_string(),
     };
     match certificate {
         // The signature check fails if two authorities have the same name.
         CertificateError::UnknownIssuer | CertificateError::BadSignature => {
-            "the certificate is of another authority".to_owned()
+            "the certificate is signed by another authority".to_owned()
         }
         CertificateError::Expired | CertificateError::ExpiredContext { .. } => {
             "the certificate has expired".to_owned()
@@ -200,7 +200,7 @@ fn why(error: &rustls::Error) -> String {
             "the certificate is not valid yet".to_owned()
         }
         CertificateError::InvalidPurpose | CertificateError::InvalidPurposeContext { .. } => {
-            "the certificate is no node's".to_owned()
+            "the certificate is not a node certificate".to_owned()
         }
         CertificateError::Other(other) => other.0.to_string(),
         other => other.to_string(),
@@ -211,12 +211,12 @@ fn why(error: &rustls::Error) -> String {
 fn refusal(alert: AlertDescription) -> String {
     let why = match alert {
         AlertDescription::UnknownCA | AlertDescription::DecryptError => {
-            "for it this certificate is of another authority"
+            "this certificate is signed by another authority"
         }
         AlertDescription::CertificateExpired => "this certificate is not valid now",
-        AlertDescription::UnsupportedCertificate => "this certificate is no node's",
-        AlertDescription::CertificateUnknown => "this certificate is of another cluster",
-        AlertDescription::CertificateRequired => "a certificate is to be shown",
+        AlertDescription::UnsupportedCertificate => "this certificate is not a node certificate",
+        AlertDescription::CertificateUnknown => "this certificate belongs to another cluster",
+        AlertDescription::CertificateRequired => "a certificate is required",
         _ => return format!("the other side refuses: {alert:?}"),
     };
     format!("the other side refuses: {why}")

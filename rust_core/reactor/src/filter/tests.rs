@@ -184,7 +184,7 @@ fn a_node_of_another_authority_is_refused() {
     let (_, heard) = refusals(&one, &other);
     assert!(heard.contains("the other side refuses"), "{heard}");
     let (why, _) = refusals(&other, &one);
-    assert_eq!(why, "the certificate is of another authority");
+    assert_eq!(why, "the certificate is signed by another authority");
 }
 
 #[test]
@@ -193,7 +193,7 @@ fn a_node_of_another_cluster_under_the_same_authority_is_refused() {
     let one = node(&authority, "n1");
     let other = read(&authority.sign(&Wanted { cluster: "shop", ..Wanted::node("n2") })).unwrap();
     let (why, _) = refusals(&one, &other);
-    assert_eq!(why, "n2 is of cluster \"shop\"");
+    assert_eq!(why, "n2 belongs to cluster \"shop\"");
     refusals(&other, &one);
 }
 
@@ -222,7 +222,7 @@ fn invalid_certificate_files_are_reported() {
 
     let other = authority.sign(&Wanted::node("n1"));
     let mixed = Pem { key: other.key, ..good.clone() };
-    assert!(complaint(&mixed).contains("it is not that of node.crt"), "{}", complaint(&mixed));
+    assert!(complaint(&mixed).contains("it does not match node.crt"), "{}", complaint(&mixed));
     let foreign =
         Pem { authority: Authority::new().sign(&Wanted::node("n")).authority, ..good.clone() };
     assert!(complaint(&foreign).contains("node.crt would be refused"));

@@ -143,7 +143,7 @@ impl Tls {
             return Ok(());
         }
         if self.must_name_protocol && self.connection.alpn_protocol() != Some(POSTGRESQL) {
-            return Err(bad("a client that begins with TLS and does not name the protocol"));
+            return Err(bad("the client began direct TLS without naming the protocol (ALPN)"));
         }
         let certificate = self.connection.peer_certificates().and_then(<[_]>::first);
         self.other = certificate.map(Identity::of).transpose()?;
@@ -158,7 +158,7 @@ impl Tls {
             Phase::Handshaking => self.held.extend_from_slice(plain),
             Phase::Finished => {}
             Phase::Open => {
-                self.connection.writer().write_all(plain).expect("its buffer has no bound");
+                self.connection.writer().write_all(plain).expect("the TLS buffer is unbounded");
                 drain(&mut self.connection, wire_out);
             }
         }
@@ -194,13 +194,13 @@ fn hear<S: SideData>(
         if state.peer_has_closed() {
             return Ok(true); // Whatever follows was said by somebody else.
         }
-        assert!(wire.len() < before, "its buffer was emptied, and takes more");
+        assert!(wire.len() < before, "the drained TLS buffer accepted no bytes");
     }
     Ok(false)
 }
 
 fn drain(connection: &mut Connection, wire_out: &mut Vec<u8>) {
     while connection.wants_write() {
-        connection.write_tls(wire_out).expect("a vector takes everything");
+        connection.write_tls(wire_out).expect("writing to a Vec cannot fail");
     }
 }

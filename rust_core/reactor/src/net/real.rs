@@ -48,7 +48,7 @@ impl Socket {
     /// A connected socket of a test.
     #[cfg(test)]
     pub fn of(stream: std::os::unix::net::UnixStream) -> Self {
-        stream.set_nonblocking(true).expect("it is open");
+        stream.set_nonblocking(true).expect("the socket is open");
         Self::Unix(UnixStream::from_std(stream))
     }
 
@@ -115,7 +115,7 @@ impl RealNet {
             sender_thread: SenderThread::new(spawner)?,
             has_intake_event: false,
         };
-        net.watch(net.sender_thread.waker().fd().expect("it was made with one"))?;
+        net.watch(net.sender_thread.waker().fd().expect("the waker has a descriptor"))?;
         Ok(net)
     }
 
@@ -153,7 +153,8 @@ impl RealNet {
     /// # Errors
     /// Any operating system error; `InvalidInput` for any other kind of socket.
     pub fn listen(&mut self, socket: OwnedFd) -> io::Result<ListenerId> {
-        let id = ListenerId(u32::try_from(self.listeners.len()).expect("a handful of listeners"));
+        let id =
+            ListenerId(u32::try_from(self.listeners.len()).expect("the listener count is small"));
         rustix::io::ioctl_fionbio(&socket, true)?;
         let domain = sockopt::socket_domain(&socket)?;
         let mut listener = if domain == rustix::net::AddressFamily::UNIX {
@@ -268,8 +269,8 @@ impl Net for RealNet {
     }
 
     fn release(&mut self, conn: ConnId) -> Released {
-        let Conn { socket, .. } = self.sockets.free(conn).expect("it was just accepted");
-        let mut socket = Arc::into_inner(socket).expect("it has sent nothing");
+        let Conn { socket, .. } = self.sockets.free(conn).expect("the socket is open");
+        let mut socket = Arc::into_inner(socket).expect("no sender shares the socket");
         // It was registered a moment ago, so this cannot fail.
         let _ = self.poll.registry().deregister(socket.source());
         Released(Moving::Real(socket))

@@ -91,7 +91,7 @@ impl SenderThread {
 
     fn leave(&mut self) {
         let load = std::mem::replace(&mut self.load, Vec::with_capacity(LOAD));
-        self.loads.send(load).expect("the thread ends after this");
+        self.loads.send(load).expect("the sender thread is still running");
     }
 
     /// Takes the sends finished since the last call, each with its unsent bytes.

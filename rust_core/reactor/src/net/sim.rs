@@ -178,7 +178,7 @@ impl Fabric {
     /// Sends a packet.
     fn send(&mut self, line: usize, side: usize, mut packet: Packet) {
         let trouble = self.trouble;
-        let hosts = self.lines.get(&line).expect("it sends").hosts;
+        let hosts = self.lines.get(&line).expect("the connection exists").hosts;
         let is_far = hosts.iter().all(|host| *host < trouble.nodes);
         let mut delay = if is_far { self.random.below(trouble.delay_max.max(1)) } else { 0 };
         if is_far && self.sometimes(trouble.slow) {
@@ -192,7 +192,7 @@ impl Fabric {
             bytes[at] ^= 1 << self.random.below(8);
         }
         let now = self.now;
-        let way = &mut self.lines.get_mut(&line).expect("seen above").ways[side];
+        let way = &mut self.lines.get_mut(&line).expect("the connection exists").ways[side];
         let at = way.packets.back().map_or(0, |(at, _)| *at).max(now + delay);
         way.packets.push_back((at, packet));
     }
@@ -229,7 +229,7 @@ impl Fabric {
         if let Packet::Open(port) = packet {
             return self.handle_open(line, reader.0, port);
         }
-        let entry = self.lines.get(&line).expect("it has a packet").entry;
+        let entry = self.lines.get(&line).expect("the connection exists").entry;
         let is_outside = side == 0 && entry == Entry::Waiting;
         if reader.1.is_none() && !is_outside {
             // The receiver has closed. Reply with a reset, unless the packet itself ends the
@@ -240,7 +240,7 @@ impl Fabric {
             }
             return;
         }
-        let found = self.lines.get_mut(&line).expect("it has a packet");
+        let found = self.lines.get_mut(&line).expect("the connection exists");
         match packet {
             Packet::Bytes(bytes) => {
                 found.ways[side].arrived.extend(bytes);
@@ -266,7 +266,7 @@ impl Fabric {
             listeners.iter_mut().position(|it| it.as_ref().is_some_and(|it| it.port == port));
         let Some(at) = open else { return self.send(line, 1, Packet::Reset) };
         let id = ListenerId(at as u32);
-        listeners[at].as_mut().expect("it is open").waiting.push_back(line);
+        listeners[at].as_mut().expect("the listener is open").waiting.push_back(line);
         self.lines.get_mut(&line).expect("the connection exists").entry = Entry::Waiting;
         self.hosts[host].accepts.insert(id);
         self.send(line, 1, Packet::Opened);
@@ -274,14 +274,14 @@ impl Fabric {
 
     /// Refuses a connection in a listener's backlog.
     fn refuse(&mut self, line: usize) {
-        self.lines.get_mut(&line).expect("it waits").entry = Entry::Over;
+        self.lines.get_mut(&line).expect("the connection exists").entry = Entry::Over;
         self.send(line, 1, Packet::Reset);
     }
 
     /// Resets a connection. Both ends see the reset after reading the bytes that had already
     /// arrived.
     fn reset_line(&mut self, line: usize) {
-        let found = self.lines.get_mut(&line).expect("it is reset");
+        let found = self.lines.get_mut(&line).expect("the connection exists");
         found.was_reset = true;
         for way in &mut found.ways {
             let arrived = std::mem::take(&mut way.arrived);
@@ -342,7 +342,8 @@ impl SimNet {
     pub fn keep(&self, host: usize, conn: ConnId, is_kept: bool) {
         let mut fabric = self.0.borrow_mut();
         if let Ok(End { line, side }) = fabric.end(host, conn) {
-            fabric.lines.get_mut(&line).expect("it has an end").ways[side].is_kept = is_kept;
+            fabric.lines.get_mut(&line).expect("the connection exists").ways[side].is_kept =
+                is_kept;
         }
     }
 
@@ -364,8 +365,8 @@ impl SimNet {
         let gone = std::mem::take(&mut fabric.hosts[host]);
         fabric.hosts[host].is_up = has_power;
         for conn in gone.ends.ids() {
-            let end = *gone.ends.get(conn).expect("listed");
-            fabric.lines.get_mut(&end.line).expect("it has an end").ends[end.side] = None;
+            let end = *gone.ends.get(conn).expect("the endpoint exists");
+            fabric.lines.get_mut(&end.line).expect("the connection exists").ends[end.side] = None;
             if has_power {
                 fabric.send(end.line, end.side, Packet::Reset);
             }
@@ -375,7 +376,7 @@ impl SimNet {
             if has_power {
                 fabric.refuse(line);
             } else {
-                fabric.lines.get_mut(&line).expect("it waits").entry = Entry::Over;
+                fabric.lines.get_mut(&line).expect("the connection exists").entry = Entry::Over;
             }
         }
     }
@@ -448,7 +449,7 @@ impl SimSockets {
         let mut fabric = self.fabric.borrow_mut();
         let Some(End { line, side }) = fabric.hosts[self.host].ends.free(conn) else { return };
         fabric.hosts[self.host].forget(conn);
-        fabric.lines.get_mut(&line).expect("it had an end").ends[side] = None;
+        fabric.lines.get_mut(&line).expect("the connection exists").ends[side] = None;
         fabric.send(line, side, Packet::Reset);
     }
 
@@ -486,12 +487,12 @@ impl Fabric {
 
     /// Sends as much as fits in the connection's buffer.
     fn write(&mut self, host: usize, conn: ConnId, from: &[u8]) -> io::Result<usize> {
-        assert!(!from.is_empty(), "{conn} has something to say");
+        assert!(!from.is_empty(), "empty write on {conn}");
         let End { line, side } = self.end(host, conn)?;
         if self.asks_again(host, conn, [false, true, false]) {
             return Err(io::ErrorKind::WouldBlock.into());
         }
-        let found = self.lines.get_mut(&line).expect("it has an end");
+        let found = self.lines.get_mut(&line).expect("the connection exists");
         if found.was_reset {
             return Err(io::ErrorKind::ConnectionReset.into());
         }
@@ -502,7 +503,7 @@ impl Fabric {
             return Err(io::ErrorKind::WouldBlock.into());
         }
         let taken = self.some_of(free_space.min(from.len()));
-        self.lines.get_mut(&line).expect("seen above").ways[side].held += taken;
+        self.lines.get_mut(&line).expect("the connection exists").ways[side].held += taken;
         self.send(line, side, Packet::Bytes(from[..taken].to_vec()));
         Ok(taken)
     }
@@ -524,7 +525,7 @@ impl Net for SimSockets {
         let line = open.and_then(Option::as_mut).and_then(|it| it.waiting.pop_front());
         let line = line.ok_or(io::ErrorKind::WouldBlock)?;
         let conn = fabric.hosts[self.host].ends.take(End { line, side: 1 });
-        let found = fabric.lines.get_mut(&line).expect("it waits");
+        let found = fabric.lines.get_mut(&line).expect("the connection exists");
         found.entry = Entry::Over;
         found.ends[1] = Some(conn);
         let from = found.hosts[0];
@@ -544,7 +545,7 @@ impl Net for SimSockets {
         let (mut fabric, conn) = (self.fabric.borrow_mut(), before.on_thread(self.thread));
         let End { line, side } = fabric.end(self.host, before)?;
         fabric.hosts[self.host].forget(before);
-        let found = fabric.lines.get_mut(&line).expect("it has an end");
+        let found = fabric.lines.get_mut(&line).expect("the connection exists");
         found.ends[side] = Some(conn);
         let (way, was_reset) = (&found.ways[1 - side], found.was_reset);
         let word = [!way.arrived.is_empty() || was_reset, true, way.has_ended || was_reset];
@@ -573,7 +574,7 @@ impl Net for SimSockets {
         if fabric.asks_again(self.host, conn, [true, false, false]) {
             return Err(io::ErrorKind::WouldBlock.into());
         }
-        let found = fabric.lines.get(&line).expect("it has an end");
+        let found = fabric.lines.get(&line).expect("the connection exists");
         let way = &found.ways[1 - side];
         let there = way.arrived.len();
         if there == 0 && found.was_reset {
@@ -583,7 +584,7 @@ impl Net for SimSockets {
             return if way.has_ended { Ok(0) } else { Err(io::ErrorKind::WouldBlock.into()) };
         }
         let taken = fabric.some_of(there.min(into.len()));
-        let way = &mut fabric.lines.get_mut(&line).expect("seen above").ways[1 - side];
+        let way = &mut fabric.lines.get_mut(&line).expect("the connection exists").ways[1 - side];
         for (to, byte) in into.iter_mut().zip(way.arrived.drain(..taken)) {
             *to = byte;
         }
@@ -619,7 +620,7 @@ impl Net for SimSockets {
 
     fn take_back(&mut self, conn: ConnId) -> Vec<u8> {
         let mut fabric = self.fabric.borrow_mut();
-        fabric.hosts[self.host].returned.remove(&conn).expect("it is told first")
+        fabric.hosts[self.host].returned.remove(&conn).expect("the send has completed")
     }
 
     fn finish(&mut self, conn: ConnId) {
@@ -634,11 +635,11 @@ impl Net for SimSockets {
         let Some(End { line, side }) = fabric.hosts[self.host].ends.free(conn) else { return };
         // The sender thread's bytes go out before the connection ends.
         if let Some(bytes) = fabric.hosts[self.host].forget(conn) {
-            let found = fabric.lines.get_mut(&line).expect("it had an end");
+            let found = fabric.lines.get_mut(&line).expect("the connection exists");
             found.ways[side].held += bytes.len();
             fabric.send(line, side, Packet::Bytes(bytes));
         }
-        let found = fabric.lines.get_mut(&line).expect("it had an end");
+        let found = fabric.lines.get_mut(&line).expect("the connection exists");
         found.ends[side] = None;
         let is_unread = !found.ways[1 - side].arrived.is_empty();
         fabric.send(line, side, if is_unread { Packet::Reset } else { Packet::End });

@@ -13,7 +13,7 @@ use super::{Event, Message, RespEvent};
 type Out<'a> = Encoder<&'a mut Vec<u8>>;
 type Written = Result<(), minicbor::encode::Error<Infallible>>;
 
-const WRITES: &str = "a Vec takes every write";
+const WRITES: &str = "writing to a Vec cannot fail";
 
 /// Appends a batch of messages.
 pub(super) fn encode(batch: &[Message], into: &mut Vec<u8>) {

@@ -254,7 +254,7 @@ impl Cluster {
                 }
             }
             Event::LinkDown(peer, _, why) => assert!(
-                !why.contains(": a message: ") && !why.contains("an entry that does not read"),
+                !why.contains(": a message: ") && !why.contains("malformed entry"),
                 "{peer} to node {n}: {why}"
             ),
             _ => {}

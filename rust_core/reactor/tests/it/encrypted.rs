@@ -318,20 +318,20 @@ fn both_ends_of_a_handshake_that_failed_say_why() {
         (
             "another authority",
             certified(&Authority::new().sign(&n2()), THEN),
-            "the certificate is of another authority",
-            "the certificate is of another authority",
+            "the certificate is signed by another authority",
+            "the certificate is signed by another authority",
         ),
         (
             "another cluster",
             certified(&authority.sign(&Wanted { cluster: "shop", ..n2() }), THEN),
-            "n2 is of cluster \"shop\"",
-            "n1 is of cluster \"bank\"",
+            "n2 belongs to cluster \"shop\"",
+            "n1 belongs to cluster \"bank\"",
         ),
         (
             "nothing",
             Security::default(),
-            "perhaps nothing is encrypted there",
-            "it encrypts, and this node does not",
+            "the peer may not use TLS",
+            "the peer uses TLS, but this node does not",
         ),
         (
             "its own, at first good",

@@ -99,10 +99,10 @@ impl Section {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BadFrame {
     /// The magic number is wrong.
-    #[error("a frame begins with {0:#06x}")]
+    #[error("invalid frame magic {0:#06x}")]
     Magic(u16),
     /// The frame has a layout that this release cannot read.
-    #[error("a frame of version {version}, kind {kind}")]
+    #[error("unsupported frame: version {version}, kind {kind}")]
     Version {
         /// Its version.
         version: u8,
@@ -110,10 +110,10 @@ pub enum BadFrame {
         kind: u8,
     },
     /// The frame belongs to another cluster.
-    #[error("a frame of cluster {0:08x}")]
+    #[error("frame from another cluster, {0:08x}")]
     Cluster(u32),
     /// The frame is not from this link's peer, or not for this node.
-    #[error("a frame from {from} to {to}")]
+    #[error("misaddressed frame from {from} to {to}")]
     Node {
         /// The sender in the frame.
         from: NodeId,
@@ -121,7 +121,7 @@ pub enum BadFrame {
         to: NodeId,
     },
     /// The frame's incarnation differs from that of the link's handshake.
-    #[error("a frame of incarnation {got}, the link is of {expected}")]
+    #[error("frame from incarnation {got}, expected {expected}")]
     Incarnation {
         /// The value in the frame.
         got: u32,
@@ -129,10 +129,10 @@ pub enum BadFrame {
         expected: u32,
     },
     /// The frame is over the size limit.
-    #[error("a frame of {0} bytes")]
+    #[error("invalid frame length of {0} bytes")]
     Length(u32),
     /// The checksum does not match.
-    #[error("a frame's checksum does not hold")]
+    #[error("frame checksum mismatch")]
     Checksum,
     /// The peer's clock, or ours, is too far off.
     #[error(transparent)]
@@ -141,7 +141,7 @@ pub enum BadFrame {
     #[error("a section: {0}")]
     Section(#[from] Truncated),
     /// A section that this release does not know.
-    #[error("a section of kind {0}")]
+    #[error("unknown section kind {0}")]
     SectionKind(u8),
     /// A parcel does not decode.
     #[error("a message: {0}")]
@@ -150,19 +150,19 @@ pub enum BadFrame {
     #[error("a message: {0}")]
     Contradiction(#[from] phantom_raft::Contradiction),
     /// An entry that this release could never apply.
-    #[error("a message with an entry that does not read: {0}")]
+    #[error("malformed entry in a message: {0}")]
     Entry(#[from] crate::entry::MalformedEntry),
     /// A physical time of the year 2262 or later.
-    #[error("a physical time of {0} ns")]
+    #[error("invalid physical time of {0} ns")]
     Time(u64),
     /// Pieces that do not fit together.
-    #[error("a piece out of place")]
+    #[error("a piece arrived out of order")]
     Piece,
     /// A numbered part is malformed or repeated, or too many have overtaken a missing one.
-    #[error("a part out of place")]
+    #[error("a part arrived out of order")]
     Part,
     /// A frame did not complete in time: its length is wrong, or the link is dead.
-    #[error("a frame that does not end")]
+    #[error("unterminated frame")]
     Unfinished,
     /// There is no link to that peer, or no such stream.
     #[error("no link to {0}")]

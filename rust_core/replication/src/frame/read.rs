@@ -37,7 +37,7 @@ impl Decoder {
 
     /// The content of a section of the last decoded frame.
     pub fn content(&self, section: &Range<usize>) -> &[u8] {
-        self.buffer.get(section.clone()).expect("it was cut off here")
+        self.buffer.get(section.clone()).expect("the section is within the buffer")
     }
 
     /// Whether a frame has begun and not ended.

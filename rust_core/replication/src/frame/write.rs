@@ -73,7 +73,7 @@ impl FrameBuilder {
             place.copy_from_slice(&len.to_le_bytes());
         }
         self.open = Some((section, at));
-        assert!(self.len() <= FRAME_BYTES_MAX, "{} bytes in a frame", self.len());
+        assert!(self.len() <= FRAME_BYTES_MAX, "frame too large: {} bytes", self.len());
     }
 
     /// Fills in length and checksum, and returns the buffer. An empty frame is
@@ -86,7 +86,10 @@ impl FrameBuilder {
         let len = u32::try_from(self.len() - HEADER_BYTES).expect("at most 1 MiB");
         let (_, frame) = self.bytes.split_at_mut(self.start);
         let (header, sections) = frame.split_at_mut(HEADER_BYTES);
-        header.get_mut(CRC_AT - 4..CRC_AT).expect("a header").copy_from_slice(&len.to_le_bytes());
+        header
+            .get_mut(CRC_AT - 4..CRC_AT)
+            .expect("the header is complete")
+            .copy_from_slice(&len.to_le_bytes());
         let (covered, crc) = header.split_at_mut(CRC_AT);
         crc.copy_from_slice(&checksum(covered, sections).to_le_bytes());
         self.bytes

@@ -130,7 +130,7 @@ impl Link {
     }
 
     fn push(&mut self, stream: u8, section: Section, bytes: Vec<u8>, due_at: Nanos) {
-        let queue = self.out.get_mut(usize::from(stream)).expect("checked by the caller");
+        let queue = self.out.get_mut(usize::from(stream)).expect("the stream is in range");
         queue.bytes += bytes.len();
         let due_at = if queue.bytes < LAZY_BYTES_MAX { due_at } else { AT_ONCE };
         queue.due_at = if queue.waiting.is_empty() { due_at } else { due_at.min(queue.due_at) };

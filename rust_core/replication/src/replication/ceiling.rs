@@ -23,7 +23,8 @@ pub(super) struct Ceiling {
 impl Ceiling {
     pub fn read(log: &Log) -> Result<Self> {
         let stored = log.node_state(node_slot::CEILING).map(|bytes| Reader::new(&bytes).u64());
-        let stored = stored.transpose().map_err(|_| Error::Damaged("the ceiling".into()))?;
+        let stored =
+            stored.transpose().map_err(|_| Error::Damaged("invalid clock ceiling".into()))?;
         Ok(Self { durable: stored.map_or(Timestamp::MAX, Timestamp), pending: None })
     }
 

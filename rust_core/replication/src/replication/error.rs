@@ -72,7 +72,7 @@ pub enum Refused {
     #[error("the node is starting")]
     Starting,
     /// Some member has not announced a feature that the entry needs.
-    #[error("not all members have said that they can read it (features {missing:#x})")]
+    #[error("some members have not announced the required features ({missing:#x})")]
     NotNamed {
         /// The features that are missing.
         missing: u64,
@@ -93,7 +93,7 @@ pub enum Refused {
         bytes: u64,
     },
     /// This node is not a member of the group.
-    #[error("this node is none of its members")]
+    #[error("this node is not one of its members")]
     NoMember,
 }
 
@@ -105,7 +105,7 @@ impl Refused {
         };
         let message = "the statement needs all members to run this release";
         phantom_base::Error::new(self.sqlstate(), message)
-            .with_detail(format!("It writes what older ones do not read: {self}."))
+            .with_detail(format!("It writes data that older releases cannot read: {self}."))
             .with_hint("Finish the upgrade, and have all members linked once.")
     }
 

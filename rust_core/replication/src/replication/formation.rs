@@ -109,14 +109,14 @@ impl Formation {
         let nodes: Set<_> = self.members.iter().map(|member| member.node).collect();
         let bad = |what| Err(Error::BadFormation(what));
         if self.members.is_empty() || self.members.len() > MEMBERS_MAX {
-            return bad("has one to five members");
+            return bad("must have one to five members");
         }
         if nodes.len() != self.members.len() || nodes.contains(&NodeId::NONE) {
-            return bad("gives each member a number of its own, from 1 on");
+            return bad("must give each member a unique positive number");
         }
         let long = |text: &String| text.len() > usize::from(u16::MAX);
         if self.members.iter().any(|member| long(&member.name) || long(&member.address)) {
-            return bad("has names and addresses of at most 65535 bytes");
+            return bad("must have names and addresses of at most 65535 bytes");
         }
         Ok(())
     }
@@ -215,7 +215,7 @@ pub fn form_with_peers(
     formation.check()?;
     let is_listed = |peers: &Peers| peers.nodes.iter().any(|it| it.node == formation.node);
     if !peers.map_or_else(|| formation.is_founder(), is_listed) {
-        return Err(Error::BadFormation("names the node that accepts it"));
+        return Err(Error::BadFormation("must include this node"));
     }
     let options = EngineOptions::new(database_name(formation), Arc::new(NoClock));
     let engine = Engine::open(Arc::clone(fs), dir, options)?;
@@ -227,7 +227,7 @@ pub fn form_with_peers(
     }
     let is_restored = engine.position(GroupId::ROWS.0) > 0;
     if is_restored && (formation.members.len(), formation.node, peers) != (1, FOUNDER, None) {
-        return Err(Error::BadFormation("of a restored directory has no other node"));
+        return Err(Error::BadFormation("of a restored directory must have no other node"));
     }
     let configuration = formation.founders().encode();
     let peers = peers.map(Peers::encode);
@@ -303,7 +303,7 @@ fn decode_bound(bytes: &[u8]) -> std::result::Result<Bound, Truncated> {
 /// Reads the clock's stored bound; `None` if the node has never issued a timestamp.
 pub fn read_bound(log: &Log) -> Result<Option<Bound>> {
     let bound = log.node_state(node_slot::HLC_BOUND).map(|bytes| decode_bound(&bytes));
-    bound.transpose().map_err(|_| Error::Damaged("the clock's bound".into()))
+    bound.transpose().map_err(|_| Error::Damaged("invalid clock bound".into()))
 }
 
 pub fn encode_hard_state(state: &HardState) -> Vec<u8> {

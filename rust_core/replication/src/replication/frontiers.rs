@@ -42,7 +42,7 @@ pub(super) struct Frontiers {
 impl Frontiers {
     pub fn read(log: &Log) -> Result<Self> {
         let stored = log.node_state(node_slot::FRONTIERS).map(|bytes| decode(&bytes)).transpose();
-        let known = stored.map_err(|_| Error::Damaged("the frontiers".into()))?;
+        let known = stored.map_err(|_| Error::Damaged("invalid frontiers".into()))?;
         Ok(Self { known: known.unwrap_or_default(), ..Self::default() })
     }
 

@@ -269,7 +269,7 @@ impl Replication {
     ) -> Result<Self> {
         let engine = open_engine(Arc::clone(&fs), dir, &settings, &runtime, &clock)?;
         let watch = SpaceWatch::open(fs, settings.disk_reserve, &runtime)
-            .map_err(|e| phantom_lsm::Error::io("ask for the disk's space", &e))?;
+            .map_err(|e| phantom_lsm::Error::io("read the disk's free space", &e))?;
         let log = Arc::clone(engine.log());
         let formation = own_formation(&log, settings.cluster)?;
         let incarnation = count_start(&log)?;
@@ -427,7 +427,7 @@ fn own_formation(log: &Log, cluster: Option<u64>) -> Result<Formation> {
 fn count_start(log: &Log) -> Result<u32> {
     let before = match log.node_state(node_slot::INCARNATION) {
         Some(bytes) => {
-            Reader::new(&bytes).u32().map_err(|_| Error::Damaged("the count of starts".into()))?
+            Reader::new(&bytes).u32().map_err(|_| Error::Damaged("invalid start count".into()))?
         }
         None => 0,
     };

@@ -66,7 +66,7 @@ impl Restorer {
             let op = op?;
             let logical = op.key.split_last_chunk::<8>().filter(|_| op.keyspace == Keyspace::DATA);
             let Some((relation, _)) = logical.and_then(|(key, _)| RelationId::parse(key)) else {
-                return Err(Error::Damaged("a page has an operation that is no row".into()));
+                return Err(Error::Damaged("a page has an operation that is not a row".into()));
             };
             let is_kept = relation.set != SYSTEM_SET || self.kept.contains(&relation.number);
             if is_kept && after.0 < op.timestamp() && op.timestamp() <= upto.0 {

@@ -383,7 +383,7 @@ impl Body {
     /// Handles the result of a statement: INTO, the outputs of a CALL, `found` and the row count.
     fn complete_statement(&mut self, op: &Op, cx: &mut Context<'_>) -> Step {
         let Op::Run { query, into, strict, discards, outputs, named_outputs } = op else {
-            unreachable!("the caller matched it");
+            unreachable!("the instruction runs SQL");
         };
         let is_static = matches!(query, Query::Static { .. });
         let Some(Answer { plan, rows }) = &self.operands.answer else { return Ok(()) };
@@ -473,7 +473,7 @@ impl Body {
     /// Runs OPEN, FETCH, MOVE or CLOSE.
     fn use_cursor(&mut self, op: &Op, cx: &mut Context<'_>) -> Step {
         let (Op::Open { slot, .. } | Op::Fetch { slot, .. } | Op::Close { slot }) = op else {
-            unreachable!("the caller matched it");
+            unreachable!("the caller matched the variant");
         };
         let name = self.variables.values[*slot].shown(cx);
         match (op, self.cursors.get_mut(slot), name) {

@@ -102,7 +102,7 @@ impl RoutineFrame {
             return stop;
         }
         cx.may_commit &= self.may_commit();
-        match self.body.as_mut().expect("it has begun").run(reply, cx) {
+        match self.body.as_mut().expect("the body has begun").run(reply, cx) {
             Stop::Run(statement, ..) if self.forbids(&statement) => {
                 let verb = statement.name_of_write().unwrap_or_else(|| statement.tag(0));
                 let message = format!("{verb} is not allowed in a non-volatile function");
@@ -121,7 +121,7 @@ impl RoutineFrame {
 
     fn begin(&mut self, reply: Reply, cx: &mut Context<'_>) -> Step {
         let callee = &self.callee;
-        let invocation = self.invocation.as_ref().expect("it has not begun");
+        let invocation = self.invocation.as_ref().expect("the call has not begun");
         if self.stamp.is_none() {
             if callee.routine().is_some_and(|it| it.is_strict)
                 && body::has_null_argument(invocation)

@@ -164,7 +164,7 @@ impl Operands {
             };
             self.plans[operand.number] = Some(Arc::clone(plan));
         }
-        let plan = self.plans[operand.number].as_ref().expect("it was just found");
+        let plan = self.plans[operand.number].as_ref().expect("the plan is cached");
         let mut parameters = std::mem::take(&mut cx.scratch);
         parameters.extend(
             sources(&plan.statement)
@@ -273,7 +273,7 @@ impl Operands {
                         )?
                     }
                     (Waiting::Binding(_), Reply::Bound(Bound::Script(texts))) => {
-                        let script = self.script.as_mut().expect("it was set above");
+                        let script = self.script.as_mut().expect("a script is running");
                         script.pop_front();
                         texts.into_iter().rev().for_each(|text| script.push_front(text));
                         continue;

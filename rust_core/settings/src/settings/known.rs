@@ -109,7 +109,7 @@ impl super::Settings {
     /// `0A000` for a value whose effect on results is not implemented.
     pub fn set(&mut self, name: &str, value: Option<&str>) -> Result<()> {
         if name.eq_ignore_ascii_case(REPAIR_AFTER) {
-            let message = format!("parameter \"{REPAIR_AFTER}\" belongs to the cluster");
+            let message = format!("parameter \"{REPAIR_AFTER}\" can only be set for the cluster");
             return Err(Error::new(sqlstate::CANT_CHANGE_RUNTIME_PARAM, message)
                 .with_hint("Use ALTER SYSTEM SET."));
         }
@@ -129,7 +129,7 @@ impl super::Settings {
     /// The value of `phantom.shard_copies`.
     pub fn shard_copies(&self) -> u32 {
         let count = self.show(SHARD_COPIES).ok().and_then(|count| count.parse().ok());
-        count.expect("it was checked when it was set")
+        count.expect("the setting was validated")
     }
 
     /// Adopts the cluster's value of a setting that sessions cannot change; `None` is its default.
@@ -174,7 +174,7 @@ impl super::Settings {
     /// The value of `citus.shard_count`.
     pub fn shard_count(&self) -> u32 {
         let count = self.show(SHARD_COUNT).ok().and_then(|count| count.parse().ok());
-        count.expect("it was checked when it was set")
+        count.expect("the setting was validated")
     }
 }
 

@@ -188,7 +188,7 @@ impl Settings {
         SETTINGS
             .iter()
             .filter(|known| !known.hidden)
-            .map(|known| (known.name, self.show(known.name).expect("a name of the list")))
+            .map(|known| (known.name, self.show(known.name).expect("the setting is known")))
             .collect()
     }
 
@@ -212,7 +212,7 @@ impl Settings {
             return self.set_role(known, value);
         }
         if matches!(known.kind, Kind::Networks) {
-            let message = format!("parameter \"{}\" belongs to roles", known.name);
+            let message = format!("parameter \"{}\" can only be set for a role", known.name);
             return Err(Error::new(sqlstate::CANT_CHANGE_RUNTIME_PARAM, message)
                 .with_hint("Use ALTER ROLE .. SET."));
         }
@@ -397,7 +397,7 @@ impl Settings {
         SETTINGS
             .iter()
             .filter(|known| known.reported)
-            .map(|known| (known.name, self.show(known.name).expect("a name of the list")))
+            .map(|known| (known.name, self.show(known.name).expect("the setting is known")))
             .collect()
     }
 

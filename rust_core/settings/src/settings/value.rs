@@ -77,7 +77,7 @@ pub(super) fn read(known: &Setting, value: &str, format: &SessionFormat) -> Resu
             }
             Ok(zone.name().to_owned())
         }
-        Kind::Role | Kind::Fixed => unreachable!("the caller has dealt with these"),
+        Kind::Role | Kind::Fixed => unreachable!("the caller handles roles and fixed settings"),
     }
 }
 

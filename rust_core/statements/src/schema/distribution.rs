@@ -310,7 +310,7 @@ impl Call<'_> {
             None => value.clone(),
         };
         let Datum::Registered(_, oid) = value else {
-            return Err(Error::internal("a table argument is a regclass"));
+            return Err(Error::internal("table argument is not a regclass"));
         };
         let Some(name) = eval.format.names.name_of(oid) else {
             let message = format!("relation with OID {oid} does not exist");
@@ -435,7 +435,7 @@ impl Call<'_> {
 
     /// The shards that `shard_count` and `colocate_with` ask for.
     fn shards(&self, table: &Table, column: u16, default_count: u32) -> Result<Target> {
-        let ty = table.column(column).expect("it was found by its name").ty;
+        let ty = table.column(column).expect("the column exists").ty;
         let count =
             self.given("shard_count").and_then(Datum::as_i64).map(shard_count).transpose()?;
         let with = self.given("colocate_with");
@@ -524,7 +524,7 @@ fn distribution_column(table: &Table, name: &Datum) -> Result<u16> {
         return Err(Error::new(sqlstate::UNDEFINED_COLUMN, message));
     };
     let message = format!("cannot distribute table \"{}\" by column \"{name}\"", table.name);
-    let Column { ty, ref generated, .. } = *table.column(attnum).expect("it was just found");
+    let Column { ty, ref generated, .. } = *table.column(attnum).expect("the column exists");
     if generated.is_some() {
         let message = format!("cannot distribute relation: {}", table.name);
         return Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message)

@@ -131,12 +131,12 @@ impl EnumerationChange {
         let specified = self.specified.first().map_or("", String::as_str);
         match &self.action {
             EnumerationAction::Create(labels) => {
-                let (schema, name) = self.names.first().expect("CREATE TYPE names one");
+                let (schema, name) = self.names.first().expect("CREATE TYPE has a name");
                 out.array(4)?.str("create_type")?.str(schema)?.str(name)?;
                 write_texts(labels, out)?;
             }
             EnumerationAction::CreateComposite(columns) => {
-                let (schema, name) = self.names.first().expect("CREATE TYPE names one");
+                let (schema, name) = self.names.first().expect("CREATE TYPE has a name");
                 out.array(4)?.str("create_composite")?.str(schema)?.str(name)?;
                 out.array(columns.len() as u64)?;
                 columns.iter().try_for_each(|column| column.write(out))?;
@@ -149,7 +149,7 @@ impl EnumerationChange {
                 }
             }
             EnumerationAction::CreateDomain(base, checks) => {
-                let (schema, name) = self.names.first().expect("CREATE DOMAIN names one");
+                let (schema, name) = self.names.first().expect("CREATE DOMAIN has a name");
                 base.write(out.array(5)?.str("create_domain")?.str(schema)?.str(name)?)?;
                 out.array(checks.len() as u64)?;
                 checks.iter().try_for_each(|check| check.write(out))?;

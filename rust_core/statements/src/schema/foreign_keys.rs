@@ -299,7 +299,7 @@ fn number_of(columns: &[Column], name: &str) -> Option<u16> {
 }
 
 fn column_of(columns: &[Column], number: u16) -> &Column {
-    columns.get(usize::from(number) - 1).expect("it was found by its name")
+    columns.get(usize::from(number) - 1).expect("the column exists")
 }
 
 fn numbers(columns: &[Column], names: &[String]) -> Result<Vec<u16>> {

@@ -230,7 +230,7 @@ impl RoleOptions {
             Some(Password::None) => out.bool(false)?,
             Some(Password::Kept(verifier)) => out.str(verifier)?,
             Some(Password::Plaintext(_)) => {
-                unreachable!("whoever has it bound makes a verifier of it")
+                unreachable!("passwords are hashed before they are encoded")
             }
         };
         Ok(())

@@ -126,7 +126,7 @@ impl RoutineChange {
             }
             RoutineAction::Alter(options) => write_options(options, out.array(2)?.str("alter")?)?,
             RoutineAction::Move((schema, name)) => {
-                let target = self.targets.first().expect("ALTER names one");
+                let target = self.targets.first().expect("ALTER has a target");
                 let moved = Routine { name: name.clone(), ..Routine::clone(target) };
                 let holder =
                     catalog.routine_named(&Routine::names_of(schema), &moved.unique_name());

@@ -177,7 +177,7 @@ impl CreateTable {
         names.taken.extend([name.clone(), self.primary_key_name.clone()]);
         names.taken.extend(self.indexes.iter().map(|index| index.name.clone()));
         for own in &self.sequences {
-            let column = self.columns.get(usize::from(own.column) - 1).expect("it goes with one");
+            let column = self.columns.get(usize::from(own.column) - 1).expect("the column exists");
             let free = names.free(&column.name, "seq");
             out.array(4)?.u16(own.column)?.u8(own.identity as u8)?.str(&free)?;
             own.sequence.write(out)?;
@@ -293,7 +293,7 @@ impl Action {
                 let owner = names.catalog.role(owner).map_or(0, |role| role.oid);
                 out.array(4)?.str("set_owner")?.u32(owner)?;
             }
-            _ => unreachable!("the caller matched it"),
+            _ => unreachable!("the caller matched the variant"),
         }
         names.write_owned(out)
     }
@@ -405,7 +405,7 @@ impl Action {
             Self::RenameConstraint(name, new) => {
                 out.array(3)?.str("rename_constraint")?.str(name)?.str(new)?;
             }
-            _ => unreachable!("the caller matched it"),
+            _ => unreachable!("the caller matched the variant"),
         }
         Ok(())
     }

@@ -152,7 +152,12 @@ impl ClusterCall {
         rows: &[Vec<Option<String>>],
         eval: &EvalContext,
     ) -> Result<(u32, EncodedRows)> {
-        let unfit = || Error::internal(format!("the answer does not fit {}", self.function.name));
+        let unfit = || {
+            Error::internal(format!(
+                "the reply does not match the result type of {}",
+                self.function.name
+            ))
+        };
         let result = named("pg_catalog", self.function.name).ok_or_else(unfit)?;
         let columns = &result.table.columns;
         let encode = |row: &Vec<Option<String>>| {

@@ -172,14 +172,14 @@ impl Prepared {
         let mut look = |call: &mut Expr, is_certain: bool| {
             let ExprKind::Call(oid, arguments) = &call.kind else { return };
             let name = catalog::procedure(*oid).map_or("", |procedure| procedure.name);
-            let internal_request = of_call(*oid).expect("the walk has found it");
+            let internal_request = of_call(*oid).expect("the call is an internal request");
             if !is_certain {
-                let refused = format!("{name} for each row, or only if something is true,");
+                let refused = format!("calling {name} for each row or conditionally");
                 found.push(Err(Error::unsupported(refused)));
                 return;
             }
             if arguments.iter().any(|argument| argument.any(&mut is_unknown_yet)) {
-                let refused = format!("{name} of what is known only while the statement runs");
+                let refused = format!("{name} with an argument that is computed during execution");
                 found.push(Err(Error::unsupported(refused)));
                 return;
             }
@@ -198,7 +198,7 @@ impl Prepared {
         let Body::Query(planned) = &self.body else { return self.clone() };
         let (mut query, mut values) = (Query::clone(&planned.query), values.iter());
         visit_query(&mut query, true, &mut |call, _| {
-            let value = values.next().expect("each internal request has come to one").clone();
+            let value = values.next().expect("each internal request has a result").clone();
             *call = Expr::constant(value, call.ty);
         });
         let explained = planned.explained.clone();

@@ -156,7 +156,7 @@ impl Prepared {
             let mut all = parameters.to_vec();
             for call in &shared.calls {
                 let ExprKind::Call(oid, arguments) = &call.kind else {
-                    unreachable!("it is a call")
+                    unreachable!("the expression is a call")
                 };
                 all.push(asked.value(*oid, arguments)?);
             }
@@ -201,7 +201,7 @@ impl Asked<'_> {
     }
 
     fn fact(&mut self, fact: Option<Fact>, ty: TypeId) -> Result<Expr> {
-        let known = (self.session)(SessionRequest::Know(fact.expect("the caller has found it")))?;
+        let known = (self.session)(SessionRequest::Know(fact.expect("the function reads a fact")))?;
         let known: i64 = known.parse().expect("facts are numbers");
         let value = match ty {
             TypeId::BOOL => Datum::Bool(known != 0),
@@ -252,7 +252,9 @@ impl Asked<'_> {
     /// Evaluates a call's arguments, which must not depend on rows.
     fn given(&self, arguments: &[Expr]) -> Result<Vec<Datum>> {
         if arguments.iter().any(reads_rows) {
-            return Err(Error::unsupported("a setting or a sequence that rows name"));
+            return Err(Error::unsupported(
+                "a setting or sequence function with an argument that depends on a row",
+            ));
         }
         arguments.iter().map(|argument| self.values.value(argument, &NoColumns)).collect()
     }

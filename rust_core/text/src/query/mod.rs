@@ -169,7 +169,7 @@ impl<'a> Node<'a> {
                     Operator::And => out.push_str(" & "),
                     Operator::FollowedBy(1) => out.push_str(" <-> "),
                     Operator::FollowedBy(distance) => {
-                        write!(out, " <{distance}> ").expect("a String takes every write");
+                        write!(out, " <{distance}> ").expect("writing to a String cannot fail");
                     }
                 }
                 // FOLLOWED BY is not associative.

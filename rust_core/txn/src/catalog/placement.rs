@@ -20,7 +20,7 @@ pub(super) const REBALANCING: RelationId = RelationId { set: SYSTEM_SET, number:
 /// The most shard groups of a cluster.
 const SHARDS_MAX: u32 = 1_024;
 
-const WRITES: &str = "a Vec takes every write";
+const WRITES: &str = "writing to a Vec cannot fail";
 
 /// The bytes of relations, by set and relation.
 pub type ShardSizes = Map<u32, Map<u32, u64>>;

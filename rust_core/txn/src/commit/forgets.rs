@@ -46,7 +46,8 @@ impl Forgets {
     /// Checks the Forgets that are due, and repeats those that may have been lost.
     pub fn check(&mut self, records: &Records, gateway: &mut Gateway, context: Context<'_>) {
         while self.0.front().is_some_and(|first| first.check_at <= context.now) {
-            let Sent { group, txn, term, attempts, .. } = self.0.pop_front().expect("it has one");
+            let Sent { group, txn, term, attempts, .. } =
+                self.0.pop_front().expect("an entry is due");
             let may_be_lost =
                 term != Some(context.leaders.term(group)) || records.get(group, txn).is_some();
             if may_be_lost && attempts < ATTEMPTS_MAX {

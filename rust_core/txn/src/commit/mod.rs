@@ -258,7 +258,7 @@ impl Commits {
 
     /// Announces a commit that has all its votes, or adds it to the batch once it is resolved.
     fn advance_smoothly(&mut self, number: u64, gateway: &mut Gateway, context: Context<'_>) {
-        let open = self.open.get_mut(&number).expect("the caller has found it");
+        let open = self.open.get_mut(&number).expect("the entry is open");
         if open.ledger.is_finished() {
             if self.batch.0.is_empty() {
                 self.batch.1 = context.now + BATCH_NS;

@@ -80,7 +80,7 @@ impl Flow {
         let writes = match &fragment.work {
             Work::Query(query) => match &query.call {
                 Call::Local { planned, .. } => planned.query.is_write(),
-                Call::Remote { .. } => unreachable!("a gateway gives out what was bound here"),
+                Call::Remote { .. } => unreachable!("a gateway's calls are always local"),
             },
             Work::WriteRows(_) | Work::Commit(_) | Work::Shard(ShardWork::Prepare(_)) => true,
             Work::ReadRows(_) | Work::Advisory(_) | Work::Locks | Work::Ask(_) | Work::Shard(_) => {
@@ -151,7 +151,7 @@ impl Flow {
 impl Gateway {
     /// Handles the reply to a query for the outcome of a write that was sent to a former leader.
     fn on_outcome(&mut self, context: Context<'_>, id: FlowId, reply: Reply) {
-        let flow = self.live.get_mut(&id).expect("the caller looked it up");
+        let flow = self.live.get_mut(&id).expect("the flow is live");
         match (reply, &flow.fragment.work) {
             (Reply::Finished { commit: Timestamp::MIN, .. }, _) => {
                 phantom_base::mark!("a_write_was_not_committed_by_the_leader_that_was_lost");
@@ -184,7 +184,7 @@ impl Gateway {
         }
         let id = self.rename(id);
         self.waiting.remove(&id);
-        let flow = self.live.get_mut(&id).expect("it has just got its name");
+        let flow = self.live.get_mut(&id).expect("the flow is live");
         // A Prepare whose leader is lost is never sent again: the coordinator asks for its status.
         let is_prepare = matches!(flow.fragment.work, Work::Shard(_));
         let is_bound =
@@ -256,7 +256,7 @@ impl Gateway {
         }
         let next = self.front.take(&mut self.next_flow);
         self.by_owner.insert(flow.owner, next);
-        let flow = self.live.remove(&id).expect("looked up above");
+        let flow = self.live.remove(&id).expect("the flow is live");
         self.live.insert(next, flow);
         next
     }
@@ -353,7 +353,7 @@ impl Gateway {
 
 /// The error for a statement that committed, but whose result was lost with its leader.
 fn unseen_result() -> Error {
-    let message = "the statement has committed, but its leader was lost before it told the result";
+    let message = "the statement has committed, but its leader was lost before it sent the result";
     Error::new(sqlstate::STATEMENT_COMPLETION_UNKNOWN, message).with_hint("Do not send it again.")
 }
 
@@ -381,9 +381,8 @@ fn is_unknown(sent: &mut Set<u128>, hash: u128, tree: &[u8]) -> bool {
 
 /// The error for a message that exceeds the size limit between nodes.
 pub fn too_large(what: &str, bytes: usize) -> Error {
-    let message = format!(
-        "the {what} takes {bytes} bytes between nodes; at most {MESSAGE_BYTES_MAX} are sent"
-    );
+    let message =
+        format!("the {what} takes {bytes} bytes between nodes; the limit is {MESSAGE_BYTES_MAX}");
     Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message)
         .with_hint("Split it into several statements.")
 }

@@ -79,9 +79,9 @@ impl Gateway {
             return;
         }
         let error = if flow.is_write {
-            let message = format!("the statement may have committed or not: {why}");
+            let message = format!("the statement may or may not have committed: {why}");
             Error::new(sqlstate::STATEMENT_COMPLETION_UNKNOWN, message)
-                .with_hint("Look whether it took effect before you send it again.")
+                .with_hint("Check whether it took effect before you send it again.")
         } else if flow.has_rows {
             let message = "the leader was lost after rows had been sent";
             Error::new(sqlstate::SERIALIZATION_FAILURE, message)

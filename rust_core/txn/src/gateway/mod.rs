@@ -223,7 +223,7 @@ impl Gateway {
         let id = self.front.take(&mut self.next_flow);
         self.live.insert(id, Box::new(flow));
         let before = self.by_owner.insert(owner, id);
-        assert!(before.is_none(), "{owner:?} has one flow at a time");
+        assert!(before.is_none(), "{owner:?} already has a flow");
         match refused {
             None => self.send(context, id),
             Some(error) => self.finish(id, FlowEvent::Failed(error)),

@@ -74,7 +74,7 @@ impl Parts {
             whole.extend_from_slice(message);
             return self.push(peer, section, None, &whole);
         }
-        assert!(message.len() <= MESSAGE_BYTES_MAX, "its receiver would close the link");
+        assert!(message.len() <= MESSAGE_BYTES_MAX, "the message exceeds the receiver's limit");
         let queue = self.waiting.entry(peer).or_default();
         let count = message.len().div_ceil(PART_BYTES).max(1);
         for (at, chunk) in message.chunks(PART_BYTES).enumerate() {
@@ -157,7 +157,7 @@ impl Parts {
         section: Section,
         part: &'a [u8],
     ) -> Result<Option<Cow<'a, [u8]>>, &'static str> {
-        let (flags, bytes) = part.split_first().ok_or("an empty part of a message")?;
+        let (flags, bytes) = part.split_first().ok_or("empty message part")?;
         let key = (peer, section);
         if *flags == FIRST | LAST && !self.arriving.contains_key(&key) {
             return Ok(Some(Cow::Borrowed(bytes)));
@@ -168,9 +168,9 @@ impl Parts {
             self.memory.count(self.memory.held() + bytes.len() - dropped);
         } else {
             let begun =
-                self.arriving.get_mut(&key).ok_or("a part of a message without its first")?;
+                self.arriving.get_mut(&key).ok_or("the first part of a message is missing")?;
             if begun.len() + bytes.len() > MESSAGE_BYTES_MAX {
-                return Err("a message over the limit");
+                return Err("message exceeds the size limit");
             }
             begun.extend_from_slice(bytes);
             self.memory.count(self.memory.held() + bytes.len());

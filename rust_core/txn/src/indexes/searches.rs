@@ -232,7 +232,7 @@ impl Indexes {
                 && matches!(it.stage, Stage::Generation(at) if at.0 <= reader.sight().at)
         };
         for token in self.searches.tokens(is_satisfied) {
-            let waiting = self.searches.waiting.remove(&token).expect("just listed");
+            let waiting = self.searches.waiting.remove(&token).expect("the search is waiting");
             if let Some(pin) = &waiting.request.pin {
                 if self.searches.pins.len() >= PINS_MAX {
                     let message = format!("this node keeps {PINS_MAX} points in time already");
@@ -257,7 +257,7 @@ impl Indexes {
         reader: Reader,
     ) {
         let Waiting { relation, request, deadline, .. } = waiting;
-        let format = Arc::clone(&self.open.get(&relation).expect("the caller has seen it").format);
+        let format = Arc::clone(&self.open.get(&relation).expect("the index is open").format);
         let (clock, done) = (Arc::clone(&self.node.clock), self.done.clone());
         let (mut input, mut search) = (Some((format, generation, reader, request)), None);
         self.node.runtime.submit_turns(Box::new(move || {
@@ -265,7 +265,7 @@ impl Indexes {
                 if let Some((format, generation, reader, request)) = input.take() {
                     search = Some(Search::new(format, generation, (reader, relation), request)?);
                 }
-                search.as_mut().expect("the first step makes it").step(&*clock, deadline)
+                search.as_mut().expect("the search has begun").step(&*clock, deadline)
             };
             let Some(result) = contain("search", step).transpose() else { return true };
             done.post(Done::Search(token, result));

@@ -182,7 +182,7 @@ impl Job {
             Work::Advisory(advisory) => Job::Advisory(advisory),
             Work::Shard(ShardWork::Prepare(prepare)) => Job::Commit(prepare.tables),
             Work::Shard(work) => Job::Shard(work),
-            Work::Locks | Work::Ask(_) => unreachable!("it is answered at once"),
+            Work::Locks | Work::Ask(_) => unreachable!("this work needs no job"),
             Work::Query(query) if context.shared.lacks_catalog_of(&query, catalog_version, own) => {
                 Job::OfNewer(query)
             }

@@ -168,7 +168,7 @@ impl GroupLeader {
         let (origin, own, owner) = (active.origin, Arc::clone(&active.overlay), active.scope.owner);
         let job = std::mem::replace(&mut active.job, Job::ReadRows(Vec::new()));
         let (Job::OfNewer(query) | Job::Blocked(query, _)) = job else {
-            unreachable!("only such a request waits to start")
+            unreachable!("the request is not waiting to start")
         };
         let locks = self.schema_locks_for(owner);
         match result.and_then(|()| point::query_job(context, *query, &own, locks)) {
@@ -212,7 +212,7 @@ impl GroupLeader {
                 }
             }
             Stage::Barrier => self.admit_read(context, request, stamp, term),
-            _ => panic!("a barrier was answered that nobody asked for"),
+            _ => panic!("the request is not waiting for a barrier"),
         }
     }
 
@@ -351,7 +351,7 @@ impl GroupLeader {
             | Job::SetAside(_)
             | Job::Shard(_)
             | Job::Advisory(_) => {
-                unreachable!("it reads nothing")
+                unreachable!("this job does not read")
             }
         }
     }
@@ -386,7 +386,7 @@ impl GroupLeader {
         if self.shards.prepared.is_empty() {
             return false;
         }
-        let active = self.active.get(&request).expect("a request in hand is active");
+        let active = self.active.get(&request).expect("the request is active");
         let is_impatient = match &active.job {
             Job::Advisory(Advisory { ask: AdvisoryAsk::Take { waits, .. }, .. }) => !waits,
             Job::Shard(ShardWork::Apply(apply, waits)) => {
@@ -428,7 +428,7 @@ impl GroupLeader {
 
     /// Reads the rows of a write that has got its latches, and so sees their newest versions.
     pub(super) fn latched(&mut self, context: &mut Context<'_>, request: RequestId) {
-        assert!(self.term.is_some(), "who waits for latches is sent away with leadership");
+        assert!(self.term.is_some(), "latches were granted after leadership ended");
         let term = self.term;
         let active = self.get(request);
         active.latched_in = term;
@@ -536,7 +536,7 @@ impl GroupLeader {
             | Job::Blocked(..)
             | Job::WantsValues(..)
             | Job::Advisory(_) => {
-                unreachable!("it looks no rows up by key")
+                unreachable!("this job has no key lookups")
             }
         }
     }
@@ -569,18 +569,16 @@ impl GroupLeader {
 
 /// The error for a snapshot whose versions were garbage-collected after the leader that pinned them was lost.
 pub(crate) fn snapshot_too_old() -> Error {
-    let message = "could not serialize access: the transaction's snapshot is no longer there";
+    let message = "could not serialize access: the transaction's snapshot is no longer available";
     Error::new(sqlstate::SERIALIZATION_FAILURE, message)
-        .with_detail("Its leader was lost, and versions that it may see are collected.")
+        .with_detail("Its leader was lost, and row versions that it needs have been collected.")
         .with_hint("Nothing was done; the transaction might succeed if retried.")
 }
 
 pub(super) fn deadlock() -> Error {
     Error::new(sqlstate::DEADLOCK_DETECTED, "deadlock detected")
-        .with_detail(
-            "The transaction would wait for one that waits for it, if only through others.",
-        )
-        .with_hint("Nothing of it is done; the transaction might succeed if retried.")
+        .with_detail("The transaction would wait for one that directly or indirectly waits for it.")
+        .with_hint("Nothing was committed; the transaction might succeed if retried.")
 }
 
 /// The error for a request with keys of another group.

@@ -71,9 +71,9 @@ pub fn own_of(write: &RowWrite) -> (Vec<u8>, Own) {
 
 /// The error (40003) for a write whose outcome is unknown because its leader was lost.
 pub fn unknown_outcome() -> Error {
-    let message = "the statement may have committed or not: its leader changed meanwhile";
+    let message = "the statement may or may not have committed: its leader changed meanwhile";
     Error::new(sqlstate::STATEMENT_COMPLETION_UNKNOWN, message)
-        .with_hint("Look whether it took effect before you send it again.")
+        .with_hint("Check whether it took effect before you send it again.")
 }
 
 /// The error for a concurrent schema change to a table that the transaction wrote.
@@ -91,9 +91,11 @@ pub fn check_write_bytes(bytes: usize) -> Result<(), Error> {
     if bytes <= ENTRY_BYTES_MAX {
         return Ok(());
     }
-    let message = format!("{bytes} bytes are to be written at once; at most {ENTRY_BYTES_MAX} can");
+    let message = format!("cannot write {bytes} bytes at once; the limit is {ENTRY_BYTES_MAX}");
     Err(Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message)
-        .with_detail("A row is written at once, and so are those that a statement finds by key.")
+        .with_detail(
+            "The limit applies to one row, and to all rows that a statement writes by key.",
+        )
         .with_hint("Write smaller rows."))
 }
 
@@ -225,7 +227,7 @@ impl GroupLeader {
         let has_intents = !active.intents.is_empty();
         let has_lost_locks = active.scope.grant.is_some_and(|grant| here != Some(grant))
             && !mutant!("lost_locks_trusted");
-        let Job::Commit(bound) = &active.job else { unreachable!("the caller matched the job") };
+        let Job::Commit(bound) = &active.job else { unreachable!("the job is a commit") };
         // The versions of schema keys that it has written itself are compared like those of rows.
         let is_foreign = |table: &BoundTable| overlay.get(&schema_key_in(set, table.oid)).is_none();
         let tables: Vec<BoundTable> = bound.iter().copied().filter(is_foreign).collect();
@@ -283,7 +285,7 @@ impl GroupLeader {
 
     /// Makes a write keep its latches and read its rows again when it resumes.
     fn look_again_later(&mut self, request: RequestId, answer: Option<Answer>) {
-        assert!(self.is_in_its_term(request), "latches are good for one leadership");
+        assert!(self.is_in_its_term(request), "the latches are from an earlier term");
         let active = self.get(request);
         active.stage = Stage::Latches;
         if let (Job::Steps(job), Some(answer)) = (&mut active.job, answer) {

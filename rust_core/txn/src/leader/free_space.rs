@@ -63,7 +63,7 @@ fn disk_full(group: GroupId, target: &str, free_space: &NoSpace) -> Error {
     let names = free_space.full.join(", ");
     Error::new(sqlstate::DISK_FULL, message)
         .with_detail(format!("Full disks of group {}: {names}. Nothing was done.", group.0))
-        .with_hint("Delete rows, drop tables, or give the disks more space: writes then go on by themselves.")
+        .with_hint("Delete rows, drop tables, or give the disks more space: writes then resume automatically.")
 }
 
 /// Formats a size in MiB or GiB.

@@ -381,7 +381,7 @@ impl GroupLeader {
     }
 
     fn get(&mut self, request: RequestId) -> &mut Active {
-        self.active.get_mut(&request).expect("a request in hand is active")
+        self.active.get_mut(&request).expect("the request is active")
     }
 
     fn fail(&mut self, context: &mut Context<'_>, request: RequestId, error: Error) {
@@ -448,7 +448,7 @@ impl GroupLeader {
     fn end(&mut self, request: RequestId) -> Box<Active> {
         let waiting = self.awaiting(request);
         self.freed.extend(waiting);
-        let active = self.active.remove(&request).expect("a request in hand is active");
+        let active = self.active.remove(&request).expect("the request is active");
         // A request whose link closed is not in `by_origin`: its flow id may have been reused.
         if active.origin.gateway != NodeId::NONE {
             self.by_origin.remove(&active.origin);

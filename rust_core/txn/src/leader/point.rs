@@ -291,7 +291,7 @@ pub(super) fn query_job(
         return Ok(Some(Job::Steps(Box::new(job.in_set(locks.set())))));
     }
     if planned.point.is_none() {
-        return Err(Error::internal("a query is run as a point plan that it has not"));
+        return Err(Error::internal("query has no point plan"));
     }
     let eval = EvalContext { meter: Meter::brief(), ..eval };
     let mut job = PointJob {
@@ -340,7 +340,7 @@ impl GroupLeader {
     fn point_job(&mut self, request: RequestId) -> &mut PointJob {
         match &mut self.get(request).job {
             Job::Point(job) => job,
-            _ => unreachable!("the caller matched the job"),
+            _ => unreachable!("the job is a point job"),
         }
     }
 
@@ -353,7 +353,7 @@ impl GroupLeader {
     /// conflicting row that will stay anyway. Such locks last long only on existing rows. If no row is found
     /// after all, the INSERT takes the full lock (`wants_more`).
     pub(super) fn expect_rows(&mut self, request: RequestId, wanted: &mut [(Vec<u8>, Mode)]) {
-        let active = self.active.get_mut(&request).expect("a request in hand is active");
+        let active = self.active.get_mut(&request).expect("the request is active");
         let owner = active.scope.owner;
         let Job::Point(job) = &mut active.job else { return };
         let Some(mode) = job.mode_of_conflict().filter(|_| !job.expects_rows) else { return };
@@ -369,7 +369,7 @@ impl GroupLeader {
     /// INSERT .. ON CONFLICT locks all of its keys as for new rows. This narrows the locks that its
     /// transaction keeps to those that the actual writes need.
     fn leave_unneeded(&mut self, request: RequestId, writes: &[RowWrite]) {
-        let active = self.active.get_mut(&request).expect("a request in hand is active");
+        let active = self.active.get_mut(&request).expect("the request is active");
         let Job::Point(job) = &mut active.job else { return };
         if !active.scope.keeps() || job.on_conflict().is_none() {
             return;
@@ -395,7 +395,7 @@ impl GroupLeader {
     /// A statement with a list of keys locks them all before it reads. This releases those under which it
     /// has found no row, so that others may insert them.
     fn leave_unfound(&mut self, request: RequestId, found: &[usize]) {
-        let active = self.active.get(&request).expect("a request in hand is active");
+        let active = self.active.get(&request).expect("the request is active");
         let Job::Point(job) = &active.job else { return };
         if !active.scope.keeps() || found.is_empty() || found.len() == job.keys().len() {
             return;
@@ -409,7 +409,7 @@ impl GroupLeader {
 
     /// Whether a request needs a stronger lock, because a row that it expected is missing.
     fn wants_more(&mut self, request: RequestId, found: &[Option<StoredRow>]) -> bool {
-        let active = self.active.get(&request).expect("a request in hand is active");
+        let active = self.active.get(&request).expect("the request is active");
         let Job::Point(job) = &active.job else { return false };
         if !job.expects_rows {
             return false;
@@ -611,7 +611,7 @@ impl GroupLeader {
 pub fn read_parameters(planned: &Planned, values: &[Option<Vec<u8>>]) -> Result<Vec<Datum>> {
     let types = &planned.query.parameters;
     if types.len() != values.len() {
-        return Err(Error::internal("a fragment has other parameters than its query"));
+        return Err(Error::internal("fragment parameters do not match the query"));
     }
     let read = |(at, (ty, value)): (usize, (&phantom_types::TypeId, &Option<Vec<u8>>))| {
         value

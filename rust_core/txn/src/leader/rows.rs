@@ -233,7 +233,7 @@ pub(super) fn check(puts: &[RowPut]) -> Result<()> {
             continue;
         };
         if oid.is_none_or(|oid| number_key(oid) != put.key) {
-            let message = format!("a row of relation {relation:?} is no row of the catalog");
+            let message = format!("relation {relation:?} is not part of the catalog");
             return Err(Error::new(phantom_base::sqlstate::INVALID_PARAMETER_VALUE, message));
         }
     }
@@ -291,7 +291,7 @@ impl GroupLeader {
     ) {
         let active = self.get(request);
         let keeps = active.scope.keeps();
-        let Job::WriteRows(puts) = &active.job else { unreachable!("the caller matched the job") };
+        let Job::WriteRows(puts) = &active.job else { unreachable!("the job is a point job") };
         let is_held = |put: &RowPut| matches!(put.expected, Expected::Held(_));
         // Rows that are copied or validated under a schema key are complete only if that lock lasts until the
         // commit. The grant makes the commit fail if a new leader has let writers in.
@@ -344,7 +344,7 @@ fn unmet(put: &RowPut, found: Option<&StoredRow>, now: Timestamp) -> Option<Erro
     match &put.expected {
         Expected::Anything => None,
         Expected::Version(seen) => (*seen != version(found).0).then(|| {
-            let message = "a system row was changed by somebody else";
+            let message = "a system row was changed concurrently";
             Error::new(phantom_base::sqlstate::SERIALIZATION_FAILURE, message)
         }),
         Expected::Row(row) => (row.as_deref() != found.map(|row| &*row.bytes)).then(stale_schema),

@@ -196,7 +196,7 @@ impl Shared {
         let classify = || Ok(Planned::from_parts(decoded, tree.clone(), tables));
         let planned = Arc::new(contain("decoding of a plan", classify)?);
         if planned.hash != *hash {
-            return Err(Error::internal("a plan is not the one that its hash names"));
+            return Err(Error::internal("plan does not match its hash"));
         }
         self.plans.insert(planned.hash, planned.clone(), tree.len());
         Ok(Some(planned))

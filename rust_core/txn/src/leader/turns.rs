@@ -22,7 +22,7 @@ impl GroupLeader {
     /// Whether a write took its latches in the current term, so that the rows it read are still valid.
     pub(super) fn is_in_its_term(&mut self, request: RequestId) -> bool {
         let latched_in = self.get(request).latched_in;
-        assert!(latched_in.is_some(), "a write looks under its latches");
+        assert!(latched_in.is_some(), "a write must hold its latches while it reads");
         self.term == latched_in
     }
 

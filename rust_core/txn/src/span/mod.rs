@@ -468,7 +468,7 @@ fn join(joined: Option<FlowEvent>, group: GroupId, result: FlowEvent) -> Result<
             FlowEvent::Fenced(vec![(group, index)])
         }
         (None, result) => result,
-        _ => return Err(Error::internal("groups have answered one request in different ways")),
+        _ => return Err(Error::internal("groups sent different kinds of reply to one request")),
     })
 }
 
@@ -526,7 +526,7 @@ impl Spans {
         let link =
             Link { owner, caller, in_flight, covered_voters, ticket, is_reported_queued, end };
         self.jobs.insert(id, (kind, link));
-        assert!(self.by_owner.insert(owner, id).is_none(), "{owner:?} has one job at a time");
+        assert!(self.by_owner.insert(owner, id).is_none(), "{owner:?} already has a job");
         self.events.push_back((id, Event::Start));
     }
 
@@ -546,7 +546,7 @@ impl Spans {
     }
 
     fn remove(&mut self, id: u64, gateway: &mut Gateway, context: gateway::Context<'_>) {
-        let (_, link) = self.jobs.remove(&id).expect("the caller has looked it up");
+        let (_, link) = self.jobs.remove(&id).expect("the job exists");
         self.by_owner.remove(&link.owner);
         self.queues.waiting.remove(&id);
         self.queues.fragments.forget(id);

@@ -61,7 +61,7 @@ impl ReferenceReads {
         let answer = match event {
             FlowEvent::Shard(ShardReply::Newest(index, at)) => Ok((index, at)),
             FlowEvent::Failed(error) => Err(error),
-            _ => Err(Error::internal("a leader has answered another request than a fence")),
+            _ => Err(Error::internal("unexpected reply to a fence request")),
         };
         let waiters = self.sent.take().unwrap_or_default();
         self.answered.push_back(Answered { waiters, answer, give_up: now + LEADER_WAIT_NS });

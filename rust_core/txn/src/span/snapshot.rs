@@ -276,7 +276,8 @@ impl Fences {
                 let has_lists = context.cluster.common_features() & KEY_LISTS != 0;
                 *fetcher = Some(context.node.fetchers.create(reading.ok_or_else(late)?, has_lists));
             }
-            let pages = Pages::new(fetcher.clone().expect("created above"), group, at, intents);
+            let pages =
+                Pages::new(fetcher.clone().expect("the fetcher exists"), group, at, intents);
             let mut remote = RemoteStorage::new(set, pages, overlay, taken, is_of_transaction);
             if let Some(target) = query.planned.tables.first().filter(|_| !is_fenced && is_bulk) {
                 remote.assume_empty(target);

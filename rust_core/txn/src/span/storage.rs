@@ -97,7 +97,7 @@ impl ShardedStorage {
         let needs_worker = !running.has_next_result();
         let (results, mut running) = (results.clone(), Some(running));
         let mut steps: Steps = Box::new(move || {
-            match running.take().expect("it ends once").step() {
+            match running.take().expect("the job has not ended").step() {
                 Ok(stepped) => results.post((id, stepped)),
                 Err(yielded) => running = Some(yielded),
             }

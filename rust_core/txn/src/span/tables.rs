@@ -90,7 +90,7 @@ impl TableLocking {
         match result {
             FlowEvent::Kept(kept) => self.kept.push((group, *kept)),
             FlowEvent::Failed(error) => return Err(error),
-            _ => return Err(Error::internal("a leader has answered another request than a lock")),
+            _ => return Err(Error::internal("unexpected reply to a lock request")),
         }
         if flows.is_waiting() {
             return Ok(None);

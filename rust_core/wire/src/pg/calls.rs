@@ -208,7 +208,7 @@ impl PgSession {
 
     /// Passes the next rows of a machine's result, or its end, to the activity that waits for them.
     fn deliver(&mut self, activity: Activity) {
-        let (rows, types) = self.calls.result.as_mut().expect("the caller looked");
+        let (rows, types) = self.calls.result.as_mut().expect("a result is open");
         let outcome = match rows.pop_batch(types) {
             Some(batch) => Outcome::Rows(batch),
             None => Outcome::Done { rows: rows.count, notices: Vec::new() },
@@ -221,7 +221,7 @@ impl PgSession {
 
     /// Handles the outcome of a machine's request. `is_run` if that was a nested statement.
     pub(super) fn call_outcome(&mut self, outcome: Outcome, is_run: bool) {
-        let call = self.calls.running.last_mut().expect("a machine has asked");
+        let call = self.calls.running.last_mut().expect("a routine is running");
         let input = match outcome {
             Outcome::Rows(batch) => {
                 call.rows.push_batch(&batch);
@@ -265,15 +265,15 @@ impl PgSession {
             );
             input = Input::Failed(error.with_routine("ProcessInterrupts"));
         }
-        let call = self.calls.running.last_mut().expect("a machine has asked");
+        let call = self.calls.running.last_mut().expect("a routine is running");
         call.rows = Rows::default();
         call.cursor = None;
-        let mut machine = call.machine.take().expect("it is not running");
+        let mut machine = call.machine.take().expect("the interpreter is idle");
         let mut cache = std::mem::take(&mut self.calls.cache);
         self.calls.events.clear();
         let action = machine.resume(input, self, &mut cache);
         self.calls.cache = cache;
-        let call = self.calls.running.last_mut().expect("it is still there");
+        let call = self.calls.running.last_mut().expect("a routine is running");
         call.machine = Some(machine);
         call.view = if let Action::Run { view, .. } = action { view } else { ViewUse::Independent };
         match action {
@@ -299,7 +299,7 @@ impl PgSession {
 
     fn end_call(&mut self, result: Result<Finished>) {
         let Call { types, caller, steps, is_batch, .. } =
-            self.calls.running.pop().expect("a machine has ended");
+            self.calls.running.pop().expect("a routine is running");
         self.steps = steps;
         if !self.calls.is_running() && !is_batch {
             self.notify(Request::CloseViews);
@@ -330,7 +330,7 @@ impl PgSession {
             steps.check_nested(&statement, &self.settings)?;
         }
         if let Body::Declare(declare) = &statement.body {
-            let call = self.calls.running.last_mut().expect("a machine has asked");
+            let call = self.calls.running.last_mut().expect("a routine is running");
             call.cursor = Some(Arc::clone(declare));
             return self.run_nested(Arc::clone(&declare.query), parameters, usize::MAX);
         }
@@ -343,14 +343,14 @@ impl PgSession {
         let is_pure = statement
             .query()
             .is_some_and(|it| !it.takes_locks() && !it.query.draws() && it.point.is_none());
-        let call = self.calls.running.last_mut().expect("a machine has asked");
+        let call = self.calls.running.last_mut().expect("a routine is running");
         call.rows_max = if is_pure { rows_max } else { usize::MAX };
         let done = |rows| Outcome::Done { rows, notices: Vec::new() };
         match &statement.body {
             Body::Empty => self.answer_later(done(0), Activity::Calling),
             Body::Utility(utility) => {
                 let (rows, steps) = (self.run_utility(utility)?, self.steps_of(utility));
-                let call = self.calls.running.last_mut().expect("a machine has asked");
+                let call = self.calls.running.last_mut().expect("a routine is running");
                 for row in &rows {
                     call.rows.push(row.iter().map(|it| Datum::text(it)).collect());
                 }
@@ -371,7 +371,7 @@ impl PgSession {
     /// Runs a procedure's COMMIT or ROLLBACK.
     fn end_in_procedure(&mut self, commits: bool, chain: bool) {
         let portals = std::mem::replace(&mut self.portals, ByName::new());
-        self.calls.running.last_mut().expect("a machine has asked").portals = Some(portals);
+        self.calls.running.last_mut().expect("a routine is running").portals = Some(portals);
         self.transaction.chains = chain;
         if commits {
             return self.commit(String::new(), After::Procedure);
@@ -387,8 +387,8 @@ impl PgSession {
             self.roll_back();
             self.end_transaction();
         }
-        let call = self.calls.running.last_mut().expect("a machine has asked");
-        self.portals = call.portals.take().expect("they were put aside");
+        let call = self.calls.running.last_mut().expect("a routine is running");
+        self.portals = call.portals.take().expect("the portals were saved");
         self.transaction.block = Block::None;
         self.begin_transaction();
         self.begin_implicit_transaction();

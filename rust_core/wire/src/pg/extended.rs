@@ -151,7 +151,9 @@ impl PgSession {
         match target {
             Target::Statement => match self.statement(name).cloned() {
                 Ok(statement) if self.hides(&statement) => {
-                    let error = self.refusal_of_failed(Some(&statement)).expect("it is hidden");
+                    let error = self
+                        .refusal_of_failed(Some(&statement))
+                        .expect("the transaction has failed");
                     self.fail_extended(&error);
                 }
                 Ok(statement) => {
@@ -215,7 +217,7 @@ impl PgSession {
 
     /// Runs a new portal; `is_last` if nothing follows it in its transaction, as far as can be known.
     fn start(&mut self, name: String, rows_max: u32, is_last: bool) {
-        let portal = self.portals.get_mut(&name).expect("the caller looked it up");
+        let portal = self.portals.get_mut(&name).expect("the portal exists");
         portal.rest = Some(Rest::ended());
         let (statement, formats) = (portal.statement.clone(), portal.result_formats.clone());
         let parameters = portal.parameters.clone();
@@ -264,7 +266,7 @@ impl PgSession {
     /// Holds a message that follows a deferred write. Runs the write instead if the message shows
     /// that more work follows, or is a Flush.
     pub(super) fn hold(&mut self, message: Frontend) {
-        let deferred = self.deferred.as_mut().expect("the caller looked");
+        let deferred = self.deferred.as_mut().expect("a COPY is deferred");
         let is_harmless = matches!(
             message,
             Frontend::Parse { .. }
@@ -281,7 +283,7 @@ impl PgSession {
 
     /// Runs the deferred write, then replays the held messages and `message`.
     pub(super) fn run_deferred(&mut self, message: Frontend) {
-        let mut deferred = self.deferred.take().expect("the caller looked");
+        let mut deferred = self.deferred.take().expect("a COPY is deferred");
         let is_last = matches!(message, Frontend::Sync);
         deferred.held.push_back(message);
         deferred.held.append(&mut self.replay);

@@ -62,10 +62,10 @@ impl PgSession {
         match &mut self.activity {
             Activity::Running { statement, .. } => statement.clone_from(new),
             Activity::Executing(fetch) => {
-                let portal = self.portals.get_mut(&fetch.portal).expect("it runs");
+                let portal = self.portals.get_mut(&fetch.portal).expect("the portal exists");
                 portal.statement.clone_from(new);
             }
-            _ => unreachable!("just seen"),
+            _ => unreachable!("the variant was matched above"),
         }
         true
     }

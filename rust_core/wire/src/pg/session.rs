@@ -184,7 +184,7 @@ impl PgSession {
     pub fn serve_as(&mut self, role: &str, timeout: &str) {
         self.begin_as(role);
         let set = self.settings.set_at_startup("statement_timeout", timeout);
-        set.expect("the node gives its own sessions a length of time");
+        set.expect("internal sessions have a valid timeout");
         self.phase = Phase::Ready;
     }
 
@@ -426,7 +426,7 @@ impl PgSession {
 
     /// Issues a request, and waits for its outcome in `activity`.
     pub(super) fn ask(&mut self, request: Request, activity: Activity) {
-        assert!(!self.awaiting, "one request at a time");
+        assert!(!self.awaiting, "a request is already pending");
         let Some((request, activity)) = self.serve_call(request, activity) else { return };
         self.awaiting = true;
         self.activity = activity;
@@ -435,7 +435,7 @@ impl PgSession {
 
     /// Schedules an outcome that is already known, as if the driver had delivered it.
     pub(super) fn answer_later(&mut self, outcome: Outcome, activity: Activity) {
-        assert!(!self.awaiting && self.outcome.is_none(), "one answer at a time");
+        assert!(!self.awaiting && self.outcome.is_none(), "a reply is already pending");
         (self.awaiting, self.activity, self.outcome) = (true, activity, Some(outcome));
     }
 

@@ -459,7 +459,7 @@ impl PgSession {
         if let Some(settings) = self.transaction.leave_savepoints(at + 1) {
             self.settings.go_back(*settings);
         }
-        let savepoint = self.transaction.savepoints.last_mut().expect("the caller has found it");
+        let savepoint = self.transaction.savepoints.last_mut().expect("the savepoint exists");
         self.notifications.roll_back_to(savepoint.notified);
         if let Some(settings) = savepoint.settings.take() {
             self.settings.go_back(*settings);

@@ -92,7 +92,7 @@ impl Combiner {
         if !waiting.back().is_some_and(has_room) {
             waiting.push_back(Round::default());
         }
-        let round = waiting.back_mut().expect("there is one now");
+        let round = waiting.back_mut().expect("a round is waiting");
         for (id, value, ttl_ms) in writes {
             round.size_bytes += id.len() + value.len();
             round.rows.insert(id.to_vec(), (value.to_vec(), *ttl_ms));

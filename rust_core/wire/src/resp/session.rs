@@ -325,7 +325,7 @@ impl RespSession {
         while let Some(next) = self.queue.front()
             && let Some(plain) = plain(next, context).filter(|plain| batch.accepts(plain, next))
         {
-            batch.add(plain, self.pop().expect("it is at the front"));
+            batch.add(plain, self.pop().expect("a command is queued"));
         }
         batch
     }
@@ -343,7 +343,7 @@ impl RespSession {
         let (State::Running(mut batch) | State::Combined(mut batch, _)) =
             std::mem::replace(&mut self.state, State::Ready)
         else {
-            unreachable!("it was just matched")
+            unreachable!("the state was matched above")
         };
         match results {
             Ok(mut results) => {

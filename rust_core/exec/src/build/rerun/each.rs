@@ -93,7 +93,7 @@ impl Each {
             run: None,
             memory,
             pairs: RowStore::new(&types),
-            held: Reservation::new("Rows of each row"),
+            held: Reservation::new("Lateral join"),
         }
     }
 
@@ -145,7 +145,7 @@ impl Each {
 
     /// Pairs the current input row with produced rows, and buffers the pairs that pass.
     fn pair(&mut self, made: Batch, cx: &StepContext<'_>) -> Result<()> {
-        let left = self.left.as_ref().expect("they are made for a row of it");
+        let left = self.left.as_ref().expect("an input batch is loaded");
         let rows = made.rows();
         let same = vec![left.row as u32; rows];
         let of_left = left.batch.columns().iter().map(|column| column.gather(&same));
@@ -158,15 +158,15 @@ impl Each {
         }
         if pairs.rows() > 0 {
             self.pairs.push(&pairs);
-            self.run.as_mut().expect("it has made them").has_found = true;
+            self.run.as_mut().expect("a run is active").has_found = true;
         }
         Ok(())
     }
 
     /// Finishes the current input row.
     fn end_row(&mut self) {
-        let run = self.run.take().expect("it has begun");
-        let left = self.left.as_mut().expect("it is one of its rows");
+        let run = self.run.take().expect("a run is active");
+        let left = self.left.as_mut().expect("an input batch is loaded");
         if self.parts.keeps_unmatched && !run.has_found {
             let same = [left.row as u32];
             let of_left = left.batch.columns().iter().map(|column| column.gather(&same));
@@ -211,7 +211,7 @@ impl Operator for Each {
                 let operator = self.made(left, cx)?;
                 self.run = Some(Run { operator, has_found: false });
             }
-            let run = self.run.as_mut().expect("it has begun");
+            let run = self.run.as_mut().expect("a run is active");
             match cx.within(&mut self.memory, |cx| run.operator.step(cx))? {
                 Progress::Batch(made) if self.parts.is_alone() && self.pairs.len() == 0 => {
                     return Ok(Progress::Batch(made));

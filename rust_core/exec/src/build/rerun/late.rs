@@ -83,7 +83,7 @@ impl LateScan {
         let conditions: Vec<&Expr> = conditions.iter().filter(|it| !it.has_subquery()).collect();
         let order = self.order.iter().map(|(expr, key)| (expr, *key)).collect();
         let wanted = self.wanted.clone().map(|wanted| Wanted { order, ..wanted });
-        let parts = self.parts.take().expect("it is opened once");
+        let parts = self.parts.take().expect("the scan is opened once");
         let (table, with) = (&parts.table, &self.inputs.estimator(eval));
         let finder = Finder { table, relation: self.relation, conditions: &conditions, with };
         let (access, _) = finder.choose(wanted.as_ref(), false);
@@ -98,13 +98,13 @@ impl Operator for LateScan {
                 Progress::Batch(row) => row,
                 Progress::Yield => return Ok(Progress::Yield),
                 Progress::Done => {
-                    return Err(Error::internal("subqueries have ended without a row"));
+                    return Err(Error::internal("subqueries produced no row"));
                 }
             };
             self.values = row.columns().iter().map(|column| column.datum(0)).collect();
             self.open(cx.eval);
         }
-        let batch = match self.scan.as_mut().expect("it was opened").step(cx)? {
+        let batch = match self.scan.as_mut().expect("the scan is open").step(cx)? {
             Progress::Batch(batch) => batch,
             other => return Ok(other),
         };

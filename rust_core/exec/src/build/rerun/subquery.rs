@@ -126,7 +126,7 @@ impl SubqueryColumn {
                     None => return Ok(false),
                 },
             };
-            let asking = self.asking.as_mut().expect("it is asked for");
+            let asking = self.asking.as_mut().expect("a subquery is pending");
             asking.values.push(answer.as_ref().unwrap_or(&Datum::Null));
             asking.errors.push(&answer.err().map_or(Datum::Null, Datum::Int4));
         }
@@ -159,7 +159,7 @@ impl SubqueryColumn {
         self.memory.forget();
         cx.eval.meter.settle(held);
         Ok(Some(match answer {
-            Ok(answer) => Ok(answer.expect("matched above")),
+            Ok(answer) => Ok(answer.expect("the answer is known")),
             // These errors end the statement, whether or not the value is read.
             Err(error) if is_of_statement(&error) => return Err(error),
             Err(error) => {
@@ -167,7 +167,7 @@ impl SubqueryColumn {
                 self.reserve(cx)?;
                 let mut failures = self.parts.inputs.failures.lock();
                 failures.push(error);
-                Err(i32::try_from(failures.len() - 1).expect("memory ends before numbers do"))
+                Err(i32::try_from(failures.len() - 1).expect("the memory limit bounds the count"))
             }
         }))
     }
@@ -177,12 +177,12 @@ impl SubqueryColumn {
             if cx.take(1) == 0 {
                 return Ok(None);
             }
-            let asking = self.asking.as_ref().expect("it is asked for");
+            let asking = self.asking.as_ref().expect("a subquery is pending");
             let inputs = self.parts.inputs.with_row(&asking.outer, row);
             let builder = Builder { query: &self.parts.query, inputs: &inputs, eval: cx.eval };
             self.run = Some(Run { operator: builder.select()?, found: None });
         }
-        let run = self.run.as_mut().expect("it has begun");
+        let run = self.run.as_mut().expect("a run is active");
         loop {
             let progress = cx.within(&mut self.memory, |cx| run.operator.step(cx))?;
             let batch = match progress {

@@ -171,7 +171,7 @@ impl Analyze {
         // Each value is also held as its key.
         let bytes = self.sample.size_bytes() + 3 * values.size_bytes();
         cx.memory.resize(&mut self.held, bytes)?;
-        let column = self.table.column(attnum).expect("it was counted off");
+        let column = self.table.column(attnum).expect("the column exists");
         let count = self.found.rows.unwrap_or_default();
         self.found.columns.push(figures((attnum, column), values.column(0), count));
         Ok(())

@@ -59,7 +59,7 @@ impl Enforce {
             run: None,
             writes: Vec::new(),
             written_bytes: 0,
-            held: Reservation::new("Entries of indexes"),
+            held: Reservation::new("Index maintenance"),
         }
     }
 
@@ -67,7 +67,7 @@ impl Enforce {
         let mut values = vec![Datum::Null; self.parts.table.columns.len()];
         for row in 0..batch.rows() {
             let ValueRef::Bytes(key) = batch.column(self.parts.key).value(row) else {
-                return Err(Error::internal("a stored row has a key"));
+                return Err(Error::internal("stored row has no key"));
             };
             for (to, from) in &self.parts.columns {
                 *values.get_mut(*to).expect("a column of the table") =
@@ -91,7 +91,7 @@ impl Enforce {
 
     /// Makes the next sorted entries available to the caller.
     fn drain(&mut self, cx: &mut StepContext<'_>) -> Result<Progress> {
-        assert!(self.run.is_none(), "the caller takes each run");
+        assert!(self.run.is_none(), "the previous run was not taken");
         match self.entries.next_run(self.run_bytes.unwrap_or(WRITTEN_BYTES))? {
             Drained::Done => return Ok(Progress::Done),
             Drained::Duplicate(index, key) => {
@@ -111,7 +111,7 @@ impl Enforce {
 
     fn write(&mut self, run: SortedRun) {
         let mut pairs = SortedReader::new(run.pairs);
-        while pairs.advance().expect("it was just encoded") {
+        while pairs.advance().expect("the pairs were just encoded") {
             let write = RowWrite {
                 table: Arc::clone(&run.relation),
                 key: pairs.key().to_vec(),

@@ -131,7 +131,7 @@ impl InsertRows {
             written_bytes: 0,
             taken: 0,
             held: Reservation::new("Insert"),
-            held_entries: Reservation::new("Entries of indexes"),
+            held_entries: Reservation::new("Index maintenance"),
         }
     }
 
@@ -216,7 +216,7 @@ impl InsertRows {
             // The rows of a query or a chunk share one id, followed by the row's number.
             NewRows::Found { .. } | NewRows::Loaded(_) => {
                 let mut key = self.parts.hidden_keys.first().ok_or_else(missing)?.to_vec();
-                let number = u32::try_from(self.rows).expect("memory ends before numbers do");
+                let number = u32::try_from(self.rows).expect("the memory limit bounds the count");
                 key.extend(number.to_be_bytes());
                 key
             }
@@ -296,7 +296,7 @@ impl InsertRows {
             return Ok(None);
         };
         let Some(both) = subqueries.poll(cx)? else { return Ok(None) };
-        let conflict = self.conflict.take().expect("matched above");
+        let conflict = self.conflict.take().expect("a conflict is pending");
         self.update(conflict, &both, cx)
     }
 
@@ -309,7 +309,7 @@ impl InsertRows {
     ) -> Result<Option<Vec<Datum>>> {
         let mut new = old.clone();
         let Taken::Update { assignments, filter, .. } = &mut self.parts.taken else {
-            unreachable!("the caller matched it");
+            unreachable!("the action is DO UPDATE");
         };
         if narrow(filter, both.columns(), 1, cx.eval)?.is_some_and(|kept| kept.is_empty()) {
             return Ok(None);
@@ -369,7 +369,7 @@ impl InsertRows {
                 && self.conflict.is_none()
                 && cx.take(1) > 0
             {
-                let exprs = insert.rows.get(at).expect("it is below their number");
+                let exprs = insert.rows.get(at).expect("the row index is in range");
                 let values = values(exprs, &parameters, cx)?;
                 // The encoded row has a reservation, so release it from the meter.
                 cx.eval.meter.settle(held);
@@ -405,7 +405,7 @@ impl InsertRows {
     fn insert_loaded(&mut self, cx: &mut StepContext<'_>) -> Result<Progress> {
         while cx.take(1) > 0 {
             let NewRows::Loaded(rows) = &mut self.parts.rows else {
-                unreachable!("the caller matched it");
+                unreachable!("the rows come from a load");
             };
             let Some(values) = rows.next_row(cx.eval)? else { return Ok(Progress::Done) };
             self.insert(values, cx)?;
@@ -416,7 +416,7 @@ impl InsertRows {
     /// The next rows of the query, as rows of the table.
     fn next_found(&mut self, cx: &mut StepContext<'_>) -> Result<Progress> {
         let NewRows::Found { input, row } = &mut self.parts.rows else {
-            unreachable!("the caller matched the other kind");
+            unreachable!("the rows come from a query");
         };
         let batch = match input.step(cx)? {
             Progress::Batch(batch) => batch,

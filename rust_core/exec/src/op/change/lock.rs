@@ -78,7 +78,7 @@ impl RowsOf {
         let version = batch.column(self.version).datum(row).as_i64();
         match (batch.column(self.key).datum(row), version) {
             (Datum::Bytes(key), Some(version)) => Ok((key, Timestamp(version.cast_unsigned()))),
-            _ => Err(Error::internal("a row that is locked has a key and a version")),
+            _ => Err(Error::internal("row to lock has no key or version")),
         }
     }
 }

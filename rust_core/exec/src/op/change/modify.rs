@@ -135,7 +135,7 @@ impl Modify {
             taken: KeyTable::default(),
             writes_bytes: 0,
             held: Reservation::new("Modify"),
-            held_entries: Reservation::new("Entries of indexes"),
+            held_entries: Reservation::new("Index maintenance"),
         }
     }
 
@@ -155,7 +155,7 @@ impl Modify {
                 batch.column(self.parts.key).datum(row),
                 batch.column(self.parts.version).datum(row).as_i64(),
             ) else {
-                return Err(Error::internal("a row that is changed has a key and a version"));
+                return Err(Error::internal("row to change has no key or version"));
             };
             let old = old.get(row).map_or(&[][..], Vec::as_slice);
             let is_changed = self.parts.earlier.has_row(&self.parts.table, &key).is_some();
@@ -271,7 +271,7 @@ impl Modify {
             return Ok(());
         }
         let Some((Some(bytes), _)) = self.writes.get(&row) else {
-            return Err(Error::internal("an entry comes with its row"));
+            return Err(Error::internal("index entry was written without its row"));
         };
         let values = self.layout.open(bytes)?.values(self.layout.defaults())?;
         Err(self.entries.indexes.get(entry.index).duplicate(&self.parts.table, &values, cx.eval))

@@ -30,7 +30,7 @@ impl Combine {
         all: bool,
         (left, right): (Box<dyn Operator>, Box<dyn Operator>),
     ) -> Self {
-        assert!(operation != SetOperation::Union, "a union appends");
+        assert!(operation != SetOperation::Union, "UNION must use Append");
         Self {
             left,
             right,
@@ -87,7 +87,7 @@ impl Operator for Combine {
                         if is_new {
                             self.counts.push(0);
                         }
-                        *self.counts.get_mut(number as usize).expect("a count for each") += 1;
+                        *self.counts.get_mut(number as usize).expect("each key has a count") += 1;
                     }
                     self.reserve(cx)?;
                 }

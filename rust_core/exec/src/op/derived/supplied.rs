@@ -14,7 +14,7 @@ pub(crate) struct Slot(Arc<JobMutex<Option<Batch>>>);
 impl Operator for Slot {
     fn step(&mut self, _: &mut StepContext<'_>) -> Result<Progress> {
         let batch = self.0.lock().take().map(Progress::Batch);
-        batch.ok_or_else(|| Error::internal("subqueries are run without rows"))
+        batch.ok_or_else(|| Error::internal("subqueries have no input batch"))
     }
 }
 
@@ -48,7 +48,7 @@ impl SubqueryValues {
         match self.output.step(cx)? {
             Progress::Batch(batch) => Ok(Some(batch)),
             Progress::Yield => Ok(None),
-            Progress::Done => Err(Error::internal("subqueries have ended before their rows")),
+            Progress::Done => Err(Error::internal("subqueries ended before their input")),
         }
     }
 }

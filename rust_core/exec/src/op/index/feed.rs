@@ -59,7 +59,7 @@ impl KeyFilter {
         let mut filter = Self { columns, words, seen: 0, passed: 0 };
         for hash in hashes {
             let (word, bits) = filter.bits(*hash);
-            *filter.words.get_mut(word).expect("masked") |= bits;
+            *filter.words.get_mut(word).expect("the masked index is in range") |= bits;
         }
         filter
     }
@@ -112,7 +112,7 @@ impl FedScan {
         let take = |(at, feed): (usize, &Arc<KeyFeed>)| Some((at, feed.keys.lock().take()?));
         let mut received: Vec<(usize, FedKeys)> =
             self.feeds.iter().enumerate().filter_map(take).collect();
-        let feed = |at: usize| self.feeds.get(at).expect("it was enumerated");
+        let feed = |at: usize| self.feeds.get(at).expect("the feed exists");
         // The filter of the fewest keys probably drops the most rows.
         received.sort_by_key(|(_, keys)| keys.hashes.len());
         let filter =

@@ -171,9 +171,9 @@ impl Matches {
 
     /// Reads entries of the next part that must be sorted.
     fn read_list(&mut self, cx: &mut StepContext<'_>) -> Result<()> {
-        let (at, cursor) = self.unread.last_mut().expect("the caller has checked");
+        let (at, cursor) = self.unread.last_mut().expect("a cursor is unread");
         let list = self.lists.get_mut(*at).expect("each part has a list");
-        let keys = list.as_mut().expect("it is given up only below");
+        let keys = list.as_mut().expect("the list is still present");
         let size = |key: &[u8]| key.len() + size_of::<Vec<u8>>();
         cursor.read(cx, |entry| {
             self.bytes += size(entry.bytes);
@@ -298,7 +298,7 @@ impl Reader<'_> {
                 *source = Some(self.storage.scan(self.relation, Some(&start), end.as_deref())?);
             }
             steps = steps.saturating_sub(1);
-            let open = source.as_mut().expect("it was opened");
+            let open = source.as_mut().expect("the source is open");
             let skipped = open.skipped();
             let row = open.next()?.map(|entry| entry.bytes);
             let is_there = row.is_none_or(|row| row >= target);

@@ -115,7 +115,7 @@ impl NearestScan {
             },
             Phase::Bounds => return self.collect(cx),
             Phase::Candidates => self.read_candidates(cx),
-            Phase::End => unreachable!("the caller has checked"),
+            Phase::End => unreachable!("the scan has ended"),
         }
         Ok(())
     }

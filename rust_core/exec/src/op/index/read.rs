@@ -126,7 +126,7 @@ impl PathScan {
     fn find(&mut self, cx: &mut StepContext<'_>) -> Result<bool> {
         loop {
             let Some(entries) = &mut self.entries else {
-                let path = self.paths.pop_front().expect("the last path is never left");
+                let path = self.paths.pop_front().expect("the last path is the fallback");
                 if path.of_table().is_some() {
                     self.read_table(path);
                     return Ok(true);
@@ -160,7 +160,7 @@ impl PathScan {
 
     /// Starts looking up the collected keys.
     fn look_up(&mut self) {
-        let entries = self.entries.as_mut().expect("they were collected");
+        let entries = self.entries.as_mut().expect("entries were collected");
         let (keys, presorted) = (entries.take_keys(), entries.presorted);
         if !entries.are_read() {
             self.returned.add(&keys);
@@ -173,13 +173,13 @@ impl PathScan {
     /// Starts reading the collected keys, as a range if they are clustered. Returns false if the
     /// step's budget is spent before that is decided.
     fn read_close(&mut self, cx: &mut StepContext<'_>) -> Result<bool> {
-        let entries = self.entries.as_mut().expect("they were collected");
+        let entries = self.entries.as_mut().expect("entries were collected");
         if self.walk.is_none() {
             entries.sort();
         }
         let keys = &entries.keys;
         let (Some(first), Some(last)) = (keys.first(), keys.last()) else {
-            unreachable!("they are enough to be judged");
+            unreachable!("the keys are not empty");
         };
         // The end is the smallest key after `last`.
         let span = Span { start: first.clone(), end: Some([last.as_slice(), &[0]].concat()) };
@@ -188,7 +188,7 @@ impl PathScan {
             let source = cx.storage.scan(&self.table, start, end)?;
             self.walk = Some(Walk { source, rows: 0, named: 0 });
         }
-        let walk = self.walk.as_mut().expect("it has begun");
+        let walk = self.walk.as_mut().expect("the walk has begun");
         let mut is_close = false;
         while !is_close && walk.rows <= CLOSE * walk.named + CLOSE_FROM {
             if cx.take(1) == 0 {

@@ -71,7 +71,9 @@ impl Entries {
     /// Adds a batch of the compared columns, followed by keys and versions. `only` lists the
     /// values to keep.
     fn add(&mut self, batch: &Batch, only: Option<&KeyTable>) {
-        let [compared @ .., keys, _] = batch.columns() else { unreachable!("it has identities") };
+        let [compared @ .., keys, _] = batch.columns() else {
+            unreachable!("rows end with key and version")
+        };
         let mut value = Vec::new();
         for row in 0..batch.rows() {
             let ValueRef::Bytes(key) = keys.value(row) else { unreachable!("keys are bytea") };
@@ -80,7 +82,7 @@ impl Entries {
             if !has_null && only.is_none_or(|only| only.find(&value).is_some()) {
                 let (at, _) = self.values.insert(&value);
                 self.rows_of.resize_with(self.values.len(), Vec::new);
-                let rows = self.rows_of.get_mut(at as usize).expect("it was resized");
+                let rows = self.rows_of.get_mut(at as usize).expect("the list was resized");
                 rows.push(self.rows.insert(key).0);
             }
         }
@@ -202,7 +204,7 @@ impl Operator for TransientScan {
     fn step(&mut self, cx: &mut StepContext<'_>) -> Result<Progress> {
         if let Some(value) = &self.value {
             let mut all = self.indexes.lock();
-            let index = all.get_mut(&self.name).expect("the run has made it");
+            let index = all.get_mut(&self.name).expect("the transient index was built");
             if !index.fill(cx)? {
                 return Ok(Progress::Yield);
             }

@@ -217,7 +217,7 @@ impl State for Percentiles {
             )]);
         }
         self.move_to_buckets();
-        let (min, max) = self.extremes.expect("it has values");
+        let (min, max) = self.extremes.expect("the values are not empty");
         let mut buckets: Vec<_> = self.buckets.into_iter().collect();
         buckets.sort_unstable();
         let midpoint = |key: u64| {

@@ -190,7 +190,7 @@ impl Field {
         };
         scalar.ok_or_else(|| {
             bad_request(format!(
-                "{value} is no value of field [{}] of type [{}]",
+                "{value} is not a valid value for field [{}] of type [{}]",
                 self.path,
                 self.type_name()
             ))

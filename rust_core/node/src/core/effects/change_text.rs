@@ -18,7 +18,7 @@ use phantom_system::catalog_view;
 use phantom_types::codec::row::RowLayout;
 use phantom_types::{SessionFormat, format};
 
-const WRITES: &str = "a String takes every write";
+const WRITES: &str = "writing to a String cannot fail";
 /// The limit on a page's text. A few stored bytes can stand for a number of 100,000 digits.
 const TEXT_BYTES_MAX: usize = 256 << 20;
 

@@ -79,7 +79,7 @@ impl NodeCore {
                 let worked = self.leaders.worked.clone();
                 let (pool, mut task) = (task.pool(), Some(task));
                 let mut turns = move || {
-                    match task.take().expect("it ends once").turn() {
+                    match task.take().expect("the job has not ended").turn() {
                         Turn::Again(rest) => task = Some(rest),
                         Turn::Done(done) => worked.post((group, request, done)),
                     }

@@ -124,7 +124,7 @@ impl NodeCore {
 fn decode(message: &[u8]) -> Read<(u32, u64, Notified)> {
     let mut input = Decoder::new(message);
     if input.array()? < Some(6) || input.u8()? != TAG {
-        return Err(minicbor::decode::Error::message("another control message"));
+        return Err(minicbor::decode::Error::message("not a notification message"));
     }
     let (incarnation, number) = (input.u32()?, input.u64()?);
     let (database, pid) = (input.str()?.into(), input.u32()?);

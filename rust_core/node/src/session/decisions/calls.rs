@@ -30,7 +30,7 @@ impl Sessions {
         let Some(call) = call else { return false };
         match self.encode_call(id, &call, planned) {
             Ok(request) => {
-                let session = self.live.get_mut(&id).expect("its statement runs");
+                let session = self.live.get_mut(&id).expect("the session is live");
                 session.timing.wait(services.now, Some(Wait::Decision));
                 self.ask(id, "call", request);
             }
@@ -47,7 +47,7 @@ impl Sessions {
         planned: &Planned,
     ) -> Result<Vec<u8>> {
         let catalog = self.catalog_of(id);
-        let session = self.live.get(&id).expect("its statement runs");
+        let session = self.live.get(&id).expect("the session is live");
         let (name, role) = (call.function.shown(), session.pg.settings().role());
         if planned.tables.iter().any(|table| table.colocation != NO_COLOCATION && !table.is_view())
         {
@@ -61,7 +61,7 @@ impl Sessions {
             let message = format!("{name} cannot run inside a transaction block");
             return Err(Error::new(sqlstate::ACTIVE_SQL_TRANSACTION, message));
         }
-        let running = session.running.as_ref().expect("its statement runs");
+        let running = session.running.as_ref().expect("a statement is running");
         let arguments =
             contain("executor", || call.evaluate(&running.parameters, &session.pg.eval()))?;
         let mut bytes = Vec::new();
@@ -78,7 +78,7 @@ impl Sessions {
         rows: &TextRows,
         notices: &[Error],
     ) {
-        let session = self.live.get_mut(&id).expect("the caller looked it up");
+        let session = self.live.get_mut(&id).expect("the session is live");
         let Some(running) = session.running.as_mut() else { return };
         let call = running.statement.as_ref().and_then(|it| it.cluster_call.clone());
         let (Some(call), Some(planned)) = (call, running.query().cloned()) else { return };

@@ -26,9 +26,9 @@ impl Sessions {
         require_features(SHARDS, services.leaders.common_features())
             .map_err(|refused| refused.to_client_error())?;
         let cluster = self.catalog_of_cluster(id);
-        let session = self.live.get_mut(&id).expect("the caller looked it up");
+        let session = self.live.get_mut(&id).expect("the session is live");
         let filling = Filling::of(&self.catalog, services, session);
-        let running = session.running.as_ref().expect("the caller looked it up");
+        let running = session.running.as_ref().expect("a statement is running");
         let resolved = call.resolve(CallContext {
             parameters: &running.parameters,
             eval: &session.pg.eval(),

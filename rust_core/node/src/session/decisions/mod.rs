@@ -80,7 +80,7 @@ pub fn decode_answer(bytes: &[u8]) -> Result<Answer, minicbor::decode::Error> {
         8 => Answer::Compiled(input.str()?.to_owned()),
         2 => Answer::Failed(decode_error(&mut input)?),
         other => {
-            return Err(minicbor::decode::Error::message(format!("an answer of kind {other}")));
+            return Err(minicbor::decode::Error::message(format!("unknown answer kind {other}")));
         }
     })
 }
@@ -93,7 +93,7 @@ fn decode_plan(bytes: &[u8]) -> Result<Answer, minicbor::decode::Error> {
     let catalog_version = input.u64()?;
     let fragments = input.array()?.unwrap_or(0);
     if format != PLAN_FORMAT || fragments != 1 {
-        let message = format!("a plan of format {format} with {fragments} fragments");
+        let message = format!("unsupported plan: format {format}, {fragments} fragments");
         return Err(minicbor::decode::Error::message(message));
     }
     input.array()?;
@@ -142,7 +142,7 @@ fn decode_error(input: &mut Decoder<'_>) -> Result<Error, minicbor::decode::Erro
     })
 }
 
-pub(super) const WRITES: &str = "a Vec takes every write";
+pub(super) const WRITES: &str = "writing to a Vec cannot fail";
 
 type Written = Result<(), minicbor::encode::Error<std::convert::Infallible>>;
 

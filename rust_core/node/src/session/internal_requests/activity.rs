@@ -47,7 +47,7 @@ impl Sessions {
         census: &Census,
     ) -> Result<EvalContext> {
         let catalog = self.catalog_of(id);
-        let session = self.live.get(&id).expect("its statement runs");
+        let session = self.live.get(&id).expect("the session is live");
         // A superuser sees and signals all sessions; other roles only those of roles that they may assume.
         let asks = || role_of(&catalog, session.pg.settings().role());
         let is_open = |other: &str| {
@@ -154,7 +154,7 @@ impl Sessions {
             Fact::IsStandby => self.is_standby.into(),
             Fact::Position => services.leaders.position().0.cast_signed(),
             Fact::LastCommit => time_of(services.leaders.position().1).unwrap_or(0),
-            Fact::Transaction => unreachable!("it has a number for the whole of it"),
+            Fact::Transaction => unreachable!("the transaction ID is handled earlier"),
         }
     }
 

@@ -58,9 +58,9 @@ impl Sessions {
         id: SessionId,
         begun: Again,
     ) {
-        let session = self.live.get_mut(&id).expect("it has just asked");
+        let session = self.live.get_mut(&id).expect("the session is live");
         session.timing.begin(services.now, &begun.statement.text);
-        let key = session.pg.settings().idempotency_key().expect("the caller has seen it");
+        let key = session.pg.settings().idempotency_key().expect("the key is set");
         let RelationId { set, number } = RelationId::OUTCOMES;
         let put = RowPut {
             relation: u64::from(set) << 32 | u64::from(number),
@@ -87,11 +87,11 @@ impl Sessions {
         id: SessionId,
         kept: Kept,
     ) {
-        let session = self.live.get_mut(&id).expect("the caller looked it up");
-        let running = session.running.as_mut().expect("the caller looked it up");
+        let session = self.live.get_mut(&id).expect("the session is live");
+        let running = session.running.as_mut().expect("a statement is running");
         running.stage = Stage::Local;
         let Procedure::IdempotencyKey(begun) = running.procedure.take() else {
-            unreachable!("the caller has checked it")
+            unreachable!("a key check is pending")
         };
         match self.keep_writes(id, kept) {
             Outcome::Failed(error) => self.fail_running(services, id, error),

@@ -195,13 +195,13 @@ impl Sessions {
         } else {
             self.part_of_locks(services, id)
         };
-        let session = self.live.get_mut(&id).expect("its statement runs");
+        let session = self.live.get_mut(&id).expect("the session is live");
         let other = if is_transactions {
             session.locks.as_ref().map(|locks| locks.txn)
         } else {
             session.transaction.as_ref().map(|transaction| transaction.id())
         };
-        let running = session.running.as_mut().expect("its statement runs");
+        let running = session.running.as_mut().expect("a statement is running");
         running.stage = Stage::InternalRequest;
         session.timing.wait(services.now, Some(Wait::Leader));
         let work = Work::Advisory(Advisory { beside: other, ask });
@@ -211,7 +211,7 @@ impl Sessions {
 
     /// The state of the transaction that owns the session-level locks, which is created if necessary.
     fn part_of_locks(&mut self, services: &mut TxnServices<'_>, id: SessionId) -> Part {
-        let session = self.live.get_mut(&id).expect("its statement runs");
+        let session = self.live.get_mut(&id).expect("the session is live");
         let locks = session.locks.get_or_insert_with(|| {
             let txn = services.gateway.next_txn(services.leaders);
             Box::new(Locks { txn, grant: None, taken: Map::new() })
@@ -238,18 +238,18 @@ impl Sessions {
         internal_request: Option<InternalRequest>,
         kept: Kept,
     ) -> Result<(), Error> {
-        let session = self.live.get_mut(&id).expect("the caller looked it up");
+        let session = self.live.get_mut(&id).expect("the session is live");
         let is_done = kept.count > 0;
         if let Some(InternalRequest::Lock { key, is_shared, is_transactions: true, .. }) =
             internal_request
         {
-            let transaction = session.transaction.as_mut().expect("the lock is a part of it");
+            let transaction = session.transaction.as_mut().expect("a transaction is open");
             if is_done {
                 transaction.locks.add(key, mode_of(is_shared));
             }
             return transaction.keep(GroupId::ROWS, &[], kept).map(|_| ());
         }
-        let locks = session.locks.as_mut().expect("it has asked about them");
+        let locks = session.locks.as_mut().expect("the session has lock state");
         locks.grant = kept.grant;
         if let Some(InternalRequest::Lock { key, is_shared, .. }) = internal_request
             && is_done

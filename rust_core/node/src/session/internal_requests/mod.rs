@@ -87,10 +87,10 @@ impl Sessions {
         id: SessionId,
         values: Vec<Datum>,
     ) {
-        let session = self.live.get_mut(&id).expect("its statement runs");
+        let session = self.live.get_mut(&id).expect("the session is live");
         let eval = session.pg.eval();
-        let running = session.running.as_mut().expect("its statement runs");
-        let statement = running.statement.as_ref().expect("it is one");
+        let running = session.running.as_mut().expect("a statement is running");
+        let statement = running.statement.as_ref().expect("a statement is bound");
         match statement.internal_requests(&running.parameters, &eval) {
             Ok(all) => {
                 running.procedure = Procedure::InternalRequests(Box::new(InternalRequests {
@@ -108,14 +108,14 @@ impl Sessions {
     /// Completes requests locally until one must wait. Runs the statement when none is left.
     fn go_on_internal_requests(&mut self, services: &mut TxnServices<'_>, id: SessionId) {
         loop {
-            let session = self.live.get_mut(&id).expect("its statement runs");
+            let session = self.live.get_mut(&id).expect("the session is live");
             let has_locks = session.held().is_some();
-            let running = session.running.as_mut().expect("its statement runs");
+            let running = session.running.as_mut().expect("a statement is running");
             let internal_requests =
-                running.procedure.internal_requests_mut().expect("it has internal requests");
+                running.procedure.internal_requests_mut().expect("requests are pending");
             let Some(next) = internal_requests.all.get(internal_requests.values.len()).copied()
             else {
-                let statement = running.statement.as_ref().expect("it is one");
+                let statement = running.statement.as_ref().expect("a statement is bound");
                 if has_locks && !internal_requests.is_sure {
                     self.ask_for_locks(services, id);
                 } else if internal_requests.shown.is_none() && statement.asks_for_locks() {
@@ -150,11 +150,11 @@ impl Sessions {
         id: SessionId,
         locks: Vec<(Vec<u8>, u64)>,
     ) {
-        let session = self.live.get_mut(&id).expect("the caller looked it up");
-        let running = session.running.as_mut().expect("the caller looked it up");
+        let session = self.live.get_mut(&id).expect("the session is live");
+        let running = session.running.as_mut().expect("a statement is running");
         running.stage = Stage::Local;
         let internal_requests =
-            running.procedure.internal_requests_mut().expect("the caller looked it up");
+            running.procedure.internal_requests_mut().expect("requests are pending");
         internal_requests.shown = Some(locks);
         self.go_on_internal_requests(services, id);
     }
@@ -162,8 +162,8 @@ impl Sessions {
     /// Suspends a session for `us` microseconds, without blocking others.
     fn sleep(&mut self, services: &TxnServices<'_>, id: SessionId, us: u64) {
         let at = services.now.saturating_add(us.saturating_mul(1_000));
-        let session = self.live.get_mut(&id).expect("its statement runs");
-        let running = session.running.as_mut().expect("its statement runs");
+        let session = self.live.get_mut(&id).expect("the session is live");
+        let running = session.running.as_mut().expect("a statement is running");
         running.stage = Stage::Sleeping(at);
         self.wakes.insert((at, id));
     }
@@ -180,7 +180,7 @@ impl Sessions {
             {
                 running.stage = Stage::Local;
                 let internal_requests =
-                    running.procedure.internal_requests_mut().expect("a sleep is one");
+                    running.procedure.internal_requests_mut().expect("a sleep is pending");
                 internal_requests.values.push(InternalRequest::Sleep(0).value(true));
                 self.go_on_internal_requests(services, id);
             }
@@ -195,11 +195,11 @@ impl Sessions {
         kept: Kept,
     ) {
         let is_done = kept.count > 0;
-        let session = self.live.get_mut(&id).expect("the caller looked it up");
-        let running = session.running.as_mut().expect("the caller looked it up");
+        let session = self.live.get_mut(&id).expect("the session is live");
+        let running = session.running.as_mut().expect("a statement is running");
         running.stage = Stage::Local;
         let internal_requests =
-            running.procedure.internal_requests_mut().expect("the caller looked it up");
+            running.procedure.internal_requests_mut().expect("requests are pending");
         internal_requests.is_sure = true;
         let internal_request =
             internal_requests.all.get(internal_requests.values.len()).copied().flatten();
@@ -223,11 +223,11 @@ impl Sessions {
 
     /// Runs the statement with the results of its internal requests.
     fn run_after_internal_requests(&mut self, services: &mut TxnServices<'_>, id: SessionId) {
-        let session = self.live.get_mut(&id).expect("its statement runs");
-        let running = session.running.as_mut().expect("its statement runs");
+        let session = self.live.get_mut(&id).expect("the session is live");
+        let running = session.running.as_mut().expect("a statement is running");
         let internal_requests =
-            running.procedure.internal_requests().expect("it has internal requests");
-        let statement = running.statement.as_ref().expect("it is one");
+            running.procedure.internal_requests().expect("requests are pending");
+        let statement = running.statement.as_ref().expect("a statement is bound");
         let statement = Arc::new(statement.with_values(&internal_requests.values));
         running.statement = Some(Arc::clone(&statement));
         let parameters = Arc::clone(&running.parameters);
@@ -240,7 +240,7 @@ impl Sessions {
     /// Sends a warning to a session's client. The statement continues.
     pub(super) fn warn(&mut self, id: SessionId, message: String) {
         let warning = Error::new(sqlstate::WARNING, message).with_severity(Severity::Warning);
-        let session = self.live.get_mut(&id).expect("its statement runs");
+        let session = self.live.get_mut(&id).expect("the session is live");
         session.pg.notices(&[warning]);
     }
 }

@@ -97,7 +97,7 @@ impl Sessions {
             return self.wait_for_catalog(id, Awaited::TableLocks);
         };
         let running = self.live.get_mut(&id).and_then(|session| session.running.as_mut());
-        running.expect("its statement runs").procedure = Procedure::LockTables(pending);
+        running.expect("a statement is running").procedure = Procedure::LockTables(pending);
         match lock {
             PendingLock::Key(set, ask) => {
                 let work = Work::Advisory(Advisory { beside: None, ask });
@@ -128,11 +128,11 @@ impl Sessions {
         id: SessionId,
         answers: Spanned,
     ) {
-        let session = self.live.get_mut(&id).expect("the caller looked it up");
-        let running = session.running.as_mut().expect("the caller looked it up");
+        let session = self.live.get_mut(&id).expect("the session is live");
+        let running = session.running.as_mut().expect("a statement is running");
         running.stage = Stage::Local;
         let Procedure::LockTables(mut pending) = running.procedure.take() else {
-            unreachable!("the caller has checked it")
+            unreachable!("a key check is pending")
         };
         let (table, ..) = pending.pop().expect("a lock was requested");
         match self.keep_spanned(id, answers) {
@@ -152,7 +152,7 @@ impl Sessions {
         id: SessionId,
     ) {
         let catalog = self.catalog_of(id);
-        let session = self.live.get_mut(&id).expect("the caller looked it up");
+        let session = self.live.get_mut(&id).expect("the session is live");
         let Some(running) = &session.running else { return };
         let statement = running.statement.clone().filter(|it| matches!(it.body, Body::Lock(_)));
         let Some(statement) = statement else { return };

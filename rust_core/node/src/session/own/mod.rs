@@ -81,7 +81,7 @@ impl Sessions {
         let catalog = self.snapshot();
         let first = catalog.role_by_oid(POSTGRES).filter(|_| role.is_empty());
         let role = first.map_or(role, |role| role.name.as_str());
-        let session = self.live.get_mut(&id).expect("it was just added");
+        let session = self.live.get_mut(&id).expect("the session is live");
         session.pg.serve_as(role, &timeout_ms.unwrap_or(TIMEOUT_MS).to_string());
         session.list_role(&self.directory);
         self.own.open.insert(id, Box::default());
@@ -102,7 +102,7 @@ impl Sessions {
             return Err(Error::new(sqlstate::INVALID_CATALOG_NAME, message));
         };
         let catalog = self.catalog.in_database(Some(oid).filter(|oid| *oid != FIRST_DATABASE));
-        let session = self.live.get_mut(&id).expect("it was just added");
+        let session = self.live.get_mut(&id).expect("the session is live");
         session.pg.see(CatalogView::of(Arc::new(catalog)));
         session.pg.serve_in(database, oid);
         Ok(())
@@ -184,7 +184,7 @@ impl Sessions {
         let mut called = None;
         loop {
             while let Some(out) = self.take_out(id, TAKE_BYTES) {
-                let own = self.own.open.get_mut(&id).expect("it is open");
+                let own = self.own.open.get_mut(&id).expect("the session is open");
                 called = own.caller.receive(out.bytes).or(called);
                 if out.goes_on {
                     self.go_on(services, id);
@@ -198,7 +198,7 @@ impl Sessions {
         }
         output.asked.extend(self.next_event(id).map(|event| (id, event)));
         let is_closing = self.is_closing(id);
-        let own = self.own.open.get_mut(&id).expect("it is open");
+        let own = self.own.open.get_mut(&id).expect("the session is open");
         let called = called.or_else(|| is_closing.then(|| own.caller.abandon()));
         let Some(called) = called else { return };
         match own.recipient.take() {

@@ -126,13 +126,13 @@ impl Sessions {
         by_password: bool,
     ) {
         let catalog = self.snapshot();
-        let from = self.live.get(&id).expect("it has just asked").from.clone();
+        let from = self.live.get(&id).expect("the session is live").from.clone();
         // A login that the local catalog refuses may have been allowed through another node.
         let is_let_in = match (catalog.role(&role), catalog.database_named(&database)) {
             (Some(role), Some(database)) => refusal_of(database, role, &catalog, &from).is_none(),
             _ => false,
         };
-        let session = self.live.get_mut(&id).expect("it has just asked");
+        let session = self.live.get_mut(&id).expect("the session is live");
         let place = place_of(&session.from);
         let mut until = None;
         if by_password {
@@ -260,7 +260,7 @@ impl Sessions {
         id: SessionId,
         role: String,
     ) {
-        let session = self.live.get(&id).expect("it has just told");
+        let session = self.live.get(&id).expect("the session is live");
         self.logins.record_wrong_password(place_of(&session.from), role, services.now);
     }
 }

@@ -59,7 +59,7 @@ impl Sessions {
             return Ok(());
         }
         let catalog = self.catalog_of(id);
-        let session = self.live.get_mut(&id).expect("it has just asked");
+        let session = self.live.get_mut(&id).expect("the session is live");
         let who = session.pg.settings().names_rest_on();
         if let Some((version, superuser_cache)) = &session.superuser_cache
             && *version == catalog.version()

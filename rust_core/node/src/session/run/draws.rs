@@ -123,7 +123,7 @@ impl Sessions {
         if planned.sequences.is_empty() || !query.values.is_empty() || !is_distributed(planned) {
             return false;
         }
-        let session = self.live.get(&id).expect("its statement runs");
+        let session = self.live.get(&id).expect("the session is live");
         services.leaders.common_features() & PINNED != 0
             && session.running.as_ref().is_some_and(|running| !running.spans)
             && session.transaction.as_ref().is_none_or(|it| !it.changes_catalog)
@@ -137,11 +137,11 @@ impl Sessions {
         id: SessionId,
         query: Box<Query>,
     ) {
-        let Call::Local { planned, .. } = &query.call else { unreachable!("it lacks values") };
+        let Call::Local { planned, .. } = &query.call else { unreachable!("the call is local") };
         let calls = planned.sequences.iter().map(|(of, count)| (*of, u64::from(*count)));
         let (calls, catalog): (Calls, _) = (calls.collect(), self.snapshot());
-        let session = self.live.get_mut(&id).expect("its statement runs");
-        let running = session.running.as_mut().expect("its statement runs");
+        let session = self.live.get_mut(&id).expect("the session is live");
+        let running = session.running.as_mut().expect("a statement is running");
         running.stage = Stage::AwaitingValues(query);
         let waiter = Waiter { session: id, statement: running.number, calls };
         if let Some(values) = self.draws.take(&waiter.calls, &catalog) {
@@ -163,7 +163,7 @@ impl Sessions {
         let mut drawn = match event {
             FlowEvent::Shard(ShardReply::Values(values)) => Ok(values),
             FlowEvent::Failed(error) => Err(error),
-            _ => Err(Error::internal("a leader has answered another request than a draw")),
+            _ => Err(Error::internal("unexpected reply to a request for sequence values")),
         };
         for waiter in std::mem::take(&mut lane.sent) {
             let values = drawn.as_mut().map_err(|error| error.clone()).map(|ranges| {
@@ -198,7 +198,7 @@ impl Sessions {
         });
         let Some(running) = waits else { return };
         let Stage::AwaitingValues(mut query) = running.stage.take() else {
-            unreachable!("matched above")
+            unreachable!("the query awaits values")
         };
         let may_retry = [sqlstate::LOCK_NOT_AVAILABLE, sqlstate::SERIALIZATION_FAILURE];
         query.values = match values {

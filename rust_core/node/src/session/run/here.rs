@@ -46,7 +46,7 @@ impl LocalQuery {
         if let Some(build) = self.build.take() {
             self.fragment = Some(build()?);
         }
-        let fragment = self.fragment.as_mut().expect("the first step builds it");
+        let fragment = self.fragment.as_mut().expect("the first step built the fragment");
         let budget = self.ticket.begin_step(fragment.demand_bytes(), StepBudget::WORKER);
         match budget.map_or(Ok(Step::Yield), |budget| fragment.step(&NoStorage, budget))? {
             Step::Batch(batch) => {
@@ -78,7 +78,7 @@ impl Sessions {
         };
         let views = self.shard_views(services, id, &planned);
         let memory = services.gateway.memory().for_fragments();
-        let session = self.live.get_mut(&id).expect("it has just been answered");
+        let session = self.live.get_mut(&id).expect("the session is live");
         let Some(running) = &mut session.running else { return };
         let is_cancelled = Arc::new(AtomicBool::new(false));
         let meter = Meter::of_query(&memory, is_cancelled.clone());
@@ -122,11 +122,11 @@ impl Sessions {
         session.timing.wait(now, Some(Wait::Worker));
         let at_worker = Stage::AtWorker(query.is_cancelled.clone());
         let Stage::Queued(query) = std::mem::replace(stage, at_worker) else {
-            unreachable!("matched above")
+            unreachable!("the variant was matched above")
         };
         let (mailbox, mut next) = (self.local.clone(), Some(query));
         self.runtime.submit_turns(Box::new(move || {
-            let mut query = next.take().expect("it ends once");
+            let mut query = next.take().expect("the job has not ended");
             let result = contain("executor", || query.step()).transpose();
             if result.is_some() {
                 // Freeing the operators' rows may take too long for the node's thread.
@@ -158,8 +158,8 @@ impl Sessions {
         match result {
             Ok(Finished { count, side_effects, .. }) => {
                 self.note_signals(id, &side_effects.signals);
-                let session = self.live.get_mut(&id).expect("looked up above");
-                let running = session.running.as_mut().expect("looked up above");
+                let session = self.live.get_mut(&id).expect("the session is live");
+                let running = session.running.as_mut().expect("a statement is running");
                 session.pg.note_sequences(&side_effects);
                 running.sets = side_effects.set;
                 running.output.batches.extend(local.query.batches);
@@ -179,7 +179,7 @@ impl Storage for NoStorage {
         table: &phantom_query::catalog::Table,
         _key: &[u8],
     ) -> phantom_base::Result<Option<phantom_exec::StoredRow>> {
-        Err(Error::internal(format!("table {} is read where no rows are", table.name)))
+        Err(Error::internal(format!("table {} is read without storage", table.name)))
     }
 
     fn get_cached(
@@ -196,7 +196,7 @@ impl Storage for NoStorage {
         _start: Option<&[u8]>,
         _end: Option<&[u8]>,
     ) -> phantom_base::Result<Box<dyn phantom_exec::RowSource>> {
-        Err(Error::internal(format!("table {} is read where no rows are", table.name)))
+        Err(Error::internal(format!("table {} is read without storage", table.name)))
     }
 
     fn scan_back(

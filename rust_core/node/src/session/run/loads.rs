@@ -42,7 +42,7 @@ impl Sessions {
         (chunks, writes): (Vec<Arc<dyn Chunk>>, bool),
     ) {
         self.statements += 1;
-        let session = self.live.get_mut(&id).expect("it has just asked");
+        let session = self.live.get_mut(&id).expect("the session is live");
         // A COPY that has failed may have left its round.
         let earlier = session.parsed_round.take().filter(|_| writes);
         assert_eq!(earlier.is_some(), writes, "a session keeps a round for its next step");
@@ -66,7 +66,7 @@ impl Sessions {
             caller: self.caller(services, id),
             planned,
             parameters,
-            eval: self.live.get(&id).expect("it has just asked").pg.eval(),
+            eval: self.live.get(&id).expect("the session is live").pg.eval(),
             defers: true,
             changed_tables: Vec::new(),
             pushdown: None,
@@ -102,14 +102,14 @@ impl Sessions {
         };
         if !plans::is_current(statement, &self.catalog_of(id))
             || self.check_needs(id, &statement.needs).is_err()
-            || self.live.get(&id).expect("it has just asked").lacks_key(&begun)
+            || self.live.get(&id).expect("the session is live").lacks_key(&begun)
         {
             return Err(LoadEnd::Postponed);
         }
         let runs = self.with_settings(services, id, (statement, parameters), true);
         let runs = runs.map_err(|_| LoadEnd::Postponed)?;
         let constraints =
-            self.live.get(&id).expect("it has just asked").pg.settings().constraints();
+            self.live.get(&id).expect("the session is live").pg.settings().constraints();
         Ok(runs.switched(constraints).map_or(runs, Arc::new))
     }
 
@@ -124,7 +124,7 @@ impl Sessions {
             None => Outcome::Loaded { rows: 0, end: LoadEnd::Refused },
             Some(Outcome::Done { rows, .. }) => {
                 let (round, next_bytes) = loaded.parsed.unzip();
-                self.live.get_mut(&id).expect("its statement runs").parsed_round = round;
+                self.live.get_mut(&id).expect("the session is live").parsed_round = round;
                 Outcome::Loaded { rows, end: next_bytes.map_or(LoadEnd::Unparsed, LoadEnd::Parsed) }
             }
             Some(failed) => failed,

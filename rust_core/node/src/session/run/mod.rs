@@ -58,7 +58,7 @@ impl Sessions {
     pub(super) fn begin(&mut self, services: &mut TxnServices<'_>, id: SessionId, begun: Again) {
         let Some(begun) = views::enter(self, services, id, begun) else { return };
         let is_current = plans::is_current(&begun.statement, &self.catalog_of(id));
-        let session = self.live.get_mut(&id).expect("it has just asked");
+        let session = self.live.get_mut(&id).expect("the session is live");
         if session.lacks_key(&begun) {
             return self.take_key(services, id, begun);
         }
@@ -80,7 +80,7 @@ impl Sessions {
                 Ok(runs) => (runs, None),
                 Err(error) => (statement.clone(), Some(error)),
             };
-        let session = self.live.get_mut(&id).expect("it has just asked");
+        let session = self.live.get_mut(&id).expect("the session is live");
         if let Some(switched) = runs.switched(session.pg.settings().constraints()) {
             runs = Arc::new(switched);
         }
@@ -101,14 +101,14 @@ impl Sessions {
                 return self.fail_running(services, id, error);
             }
             // A role or privilege granted through another node may not be applied here yet.
-            let session = self.live.get_mut(&id).expect("it has just asked");
+            let session = self.live.get_mut(&id).expect("the session is live");
             session.again = Some(Again { statement, parameters, is_part, rebound: 1, values });
             session.timing.wait(services.now, Some(Wait::Text));
             self.wait_for_catalog(id, plans::Awaited::Text(plans::Wanted::Again));
             return;
         }
         if !is_current {
-            let session = self.live.get_mut(&id).expect("it has just asked");
+            let session = self.live.get_mut(&id).expect("the session is live");
             session.again = Some(Again { statement, parameters, is_part, rebound, values });
             session.timing.wait(services.now, Some(Wait::Text));
             return self.prepare_again(services, id);
@@ -127,7 +127,7 @@ impl Sessions {
                 self.end_running(services, id, Outcome::Done { rows: 0, notices: Vec::new() });
             }
             Body::Copy(_) | Body::Declare(_) | Body::Utility(_) => {
-                unreachable!("a session runs these itself")
+                unreachable!("the protocol layer runs these statements")
             }
         }
     }
@@ -154,7 +154,7 @@ impl Sessions {
         if !statement.asks_settings() {
             return Ok(Arc::clone(statement));
         }
-        let eval = self.live.get(&id).expect("it has just asked").pg.eval();
+        let eval = self.live.get(&id).expect("the session is live").pg.eval();
         let mut transaction = None;
         let mut grant = |request: SessionRequest<'_>| match request {
             SessionRequest::Know(Fact::Transaction) => Ok(transaction
@@ -163,7 +163,7 @@ impl Sessions {
             SessionRequest::Know(fact) => Ok(self.fact(services, id, fact).to_string()),
             SessionRequest::ExportSnapshot => self.export_snapshot(services, id),
             SessionRequest::ImportSnapshot(name) => self.import_snapshot(services, id, name),
-            request => self.live.get_mut(&id).expect("it has just asked").pg.grant(request),
+            request => self.live.get_mut(&id).expect("the session is live").pg.grant(request),
         };
         statement.with_settings(parameters, &eval, &mut grant).map(Arc::new)
     }
@@ -175,11 +175,11 @@ impl Sessions {
         id: SessionId,
         running: Running,
     ) -> u64 {
-        let session = self.live.get_mut(&id).expect("it has just asked");
+        let session = self.live.get_mut(&id).expect("the session is live");
         let timeout = session.pg.statement_timeout_ms();
         debug_assert!(
             session.running.as_ref().is_none_or(|running| !running.stage.has_request()),
-            "what ran before was stopped, or its flow would never end"
+            "the previous statement still has a request in flight"
         );
         let kept = session.running.as_ref().and_then(|running| running.deadline);
         let deadline = kept.or_else(|| (timeout > 0).then(|| services.now + timeout * 1_000_000));
@@ -237,7 +237,7 @@ impl Sessions {
                 self.run_inline(services, id, (planned, point), parameters, &OwnRows::default());
             }
             Some(point) => {
-                let session = self.live.get(&id).expect("it has just asked");
+                let session = self.live.get(&id).expect("the session is live");
                 match OwnRows::of(session, planned, parameters) {
                     Some(rows) => {
                         self.run_inline(services, id, (planned, point), parameters, &rows);
@@ -270,7 +270,7 @@ impl Sessions {
                 if let Some(route) = self.routes.get(planned.hash, catalog_version) {
                     self.follow(services, id, route);
                 } else {
-                    let session = self.live.get_mut(&id).expect("it has just asked");
+                    let session = self.live.get_mut(&id).expect("the session is live");
                     session.timing.wait(services.now, Some(Wait::Decision));
                     self.ask(id, "plan", encode_query(planned, catalog_version, None));
                 }
@@ -299,7 +299,7 @@ impl Sessions {
         if !eval.meter.ran_out() {
             self.note_signals(id, &side_effects.signals);
         }
-        let session = self.live.get_mut(&id).expect("it has just asked");
+        let session = self.live.get_mut(&id).expect("the session is live");
         session.pg.note_sequences(&side_effects);
         if eval.meter.ran_out() {
             self.run_here(services, id);
@@ -343,7 +343,7 @@ impl Sessions {
 
     /// Runs a query along its route. A query that reads the catalog first waits for the newest one.
     fn follow(&mut self, services: &mut TxnServices<'_>, id: SessionId, route: Route) {
-        let session = self.live.get_mut(&id).expect("its statement runs");
+        let session = self.live.get_mut(&id).expect("the session is live");
         let Some(running) = &session.running else { return };
         let reads_catalog = running.query().is_some_and(|planned| {
             let has_it = |table: &Arc<Table>| table.colocation == NO_COLOCATION;
@@ -396,9 +396,9 @@ impl Sessions {
         group: GroupId,
         is_point: bool,
     ) {
-        let session = self.live.get_mut(&id).expect("its statement runs");
-        let running = session.running.as_mut().expect("its statement runs");
-        let planned = running.query().expect("it is a query");
+        let session = self.live.get_mut(&id).expect("the session is live");
+        let running = session.running.as_mut().expect("a statement is running");
+        let planned = running.query().expect("the statement is a query");
         let explained = planned.explained.as_ref().filter(|_| running.plan.is_some());
         let planned = explained.unwrap_or(planned);
         if let Some(table) = planned.tables.iter().find(|table| is_live(table)) {
@@ -423,7 +423,7 @@ impl Sessions {
         let catalog = self.snapshot();
         if self.lacks_snapshot(services, id, &work) {
             let running = self.live.get_mut(&id).and_then(|session| session.running.as_mut());
-            let running = running.expect("its statement runs");
+            let running = running.expect("a statement is running");
             running.group = group;
             let stage = Stage::AwaitingSnapshot(Box::new((work, catalog)));
             return self.submit_job(services, id, Request::Snapshot, stage);
@@ -441,9 +441,9 @@ impl Sessions {
         let catalog_version = catalog.version();
         let part =
             self.needs_transaction(id, Some(group)).then(|| self.whole_part(services, id, group));
-        let session = self.live.get_mut(&id).expect("its statement runs");
+        let session = self.live.get_mut(&id).expect("the session is live");
         let staleness = if part.is_none() { session.staleness(&work) } else { None };
-        let running = session.running.as_mut().expect("its statement runs");
+        let running = session.running.as_mut().expect("a statement is running");
         (running.stage, running.group) = (Stage::Submitted, group);
         session.timing.wait(services.now, Some(Wait::Leader));
         let start = Start { catalog_version, part, staleness, ..session.request(id, group, work) };
@@ -466,8 +466,9 @@ impl Sessions {
             return Ok(()); // The session has given the statement up.
         }
         session.asked = None;
-        let answer = decode_answer(outcome)
-            .map_err(|error| Error::internal(format!("an answer of the control plane: {error}")))?;
+        let answer = decode_answer(outcome).map_err(|error| {
+            Error::internal(format!("invalid reply from the control plane: {error}"))
+        })?;
         match answer {
             Answer::Plan(route, Some(plan)) => self.on_plan(services, id, route, &plan),
             Answer::Plan(route, None) => {
@@ -496,7 +497,7 @@ impl Sessions {
     /// Returns whether the error was handled.
     fn span_for(&mut self, services: &mut TxnServices<'_>, id: SessionId, error: &Error) -> bool {
         let running = self.live.get_mut(&id).and_then(|session| session.running.as_mut());
-        let running = running.expect("the caller looked it up");
+        let running = running.expect("a statement is running");
         if !has_left_its_shard(error) || running.spans || running.query().is_none() {
             return false;
         }
@@ -518,8 +519,8 @@ impl Sessions {
         error: &Error,
     ) -> bool {
         let is_stale = is_stale_schema(error);
-        let session = self.live.get_mut(&id).expect("the caller looked it up");
-        let running = session.running.as_mut().expect("the caller looked it up");
+        let session = self.live.get_mut(&id).expect("the session is live");
+        let running = session.running.as_mut().expect("a statement is running");
         let Some(statement) = running.statement.clone() else { return false };
         if running.procedure.change().is_some_and(Change::enforces) {
             return false; // Half of it is done.
@@ -548,7 +549,7 @@ impl Sessions {
         id: SessionId,
         statement: Arc<Prepared>,
     ) {
-        let session = self.live.get_mut(&id).expect("the caller looked it up");
+        let session = self.live.get_mut(&id).expect("the session is live");
         let Some(again) = session.again.take() else { return };
         if !statement.has_result_of(&again.statement)
             && !session.pg.describe_again(&again.statement, &statement)

@@ -37,8 +37,8 @@ impl Sessions {
         query: &Query,
     ) -> Option<GroupId> {
         let Call::Local { planned, parameters } = &query.call else { return Some(group) };
-        let session = self.live.get(&id).expect("its statement runs");
-        let running = session.running.as_ref().expect("its statement runs");
+        let session = self.live.get(&id).expect("the session is live");
+        let running = session.running.as_ref().expect("a statement is running");
         let transaction = session.transaction.as_deref();
         // A leader has only the transaction's newest writes, and would restart a write at a timestamp of its own.
         if running.hides_writes() || running.view.is_some() && planned.takes_locks() {
@@ -81,10 +81,10 @@ impl Sessions {
     /// Runs a session's query on this node, over all groups of its tables.
     pub(super) fn span(&mut self, services: &mut TxnServices<'_>, id: SessionId, query: Query) {
         let Call::Local { planned, parameters } = query.call else {
-            unreachable!("a session runs what was bound here")
+            unreachable!("a session's calls are always local")
         };
-        let session = self.live.get(&id).expect("its statement runs");
-        let running = session.running.as_ref().expect("its statement runs");
+        let session = self.live.get(&id).expect("the session is live");
+        let running = session.running.as_ref().expect("a statement is running");
         let defers = running.is_part;
         let is_prunable = !planned.takes_locks() || !running.spans && pins::may_narrow(&planned);
         let plan = running.plan.clone().filter(|_| is_prunable);
@@ -92,8 +92,8 @@ impl Sessions {
             self.begin_implicit_transaction(services, id);
         }
         let caller = self.caller(services, id);
-        let session = self.live.get(&id).expect("its statement runs");
-        let running = session.running.as_ref().expect("its statement runs");
+        let session = self.live.get(&id).expect("the session is live");
+        let running = session.running.as_ref().expect("a statement is running");
         let snapshot =
             running.view_snapshot().or_else(|| session.transaction.as_ref()?.snapshot.as_ref());
         let view = running.view.as_ref().and_then(|view| view.writes.clone());
@@ -139,7 +139,7 @@ impl Sessions {
             let (level, read_ts) = self.isolation(services, id);
             Transaction { level, read_ts, ..self.transaction(services, id).state().clone() }
         });
-        let session = self.live.get(&id).expect("its statement runs");
+        let session = self.live.get(&id).expect("the session is live");
         let lock_timeout_ms = session.pg.settings().lock_timeout_ms();
         Caller {
             transaction,
@@ -157,8 +157,8 @@ impl Sessions {
         job: Request,
         stage: Stage,
     ) {
-        let session = self.live.get_mut(&id).expect("its statement runs");
-        let running = session.running.as_mut().expect("its statement runs");
+        let session = self.live.get_mut(&id).expect("the session is live");
+        let running = session.running.as_mut().expect("a statement is running");
         debug_assert!(stage.has_request(), "the result of the job would be dropped");
         running.stage = stage;
         session.timing.wait(services.now, Some(Wait::Leader));

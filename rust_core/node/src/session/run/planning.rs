@@ -55,7 +55,7 @@ impl Sessions {
         planned: &Arc<Planned>,
     ) -> bool {
         let Some(query) = plannable(planned) else { return false };
-        let session = self.live.get(&id).expect("its statement runs");
+        let session = self.live.get(&id).expect("the session is live");
         let (is_distributed, is_too_large) =
             (is_distributed(query), query.encoded.len() > TREE_BYTES_MAX);
         if !is_distributed && (is_too_large || !self.may_use_workers(services, id)) {
@@ -85,7 +85,7 @@ impl Sessions {
             }
             return false;
         }
-        let session = self.live.get_mut(&id).expect("its statement runs");
+        let session = self.live.get_mut(&id).expect("the session is live");
         session.timing.wait(services.now, Some(Wait::Decision));
         self.routes.count_request();
         self.ask(id, "plan", encode_query(query, version, Some(&encode_facts(query, &rows))));
@@ -130,7 +130,7 @@ impl Sessions {
             return false;
         }
         let running = self.live.get_mut(&id).and_then(|session| session.running.as_mut());
-        running.expect("its statement runs").plan = Some(plan);
+        running.expect("a statement is running").plan = Some(plan);
         self.start_flow(services, id, self.catalog.group(), false);
         true
     }
@@ -143,7 +143,7 @@ impl Sessions {
 
     /// Whether a session's query of local tables may run on this node's workers instead of at the leader.
     fn may_use_workers(&self, services: &TxnServices<'_>, id: SessionId) -> bool {
-        let settings = self.live.get(&id).expect("its statement runs").pg.settings();
+        let settings = self.live.get(&id).expect("the session is live").pg.settings();
         // Without shards, a transaction gets its snapshot from the leader that runs its first query.
         let has_timestamp =
             settings.isolation().is_read_committed() || services.leaders.has_shards();

@@ -104,7 +104,7 @@ impl Sessions {
                     return;
                 }
                 let running = self.live.get_mut(&id).and_then(|it| it.running.as_mut());
-                let running = running.expect("looked up above");
+                let running = running.expect("a statement is running");
                 running.stage = Stage::Ended(Outcome::Failed(running.failure(error)));
                 if is_internal {
                     self.forget_no_locks(services, id);
@@ -124,7 +124,7 @@ impl Sessions {
     /// Gives a transaction its snapshot of all groups, and sends the work that has waited for it.
     fn on_snapshot(&mut self, services: &mut TxnServices<'_>, id: SessionId, reading: Reading) {
         let running = self.live.get_mut(&id).and_then(|session| session.running.as_mut());
-        let running = running.expect("the caller looked it up");
+        let running = running.expect("a statement is running");
         let Stage::AwaitingSnapshot(waiting) = running.stage.take() else {
             unreachable!("a snapshot arrives only on request")
         };
@@ -171,14 +171,14 @@ impl Sessions {
             let how = match &end {
                 Outcome::Done { rows, .. } | Outcome::Loaded { rows, .. } => Ok(*rows),
                 Outcome::Failed(error) => Err(error.sqlstate),
-                other => unreachable!("no statement ends with {other:?}"),
+                other => unreachable!("unexpected statement result {other:?}"),
             };
             session.timing.end(services.now, how);
             let end = match end {
                 Outcome::Failed(error) => Outcome::Failed(self.without_hidden_values(id, error)),
                 done => done,
             };
-            self.live.get_mut(&id).expect("looked up above").pg.resume(end);
+            self.live.get_mut(&id).expect("the session is live").pg.resume(end);
             if let Some(deadline) = deadline {
                 self.deadlines.remove(&(deadline, id));
             }

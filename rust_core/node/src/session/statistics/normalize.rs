@@ -121,7 +121,7 @@ pub fn normalize(text: &str, mut parameters: usize) -> String {
                     out.pop();
                 }
                 parameters += 1;
-                write!(out, "${parameters}").expect("a string takes any text");
+                write!(out, "${parameters}").expect("writing to a String cannot fail");
             }
             (Kind::Word | Kind::Other, _) => out.push_str(token),
         }

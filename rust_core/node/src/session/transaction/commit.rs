@@ -41,14 +41,14 @@ impl Sessions {
         let done = Outcome::Done { rows: 0, notices: Vec::new() };
         let Some(mut transaction) = self.take_transaction(id) else { return self.resume(id, done) };
         transaction.leave_unused_keys();
-        let session = self.live.get(&id).expect("it commits");
+        let session = self.live.get(&id).expect("the session is live");
         let (txn, pid, held) = (transaction.id(), session.pg.identity().pid, session.held());
         let participants = transaction.participants(services.gateway, held.is_some());
         services.send(Input::EndExcept(txn, participants.clone()));
         if participants.is_empty() {
             return self.resume(id, done);
         }
-        let session = self.live.get_mut(&id).expect("it commits");
+        let session = self.live.get_mut(&id).expect("the session is live");
         if self.tracks_statements && !session.from.is_empty() {
             session.timing.track_commit();
         }

@@ -49,7 +49,7 @@ impl Sessions {
         services: &mut TxnServices<'_>,
         id: SessionId,
     ) -> Result<String> {
-        let session = &self.live.get(&id).expect("it has just asked").pg;
+        let session = &self.live.get(&id).expect("the session is live").pg;
         if !session.is_in_block() || session.settings().isolation().is_read_committed() {
             return Err(Error::unsupported(
                 "pg_export_snapshot() at READ COMMITTED, or outside a transaction block,",
@@ -80,7 +80,7 @@ impl Sessions {
         id: SessionId,
         name: &str,
     ) -> Result<String> {
-        match self.live.get(&id).expect("it has just asked").pg.settings().isolation() {
+        match self.live.get(&id).expect("the session is live").pg.settings().isolation() {
             Isolation::RepeatableRead => {}
             Isolation::Serializable => {
                 return Err(Error::unsupported("SET TRANSACTION SNAPSHOT at SERIALIZABLE"));

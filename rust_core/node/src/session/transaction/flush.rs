@@ -72,7 +72,7 @@ impl Sessions {
             rest.put_back(key.clone(), None);
         }
         let (apply, overlay) = (Arc::new(Apply::of_buffered(tables, rows)), Arc::new(rest));
-        let session = self.live.get_mut(&id).expect("it has just asked");
+        let session = self.live.get_mut(&id).expect("the session is live");
         session.timing.begin(services.now, &begun.statement.text);
         session.timing.wait(services.now, Some(Wait::Leader));
         let procedure = Procedure::Flush(Box::new(begun), Arc::clone(&overlay));
@@ -82,7 +82,7 @@ impl Sessions {
             id,
             Running { procedure, group, stage: Stage::Submitted, ..running },
         );
-        let session = self.live.get(&id).expect("it has just asked");
+        let session = self.live.get(&id).expect("the session is live");
         let request = session.request(id, group, Work::Shard(ShardWork::Apply(apply, true)));
         services.send(Input::Start(Start { part: Some(Part { overlay, ..part }), ..request }));
     }
@@ -95,10 +95,10 @@ impl Sessions {
         kept: Kept,
     ) {
         let running = self.live.get_mut(&id).and_then(|session| session.running.as_mut());
-        let running = running.expect("the caller looked it up");
+        let running = running.expect("a statement is running");
         running.stage = Stage::Local;
         let Procedure::Flush(begun, rest) = running.procedure.take() else {
-            unreachable!("the caller has checked it")
+            unreachable!("a key check is pending")
         };
         let (group, has_changed) = (running.group, Verdict::of(kept.count) != Verdict::Applied);
         if let Some(error) =

@@ -45,7 +45,7 @@ impl Sessions {
         services: &mut TxnServices<'_>,
         id: SessionId,
     ) -> &mut Transaction {
-        let session = self.live.get_mut(&id).expect("it has just asked");
+        let session = self.live.get_mut(&id).expect("the session is live");
         session.transaction.get_or_insert_with(|| {
             let txn = services.gateway.next_txn(services.leaders);
             Box::new(Transaction::new(txn, services.gateway.memory().share()))
@@ -58,8 +58,8 @@ impl Sessions {
         services: &mut TxnServices<'_>,
         id: SessionId,
     ) {
-        let session = self.live.get_mut(&id).expect("its statement runs");
-        let running = session.running.as_mut().expect("its statement runs");
+        let session = self.live.get_mut(&id).expect("the session is live");
+        let running = session.running.as_mut().expect("a statement is running");
         if !std::mem::replace(&mut running.is_part, true) {
             session.pg.begin_implicit_transaction();
             // It runs at READ COMMITTED: a statement that needs a higher level is a part already.
@@ -70,8 +70,8 @@ impl Sessions {
     /// Whether the leader of `group`, or of any group if `None`, needs the transaction's state to run the
     /// statement.
     pub(super) fn needs_transaction(&self, id: SessionId, group: Option<GroupId>) -> bool {
-        let session = self.live.get(&id).expect("its statement runs");
-        let running = session.running.as_ref().expect("its statement runs");
+        let session = self.live.get(&id).expect("the session is live");
+        let running = session.running.as_ref().expect("a statement is running");
         // `nextval` may wait for a lock, and deadlocks are only found among the locks of transactions.
         let may_wait = |planned: &Planned| {
             planned.takes_locks() || !planned.sequences.is_empty() && session.transaction.is_some()
@@ -110,8 +110,8 @@ impl Sessions {
         services: &mut TxnServices<'_>,
         id: SessionId,
     ) -> (Level, Option<Timestamp>) {
-        let session = self.live.get(&id).expect("its statement runs");
-        let running = session.running.as_ref().expect("its statement runs");
+        let session = self.live.get(&id).expect("the session is live");
+        let running = session.running.as_ref().expect("a statement is running");
         let level = level_of(session.pg.settings().isolation());
         let settles =
             running.query().is_some_and(|it| matches!(it.query.command, Command::Settle(_)));
@@ -135,7 +135,7 @@ impl Sessions {
     /// Adds the writes that a leader has returned to the session's open transaction.
     pub(super) fn keep_writes(&mut self, id: SessionId, kept: Kept) -> Outcome {
         let running = self.live.get(&id).and_then(|session| session.running.as_ref());
-        let group = running.expect("the caller looked it up").group;
+        let group = running.expect("a statement is running").group;
         self.keep_spanned(id, Spanned { count: kept.count, kept: vec![(group, kept)] })
     }
 
@@ -146,9 +146,9 @@ impl Sessions {
         Spanned { count, kept }: Spanned,
     ) -> Outcome {
         let Session { transaction, running, .. } =
-            &mut **self.live.get_mut(&id).expect("the caller looked it up");
-        let running = running.as_mut().expect("the caller looked it up");
-        let transaction = transaction.as_mut().expect("a statement is a part of it");
+            &mut **self.live.get_mut(&id).expect("the session is live");
+        let running = running.as_mut().expect("a statement is running");
+        let transaction = transaction.as_mut().expect("a transaction is open");
         let tables = running.query().map_or(&[][..], |planned| &planned.tables);
         let is_analysis = running.statement.as_ref().is_some_and(|it| it.is_analysis());
         if kept.iter().any(|(_, it)| !it.intents.is_empty()) {
@@ -197,7 +197,7 @@ impl Sessions {
             Some((of, catalog)) if *of == basis => return Arc::clone(catalog),
             _ => {}
         }
-        let own = own_objects(rows).expect("what was decoded before it was written");
+        let own = own_objects(rows).expect("written descriptors were validated");
         let own = seen_from(database.unwrap_or(FIRST_DATABASE), &own);
         let catalog = applied.with(self.front.take(&mut self.own_catalogs), own);
         let catalog = Arc::new(catalog.with_statistics(own_statistics(rows)));
@@ -213,7 +213,7 @@ impl Sessions {
         id: SessionId,
         change: &SchemaChange,
     ) -> (Arc<CatalogSnapshot>, u32) {
-        let session = self.live.get(&id).expect("the caller looked it up");
+        let session = self.live.get(&id).expect("the session is live");
         let database = session.pg.settings().other_database().unwrap_or(FIRST_DATABASE);
         if !change.is_of_cluster() {
             return (self.catalog_of(id), database);
@@ -223,10 +223,10 @@ impl Sessions {
 
     /// The catalog of all databases, as a session's transaction sees it.
     pub(super) fn catalog_of_cluster(&self, id: SessionId) -> Arc<CatalogSnapshot> {
-        let session = self.live.get(&id).expect("the caller looked it up");
+        let session = self.live.get(&id).expect("the session is live");
         let own = session.transaction.as_ref().and_then(|transaction| transaction.catalog_rows());
         let seen = own.map(|own| self.catalog.all_seen_by(own));
-        let seen = seen.transpose().expect("what was decoded before it was written");
+        let seen = seen.transpose().expect("written descriptors were validated");
         seen.unwrap_or_else(|| self.snapshot())
     }
 
@@ -258,8 +258,8 @@ impl Sessions {
         id: SessionId,
         savepoint: usize,
     ) {
-        let session = self.live.get_mut(&id).expect("it has just asked");
-        let transaction = session.transaction.as_mut().expect("it has savepoints");
+        let session = self.live.get_mut(&id).expect("the session is live");
+        let transaction = session.transaction.as_mut().expect("a transaction is open");
         let Some((left, from)) = transaction.roll_back_to(savepoint) else { return };
         services.send(Input::Undo(transaction.id(), from));
         if !left.is_empty() {
@@ -268,8 +268,8 @@ impl Sessions {
     }
 
     pub(super) fn release_savepoint(&mut self, id: SessionId, savepoint: usize) {
-        let session = self.live.get_mut(&id).expect("it has just asked");
-        let transaction = session.transaction.as_mut().expect("it has savepoints");
+        let session = self.live.get_mut(&id).expect("the session is live");
+        let transaction = session.transaction.as_mut().expect("a transaction is open");
         transaction.release(savepoint);
     }
 }

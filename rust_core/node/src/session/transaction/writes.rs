@@ -162,7 +162,7 @@ impl Transaction {
             let overlay = Arc::make_mut(&mut written.overlay);
             if !overlay.allows(&key, own.seen) {
                 return Err(Error::internal(
-                    "a leader has written over a row that was never there",
+                    "the leader's write does not match the transaction's earlier writes",
                 ));
             }
             if let Some(savepoint) = self.savepoints.last_mut() {
@@ -172,9 +172,8 @@ impl Transaction {
         }
         let bytes = written.overlay.size_bytes();
         if bytes > ENTRY_BYTES_MAX {
-            let message = format!(
-                "the transaction writes {bytes} bytes; one can write at most {ENTRY_BYTES_MAX}"
-            );
+            let message =
+                format!("the transaction writes {bytes} bytes; the limit is {ENTRY_BYTES_MAX}");
             return Err(Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message)
                 .with_hint("Split it into several transactions."));
         }
@@ -235,7 +234,7 @@ impl Transaction {
                 written.intents = undone.intents.remove(group).unwrap_or_default();
             }
             for ((group, key), before) in undone.before {
-                let written = self.state.groups.get_mut(&group).expect("it has written there");
+                let written = self.state.groups.get_mut(&group).expect("the group has writes");
                 Arc::make_mut(&mut written.overlay).put_back(key, before);
             }
         }

@@ -176,8 +176,8 @@ impl Stamps {
 
     /// The bound was pushed into the log and ends at `end`.
     pub fn extended(&mut self, bound: Bound, end: Lsn) {
-        assert!(self.pending.is_none(), "{bound:?} beside {:?}", self.pending);
-        assert!(bound.at > self.bound, "{bound:?} after {:?}", self.bound);
+        assert!(self.pending.is_none(), "logged {bound:?} while {:?} is pending", self.pending);
+        assert!(bound.at > self.bound, "{bound:?} is not above {:?}", self.bound);
         self.pending = Some((end, bound.at));
     }
 

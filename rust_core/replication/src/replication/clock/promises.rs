@@ -40,7 +40,7 @@ pub fn read_support(log: &Log) -> Result<SupportState> {
     let Some(bytes) = log.node_state(node_slot::SUPPORT) else {
         return Ok(SupportState::default());
     };
-    decode_support(&bytes).map_err(|_| Error::Damaged("the promises".into()))
+    decode_support(&bytes).map_err(|_| Error::Damaged("invalid lease promises".into()))
 }
 
 impl Replication {

@@ -67,7 +67,9 @@ fn decode_dropped(bytes: &[u8]) -> std::result::Result<Dropped, Truncated> {
 
 pub fn read_dropped(log: &Log) -> Result<Dropped> {
     let dropped = log.node_state(node_slot::DROPPED).map(|bytes| decode_dropped(&bytes));
-    let dropped = dropped.transpose().map_err(|_| Error::Damaged("the dropped replicas".into()))?;
+    let dropped = dropped
+        .transpose()
+        .map_err(|_| Error::Damaged("invalid list of dropped replicas".into()))?;
     Ok(dropped.unwrap_or_default())
 }
 
@@ -119,11 +121,11 @@ pub fn read_slots(log: &Log, stream: Stream, node: NodeId) -> Result<Restored> {
     let damaged = |what: &str| Error::Damaged(format!("{what} of stream {}", stream.0));
     let slot = log.state(stream, group_slot::CONFIGURATION);
     let bytes = slot.ok_or_else(|| damaged("no configuration"))?;
-    let members = Members::decode(&bytes).map_err(|_| damaged("the configuration"))?;
+    let members = Members::decode(&bytes).map_err(|_| damaged("invalid configuration"))?;
     let me = members.on(node);
     let me = me.ok_or_else(|| Error::Damaged(format!("{gid} has no replica on {node}")))?;
     let hard = match log.state(stream, group_slot::HARD_STATE) {
-        Some(bytes) => decode_hard_state(&bytes).map_err(|_| damaged("the state"))?,
+        Some(bytes) => decode_hard_state(&bytes).map_err(|_| damaged("invalid state"))?,
         None => HardState { term: members.first_term(), ..HardState::default() },
     };
     let is_installing = log.state(stream, group_slot::INSTALLING).is_some_and(|it| *it == [1]);
@@ -152,6 +154,6 @@ fn read_members(engine: &Engine, gid: GroupId) -> Result<Option<Members>> {
 pub fn read_floor(engine: &Engine, gid: GroupId) -> Result<Timestamp> {
     let stored = engine.get(None, Keyspace::APPLIED, &floor_key(gid))?;
     let floor = stored.map(|bytes| Reader::new(&bytes).u64()).transpose();
-    let floor = floor.map_err(|_| Error::Damaged(format!("the floor of {gid}")))?;
+    let floor = floor.map_err(|_| Error::Damaged(format!("invalid floor of {gid}")))?;
     Ok(floor.map_or(Timestamp::MIN, Timestamp))
 }

@@ -160,7 +160,7 @@ pub fn read_mark(
             let mut r = Reader::new(bytes);
             let (index, hash) = (r.u64(), r.u64());
             let (Ok(index), Ok(hash)) = (index, hash) else {
-                return Err(Error::Damaged(format!("the mark of {gid}")));
+                return Err(Error::Damaged(format!("invalid applied mark of {gid}")));
             };
             // The first release wrote neither.
             let newest = r.u64().map_or(Timestamp::MIN, Timestamp);
@@ -169,7 +169,9 @@ pub fn read_mark(
     };
     if mark.index != index {
         let marked = mark.index;
-        return Err(Error::Damaged(format!("{gid}: tables hold {index}, its mark {marked}")));
+        return Err(Error::Damaged(format!(
+            "{gid}: tables are at {index}, but the mark at {marked}"
+        )));
     }
     Ok(mark)
 }
@@ -216,14 +218,14 @@ impl State {
     /// The mark of a group whose next entry must be `first`.
     fn mark(&self, gid: GroupId, first: LogIndex) -> Mark {
         let mark = self.queues.get(&gid).expect("every group has a mark").mark;
-        assert_eq!(mark.index.next(), first, "{gid}: applied in order, once");
+        assert_eq!(mark.index.next(), first, "{gid}: entry applied out of order");
         mark
     }
 
     /// Records that a chunk is in the engine.
     fn applied(&mut self, chunk: &Chunk<'_>) -> Mark {
         phantom_base::panics::fail_point("apply");
-        self.queues.get_mut(&chunk.gid).expect("it had a mark").mark = chunk.mark;
+        self.queues.get_mut(&chunk.gid).expect("the group has a queue").mark = chunk.mark;
         for batch in &chunk.batches {
             self.observer.applied(batch);
         }
@@ -232,9 +234,9 @@ impl State {
 
     /// The group whose turn it is has applied up to `index`; the next one's turn begins.
     fn end_turn(&mut self, index: LogIndex) {
-        let gid = self.turns.pop_front().expect("it had a turn");
-        let queue = self.queues.get_mut(&gid).expect("it had a turn");
-        let range = queue.ranges.front_mut().expect("the range that was begun");
+        let gid = self.turns.pop_front().expect("a turn is active");
+        let queue = self.queues.get_mut(&gid).expect("the group has a queue");
+        let range = queue.ranges.front_mut().expect("a range is being applied");
         if index == range.last {
             queue.ranges.pop_front();
         } else {
@@ -272,7 +274,8 @@ fn apply_first_chunk(
         is_bulk(engine, a) == is_bulk(engine, b) && !is_run(a) && !is_run(b)
     };
     let entries = entries.chunk_by(are_alike).next();
-    let entries = entries.unwrap_or_else(|| panic!("{gid}: the log gives the entries that it has"));
+    let entries =
+        entries.unwrap_or_else(|| panic!("{gid}: committed entries are missing from the log"));
     let expanded = OnceCell::new();
     let chunk = Chunk::decode(gid, before, entries, &expanded)?;
     let positions = [(gid.0, chunk.mark.index.0)];

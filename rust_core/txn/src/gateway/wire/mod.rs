@@ -170,7 +170,7 @@ pub fn decode_to_leader(bytes: &[u8]) -> Read<ToLeader> {
         (tag @ 1, 6 | 7) | (tag @ 4, 11 | 12) => {
             let (flow, group) = (input.u64()?, GroupId(input.u64()?));
             let txn =
-                input.bytes()?.try_into().map_err(|_| Wrong::message("a transaction's id"))?;
+                input.bytes()?.try_into().map_err(|_| Wrong::message("invalid transaction ID"))?;
             let catalog_version = input.u64()?;
             let work = read_work(&mut input)?;
             let fragment = Fragment::autocommit(group, txn, catalog_version, work);
@@ -186,12 +186,12 @@ pub fn decode_to_leader(bytes: &[u8]) -> Read<ToLeader> {
         (5, 3) => {
             let group = GroupId(input.u64()?);
             let txn = input.bytes()?.try_into();
-            ToLeader::End(group, txn.map_err(|_| Wrong::message("a transaction's id"))?)
+            ToLeader::End(group, txn.map_err(|_| Wrong::message("invalid transaction ID"))?)
         }
         (tag @ (6 | 7), 4) => {
             let group = GroupId(input.u64()?);
             let txn =
-                input.bytes()?.try_into().map_err(|_| Wrong::message("a transaction's id"))?;
+                input.bytes()?.try_into().map_err(|_| Wrong::message("invalid transaction ID"))?;
             match tag {
                 6 => ToLeader::Leave(group, txn, read_left(&mut input)?),
                 _ => ToLeader::Undo(group, txn, input.u64()?),
@@ -201,7 +201,9 @@ pub fn decode_to_leader(bytes: &[u8]) -> Read<ToLeader> {
         (9, 2) => ToLeader::Hurry(GroupId(input.u64()?)),
         (2, 3) => ToLeader::Credit(input.u64()?, input.u64()?),
         (3, 2) => ToLeader::Cancel(input.u64()?),
-        (tag, _) => return Err(Wrong::message(format!("request {tag} of {fields} fields"))),
+        (tag, _) => {
+            return Err(Wrong::message(format!("unknown request {tag} with {fields} fields")));
+        }
     })
 }
 
@@ -338,7 +340,9 @@ pub fn decode_reply(bytes: &[u8]) -> Read<(FlowId, Reply)> {
             let events = if fields > 5 { events::read(&mut input)? } else { Vec::new() };
             Reply::Sequences(SideEffects { drawn, set, signals: Vec::new(), notifications, events })
         }
-        (tag, _) => return Err(Wrong::message(format!("reply {tag} of {fields} fields"))),
+        (tag, _) => {
+            return Err(Wrong::message(format!("unknown reply {tag} with {fields} fields")));
+        }
     };
     Ok((flow, reply))
 }

@@ -91,7 +91,7 @@ fn stamp(input: &mut Decoder<'_>) -> Read<u64> {
 pub fn read_locks(fragment: &mut Fragment, input: &mut Decoder<'_>) -> Read<()> {
     let fields = counted(input)?;
     if !(2..=7).contains(&fields) {
-        return Err(Wrong::message(format!("locks of {fields} fields")));
+        return Err(Wrong::message(format!("invalid locks with {fields} fields")));
     }
     fragment.lock_timeout_ms = input.u32()?;
     fragment.grant = maybe(input, read_grant)?;
@@ -102,7 +102,7 @@ pub fn read_locks(fragment: &mut Fragment, input: &mut Decoder<'_>) -> Read<()> 
         fragment.held = maybe(input, |input| {
             expect_fields(input, 2)?;
             let txn =
-                input.bytes()?.try_into().map_err(|_| Wrong::message("a transaction's id"))?;
+                input.bytes()?.try_into().map_err(|_| Wrong::message("invalid transaction ID"))?;
             Ok(Held { txn, grant: read_grant(input)? })
         })?;
     }
@@ -156,7 +156,7 @@ pub fn read_part(fragment: Fragment, input: &mut Decoder<'_>) -> Read<Fragment> 
         0 => Level::ReadCommitted,
         1 => Level::RepeatableRead,
         2 => Level::Serializable,
-        other => return Err(Wrong::message(format!("isolation level {other}"))),
+        other => return Err(Wrong::message(format!("unknown isolation level {other}"))),
     };
     let read_ts = maybe(input, |input| Ok(Timestamp(input.u64()?)))?;
     let finish = if input.bool()? { Finish::Keep } else { Finish::Commit };
@@ -168,7 +168,7 @@ pub fn read_part(fragment: Fragment, input: &mut Decoder<'_>) -> Read<Fragment> 
     let mut overlay = Overlay::default();
     for (key, Own { row, seen }) in rows {
         if overlay.get(&key).is_some() || !overlay.allows(&key, seen) {
-            return Err(Wrong::message("rows that no transaction has written"));
+            return Err(Wrong::message("inconsistent uncommitted rows"));
         }
         overlay.write(key, row, seen);
     }

@@ -136,7 +136,9 @@ pub fn read_request(input: &mut Decoder<'_>) -> Read<ShardWork> {
         }
         (5, 1) => ShardWork::Waits,
         (6, 3) => ShardWork::BreakDeadlock(read_txn(input)?, input.u64()?),
-        (tag, _) => return Err(Wrong::message(format!("shard request {tag} of {fields} fields"))),
+        (tag, _) => {
+            return Err(Wrong::message(format!("unknown shard request {tag} with {fields} fields")));
+        }
     })
 }
 
@@ -180,7 +182,7 @@ fn read_read(input: &mut Decoder<'_>, has_spans: bool) -> Read<ShardWork> {
             (kind @ (0 | 1), bytes) => ReadKind::Rows { is_backward: kind == 1, bytes },
             (2, _) => ReadKind::Size,
             (3, pieces) => ReadKind::Split(pieces),
-            (kind, _) => return Err(Wrong::message(format!("read of kind {kind}"))),
+            (kind, _) => return Err(Wrong::message(format!("unknown read kind {kind}"))),
         }
     };
     Ok(ShardWork::Read(Box::new(ShardRead { at, snapshot, intents, range, kind })))
@@ -262,7 +264,7 @@ pub fn read_reply(input: &mut Decoder<'_>) -> Read<ShardReply> {
             (0, at) => PartState::Prepared(at),
             (1, at) => PartState::Committed(at),
             (2, at) => PartState::Never(at),
-            (kind, _) => return Err(Wrong::message(format!("state {kind} of a part"))),
+            (kind, _) => return Err(Wrong::message(format!("unknown part state {kind}"))),
         }),
         (3, 2) => ShardReply::Waits(list(input, |input| {
             expect_fields(input, 6)?;
@@ -287,7 +289,9 @@ pub fn read_reply(input: &mut Decoder<'_>) -> Read<ShardReply> {
         (7, 2) => ShardReply::Changes(Box::new(read_change_page(input)?)),
         (5, 2) => ShardReply::Size(input.u64()?),
         (6, 2) => ShardReply::Split(list(input, |input| input.bytes().map(<[u8]>::to_vec))?),
-        (tag, _) => return Err(Wrong::message(format!("shard reply {tag} of {fields} fields"))),
+        (tag, _) => {
+            return Err(Wrong::message(format!("unknown shard reply {tag} with {fields} fields")));
+        }
     })
 }
 
@@ -308,7 +312,7 @@ pub fn read_table_locks(input: &mut Decoder<'_>) -> Read<TableLocks> {
         (0, _) => TableStep::Try,
         (1, _) => TableStep::Close,
         (2, at) => TableStep::Drain(at),
-        (step, _) => return Err(Wrong::message(format!("step {step} of table locks"))),
+        (step, _) => return Err(Wrong::message(format!("unknown table lock step {step}"))),
     };
     Ok(TableLocks { keys, mode, step })
 }
@@ -331,7 +335,7 @@ fn write_apply(apply: &Apply, out: &mut Out<'_>) -> Written {
     write_list(&apply.locks, out, |lock, out| {
         out.array(4)?.bytes(&lock.key)?.encode(lock.version.map(|version| version.0))?;
         let taken = WHEN_TAKEN.iter().position(|taken| *taken == lock.taken);
-        out.u8(lock.mode as u8)?.u64(taken.expect("all are listed") as u64).map(drop)
+        out.u8(lock.mode as u8)?.u64(taken.expect("the variant is listed") as u64).map(drop)
     })?;
     out.str(&apply.nowait_table)?.u8(apply.then as u8)?.bool(apply.needs_locks).map(drop)
 }
@@ -359,7 +363,7 @@ fn read_apply(input: &mut Decoder<'_>, has_inserts: bool) -> Read<Apply> {
     let inserts = has_inserts.then(|| input.decode::<SortedRows>().map(Arc::new)).transpose()?;
     let is_load = writes.is_empty() && then == Then::WriteIntents;
     if inserts.as_ref().is_some_and(|rows| !is_load || !rows.is_valid()) {
-        return Err(Wrong::message("the rows of a load"));
+        return Err(Wrong::message("invalid rows in a load"));
     }
     Ok(Apply { tables, writes, locks, nowait_table, then, needs_locks, inserts })
 }
@@ -367,7 +371,7 @@ fn read_apply(input: &mut Decoder<'_>, has_inserts: bool) -> Read<Apply> {
 fn one_of<T: Copy>(all: &[T], input: &mut Decoder<'_>) -> Read<T> {
     let number = input.u8()?;
     let found = all.get(usize::from(number)).copied();
-    found.ok_or_else(|| Wrong::message(format!("choice {number} of {}", all.len())))
+    found.ok_or_else(|| Wrong::message(format!("invalid choice {number} of {}", all.len())))
 }
 
 pub fn write_values(values: &SequenceValues, out: &mut Out<'_>) -> Written {

@@ -96,7 +96,7 @@ pub fn write_eval(
 pub fn read_eval(input: &mut Decoder<'_>) -> Read<EvalContext> {
     let fields = counted(input)?;
     if ![6, 8, 9, 10, 11, 12, 13].contains(&fields) {
-        return Err(Wrong::message(format!("settings of {fields} fields")));
+        return Err(Wrong::message(format!("invalid settings with {fields} fields")));
     }
     let (transaction_time, statement_time) = (input.i64()?, input.i64()?);
     let date_output = match input.u8()? {
@@ -104,29 +104,29 @@ pub fn read_eval(input: &mut Decoder<'_>) -> Read<EvalContext> {
         1 => DateOutput::Sql,
         2 => DateOutput::Postgres,
         3 => DateOutput::German,
-        other => return Err(Wrong::message(format!("date output {other}"))),
+        other => return Err(Wrong::message(format!("unknown date style {other}"))),
     };
     let date_order = match input.u8()? {
         0 => DateOrder::Mdy,
         1 => DateOrder::Dmy,
         2 => DateOrder::Ymd,
-        other => return Err(Wrong::message(format!("date order {other}"))),
+        other => return Err(Wrong::message(format!("unknown date order {other}"))),
     };
     let zone = input.str()?;
-    let time_zone =
-        TimeZone::from_setting(zone).ok_or_else(|| Wrong::message(format!("time zone {zone}")))?;
+    let time_zone = TimeZone::from_setting(zone)
+        .ok_or_else(|| Wrong::message(format!("unknown time zone {zone}")))?;
     let extra_float_digits = input.i32()?;
     let bytea_output = match if fields > 6 { input.u8()? } else { 0 } {
         0 => BytesOutput::Hex,
         1 => BytesOutput::Escape,
-        other => return Err(Wrong::message(format!("output of bytes {other}"))),
+        other => return Err(Wrong::message(format!("unknown bytea output {other}"))),
     };
     let interval_output = match if fields > 6 { input.u8()? } else { 0 } {
         0 => IntervalOutput::Postgres,
         1 => IntervalOutput::PostgresVerbose,
         2 => IntervalOutput::SqlStandard,
         3 => IntervalOutput::Iso8601,
-        other => return Err(Wrong::message(format!("output of intervals {other}"))),
+        other => return Err(Wrong::message(format!("unknown interval style {other}"))),
     };
     let has_path = fields > 8 && input.datatype()? != Type::Null;
     let path = if has_path {
@@ -219,7 +219,7 @@ pub fn read_error(input: &mut Decoder<'_>) -> Read<Error> {
     let has_place = match counted(input)? {
         11 => false,
         14 => true,
-        found => return Err(Wrong::message(format!("an error of {found} fields"))),
+        found => return Err(Wrong::message(format!("invalid error with {found} fields"))),
     };
     let severity = match input.u8()? {
         0 => Severity::Notice,

@@ -135,7 +135,7 @@ pub fn read_work(input: &mut Decoder<'_>) -> Read<Work> {
         (6, 2) => Work::Ask(Term(input.u64()?)),
         (4, 3) => {
             let beside = maybe(input, |input| Ok(input.bytes()?.try_into()))?.transpose();
-            let beside = beside.map_err(|_| Wrong::message("a transaction's id"))?;
+            let beside = beside.map_err(|_| Wrong::message("invalid transaction ID"))?;
             let ask = match counted(input)? {
                 3 => AdvisoryAsk::Take {
                     key: input.bytes()?.to_vec(),
@@ -144,17 +144,19 @@ pub fn read_work(input: &mut Decoder<'_>) -> Read<Work> {
                 },
                 1 => AdvisoryAsk::Leave(read_left(input)?),
                 4 => AdvisoryAsk::Tables(read_table_locks(input)?),
-                fields => return Err(Wrong::message(format!("{fields} fields of locks"))),
+                fields => {
+                    return Err(Wrong::message(format!("invalid locks with {fields} fields")));
+                }
             };
             Work::Advisory(Advisory { beside, ask })
         }
-        (tag, _) => return Err(Wrong::message(format!("work {tag} of {fields} fields"))),
+        (tag, _) => return Err(Wrong::message(format!("unknown work {tag} with {fields} fields"))),
     })
 }
 
 fn read_query(input: &mut Decoder<'_>, fields: u64) -> Read<Query> {
     let is_point = input.bool()?;
-    let hash = input.bytes()?.try_into().map_err(|_| Wrong::message("a plan's hash"))?;
+    let hash = input.bytes()?.try_into().map_err(|_| Wrong::message("invalid plan hash"))?;
     let hash = u128::from_be_bytes(hash);
     let tree = maybe(input, |input| input.bytes().map(Arc::from))?;
     let value = |input: &mut Decoder<'_>| maybe(input, |input| Ok(input.bytes()?.to_vec()));
@@ -190,7 +192,7 @@ fn read_expected(input: &mut Decoder<'_>) -> Read<Expected> {
             input.null()?;
             Ok(Expected::Held(row))
         }
-        _ => Err(Wrong::message(format!("what is expected in {fields} fields"))),
+        _ => Err(Wrong::message(format!("invalid precondition with {fields} fields"))),
     }
 }
 

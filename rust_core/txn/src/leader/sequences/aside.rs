@@ -38,7 +38,7 @@ impl Aside {
 impl GroupLeader {
     /// Gives a request its sequence values and resumes it, or makes it wait for a reservation.
     pub(in crate::leader) fn draw_values(&mut self, context: &mut Context<'_>, request: RequestId) {
-        let active = self.active.get(&request).expect("a request in hand is active");
+        let active = self.active.get(&request).expect("the request is active");
         let owner = active.scope.owner;
         if let Job::Shard(_) = active.job {
             return self.draw_for_gateway(context, request);
@@ -55,7 +55,7 @@ impl GroupLeader {
         let calls: Calls = match &active.job {
             Job::WantsValues(_, calls) => calls.clone(),
             Job::Steps(job) => job.calls(),
-            _ => unreachable!("nobody else waits for values"),
+            _ => unreachable!("this job uses no sequences"),
         };
         if let Job::Steps(job) = &mut active.job {
             match context.shared.sequences.take(&calls) {
@@ -69,11 +69,11 @@ impl GroupLeader {
         }
         let own = Arc::clone(&active.overlay);
         let job = std::mem::replace(&mut active.job, Job::ReadRows(Vec::new()));
-        let Job::WantsValues(query, _) = job else { unreachable!("matched above") };
+        let Job::WantsValues(query, _) = job else { unreachable!("the query awaits values") };
         match point::query_job(context, *query, &own, self.schema_locks_for(owner)) {
             Ok(Some(Job::WantsValues(query, calls))) => {
                 let lacking =
-                    context.shared.sequences.take(&calls).expect_err("it has just lacked");
+                    context.shared.sequences.take(&calls).expect_err("values are missing");
                 self.get(request).job = Job::WantsValues(query, calls);
                 self.await_values(context, request, lacking);
             }
@@ -94,7 +94,7 @@ impl GroupLeader {
     fn draw_for_gateway(&mut self, context: &mut Context<'_>, request: RequestId) {
         let active = self.get(request);
         let Job::Shard(ShardWork::Draw(calls, unused)) = &mut active.job else {
-            unreachable!("no other shard work draws")
+            unreachable!("this shard work uses no sequences")
         };
         context.shared.sequences.give_back(&std::mem::take(unused));
         let (calls, own, owner) = (calls.clone(), Arc::clone(&active.overlay), active.scope.owner);
@@ -161,12 +161,12 @@ impl GroupLeader {
         found: &[Option<StoredRow>],
     ) {
         let Job::SetAside(aside) = &mut self.get(request).job else {
-            unreachable!("the caller matched the job");
+            unreachable!("the job is a point job");
         };
         let last = found.first().and_then(Option::as_ref);
         let last =
             last.and_then(|row| row.bytes.as_slice().try_into().ok()).map(i64::from_be_bytes);
-        let sequence = aside.sequence.sequence.expect("it was looked up as one");
+        let sequence = aside.sequence.sequence.expect("the relation is a sequence");
         let sequences = &context.shared.sequences;
         let last = sequences.goes_on_from(aside.sequence.oid, sequence.increment).or(last);
         let (next, left, ends) = sequence.following(last, aside.count);

@@ -114,7 +114,7 @@ impl Sequences {
             }
         }
         let take = |(sequence, count): &(u32, u64)| {
-            let held = &mut self.held.get_mut(sequence).expect("looked up above").values;
+            let held = &mut self.held.get_mut(sequence).expect("the sequence is cached").values;
             let left = held.left.min(*count);
             let taken = SequenceValues { left, ..held.clone() };
             held.next = behind(&taken);

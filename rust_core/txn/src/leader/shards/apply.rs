@@ -23,7 +23,7 @@ impl GroupLeader {
 
     /// Requests the locks of an `Apply`, unless it conflicts with a lock that it must not wait for.
     pub(in crate::leader) fn lock_apply(&mut self, context: &mut Context<'_>, request: RequestId) {
-        let (apply, waits) = self.apply_of(request).expect("the caller matched the job");
+        let (apply, waits) = self.apply_of(request).expect("the job applies writes");
         let owner = self.get(request).scope.owner;
         let is_taken = |key: &[u8], mode| self.admissions.is_taken(owner, key, mode);
         let mut impatient = apply.locks.iter().filter(|lock| lock.taken != WhenTaken::Wait);
@@ -58,7 +58,7 @@ impl GroupLeader {
         request: RequestId,
         found: &[Option<StoredRow>],
     ) {
-        let (apply, _) = self.apply_of(request).expect("the caller matched the job");
+        let (apply, _) = self.apply_of(request).expect("the job applies writes");
         self.shards.removals += u64::from(apply.locks.iter().any(|lock| is_proxy(&lock.key)));
         if let Err(error) = self.check_schema(context.shared, request, &apply.tables) {
             return self.prove(context, request, true, Err(error));

@@ -109,7 +109,7 @@ impl GroupLeader {
             self.release_decided(context, txn, commit);
         }
         self.get(request).stage = Stage::Resolution;
-        let resolving = self.shards.resolutions.of(txn).expect("a decided part has one");
+        let resolving = self.shards.resolutions.of(txn).expect("a decided part has a resolution");
         resolving.waiters.push((request, is_lazy));
         if !is_lazy || self.shards.prepared.get_mut(txn).is_some_and(|it| it.is_awaited) {
             self.hurry(context);
@@ -117,7 +117,7 @@ impl GroupLeader {
     }
 
     fn release_decided(&mut self, context: &mut Context<'_>, txn: TxnId, commit: Timestamp) {
-        let prepared = self.shards.prepared.get_mut(txn).expect("the caller has found it");
+        let prepared = self.shards.prepared.get_mut(txn).expect("the part is prepared");
         prepared.commit = Some(commit);
         let (owner, record) = (prepared.owner, prepared.record.clone());
         if !mutant!("decision_is_no_recent_write") {
@@ -140,7 +140,7 @@ impl GroupLeader {
         outcome: Outcome,
     ) {
         let resolutions = &mut self.shards.resolutions;
-        let resolving = resolutions.proposed.remove(&token).expect("the caller has found it");
+        let resolving = resolutions.proposed.remove(&token).expect("the token was proposed");
         if outcome != Outcome::Committed {
             // Leadership is being lost. Until then, the rule of order still holds.
             return resolutions.pending.push_back((token, resolving));
@@ -167,7 +167,7 @@ impl GroupLeader {
         request: RequestId,
         (stamp, term): (Timestamp, Term),
     ) -> bool {
-        let active = self.active.get_mut(&request).expect("a request in hand is active");
+        let active = self.active.get_mut(&request).expect("the request is active");
         if self.shards.prepared.is_empty() || matches!(active.job, Job::Point(_)) {
             return false;
         }

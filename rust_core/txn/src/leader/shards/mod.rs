@@ -90,7 +90,7 @@ impl GroupLeader {
     /// Starts a request of a spanning statement or commit.
     pub(super) fn begin_shard_work(&mut self, context: &mut Context<'_>, request: RequestId) {
         let Job::Shard(work) = &self.get(request).job else {
-            unreachable!("the caller matched it")
+            unreachable!("the job is shard work")
         };
         match work {
             // The barrier's stamp then lies above the fence, and so do the commits of later leaders.
@@ -114,7 +114,7 @@ impl GroupLeader {
                 self.break_deadlock(context, txn, victim);
                 self.end_with(context, request, ShardReply::Waits(Vec::new()));
             }
-            ShardWork::Prepare(_) => unreachable!("it runs as a commit"),
+            ShardWork::Prepare(_) => unreachable!("Prepare runs as a commit job"),
         }
     }
 

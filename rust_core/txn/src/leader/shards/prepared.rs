@@ -44,7 +44,7 @@ impl Prepared {
     }
 
     pub fn part(&self) -> &Part {
-        self.record.part.as_ref().expect("the record of a prepared part has it")
+        self.record.part.as_ref().expect("a prepared record has a part")
     }
 }
 

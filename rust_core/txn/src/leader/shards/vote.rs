@@ -44,7 +44,7 @@ impl GroupLeader {
         if !self.is_in_its_term(request) {
             return self.outlived(context, request);
         }
-        let active = self.active.get(&request).expect("a request in hand is active");
+        let active = self.active.get(&request).expect("the request is active");
         let (txn, owner) = (active.scope.txn, active.scope.owner);
         let is_serializable = active.scope.level == Level::Serializable;
         let keys = active.overlay.iter().map(|(key, _)| key).collect::<Vec<_>>();
@@ -65,7 +65,8 @@ impl GroupLeader {
         };
         let is_removal = part.rows.iter().all(|(key, row)| adds_no_row(key, row.is_some()));
         let is_wide = blocks_all_reads(&part);
-        let participants = active.prepare.as_ref().expect("it is one").participants.clone();
+        let participants =
+            active.prepare.as_ref().expect("the request is a Prepare").participants.clone();
         let record = Arc::new(Record { stamp: vote, participants, part: Some(part) });
         let group = self.group;
         let mut entry = NewEntry::vote(txn, tables, |ops| record.put(group, txn, ops));

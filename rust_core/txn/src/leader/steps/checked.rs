@@ -17,7 +17,7 @@ impl GroupLeader {
         found: &[Option<StoredRow>],
     ) {
         let job = self.steps_job(request);
-        let finished = job.finished.clone().expect("a query is checked once it is through");
+        let finished = job.finished.clone().expect("the query has finished");
         let seen = compared(&finished.writes).map(|write| write.seen);
         let seen = seen.map(Some);
         let seen = seen.chain(finished.locks.iter().map(|row| row.version.map(Seen::Version)));

@@ -89,7 +89,7 @@ impl GroupLeader {
         request: RequestId,
     ) -> bool {
         let (group, removals) = (self.group, (self.term, self.shards.removals));
-        let active = self.active.get_mut(&request).expect("a request in hand is active");
+        let active = self.active.get_mut(&request).expect("the request is active");
         let Job::Steps(job) = &mut active.job else { return false };
         let pin = job.pin.as_mut().filter(|pin| pin.references_at.is_none());
         let Some((range, pin)) = pin.and_then(|pin| Some((pin.range()?, pin))) else {
@@ -126,7 +126,7 @@ impl GroupLeader {
         match at {
             Ok(at) if context.replica.observe(at) => {
                 let pin = self.steps_job(request).pin.as_mut();
-                pin.expect("only a pinned query waits for them").references_at = Some(at);
+                pin.expect("the query is pinned").references_at = Some(at);
                 self.ask_barrier(context, request, Stage::Barrier);
             }
             Ok(_) => self.return_to_gateway(context, request),

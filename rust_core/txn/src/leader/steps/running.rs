@@ -189,7 +189,7 @@ impl Running {
         if let Some(part) = self.next_part() {
             return Ok(Some(part));
         }
-        let fragment = self.fragment.as_mut().expect("the first step makes it");
+        let fragment = self.fragment.as_mut().expect("the fragment was built");
         let Some(budget) = self.ticket.begin_step(fragment.demand_bytes(), budget) else {
             // The node's thread parks it until it is admitted.
             return Ok(Some(Progress::Rows(Vec::new())));

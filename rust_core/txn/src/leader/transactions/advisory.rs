@@ -53,7 +53,7 @@ impl GroupLeader {
         active.latched_in = term;
         let owner = active.scope.owner;
         let Job::Advisory(Advisory { ask, .. }) = &active.job else {
-            unreachable!("the caller matched the job")
+            unreachable!("the job is a point job")
         };
         match ask.clone() {
             AdvisoryAsk::Take { key, mode, waits: false }
@@ -148,7 +148,7 @@ pub fn lost_advisory_locks() -> Error {
     Error::new(sqlstate::ADMIN_SHUTDOWN, message)
         .with_severity(Severity::Fatal)
         .with_detail(
-            "The leader that had them changed, or the way to it was cut; others may hold them now.",
+            "Their leader changed or became unreachable; other sessions may hold them now.",
         )
-        .with_hint("The statement was not run. Connect again and take the locks anew.")
+        .with_hint("The statement was not run. Reconnect and take the locks again.")
 }

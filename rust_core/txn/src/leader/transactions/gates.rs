@@ -129,7 +129,7 @@ impl GroupLeader {
         &self,
         request: RequestId,
     ) -> impl Iterator<Item = &Vec<u8>> {
-        let scope = &self.active.get(&request).expect("a request in hand is active").scope;
+        let scope = &self.active.get(&request).expect("the request is active").scope;
         let closed = self.gates.0.iter().filter(move |(key, gate)| {
             gate.owner != scope.owner
                 && began(scope.txn) > gate.admits_upto

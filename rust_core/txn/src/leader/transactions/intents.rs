@@ -234,7 +234,7 @@ impl GroupLeader {
         active.stage = Stage::Writing(written, then);
         context.shared.horizon.set_fate(group, at, Fate::Pending);
         let locked = self.admissions.lock(request, owner, vec![(key_of_intents(at), Mode::Update)]);
-        assert_eq!(locked, Asked::Held, "nobody knows of intents before they are written");
+        assert_eq!(locked, Asked::Held, "new intents cannot be locked already");
         context.effects.push_back(Effect::Propose(group, request, entry));
     }
 
@@ -273,7 +273,7 @@ impl GroupLeader {
         request: RequestId,
         mut open: Vec<Timestamp>,
     ) -> Vec<Timestamp> {
-        let active = self.active.get(&request).expect("a request in hand is active");
+        let active = self.active.get(&request).expect("the request is active");
         let transaction = self.transactions.get(&active.scope.txn);
         open.retain(|at| {
             let is_own = active.intents.contains(at)

@@ -72,7 +72,7 @@ impl GroupLeader {
     /// Starts a lock wait: arms deadlock detection and the session's lock timeout.
     pub(in crate::leader) fn begin_to_wait(&mut self, context: &Context<'_>, request: RequestId) {
         self.watch_wait(context, request);
-        let active = self.active.get_mut(&request).expect("a request in hand is active");
+        let active = self.active.get_mut(&request).expect("the request is active");
         if active.lock_timeout_ms > 0 {
             let timeout_ns = Nanos::from(active.lock_timeout_ms) * 1_000_000;
             let until = context.replica.now() + timeout_ns;
@@ -122,6 +122,6 @@ pub fn not_available(table: &str) -> Error {
 pub fn lost_locks() -> Error {
     let message = "could not serialize access: row locks of the transaction were lost";
     Error::new(sqlstate::SERIALIZATION_FAILURE, message)
-        .with_detail("The leader of the rows changed, or the way to it was cut.")
+        .with_detail("The leader of the rows changed or became unreachable.")
         .with_hint("Nothing was done; the transaction might succeed if retried.")
 }

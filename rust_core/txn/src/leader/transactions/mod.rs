@@ -214,7 +214,7 @@ impl GroupLeader {
         request: RequestId,
         mut rows: impl Iterator<Item = &'a StoredRow>,
     ) -> bool {
-        let scope = &self.active.get(&request).expect("a request in hand is active").scope;
+        let scope = &self.active.get(&request).expect("the request is active").scope;
         let transaction = self.transactions.get(&scope.txn);
         let Some(snapshot) = transaction.and_then(|it| it.snapshot.as_ref()) else { return false };
         let is_own = |at: Timestamp| at == OWN || scope.intents.binary_search(&at.0).is_ok();
@@ -224,7 +224,7 @@ impl GroupLeader {
     /// Adds to the read set of a serializable transaction, for validation at commit.
     pub(super) fn note_reads(&mut self, request: RequestId, reads: &Reads) {
         let set = self.set();
-        let active = self.active.get(&request).expect("a request in hand is active");
+        let active = self.active.get(&request).expect("the request is active");
         let Scope { txn, level, .. } = active.scope;
         // Rewrites and constraint checks run at a lower level: locks protect their reads.
         let is_checked = |it: &&mut Transaction| it.is_serializable && level == Level::Serializable;
@@ -315,7 +315,7 @@ impl GroupLeader {
     /// Ends a transaction and releases its locks and intents, unless its commit is in progress.
     pub(super) fn end_transaction(&mut self, txn: TxnId) {
         if self.transactions.get(&txn).is_some_and(|transaction| !transaction.is_ending) {
-            let transaction = self.transactions.remove(&txn).expect("just seen");
+            let transaction = self.transactions.remove(&txn).expect("the transaction exists");
             self.give_up_intents(transaction.intents);
             self.release_locks(transaction.owner);
         }
@@ -376,7 +376,7 @@ impl GroupLeader {
     /// Releases a request's locks: all of the transaction's if it ends with the request, otherwise only those
     /// that the request took.
     pub(super) fn release(&mut self, request: RequestId) {
-        let active = self.active.get(&request).expect("a request in hand is active");
+        let active = self.active.get(&request).expect("the request is active");
         let Scope { owner, mark, .. } = active.scope;
         if !active.scope.keeps() {
             self.release_locks(owner);

@@ -32,7 +32,7 @@ pub fn before(version: Timestamp, now: Timestamp) -> Option<Error> {
     Some(
         error
             .with_detail(format!("It committed under its idempotency key at {at}."))
-            .with_hint("Nothing was done now. Another transaction takes another key."),
+            .with_hint("This attempt changed nothing. Use a new key for a new transaction."),
     )
 }
 

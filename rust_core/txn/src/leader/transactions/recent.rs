@@ -106,7 +106,7 @@ impl Recent {
     pub fn forget(&mut self, oldest: Option<Timestamp>) {
         let Some(oldest) = oldest else { return self.stop() };
         while self.writes.front().is_some_and(|(commit, _)| *commit <= oldest) {
-            let (commit, keys) = self.writes.pop_front().expect("just seen");
+            let (commit, keys) = self.writes.pop_front().expect("the queue is not empty");
             self.keys -= keys.len();
             self.since = self.since.max(Some(commit));
         }

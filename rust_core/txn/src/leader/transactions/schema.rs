@@ -74,7 +74,7 @@ impl GroupLeader {
     /// Widens the reads of a request with a snapshot while one of its tables is being changed, so that it waits
     /// for a change that commits below the snapshot. Otherwise it could see rows that its next statement misses.
     pub(in crate::leader) fn with_schema_changes(&self, request: RequestId, reads: Reads) -> Reads {
-        let active = self.active.get(&request).expect("a request in hand is active");
+        let active = self.active.get(&request).expect("the request is active");
         let is_changing = |table: &Arc<Table>| self.is_changing(active.scope.owner, table.oid);
         if active.scope.read_ts.is_some() && active.job.tables().iter().any(is_changing) {
             return Reads::Span(Vec::new(), vec![u8::MAX]);
@@ -84,7 +84,7 @@ impl GroupLeader {
 
     /// The table locks that a request takes in addition to its row locks.
     pub(in crate::leader) fn schema_locks(&self, request: RequestId) -> Vec<(Vec<u8>, Mode)> {
-        let active = self.active.get(&request).expect("a request in hand is active");
+        let active = self.active.get(&request).expect("the request is active");
         let mode = match &active.job {
             Job::Steps(job) if job.takes_tables() => Mode::Update,
             Job::Shard(ShardWork::Apply(apply, _)) if apply.then == Then::HoldTables => {
@@ -108,7 +108,7 @@ impl GroupLeader {
     /// Whether the request's transaction already holds exclusive locks on all of its tables, so that no other
     /// transaction writes their rows.
     pub(in crate::leader) fn has_schema(&self, request: RequestId) -> bool {
-        let active = self.active.get(&request).expect("a request in hand is active");
+        let active = self.active.get(&request).expect("the request is active");
         let owner = active.scope.owner;
         let mut tables = active.job.tables().iter();
         tables.all(|table| self.admissions.holds(owner, &schema_key(table), Mode::Update))
@@ -116,7 +116,7 @@ impl GroupLeader {
 
     /// Whether a request's tables still have the schema versions that it was bound to.
     pub(in crate::leader) fn has_its_schema(&self, shared: &Shared, request: RequestId) -> bool {
-        let active = self.active.get(&request).expect("a request in hand is active");
+        let active = self.active.get(&request).expect("the request is active");
         let tables = active.job.bound_tables();
         tables.iter().all(|table| self.is_current(shared, &active.overlay, *table))
     }
@@ -138,7 +138,7 @@ impl GroupLeader {
         request: RequestId,
         tables: &[BoundTable],
     ) -> Result<(), Error> {
-        let active = self.active.get(&request).expect("a request in hand is active");
+        let active = self.active.get(&request).expect("the request is active");
         let is_stale = |table: &BoundTable| {
             !self.is_current(shared, &active.overlay, *table)
                 || self.is_changing(active.scope.owner, table.oid)

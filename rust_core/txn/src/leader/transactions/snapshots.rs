@@ -139,7 +139,7 @@ impl GroupLeader {
         request: RequestId,
         snapshot: &Reader,
     ) -> StorageCheck {
-        let active = self.active.get(&request).expect("a request in hand is active");
+        let active = self.active.get(&request).expect("the request is active");
         // A gateway sends a shard only statements whose tables are as old as their snapshot.
         if active.scope.read_ts.is_none() || self.group > GroupId::ROWS {
             return StorageCheck::default();
@@ -190,7 +190,7 @@ impl GroupLeader {
 pub fn changed_reads() -> Error {
     let message = "could not serialize access due to read/write dependencies among transactions";
     Error::new(sqlstate::SERIALIZATION_FAILURE, message)
-        .with_detail("What the transaction has read was changed by others before it committed.")
+        .with_detail("Another transaction changed rows that this one had read.")
         .with_hint("Nothing was done; the transaction might succeed if retried.")
 }
 

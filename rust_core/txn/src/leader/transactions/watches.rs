@@ -68,7 +68,7 @@ impl GroupLeader {
         keys: &[Vec<u8>],
     ) -> Result<Vec<Timestamp>, Error> {
         let set = self.set();
-        let active = self.active.get_mut(&request).expect("a request in hand is active");
+        let active = self.active.get_mut(&request).expect("the request is active");
         let (owner, is_at_leader) = (active.scope.owner, active.scope.staleness.is_none());
         let Job::Point(job) = &mut active.job else { return Ok(Vec::new()) };
         let table = job.tables().first().filter(|_| is_at_leader && job.watches_locks());

@@ -326,7 +326,7 @@ impl Backfill {
                 }
             }
             (_, FlowEvent::Shard(ShardReply::Changes(page))) => {
-                self.pass.as_mut().expect("a pass has requested it").add_page(group, *page);
+                self.pass.as_mut().expect("a pass is active").add_page(group, *page);
                 if !flows.is_waiting() {
                     self.run_pass(flows);
                 }
@@ -339,7 +339,7 @@ impl Backfill {
             }
             (_, FlowEvent::Kept(kept)) => self.keep(group, *kept, flows),
             _ => {
-                return Err(Error::internal("a leader has answered another request of a backfill"));
+                return Err(Error::internal("unexpected reply to a backfill request"));
             }
         }
         self.go_on(flows);
@@ -375,7 +375,7 @@ impl Backfill {
     /// Records a request's intents and grant, and adds them to the job's later requests.
     fn keep(&mut self, group: GroupId, mut kept: Kept, flows: &mut Flows<'_, '_>) {
         assert!(kept.writes.is_empty(), "a backfill writes only intents");
-        let transaction = flows.job.caller.transaction.as_mut().expect("a schema change has one");
+        let transaction = flows.job.caller.transaction.as_mut().expect("a transaction is open");
         let written = transaction.groups.entry(group).or_default();
         written.grant = written.grant.or(kept.grant);
         let new = kept.intents.iter().map(|at| at.0);
@@ -405,7 +405,7 @@ impl Backfill {
     }
 
     fn run_pass(&mut self, flows: &mut Flows<'_, '_>) {
-        let mut pass = self.pass.take().expect("the caller has checked it");
+        let mut pass = self.pass.take().expect("a pass is active");
         work(flows, move || {
             let requests = contain("executor", || pass.run());
             Worked::Passed(pass, requests)
@@ -437,7 +437,7 @@ impl Backfill {
 
 /// Makes the job's next requests read a snapshot, or else the newest rows.
 fn read_at(flows: &mut Flows<'_, '_>, snapshot: Option<Timestamp>) {
-    let transaction = flows.job.caller.transaction.as_mut().expect("a schema change has one");
+    let transaction = flows.job.caller.transaction.as_mut().expect("a transaction is open");
     transaction.level = snapshot.map_or(Level::ReadCommitted, |_| Level::RepeatableRead);
     transaction.read_ts = snapshot;
 }

@@ -121,7 +121,7 @@ impl Pass {
     }
 
     pub(super) fn add_page(&mut self, group: GroupId, mut page: ChangePage) {
-        let source = self.sources.get_mut(&group).expect("its page was requested");
+        let source = self.sources.get_mut(&group).expect("the page was requested");
         if source.ops.is_empty() {
             source.ops = page.ops;
         } else {
@@ -162,7 +162,7 @@ impl Pass {
                 }
             }
             Kind::CaughtUp(catch_up) => self.take_writes(catch_up)?,
-            Kind::Done => unreachable!("a pass ends once"),
+            Kind::Done => unreachable!("the pass has already ended"),
         };
         self.kind = kind;
         Ok(requests)

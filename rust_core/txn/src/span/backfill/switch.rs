@@ -124,7 +124,7 @@ impl Switch {
                 return Ok(Switching::Locked(std::mem::take(&mut self.kept)));
             }
             (_, event) => {
-                let locking = self.shards.as_mut().expect("only it has other requests");
+                let locking = self.shards.as_mut().expect("shards are being locked");
                 if let Some(kept) = locking.answered(group, event, flows)? {
                     self.kept = kept;
                     self.lock_in_catalog(flows);

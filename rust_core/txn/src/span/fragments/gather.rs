@@ -407,7 +407,7 @@ impl Gather {
         storage: Arc<TaskStorage>,
         flows: &mut Flows<'_, '_>,
     ) {
-        let task = self.tasks.get_mut(&number).expect("it was just added");
+        let task = self.tasks.get_mut(&number).expect("the task exists");
         task.shards = Some(Arc::clone(&storage.shards));
         task.parked = Some(Running::spanning(
             input,
@@ -443,7 +443,7 @@ impl Gather {
             }
             Ok(Progress::Done(_)) => self.end_task(number, None, flows),
             Ok(Progress::Writes(_) | Progress::Run(_)) => {
-                self.end_task(number, Some(Error::internal("a fragment writes")), flows);
+                self.end_task(number, Some(Error::internal("fragment attempted a write")), flows);
             }
             Err(error) => self.end_task(number, Some(error), flows),
         }
@@ -472,14 +472,14 @@ impl Gather {
     }
 
     fn deliver(&mut self, number: u64, rows: Rows, credit: usize, flows: &Flows<'_, '_>) {
-        let task = self.tasks.get_mut(&number).expect("the caller has looked it up");
+        let task = self.tasks.get_mut(&number).expect("the task exists");
         task.has_rows = true;
         task.credit = task.credit.saturating_sub_unsigned(credit as u64);
         let count = match &rows {
             Rows::Local(batch) => batch.rows() as u64,
             Rows::Remote { count, .. } => *count,
         };
-        let task = self.tasks.get(&number).expect("the caller has looked it up");
+        let task = self.tasks.get(&number).expect("the task exists");
         self.measure(task, flows.context.now, |actual| actual.rows += count);
         // Credit bounds these rows, so they are counted but never refused.
         let mut memory = flows.context.node.memory.share();

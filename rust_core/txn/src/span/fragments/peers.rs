@@ -85,7 +85,7 @@ impl Spans {
             FlowEvent::RowsRead(count) => Reply::RowsRead(count),
             FlowEvent::Fenced(answers) => Reply::Fenced(answers),
             FlowEvent::Finished(..) => Reply::Done,
-            _ => Reply::Failed(Error::internal("a fragment has done more than read")),
+            _ => Reply::Failed(Error::internal("fragment is not read-only")),
         };
         self.queues.fragments.outbox.post((peer, Section::Replies, reply.encode(id)));
     }
@@ -134,7 +134,7 @@ fn serve(order: Order, catalog: &Catalog) -> Result<Query> {
         && !query.is_write()
         && !query.has_locks();
     if !is_valid {
-        return Err(Error::internal("a fragment does not fit its order"));
+        return Err(Error::internal("fragment does not match its request"));
     }
     let snapshot = catalog.of_database(eval.format.names.database());
     if catalog.version() < order.catalog_version {

@@ -150,7 +150,7 @@ fn sets_of(table: &Table, values: &[(Expr, bool)], scope: &Scope<'_>) -> Option<
 fn read_query(input: &mut Decoder<'_>, statement: &Query) -> Read<Query> {
     let query = codec::decode(input.bytes()?).map_err(|it| Wrong::message(it.message.clone()))?;
     if query.is_write() || query.has_locks() {
-        return Err(Wrong::message("a plan that writes or locks"));
+        return Err(Wrong::message("fragment plan writes or locks"));
     }
     Ok(Query {
         relations: statement.relations.clone(),

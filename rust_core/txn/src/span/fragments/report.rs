@@ -97,7 +97,7 @@ pub fn note(
         nodes.push(NodeReport { node: node.0, ..NodeReport::default() });
         nodes.sort_by_key(|it| it.node);
     }
-    change(nodes.iter_mut().find(|it| it.node == node.0).expect("it was added"));
+    change(nodes.iter_mut().find(|it| it.node == node.0).expect("the node is listed"));
     nodes.retain(|it| it.task_count > 0);
     placement.task_count = nodes.iter().map(|it| it.task_count).sum();
 }

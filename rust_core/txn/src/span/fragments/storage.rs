@@ -151,7 +151,7 @@ impl Storage for TaskStorage {
 impl Exchange for TaskStorage {
     fn take(&self, fragment: u16, types: &[TypeId]) -> Result<Gathered> {
         if self.fragment.is_some() {
-            return Err(Error::internal("a fragment reads another"));
+            return Err(Error::internal("fragments cannot be nested"));
         }
         self.inbox.take(fragment.into(), types)
     }

@@ -134,7 +134,7 @@ impl Request {
             (3, 1) => Self::Fence(list(&mut input, read_fence)?),
             (1, 1) => Self::Credit(input.decode()?),
             (2, 0) => Self::Cancel,
-            other => return Err(Wrong::message(format!("request {other:?} of a fragment"))),
+            other => return Err(Wrong::message(format!("unknown fragment request {other:?}"))),
         };
         Ok((id, request))
     }
@@ -200,7 +200,7 @@ impl Reply {
             (4, 1) => Self::RowsRead(input.u64()?),
             (6, 1) => Self::Queued(input.bool()?),
             (3, 1) => Self::Failed(read_error(&mut input)?),
-            other => return Err(Wrong::message(format!("reply {other:?} of a fragment"))),
+            other => return Err(Wrong::message(format!("unknown fragment reply {other:?}"))),
         };
         Ok((id, reply))
     }
@@ -210,7 +210,7 @@ fn read_fence(input: &mut Decoder<'_>) -> Read<(GroupId, ShardWork)> {
     expect_fields(input, 2)?;
     match (GroupId(input.u64()?), read_request(input)?) {
         fence @ (_, ShardWork::Fence(_)) => Ok(fence),
-        _ => Err(Wrong::message("a bundle of other requests than fences")),
+        _ => Err(Wrong::message("a bundle may contain only fences")),
     }
 }
 

@@ -55,7 +55,7 @@ impl Storage for Assumed {
     }
 
     fn scan(&self, of: &Table, _: Option<&[u8]>, _: Option<&[u8]>) -> Result<Box<dyn RowSource>> {
-        Err(Error::internal(format!("a load scans table {}", of.name)))
+        Err(Error::internal(format!("bulk load cannot scan table {}", of.name)))
     }
 
     fn scan_back(
@@ -91,7 +91,7 @@ impl Encoder {
         if let Some((input, chunk)) = self.input.take() {
             self.fragment = Some(Fragment::loading(input, chunk)?);
         }
-        let fragment = self.fragment.as_mut().expect("the first step builds it");
+        let fragment = self.fragment.as_mut().expect("the first step built the fragment");
         match fragment.step(&*self.storage, StepBudget::WORKER)? {
             Step::Done(finished) => pack(&finished, self.memory.another()).map(Some),
             Step::Batch(_) | Step::Yield => Ok(None),
@@ -103,7 +103,7 @@ fn pack(finished: &Finished, mut memory: Share) -> Result<Encoded> {
     let Finished { count, writes, locks, side_effects, .. } = finished;
     let drawn = side_effects.clone().only_drawn();
     if drawn != *side_effects || finished.looked_for_children {
-        return Err(Error::internal("a load does more than insert rows"));
+        return Err(Error::internal("bulk load can only insert rows"));
     }
     let mut prefix = RelationId { set: 0, number: 0 }.key(&[]);
     let bytes =
@@ -111,7 +111,7 @@ fn pack(finished: &Finished, mut memory: Share) -> Result<Encoded> {
     let mut rows = SortedRows::with_capacity(writes.len(), bytes.sum());
     for write in writes {
         let (Some(row), Seen::Nothing | Seen::Covered) = (&write.row, write.seen) else {
-            return Err(Error::internal("a load replaces a row"));
+            return Err(Error::internal("bulk load cannot replace a row"));
         };
         let relation =
             RelationId { set: write.table.set_of(&write.key), number: write.table.storage_id };

@@ -188,7 +188,7 @@ impl RemoteReads {
             _ => Err(unexpected_reply()),
         });
         if slots.is_empty() {
-            let (paused, _) = self.waiting.remove(&run).expect("looked up above");
+            let (paused, _) = self.waiting.remove(&run).expect("the run is paused");
             runtime.submit_turns(paused.into_steps());
         }
     }
@@ -202,5 +202,5 @@ impl Drop for RemoteReads {
 }
 
 fn unexpected_reply() -> Error {
-    Error::internal("a leader has answered a read with another kind of reply")
+    Error::internal("unexpected reply to a read request")
 }

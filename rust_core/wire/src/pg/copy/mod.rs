@@ -143,7 +143,7 @@ impl PgSession {
     /// Starts a COPY.
     pub(super) fn begin_copy(&mut self, copy: Arc<Copy>, after: After) {
         let CopyWith::Table { columns, need, .. } = &copy.with else {
-            let CopyWith::Query(text) = &copy.with else { unreachable!("matched above") };
+            let CopyWith::Query(text) = &copy.with else { unreachable!("the COPY has a query") };
             let request = Request::Prepare { text: text.as_str().into(), parameter_types: vec![] };
             let prefix =
                 if copy.form.format == CopyFormat::Binary { writer::BINARY_HEAD } else { &[] };
@@ -196,7 +196,7 @@ impl PgSession {
 
     /// Handles a message during COPY FROM STDIN.
     pub(super) fn copy_message(&mut self, message: Frontend) {
-        let incoming = self.incoming.as_mut().expect("the caller looked");
+        let incoming = self.incoming.as_mut().expect("COPY FROM is active");
         match message {
             Frontend::CopyData(bytes) => incoming.feed(&bytes),
             Frontend::CopyDone => incoming.is_all = true,
@@ -217,7 +217,7 @@ impl PgSession {
 
     /// Aborts the COPY and the rest of its query string.
     pub(super) fn fail_copy(&mut self, error: &Error) {
-        let incoming = self.incoming.take().expect("the caller looked");
+        let incoming = self.incoming.take().expect("COPY FROM is active");
         self.fail(error, &incoming.after);
     }
 
@@ -236,7 +236,7 @@ impl PgSession {
             return false;
         }
         let Some(bytes) = self.next_copy_data() else { return false };
-        self.incoming.as_mut().expect("it has room").feed(&bytes);
+        self.incoming.as_mut().expect("COPY FROM is active").feed(&bytes);
         true
     }
 
@@ -248,7 +248,7 @@ impl PgSession {
             Some(it) if it.load.is_active() => it.load.fill(&mut it.reader, it.is_all),
             Some(it) if has_room(it) => {
                 let read = self.read_rows();
-                let incoming = self.incoming.as_mut().expect("it has room");
+                let incoming = self.incoming.as_mut().expect("COPY FROM is active");
                 incoming.failed = read.err();
                 has_room(incoming)
             }
@@ -269,7 +269,7 @@ impl PgSession {
     }
 
     fn copy_rows(&mut self) -> Result<()> {
-        let incoming = self.incoming.as_mut().expect("the caller looked");
+        let incoming = self.incoming.as_mut().expect("COPY FROM is active");
         if let Some(error) = incoming.failed.take() {
             return Err(error);
         }
@@ -280,7 +280,7 @@ impl PgSession {
             return Ok(());
         }
         self.read_rows()?;
-        let incoming = self.incoming.as_mut().expect("the caller looked");
+        let incoming = self.incoming.as_mut().expect("COPY FROM is active");
         let rows = incoming.rows();
         if rows == 0 && incoming.is_all && !incoming.unchecked_keys.is_empty() {
             incoming.is_checking = true;
@@ -289,7 +289,7 @@ impl PgSession {
         } else if rows == 0 && incoming.is_all && !incoming.has_fired {
             self.fire_after_copy();
         } else if rows == 0 && incoming.is_all {
-            let incoming = self.incoming.take().expect("it is there");
+            let incoming = self.incoming.take().expect("COPY FROM is active");
             self.command_done(format!("COPY {}", incoming.copied), incoming.after);
         } else if rows > 0 && (incoming.is_full() || incoming.is_all) {
             match incoming.insert.clone() {
@@ -302,7 +302,7 @@ impl PgSession {
 
     /// Takes the next action of an active load. Returns false if that leaves the next rows to INSERTs.
     fn go_on_loading(&mut self) -> bool {
-        let incoming = self.incoming.as_mut().expect("the caller looked");
+        let incoming = self.incoming.as_mut().expect("COPY FROM is active");
         match incoming.load.next(&mut incoming.reader, incoming.is_all) {
             Next::Read => {}
             Next::Prepare => self.prepare_insert(1),
@@ -320,12 +320,12 @@ impl PgSession {
     /// Makes the next request skip the foreign keys from the table to itself, which are checked at the end.
     fn postpone_self_references(&mut self, insert: &Prepared) {
         let keys = self_references(insert, self.settings.constraints());
-        self.incoming.as_mut().expect("the caller looked").unchecked_keys.extend(&keys);
+        self.incoming.as_mut().expect("COPY FROM is active").unchecked_keys.extend(&keys);
         self.settings.leave_untouched(keys);
     }
 
     fn prepare_insert(&mut self, rows: usize) {
-        let input = &self.incoming.as_ref().expect("the caller looked").input;
+        let input = &self.incoming.as_ref().expect("COPY FROM is active").input;
         let types: Vec<u32> = input.columns().iter().map(|(_, ty)| ty.0).collect();
         let (text, parameter_types) = (input.copy.insert_text(rows).into(), types.repeat(rows));
         self.ask(Request::Prepare { text, parameter_types }, Activity::CopyingIn);
@@ -333,7 +333,7 @@ impl PgSession {
 
     /// Fires the AFTER triggers of all rows and of the statement. A COPY without rows binds an INSERT to find them.
     fn fire_after_copy(&mut self) {
-        let incoming = self.incoming.as_mut().expect("the caller looked");
+        let incoming = self.incoming.as_mut().expect("COPY FROM is active");
         let Some(insert) = incoming.last_insert.take() else { return self.prepare_insert(1) };
         incoming.has_fired = true;
         if !matches!(insert.body, Body::Staged(_)) {
@@ -347,7 +347,7 @@ impl PgSession {
     /// Reads rows until the batch is full, or no complete row is left.
     fn read_rows(&mut self) -> Result<()> {
         let eval = self.eval();
-        let incoming = self.incoming.as_mut().expect("the caller looked");
+        let incoming = self.incoming.as_mut().expect("COPY FROM is active");
         while !incoming.is_full() {
             let has_read =
                 contain("input of values", || incoming.read_row(&eval)).map_err(|error| {
@@ -362,12 +362,12 @@ impl PgSession {
     }
 
     fn insert_copied(&mut self, insert: Arc<Prepared>) {
-        let incoming = self.incoming.as_mut().expect("the caller looked");
+        let incoming = self.incoming.as_mut().expect("COPY FROM is active");
         let is_only_insert = incoming.inserted.1 == 0 && !incoming.is_full();
         if !is_only_insert {
             self.postpone_self_references(&insert);
         }
-        let incoming = self.incoming.as_mut().expect("the caller looked");
+        let incoming = self.incoming.as_mut().expect("COPY FROM is active");
         self.calls.copy = Some((Course::Batch { is_first: incoming.inserted.1 == 0 }, Vec::new()));
         incoming.last_insert = Some(Arc::clone(&insert));
         incoming.bytes = 0;

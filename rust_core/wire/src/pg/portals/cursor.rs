@@ -179,7 +179,7 @@ impl PgSession {
         let (statement, parameters) = (portal.statement.clone(), portal.parameters.clone());
         let is_new = portal.rest.is_none();
         if is_new && !portal.reads_rows() {
-            self.fail(&Error::unsupported("FETCH from what is no query"), &after);
+            self.fail(&Error::unsupported("FETCH from a portal that is not a query"), &after);
             return;
         }
         if !is_move && matches!(after, After::Pieces(_)) {
@@ -205,7 +205,7 @@ impl PgSession {
         is_last: bool,
     ) {
         let request = self.run_request(statement, parameters, is_last);
-        let portal = self.portals.get_mut(&fetch.portal).expect("the caller looked it up");
+        let portal = self.portals.get_mut(&fetch.portal).expect("the portal exists");
         portal.rest = Some(Rest::default());
         self.ask(request, Activity::Executing(fetch));
     }

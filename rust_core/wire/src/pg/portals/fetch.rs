@@ -133,6 +133,6 @@ impl PgSession {
 
     pub(in crate::pg) fn rest_of(&mut self, name: &str) -> &mut Rest {
         let portal = self.portals.get_mut(name).expect("portals outlive their runs");
-        portal.rest.as_mut().expect("it was run")
+        portal.rest.as_mut().expect("the portal has run")
     }
 }

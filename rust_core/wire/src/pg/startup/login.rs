@@ -67,7 +67,7 @@ impl PgSession {
         let result = match outcome {
             Outcome::Login(login) => self.found(*login),
             Outcome::Failed(error) => Err(error),
-            other => unreachable!("a role was asked for, not {other:?}"),
+            other => unreachable!("expected a role lookup, got {other:?}"),
         };
         if let Err(error) = result {
             self.end(&error);
@@ -75,7 +75,7 @@ impl PgSession {
     }
 
     fn found(&mut self, login: Login) -> Result<()> {
-        let mut entering = self.entering.take().expect("a role was asked for");
+        let mut entering = self.entering.take().expect("a login is in progress");
         let Admission::Password(end_point) = &self.admission else {
             return self.enter(*entering, login);
         };
@@ -96,8 +96,8 @@ impl PgSession {
     /// # Errors
     /// `28P01` for a wrong password, `08P01` for a malformed response. Both end the session.
     pub(in crate::pg) fn hear_response(&mut self, response: &[u8]) -> Result<()> {
-        let mut entering = self.entering.take().expect("it is asked for its password");
-        let (login, proof) = entering.asked.take().expect("it is asked for its password");
+        let mut entering = self.entering.take().expect("a password was requested");
+        let (login, proof) = entering.asked.take().expect("a password was requested");
         let next = match proof {
             Proof::Begun(exchange) => match codec::read_first_response(response)? {
                 (mechanism, Some(message)) => {

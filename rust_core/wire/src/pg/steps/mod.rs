@@ -193,7 +193,7 @@ impl PgSession {
                 return self.next_step(steps, rows);
             }
             Outcome::Prepared(statement, _) if statement.plan_error.is_some() => {
-                statement.plan_error.clone().expect("matched above")
+                statement.plan_error.clone().expect("planning failed")
             }
             Outcome::Prepared(statement, _) => {
                 let parameters = steps.parameters_of(&statement);

@@ -21,7 +21,7 @@ impl PgSession {
     /// Sets the `lock_timeout` of an internal session.
     pub fn limit_lock_waits(&mut self, timeout: &str) {
         let set = self.settings.set_at_startup("lock_timeout", timeout);
-        set.expect("the node gives its own sessions a length of time");
+        set.expect("internal sessions have a valid timeout");
     }
 
     /// Moves an internal session to the database with this name and OID.
@@ -37,7 +37,7 @@ impl PgSession {
             Utility::Transaction(_)
             | Utility::Prepare { .. }
             | Utility::Execute { .. }
-            | Utility::Fetch(_) => unreachable!("it is told from the others before"),
+            | Utility::Fetch(_) => unreachable!("the caller handles these statements"),
             Utility::Close(name) => self.close_cursor(name.as_deref())?,
             Utility::Show(Some(name)) => return Ok(vec![vec![self.settings.show(name)?]]),
             Utility::Show(None) => {
@@ -131,7 +131,7 @@ impl PgSession {
             SessionRequest::Show(name) => self.settings.show(name),
             SessionRequest::ShowRaw(name) => self.settings.raw(name),
             SessionRequest::Know(fact) => {
-                assert_eq!(fact, Fact::Pid, "the driver knows the others");
+                assert_eq!(fact, Fact::Pid, "the driver handles this request");
                 Ok(self.identity.pid.to_string())
             }
             SessionRequest::ExportSnapshot | SessionRequest::ImportSnapshot(_) => {

@@ -60,7 +60,7 @@ impl References {
         let key = foreign_key_of(table, foreign_key)?;
         let parent = self.table(key.parent)?;
         let place = ParentKey::of(key, &parent);
-        Ok((parent, place.ok_or_else(|| Error::internal("a foreign key refers to no key"))?))
+        Ok((parent, place.ok_or_else(|| Error::internal("referenced key is missing"))?))
     }
 
     pub(super) fn look_back(&mut self, due: Due, cx: &StepContext<'_>) -> Result<()> {

@@ -155,7 +155,7 @@ impl References {
 
     fn table(&self, oid: u32) -> Result<Arc<Table>> {
         let table = self.tables.get(&oid).cloned();
-        table.ok_or_else(|| Error::internal(format!("a foreign key leads to table {oid}, unbound")))
+        table.ok_or_else(|| Error::internal(format!("foreign key needs unbound table {oid}")))
     }
 
     fn rows(&mut self, oid: u32) -> Result<&mut Rows> {
@@ -303,8 +303,8 @@ impl References {
         self.locked.look_for_children();
         let table = self.table(child)?;
         let key = foreign_key_of(&table, foreign_key)?;
-        let old = changed.old.as_ref().expect("only who had values is missed");
-        let values = encoded(old, &key.parent_columns).expect("nobody refers to a NULL");
+        let old = changed.old.as_ref().expect("the parent has an old row");
+        let values = encoded(old, &key.parent_columns).expect("a referenced key has no NULL");
         let parent = self.table(key.parent)?;
         let value = |column: &u16| {
             let of = *key.parent_columns.get(key.columns.iter().position(|of| of == column)?)?;
@@ -342,7 +342,7 @@ impl References {
 
     /// Examines the next row of the search, and returns whether there was one.
     fn continue_search(&mut self, cx: &StepContext<'_>) -> Result<bool> {
-        let mut search = self.search.take().expect("the caller has looked");
+        let mut search = self.search.take().expect("a search is active");
         let Some(row) = search.source.next()? else {
             self.search = Some(search);
             return Ok(false);
@@ -394,7 +394,7 @@ impl References {
                 return Ok(());
             }
             Referential::Restrict => {
-                let parent = changed.old.as_ref().expect("only who had values is missed");
+                let parent = changed.old.as_ref().expect("the parent has an old row");
                 let of = self.table(changed.table)?;
                 return Err(still_referenced(&of, parent, foreign_key, &table, &cx.eval.format));
             }
@@ -454,7 +454,7 @@ impl References {
 
     /// Queues a check that a row which has lost its parent has another one at the end.
     fn queue_parent_check(&mut self, search: &Search, row: Key) {
-        let parent = search.changed.old.clone().expect("only who had values is missed");
+        let parent = search.changed.old.clone().expect("the parent has an old row");
         let left = Some((search.changed.table, parent));
         self.queued_bytes += WRITE_BYTES;
         let (table, foreign_key) = (search.child, search.foreign_key);
@@ -465,7 +465,7 @@ impl References {
     fn default_of(&self, table: u32, column: u16, cx: &StepContext<'_>) -> Result<Datum> {
         let mut defaults = self.dependents.get(&table).into_iter().flat_map(|of| &of.defaults);
         let value = defaults.find(|(of, _)| *of == column).map(|(_, value)| value);
-        let value = value.ok_or_else(|| Error::internal("a column is set to no default"))?;
+        let value = value.ok_or_else(|| Error::internal("SET DEFAULT has no bound default"))?;
         Scope::new(&[], cx.eval).value(value, &NoColumns)
     }
 
@@ -532,7 +532,7 @@ impl References {
         let row = rows.values(&bytes)?;
         let parent = self.table(foreign_key.parent)?;
         let place = ParentKey::of(foreign_key, &parent);
-        let place = place.ok_or_else(|| Error::internal("a foreign key refers to no key"))?;
+        let place = place.ok_or_else(|| Error::internal("referenced key is missing"))?;
         let Some(key) = place.converted_key(&row, cx.eval)? else {
             let is_mixed = foreign_key.refuses_nulls(&row);
             return if is_mixed { Err(mixed_nulls(&table, foreign_key)) } else { Ok(()) };
@@ -600,7 +600,7 @@ impl References {
             self.look_at(key, cx)?;
         } else if self.search.is_some() {
             if !self.continue_search(cx)? {
-                let mut search = self.search.take().expect("just seen");
+                let mut search = self.search.take().expect("a search is active");
                 for key in std::mem::take(&mut search.found) {
                     self.orphan(&search, key, cx)?;
                 }
@@ -623,7 +623,7 @@ impl References {
 }
 
 fn foreign_key_of(table: &Table, at: usize) -> Result<&ForeignKey> {
-    table.foreign_keys.get(at).ok_or_else(|| Error::internal("a foreign key that is not there"))
+    table.foreign_keys.get(at).ok_or_else(|| Error::internal("foreign key is missing"))
 }
 
 impl Operator for References {
