@@ -15,7 +15,7 @@
     └── Corrupted        XX001   stored bytes failed verification
 
 Invalid bytes from a peer raise `MalformedMessage` (in `core.messages`), which closes the
-connection. A `Remark` is a notice that accompanies a result.
+connection. A `Notice` accompanies a result.
 """
 
 from dataclasses import dataclass
@@ -117,7 +117,7 @@ class Corrupted(PhantomError, sqlstate="XX001"):
 
 
 @dataclass(frozen=True, slots=True)
-class Remark:
+class Notice:
     """A notice with PostgreSQL's code and text, and an optional hint and detail."""
 
     sqlstate: str

@@ -14,7 +14,7 @@ from typing import Any, cast
 import cbor2
 
 from phantomdb import _core  # noqa: TID251 - only this package may import it
-from phantomdb.base.errors import NotFormed, PhantomError, Refused, Remark
+from phantomdb.base.errors import NotFormed, Notice, PhantomError, Refused
 from phantomdb.base.settings import LOG_BYTES_DEFAULT, Network
 from phantomdb.base.world import World
 from phantomdb.core.answers import answers
@@ -404,7 +404,7 @@ class Node:
         session: int,
         event: int,
         objects: Mapping[int, bytes | None],
-        remarks: Sequence[Remark],
+        remarks: Sequence[Notice],
     ) -> None:
         """Answer a `SchemaWanted` with new descriptors by OID; `None` drops the object."""
         notices = [_fields(remark) for remark in remarks]
@@ -416,7 +416,7 @@ class Node:
         session: int,
         event: int,
         rows: Sequence[Sequence[str | None]],
-        remarks: Sequence[Remark],
+        remarks: Sequence[Notice],
     ) -> None:
         """Answer a `CallWanted` with the function's rows, as text."""
         notices = [_fields(remark) for remark in remarks]
@@ -431,7 +431,7 @@ class Node:
         self._core.resume(session, event, cbor2.dumps([2, _fields(error)]))
 
 
-def _fields(what: PhantomError | Remark) -> list[str | int]:
+def _fields(what: PhantomError | Notice) -> list[str | int]:
     """Return the fields of an error or notice."""
     if isinstance(what, PhantomError) and (what.position or what.context):
         return [what.sqlstate, what.message, what.hint, what.detail, what.position, what.context]

@@ -21,7 +21,7 @@ class Lag(NamedTuple):
     ms: int
 
 
-class Other(NamedTuple):
+class OtherMember(NamedTuple):
     """Another member, as `pg_stat_replication` shows it."""
 
     node: int
@@ -55,7 +55,7 @@ class Profile(NamedTuple):
     description: str
     tags: Sequence[tuple[str, str]] = ()
     lag: Lag | None = None
-    others: Sequence[Other] = ()
+    others: Sequence[OtherMember] = ()
     #: The initial settings of every session.
     settings: Sequence[tuple[str, str]] = ()
     members: Sequence[ShownNode] = ()

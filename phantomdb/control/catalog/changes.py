@@ -12,7 +12,7 @@ from typing import Any, ClassVar
 
 import cbor2
 
-from phantomdb.base.errors import Remark
+from phantomdb.base.errors import Notice
 from phantomdb.control.catalog import domains, enumerations, namespaces
 from phantomdb.control.catalog.alter import AlterTable, Truncate
 from phantomdb.control.catalog.alter.rules import check_documents
@@ -69,7 +69,7 @@ def _decide_duplicate(name: str, *, if_not_exists: bool) -> Decision:
     message = f'relation "{name}" already exists'
     if not if_not_exists:
         raise DuplicateTable(message)
-    return Decision(remarks=(Remark(DuplicateTable.sqlstate, f"{message}, skipping"),))
+    return Decision(remarks=(Notice(DuplicateTable.sqlstate, f"{message}, skipping"),))
 
 
 def _with_object_oid(comment: Comment, table: Table) -> Comment:
@@ -187,7 +187,7 @@ class AlterSequence:
             message = f'relation "{self.name}" does not exist'
             if not self.if_exists:
                 raise UndefinedTable(message)
-            return Decision(remarks=(Remark(SUCCESS, f"{message}, skipping"),))
+            return Decision(remarks=(Notice(SUCCESS, f"{message}, skipping"),))
         if self.existing.sequence is None:
             raise WrongObjectType(f'"{self.name}" is not a sequence')
         [storage_id] = numbers if self.restarts else [self.existing.storage_id]
@@ -226,7 +226,7 @@ class Drop:
                 self._check(name, table)
                 dropped[table.oid] = table
             elif self.if_exists:
-                remarks.append(Remark(SUCCESS, f'{self.kind} "{name}" does not exist, skipping'))
+                remarks.append(Notice(SUCCESS, f'{self.kind} "{name}" does not exist, skipping'))
             else:
                 raise UndefinedTable(f'{self.kind} "{name}" does not exist')
         draft = Draft([*self.related, *self.existing])

@@ -7,7 +7,7 @@ which takes those OIDs and returns a `Decision`.
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 
-from phantomdb.base.errors import PhantomError, Remark
+from phantomdb.base.errors import Notice, PhantomError
 from phantomdb.control.catalog.descriptors import Descriptor
 
 #: The SQLSTATE of a plain notice.
@@ -61,22 +61,22 @@ class Decision:
     """New descriptors by OID (`None` for a dropped object), and notices for the client."""
 
     objects: dict[int, Descriptor | None] = field(default_factory=dict)
-    remarks: tuple[Remark, ...] = ()
+    remarks: tuple[Notice, ...] = ()
 
 
-def skipped(message: str) -> Remark:
+def skipped(message: str) -> Notice:
     """Return the notice for an IF EXISTS that found nothing."""
-    return Remark(SUCCESS, f"{message}, skipping")
+    return Notice(SUCCESS, f"{message}, skipping")
 
 
 @dataclass(frozen=True, slots=True)
-class Cascaded(Remark):
+class Cascaded(Notice):
     """The notice that lists the objects dropped by CASCADE."""
 
     dropped: tuple[str, ...] = ()
 
 
-def cascaded(dropped: Sequence[str]) -> list[Remark]:
+def cascaded(dropped: Sequence[str]) -> list[Notice]:
     """Return the notice that lists the objects dropped by CASCADE."""
     named = [f"drop cascades to {description}" for description in dropped]
     if len(named) <= 1:

@@ -8,7 +8,7 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, ClassVar
 
-from phantomdb.base.errors import LimitExceeded, NotSupported, PhantomError, Remark, UsageError
+from phantomdb.base.errors import LimitExceeded, Notice, NotSupported, PhantomError, UsageError
 from phantomdb.control.catalog.alter import without_column
 from phantomdb.control.catalog.decisions import (
     Decision,
@@ -139,7 +139,7 @@ class AlterType:
 
     type_name: str
     oids_needed: int
-    change: Callable[[Enumeration, Sequence[int]], Enumeration | Remark]
+    change: Callable[[Enumeration, Sequence[int]], Enumeration | Notice]
     existing: Descriptor | None
     taken: tuple[Descriptor | None, ...] = ()
 
@@ -148,7 +148,7 @@ class AlterType:
         if not isinstance(self.existing, Enumeration):
             raise _undefined(self.type_name)
         changed = self.change(self.existing, numbers)
-        if isinstance(changed, Remark):
+        if isinstance(changed, Notice):
             return Decision(remarks=(changed,))
         check_name_free(changed.name, self.taken)
         changed = replace(changed, version=self.existing.version + 1)
@@ -164,7 +164,7 @@ class AddLabel:
     is_after: bool
     if_not_exists: bool
 
-    def __call__(self, of: Enumeration, numbers: Sequence[int]) -> Enumeration | Remark:
+    def __call__(self, of: Enumeration, numbers: Sequence[int]) -> Enumeration | Notice:
         """Return the type with the label.
 
         Raises `DuplicateObject`, `UsageError` or `TooManyLabels`.
@@ -174,7 +174,7 @@ class AddLabel:
             message = f'enum label "{self.text}" already exists'
             if not self.if_not_exists:
                 raise DuplicateObject(message)
-            return Remark(DuplicateObject.sqlstate, f"{message}, skipping")
+            return Notice(DuplicateObject.sqlstate, f"{message}, skipping")
         at = len(texts)
         if self.beside is not None:
             at = _label_index(texts, self.beside) + self.is_after

@@ -10,7 +10,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any, ClassVar
 
-from phantomdb.base.errors import Remark
+from phantomdb.base.errors import Notice
 from phantomdb.control.catalog.decisions import (
     Decision,
     DependentObjectsExist,
@@ -120,7 +120,7 @@ class Draft:
             if child is not None:
                 yield from ((child, key) for key in child.foreign_keys if key.parent == parent.oid)
 
-    def decision(self, remarks: Sequence[Remark] = ()) -> Decision:
+    def decision(self, remarks: Sequence[Notice] = ()) -> Decision:
         """Return all changed descriptors, each with its next version."""
         objects: dict[int, Descriptor | None] = {}
         for oid, table in self._now.items():
@@ -285,7 +285,7 @@ def drop_dependents(
     cascades: bool,
     views: Sequence[tuple[Table, str]] = (),
     defaults: Sequence[tuple[str, str]] = (),
-) -> list[Remark]:
+) -> list[Notice]:
     """Drop the foreign keys and views that depend on `what`, and return the notices.
 
     `views` pairs each view with a description of its dependency. `defaults` comes from

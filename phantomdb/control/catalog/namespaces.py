@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from typing import Any, ClassVar
 
-from phantomdb.base.errors import PhantomError, Remark
+from phantomdb.base.errors import Notice, PhantomError
 from phantomdb.control.catalog.decisions import Decision, DependentObjectsExist, cascaded, skipped
 from phantomdb.control.catalog.descriptors import Descriptor, Enumeration, Namespace, Table
 from phantomdb.control.catalog.enumerations import drop_type_dependents, parts_using
@@ -70,7 +70,7 @@ class CreateSchema:
             message = f'schema "{self.name}" already exists'
             if not self.if_not_exists:
                 raise DuplicateSchema(message)
-            return Decision(remarks=(Remark(DuplicateSchema.sqlstate, f"{message}, skipping"),))
+            return Decision(remarks=(Notice(DuplicateSchema.sqlstate, f"{message}, skipping"),))
         made = _next_version(self.name, self.existing, numbers)
         access = made.access if self.owner is None else Access(self.owner)
         return Decision({made.oid: replace(made, is_dropped=False, comment=None, access=access)})
@@ -174,7 +174,7 @@ class DropSchema:
 
     def decide(self, numbers: Sequence[int]) -> Decision:
         """Return the new descriptors. Raises `UndefinedSchema`, `DependentObjectsExist`."""
-        remarks: list[Remark] = []
+        remarks: list[Notice] = []
         dropped: dict[int, Descriptor | None] = {}
         gone = []
         for name, row in zip(self.names, self.existing, strict=True):
@@ -196,7 +196,7 @@ class DropSchema:
         dropped |= dict.fromkeys(it.oid for it in self.types)
         return replace(decision, objects={**decision.objects, **dropped})
 
-    def _drop_dependents(self, draft: Draft, inside: Sequence[Table]) -> list[Remark]:
+    def _drop_dependents(self, draft: Draft, inside: Sequence[Table]) -> list[Notice]:
         """Drop dependents outside the schemas, and return the CASCADE notices."""
         oids = {table.oid for table in inside}
         gone, why = [], []

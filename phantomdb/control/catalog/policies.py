@@ -4,7 +4,7 @@ from collections.abc import Collection
 from dataclasses import replace
 from typing import Any
 
-from phantomdb.base.errors import Remark
+from phantomdb.base.errors import Notice
 from phantomdb.control.catalog.decisions import DuplicateObject, UndefinedObject, skipped
 from phantomdb.control.catalog.descriptors import Table
 from phantomdb.control.catalog.stored_queries import Policy
@@ -37,7 +37,7 @@ def drop_policy(
     table: Table,
     name: str,
     if_exists: bool,  # noqa: FBT001 - a field of a message
-) -> tuple[Table, Remark | None]:
+) -> tuple[Table, Notice | None]:
     """Remove a policy. Raises `UndefinedObject`."""
     if gone := [it for it in table.security.policies if it.name == name]:
         return without_policies(table, gone), None

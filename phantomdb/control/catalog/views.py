@@ -8,7 +8,7 @@ from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass, replace
 from typing import ClassVar
 
-from phantomdb.base.errors import NotSupported, Remark
+from phantomdb.base.errors import Notice, NotSupported
 from phantomdb.control.catalog.decisions import SUCCESS, Decision, DuplicateTable, WrongObjectType
 from phantomdb.control.catalog.descriptors import Table
 from phantomdb.control.catalog.keys import FIRST_SET
@@ -32,14 +32,14 @@ class CreateView:
         """Return the new descriptors. Raises `DuplicateTable`, `WrongObjectType`."""
         [oid] = numbers
         name, existing = self.view.name, self.existing
-        remark = Remark(SUCCESS, f'view "{name}" will be a temporary view')
+        remark = Notice(SUCCESS, f'view "{name}" will be a temporary view')
         remarks = (remark,) if self.becomes_temporary else ()
         if existing is None:
             made = replace(self.view, oid=oid, version=1, storage_id=oid, colocation=FIRST_SET)
             return Decision({oid: made}, remarks)
         if self.if_not_exists:
             message = f'relation "{name}" already exists, skipping'
-            return Decision(remarks=(Remark(DuplicateTable.sqlstate, message),))
+            return Decision(remarks=(Notice(DuplicateTable.sqlstate, message),))
         if not self.replaces:
             raise DuplicateTable(f'relation "{name}" already exists')
         if existing.kind != "view" or existing.name != name:

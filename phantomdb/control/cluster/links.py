@@ -87,7 +87,7 @@ class _Arriving:
 
 
 @dataclass(frozen=True, slots=True)
-class Where:
+class AddressSources:
     """Sources of peer addresses other than the links themselves."""
 
     #: This node's advertised peer address.
@@ -110,7 +110,7 @@ class Links:
         limits: Limits,
         software: str,
         *,
-        where: Where,
+        where: AddressSources,
         membership: Membership,
     ) -> None:
         self._membership = membership
@@ -167,7 +167,7 @@ class Links:
 
     # Events from the reactor.
 
-    def came(self, event: LinkUp) -> None:
+    def on_link_up(self, event: LinkUp) -> None:
         """Record that a link is up."""
         link, peer = self._arriving.pop(event.link, None), self._peers[event.peer]
         peer.via, peer.up_at = link.via if link else DIRECT, trio.current_time()
@@ -182,7 +182,7 @@ class Links:
         """Record that a peer's control plane has sent a message."""
         self._peers[peer].heard_at = trio.current_time()
 
-    def went(self, event: LinkDown) -> None:
+    def on_link_down(self, event: LinkDown) -> None:
         """Record that a link is down, or failed during its handshake."""
         self._arriving.pop(event.link, None)
         peer = self._peers[event.peer]

@@ -11,7 +11,7 @@ import trio
 
 from phantomdb.base.world import Processors
 from phantomdb.control.cluster.availability.candidates import LAG_MS_MAX
-from phantomdb.control.cluster.availability.roster import Roster, Seen
+from phantomdb.control.cluster.availability.roster import MemberView, Roster
 from phantomdb.control.cluster.nodes import NodeEntry, NodeState
 from phantomdb.control.cluster.usage import HISTORY_S, Sample, Usage
 from phantomdb.control.sharding.rebalancing.survey import Survey
@@ -62,7 +62,7 @@ class Monitor:
             statements=statements / span_s if span_s else 0,
         )
 
-    def members(self) -> list[tuple[NodeEntry, Seen]]:
+    def members(self) -> list[tuple[NodeEntry, MemberView]]:
         """Return each member's entry in the list of nodes, and its last report."""
         live = self.survey.membership.nodes.live
         return [(entry, self._roster.member(entry.id)) for entry in live.values()]

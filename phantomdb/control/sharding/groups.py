@@ -39,7 +39,7 @@ LEADERS_CHECK_S = 0.01
 LEADERS_CHECK_S_MAX = 0.1
 
 
-class Surroundings(Protocol):
+class ClusterFacts(Protocol):
     """What founding needs to know about the cluster."""
 
     def hosts(self) -> Hosts:
@@ -58,7 +58,7 @@ class Surroundings(Protocol):
 class ShardGroups:
     """The shard groups of the cluster, as one node allocates and founds them."""
 
-    def __init__(self, node: Node, store: PlacementStore, cluster: Surroundings) -> None:
+    def __init__(self, node: Node, store: PlacementStore, cluster: ClusterFacts) -> None:
         self._node = node
         self._store = store
         self._cluster = cluster

@@ -14,7 +14,7 @@ from phantomdb.base.errors import Refused
 from phantomdb.base.groups import ROWS_GROUP, SYSTEM_GROUP
 from phantomdb.control.cluster.reports import actual_of
 from phantomdb.control.sharding.placement import Condition, Hosts
-from phantomdb.control.sharding.steps import Action, Wanted, next_step
+from phantomdb.control.sharding.steps import Action, TargetMembers, next_step
 from phantomdb.control.sharding.store import PlacementStore
 from phantomdb.control.sharding.transfers import Transfers
 from phantomdb.core import GroupStatus, Node
@@ -58,7 +58,7 @@ class Reconciler:
                 found.append((group, step))
         return found
 
-    def _wanted(self, group: GroupStatus, hosts: Hosts) -> Wanted | None:
+    def _wanted(self, group: GroupStatus, hosts: Hosts) -> TargetMembers | None:
         placement = self._store.placements.get(group.id if group.id > ROWS_GROUP else SYSTEM_GROUP)
         if placement is None:
             return None
@@ -67,11 +67,11 @@ class Reconciler:
             # A learner that this node has not heard of yet is a joiner, and stays.
             known = hosts.keys() | set(group.committed.learners)
             gone = {it.id for it in hosts.values() if it.condition is Condition.REMOVED}
-            return Wanted(voters, frozenset(known - gone - voters))
+            return TargetMembers(voters, frozenset(known - gone - voters))
         # Outside jobs, `leaders.py` moves leaders, with more patience.
         job, leader = self._store.state.running, hosts[placement.leader]
         is_due = job is not None and group.id in job.previous and leader.can_lead
-        return Wanted(voters, frozenset(placement.learners), leader.id if is_due else 0)
+        return TargetMembers(voters, frozenset(placement.learners), leader.id if is_due else 0)
 
     async def _take(self, group: GroupStatus, action: Action, node: int) -> None:
         if action is Action.TRANSFER:

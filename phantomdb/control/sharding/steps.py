@@ -22,7 +22,7 @@ class Action(StrEnum):
 
 
 @dataclass(frozen=True, slots=True)
-class Wanted:
+class TargetMembers:
     """The nodes that a group should have. A `leader` of 0 accepts any voter."""
 
     voters: frozenset[int]
@@ -30,7 +30,7 @@ class Wanted:
     leader: int = 0
 
 
-def next_step(wanted: Wanted, actual: Actual) -> tuple[Action, int] | None:
+def next_step(wanted: TargetMembers, actual: Actual) -> tuple[Action, int] | None:
     """Return the next action and its node; `None` if the group matches, or must wait."""
     nodes = wanted.voters | wanted.learners
     if surplus := actual.learners - nodes:
@@ -51,7 +51,7 @@ def next_step(wanted: Wanted, actual: Actual) -> tuple[Action, int] | None:
     return None
 
 
-def awaited(wanted: Wanted, actual: Actual) -> frozenset[int]:
+def awaited(wanted: TargetMembers, actual: Actual) -> frozenset[int]:
     """Return the nodes that must catch up before a group can take its next step."""
     if next_step(wanted, actual) is not None:
         return frozenset()
@@ -66,7 +66,7 @@ def _promotion(incoming: frozenset[int], actual: Actual) -> tuple[Action, int] |
     return Action.PROMOTE, min(ready)
 
 
-def _transfer(wanted: Wanted, actual: Actual) -> tuple[Action, int] | None:
+def _transfer(wanted: TargetMembers, actual: Actual) -> tuple[Action, int] | None:
     targets = actual.voters & actual.ready & wanted.voters
     if not targets:
         return None

@@ -108,7 +108,7 @@ class AdminApi:
         #: Collects the serving process's newest counts for `/metrics`.
         self.refresh_metrics: Callable[[], Awaitable[None]] | None = None
 
-    def asked(self, request: HttpRequest) -> None:
+    def on_request(self, request: HttpRequest) -> None:
         """Start serving a request."""
         self._nursery.start_soon(self._serve, replace(request, path=request.path.removesuffix("/")))
 

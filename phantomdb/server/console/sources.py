@@ -46,7 +46,7 @@ class Missing:
 
 
 @dataclass(frozen=True, slots=True)
-class Placed:
+class PlacedTable:
     """A distributed or reference table. `column` is `None` for a reference table."""
 
     database: str
@@ -161,16 +161,16 @@ class Sources:
             for it in self.cluster["groups"]
         ]
 
-    async def placed_tables(self) -> list[Placed]:
+    async def placed_tables(self) -> list[PlacedTable]:
         """Return the distributed and reference tables in this node's catalog."""
         return [_placed(*it) for it in await self.node.distributed_tables()]
 
 
 @lru_cache(maxsize=4_096)
-def _placed(database: str, descriptor: bytes) -> Placed:
+def _placed(database: str, descriptor: bytes) -> PlacedTable:
     table = Table.decode(descriptor)
     sharding = table.sharding
     first, count = (sharding.first_set, sharding.count) if sharding else (table.colocation, 1)
     name = table.name if table.schema == "public" else f"{table.schema}.{table.name}"
     column = table.columns[sharding.column - 1].name if sharding else None
-    return Placed(database, table.oid, name, column, range(first + 1, first + 1 + count))
+    return PlacedTable(database, table.oid, name, column, range(first + 1, first + 1 + count))

@@ -79,7 +79,7 @@ class ListenerEvents:
             case FirstMessage():
                 self._greetings.heard(event)
             case HttpRequest():
-                self._admin.asked(event)
+                self._admin.on_request(event)
             case ListenerFull() | AcceptFailed():
                 self._listeners.log_failure(event)
             case Distrusted(address, dialled, why):
@@ -140,12 +140,12 @@ class Events:
             case CommitReplies() | CommitsResolved() | CommitExpired() | LongLockWait():
                 self._transactions.take(event)
             case LinkUp():
-                self._links.came(event)
+                self._links.on_link_up(event)
                 self._on_link_changed(event)
                 self._roster.linked(event.peer)
                 self._shards.on_group_changed()
             case LinkDown():
-                self._links.went(event)
+                self._links.on_link_down(event)
                 self._on_link_changed(event)
             case ElectionDue(groups):
                 self._elections.due(groups)

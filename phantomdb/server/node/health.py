@@ -12,14 +12,14 @@ from phantomdb.base.settings import Network
 from phantomdb.base.world import Address
 from phantomdb.control.cluster.availability.candidates import LAG_MS_MAX
 from phantomdb.control.cluster.availability.configuration import Configured
-from phantomdb.control.cluster.availability.roster import AWAY, Roster, Seen
+from phantomdb.control.cluster.availability.roster import AWAY, MemberView, Roster
 from phantomdb.control.cluster.detours.service import ImpairedLink
 from phantomdb.control.cluster.disks import Disks
 from phantomdb.control.cluster.membership import Member, Membership
 from phantomdb.control.cluster.nodes import NodeState
 from phantomdb.control.sharding.rebalancing.survey import Survey
 from phantomdb.core import GroupStatus, Node
-from phantomdb.core.profile import SERVER_VERSION, Other, Profile, ShownNode
+from phantomdb.core.profile import SERVER_VERSION, OtherMember, Profile, ShownNode
 from phantomdb.server.admin.health import (
     ClusterHealth,
     DiskSizes,
@@ -163,7 +163,7 @@ class NodeHealth:
             lag_bytes_max=min(known.lag_bytes_max, sys.maxsize),
         )
 
-    def _shown(self, seen: Seen) -> ShownNode:
+    def _shown(self, seen: MemberView) -> ShownNode:
         host, port = "", 0
         # Empty until the member has announced its listeners.
         with suppress(ValueError):
@@ -173,12 +173,12 @@ class NodeHealth:
         linked = seen.report.linked if seen.report and is_active else []
         return ShownNode(seen.node, seen.name, host, port, is_active, linked)
 
-    def _other(self, seen: Seen, base: int | None) -> Other:
+    def _other(self, seen: MemberView, base: int | None) -> OtherMember:
         position = seen.report.position if seen.report else None
         if base is not None:
             position = max(0, base - seen.lag.size_bytes) if seen.lag else None
         address = self._membership.peer_address(seen.node)
-        return Other(
+        return OtherMember(
             seen.node,
             seen.name,
             host=address.host if address else "",
@@ -225,7 +225,7 @@ class NodeHealth:
             return LinkHealth((first, second), "down", None)
         return LinkHealth((first, second), "routed", self._roster.member(link.via).name)
 
-    def _member(self, member: Member, seen: Seen, system: GroupStatus | None) -> MemberHealth:
+    def _member(self, member: Member, seen: MemberView, system: GroupStatus | None) -> MemberHealth:
         address = Address.parse(member.pg) if member.pg else None
         leads, report = system is not None and member.node == system.leader, seen.report
         entry = self._membership.nodes.live.get(member.node)
@@ -287,16 +287,16 @@ def _described(name: str, scope: str, more: Mapping[str, object]) -> str:
     return ", " + json.dumps({"server_version": SERVER_VERSION, **more, "patroni": patroni})[1:-1]
 
 
-def _is_streaming(seen: Seen) -> bool:
+def _is_streaming(seen: MemberView) -> bool:
     return seen.state == "running" and seen.lag is not None and seen.lag.ms <= LAG_MS_MAX
 
 
-def _tags(seen: Seen) -> dict[str, str | bool]:
+def _tags(seen: MemberView) -> dict[str, str | bool]:
     tags = seen.report.tags if seen.report else {}
     return {name: {"true": True, "false": False}.get(value, value) for name, value in tags.items()}
 
 
-def _replication(other: Other) -> dict[str, object]:
+def _replication(other: OtherMember) -> dict[str, object]:
     return {
         "application_name": other.name,
         "client_addr": other.host,

@@ -22,7 +22,7 @@ from phantomdb.control.cluster.detours.service import Detours
 from phantomdb.control.cluster.dialling import Dialler
 from phantomdb.control.cluster.disks import Disks
 from phantomdb.control.cluster.formation import Self
-from phantomdb.control.cluster.links import Links, Where
+from phantomdb.control.cluster.links import AddressSources, Links
 from phantomdb.control.cluster.membership import Membership
 from phantomdb.control.cluster.orphaned_schemas import OrphanedSchemas
 from phantomdb.control.cluster.reports import Reports
@@ -144,7 +144,7 @@ class Parts:
             world.random,
             settings.limits,
             software,
-            where=Where(own.peer, self.membership.peer_address, settings.join),
+            where=AddressSources(own.peer, self.membership.peer_address, settings.join),
             membership=self.membership,
         )
         detours = Detours(self.node, links, dialler, lambda: self._elections.network)

@@ -66,7 +66,7 @@ class Push:
 
 
 @dataclass(frozen=True, slots=True)
-class Several:
+class ReplySequence:
     """Consecutive replies to one command, as SUBSCRIBE sends them."""
 
     replies: Sequence["Reply"]
@@ -91,7 +91,7 @@ Reply: TypeAlias = (
     | Pairs
     | Keyed
     | Push
-    | Several
+    | ReplySequence
     | Verbatim
     | ReplyError
     | None
@@ -222,7 +222,7 @@ def split(reply: Reply, *, is_resp3: bool) -> tuple[bytes, Iterable[Reply] | Non
             return b"%%%d\r\n" % len(pairs), chain.from_iterable(pairs)
         case Keyed(pairs):
             return b"*%d\r\n" % len(pairs), pairs
-        case Several(replies):
+        case ReplySequence(replies):
             return b"", replies
         case Verbatim():
             text = reply.text.encode()

@@ -28,7 +28,7 @@ const ITEMS_MAX: usize = 10_000;
 
 /// An index whose entries a statement writes.
 #[derive(Debug)]
-pub(crate) struct KeptIndex {
+pub(crate) struct MaintainedIndex {
     pub index: Index,
     /// The relation of its entries.
     pub relation: Arc<Table>,
@@ -40,7 +40,7 @@ pub(crate) struct KeptIndex {
 
 /// Indexes of a table.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Indexes(Arc<[KeptIndex]>);
+pub(crate) struct Indexes(Arc<[MaintainedIndex]>);
 
 /// The key of a row's entry in an index.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -52,7 +52,7 @@ pub(crate) struct Entry {
     pub is_contended: bool,
 }
 
-impl KeptIndex {
+impl MaintainedIndex {
     /// Its predicate, and its key expressions in key order.
     fn formulas(&self) -> Result<(Option<&Expr>, impl Iterator<Item = &Expr>)> {
         let formulas = self.formulas.as_ref();
@@ -173,7 +173,7 @@ impl Indexes {
     ) -> Self {
         let meant =
             table.indexes.iter().filter(|index| index.method.has_entries() && is_meant(index));
-        let kept = meant.map(|index| KeptIndex {
+        let kept = meant.map(|index| MaintainedIndex {
             index: index.clone(),
             relation: index.relation(table).into(),
             formulas: formulas.iter().find(|formulas| formulas.index == index.oid).cloned(),
@@ -199,11 +199,11 @@ impl Indexes {
         self.0.is_empty()
     }
 
-    pub fn iter(&self) -> impl Iterator<Item = &KeptIndex> {
+    pub fn iter(&self) -> impl Iterator<Item = &MaintainedIndex> {
         self.0.iter()
     }
 
-    pub fn get(&self, at: usize) -> &KeptIndex {
+    pub fn get(&self, at: usize) -> &MaintainedIndex {
         self.0.get(at).expect("the index position is in range")
     }
 
@@ -270,7 +270,7 @@ pub(crate) enum Holder {
 }
 
 /// The new value of an entry, or `None` to delete it, and the state that was read there.
-type Written = (Option<Arc<[u8]>>, Seen);
+type EntryChange = (Option<Arc<[u8]>>, Seen);
 
 /// Writes by the OID of their table or index, and by key.
 type WritesByKey = Map<u32, Map<Vec<u8>, RowWrite>>;
@@ -310,7 +310,7 @@ impl EarlierWrites {
 pub(crate) struct EntryWrites {
     pub indexes: Indexes,
     earlier: EarlierWrites,
-    writes: Map<(usize, Vec<u8>), Written>,
+    writes: Map<(usize, Vec<u8>), EntryChange>,
     bytes: usize,
 }
 

@@ -76,7 +76,7 @@ pub(crate) struct Estimator<'a> {
 
 /// The selectivities of the lower and upper bounds on a column.
 #[derive(Clone, Copy, Default)]
-struct Ends {
+struct BoundSelectivities {
     from: Option<f64>,
     to: Option<f64>,
 }
@@ -171,14 +171,17 @@ impl Estimator<'_> {
 
     /// The selectivity of conditions on the same columns.
     fn part_of_all(&self, conditions: &[&Expr]) -> Option<f64> {
-        let (mut part, mut there, mut all) = (1.0, 1.0, Ends::default());
+        let (mut part, mut there, mut all) = (1.0, 1.0, BoundSelectivities::default());
         for condition in conditions {
             let Some((not_null, ends)) = self.end_of(condition) else {
                 part *= self.part(condition)?;
                 continue;
             };
             let tighter = |a: Option<f64>, b: Option<f64>| a.into_iter().chain(b).reduce(f64::min);
-            all = Ends { from: tighter(all.from, ends.from), to: tighter(all.to, ends.to) };
+            all = BoundSelectivities {
+                from: tighter(all.from, ends.from),
+                to: tighter(all.to, ends.to),
+            };
             there = not_null;
         }
         Some(match (all.from, all.to) {
@@ -232,7 +235,7 @@ impl Estimator<'_> {
 
     /// For an inequality on a column: the column's non-NULL fraction, and the selectivity of that
     /// bound.
-    fn end_of(&self, condition: &Expr) -> Option<(f64, Ends)> {
+    fn end_of(&self, condition: &Expr) -> Option<(f64, BoundSelectivities)> {
         let constant = |expr: &Expr| self.constant(expr);
         let premises = Premises { conditions: &[], constant: &constant };
         let (expr, span) = premises.span(condition)?;
@@ -240,8 +243,12 @@ impl Estimator<'_> {
         let Span::Compared(comparison, _) = &span else { return None };
         let part = part_of(column, &span, rows)?;
         let ends = match comparison {
-            Comparison::Less | Comparison::LessOrEqual => Ends { from: None, to: Some(part) },
-            Comparison::Greater | Comparison::GreaterOrEqual => Ends { from: Some(part), to: None },
+            Comparison::Less | Comparison::LessOrEqual => {
+                BoundSelectivities { from: None, to: Some(part) }
+            }
+            Comparison::Greater | Comparison::GreaterOrEqual => {
+                BoundSelectivities { from: Some(part), to: None }
+            }
             Comparison::Equal | Comparison::NotEqual => return None,
         };
         Some((1.0 - f64::from(column.nulls), ends))

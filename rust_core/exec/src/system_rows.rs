@@ -48,18 +48,18 @@ impl SystemRows {
     }
 
     /// Layers these rows over the stored ones.
-    pub(crate) fn before<'a>(&'a self, stored: &'a dyn Storage) -> Before<'a> {
-        Before { system: self, stored }
+    pub(crate) fn before<'a>(&'a self, stored: &'a dyn Storage) -> SystemStorage<'a> {
+        SystemStorage { system: self, stored }
     }
 }
 
 /// A storage that has both the system relations and the stored tables.
-pub(crate) struct Before<'a> {
+pub(crate) struct SystemStorage<'a> {
     system: &'a SystemRows,
     stored: &'a dyn Storage,
 }
 
-impl Storage for Before<'_> {
+impl Storage for SystemStorage<'_> {
     fn get(&self, table: &Table, key: &[u8]) -> Result<Option<StoredRow>> {
         let Some(rows) = self.system.0.get(&table.oid) else { return self.stored.get(table, key) };
         let position = usize::from_be_bytes(key.try_into().expect("a scan has made the key"));

@@ -20,7 +20,7 @@ use crate::record::{Bounds, Entry, Record, Stream};
 
 /// An entry's term and location, and its content if cached.
 #[derive(Clone, Debug)]
-pub(crate) struct Slotted {
+pub(crate) struct EntrySlot {
     pub term: u64,
     /// The record that holds it.
     pub lsn: Lsn,
@@ -46,7 +46,7 @@ pub(crate) struct StreamState {
     /// Entries start at `floor + 1`. Equal to `released` except during replay, when it can be
     /// higher until the release records have been read.
     pub floor: u64,
-    pub entries: VecDeque<Slotted>,
+    pub entries: VecDeque<EntrySlot>,
     pub slots: Map<u16, Slot>,
 }
 
@@ -60,20 +60,20 @@ impl StreamState {
         first: u64,
         entries: &[Entry<'_>],
         is_replay: bool,
-    ) -> Result<(), Misfit> {
+    ) -> Result<(), Inconsistency> {
         if entries.is_empty() && !is_replay && first > self.last() {
-            return Err(Misfit("an append without entries truncates nothing"));
+            return Err(Inconsistency("an append without entries truncates nothing"));
         }
         if first <= self.floor {
-            return Err(Misfit("appended entries overlap released ones"));
+            return Err(Inconsistency("appended entries overlap released ones"));
         }
         if first > self.last() + 1 {
-            return Err(Misfit("appended entries leave a gap"));
+            return Err(Inconsistency("appended entries leave a gap"));
         }
         Ok(())
     }
 
-    pub fn entry(&self, index: u64) -> Option<&Slotted> {
+    pub fn entry(&self, index: u64) -> Option<&EntrySlot> {
         let position = index.checked_sub(self.floor + 1)?;
         self.entries.get(position as usize)
     }
@@ -111,7 +111,7 @@ impl Segment {
 
 /// A record is inconsistent with earlier ones, which means lost or corrupt data or a caller's bug.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Misfit(pub &'static str);
+pub(crate) struct Inconsistency(pub &'static str);
 
 pub(crate) struct Index {
     pub streams: Map<Stream, StreamState>,
@@ -138,7 +138,7 @@ impl Index {
     }
 
     /// Checks that a record to push is consistent with the index. A failure is the caller's bug.
-    pub fn check(&self, record: &Record<'_>) -> Result<(), Misfit> {
+    pub fn check(&self, record: &Record<'_>) -> Result<(), Inconsistency> {
         match record {
             Record::Append { stream, first, entries } => match self.streams.get(stream) {
                 Some(state) => state.check_append(*first, entries, false),
@@ -156,7 +156,7 @@ impl Index {
         at: Lsn,
         end: Lsn,
         replay: bool,
-    ) -> Result<(), Misfit> {
+    ) -> Result<(), Inconsistency> {
         match *record {
             Record::Batch { .. } => {
                 self.segment_of(at).batches_end = end;
@@ -199,7 +199,7 @@ impl Index {
         at: Lsn,
         end: Lsn,
         replay: bool,
-    ) -> Result<(), Misfit> {
+    ) -> Result<(), Inconsistency> {
         let state = self.streams.entry(stream).or_default();
         let mut gone = VecDeque::new();
         if replay && first > state.released && (first <= state.floor || state.entries.is_empty()) {
@@ -216,7 +216,7 @@ impl Index {
         let state = self.streams.entry(stream).or_default();
         for (entry, index) in entries.iter().zip(first..) {
             place += ENTRY_HEADER;
-            state.entries.push_back(Slotted {
+            state.entries.push_back(EntrySlot {
                 term: entry.term,
                 lsn: at,
                 at: place as u32,
@@ -238,7 +238,7 @@ impl Index {
             return;
         }
         let count = index.saturating_sub(state.floor).min(state.entries.len() as u64);
-        let released: Vec<Slotted> = state.entries.drain(..count as usize).collect();
+        let released: Vec<EntrySlot> = state.entries.drain(..count as usize).collect();
         state.floor = state.floor.max(index);
         (state.released, state.released_term) = (index, term);
         let old = state.released_lsn.replace(at);
@@ -249,7 +249,7 @@ impl Index {
         self.let_slot_go(old, end);
     }
 
-    fn let_entry_go(&mut self, entry: &Slotted, end: Lsn) {
+    fn let_entry_go(&mut self, entry: &EntrySlot, end: Lsn) {
         if let Some(bytes) = &entry.cached {
             self.cached_bytes -= bytes.len();
         }

@@ -22,7 +22,7 @@ use crate::queue::published::Published;
 use crate::queue::{Next, Queue};
 use crate::reclaim::{self, Failed, Oldest};
 use crate::recover;
-use crate::segment::{MAKE, Making, path_of};
+use crate::segment::{MAKE, SegmentRequest, path_of};
 use crate::{
     Bounds, Entries, Error, Level, LogOptions, Reclaimed, Record, Recovered, Result, Stream,
     Ticket, codec,
@@ -63,7 +63,7 @@ pub(crate) struct State {
 pub struct Work(pub(crate) Kind);
 
 pub(crate) enum Kind {
-    Make { making: Making, file: Option<Arc<dyn VfsFile>> },
+    Make { making: SegmentRequest, file: Option<Arc<dyn VfsFile>> },
     Write { file: Arc<dyn VfsFile>, offset: u64, bytes: Vec<u8>, end: Lsn },
     Sync { file: Arc<dyn VfsFile>, upto: Lsn },
 }
@@ -616,7 +616,7 @@ impl State {
     }
 
     /// Keeps the list of segments in step with the queue.
-    fn placed(&mut self, placed: &crate::queue::Placed) {
+    fn placed(&mut self, placed: &crate::queue::RecordLocation) {
         if let Some((number, base)) = placed.begun {
             if let Some((_, before)) = self.index.segments.iter_mut().next_back() {
                 before.end = before.end.max(placed.closed);

@@ -57,7 +57,7 @@ pub(crate) fn oldest(index: &mut Index, queue: &Queue, batches_below: Lsn) -> Ol
 /// The streams with entries in the oldest segment.
 pub(crate) fn holders(index: &Index) -> Vec<Stream> {
     let Some(segment) = index.segments.values().next() else { return Vec::new() };
-    let held = |first: Option<&crate::index::Slotted>| first.is_some_and(|e| e.lsn < segment.end);
+    let held = |first: Option<&crate::index::EntrySlot>| first.is_some_and(|e| e.lsn < segment.end);
     let streams = index.streams.iter().filter(|(_, state)| held(state.entries.front()));
     streams.map(|(stream, _)| *stream).collect()
 }

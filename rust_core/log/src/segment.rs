@@ -40,7 +40,7 @@ pub(crate) fn temporary_path_of(dir: &Path, number: u64) -> PathBuf {
 }
 
 /// A request to create a segment.
-pub(crate) struct Making {
+pub(crate) struct SegmentRequest {
     pub fs: Arc<dyn Vfs>,
     pub dir: PathBuf,
     pub header: FileHeader,
@@ -54,19 +54,19 @@ pub(crate) struct Making {
 }
 
 /// The failure to create a segment.
-pub(crate) struct NotMade {
+pub(crate) struct CreateError {
     pub cause: io::Error,
     /// Whether a sync failed. Data may then be lost, so the log must be poisoned.
     pub is_sync: bool,
 }
 
-impl Making {
+impl SegmentRequest {
     /// Creates the file and makes its header and name durable.
-    pub fn run(&self) -> Result<Arc<dyn VfsFile>, NotMade> {
+    pub fn run(&self) -> Result<Arc<dyn VfsFile>, CreateError> {
         if let Some(freed) = self.freed {
             let open = |path: &Path| self.fs.open(path, OpenMode::Write, FileClass::Log);
             match self.make_of(freed, open) {
-                Err(NotMade { is_sync: false, .. }) => mark!("freed_segment_not_used_again"),
+                Err(CreateError { is_sync: false, .. }) => mark!("freed_segment_not_used_again"),
                 ended => {
                     mark!("freed_segment_used_again");
                     return ended;
@@ -81,14 +81,14 @@ impl Making {
         &self,
         number: u64,
         open: impl FnOnce(&Path) -> io::Result<File>,
-    ) -> Result<Arc<dyn VfsFile>, NotMade> {
+    ) -> Result<Arc<dyn VfsFile>, CreateError> {
         let temporary = temporary_path_of(&self.dir, number);
         let failed = |cause| {
             // Free the disk space. If the removal fails, the next open removes the file.
             let _ = self.fs.remove(&temporary);
-            NotMade { cause, is_sync: false }
+            CreateError { cause, is_sync: false }
         };
-        let failed_sync = |cause| NotMade { cause, is_sync: true };
+        let failed_sync = |cause| CreateError { cause, is_sync: true };
         let file = open(&temporary).and_then(|file| self.fill(&*file).map(|()| file));
         let file = file.map_err(failed)?;
         file.sync_data().map_err(failed_sync)?;

@@ -18,7 +18,7 @@ use phantom_txn::leader::{
 };
 
 /// A worker's result, with its group and request.
-pub type Posted = (GroupId, RequestId, Worked);
+pub type WorkerResult = (GroupId, RequestId, Worked);
 
 /// All leaders of a node.
 pub struct Leaders {
@@ -30,11 +30,11 @@ pub struct Leaders {
     shared: Shared,
     effects: VecDeque<Effect>,
     /// The workers' results.
-    pub worked: Mailbox<Posted>,
+    pub worked: Mailbox<WorkerResult>,
 }
 
 impl Leaders {
-    pub fn new(shared: Shared, worked: Mailbox<Posted>) -> Self {
+    pub fn new(shared: Shared, worked: Mailbox<WorkerResult>) -> Self {
         let (groups, busy, deadlines, effects) = Default::default();
         Self { groups, busy, deadlines, shared, effects, worked }
     }

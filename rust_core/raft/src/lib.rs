@@ -49,6 +49,6 @@ pub use network::Network;
 pub use support::{Promise, SupportState};
 pub use types::{
     BarrierAnswer, BarrierOutcome, Committed, Done, Event, HardState, Identity, Limits, LogRecord,
-    LostWhy, Outcome, Ready, Restored, Token,
+    Outcome, Ready, Restored, StepDownCause, Token,
 };
 pub use wire::{MalformedParcel, decode_parcel, encode_parcel, encoded_len, is_transferring};

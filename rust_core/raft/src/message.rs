@@ -136,7 +136,7 @@ pub enum Body {
         /// The follower's number for it, never used before.
         request: u64,
     },
-    /// Answers an `Ask`, once a lease or a round begun after it has confirmed leadership.
+    /// Answers a `ReadIndexRequest`, once a lease or a later round has confirmed leadership.
     Answer {
         /// The follower's number.
         request: u64,

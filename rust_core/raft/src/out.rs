@@ -17,7 +17,7 @@ impl Batch {
 
 /// An action that runs once a batch is durable.
 #[derive(Debug)]
-pub enum Act {
+pub enum DurableAction {
     /// Sends an answer.
     Send { to: NodeId, parcel: Parcel },
     /// Counts the candidate's own vote.
@@ -48,7 +48,7 @@ pub struct Out {
     pub elections: Elections,
     /// The nodes of new member lists, whose support is to be requested.
     pub met: Set<NodeId>,
-    held: Map<Batch, Vec<Act>>,
+    held: Map<Batch, Vec<DurableAction>>,
 }
 
 impl Default for Out {
@@ -101,13 +101,14 @@ impl Out {
     }
 
     /// Keeps `act` until `batch` is durable.
-    pub fn hold(&mut self, batch: Batch, act: Act) {
+    pub fn hold(&mut self, batch: Batch, act: DurableAction) {
         assert!(batch > self.durable && batch <= self.batch, "{batch:?} is under way");
         let acts = self.held.entry(batch).or_default();
         match (acts.last_mut(), act) {
-            (Some(Act::Durable { gid, upto }), Act::Durable { gid: same, upto: further })
-                if *gid == same =>
-            {
+            (
+                Some(DurableAction::Durable { gid, upto }),
+                DurableAction::Durable { gid: same, upto: further },
+            ) if *gid == same => {
                 *upto = further;
             }
             (_, act) => acts.push(act),
@@ -115,7 +116,7 @@ impl Out {
     }
 
     /// Takes the actions held for `batch`, in order.
-    pub fn release(&mut self, batch: Batch) -> Vec<Act> {
+    pub fn release(&mut self, batch: Batch) -> Vec<DurableAction> {
         self.held.remove(&batch).unwrap_or_default()
     }
 }

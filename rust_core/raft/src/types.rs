@@ -242,7 +242,7 @@ pub struct BarrierAnswer {
 
 /// Why a leadership ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum LostWhy {
+pub enum StepDownCause {
     /// A newer term was seen.
     NewerTerm,
     /// No quorum answered for an election timeout.
@@ -271,7 +271,7 @@ pub enum Event {
         /// The term that it led.
         term: Term,
         /// Why it ended.
-        why: LostWhy,
+        why: StepDownCause,
     },
     /// This node withdrew its support from that node, which did not renew it in time.
     SupportWithdrawn(NodeId),

@@ -19,14 +19,14 @@ use phantom_runtime::{Runtime, Waker};
 use phantom_txn::commit;
 use phantom_wire::resp::Usage;
 
-use crate::connections::{Connections, Endings, Kind, Laps, Limits, Security};
+use crate::connections::{Connections, Endings, Kind, Limits, PhaseTimes, Security};
 use crate::intake::Intake;
 use crate::net::real::RealNet;
 use crate::session_threads::SessionThreads;
 use crate::sleeper::Sleeper;
 use crate::traffic::{Command, Event};
 use crate::view::{Counters, Pace, View, Window};
-use crate::waiting::{Unanswered, Waiting};
+use crate::waiting::{UnansweredEvent, Waiting};
 
 /// How long the control plane has to notice a fatal error before the process exits.
 const HEAR_OF_THE_END: Duration = Duration::from_secs(1);
@@ -377,7 +377,7 @@ impl Thread {
         }
         let mut waiting = self.shared.events.lock();
         let random = &mut *self.world.random;
-        let unanswered: Vec<Unanswered> =
+        let unanswered: Vec<UnansweredEvent> =
             events.into_iter().filter_map(|event| waiting.push(event, now, random).err()).collect();
         let is_gone = waiting.is_gone();
         drop(waiting);
@@ -397,7 +397,7 @@ impl Thread {
     }
 
     /// Counts a turn, and returns an event if it was slow.
-    fn count(&mut self, laps: Laps) -> Option<Event> {
+    fn count(&mut self, laps: PhaseTimes) -> Option<Event> {
         self.turns.count += 1;
         self.turns.ns += laps.total_ns();
         laps.slow_turn()
@@ -435,7 +435,7 @@ impl Thread {
         self.answer(overdue.unanswered, is_gone);
     }
 
-    fn answer(&mut self, unanswered: Vec<Unanswered>, is_gone: bool) {
+    fn answer(&mut self, unanswered: Vec<UnansweredEvent>, is_gone: bool) {
         if unanswered.is_empty() {
             return;
         }

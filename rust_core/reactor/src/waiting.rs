@@ -2,7 +2,8 @@
 //!
 //! A slow control plane must delay decisions and nothing else, so every turn checks the queue:
 //!
-//! - An election that the control plane leaves waiting starts without it (`Overdue::campaign`).
+//! - An election that the control plane leaves waiting starts without it
+//!   (`FallbackActions::campaign`).
 //! - If no event is taken for a long time, the control plane counts as unresponsive. The node
 //!   transfers its leaderships, and sessions that wait for a decision get an error, later ones at
 //!   once.
@@ -28,17 +29,17 @@ const GONE_NS: Nanos = 10_000_000_000;
 const AGAIN_NS: Nanos = 1_000_000_000;
 
 /// A session's event that will get no answer: the session and the event's number.
-pub type Unanswered = (SessionId, u64);
+pub type UnansweredEvent = (SessionId, u64);
 
 /// The actions to take without the control plane.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub struct Overdue {
+pub struct FallbackActions {
     /// Groups to campaign for.
     pub campaign: Vec<GroupId>,
     /// Whether leaderships are to be handed over.
     pub leaves: bool,
     /// The session events that must be failed.
-    pub unanswered: Vec<Unanswered>,
+    pub unanswered: Vec<UnansweredEvent>,
 }
 
 #[derive(Debug)]
@@ -73,7 +74,7 @@ impl Waiting {
         event: Event,
         now: Nanos,
         random: &mut dyn Random,
-    ) -> Result<(), Unanswered> {
+    ) -> Result<(), UnansweredEvent> {
         let is_in_vain = self.gone.is_some() || self.events.len() >= EVENTS_MAX;
         match event {
             Event::Session(session, number, ..) if is_in_vain => Err((session, number)),
@@ -111,8 +112,8 @@ impl Waiting {
     }
 
     /// Takes the fallback actions that are due by `now`.
-    pub fn overdue(&mut self, now: Nanos) -> Overdue {
-        let mut overdue = Overdue::default();
+    pub fn overdue(&mut self, now: Nanos) -> FallbackActions {
+        let mut overdue = FallbackActions::default();
         if now < self.wakes_at {
             return overdue;
         }
@@ -177,7 +178,7 @@ mod tests {
             Self(Waiting::default(), SeededRandom::new(1))
         }
 
-        fn push(&mut self, event: Event, now: Nanos) -> Result<(), Unanswered> {
+        fn push(&mut self, event: Event, now: Nanos) -> Result<(), UnansweredEvent> {
             self.0.push(event, now, &mut self.1)
         }
     }
@@ -194,11 +195,11 @@ mod tests {
     fn an_election_that_the_control_plane_does_not_take_starts_once() {
         let mut waiting = Fixture::new();
         waiting.push(election(), S).unwrap();
-        assert_eq!(waiting.0.overdue(S + ELECTION_NS - 1), Overdue::default());
+        assert_eq!(waiting.0.overdue(S + ELECTION_NS - 1), FallbackActions::default());
         let due = waiting.0.wakes_at();
         assert!((S + ELECTION_NS..S + 2 * ELECTION_NS).contains(&due));
         assert_eq!(waiting.0.overdue(due).campaign, [GroupId(1), GroupId(2)]);
-        assert_eq!(waiting.0.overdue(due + S), Overdue::default());
+        assert_eq!(waiting.0.overdue(due + S), FallbackActions::default());
         assert!(waiting.0.is_empty() && waiting.0.wakes_at() == Nanos::MAX);
     }
 
@@ -207,7 +208,7 @@ mod tests {
         let mut waiting = Fixture::new();
         waiting.push(election(), S).unwrap();
         assert_eq!(waiting.0.take(9), [election()]);
-        assert_eq!(waiting.0.overdue(9 * S), Overdue::default());
+        assert_eq!(waiting.0.overdue(9 * S), FallbackActions::default());
     }
 
     #[test]
@@ -228,7 +229,7 @@ mod tests {
         waiting.push(session(2), 3 * S).unwrap();
         let gone = waiting.0.wakes_at();
         assert_eq!(gone, S + GONE_NS);
-        assert_eq!(waiting.0.overdue(gone - 1), Overdue::default());
+        assert_eq!(waiting.0.overdue(gone - 1), FallbackActions::default());
         let overdue = waiting.0.overdue(gone);
         assert_eq!((overdue.leaves, overdue.unanswered), (true, vec![(1, 11), (2, 12)]));
         assert_eq!(waiting.push(session(3), gone), Err((3, 13)), "at once from now on");

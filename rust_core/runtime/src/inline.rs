@@ -7,7 +7,7 @@ use phantom_base::{Random, SeededRandom, Spawner};
 
 use crate::mailbox::{Mailbox, Waker};
 use crate::queue::{JobQueue, ParseQueue, WorkerWaker};
-use crate::threads::Alive;
+use crate::threads::LiveThreads;
 use crate::work::{Job, Pool, Service, Steps, one_step};
 
 /// The service that writes and syncs the log.
@@ -36,7 +36,7 @@ impl Source {
 /// A runtime without threads of its own.
 pub struct Inline {
     pub(super) spawner: Arc<dyn Spawner>,
-    alive: Arc<Alive>,
+    alive: Arc<LiveThreads>,
     random: Mutex<SeededRandom>,
     sql: Arc<JobQueue>,
     background: Arc<JobQueue>,

@@ -150,7 +150,7 @@ impl ParseQueue {
 }
 
 #[derive(Default)]
-struct Rung {
+struct WakeState {
     rung: bool,
     closed: bool,
 }
@@ -158,7 +158,7 @@ struct Rung {
 /// The waker of a service's threads.
 #[derive(Default)]
 pub struct WorkerWaker {
-    state: Mutex<Rung>,
+    state: Mutex<WakeState>,
     changed: Condvar,
 }
 

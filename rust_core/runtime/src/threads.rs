@@ -16,12 +16,12 @@ const LOOK_AGAIN: Duration = Duration::from_millis(100);
 
 /// Threads that have started and not ended.
 #[derive(Default)]
-pub struct Alive {
+pub struct LiveThreads {
     count: Mutex<usize>,
     ended: Condvar,
 }
 
-impl Alive {
+impl LiveThreads {
     /// Starts a thread and counts it until its body has ended, by a panic too.
     pub fn spawn(
         self: &Arc<Self>,
@@ -30,7 +30,7 @@ impl Alive {
         stack_bytes: usize,
         body: impl FnOnce() + Send + 'static,
     ) {
-        struct Ended(Arc<Alive>);
+        struct Ended(Arc<LiveThreads>);
         impl Drop for Ended {
             fn drop(&mut self) {
                 *self.0.count.lock() -= 1;
@@ -67,7 +67,7 @@ impl Alive {
 /// Real workers.
 pub struct Threads {
     pub(super) spawner: Arc<dyn Spawner>,
-    alive: Arc<Alive>,
+    alive: Arc<LiveThreads>,
     pub sql_workers: usize,
     sql: Arc<JobQueue>,
     pub(super) point: Arc<JobQueue>,

@@ -17,7 +17,7 @@ struct Packet {
 }
 
 /// One direction of a pair.
-struct Way<const STREAMS: usize> {
+struct Direction<const STREAMS: usize> {
     streams: [VecDeque<Packet>; STREAMS],
     /// Everything is lost until the pair connects again.
     broken: bool,
@@ -26,7 +26,7 @@ struct Way<const STREAMS: usize> {
 
 /// All links of a cluster.
 pub struct Links<const STREAMS: usize> {
-    ways: Map<(usize, usize), Way<STREAMS>>,
+    ways: Map<(usize, usize), Direction<STREAMS>>,
     /// Pairs that cannot connect.
     cuts: Set<(usize, usize)>,
     /// One in so many packets takes 20 times as long; 0 is never, here and below.
@@ -49,13 +49,13 @@ impl<const STREAMS: usize> Links<STREAMS> {
             for to in (0..nodes).filter(|to| *to != from) {
                 let delay_max = MS / 10 + random.below(20 * MS);
                 let streams = std::array::from_fn(|_| VecDeque::new());
-                ways.insert((from, to), Way { streams, broken: true, delay_max });
+                ways.insert((from, to), Direction { streams, broken: true, delay_max });
             }
         }
         Self { ways, cuts: Set::new(), slow: 0, repeat: 0, flip: 0 }
     }
 
-    fn way(&mut self, from: usize, to: usize) -> &mut Way<STREAMS> {
+    fn way(&mut self, from: usize, to: usize) -> &mut Direction<STREAMS> {
         self.ways.get_mut(&(from, to)).expect("a pair of nodes")
     }
 

@@ -29,7 +29,7 @@ async def test_an_unexpected_exception_is_answered_with_500_and_logged(path, mon
     async with trio.open_nursery() as nursery:
         api = dispatch.AdminApi(reactor, nursery, lambda: {}["a secret"], None)
         api.services = SimpleNamespace(node=None)
-        api.asked(HttpRequest(7, "127.0.0.1:1", "anyone", "", "GET", path, "", [], b""))
+        api.on_request(HttpRequest(7, "127.0.0.1:1", "anyone", "", "GET", path, "", [], b""))
     [(connection, status, _, body)] = responses
     assert (connection, status, json.loads(body)["sqlstate"]) == (7, 500, "XX000")
     assert b"a secret" not in body

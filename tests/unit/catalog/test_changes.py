@@ -5,7 +5,7 @@ from dataclasses import replace
 import cbor2
 import pytest
 
-from phantomdb.base.errors import NotSupported, Remark
+from phantomdb.base.errors import Notice, NotSupported
 from phantomdb.control.catalog import changes
 from phantomdb.control.catalog.decisions import (
     Decision,
@@ -58,7 +58,7 @@ def test_a_table_is_created_unless_it_exists() -> None:
     assert create(None, if_not_exists=False) == Decision({20_000: BIRDS})
     with pytest.raises(DuplicateTable, match='relation "birds" already exists'):
         create(BIRDS, if_not_exists=False)
-    remark = Remark("42P07", 'relation "birds" already exists, skipping')
+    remark = Notice("42P07", 'relation "birds" already exists, skipping')
     assert create(BIRDS, if_not_exists=True) == Decision(remarks=(remark,))
 
 
@@ -90,7 +90,7 @@ def test_tables_are_dropped_all_or_none() -> None:
     drop: list[object] = ["drop", "table", ["birds", "bees"]]
     with pytest.raises(UndefinedTable, match='table "bees" does not exist'):
         decide([*drop, False, False, []], BIRDS, None)
-    remark = Remark("00000", 'table "bees" does not exist, skipping')
+    remark = Notice("00000", 'table "bees" does not exist, skipping')
     assert decide([*drop, True, False, []], BIRDS, None) == Decision({20_000: None}, (remark,))
     bees = replace(BIRDS, oid=20_010, name="bees")
     dropped = decide([*drop, False, False, []], BIRDS, bees)
@@ -144,7 +144,7 @@ def test_a_table_is_altered_action_by_action() -> None:
     made = alter(["drop_column", "code", False, False], ["add_column", seen, None, False])
     assert [column.is_dropped for column in made.columns] == [False, True, False]
     assert alter(["set_default", "code", "'x'"]).columns[1].default == "'x'"
-    remark = Remark("00000", 'column "x" of relation "birds" does not exist, skipping')
+    remark = Notice("00000", 'column "x" of relation "birds" does not exist, skipping')
     nothing = ["alter_table", ["birds"], [["drop_column", "x", True, False]], False]
     assert decide(nothing, BIRDS) == Decision(remarks=(remark,))
 
@@ -380,7 +380,7 @@ def test_a_sequence_is_altered_and_a_restart_gives_it_new_storage() -> None:
     assert (made.storage_id, made.sequence) == (30_001, options)
     with pytest.raises(WrongObjectType, match='"s" is not a sequence'):
         decide(alter, BIRDS, numbers=(1,))
-    remark = Remark("00000", 'relation "s" does not exist, skipping')
+    remark = Notice("00000", 'relation "s" does not exist, skipping')
     absent = ["alter_sequence", "s", OPTIONS, False, True]
     assert decide(absent, None) == Decision(remarks=(remark,))
 

@@ -13,7 +13,7 @@ from trio.testing import MockClock
 from phantomdb.base.errors import Conflict, NoLeader, Refused, UsageError
 from phantomdb.base.settings import Source
 from phantomdb.base.world import Address
-from phantomdb.control.cluster.availability.roster import Seen
+from phantomdb.control.cluster.availability.roster import MemberView
 from phantomdb.control.cluster.formation import Self, cluster_of
 from phantomdb.control.cluster.joining.admission import Admission
 from phantomdb.control.cluster.joining.discovery import ADDRESSES_MAX, Discovery
@@ -57,7 +57,9 @@ class Founded:
         address = Address(f"{prefix}{number}", 1)
         membership = Membership(node, Self(b"", "", address, address, address))
         roster = SimpleNamespace(
-            member=lambda n: Seen(n, "", "unreachable" if n in self.away else "running", None),
+            member=lambda n: MemberView(
+                n, "", "unreachable" if n in self.away else "running", None
+            ),
             members=list,
             away_s=lambda _: trio.current_time(),
         )

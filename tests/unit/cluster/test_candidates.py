@@ -1,15 +1,15 @@
 """The choice of the next primary, and the reasons given for the other members."""
 
 from phantomdb.control.cluster.availability.candidates import choose
-from phantomdb.control.cluster.availability.roster import Seen
+from phantomdb.control.cluster.availability.roster import MemberView
 from phantomdb.core.messages import NodeReport
 
 
-def member(node: int, lag: int = 0, ms: int = 0, state: str = "running", **tags: str) -> Seen:
+def member(node: int, lag: int = 0, ms: int = 0, state: str = "running", **tags: str) -> MemberView:
     report = NodeReport(
         "serving", "", 0, has_caught_up=True, lag_bytes=lag, lag_ms=ms, read_port=0, tags=tags
     )
-    return Seen(node, f"n{node}", state, report)
+    return MemberView(node, f"n{node}", state, report)
 
 
 MEMBERS = [

@@ -19,7 +19,7 @@ from phantomdb.control.cluster.detours.service import Detours
 from phantomdb.control.cluster.dialling import Dialler
 from phantomdb.control.cluster.formation import Self
 from phantomdb.control.cluster.greetings import Greetings, MemberServices
-from phantomdb.control.cluster.links import STREAMS, Links, Where
+from phantomdb.control.cluster.links import STREAMS, AddressSources, Links
 from phantomdb.control.cluster.membership import Membership
 from phantomdb.control.cluster.nodes import NodeEntry, NodeState
 from phantomdb.core import FEATURES, messages
@@ -60,7 +60,7 @@ class Fixture:
             world.random,
             Limits(),
             "0.1",
-            where=Where(Address("127.0.0.1", 7000 + number), self.rows.get, self.list),
+            where=AddressSources(Address("127.0.0.1", 7000 + number), self.rows.get, self.list),
             membership=self.membership,
         )
         detours = Detours(self.node, self.links, dialler, lambda: Network.LAN)
@@ -77,9 +77,9 @@ class Fixture:
     def _take(self, event: object) -> None:
         match event:
             case LinkUp():
-                self.links.came(event)
+                self.links.on_link_up(event)
             case LinkDown():
-                self.links.went(event)
+                self.links.on_link_down(event)
             case _:
                 raise AssertionError(event)
 
@@ -137,7 +137,7 @@ async def test_two_streams_with_the_same_link_name_form_a_link(fixture: Fixture)
         assert isinstance(own, Hello)
         assert (own.node, own.link, own.stream, own.features) == (2, NAME, stream, FEATURES)
     assert fixture.links.connected == frozenset()
-    fixture.links.came(LinkUp(1, NAME))
+    fixture.links.on_link_up(LinkUp(1, NAME))
     assert fixture.links.connected == {1}
 
 
@@ -167,7 +167,7 @@ def test_a_repeated_stream_or_one_from_another_process_is_refused(fixture: Fixtu
         assert isinstance(answer, Refusal)
         assert answer.code == "NOT_MEMBER"
     # The streams of a failed link are forgotten.
-    fixture.links.went(LinkDown(1, NAME, "it timed out"))
+    fixture.links.on_link_down(LinkDown(1, NAME, "it timed out"))
     assert fixture.greet(hello(1, 0)) is None
 
 
@@ -181,7 +181,7 @@ async def test_an_older_incarnation_and_a_copy_of_a_node_are_refused(
 ) -> None:
     for stream in STREAMS:
         assert fixture.greet(hello(1, stream, incarnation=5)) is None
-    fixture.links.came(LinkUp(1, NAME))
+    fixture.links.on_link_up(LinkUp(1, NAME))
     for fields in ({"incarnation": 4}, {"incarnation": 5, "life": TWIN}):
         answer = fixture.greet(hello(1, link=OTHER, **fields))
         assert isinstance(answer, Refusal)
@@ -195,7 +195,7 @@ async def test_a_second_process_is_refused_while_the_first_one_sends(
 ) -> None:
     for stream in STREAMS:
         fixture.greet(hello(1, stream))
-    fixture.links.came(LinkUp(1, NAME))
+    fixture.links.on_link_up(LinkUp(1, NAME))
     second = hello(1, link=OTHER, incarnation=2, life=TWIN)
     for code in ("NOT_READY", "TAKEN"):
         fixture.links.heard(1)
@@ -417,7 +417,7 @@ async def test_a_node_relays_only_between_members_and_for_one_hop(asked, certifi
     for peer in (1, 3):
         for stream in STREAMS:
             made.greet(hello(peer, stream, via=4 if peer == routed else 0))
-        made.links.came(LinkUp(peer, NAME))
+        made.links.on_link_up(LinkUp(peer, NAME))
     first = FirstMessage(connection=77, whence="there", certified=certified, message=b"")
     await made.relay.splice(first, asked)
     if why is None:

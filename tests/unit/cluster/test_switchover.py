@@ -8,7 +8,7 @@ import trio
 import trio.testing
 from kit.status import a_group
 
-from phantomdb.control.cluster.availability.roster import Seen
+from phantomdb.control.cluster.availability.roster import MemberView
 from phantomdb.control.cluster.availability.switchover import NoSwitchover, Switcher, Switchover
 from phantomdb.core import GroupStatus, messages
 from phantomdb.core.messages import HandOver
@@ -50,8 +50,8 @@ class Gateway:
         await trio.lowlevel.checkpoint()
 
 
-def member(number: int) -> Seen:
-    return Seen(number, f"n{number}", "running", None)
+def member(number: int) -> MemberView:
+    return MemberView(number, f"n{number}", "running", None)
 
 
 async def test_one_of_two_switchovers_succeeds_and_the_other_does_not_undo_it(

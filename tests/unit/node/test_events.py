@@ -37,7 +37,7 @@ def listeners(recorder: Recorder, clients_gone: trio.Event | None = None) -> Lis
         recorder.fake_handler("listeners", "log_failure"),
         recorder.fake_handler("greetings", "heard"),
         stopping,
-        recorder.fake_handler("admin", "asked"),
+        recorder.fake_handler("admin", "on_request"),
     )
 
 
@@ -49,7 +49,7 @@ def test_each_event_reaches_its_handler(
     left, allocated = events.TablesLeft(), events.ShardsAllocated()
     all_of_them = Events(
         listeners(recorder),
-        fake_handler("links", "came", "went", "heard"),
+        fake_handler("links", "on_link_up", "on_link_down", "heard"),
         fake_handler("decisions", "wanted", "gone"),
         fake_handler("elections", "due"),
         fake_handler("control", "received"),

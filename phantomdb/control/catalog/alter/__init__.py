@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from typing import Any
 
-from phantomdb.base.errors import NotSupported, PhantomError, Remark
+from phantomdb.base.errors import Notice, NotSupported, PhantomError
 from phantomdb.control.catalog import partitions, policies
 from phantomdb.control.catalog.alter import hints, rules
 from phantomdb.control.catalog.alter.rules import (
@@ -175,7 +175,7 @@ class Truncate:
             )
         named = {it.oid for table in self.existing if table for it in draft.tree(table)}
         others = [table for table in emptied if table.oid not in named]
-        notices = (Remark(SUCCESS, f'truncate cascades to table "{it.name}"') for it in others)
+        notices = (Notice(SUCCESS, f'truncate cascades to table "{it.name}"') for it in others)
         return Decision(tables, tuple(notices))
 
 
@@ -248,12 +248,12 @@ class AlterTable:
             return decision
         message = f'cannot change owner of index "{self.names[0]}"'
         hint = "Change the ownership of the index's table, instead."
-        return replace(decision, remarks=(Remark(WARNING, message, hint=hint),))
+        return replace(decision, remarks=(Notice(WARNING, message, hint=hint),))
 
     def _applied(self, before: Table, numbers: Sequence[int]) -> Decision:
         """Apply the actions in order."""
         draft = Draft([*self.related, before])
-        remarks: list[Remark] = []
+        remarks: list[Notice] = []
         unused, keys = iter(numbers), iter(self.foreign_keys)
         changed: dict[int, Descriptor | None] = {}
         grouping: list[Table] = []
@@ -359,7 +359,7 @@ def _drop_dependents(
     grouping: Sequence[Table],
     *,
     cascades: bool,
-) -> list[Remark]:
+) -> list[Notice]:
     """Drop the views, foreign keys, generated columns and triggers that need a column or key.
 
     `grouping` are the views that rely on the primary key.
@@ -458,7 +458,7 @@ def _add_column(
         message = f'column "{added.name}" of relation "{table.name}" already exists'
         if not if_not_exists:
             raise DuplicateColumn(message)
-        return table, Remark(DuplicateColumn.sqlstate, f"{message}, skipping")
+        return table, Notice(DuplicateColumn.sqlstate, f"{message}, skipping")
     if len(table.columns) >= COLUMNS_MAX:
         raise TooManyColumns(f"tables can have at most {COLUMNS_MAX} columns")
     return replace(table, columns=(*table.columns, added)), None

@@ -3,7 +3,7 @@
 from dataclasses import replace
 from typing import Any
 
-from phantomdb.base.errors import Refused, Remark
+from phantomdb.base.errors import Notice, Refused
 from phantomdb.control.catalog.decisions import (
     SUCCESS,
     DuplicateColumn,
@@ -28,7 +28,7 @@ from phantomdb.control.catalog.indexes import find_index, without_index
 #: New descriptors of other tables and sequences, by OID; `None` drops one.
 Others = dict[int, Table | None]
 #: The result of an action: the table, an optional notice, and any other changed relations.
-Altered = tuple[Table, Remark | None] | tuple[Table, Remark | None, Others]
+Altered = tuple[Table, Notice | None] | tuple[Table, Notice | None, Others]
 #: The first columns of a search index's table: name, type OID and NOT NULL.
 _DOCUMENT = [
     ("_id", 25, True),
@@ -183,7 +183,7 @@ def use_index(
         if name == table.primary_key_name or find_index(table, name):
             raise DuplicateTable(f'relation "{name}" already exists')
         renames = f'will rename index "{index_name}" to "{name}"'
-        remark = Remark(SUCCESS, f"ALTER TABLE / ADD CONSTRAINT USING INDEX {renames}")
+        remark = Notice(SUCCESS, f"ALTER TABLE / ADD CONSTRAINT USING INDEX {renames}")
     if is_primary:
         hints = (it._replace(of=PRIMARY_KEY) if it.of == index.oid else it for it in table.hints)
         return without_index(replace(table, hints=tuple(hints)), index), remark

@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any, ClassVar
 
-from phantomdb.base.errors import Remark
+from phantomdb.base.errors import Notice
 from phantomdb.control.catalog.decisions import (
     Decision,
     DependentObjectsExist,
@@ -39,7 +39,7 @@ class CreateExtension:
         message = f'extension "{self.name}" already exists'
         if not self.if_not_exists:
             raise DuplicateObject(message)
-        return Decision(remarks=(Remark(DuplicateObject.sqlstate, f"{message}, skipping"),))
+        return Decision(remarks=(Notice(DuplicateObject.sqlstate, f"{message}, skipping"),))
 
 
 @dataclass(frozen=True, slots=True)

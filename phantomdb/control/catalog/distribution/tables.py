@@ -10,7 +10,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, Literal
 
-from phantomdb.base.errors import NotSupported, Remark
+from phantomdb.base.errors import Notice, NotSupported
 from phantomdb.control.catalog.decisions import WARNING, Decision
 from phantomdb.control.catalog.descriptors import Descriptor, Reference, Sharding, Table
 
@@ -98,13 +98,13 @@ class Distribute:
             )
         return Decision(objects, self._warnings())
 
-    def _warnings(self) -> tuple[Remark, ...]:
+    def _warnings(self) -> tuple[Notice, ...]:
         if not isinstance(self.target, ShardRequest) or self.target.copies >= _COPIES:
             return ()
         is_single = self.target.copies == 1
         copies = "only one copy" if is_single else "only two copies"
         risk = "If its disk fails, their rows are lost." if is_single else ""
-        warning = Remark(
+        warning = Notice(
             WARNING,
             f'each shard of table "{self.tables[0].table.name}" has {copies}',
             hint="Set phantom.shard_copies to 3 to survive the loss of a node.",

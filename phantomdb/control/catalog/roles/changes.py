@@ -14,7 +14,7 @@ from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, ClassVar, Literal
 
-from phantomdb.base.errors import InUse, NotSupported, PhantomError, Remark
+from phantomdb.base.errors import InUse, Notice, NotSupported, PhantomError
 from phantomdb.control.catalog.decisions import (
     SUCCESS,
     WARNING,
@@ -78,11 +78,11 @@ class Options:
         return self.password is not None and others and not self.named
 
     @property
-    def remarks(self) -> list[Remark]:
+    def remarks(self) -> list[Notice]:
         """The notices for the client."""
         if self.password != "":
             return []
-        return [Remark(SUCCESS, "empty string is not a valid password, clearing password")]
+        return [Notice(SUCCESS, "empty string is not a valid password, clearing password")]
 
     def applied_to(self, role: Role) -> Role:
         """Return `role` with these options applied."""
@@ -176,7 +176,7 @@ class Roles:
                 detail=f"Only superusers and members of {_ADMIN} may manage it and its members.",
             )
 
-    def decision(self, remarks: Sequence[Remark] = ()) -> Decision:
+    def decision(self, remarks: Sequence[Notice] = ()) -> Decision:
         """Return all changed roles, each with its next version."""
         objects: dict[int, Descriptor | None] = {}
         for oid, role in self._now.items():
@@ -197,7 +197,7 @@ def _check_members(roles: Roles, role: Role) -> None:
         roles.check_may_manage(role, "change the members of")
 
 
-def _add(roles: Roles, name: str, members: Iterable[str], *, is_admin: bool) -> list[Remark]:
+def _add(roles: Roles, name: str, members: Iterable[str], *, is_admin: bool) -> list[Notice]:
     """Make roles members of another. Raises `UndefinedObject`, `Denied`, `InvalidGrant`."""
     members = list(members)
     role = roles.named(name)
@@ -214,7 +214,7 @@ def _add(roles: Roles, name: str, members: Iterable[str], *, is_admin: bool) -> 
         old = next((it for it in member.member_of if it.role == role.oid), None)
         if old is not None and (old.is_admin or not is_admin):
             message = f'role "{member.name}" is already a member of role "{name}"'
-            remarks.append(Remark(SUCCESS, message))
+            remarks.append(Notice(SUCCESS, message))
             continue
         grantor = 0 if roles.caller is None else roles.caller.oid
         others = tuple(it for it in member.member_of if it != old)
@@ -224,7 +224,7 @@ def _add(roles: Roles, name: str, members: Iterable[str], *, is_admin: bool) -> 
     return remarks
 
 
-def _remove(roles: Roles, name: str, members: Iterable[str], *, is_admin: bool) -> list[Remark]:
+def _remove(roles: Roles, name: str, members: Iterable[str], *, is_admin: bool) -> list[Notice]:
     """Revoke memberships, or with `is_admin` only their admin option."""
     role = roles.named(name)
     _check_members(roles, role)
@@ -233,7 +233,7 @@ def _remove(roles: Roles, name: str, members: Iterable[str], *, is_admin: bool) 
         old = next((it for it in member.member_of if it.role == role.oid), None)
         if old is None:
             message = f'role "{member.name}" is not a member of role "{name}"'
-            remarks.append(Remark(WARNING, message))
+            remarks.append(Notice(WARNING, message))
             continue
         left = [it for it in member.member_of if it != old]
         if is_admin:
@@ -427,8 +427,8 @@ class GrantRole:
     def decide(self, numbers: Sequence[int]) -> Decision:
         """Return the new descriptors. Raises `Denied`, `InvalidGrant`, `UndefinedObject`."""
         assert not numbers
-        change: Callable[..., list[Remark]] = _remove if self.revokes else _add
-        remarks: list[Remark] = []
+        change: Callable[..., list[Notice]] = _remove if self.revokes else _add
+        remarks: list[Notice] = []
         for name in self.names:
             remarks += change(self.roles, name, self.members, is_admin=self.is_admin)
         return self.roles.decision(remarks)

@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from typing import Any
 
-from phantomdb.base.errors import Remark
+from phantomdb.base.errors import Notice
 from phantomdb.control.catalog.decisions import (
     Decision,
     DependentObjectsExist,
@@ -71,7 +71,7 @@ class GrantRights:
         if self.is_option and not self.revokes and PUBLIC in self.grantees:
             raise InvalidGrant("grant options can only be granted to roles")
         objects: dict[int, Descriptor | None] = {}
-        remarks: list[Remark] = []
+        remarks: list[Notice] = []
         for at, (name, access) in enumerate(zip(self.names, self.accesses, strict=True)):
             found = self.existing[at]
             if isinstance(found, Routine):
@@ -107,7 +107,7 @@ class GrantRights:
             raise InvalidGrant("invalid privilege type USAGE for table")
         return found.kind
 
-    def _changed(self, name: str, kind: str, access: Access, remarks: list[Remark]) -> Access:
+    def _changed(self, name: str, kind: str, access: Access, remarks: list[Notice]) -> Access:
         all_rights = ALL_RIGHTS[kind]
         wanted = self.rights & all_rights or all_rights
         grantor, options = self._grantor(access, wanted, all_rights)
@@ -118,7 +118,7 @@ class GrantRights:
             code = _NOT_REVOKED if self.revokes else _NOT_GRANTED
             outcome = "could be revoked" if self.revokes else "were granted"
             what = "not all privileges" if allowed else "no privileges"
-            remarks.append(Remark(code, f'{what} {outcome} for "{name}"'))
+            remarks.append(Notice(code, f'{what} {outcome} for "{name}"'))
         if not allowed:
             return access
         for grantee in self.grantees:

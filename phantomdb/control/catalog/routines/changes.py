@@ -8,7 +8,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, ClassVar
 
-from phantomdb.base.errors import NotSupported, PhantomError, Remark
+from phantomdb.base.errors import Notice, NotSupported, PhantomError
 from phantomdb.control.catalog.decisions import SUCCESS, Decision
 from phantomdb.control.catalog.descriptors import Descriptor, Table
 from phantomdb.control.catalog.foreign_keys import shown
@@ -55,7 +55,7 @@ class CreateRoutine:
     position: int
     existing: Routine | None
     related: tuple[Table, ...] = ()
-    remarks: tuple[Remark, ...] = ()
+    remarks: tuple[Notice, ...] = ()
     check_syntax: SyntaxCheck | None = None
 
     @property
@@ -125,7 +125,7 @@ class DropRoutines:
 
     existing: tuple[Routine, ...]
     cascades: bool
-    remarks: tuple[Remark, ...] = ()
+    remarks: tuple[Notice, ...] = ()
 
     def decide(self, numbers: Sequence[int]) -> Decision:
         """Return the removal of the routines."""
@@ -155,7 +155,7 @@ def decode(
     oids, notices, (kind, *own) = fields
     by_oid = {it.oid: it for it in routines}
     targets = tuple(by_oid[oid] for oid in oids)
-    remarks = tuple(Remark(SUCCESS, notice) for notice in notices)
+    remarks = tuple(Notice(SUCCESS, notice) for notice in notices)
     match kind:
         case "create":
             encoded, options, replaces, checks_body, position = own

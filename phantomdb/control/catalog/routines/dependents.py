@@ -7,7 +7,7 @@ views depend on the routines that they call. As in PostgreSQL, a body depends on
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 
-from phantomdb.base.errors import NotSupported, Remark
+from phantomdb.base.errors import Notice, NotSupported
 from phantomdb.control.catalog.decisions import Cascaded, Decision, DependentObjectsExist, cascaded
 from phantomdb.control.catalog.descriptors import Descriptor, Table
 from phantomdb.control.catalog.enumerations import drop_column, drop_expressions, drop_views
@@ -147,7 +147,7 @@ class WithRoutines:
         return objects, lost
 
 
-def _with_cascaded(remarks: Sequence[Remark], names: Sequence[str]) -> tuple[Remark, ...]:
+def _with_cascaded(remarks: Sequence[Notice], names: Sequence[str]) -> tuple[Notice, ...]:
     """Add objects to the notice that lists those dropped by CASCADE."""
     if not names:
         return tuple(remarks)

@@ -2,7 +2,7 @@
 
 import cbor2
 
-from phantomdb.base.errors import Remark
+from phantomdb.base.errors import Notice
 from phantomdb.control.catalog.decisions import WARNING
 from phantomdb.control.cluster.activity.peers import WAIT_S, Peers
 
@@ -30,11 +30,11 @@ class CitusActivity:
             await session.execute("SET DateStyle = ISO")
             return cbor2.dumps((await session.execute(_SESSIONS, node.id)).rows)
 
-    async def rows(self, role: str) -> tuple[list[list[str | None]], list[Remark]]:
+    async def rows(self, role: str) -> tuple[list[list[str | None]], list[Notice]]:
         """Return the rows as a role may see them, and a warning for each node that is missing."""
         shares = await self._peers.gather(_TOPIC, role)
         rows = [row for share in shares.answers.values() for row in cbor2.loads(share)]
         missed = (
             f"{it} has not answered, so its sessions are not included" for it in shares.missing
         )
-        return rows, [Remark(WARNING, message) for message in missed]
+        return rows, [Notice(WARNING, message) for message in missed]

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 
 import cbor2
 
-from phantomdb.base.errors import Remark
+from phantomdb.base.errors import Notice
 from phantomdb.control.catalog.decisions import WARNING
 from phantomdb.control.cluster.activity.peers import Peers
 
@@ -84,7 +84,7 @@ class Statements:
 
     async def rows(
         self, role: str, *, shows_text: bool
-    ) -> tuple[list[list[str | None]], list[Remark]]:
+    ) -> tuple[list[list[str | None]], list[Notice]]:
         """Return the view's rows, as a role may see them."""
         with await self._node.connect(role) as session:
             visible = dict(map(tuple, (await session.execute(_VISIBLE)).rows))
@@ -95,11 +95,11 @@ class Statements:
         ]
         return rows, [_missed(it, "are not included") for it in shares.missing]
 
-    async def reset(self) -> list[Remark]:
+    async def reset(self) -> list[Notice]:
         """Discard the counters of all nodes."""
         shares = await self._peers.gather("reset of statements")
         return [_missed(it, "may not have been reset") for it in shares.missing]
 
 
-def _missed(node: str, consequence: str) -> Remark:
-    return Remark(WARNING, f"{node} has not answered, so its statements {consequence}")
+def _missed(node: str, consequence: str) -> Notice:
+    return Notice(WARNING, f"{node} has not answered, so its statements {consequence}")

@@ -7,7 +7,7 @@ up. A poor choice only delays writes while the target catches up.
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from phantomdb.control.cluster.availability.roster import Seen
+from phantomdb.control.cluster.availability.roster import MemberView
 
 #: A member with more lag than this has lost contact with its leaders.
 LAG_MS_MAX = 5_000
@@ -17,7 +17,7 @@ LAG_MS_MAX = 5_000
 class Choice:
     """The chosen member, if any, and the reason for rejecting each other member, by name."""
 
-    chosen: Seen | None
+    chosen: MemberView | None
     rejected: dict[str, str]
 
 
@@ -34,7 +34,9 @@ class Candidate:
     is_preferred: bool = False
 
 
-def choose(members: Sequence[Seen], former: int, *, wanted: str, lag_bytes_max: int) -> Choice:
+def choose(
+    members: Sequence[MemberView], former: int, *, wanted: str, lag_bytes_max: int
+) -> Choice:
     """Choose the eligible voter with the least lag. If `wanted` names one, only that counts."""
     others = [member for member in members if member.node != former]
     against = {
@@ -50,13 +52,13 @@ def choose(members: Sequence[Seen], former: int, *, wanted: str, lag_bytes_max: 
     )
 
 
-def as_leader(member: Seen, lag_bytes_max: int) -> Candidate:
+def as_leader(member: MemberView, lag_bytes_max: int) -> Candidate:
     """Return what the spreading of shard leaders needs to know about a member."""
     is_eligible = member.state == "running" and not member.is_nofailover
     return Candidate(member.node, is_eligible, not _objection(member, "", lag_bytes_max))
 
 
-def _objection(member: Seen, wanted: str, lag_bytes_max: int) -> str:
+def _objection(member: MemberView, wanted: str, lag_bytes_max: int) -> str:
     if wanted not in ("", member.name):
         return f"{wanted} was asked for"
     if member.state != "running":

@@ -27,7 +27,7 @@ AWAY = ("unreachable", "stopped", "silent")
 
 
 @dataclass(frozen=True, slots=True)
-class Seen:
+class MemberView:
     """A member with its latest `report`.
 
     `state` is `running`, `starting`, `stopping`, `degraded` (full disk), `stalled` (unresponsive
@@ -153,15 +153,15 @@ class Roster:
         return self._absences.away_s(number) if self.member(number).state in AWAY else 0.0
 
     @property
-    def own(self) -> Seen:
+    def own(self) -> MemberView:
         """The local node."""
         return self.member(self._node.id)
 
-    def members(self) -> list[Seen]:
+    def members(self) -> list[MemberView]:
         """Return all members, ordered by number."""
         return [self.member(number) for number in sorted(self._node.members)]
 
-    def member(self, number: int) -> Seen:
+    def member(self, number: int) -> MemberView:
         """Return the member with that number. A removed one is unreachable."""
         now, is_own = trio.current_time(), number == self._node.id
         report, heard_at = (self._own, now) if is_own else self._reports.get(number, (None, now))
@@ -178,4 +178,6 @@ class Roster:
             state = "degraded" if disk.is_short else "running"
         name, _ = self._node.members.get(number, (f"node {number}", ""))
         system = self._node.find_group(SYSTEM_GROUP)
-        return Seen(number, name, state, report, system is not None and number in system.voters)
+        return MemberView(
+            number, name, state, report, system is not None and number in system.voters
+        )

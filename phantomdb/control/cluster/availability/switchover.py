@@ -18,7 +18,7 @@ from phantomdb.base.groups import ROWS_GROUP, SYSTEM_GROUP
 from phantomdb.control.catalog.keys import DECISIONS
 from phantomdb.control.cluster.availability.candidates import Choice, choose
 from phantomdb.control.cluster.availability.configuration import Configured
-from phantomdb.control.cluster.availability.roster import Roster, Seen
+from phantomdb.control.cluster.availability.roster import MemberView, Roster
 from phantomdb.control.cluster.journal import Journal
 from phantomdb.core import Node, messages
 from phantomdb.core.messages import HandOver
@@ -41,9 +41,9 @@ class NoSwitchover(Refused):
 class Switchover:
     """A switchover that is currently possible."""
 
-    former: Seen
+    former: MemberView
     term: int
-    candidate: Seen
+    candidate: MemberView
     rejected: Mapping[str, str]
 
 

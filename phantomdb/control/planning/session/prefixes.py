@@ -10,7 +10,7 @@ from contextlib import suppress
 
 import trio
 
-from phantomdb.base.errors import PhantomError, Remark
+from phantomdb.base.errors import Notice, PhantomError
 from phantomdb.base.groups import ROWS_GROUP
 from phantomdb.core import Node, messages
 from phantomdb.core.messages.catalog import CatalogApplied, CatalogMessage, CatalogWanted
@@ -55,8 +55,8 @@ class PrefixBarrier:
             self._node.send_control(peer, messages.encode(CatalogApplied(token)))
 
 
-def _warning(peer: int) -> Remark:
-    return Remark(
+def _warning(peer: int) -> Notice:
+    return Notice(
         "01000",
         f"node {peer} has not confirmed the change of key prefixes, a routine or a trigger",
         detail="The change is committed. That node uses the earlier ones until it catches up.",

@@ -11,7 +11,7 @@ from phantomdb.control.sharding.planner import Move, apply
 from phantomdb.control.sharding.policy import members
 from phantomdb.control.sharding.rebalancing.survey import Survey
 from phantomdb.control.sharding.safety import CannotLeave, check_drain
-from phantomdb.control.sharding.steps import Action, Wanted, awaited, next_step
+from phantomdb.control.sharding.steps import Action, TargetMembers, awaited, next_step
 
 Json = dict[str, object]
 
@@ -154,7 +154,7 @@ def _awaited(survey: Survey, job: Job) -> str | None:
     reasons = []
     for group in job.previous:
         placement, reported = survey.store.placements[group], survey.reports.groups.get(group)
-        wanted = Wanted(frozenset(placement.voters), frozenset(placement.learners))
+        wanted = TargetMembers(frozenset(placement.voters), frozenset(placement.learners))
         if group not in leaders or reported is None or reported.actual is None:
             reasons.append(f"group {group} waits for a leader")
         elif nodes := awaited(wanted, reported.actual):

@@ -14,7 +14,7 @@ from dataclasses import dataclass, replace
 
 import trio
 
-from phantomdb.base.errors import Conflict, PhantomError, Refused, Remark, UsageError
+from phantomdb.base.errors import Conflict, Notice, PhantomError, Refused, UsageError
 from phantomdb.base.groups import ROWS_GROUP, SYSTEM_GROUP
 from phantomdb.base.world import Address
 from phantomdb.control.catalog.decisions import SUCCESS, WARNING
@@ -51,7 +51,7 @@ class Result:
     """A function's rows and notices. The default is the one row of a `void` function."""
 
     rows: Sequence[Row] = (("",),)
-    remarks: Sequence[Remark] = ()
+    remarks: Sequence[Notice] = ()
 
 
 class ClusterFunctions:
@@ -116,9 +116,9 @@ class ClusterFunctions:
         rules = Rules(balances=call.arguments.get("drain_only") != "t")
         job = await self._operations.start(call.role, rules)
         if job is None:
-            return Result([[None]], [Remark(SUCCESS, "No moves available for rebalancing")])
+            return Result([[None]], [Notice(SUCCESS, "No moves available for rebalancing")])
         hint = "SELECT * FROM citus_rebalance_status() shows its progress."
-        notice = Remark(SUCCESS, f"Scheduled {len(job.tasks)} moves as job {job.id}", hint)
+        notice = Notice(SUCCESS, f"Scheduled {len(job.tasks)} moves as job {job.id}", hint)
         return Result([[str(job.id)]], [notice])
 
     async def _status(self, _call: CallWanted) -> Result:
@@ -147,22 +147,22 @@ class ClusterFunctions:
         store = self._survey.store
         await store.refresh()
         if not (store.state.running or store.state.leaving):
-            return Result(remarks=[Remark(WARNING, "no ongoing rebalance that can be waited on")])
+            return Result(remarks=[Notice(WARNING, "no ongoing rebalance that can be waited on")])
         while store.state.running or store.state.leaving:
             await trio.sleep(_CHECK_S)
         return Result()
 
     async def _stop(self, call: CallWanted) -> Result:
         job = await self._operations.stop(call.role)
-        paused = Remark(
+        paused = Notice(
             SUCCESS, "automatic rebalancing is paused", "citus_rebalance_start() resumes it."
         )
-        idle = [] if job else [Remark(WARNING, "no ongoing rebalance that can be stopped")]
+        idle = [] if job else [Notice(WARNING, "no ongoing rebalance that can be stopped")]
         return Result(remarks=[*idle, paused])
 
     async def _rebalance(self, call: CallWanted) -> Result:
         moves = await self._operations.run(call.role, await self._planner(call))
-        return Result(remarks=[Remark(SUCCESS, f"{len(moves)} moves are done")])
+        return Result(remarks=[Notice(SUCCESS, f"{len(moves)} moves are done")])
 
     async def _plan(self, call: CallWanted) -> Result:
         """List the copies that would be made, once for each table that has a shard in the group."""
@@ -232,7 +232,7 @@ class ClusterFunctions:
             )
         warnings = await self._operations.drain(name, call.role, removes=removes)
         await self._operations.wait_for_drain(node, removes=removes)
-        return Result(remarks=[Remark(WARNING, warning) for warning in warnings])
+        return Result(remarks=[Notice(WARNING, warning) for warning in warnings])
 
     async def _reload(self, _call: CallWanted) -> Result:
         await self._survey.configured.read()

@@ -14,7 +14,7 @@ from phantomdb.server.redis.clients.jobs import job_of, run_alone
 from phantomdb.server.redis.clients.state import Client
 from phantomdb.server.redis.commands.arguments import timeout_s
 from phantomdb.server.redis.commands.streams.reading import (
-    Reading,
+    ReadArguments,
     has_undelivered,
     last_ids,
     would_block,
@@ -95,9 +95,9 @@ async def _pop(client: Client, command: Command[Keyspace], words: Args) -> Reply
 
 
 async def _read_streams(client: Client, command: Command[Keyspace], words: Args) -> Reply:
-    reading = Reading.parse(command.name, words[1:])
+    reading = ReadArguments.parse(command.name, words[1:])
 
-    async def look(function: Callable[[Keyspace, Reading], Awaitable[Reply]]) -> Reply:
+    async def look(function: Callable[[Keyspace, ReadArguments], Awaitable[Reply]]) -> Reply:
         looking = replace(command, flags=frozenset([READ]), run=lambda db, _: function(db, reading))
         return await run_alone(client, job_of(client, looking, words, client.database))
 

@@ -8,7 +8,13 @@ import trio
 from phantomdb.core import Node
 from phantomdb.core.resp import RespOpened
 from phantomdb.core.security import KnownRole
-from phantomdb.server.admin.login import ConnectRights, Guesses, NotAllowed, Power, newest_role
+from phantomdb.server.admin.login import (
+    ConnectRights,
+    Guesses,
+    NotAllowed,
+    Power,
+    newest_role,
+)
 from phantomdb.server.redis.replies import ReplyError
 from phantomdb.server.redis.store.bindings import as_text
 from phantomdb.server.redis.store.tables import KEYS_ROLE, SCRIPTS_ROLE

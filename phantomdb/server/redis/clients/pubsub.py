@@ -14,7 +14,7 @@ from phantomdb.server.redis.commands.table import (
 )
 from phantomdb.server.redis.limits import PATTERNS_COST_MAX, PATTERNS_MAX, SUBSCRIPTIONS_MAX
 from phantomdb.server.redis.patterns import cost_of, matcher
-from phantomdb.server.redis.replies import Push, Reply, ReplyError, Several, encode
+from phantomdb.server.redis.replies import Push, Reply, ReplyError, ReplySequence, encode
 
 TABLE = Table[Client]("pubsub", NO_KEY)
 #: The command is refused inside MULTI.
@@ -25,7 +25,7 @@ _NAMES_AT_ONCE = 64
 
 def _confirm(client: Client, confirmations: list[Push]) -> None:
     """Send confirmations at once, so that no message overtakes them."""
-    client.flush(encode(Several(confirmations), client.protocol))
+    client.flush(encode(ReplySequence(confirmations), client.protocol))
 
 
 def _count(client: Client, prefix: bytes) -> int:
@@ -63,7 +63,7 @@ async def _subscribe(client: Client, args: Args, *, prefix: bytes) -> Reply:
             own[name] = None
             confirmations.append(Push([command, name, _count(client, prefix)]))
         _confirm(client, confirmations)
-    return Several([])
+    return ReplySequence([])
 
 
 @TABLE.add("unsubscribe", -1, NO_MULTI, prefix=b"")
@@ -82,7 +82,7 @@ async def _unsubscribe(client: Client, args: Args, *, prefix: bytes) -> Reply:
                 topics.remove(name, client)
             confirmations.append(Push([command, name, _count(client, prefix)]))
         _confirm(client, confirmations)
-    return Several([])
+    return ReplySequence([])
 
 
 @TABLE.add("publish", 3, is_sharded=False)

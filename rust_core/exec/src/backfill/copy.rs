@@ -6,7 +6,7 @@ use std::collections::VecDeque;
 use phantom_base::{Error, Result};
 use phantom_types::{EvalContext, QueryMemory};
 
-use super::{Drained, Fill, RowMapping, RunWriter, SortedEntries, SortedRun};
+use super::{DrainStep, Fill, RowMapping, RunWriter, SortedEntries, SortedRun};
 use crate::entries::Indexes;
 use crate::memory::{Memory, Reservation};
 
@@ -101,12 +101,12 @@ impl RowCopy {
             Some(run) => Copied::Run(run),
             None if !self.is_finished => Copied::Nothing,
             None => match self.global.next_run(self.limits_bytes.0)? {
-                Drained::Run(run) => Copied::Run(run),
-                Drained::Duplicate(index, key) => {
+                DrainStep::Run(run) => Copied::Run(run),
+                DrainStep::Duplicate(index, key) => {
                     self.violated = index;
                     Copied::Duplicate(key)
                 }
-                Drained::Done => Copied::Nothing,
+                DrainStep::Done => Copied::Nothing,
             },
         })
     }

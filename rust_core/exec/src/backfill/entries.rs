@@ -14,7 +14,7 @@ use crate::memory::Memory;
 const SETTLED_EVERY_BYTES: usize = 64 << 10;
 
 /// The result of `SortedEntries::next_run`.
-pub(crate) enum Drained {
+pub(crate) enum DrainStep {
     Run(SortedRun),
     /// The row with this key repeats a value in the index at this position.
     Duplicate(usize, Vec<u8>),
@@ -67,13 +67,13 @@ impl SortedEntries {
     }
 
     /// Takes the next entries, which expand to at most `limit_bytes`.
-    pub fn next_run(&mut self, limit_bytes: usize) -> Result<Drained> {
-        let Some((first, ..)) = self.sorter.current() else { return Ok(Drained::Done) };
+    pub fn next_run(&mut self, limit_bytes: usize) -> Result<DrainStep> {
+        let Some((first, ..)) = self.sorter.current() else { return Ok(DrainStep::Done) };
         let ((shard, index), mut run) = (split_part(first), RunWriter::default());
         let kept = self.indexes.get(index);
         while let Some((part, key, row_key)) = self.sorter.current().filter(|it| it.0 == first) {
             if kept.index.is_unique && self.last_part == Some(part) && key == self.key {
-                return Ok(Drained::Duplicate(index, row_key.to_vec()));
+                return Ok(DrainStep::Duplicate(index, row_key.to_vec()));
             }
             if !run.try_push(key, row_key, limit_bytes) {
                 break;
@@ -84,7 +84,7 @@ impl SortedEntries {
             }
             self.sorter.advance()?;
         }
-        Ok(Drained::Run(run.take(&kept.relation, kept.relation.sets().start + shard)))
+        Ok(DrainStep::Run(run.take(&kept.relation, kept.relation.sets().start + shard)))
     }
 
     /// The error for a row that repeats a value in the index at a position.

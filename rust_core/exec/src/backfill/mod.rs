@@ -26,7 +26,7 @@ use phantom_types::codec::row::RowLayout;
 pub use catch_up::CatchUp;
 pub use copy::{Copied, RowCopy};
 use entries::duplicated;
-pub(crate) use entries::{Drained, SortedEntries};
+pub(crate) use entries::{DrainStep, SortedEntries};
 
 use crate::entries::Indexes;
 use crate::run::SortedRun;

@@ -50,12 +50,12 @@ enum StoredBlock {
 }
 
 /// A sorted chunk, with a cursor.
-struct Pile {
+struct SortedChunk {
     reader: SortedReader,
     blocks: VecDeque<StoredBlock>,
 }
 
-impl Pile {
+impl SortedChunk {
     /// Moves to the next pair, and returns whether there is one.
     #[inline]
     fn advance(&mut self) -> Result<bool> {
@@ -71,33 +71,33 @@ impl Pile {
 }
 
 /// The pile with the smallest key is the greatest, so that it tops the heap.
-impl Ord for Pile {
+impl Ord for SortedChunk {
     #[inline]
     fn cmp(&self, other: &Self) -> Ordering {
         other.reader.key().cmp(self.reader.key())
     }
 }
 
-impl PartialOrd for Pile {
+impl PartialOrd for SortedChunk {
     #[inline]
     fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
         Some(self.cmp(other))
     }
 }
 
-impl PartialEq for Pile {
+impl PartialEq for SortedChunk {
     fn eq(&self, other: &Self) -> bool {
         self.cmp(other).is_eq()
     }
 }
 
-impl Eq for Pile {}
+impl Eq for SortedChunk {}
 
 /// Sorts pairs by a numbered part, and then by key.
 pub(super) struct Sorter {
     bytes: Vec<u8>,
     places: Vec<Place>,
-    piles: BinaryHeap<Pile>,
+    piles: BinaryHeap<SortedChunk>,
     /// The size of the piles in memory.
     kept_bytes: usize,
     file: Option<Arc<dyn SpillFile>>,
@@ -187,7 +187,7 @@ impl Sorter {
         }
         self.bytes.clear();
         self.places.clear();
-        let mut pile = Pile { reader: SortedReader::default(), blocks };
+        let mut pile = SortedChunk { reader: SortedReader::default(), blocks };
         if pile.advance()? {
             self.piles.push(pile);
         }

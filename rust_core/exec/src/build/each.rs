@@ -9,7 +9,7 @@ use phantom_types::catalog::{self, Meaning};
 use super::derived::parameterized;
 use super::lock::{exported_by, identity_type};
 use super::{Builder, Built};
-use crate::build::rerun::{Each, EachCall, EachParts, Maker};
+use crate::build::rerun::{LateralCall, LateralJoin, LateralParts, Maker};
 use crate::memory::Memory;
 use crate::op::OneRow;
 use crate::plan::Plan;
@@ -48,8 +48,8 @@ impl Builder<'_> {
         push_columns(derived, exported, &mut shape);
         let types = shape.types().iter().skip(left_types.len()).copied().collect();
         let conditions = self.conditions(conditions, &shape)?;
-        let parts = EachParts { input, maker, left_types, types, conditions, keeps_unmatched };
-        Ok((Box::new(Each::new(parts, Memory::new(&self.inputs.memory))), shape))
+        let parts = LateralParts { input, maker, left_types, types, conditions, keeps_unmatched };
+        Ok((Box::new(LateralJoin::new(parts, Memory::new(&self.inputs.memory))), shape))
     }
 
     fn maker(&self, derived: &Derived, exported: &[Source], shape: &Shape) -> Result<Maker> {
@@ -82,7 +82,7 @@ impl Builder<'_> {
         }
     }
 
-    fn set_call(&self, call: &SetCall, shape: &Shape) -> Result<EachCall> {
+    fn set_call(&self, call: &SetCall, shape: &Shape) -> Result<LateralCall> {
         let procedure = catalog::set_procedure(call.procedure).filter(|row| {
             if row.oid == catalog::PACKED_ROWS.oid {
                 return call.arguments.len() == 1;
@@ -104,7 +104,7 @@ impl Builder<'_> {
             Error::internal(format!("wrong signature for function {}", call.procedure))
         })?;
         let arguments = self.compiler().compile_all(&call.arguments, shape)?;
-        Ok(EachCall { procedure, arguments, types: call.types.clone() })
+        Ok(LateralCall { procedure, arguments, types: call.types.clone() })
     }
 }
 

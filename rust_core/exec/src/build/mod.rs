@@ -34,7 +34,7 @@ use crate::op::{
     Side, Sort, TransientIndexes, Watch,
 };
 use crate::operator::Operator;
-use crate::path::Wanted;
+use crate::path::RowGoal;
 use crate::plan::{Join, Plan, Role, plan};
 use crate::program::{Compiler, Failures, Program, Shape, Source};
 use lock::identity_type;
@@ -169,7 +169,7 @@ impl Builder<'_> {
         let limit = self.row_count(query.limit.as_ref(), Clause::Limit)?;
         let is_ordered = !query.sort.is_empty();
         let bound = limit.map(|limit| limit.saturating_add(offset));
-        let wanted = Wanted::of(query, &self.estimator());
+        let wanted = RowGoal::of(query, &self.estimator());
         let plan = plan(query, wanted.as_ref(), &self.estimator())?;
         let mut needed = self.needed();
         needed.extend(self.identities().chain(exported.iter().copied()));
@@ -226,7 +226,7 @@ impl Builder<'_> {
         &self,
         (input, types): (Box<dyn Operator>, &[TypeId]),
         bound: Option<u64>,
-        wanted: Option<Wanted<'_>>,
+        wanted: Option<RowGoal<'_>>,
     ) -> Result<Box<dyn Operator>> {
         let (keys, bound) =
             (self.query.sort.clone(), bound.and_then(|it| usize::try_from(it).ok()));

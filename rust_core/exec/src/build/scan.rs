@@ -14,7 +14,7 @@ use crate::op::{
     TransientScan,
 };
 use crate::operator::Operator;
-use crate::path::{Access, Finder, Presorted, Wanted};
+use crate::path::{Access, Finder, Presorted, RowGoal};
 use crate::plan::{KeyFeed, ScanPlan, column_of};
 use crate::program::{Compiler, Shape, Source};
 
@@ -22,7 +22,7 @@ use crate::program::{Compiler, Shape, Source};
 /// order will do.
 type FirstRows = Option<(Presorted, bool)>;
 
-pub(super) fn first_rows_of(wanted: Option<&Wanted<'_>>) -> FirstRows {
+pub(super) fn first_rows_of(wanted: Option<&RowGoal<'_>>) -> FirstRows {
     wanted.map(|wanted| (wanted.presorted.clone(), wanted.order.is_empty()))
 }
 

@@ -8,7 +8,7 @@ use phantom_query::window_functions::WINDOW_FUNCTIONS;
 use phantom_types::{Batch, TypeId};
 
 use super::{Builder, Built, aggregate_row};
-use crate::op::{Over, OverCall, RowFrame, WindowParts, WindowRows};
+use crate::op::{Over, RowFrame, WindowComputation, WindowParts, WindowRows};
 use crate::program::{Program, Shape, Source};
 
 impl Builder<'_> {
@@ -43,7 +43,7 @@ impl Builder<'_> {
                 filter = Some(first(programs.len()));
                 programs.push(self.compiler().condition(condition, &shape)?);
             }
-            calls.push(OverCall { over: over(call)?, arguments, filter, ty: call.ty });
+            calls.push(WindowComputation { over: over(call)?, arguments, filter, ty: call.ty });
         }
         if first(programs.len()) > usize::from(u16::MAX) {
             return Err(Error::internal("window has too many input columns"));

@@ -10,8 +10,8 @@ use super::{Builder, Built, Inputs};
 use crate::entries::{EarlierWrites, Indexes};
 use crate::foreign::{Concerns, ParentKey};
 use crate::op::{
-    Analyze, Change, Enforce, EnforceParts, InsertParts, InsertRows, LoadedBatches, LoadedRows,
-    Modify, ModifyParts, NewRows, Project, QueuedRows, References, Returning, RowQueue, Taken,
+    Analyze, Change, ConflictAction, Enforce, EnforceParts, InsertParts, InsertRows, LoadedBatches,
+    LoadedRows, Modify, ModifyParts, NewRows, Project, QueuedRows, References, Returning, RowQueue,
     ValueRows,
 };
 use crate::operator::{Operator, Writer};
@@ -22,7 +22,7 @@ use crate::program::{Program, Shape, Source};
 type ShapedWriter = (Box<dyn Writer>, Shape);
 
 /// The earlier writes of the statement, and the queue of the rows that enter or leave a partition.
-type Beside<'a> = (&'a EarlierWrites, Option<&'a RowQueue>);
+type WriteContext<'a> = (&'a EarlierWrites, Option<&'a RowQueue>);
 
 impl Builder<'_> {
     /// Builds a write. Its columns are those of RETURNING.
@@ -70,7 +70,7 @@ impl Builder<'_> {
         &self,
         query: &Arc<Query>,
         hidden_keys: Vec<[u8; 12]>,
-        earlier: Beside<'_>,
+        earlier: WriteContext<'_>,
     ) -> Result<Box<dyn Writer>> {
         let table = self.target()?;
         let (writer, shape) = match &query.command {
@@ -130,7 +130,7 @@ impl Builder<'_> {
         table: &Arc<Table>,
         insert: &Insert,
         (query, hidden_keys): (&Arc<Query>, Vec<[u8; 12]>),
-        (earlier, queue): Beside<'_>,
+        (earlier, queue): WriteContext<'_>,
     ) -> Result<ShapedWriter> {
         let rows = match queue {
             Some(queue) => {
@@ -143,8 +143,8 @@ impl Builder<'_> {
         };
         let all: Vec<u16> = (1..).take(table.columns.len()).collect();
         let taken = match &insert.update {
-            None if insert.skip_conflicts => Taken::Skip,
-            None => Taken::Refuse,
+            None if insert.skip_conflicts => ConflictAction::Skip,
+            None => ConflictAction::Refuse,
             Some(update) => self.upsert(table, update, &all)?,
         };
         let shape = self.scan_shape(query.target, &all)?;
@@ -171,7 +171,7 @@ impl Builder<'_> {
 
     /// Compiles DO UPDATE over the columns of the existing row, followed by those of the excluded
     /// row.
-    fn upsert(&self, table: &Table, update: &Upsert, all: &[u16]) -> Result<Taken> {
+    fn upsert(&self, table: &Table, update: &Upsert, all: &[u16]) -> Result<ConflictAction> {
         let mut shape = self.scan_shape(self.query.target, all)?;
         for (attnum, column) in (1..).zip(&table.columns) {
             shape.push(Source::Column(update.excluded, attnum), column.ty);
@@ -180,7 +180,7 @@ impl Builder<'_> {
         let exprs: Vec<&Expr> =
             update.assignments.iter().map(|(_, value)| value).chain(&update.filter).collect();
         let (subqueries, shape) = self.subquery_values(&exprs, shape)?;
-        Ok(Taken::Update {
+        Ok(ConflictAction::Update {
             subqueries,
             assignments: self.assignments(table, &update.assignments, &shape)?,
             filter: self.conditions(&filter, &shape)?,
@@ -192,7 +192,7 @@ impl Builder<'_> {
         &self,
         table: &Arc<Table>,
         assignments: Option<&Vec<(u16, Expr)>>,
-        (earlier, queue): Beside<'_>,
+        (earlier, queue): WriteContext<'_>,
     ) -> Result<ShapedWriter> {
         let (query, target) = (self.query, self.query.target);
         let values = || assignments.into_iter().flatten().map(|(_, value)| value);

@@ -21,7 +21,7 @@ use phantom_types::{Datum, EvalContext, NO_TYPMOD, TypeId, format};
 use crate::build::{parameterized, query_of};
 use crate::estimate::Estimator;
 use crate::op::{Count, Counts};
-use crate::path::Wanted;
+use crate::path::RowGoal;
 use crate::plan::{Join, Plan, Role, plan};
 use crate::program::Compiler;
 use crate::report::PlanReport;
@@ -209,7 +209,7 @@ impl Explainer<'_> {
     /// FROM and WHERE.
     fn found(&self, query: &Query) -> Result<Step> {
         let with = &self.estimator();
-        self.rows(query, &plan(query, Wanted::of(query, with).as_ref(), with)?)
+        self.rows(query, &plan(query, RowGoal::of(query, with).as_ref(), with)?)
     }
 
     fn query(&self, query: &Query) -> Result<Step> {

@@ -34,7 +34,7 @@ pub(crate) struct Aggregator {
 }
 
 /// The progress of feeding buffered rows to an aggregate.
-enum Fed {
+enum FeedProgress {
     /// The step's budget is spent.
     Nothing,
     /// More rows may remain.
@@ -115,7 +115,7 @@ impl Aggregator {
     }
 
     /// Accumulates the rows that were spilled or buffered for sorting, after the input has ended.
-    fn feed(&mut self, cx: &mut StepContext<'_>) -> Result<Fed> {
+    fn feed(&mut self, cx: &mut StepContext<'_>) -> Result<FeedProgress> {
         match self.seen.as_mut().map(|seen| seen.rest(cx)).transpose()? {
             Some(Progress::Batch(batch)) => {
                 let (rows, mut operands) = (batch.rows(), batch.into_columns());
@@ -124,29 +124,29 @@ impl Aggregator {
                     unreachable!("the groups come last");
                 };
                 self.accumulate(Batch::new(operands, rows), &groups, None, cx)?;
-                return Ok(Fed::Some);
+                return Ok(FeedProgress::Some);
             }
-            Some(Progress::Yield) => return Ok(Fed::Nothing),
+            Some(Progress::Yield) => return Ok(FeedProgress::Nothing),
             Some(Progress::Done) | None => {}
         }
-        let Some(ordered) = &mut self.ordered else { return Ok(Fed::All) };
+        let Some(ordered) = &mut self.ordered else { return Ok(FeedProgress::All) };
         if !ordered.sort(cx) {
-            return Ok(Fed::Nothing);
+            return Ok(FeedProgress::Nothing);
         }
         let left = ordered.left();
         if left == 0 {
             ordered.clear();
-            return Ok(Fed::All);
+            return Ok(FeedProgress::All);
         }
         let rows = cx.take(left.min(BATCH_ROWS));
         if rows == 0 {
-            return Ok(Fed::Nothing);
+            return Ok(FeedProgress::Nothing);
         }
         let (batch, groups) = ordered.take(rows);
         let arguments = batch.columns().get(..self.arguments).expect("arguments come first");
         let groups = Groups::Each(&groups);
         self.states.accumulate(groups, arguments, batch.selection(), &cx.eval.format)?;
-        Ok(Fed::Some)
+        Ok(FeedProgress::Some)
     }
 
     fn size_bytes(&self) -> usize {
@@ -304,12 +304,12 @@ impl HashAggregate {
     fn feed(&mut self, cx: &mut StepContext<'_>) -> Result<bool> {
         while let Some(aggregate) = self.aggregates.get_mut(self.fed) {
             match aggregate.feed(cx)? {
-                Fed::Nothing => return Ok(false),
-                Fed::Some => {
+                FeedProgress::Nothing => return Ok(false),
+                FeedProgress::Some => {
                     let bytes = self.size_bytes();
                     cx.memory.resize(&mut self.held, bytes)?;
                 }
-                Fed::All => self.fed += 1,
+                FeedProgress::All => self.fed += 1,
             }
         }
         Ok(true)

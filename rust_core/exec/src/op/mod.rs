@@ -25,9 +25,10 @@ mod window;
 
 pub(crate) use aggregate::{Aggregator, HashAggregate};
 pub(crate) use change::{
-    Analyze, Change, Enforce, EnforceParts, InsertParts, InsertRows, LockRows, LockedRows, Modify,
-    ModifyParts, NewRows, Part, PartitionWriter, PartitionedParts, PartitionedWrite, QueuedRows,
-    References, Returning, RowByRow, RowQueue, RowsOf, SeveralWrites, SkipLocked, Taken,
+    Analyze, Change, ConflictAction, Enforce, EnforceParts, InsertParts, InsertRows, LockRows,
+    LockedRows, Modify, ModifyParts, NewRows, Part, PartitionWriter, PartitionedParts,
+    PartitionedWrite, QueuedRows, References, Returning, RowByRow, RowQueue, RowsOf, SeveralWrites,
+    SkipLocked,
 };
 pub use change::{Chunk, ChunkRows};
 pub(crate) use change::{LoadedBatches, LoadedRows};
@@ -48,7 +49,7 @@ pub(crate) use lookup_join::LookupJoin;
 pub(crate) use probe::{Count, Counts, Probe, Watch};
 pub(crate) use scan::{Scan, ScanConditions, ScanParts};
 pub(crate) use sort::Sort;
-pub(crate) use window::{Over, OverCall, RowFrame, WindowParts, WindowRows};
+pub(crate) use window::{Over, RowFrame, WindowComputation, WindowParts, WindowRows};
 
 use phantom_base::Result;
 use phantom_types::Batch;

@@ -41,7 +41,7 @@ pub(crate) struct WindowParts {
     pub partition: Vec<SortKey>,
     pub order: Vec<SortKey>,
     pub frame: RowFrame,
-    pub calls: Vec<OverCall>,
+    pub calls: Vec<WindowComputation>,
 }
 
 /// The ends of a frame, as offsets from the row; `None` is the end of the partition.
@@ -53,7 +53,7 @@ pub(crate) struct RowFrame {
 }
 
 /// A call of a window function.
-pub(crate) struct OverCall {
+pub(crate) struct WindowComputation {
     pub over: Over,
     /// The columns of its arguments.
     pub arguments: Range<usize>,
@@ -72,7 +72,7 @@ pub(crate) enum Over {
 
 /// The state of an aggregate, and the rows that it has accumulated.
 #[derive(Default)]
-struct Taken {
+struct Accumulator {
     states: Option<States>,
     rows: Range<usize>,
     value: Option<Datum>,
@@ -91,7 +91,7 @@ pub(crate) struct WindowRows {
     peers: Range<usize>,
     /// The number of the current peer group within the partition.
     rank: i64,
-    taken: Vec<Taken>,
+    taken: Vec<Accumulator>,
     /// The computed values of the rows not yet returned, and the position of the first such row.
     made: Vec<Column>,
     emitted: usize,
@@ -103,7 +103,7 @@ impl WindowRows {
     pub fn new(parts: WindowParts) -> Self {
         let rows = RowStore::new(&parts.types);
         let made = parts.calls.iter().map(|call| Column::new(call.ty)).collect();
-        let taken = parts.calls.iter().map(|_| Taken::default()).collect();
+        let taken = parts.calls.iter().map(|_| Accumulator::default()).collect();
         Self {
             parts,
             rows,
@@ -173,7 +173,7 @@ impl WindowRows {
             self.partition = self.row..self.row + 1;
             self.peers = self.row..self.row;
             self.rank = 0;
-            self.taken.iter_mut().for_each(|taken| *taken = Taken::default());
+            self.taken.iter_mut().for_each(|taken| *taken = Accumulator::default());
         }
         let order = self.order.as_deref().unwrap_or_default();
         let (columns, parts) = (self.rows.columns(), &self.parts);
@@ -353,7 +353,7 @@ fn reach(
 /// Accumulates the rows that pass the call's filter.
 fn take_rows(
     states: &mut States,
-    call: &OverCall,
+    call: &WindowComputation,
     (columns, rows): (&[Column], &[u32]),
     eval: &EvalContext,
 ) -> Result<()> {

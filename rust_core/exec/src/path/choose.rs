@@ -22,8 +22,8 @@ use phantom_query::catalog::{ColumnStatistics, Formula, Index, Table};
 use phantom_types::{BATCH_ROWS, NO_TYPMOD};
 
 use super::cost::{self, GET, OPEN_PART, SORT};
-use super::inverted::Searched;
-use super::order::{Sorted, Wanted};
+use super::inverted::IndexSearch;
+use super::order::{RowGoal, Sorted};
 use super::restriction::Restriction;
 use super::{Access, Direction, Part, Path, Place, Ranges, Span};
 use crate::estimate::{Estimator, has_parameter};
@@ -59,7 +59,7 @@ pub(crate) struct Finder<'a> {
 impl Finder<'_> {
     /// Chooses the paths, and returns whether they need the value of a subquery. Such paths serve
     /// only for estimates. With `keeps_index`, a restricted index is tried whatever it costs.
-    pub fn choose(&self, wanted: Option<&Wanted<'_>>, keeps_index: bool) -> (Access, bool) {
+    pub fn choose(&self, wanted: Option<&RowGoal<'_>>, keeps_index: bool) -> (Access, bool) {
         let order = wanted.map_or(&[][..], |wanted| &wanted.order);
         let has_late_value = Cell::new(false);
         let choose = |relation, conditions: &[&Expr], order: &[(&Expr, SortKey)]| {
@@ -194,7 +194,7 @@ impl Scope<'_> {
     /// The path through an inverted index, if the conditions require items of it.
     fn by_items(&self, index: &Index, parts: Vec<Part<'_>>) -> Option<Candidate> {
         let keys: Vec<_> = parts.into_iter().zip(index.classes(self.table).ok()?).collect();
-        let Searched { search, part, has_tests } = Searched::of(self, &keys)?;
+        let IndexSearch { search, part, has_tests } = IndexSearch::of(self, &keys)?;
         // A search returns rows in the order of their keys, so it can stand in for a forward scan.
         let table = self.by_table();
         let (rows, part, presorted) = match table.path.of_table()? {
@@ -295,7 +295,7 @@ struct Candidate {
     /// The cost of reaching all of its places, and the cost of each row.
     reach: f64,
     row_cost: f64,
-    /// See `Searched::has_tests`.
+    /// See `IndexSearch::has_tests`.
     has_tests: bool,
 }
 

@@ -49,7 +49,7 @@ fn in_entries(search: Search, position: usize) -> Search {
 }
 
 /// A search of one index, with its estimates.
-pub(super) struct Searched {
+pub(super) struct IndexSearch {
     /// Its items and spans are in terms of the entries' keys.
     pub search: Search,
     /// The share of the table's rows that it finds.
@@ -58,7 +58,7 @@ pub(super) struct Searched {
     pub has_tests: bool,
 }
 
-impl Searched {
+impl IndexSearch {
     /// The search of an index with these keys; `None` if the conditions require no item.
     pub fn of(scope: &Scope<'_>, keys: &[(Part<'_>, Class)]) -> Option<Self> {
         let matcher = Matcher { scope, keys };

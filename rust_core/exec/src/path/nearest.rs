@@ -4,7 +4,7 @@ use phantom_query::bound::{Expr, ExprKind, Query, converted_vector};
 use phantom_query::catalog::Table;
 use phantom_types::vector::SearchSettings;
 
-use super::{Part, Wanted};
+use super::{Part, RowGoal};
 use crate::program::Source;
 
 /// An order by distance that an index serves.
@@ -21,7 +21,7 @@ impl<'a> Nearest<'a> {
     /// The search that finds the wanted rows of a table, if there is one.
     pub fn of(
         (table, relation): (&Table, u16),
-        wanted: &Wanted<'a>,
+        wanted: &RowGoal<'a>,
         settings: SearchSettings,
     ) -> Option<Self> {
         let (distance, key) = *wanted.order.first().filter(|_| wanted.is_top)?;

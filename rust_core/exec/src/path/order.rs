@@ -19,7 +19,7 @@ use crate::program::Source;
 
 /// The first rows of FROM and WHERE, after which a LIMIT is expected to stop reading.
 #[derive(Clone, Debug)]
-pub(crate) struct Wanted<'q> {
+pub(crate) struct RowGoal<'q> {
     /// Their order, over the columns of FROM. It is a prefix of ORDER BY, or empty for any order.
     pub order: Vec<(&'q Expr, SortKey)>,
     /// Their number.
@@ -30,7 +30,7 @@ pub(crate) struct Wanted<'q> {
     pub presorted: Presorted,
 }
 
-impl<'q> Wanted<'q> {
+impl<'q> RowGoal<'q> {
     /// The first `rows` rows in an order.
     pub fn new(order: Vec<(&'q Expr, SortKey)>, rows: f64) -> Self {
         Self { order, rows, is_top: false, presorted: Presorted::default() }

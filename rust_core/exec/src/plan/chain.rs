@@ -10,7 +10,7 @@ use phantom_query::bound::JoinKind;
 use super::search::{BUILD, Graph, PROBE};
 use super::{Plan, ScanPlan, Side, filtered, join, lookup};
 use crate::estimate::Estimator;
-use crate::path::{SORT, Wanted};
+use crate::path::{RowGoal, SORT};
 
 /// The wanted rows may be spread unevenly, so a chain must be expected to save this factor.
 const SAVING_MIN: f64 = 2.0;
@@ -36,7 +36,7 @@ impl<'q> Chain<'q> {
     pub fn cheapest(
         graph: &mut Graph<'q>,
         whole: usize,
-        wanted: &Wanted<'q>,
+        wanted: &RowGoal<'q>,
         with: &Estimator<'_>,
     ) -> Option<Self> {
         let whole = graph.tree(whole);
@@ -53,7 +53,7 @@ impl<'q> Chain<'q> {
     fn driven_by(
         graph: &mut Graph<'q>,
         driver: usize,
-        (wanted, all_rows): (&Wanted<'q>, f64),
+        (wanted, all_rows): (&RowGoal<'q>, f64),
         with: &Estimator<'_>,
     ) -> Option<Self> {
         let share = wanted.rows / all_rows;
@@ -83,7 +83,7 @@ impl<'q> Chain<'q> {
     pub fn build(
         self,
         graph: &mut Graph<'q>,
-        wanted: &Wanted<'q>,
+        wanted: &RowGoal<'q>,
         with: &Estimator<'_>,
     ) -> Side<'q> {
         let (driver, scan) = self.driver;

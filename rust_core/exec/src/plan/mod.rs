@@ -34,7 +34,7 @@ use phantom_query::bound::{
 use phantom_query::equality::{is_equality, same_keys};
 
 use crate::estimate::{Estimate, Estimator, UNKNOWN_PART, equated_column, plain_column};
-use crate::path::{Presorted, Wanted};
+use crate::path::{Presorted, RowGoal};
 use crate::program::Source;
 
 /// The most tables of a query: operators nest as deep as joins do.
@@ -162,7 +162,7 @@ struct Side<'q> {
 /// `XX000` if FROM names a relation twice or names an unknown one; `54001` for too many relations.
 pub(crate) fn plan<'q>(
     query: &'q Query,
-    wanted: Option<&Wanted<'q>>,
+    wanted: Option<&RowGoal<'q>>,
     with: &Estimator<'_>,
 ) -> Result<Plan<'q>> {
     check_relations(query, with.tables.len())?;
@@ -177,7 +177,7 @@ pub(crate) fn plan<'q>(
     Ok(plan)
 }
 
-fn found<'q>(query: &'q Query, wanted: Option<&Wanted<'q>>, with: &Estimator<'_>) -> Side<'q> {
+fn found<'q>(query: &'q Query, wanted: Option<&RowGoal<'q>>, with: &Estimator<'_>) -> Side<'q> {
     let (mut items, mut conditions) = (Vec::new(), Vec::new());
     for tree in &query.from {
         flatten(tree, &mut items, &mut conditions);
@@ -203,7 +203,7 @@ fn fixed_columns(query: &Query) -> Vec<(u16, u16)> {
 fn scanned<'q>(
     relation: u16,
     conditions: Vec<Condition<'q>>,
-    wanted: Option<Wanted<'q>>,
+    wanted: Option<RowGoal<'q>>,
     with: &Estimator<'_>,
 ) -> Plan<'q> {
     let (simple, nested) = without_queries(conditions);
@@ -216,7 +216,7 @@ fn scanned<'q>(
 /// One ordered scan for each aggregate, if all are `min` or `max` and keys have their orders.
 fn extremes<'q>(
     query: &'q Query,
-    scan: impl Fn(Option<Wanted<'q>>) -> Plan<'q>,
+    scan: impl Fn(Option<RowGoal<'q>>) -> Plan<'q>,
 ) -> Option<Plan<'q>> {
     let aggregates = &query.grouping.as_ref().filter(|it| it.keys.is_empty())?.aggregates;
     // Each scan evaluates WHERE again.
@@ -232,7 +232,7 @@ fn extremes<'q>(
         is_extreme.then_some((argument, SortKey { target: 0, descending, nulls_first: false }))
     };
     let orders: Vec<_> = aggregates.iter().map(order).collect::<Option<_>>().filter(|_| fits)?;
-    let arms = orders.into_iter().map(|key| scan(Some(Wanted::new(vec![key], 1.0))));
+    let arms = orders.into_iter().map(|key| scan(Some(RowGoal::new(vec![key], 1.0))));
     let is_sorted =
         |arm: &Plan<'_>| arm.as_scan().is_some_and(|it| it.access.first().presorted > 0);
     arms.map(|arm| is_sorted(&arm).then_some(arm)).collect::<Option<_>>().map(Plan::Extremes)
@@ -321,7 +321,7 @@ fn flatten<'q>(tree: &'q JoinTree, items: &mut Vec<Item<'q>>, conditions: &mut V
 fn joined<'q>(
     mut items: Vec<Item<'q>>,
     conditions: Vec<Condition<'q>>,
-    wanted: Option<&Wanted<'q>>,
+    wanted: Option<&RowGoal<'q>>,
     with: &Estimator<'_>,
 ) -> Side<'q> {
     if search::applies(&items, with) {
@@ -395,7 +395,7 @@ fn next_item<'q>(
     items.remove(&at).expect("the item exists")
 }
 
-fn planned<'q>(item: Item<'q>, wanted: Option<&Wanted<'q>>, with: &Estimator<'_>) -> Side<'q> {
+fn planned<'q>(item: Item<'q>, wanted: Option<&RowGoal<'q>>, with: &Estimator<'_>) -> Side<'q> {
     match item.tree {
         JoinTree::Relation(relation) => {
             let plan = scanned(*relation, item.conditions, wanted.cloned(), with);

@@ -6,7 +6,7 @@ use phantom_types::Datum;
 
 use super::KeyFeed;
 use crate::estimate::{Estimate, Estimator};
-use crate::path::{Access, Finder, Nearest, Ranges, Wanted};
+use crate::path::{Access, Finder, Nearest, Ranges, RowGoal};
 
 /// Rows of a table under conditions on it alone.
 #[derive(Debug)]
@@ -18,7 +18,7 @@ pub(crate) struct ScanPlan<'q> {
     /// any, the paths are chosen again once those values are known.
     pub late: Vec<&'q Expr>,
     /// The rows that are needed first, unless all are.
-    pub wanted: Option<Wanted<'q>>,
+    pub wanted: Option<RowGoal<'q>>,
     pub access: Access,
     /// The search that replaces the access paths.
     pub nearest: Option<Nearest<'q>>,
@@ -31,7 +31,7 @@ impl<'q> ScanPlan<'q> {
     pub fn new(
         relation: u16,
         (mut conditions, above): (Vec<&'q Expr>, &[&'q Expr]),
-        wanted: Option<Wanted<'q>>,
+        wanted: Option<RowGoal<'q>>,
         with: &Estimator<'_>,
     ) -> Self {
         let table = with.tables.get(usize::from(relation)).expect("the relations were checked");
@@ -74,7 +74,7 @@ impl<'q> ScanPlan<'q> {
     }
 
     /// The same scan, for a consumer that needs these rows first.
-    pub fn wanting(&self, wanted: Wanted<'q>, with: &Estimator<'_>) -> Self {
+    pub fn wanting(&self, wanted: RowGoal<'q>, with: &Estimator<'_>) -> Self {
         Self::new(self.relation, (self.conditions.clone(), &self.late), Some(wanted), with)
     }
 }

@@ -15,7 +15,7 @@ use super::lookup::{self, Lookup};
 use super::{Condition, Item, ScanPlan, Side, filtered, flatten, join, joined, planned, split};
 use crate::estimate::{Estimator, UNKNOWN_PART};
 use crate::implied::rejects_nulls_of;
-use crate::path::Wanted;
+use crate::path::RowGoal;
 
 /// The most leaves for which all connected trees are compared.
 const EXHAUSTIVE_MAX: usize = 10;
@@ -50,7 +50,7 @@ fn is_estimated(tree: &JoinTree, with: &Estimator<'_>) -> bool {
 pub(super) fn best<'q>(
     items: &[Item<'q>],
     mut conditions: Vec<Condition<'q>>,
-    wanted: Option<&Wanted<'q>>,
+    wanted: Option<&RowGoal<'q>>,
     with: &Estimator<'_>,
 ) -> Side<'q> {
     let mut loose = Vec::new();
@@ -69,9 +69,13 @@ pub(super) fn best<'q>(
 }
 
 /// A leaf before it is planned: its tree and, if it is attached, its join's kind and ON.
-type Loose<'q> = (&'q JoinTree, Option<(JoinKind, Option<&'q Expr>)>);
+type UnplannedLeaf<'q> = (&'q JoinTree, Option<(JoinKind, Option<&'q Expr>)>);
 
-fn loosen<'q>(tree: &'q JoinTree, into: &mut Vec<Loose<'q>>, conditions: &mut Vec<Condition<'q>>) {
+fn loosen<'q>(
+    tree: &'q JoinTree,
+    into: &mut Vec<UnplannedLeaf<'q>>,
+    conditions: &mut Vec<Condition<'q>>,
+) {
     let JoinTree::Join { kind, left, right, on } = tree else { return into.push((tree, None)) };
     // A left join is an inner one if a condition above it drops the rows that it pads with NULLs.
     let drops_padded = || {
@@ -149,7 +153,11 @@ fn is_costly(condition: &Condition<'_>) -> bool {
 }
 
 impl<'q> Graph<'q> {
-    fn new(loose: Vec<Loose<'q>>, conditions: Vec<Condition<'q>>, with: &Estimator<'_>) -> Self {
+    fn new(
+        loose: Vec<UnplannedLeaf<'q>>,
+        conditions: Vec<Condition<'q>>,
+        with: &Estimator<'_>,
+    ) -> Self {
         let owned: Vec<Set<u16>> = loose.iter().map(|(tree, _)| tree.relations().0).collect();
         let mask = |relations: &Set<u16>| {
             let bits = (0..).zip(&owned).filter(|(_, own)| !own.is_disjoint(relations));

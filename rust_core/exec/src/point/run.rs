@@ -10,7 +10,7 @@ use phantom_types::{Batch, Datum, EvalContext, RowEvent, SideEffects, TypeId, co
 
 use super::PointPlan;
 use crate::check::{check_row, generate};
-use crate::entries::{Entry, KeptIndex};
+use crate::entries::{Entry, MaintainedIndex};
 use crate::errors::{changed_twice, duplicate_key};
 use crate::events::event;
 use crate::foreign::{missing_parent, mixed_nulls};
@@ -477,7 +477,7 @@ impl PointRun<'_> {
         &'t self,
         touched: &'t Touched,
         row: &'t NewRow,
-    ) -> impl Iterator<Item = (usize, Option<&'t KeptIndex>)> {
+    ) -> impl Iterator<Item = (usize, Option<&'t MaintainedIndex>)> {
         let own = touched.keys.binary_search(&row.key).expect("each row's key is listed");
         let entries = row.compared().map(|(at, entry)| {
             let place = touched.entries.binary_search_by(|(of, key)| (of, key).cmp(&(&at, entry)));
@@ -495,7 +495,7 @@ impl PointRun<'_> {
         excluded: &[Datum],
     ) -> Result<Option<Vec<Datum>>> {
         let old = self.old_row(stored)?;
-        let both = Both { old: &old, excluded: (update.excluded, excluded) };
+        let both = ConflictRows { old: &old, excluded: (update.excluded, excluded) };
         let scope = self.scope();
         if let Some(filter) = &update.filter
             && !scope.is_true(filter, &both)?
@@ -549,12 +549,12 @@ impl PointRun<'_> {
 }
 
 /// The existing row as relation 0, and the excluded row.
-struct Both<'a> {
+struct ConflictRows<'a> {
     old: &'a [Datum],
     excluded: (u16, &'a [Datum]),
 }
 
-impl Columns for Both<'_> {
+impl Columns for ConflictRows<'_> {
     fn column(&self, relation: u16, attnum: u16) -> Result<Datum> {
         let (excluded, new) = self.excluded;
         if relation == excluded { new.column(0, attnum) } else { self.old.column(relation, attnum) }

@@ -17,7 +17,7 @@ const LIVE_PERCENT_MIN: usize = 70;
 const SAVE_AFTER_NS: Nanos = 30_000_000_000;
 
 /// The parts to make one segment of, and whether that must get a file even if it is small.
-pub(super) type Chosen<B> = (Vec<Part<B>>, bool);
+pub(super) type MergeChoice<B> = (Vec<Part<B>>, bool);
 
 fn live_bytes<B>(part: &Part<B>) -> usize {
     part.segment.row_bytes / part.segment.row_count() * part.live_count()
@@ -41,7 +41,7 @@ pub(super) fn choose<F: Format>(
     format: &F,
     parts: &[Part<F::Body>],
     unsaved_ns: Nanos,
-) -> Option<Chosen<F::Body>> {
+) -> Option<MergeChoice<F::Body>> {
     if let Some(overdue) = format.overdue(parts) {
         return Some((overdue, true));
     }
@@ -114,7 +114,7 @@ impl<F: Format> Maintenance<F> {
         format: Arc<F>,
         files: Arc<Files>,
         reader: Reader,
-        (parts, must_save): Chosen<F::Body>,
+        (parts, must_save): MergeChoice<F::Body>,
     ) -> Self {
         Self {
             format,

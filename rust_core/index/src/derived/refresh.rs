@@ -16,7 +16,7 @@ pub(super) const SAVED_BYTES: usize = 1 << 20;
 const ROW_BYTES: usize = 256;
 
 /// The parts of the last generation, if there was one, and a replacement for some of them.
-type Before<B> = (Option<Vec<Part<B>>>, Option<Replacement<B>>);
+type PreviousParts<B> = (Option<Vec<Part<B>>>, Option<Replacement<B>>);
 
 enum Source {
     /// The keys that may have changed, sorted.
@@ -29,23 +29,23 @@ enum Source {
 pub struct Refresh<F: Format> {
     files: Arc<Files>,
     reader: Reader,
-    before: Option<Before<F::Body>>,
+    before: Option<PreviousParts<F::Body>>,
     source: Source,
     parts: Vec<Part<F::Body>>,
-    added: Added<F>,
+    added: NewSegments<F>,
     /// The files of segments that a replacement has made obsolete.
     obsolete: Vec<u64>,
 }
 
 /// The segments of new and changed rows.
-struct Added<F: Format> {
+struct NewSegments<F: Format> {
     format: Arc<F>,
     expected_bytes: usize,
     builder: Option<SegmentBuilder<F>>,
     parts: Vec<Part<F::Body>>,
 }
 
-impl<F: Format> Added<F> {
+impl<F: Format> NewSegments<F> {
     fn add(&mut self, files: &Files, key: &[u8], version: Timestamp, row: &[u8]) -> Result<()> {
         let builder = match &mut self.builder {
             Some(builder) => builder,
@@ -72,12 +72,12 @@ impl<F: Format> Refresh<F> {
         format: Arc<F>,
         files: Arc<Files>,
         reader: Reader,
-        before: Before<F::Body>,
+        before: PreviousParts<F::Body>,
         keys: Option<Vec<Vec<u8>>>,
     ) -> Self {
         let expected_bytes = keys.as_ref().map_or(usize::MAX, |keys| keys.len() * ROW_BYTES);
         let source = keys.map_or(Source::Scan(None, Vec::new()), |it| Source::Keys(it.into_iter()));
-        let added = Added { format, expected_bytes, builder: None, parts: Vec::new() };
+        let added = NewSegments { format, expected_bytes, builder: None, parts: Vec::new() };
         let (parts, obsolete) = (Vec::new(), Vec::new());
         Self { files, reader, before: Some(before), source, parts, added, obsolete }
     }
@@ -105,7 +105,7 @@ impl<F: Format> Refresh<F> {
         Ok(None)
     }
 
-    fn begin(&mut self, (parts, replacement): Before<F::Body>) -> Result<()> {
+    fn begin(&mut self, (parts, replacement): PreviousParts<F::Body>) -> Result<()> {
         self.parts = parts.unwrap_or_else(|| {
             let segments = self.files.open_all(&*self.added.format).into_iter();
             segments.map(|segment| Part::new(Arc::new(segment), false)).collect()

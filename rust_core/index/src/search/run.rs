@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 
 use super::aggregate::Aggregations;
 use super::request::{Request, SortBy};
-use super::sort::{Best, Hit, Key, compare};
+use super::sort::{Hit, Key, TopHits, compare};
 use super::text::{Compiler, Documents, Plan, TextBody, text_of};
 use crate::derived::{Generation, Part, Segment};
 
@@ -141,7 +141,7 @@ impl Search {
         let passes = self.post_filter.as_ref().map(|filter| filter.set(segment)).transpose()?;
         let limit = request.skip + request.size;
         let best = (request.size > 0)
-            .then(|| Best::new(&self.keys, request.after.is_some(), limit, segment));
+            .then(|| TopHits::new(&self.keys, request.after.is_some(), limit, segment));
         let mut best = best.transpose()?;
         self.aggregations.begin_segment(segment)?;
         let (mut docs, mut scores) = (Vec::new(), Vec::new());

@@ -192,7 +192,7 @@ impl<'a> BoundKey<'a> {
 }
 
 /// The best documents of one segment.
-pub struct Best<'a> {
+pub struct TopHits<'a> {
     segment: &'a Segment<TextBody>,
     keys: Vec<BoundKey<'a>>,
     after: Option<Vec<u128>>,
@@ -202,7 +202,7 @@ pub struct Best<'a> {
     ranks: Vec<u128>,
 }
 
-impl<'a> Best<'a> {
+impl<'a> TopHits<'a> {
     /// Keeps at most `limit` documents, which is not 0.
     pub fn new(
         keys: &'a [Key],

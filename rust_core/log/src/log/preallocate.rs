@@ -7,7 +7,7 @@ use phantom_vfs::VfsFile;
 
 use super::Log;
 use crate::header::{FORMAT, FileHeader};
-use crate::segment::{MAGIC, MAKE, Making, NotMade};
+use crate::segment::{CreateError, MAGIC, MAKE, SegmentRequest};
 
 impl Log {
     /// Whether a segment should be preallocated. If so, the caller runs `prepare_segment` on a
@@ -31,7 +31,7 @@ impl Log {
         }
     }
 
-    fn begin_to_prepare(&self) -> Option<Making> {
+    fn begin_to_prepare(&self) -> Option<SegmentRequest> {
         let queue = &mut self.state.lock().queue;
         queue.ahead.is_asked = false;
         let (number, base) = queue.wanted_ahead()?;
@@ -39,14 +39,14 @@ impl Log {
         Some(self.making(number, base, queue.ahead.freed.pop(), false))
     }
 
-    fn end_to_prepare(&self, making: &Making, made: Result<Arc<dyn VfsFile>, NotMade>) {
+    fn end_to_prepare(&self, making: &SegmentRequest, made: Result<Arc<dyn VfsFile>, CreateError>) {
         let mut state = self.state.lock();
         let queue = &mut state.queue;
         queue.ahead.is_making = false;
         match made {
             Ok(_) if queue.poisoned.is_some() => {}
             Ok(file) => queue.ahead.ready = Some((making.header.file, file)),
-            Err(NotMade { cause, is_sync: true }) => queue.poison(format!("{MAKE}: {cause}")),
+            Err(CreateError { cause, is_sync: true }) => queue.poison(format!("{MAKE}: {cause}")),
             Err(_) => {
                 mark!("segment_not_made_ahead");
                 queue.ahead.given_up = Some(making.header.file);
@@ -62,11 +62,18 @@ impl Log {
         base: Lsn,
         freed: Option<u64>,
         in_line: bool,
-    ) -> Making {
+    ) -> SegmentRequest {
         let database = self.options.database;
         let header = FileHeader { magic: MAGIC, format: FORMAT, database, file: number, base };
         let bytes = u64::from(self.options.segment_bytes);
-        Making { fs: Arc::clone(&self.fs), dir: self.dir.clone(), header, freed, bytes, in_line }
+        SegmentRequest {
+            fs: Arc::clone(&self.fs),
+            dir: self.dir.clone(),
+            header,
+            freed,
+            bytes,
+            in_line,
+        }
     }
 }
 

@@ -78,7 +78,7 @@ pub(crate) enum Next {
 
 /// The state of segment preallocation.
 #[derive(Default)]
-pub(crate) struct Ahead {
+pub(crate) struct Preallocation {
     /// The number and file of the preallocated segment.
     pub ready: Option<(u64, Arc<dyn VfsFile>)>,
     /// Whether a segment is being created, in advance or on demand.
@@ -94,7 +94,7 @@ pub(crate) struct Ahead {
 pub(crate) struct Queue {
     database: [u8; 16],
     segment_bytes: u64,
-    pub ahead: Ahead,
+    pub ahead: Preallocation,
     /// `None` until the first push after an open.
     pub tail: Option<Tail>,
     next_number: u64,
@@ -122,7 +122,7 @@ pub(crate) struct Queue {
 }
 
 /// The location that was assigned to a record.
-pub(crate) struct Placed {
+pub(crate) struct RecordLocation {
     pub at: Lsn,
     pub end: Lsn,
     /// The number and base of the segment that was started for it, if any.
@@ -136,7 +136,7 @@ impl Queue {
         Self {
             database,
             segment_bytes,
-            ahead: Ahead::default(),
+            ahead: Preallocation::default(),
             tail: None,
             next_number: next.0,
             next_base: next.1,
@@ -160,7 +160,7 @@ impl Queue {
     }
 
     /// Frames a record at the end of the log, starting a new segment if the current one is full.
-    pub fn place(&mut self, kind: u8, payload: &[u8], now: impl Fn() -> Nanos) -> Placed {
+    pub fn place(&mut self, kind: u8, payload: &[u8], now: impl Fn() -> Nanos) -> RecordLocation {
         let begun = self.make_space(payload.len(), &now);
         let closed = self.end;
         let tail = self.tail.as_mut().expect("a segment is open");
@@ -191,7 +191,7 @@ impl Queue {
         self.end = Lsn(tail.framing.base.0 + end_of);
         self.published.set_end(self.end);
         self.last_is_idle = kind == codec::IDLE;
-        Placed { at: Lsn(tail.framing.base.0 + start), end: self.end, begun, closed }
+        RecordLocation { at: Lsn(tail.framing.base.0 + start), end: self.end, begun, closed }
     }
 
     fn make_space(&mut self, payload: usize, now: &impl Fn() -> Nanos) -> Option<(u64, Lsn)> {

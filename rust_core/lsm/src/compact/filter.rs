@@ -20,7 +20,7 @@ use std::sync::Arc;
 
 use phantom_base::Map;
 
-use super::unwanted::{Purged, Unwanted};
+use super::unwanted::{DroppableSpans, Purged};
 use crate::key;
 use crate::table::Table;
 
@@ -35,9 +35,9 @@ pub(crate) struct Garbage {
     pub epoch: u64,
     /// The void timestamps of all rules, each with the first epoch that has it.
     pub void_since: Arc<Map<u64, u64>>,
-    pub unwanted: Unwanted,
+    pub unwanted: DroppableSpans,
     /// Like `unwanted`, with its own timestamp, for data whose retention period has ended.
-    pub expired: Unwanted,
+    pub expired: DroppableSpans,
     pub purged: Vec<Purged>,
 }
 
@@ -349,7 +349,7 @@ mod tests {
     #[test]
     fn an_unwanted_span_drops_old_versions_that_every_snapshot_sees() {
         let judge = |key: &[u8], boundary| {
-            let unwanted = Unwanted::new(vec![((b"k".to_vec(), b"l".to_vec()), 20)]);
+            let unwanted = DroppableSpans::new(vec![((b"k".to_vec(), b"l".to_vec()), 20)]);
             let garbage = Garbage { unwanted, ..Garbage::default() };
             let mut filter = Filter::new(vec![boundary], true, garbage);
             [30, 20, 10].map(|ts| {
@@ -366,7 +366,7 @@ mod tests {
     fn an_expired_span_has_its_own_timestamp() {
         let span = |start: &[u8], end: &[u8], below| vec![((start.to_vec(), end.to_vec()), below)];
         let (unwanted, expired) =
-            (Unwanted::new(span(b"k", b"l", 20)), Unwanted::new(span(b"e", b"f", 10)));
+            (DroppableSpans::new(span(b"k", b"l", 20)), DroppableSpans::new(span(b"e", b"f", 10)));
         let garbage = Garbage { unwanted, expired, ..Garbage::default() };
         let mut filter = Filter::new(vec![99], true, garbage);
         let mut judge = |key: &[u8]| {

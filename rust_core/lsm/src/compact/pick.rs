@@ -17,7 +17,7 @@ use std::sync::Arc;
 use phantom_base::{Map, Set};
 
 use super::filter::{Garbage, GcRule};
-use super::unwanted::{Purged, Unwanted};
+use super::unwanted::{DroppableSpans, Purged};
 use crate::table::Table;
 use crate::version::{LEVELS, Levels};
 
@@ -219,7 +219,12 @@ fn voided(levels: &Levels, keyspace: usize, garbage: &Garbage) -> Option<Choice>
 }
 
 /// Picks all of level 0, or one deeper table, if a quarter of it is unwanted.
-fn dropped(levels: &Levels, keyspace: usize, oldest: u64, unwanted: &Unwanted) -> Option<Choice> {
+fn dropped(
+    levels: &Levels,
+    keyspace: usize,
+    oldest: u64,
+    unwanted: &DroppableSpans,
+) -> Option<Choice> {
     let newest = seen(levels, oldest).filter(|(level, _)| *level == 0);
     let of_newest: u64 = newest.map(|(_, table)| unwanted.bytes_of(table)).sum();
     if of_newest > 0 && of_newest * 4 >= levels.bytes(0) {

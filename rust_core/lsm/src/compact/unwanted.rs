@@ -41,12 +41,12 @@ impl Purged {
 
 /// Spans whose versions can be dropped, each up to its own timestamp. Newer versions are kept.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Unwanted {
+pub(crate) struct DroppableSpans {
     /// Sorted and disjoint.
     spans: Arc<[(KeySpan, u64)]>,
 }
 
-impl Unwanted {
+impl DroppableSpans {
     /// `spans` must be sorted, and must neither overlap nor touch.
     pub fn new(spans: Vec<(KeySpan, u64)>) -> Self {
         assert!(spans.iter().all(|((start, end), _)| start < end), "a span is empty or reversed");
@@ -90,9 +90,9 @@ mod tests {
     #[test]
     fn a_span_includes_its_start_and_excludes_its_end() {
         let spans = [(b"b", b"d"), (b"f", b"g")].map(|(start, end)| (start.to_vec(), end.to_vec()));
-        let unwanted = Unwanted::new(spans.into_iter().zip([9, 4]).collect());
+        let unwanted = DroppableSpans::new(spans.into_iter().zip([9, 4]).collect());
         let bounds = [b"a", b"b", b"c", b"d", b"e", b"f", b"g"].map(|key| unwanted.of(key));
         assert_eq!(bounds, [None, Some(9), Some(9), None, None, Some(4), None]);
-        assert_eq!(Unwanted::default().of(b"b"), None);
+        assert_eq!(DroppableSpans::default().of(b"b"), None);
     }
 }

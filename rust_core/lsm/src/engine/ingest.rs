@@ -19,7 +19,7 @@ use super::jobs::Change;
 use super::{Engine, Inner, Seq, Tree};
 use crate::compact::pick::overlapped;
 use crate::iter::Merge;
-use crate::manifest::Placed;
+use crate::manifest::TableLocation;
 use crate::table::{Table, TableBuilder, path_of};
 use crate::version::{LEVELS, Levels};
 use crate::{Batch, Direction, Error, Keyspace, Op, OpKind, Ops, Result, Source, key};
@@ -166,7 +166,7 @@ impl Inner {
                 .collect()
         };
         for (table, level) in tables.iter().zip(&levels) {
-            let placed = Placed { keyspace: id, level: *level as u8, file: table.file };
+            let placed = TableLocation { keyspace: id, level: *level as u8, file: table.file };
             change.edit.added.push((placed, table.size));
         }
         self.log_edit(&mut manifest, &mut change.edit)?;

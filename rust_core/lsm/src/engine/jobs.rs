@@ -18,7 +18,7 @@ use crate::compact::filter::Filter;
 use crate::compact::pick::{Choice, Targets, pick};
 use crate::compact::{Output, refuse_if_stopped, write_tables};
 use crate::iter::{LevelCursor, Merge, Source};
-use crate::manifest::{Edit, Manifest, Placed};
+use crate::manifest::{Edit, Manifest, TableLocation};
 use crate::memtable::{MemCursor, Memtable};
 use crate::table::{Access, Built, Table, TableCursor, path_of};
 use crate::version::View;
@@ -187,7 +187,7 @@ impl Inner {
             change.edit.added = choice
                 .upper
                 .iter()
-                .map(|t| (Placed { keyspace, level: choice.to as u8, file: t.file }, t.size))
+                .map(|t| (TableLocation { keyspace, level: choice.to as u8, file: t.file }, t.size))
                 .collect();
         } else if !choice.is_unwanted {
             self.admit_compaction(choice.inputs().map(|table| table.size).sum())?;
@@ -346,7 +346,7 @@ impl Change {
             let mut table = Table::open(&*inner.fs, &inner.tables_dir, built.file, built.size)?;
             table.epoch = epoch;
             assert_eq!(table.properties, built.properties, "table properties changed on reading");
-            let placed = Placed { keyspace: id, level: level as u8, file: built.file };
+            let placed = TableLocation { keyspace: id, level: level as u8, file: built.file };
             self.edit.added.push((placed, built.size));
             self.added.push((keyspace, level, Arc::new(table)));
         }
@@ -357,7 +357,7 @@ impl Change {
         let keyspace = inner.options.keyspaces[choice.keyspace].id.0;
         for (level, tables) in [(choice.from, &choice.upper), (choice.to, &choice.lower)] {
             for table in tables {
-                let placed = Placed { keyspace, level: level as u8, file: table.file };
+                let placed = TableLocation { keyspace, level: level as u8, file: table.file };
                 self.edit.removed.push(placed);
                 self.removed.push((choice.keyspace, level, table.clone()));
             }

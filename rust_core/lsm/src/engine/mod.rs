@@ -38,7 +38,7 @@ use phantom_vfs::{Lock, Vfs};
 
 use crate::compact::filter::{Garbage, GcRule};
 use crate::compact::pick::Choice;
-use crate::compact::unwanted::{KeySpan, Unwanted};
+use crate::compact::unwanted::{DroppableSpans, KeySpan};
 use crate::iter::EmptySpans;
 use crate::manifest::{Manifest, State};
 use crate::stats::{Counters, Stats};
@@ -220,7 +220,7 @@ impl Engine {
     /// and must be set again after an open. The caller must keep reads out of them.
     pub fn set_unwanted(&self, k: Keyspace, spans: Vec<(KeySpan, u64)>) -> Result<()> {
         let keyspace = self.inner.versioned(k)?;
-        let unwanted = Unwanted::new(spans);
+        let unwanted = DroppableSpans::new(spans);
         self.inner.tree.lock().garbage.entry(keyspace).or_default().unwanted = unwanted;
         Ok(())
     }
@@ -232,7 +232,7 @@ impl Engine {
     /// read may or may not find expired versions, and the caller must accept both.
     pub fn set_expired(&self, k: Keyspace, below: u64, span: KeySpan) -> Result<()> {
         let keyspace = self.inner.versioned(k)?;
-        let expired = Unwanted::new(vec![(span, below)]);
+        let expired = DroppableSpans::new(vec![(span, below)]);
         self.inner.tree.lock().garbage.entry(keyspace).or_default().expired = expired;
         Ok(())
     }

@@ -18,7 +18,7 @@ use crate::{Keyspace, KeyspaceOptions, Source};
 
 /// The keyspace, level and file number of a table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Placed {
+pub(crate) struct TableLocation {
     pub keyspace: u16,
     pub level: u8,
     pub file: u64,
@@ -31,8 +31,8 @@ pub(crate) struct Edit {
     pub last_seq: Option<u64>,
     pub flushed_lsn: Option<Lsn>,
     pub positions: Vec<(u64, u64)>,
-    pub added: Vec<(Placed, u64)>,
-    pub removed: Vec<Placed>,
+    pub added: Vec<(TableLocation, u64)>,
+    pub removed: Vec<TableLocation>,
     pub keyspaces: Vec<KeyspaceOptions>,
 }
 
@@ -44,7 +44,7 @@ pub(crate) struct State {
     pub flushed_lsn: Lsn,
     pub positions: Map<u64, u64>,
     /// The tables and their sizes in bytes.
-    pub tables: Map<Placed, u64>,
+    pub tables: Map<TableLocation, u64>,
     pub keyspaces: Map<u16, KeyspaceOptions>,
 }
 
@@ -91,8 +91,8 @@ impl Edit {
                 2 => edit.last_seq = Some(reader.u64()?),
                 3 => edit.flushed_lsn = Some(Lsn(reader.u64()?)),
                 4 => edit.positions.push((reader.u64()?, reader.u64()?)),
-                5 => edit.added.push((Placed::decode(&mut reader)?, reader.u64()?)),
-                6 => edit.removed.push(Placed::decode(&mut reader)?),
+                5 => edit.added.push((TableLocation::decode(&mut reader)?, reader.u64()?)),
+                6 => edit.removed.push(TableLocation::decode(&mut reader)?),
                 7 => {
                     let (id, flags) = (Keyspace(reader.u16()?), reader.u8()?);
                     let source = if flags & 2 == 0 { Source::Batch } else { Source::Stream };
@@ -106,7 +106,7 @@ impl Edit {
     }
 }
 
-impl Placed {
+impl TableLocation {
     fn encode(&self, out: &mut Vec<u8>) {
         out.extend_from_slice(&self.keyspace.to_le_bytes());
         out.push(self.level);
@@ -162,7 +162,7 @@ mod tests {
 
     #[test]
     fn a_snapshot_edit_rebuilds_the_state() {
-        let placed = |file| Placed { keyspace: 1, level: 2, file };
+        let placed = |file| TableLocation { keyspace: 1, level: 2, file };
         let keyspace = KeyspaceOptions { id: Keyspace(1), source: Source::Stream, versioned: true };
         let first = Edit {
             next_file: Some(9),

@@ -24,7 +24,7 @@ use phantom_log::frame::{Found, Framing};
 use phantom_log::header::{FILE_HEADER, FORMAT, FileHeader};
 use phantom_vfs::{File, FileClass, OpenMode, Vfs, read_exact_at, write_all_at};
 
-pub(crate) use edit::{Edit, Placed, State};
+pub(crate) use edit::{Edit, State, TableLocation};
 
 use crate::{Error, Result};
 

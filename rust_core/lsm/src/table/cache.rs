@@ -31,9 +31,9 @@ impl Weighter<Key, Arc<Block>> for Bytes {
 /// Mixes the two numbers of a key by a 128-bit multiplication, as wyhash does. Users cannot choose
 /// keys to collide, and a general hasher would cost more than the look-up.
 #[derive(Default)]
-struct Mix(u64);
+struct KeyHasher(u64);
 
-impl Hasher for Mix {
+impl Hasher for KeyHasher {
     fn write(&mut self, bytes: &[u8]) {
         for byte in bytes {
             self.write_u64(u64::from(*byte));
@@ -51,7 +51,7 @@ impl Hasher for Mix {
 }
 
 pub(crate) struct BlockCache {
-    blocks: Cache<Key, Arc<Block>, Bytes, BuildHasherDefault<Mix>>,
+    blocks: Cache<Key, Arc<Block>, Bytes, BuildHasherDefault<KeyHasher>>,
     hits: AtomicU64,
     misses: AtomicU64,
 }

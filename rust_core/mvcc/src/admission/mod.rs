@@ -97,7 +97,7 @@ pub enum Asked {
 pub struct Admissions {
     /// The holders and waiters of each key.
     queues: Map<Vec<u8>, Queue>,
-    owners: Map<Owner, Holding>,
+    owners: Map<Owner, OwnerState>,
     /// Requests that wait for locks.
     waits: Map<RequestId, Wait>,
     reads: Map<RequestId, usize>,
@@ -123,7 +123,7 @@ struct Queue {
 
 /// The state of one owner.
 #[derive(Debug, Default)]
-struct Holding {
+struct OwnerState {
     /// The owner's acquisitions and upgrades in order, each with the mode that it held before.
     taken: Vec<(Vec<u8>, Option<Mode>)>,
     /// Set when it is proposed.

@@ -323,7 +323,7 @@ impl View {
             end: end.to_vec(),
             at: Vec::new(),
             next: Next::Unknown,
-            current: Copied::default(),
+            current: CopiedRow::default(),
         });
         Ok(ViewIter { stored: self.reader.scan_towards(direction, start, end)?, merged })
     }
@@ -346,12 +346,12 @@ struct Merged {
     at: Vec<u8>,
     next: Next,
     /// The stored row that was returned last.
-    current: Copied,
+    current: CopiedRow,
 }
 
 /// A stored row, copied to be compared.
 #[derive(Default)]
-struct Copied {
+struct CopiedRow {
     key: Vec<u8>,
     row: Vec<u8>,
     version: Timestamp,
@@ -360,7 +360,7 @@ struct Copied {
 /// The prefetched next row of storage.
 enum Next {
     Unknown,
-    Row(Copied),
+    Row(CopiedRow),
     End,
 }
 
@@ -391,7 +391,7 @@ impl ViewIter {
                 }
                 merged.next = self.stored.next()?.map_or(Next::End, |entry| {
                     let (key, row) = (entry.key.to_vec(), entry.row.to_vec());
-                    Next::Row(Copied { key, row, version: entry.version })
+                    Next::Row(CopiedRow { key, row, version: entry.version })
                 });
             }
             match (own, &merged.next) {
@@ -417,7 +417,7 @@ impl ViewIter {
                 return Ok(None);
             }
         }
-        let Copied { key, row, version } = &merged.current;
+        let CopiedRow { key, row, version } = &merged.current;
         Ok(Some(Entry { key, row, version: *version }))
     }
 }

@@ -138,7 +138,7 @@ impl Disk {
 }
 
 /// The state that follows the applied batches.
-struct Observed {
+struct AppliedState {
     catalog: Catalog,
     horizon: Arc<Horizon>,
     commits: Arc<Commits>,
@@ -146,7 +146,7 @@ struct Observed {
     watcher: indexes::Watcher,
 }
 
-impl Observed {
+impl AppliedState {
     /// The state before any batch, and the observer that keeps it up to date.
     fn new() -> (Self, Box<dyn Observer>) {
         let (catalog, horizon, commits, watcher) = Default::default();
@@ -190,8 +190,8 @@ impl NodeCore {
         mut random: Box<dyn Random>,
     ) -> Result<Self, Error> {
         let (disk, opened_at) = (Disk::new(fs, dir, &clock, &runtime), clock.monotonic_ns());
-        let (Observed { catalog, horizon, commits, parts, watcher: written }, observer) =
-            Observed::new();
+        let (AppliedState { catalog, horizon, commits, parts, watcher: written }, observer) =
+            AppliedState::new();
         let elections = Box::new(SeededRandom::new(random.next_u64()));
         let opened = replication_settings(settings, observer);
         let (workers, time) = (Arc::clone(&runtime), Arc::clone(&clock));

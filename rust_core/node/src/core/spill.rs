@@ -61,7 +61,7 @@ impl SpillFiles for SpillDirectory {
         let path = shared.dir.join(format!("spill-{number}.tmp"));
         let file = shared.fs.create(&path, FileClass::Temp).map_err(|it| failed("create", &it))?;
         shared.fs.remove(&path).map_err(|it| failed("unlink", &it))?;
-        Ok(Box::new(Unlinked { shared, file, len: AtomicU64::new(0) }))
+        Ok(Box::new(UnlinkedFile { shared, file, len: AtomicU64::new(0) }))
     }
 }
 
@@ -77,13 +77,13 @@ impl Shared {
     }
 }
 
-struct Unlinked {
+struct UnlinkedFile {
     shared: Arc<Shared>,
     file: File,
     len: AtomicU64,
 }
 
-impl SpillFile for Unlinked {
+impl SpillFile for UnlinkedFile {
     fn append(&self, bytes: &[u8]) -> Result<u64> {
         let len = bytes.len() as u64;
         let at = self.len.fetch_add(len, Ordering::Relaxed);
@@ -101,7 +101,7 @@ impl SpillFile for Unlinked {
     }
 }
 
-impl Drop for Unlinked {
+impl Drop for UnlinkedFile {
     fn drop(&mut self) {
         self.shared.held_bytes.fetch_sub(*self.len.get_mut(), Ordering::Relaxed);
     }

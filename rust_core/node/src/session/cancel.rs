@@ -9,7 +9,7 @@ use phantom_base::{Error, Nanos, Severity, sqlstate};
 use phantom_txn::gateway::{Input, Owner};
 use phantom_wire::pg::Identity;
 
-use super::directory::Letter;
+use super::directory::FrontMessage;
 use super::state::Running;
 use super::{SLOT_BITS, SessionId, Sessions, TxnServices};
 
@@ -68,7 +68,7 @@ impl Sessions {
 
     /// Passes a request to cancel a statement to the front of its session on this node.
     pub fn post_cancel(&self, session: Identity) {
-        self.post_to_pid(session.pid, Letter::Cancel(session));
+        self.post_to_pid(session.pid, FrontMessage::Cancel(session));
     }
 
     /// Passes a request to cancel a statement to the node and the front that its pid names.

@@ -10,12 +10,12 @@ use phantom_sql::schema::SchemaChange;
 use phantom_system::progress::Progress;
 use phantom_system::{self as system, Usage};
 
-use super::directory::Letter;
+use super::directory::FrontMessage;
 use super::state::{Running, Session};
 use super::{SessionId, Sessions, TxnServices};
 
 /// A session that has logged in.
-pub struct Counted {
+pub struct CountedSession {
     pub pid: u32,
     pub role: String,
     pub database: Arc<str>,
@@ -33,7 +33,7 @@ pub struct Counted {
     text: Arc<str>,
 }
 
-impl Counted {
+impl CountedSession {
     fn of(session: &Session) -> Self {
         let (pg, running) = (&session.pg, session.running.as_ref());
         let state = pg.state();
@@ -86,7 +86,7 @@ impl Counted {
 /// The sessions of some fronts.
 #[derive(Default)]
 pub struct Census {
-    pub sessions: Vec<Counted>,
+    pub sessions: Vec<CountedSession>,
     /// The usage counters of closed sessions, by database.
     closed: Vec<(u32, Usage)>,
 }
@@ -116,7 +116,8 @@ impl Census {
 
     /// Usage counters since the node started, by database.
     pub fn usage(&self, catalog: &CatalogSnapshot) -> Map<u32, Usage> {
-        let of_open = |it: &Counted| Some((catalog.database_named(&it.database)?.oid, it.usage));
+        let of_open =
+            |it: &CountedSession| Some((catalog.database_named(&it.database)?.oid, it.usage));
         let mut all: Map<u32, Usage> = Map::new();
         for (database, usage) in self.sessions.iter().filter_map(of_open).chain(self.closed.clone())
         {
@@ -127,35 +128,35 @@ impl Census {
 }
 
 /// The statement that waits for a census: its session, and its number.
-pub(super) type Questioner = (SessionId, u64);
+pub(super) type CensusWaiter = (SessionId, u64);
 
 /// The step of a statement that follows its census.
-pub(super) type Then = fn(&mut Sessions, &mut TxnServices<'_>, SessionId);
+pub(super) type CensusFollowUp = fn(&mut Sessions, &mut TxnServices<'_>, SessionId);
 
 struct Pending {
     census: Census,
     unanswered: usize,
-    then: Then,
+    then: CensusFollowUp,
 }
 
 /// The censuses in which a front takes part.
 #[derive(Default)]
 pub(super) struct Censuses {
-    pending: Map<Questioner, Pending>,
+    pending: Map<CensusWaiter, Pending>,
     /// The requests of other fronts that have come in this turn, and in the one before.
-    new: Vec<Questioner>,
-    due: Vec<Questioner>,
+    new: Vec<CensusWaiter>,
+    due: Vec<CensusWaiter>,
 }
 
 impl Censuses {
-    pub fn note_request(&mut self, questioner: Questioner) {
+    pub fn note_request(&mut self, questioner: CensusWaiter) {
         self.new.push(questioner);
     }
 }
 
 impl Sessions {
     /// The census for a session's statement. If it is `None`, the statement waits, and `then` resumes it.
-    pub(super) fn census(&mut self, id: SessionId, then: Then) -> Option<Census> {
+    pub(super) fn census(&mut self, id: SessionId, then: CensusFollowUp) -> Option<Census> {
         let running = self.live.get_mut(&id)?.running.as_mut()?;
         let others = running.census.take().map(|it| *it);
         let (questioner, fronts) = ((id, running.number), self.directory.fronts());
@@ -163,7 +164,7 @@ impl Sessions {
             let pending = Pending { census: Census::default(), unanswered: fronts - 1, then };
             self.censuses.pending.insert(questioner, pending);
             for front in (0..fronts).filter(|it| *it != self.front.index()) {
-                self.directory.post(front, Letter::Count(questioner));
+                self.directory.post(front, FrontMessage::Count(questioner));
             }
             return None;
         }
@@ -176,14 +177,17 @@ impl Sessions {
     fn own_census(&self) -> Census {
         let sessions = self.live.values().filter(|it| !it.pg.role().is_empty());
         let closed = self.usage.iter().map(|(database, usage)| (*database, *usage));
-        Census { sessions: sessions.map(|it| Counted::of(it)).collect(), closed: closed.collect() }
+        Census {
+            sessions: sessions.map(|it| CountedSession::of(it)).collect(),
+            closed: closed.collect(),
+        }
     }
 
     /// Answers the requests of the turn before. Call once a turn. Returns whether the next turn has some.
     pub fn answer_censuses(&mut self) -> bool {
         let new = std::mem::take(&mut self.censuses.new);
         for questioner in std::mem::replace(&mut self.censuses.due, new) {
-            let letter = Letter::Counted(questioner, self.own_census());
+            let letter = FrontMessage::Counted(questioner, self.own_census());
             self.directory.post(self.front.owner_of(questioner.0), letter);
         }
         !self.censuses.due.is_empty()
@@ -193,7 +197,7 @@ impl Sessions {
     pub(super) fn on_census(
         &mut self,
         services: &mut TxnServices<'_>,
-        questioner @ (id, statement): Questioner,
+        questioner @ (id, statement): CensusWaiter,
         answer: Census,
     ) {
         let Some(mut pending) = self.censuses.pending.remove(&questioner) else { return };

@@ -6,7 +6,7 @@ use phantom_system::Usage;
 use phantom_types::CatalogView;
 use phantom_wire::pg::{Admission, Identity};
 
-use super::directory::Listed;
+use super::directory::DirectoryEntry;
 use super::roles::logins::PendingLogin;
 use super::state::Session;
 use super::{
@@ -42,7 +42,7 @@ impl Sessions {
         let id = self.front.take(&mut self.next);
         let pid = self.pid(id);
         self.by_pid.insert(pid, id);
-        self.directory.listed.lock().insert(pid, Listed { id, role: String::new() });
+        self.directory.listed.lock().insert(pid, DirectoryEntry { id, role: String::new() });
         let mut session = new(pid);
         session.pg.see(CatalogView::of(Arc::new(self.catalog.clone())));
         session.pg.keep_temporary_in(self.temporary_schema(id).into());

@@ -10,13 +10,13 @@ use phantom_base::sync::{Arc, AtomicUsize, Mutex, Ordering};
 use phantom_runtime::{Mailbox, Runtime};
 use phantom_wire::pg::{Identity, Notified};
 
-use super::census::{Census, Questioner};
+use super::census::{Census, CensusWaiter};
 use super::statistics::Statistics;
 use super::transaction::Exports;
 use super::{SessionId, Sessions, TxnServices};
 
 /// A message for the sessions of one front.
-pub(super) enum Letter {
+pub(super) enum FrontMessage {
     /// A client's request to cancel a statement.
     Cancel(Identity),
     /// A signal for the session with this pid, and whether it terminates the session.
@@ -26,12 +26,12 @@ pub(super) enum Letter {
     /// Notifications of another node were lost.
     Missed,
     /// A request for a census, and its answer.
-    Count(Questioner),
-    Counted(Questioner, Census),
+    Count(CensusWaiter),
+    Counted(CensusWaiter, Census),
 }
 
 /// An open session.
-pub(super) struct Listed {
+pub(super) struct DirectoryEntry {
     pub id: SessionId,
     /// Empty until the client has logged in.
     pub role: String,
@@ -40,14 +40,14 @@ pub(super) struct Listed {
 /// All sessions of a node.
 pub struct Directory {
     /// The sessions by pid.
-    pub(super) listed: Mutex<Map<u32, Listed>>,
+    pub(super) listed: Mutex<Map<u32, DirectoryEntry>>,
     clients: AtomicUsize,
     pub(super) exports: Exports,
     /// The node's start time, in microseconds since 2000-01-01 UTC.
     pub(super) started: OnceLock<i64>,
     /// Each front's share of `pg_stat_statements`.
     pub(super) statistics: Vec<Mutex<Statistics>>,
-    inboxes: Vec<Mailbox<Letter>>,
+    inboxes: Vec<Mailbox<FrontMessage>>,
     /// Held while a letter goes to all fronts, so that they receive such letters in one order.
     broadcast: Mutex<()>,
 }
@@ -100,13 +100,13 @@ impl Directory {
     }
 
     /// Posts a letter, unless there is no such front: a client may name any pid.
-    pub(super) fn post(&self, front: usize, letter: Letter) {
+    pub(super) fn post(&self, front: usize, letter: FrontMessage) {
         if let Some(inbox) = self.inboxes.get(front) {
             inbox.post(letter);
         }
     }
 
-    pub(super) fn post_to_all(&self, letter: impl Fn() -> Letter) {
+    pub(super) fn post_to_all(&self, letter: impl Fn() -> FrontMessage) {
         let _in_order = self.broadcast.lock();
         self.inboxes.iter().for_each(|inbox| inbox.post(letter()));
     }
@@ -119,19 +119,21 @@ impl Sessions {
         let has_any = !letters.is_empty();
         for letter in letters {
             match letter {
-                Letter::Cancel(session) => self.cancel_by_key(services, session),
-                Letter::Signal(pid, ends) => self.signal(services, pid, ends),
-                Letter::Notified(notified, from) => self.deliver_here(&notified, from),
-                Letter::Missed => self.warn_listeners(),
-                Letter::Count(questioner) => self.censuses.note_request(questioner),
-                Letter::Counted(questioner, census) => self.on_census(services, questioner, census),
+                FrontMessage::Cancel(session) => self.cancel_by_key(services, session),
+                FrontMessage::Signal(pid, ends) => self.signal(services, pid, ends),
+                FrontMessage::Notified(notified, from) => self.deliver_here(&notified, from),
+                FrontMessage::Missed => self.warn_listeners(),
+                FrontMessage::Count(questioner) => self.censuses.note_request(questioner),
+                FrontMessage::Counted(questioner, census) => {
+                    self.on_census(services, questioner, census);
+                }
             }
         }
         has_any
     }
 
     /// Posts a letter to the front of a pid of this node.
-    pub(super) fn post_to_pid(&self, pid: u32, letter: Letter) {
+    pub(super) fn post_to_pid(&self, pid: u32, letter: FrontMessage) {
         self.directory.post(self.front.owner_of(pid.into()), letter);
     }
 }

@@ -68,7 +68,7 @@ use crate::health::{Profile, Tally};
 use decisions::routes::Routes;
 use internal_requests::notifications::Listeners;
 use plans::PlanCache;
-use slow::{Slow, Wait};
+use slow::{SlowLog, Wait};
 use state::{Again, Session, Stage};
 
 /// The low bits of a pid, which identify the session. The rest identifies the node.
@@ -169,7 +169,7 @@ pub struct Sessions {
     /// The node's start time, in microseconds since 2000-01-01 UTC.
     started: Option<i64>,
     statements: u64,
-    slow: Slow,
+    slow: SlowLog,
     /// Whether `pg_stat_statements` counts anything.
     tracks_statements: bool,
     /// The clock for the timings of EXPLAIN ANALYZE.
@@ -237,7 +237,7 @@ impl Sessions {
             listeners: Listeners::default(),
             started: None,
             statements: 0,
-            slow: Slow::new(0),
+            slow: SlowLog::new(0),
             tracks_statements,
             clock: None,
             heavy: None,
@@ -281,7 +281,7 @@ impl Sessions {
 
     /// Sets the threshold of the slow statement log; 0 disables it.
     pub fn set_slow_threshold(&mut self, limit_ns: Nanos) {
-        self.slow = Slow::new(limit_ns);
+        self.slow = SlowLog::new(limit_ns);
     }
 
     /// Sets the clock for the timings of EXPLAIN ANALYZE.

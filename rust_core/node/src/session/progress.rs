@@ -10,7 +10,7 @@ use phantom_system::progress::{Command, Operation, Phase, Progress};
 use phantom_txn::catalog::Catalog;
 use phantom_txn::gateway::FillPhase;
 
-use super::census::Counted;
+use super::census::CountedSession;
 use super::roles::rights::role_of;
 
 /// The OID of the role `pg_read_all_stats`.
@@ -105,11 +105,11 @@ fn estimate(table: &Arc<Table>, catalog: &Catalog) -> u64 {
 /// The operations of these sessions, as a role sees them. As in PostgreSQL, the details need the
 /// privileges of the session's role or of `pg_read_all_stats`.
 pub fn operations<'s>(
-    sessions: &'s [Counted],
+    sessions: &'s [CountedSession],
     reader: u32,
     catalog: &CatalogSnapshot,
 ) -> Vec<Operation<'s>> {
-    let operation = |session: &'s Counted| {
+    let operation = |session: &'s CountedSession| {
         let progress = session.progress.as_ref()?;
         let roles = [role_of(catalog, &session.role), READ_ALL_STATS];
         let is_visible =

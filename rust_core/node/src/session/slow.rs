@@ -205,7 +205,7 @@ impl Timing {
 
 /// The slow statement log of a node.
 #[derive(Debug)]
-pub struct Slow {
+pub struct SlowLog {
     /// The duration from which a statement counts as slow.
     limit_ns: Nanos,
     count: u64,
@@ -217,7 +217,7 @@ pub struct Slow {
     events: Vec<Vec<u8>>,
 }
 
-impl Slow {
+impl SlowLog {
     /// Creates a log for statements that take at least `limit_ns`; 0 disables it.
     pub fn new(limit_ns: Nanos) -> Self {
         let limit_ns = if limit_ns == 0 { Nanos::MAX } else { limit_ns };

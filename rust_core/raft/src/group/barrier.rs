@@ -36,7 +36,7 @@ struct Round {
 
 /// A follower's read-index request to its leader.
 #[derive(Debug)]
-struct Ask {
+struct ReadIndexRequest {
     request: u64,
     tokens: Vec<Token>,
     asked_at: Nanos,
@@ -56,7 +56,7 @@ struct Opening {
 pub struct Barriers {
     waiting: Vec<Waiter>,
     rounds: VecDeque<Round>,
-    asks: Vec<Ask>,
+    asks: Vec<ReadIndexRequest>,
     openings: Vec<Opening>,
     /// Tokens in all of the above.
     tokens: usize,
@@ -122,7 +122,7 @@ impl Group {
                     Waiter::Follower { .. } => unreachable!("read barrier on a non-leader"),
                 })
                 .collect();
-            self.barriers.asks.push(Ask { request, tokens, asked_at: cx.now });
+            self.barriers.asks.push(ReadIndexRequest { request, tokens, asked_at: cx.now });
             self.send(leader, self.term, Body::Ask { request }, cx);
         }
     }

@@ -8,8 +8,8 @@
 use phantom_base::{ReplicaId, Term, mark};
 
 use super::{Context, Group, Role, Votes};
-use crate::out::Act;
-use crate::{Body, ElectionCause, Event, LeadershipTransfer, LostWhy, Position, Refused};
+use crate::out::DurableAction;
+use crate::{Body, ElectionCause, Event, LeadershipTransfer, Position, Refused, StepDownCause};
 
 impl Group {
     /// Starts an election. With `prevote` the term rises only if a majority would vote for this
@@ -58,7 +58,7 @@ impl Group {
         self.fail_barriers(self.not_leader(), cx);
         self.save(self.commit, cx);
         self.voted(cx);
-        cx.out.hold(self.needs, Act::OwnVote { gid: self.gid, term: self.term });
+        cx.out.hold(self.needs, DurableAction::OwnVote { gid: self.gid, term: self.term });
         let last = self.log.last_position();
         let is_transfer_target = self.permit.term.next() == self.term;
         let permit = if is_transfer_target { self.permit } else { LeadershipTransfer::default() };
@@ -191,13 +191,13 @@ impl Group {
         &mut self,
         term: Term,
         leader: Option<ReplicaId>,
-        why: LostWhy,
+        why: StepDownCause,
         cx: &mut Context<'_>,
     ) {
         assert!(term >= self.term, "{}: the term decreased", self.gid);
         if let Role::Leader(led) = &self.role {
             cx.out.uncommitted -= led.uncommitted_bytes();
-            if why == LostWhy::NewerTerm {
+            if why == StepDownCause::NewerTerm {
                 self.free_the_fortified(led, cx);
             }
             // Pending proposals may still be resolved here; after this deadline their outcome is
@@ -265,7 +265,7 @@ impl Group {
     }
 
     /// Gives up leadership and notifies the followers, so that they need not wait for their timers.
-    pub fn step_down(&mut self, why: LostWhy, cx: &mut Context<'_>) -> Result<(), Refused> {
+    pub fn step_down(&mut self, why: StepDownCause, cx: &mut Context<'_>) -> Result<(), Refused> {
         if !self.is_leader() {
             return Err(self.not_leader());
         }

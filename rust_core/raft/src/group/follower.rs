@@ -3,9 +3,9 @@
 use phantom_base::{LogIndex, ReplicaId, mark, mutant};
 
 use super::{Context, Group};
-use crate::out::Act;
+use crate::out::DurableAction;
 use crate::{
-    Body, Contradiction, Entry, FreeSpace, Line, LineAnswer, LogRecord, LostWhy, Position,
+    Body, Contradiction, Entry, FreeSpace, Line, LineAnswer, LogRecord, Position, StepDownCause,
 };
 
 impl Group {
@@ -69,7 +69,7 @@ impl Group {
         self.log.append(entries);
         cx.out.record(LogRecord::Append { gid: self.gid, entries: entries.to_vec() });
         self.needs = cx.out.batch;
-        cx.out.hold(self.needs, Act::Durable { gid: self.gid, upto: tail.position() });
+        cx.out.hold(self.needs, DurableAction::Durable { gid: self.gid, upto: tail.position() });
         self.on_entries(entries, cx);
     }
 
@@ -110,7 +110,7 @@ impl Group {
         }
         self.validate_line(line)?;
         if line.term > self.term {
-            self.become_follower(line.term, None, LostWhy::NewerTerm, cx);
+            self.become_follower(line.term, None, StepDownCause::NewerTerm, cx);
         }
         if line.term == self.term {
             self.follow(line.from, cx);

@@ -13,7 +13,7 @@ use phantom_base::{NodeId, ReplicaId, Term, Timestamp, mark, mutant};
 
 use super::{Context, Group, Role};
 use crate::progress::{Progress, State};
-use crate::{Body, ElectionCause, LeadershipTransfer, LostWhy, Refused};
+use crate::{Body, ElectionCause, LeadershipTransfer, Refused, StepDownCause};
 
 impl Group {
     /// Starts a leadership transfer to `transfer_target`, or to any member if that is `NONE`.
@@ -70,7 +70,7 @@ impl Group {
             leader.leaving_since = None;
             return;
         }
-        self.become_follower(self.term, None, LostWhy::Asked, cx);
+        self.become_follower(self.term, None, StepDownCause::Asked, cx);
         // Wait the longest timeout, so that the target campaigns first.
         self.deadline = cx.now + cx.limits.election_max_ns;
     }

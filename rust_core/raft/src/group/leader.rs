@@ -9,8 +9,8 @@ use super::{Context, Group, Role};
 use crate::progress::{Progress, State};
 use crate::quorum;
 use crate::{
-    Body, Entries, Entry, Event, FreeSpace, Line, LineAnswer, LostWhy, Member, Position, Refused,
-    Token,
+    Body, Entries, Entry, Event, FreeSpace, Line, LineAnswer, Member, Position, Refused,
+    StepDownCause, Token,
 };
 
 /// State that only a leader has.
@@ -338,7 +338,7 @@ impl Group {
         }
         if line.term > self.term {
             mark!("stale_leader_told");
-            return self.become_follower(line.term, None, LostWhy::NewerTerm, cx);
+            return self.become_follower(line.term, None, StepDownCause::NewerTerm, cx);
         }
         if line.term < self.term {
             return;
@@ -387,7 +387,7 @@ impl Group {
         let quorum_heard = quorum::reached(&mut heard);
         if cx.now.saturating_sub(quorum_heard) > cx.limits.election_min_ns {
             mark!("leader_without_quorum_stepped_down");
-            let led = self.step_down(LostWhy::NoQuorum, cx);
+            let led = self.step_down(StepDownCause::NoQuorum, cx);
             assert_eq!(led, Ok(()), "{}: a leader can step down", self.gid);
             return;
         }

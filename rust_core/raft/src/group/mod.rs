@@ -22,12 +22,12 @@ use std::sync::Arc;
 use phantom_base::{GroupId, LogIndex, Map, Nanos, NodeId, Random, ReplicaId, Set, Term, mutant};
 
 use crate::entries::GroupLog;
-use crate::out::{Act, Batch, Out};
+use crate::out::{Batch, DurableAction, Out};
 use crate::support::Support;
 use crate::{
     Body, Contradiction, Done, ElectionCause, Entries, FreeSpace, HardState, Identity,
-    LeadershipTransfer, Limits, LogRecord, LostWhy, Member, Message, Outcome, Parcel, Position,
-    Refused, Restored, Token,
+    LeadershipTransfer, Limits, LogRecord, Member, Message, Outcome, Parcel, Position, Refused,
+    Restored, StepDownCause, Token,
 };
 
 use barrier::Barriers;
@@ -264,7 +264,7 @@ impl Group {
             _ => {}
         }
         if term > self.term {
-            self.become_follower(term, None, LostWhy::NewerTerm, cx);
+            self.become_follower(term, None, StepDownCause::NewerTerm, cx);
         }
         if term < self.term {
             return self.on_stale(from, &body, cx);
@@ -343,7 +343,7 @@ impl Group {
         if self.needs <= cx.out.durable || (is_vote && mutant!("vote_before_sync")) {
             cx.out.messages.push((member.node, parcel));
         } else {
-            cx.out.hold(self.needs, Act::Send { to: member.node, parcel });
+            cx.out.hold(self.needs, DurableAction::Send { to: member.node, parcel });
         }
     }
 
@@ -438,7 +438,7 @@ impl Group {
     /// Steps down, and ends all pending proposals and barriers.
     pub fn stop(&mut self, cx: &mut Context<'_>) {
         if self.is_leader() {
-            let _ = self.step_down(LostWhy::Asked, cx);
+            let _ = self.step_down(StepDownCause::Asked, cx);
         }
         self.give_up_proposals(cx);
         self.stop_barriers(cx);

@@ -18,12 +18,13 @@ use phantom_base::{GroupId, LogIndex, Lsn, Map, Nanos, NodeId, Random, Set, Term
 use beats::Pair;
 
 use crate::group::{Context, Group, GroupStatus};
-use crate::out::{Act, Batch, Out};
+use crate::out::{Batch, DurableAction, Out};
 use crate::support::Support;
 use crate::types::Noop;
 use crate::{
     Committed, Contradiction, ElectionCause, Elections, Entries, Event, FreeSpace, GroupMap,
-    Identity, Limits, LostWhy, Message, Parcel, Ready, Refused, Restored, SupportState, Token,
+    Identity, Limits, Message, Parcel, Ready, Refused, Restored, StepDownCause, SupportState,
+    Token,
 };
 
 /// The low bits of a context, which hold a counter. The others hold the node's incarnation.
@@ -267,7 +268,7 @@ impl Machine {
 
     /// Gives leadership up; the followers may elect at once.
     pub fn step_down(&mut self, now: Nanos, gid: GroupId) -> Result<(), Refused> {
-        self.with(now, gid, |group, cx| group.step_down(LostWhy::Asked, cx))
+        self.with(now, gid, |group, cx| group.step_down(StepDownCause::Asked, cx))
     }
 
     /// Transfers leadership as soon as a member has caught up, refusing proposals meanwhile. If
@@ -477,11 +478,11 @@ impl Machine {
         }
     }
 
-    fn act(&mut self, now: Nanos, act: Act) {
+    fn act(&mut self, now: Nanos, act: DurableAction) {
         match act {
-            Act::Send { to, parcel } => self.out.messages.push((to, parcel)),
-            Act::Promises { bound } => self.support.durable(bound),
-            Act::OwnVote { gid, term } => {
+            DurableAction::Send { to, parcel } => self.out.messages.push((to, parcel)),
+            DurableAction::Promises { bound } => self.support.durable(bound),
+            DurableAction::OwnVote { gid, term } => {
                 self.touched.insert(gid);
                 let (mut cx, groups) = self.split(now);
                 let Some(group) = groups.get_mut(&gid) else { return };
@@ -489,7 +490,7 @@ impl Machine {
                 let next = group.next_tick(&cx);
                 self.next_tick = self.next_tick.min(next);
             }
-            Act::Durable { gid, upto } => {
+            DurableAction::Durable { gid, upto } => {
                 self.touched.insert(gid);
                 let (mut cx, groups) = self.split(now);
                 if let Some(group) = groups.get_mut(&gid) {

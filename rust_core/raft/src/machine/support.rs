@@ -4,7 +4,7 @@
 use phantom_base::{GroupId, Nanos, NodeId, Timestamp};
 
 use super::Machine;
-use crate::out::Act;
+use crate::out::DurableAction;
 use crate::{BarrierOutcome, Event, LogRecord, Network, Parcel, Promise, SupportState};
 
 const MS: Nanos = 1_000_000;
@@ -83,7 +83,7 @@ impl Machine {
         }
         let lapsed = self.support.withdraw();
         if let Some(state) = self.support.take_record() {
-            self.out.hold(self.out.batch, Act::Promises { bound: state.bound });
+            self.out.hold(self.out.batch, DurableAction::Promises { bound: state.bound });
             self.out.record(LogRecord::Support(state));
         }
         if !lapsed.is_empty() {

@@ -46,7 +46,7 @@ pub struct SupportState {
 
 /// The support that this node has requested from a peer.
 #[derive(Debug)]
-struct Asked {
+struct RequestedSupport {
     epoch: u64,
     /// The latest time that it asked for.
     until: Timestamp,
@@ -56,7 +56,7 @@ struct Asked {
 
 /// The support that this node has promised to a peer.
 #[derive(Debug, Default)]
-struct Given {
+struct PromisedSupport {
     epoch: u64,
     until: Timestamp,
     /// The latest expiry promised in earlier epochs.
@@ -81,8 +81,8 @@ pub struct Support {
     has_changed: bool,
     /// The local disk is stalled, so this node requests no support.
     pub is_silent: bool,
-    asked: Map<NodeId, Asked>,
-    given: Map<NodeId, Given>,
+    asked: Map<NodeId, RequestedSupport>,
+    given: Map<NodeId, PromisedSupport>,
 }
 
 fn later(time: Timestamp, ms: u64) -> Timestamp {
@@ -95,7 +95,7 @@ impl Support {
         let forgotten = mutant!("promise_forgotten_at_restart");
         let floor = if forgotten { Timestamp::MIN } else { state.bound };
         let given = |(peer, withdrawn): &(NodeId, u64)| {
-            (*peer, Given { withdrawn: *withdrawn, ..Given::default() })
+            (*peer, PromisedSupport { withdrawn: *withdrawn, ..PromisedSupport::default() })
         };
         Self {
             incarnation,
@@ -116,7 +116,7 @@ impl Support {
     pub fn meet(&mut self, peer: NodeId) {
         let epoch = (u64::from(self.incarnation) << COUNT_BITS) + 1;
         let (until, held) = (Timestamp::MIN, Timestamp::MIN);
-        self.asked.entry(peer).or_insert(Asked { epoch, until, held });
+        self.asked.entry(peer).or_insert(RequestedSupport { epoch, until, held });
     }
 
     /// Records a promise to `peer` that a group logged before the restart.
@@ -153,7 +153,7 @@ impl Support {
             return Vec::new();
         }
         let until = later(self.hlc, self.lasts_ms);
-        let ask = |(peer, asked): (&NodeId, &mut Asked)| {
+        let ask = |(peer, asked): (&NodeId, &mut RequestedSupport)| {
             asked.until = asked.until.max(until);
             (*peer, Promise { epoch: asked.epoch, until: asked.until })
         };
@@ -197,7 +197,7 @@ impl Support {
         if wish.epoch > given.epoch {
             let older_until = given.older_until.max(given.until);
             let (epoch, until) = (wish.epoch, Timestamp::MIN);
-            *given = Given { epoch, until, older_until, withdrawn: given.withdrawn };
+            *given = PromisedSupport { epoch, until, older_until, withdrawn: given.withdrawn };
         }
         given.until = given.until.max(until);
         assert!(given.until <= self.bound, "{given:?} is promised beyond {:?}", self.bound);
@@ -242,7 +242,7 @@ impl Support {
 
     /// The state to store at a clean shutdown, with the lowest bound that covers all promises.
     pub fn last_state(&self) -> SupportState {
-        let longest = self.given.values().map(Given::last).max().unwrap_or_default();
+        let longest = self.given.values().map(PromisedSupport::last).max().unwrap_or_default();
         let bound = if self.floor > self.hlc { longest.max(self.floor) } else { longest };
         self.state(bound)
     }
@@ -301,13 +301,13 @@ impl Support {
 
     /// Describes each broken invariant; empty if all hold.
     pub fn check(&self) -> Vec<String> {
-        let is_over = |given: &&Given| given.until > self.bound;
+        let is_over = |given: &&PromisedSupport| given.until > self.bound;
         let over = self.given.values().filter(is_over);
         over.map(|given| format!("{given:?} is promised beyond {:?}", self.bound)).collect()
     }
 }
 
-impl Given {
+impl PromisedSupport {
     fn last(&self) -> Timestamp {
         self.until.max(self.older_until)
     }

@@ -15,11 +15,11 @@ const REPORTED_MAX: usize = 64;
 
 /// The recently reported failures, with their times.
 #[derive(Debug, Default)]
-pub struct Distrust {
+pub struct RecentFailures {
     reported: Map<(String, bool, String), Nanos>,
 }
 
-impl Distrust {
+impl RecentFailures {
     /// Returns the event for a failed handshake, unless it is rate-limited.
     pub fn report(&mut self, address: &str, dialled: bool, why: &str, now: Nanos) -> Option<Event> {
         self.reported.retain(|_, at| now < *at + AGAIN_NS);
@@ -44,7 +44,7 @@ mod tests {
 
     #[test]
     fn reports_are_limited_per_host_and_in_total() {
-        let mut distrust = Distrust::default();
+        let mut distrust = RecentFailures::default();
         let mut is_reported =
             |address: &str, dialled, now| distrust.report(address, dialled, "why", now).is_some();
         assert!(is_reported("10.0.0.1:5000", false, 0));

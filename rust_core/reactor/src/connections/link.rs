@@ -25,14 +25,14 @@ pub type Streams = [Option<ConnId>; STREAMS];
 
 /// A link that is not complete.
 #[derive(Debug)]
-struct Arriving {
+struct PartialLink {
     incarnation: u32,
     streams: Streams,
 }
 
 /// A link that is up.
 #[derive(Debug)]
-pub struct Up {
+pub struct ActiveLink {
     pub name: LinkName,
     pub streams: [ConnId; STREAMS],
     /// The number of streams on which the peer has sent EOF.
@@ -42,8 +42,8 @@ pub struct Up {
 /// All links of a node.
 #[derive(Debug, Default)]
 pub struct Links {
-    arriving: Map<(NodeId, LinkName), Arriving>,
-    up: Map<NodeId, Up>,
+    arriving: Map<(NodeId, LinkName), PartialLink>,
+    up: Map<NodeId, ActiveLink>,
     /// Whether each stream shuts down once its queued output is sent.
     pub is_finishing: bool,
 }
@@ -55,12 +55,12 @@ impl Links {
     }
 
     /// The link to a peer, if it is up.
-    pub fn up(&mut self, peer: NodeId) -> Option<&mut Up> {
+    pub fn up(&mut self, peer: NodeId) -> Option<&mut ActiveLink> {
         self.up.get_mut(&peer)
     }
 
     /// Removes and returns the link to a peer, if it is up.
-    pub fn take(&mut self, peer: NodeId) -> Option<Up> {
+    pub fn take(&mut self, peer: NodeId) -> Option<ActiveLink> {
         self.up.remove(&peer)
     }
 
@@ -89,7 +89,7 @@ impl Links {
         let link = self
             .arriving
             .entry((peer, name))
-            .or_insert_with(|| Arriving { incarnation, streams: Streams::default() });
+            .or_insert_with(|| PartialLink { incarnation, streams: Streams::default() });
         let place = link.streams.get_mut(usize::from(stream.0)).expect("the stream is in range");
         if place.is_some() || link.incarnation != incarnation {
             return Err(());
@@ -102,7 +102,7 @@ impl Links {
 
     /// Makes a complete link the peer's current one.
     pub fn rise(&mut self, peer: NodeId, name: LinkName, streams: [ConnId; STREAMS]) {
-        let older = self.up.insert(peer, Up { name, streams, ended: 0 });
+        let older = self.up.insert(peer, ActiveLink { name, streams, ended: 0 });
         assert!(older.is_none(), "{peer} already has a link");
     }
 

@@ -67,7 +67,7 @@ use crate::slots::Slots;
 use crate::traffic::{Command, Event};
 use backend::Backend;
 use client::{Client, Refused};
-use distrust::Distrust;
+use distrust::RecentFailures;
 pub use ending::{Ending, Endings};
 use entrance::Entrance;
 pub use entrance::Kind;
@@ -78,7 +78,7 @@ use resp::RespClient;
 pub use security::Security;
 use socket::Socket;
 use splice::Splice;
-pub use turn::{Laps, Turn};
+pub use turn::{PhaseTimes, Turn};
 
 /// How much of a socket is read at once, in bytes.
 const READ_BYTES: usize = 64 << 10;
@@ -218,7 +218,7 @@ pub struct Connections {
     /// Whether the core was given work since it was last polled.
     stirred: bool,
     endings: Endings,
-    distrust: Distrust,
+    distrust: RecentFailures,
     /// The clock that times turns, if timing is enabled.
     clock: Option<Arc<dyn Clock>>,
 }
@@ -251,7 +251,7 @@ impl Connections {
             has_reported_drained: false,
             stirred: false,
             endings: Endings::default(),
-            distrust: Distrust::default(),
+            distrust: RecentFailures::default(),
             clock: None,
         }
     }
@@ -332,7 +332,7 @@ impl Connections {
         commands: Vec<Command>,
         now: Nanos,
     ) -> Result<Turn, Error> {
-        let mut laps = Laps::begin(self.clock.as_deref());
+        let mut laps = PhaseTimes::begin(self.clock.as_deref());
         let mut moved = !ready.is_empty() || !commands.is_empty();
         if let Backend::Thread(front) = &mut self.backend {
             moved |= front.catch_up();

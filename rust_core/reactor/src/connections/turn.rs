@@ -17,18 +17,18 @@ pub struct Turn {
     /// The longest sleep before the next turn; 0 if work remains.
     pub sleep_ns: Nanos,
     /// The durations of the turn's phases.
-    pub laps: Laps,
+    pub laps: PhaseTimes,
 }
 
 /// The durations of a turn's phases; zero if turns are not timed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Laps {
+pub struct PhaseTimes {
     ns: [Nanos; Self::NAMES.len()],
     at: Nanos,
     ended: usize,
 }
 
-impl Laps {
+impl PhaseTimes {
     const NAMES: [&'static str; 4] = ["commands", "reading", "the core and its answers", "writing"];
 
     /// Starts timing, if there is a clock.
@@ -58,7 +58,7 @@ impl Laps {
     }
 }
 
-impl fmt::Display for Laps {
+impl fmt::Display for PhaseTimes {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for (at, (name, ns)) in Self::NAMES.iter().zip(self.ns).enumerate() {
             let comma = if at == 0 { "" } else { ", " };

@@ -44,9 +44,9 @@ pub enum Ready {
 }
 
 /// A connection on its way from one thread's sockets to another's.
-pub struct Released(Moving);
+pub struct Released(DetachedSocket);
 
-enum Moving {
+enum DetachedSocket {
     Real(real::Socket),
     Simulated(ConnId),
 }

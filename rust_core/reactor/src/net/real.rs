@@ -14,7 +14,7 @@ use phantom_base::Spawner;
 use rustix::net::sockopt;
 
 use super::sender_thread::SenderThread;
-use super::{ConnId, ListenerId, Moving, Net, Ready, Released};
+use super::{ConnId, DetachedSocket, ListenerId, Net, Ready, Released};
 use crate::slots::Slots;
 
 /// The most readiness events taken from the kernel at once.
@@ -273,11 +273,11 @@ impl Net for RealNet {
         let mut socket = Arc::into_inner(socket).expect("no sender shares the socket");
         // It was registered a moment ago, so this cannot fail.
         let _ = self.poll.registry().deregister(socket.source());
-        Released(Moving::Real(socket))
+        Released(DetachedSocket::Real(socket))
     }
 
     fn adopt(&mut self, released: Released) -> io::Result<ConnId> {
-        let Moving::Real(socket) = released.0 else {
+        let DetachedSocket::Real(socket) = released.0 else {
             unreachable!("a node has one kind of network")
         };
         self.keep(socket)

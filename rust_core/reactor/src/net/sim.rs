@@ -1,10 +1,10 @@
 //! A simulated network, with a clock that the test advances and faults drawn from a seed.
 //!
-//! A connection has one `Way` per direction. Bytes travel as packets, arrive in order after a
-//! delay, and are buffered until read. When the buffer is full, the sender gets `WouldBlock`. As
-//! with TCP, a live connection never loses or duplicates bytes. The faults are short reads and
-//! writes, spurious `WouldBlock` and readiness events, delays, resets and silent hosts. Bits flip
-//! only if a test asks for it.
+//! A connection has one `HalfConnection` per direction. Bytes travel as packets, arrive in order
+//! after a delay, and are buffered until read. When the buffer is full, the sender gets
+//! `WouldBlock`. As with TCP, a live connection never loses or duplicates bytes. The faults are
+//! short reads and writes, spurious `WouldBlock` and readiness events, delays, resets and silent
+//! hosts. Bits flip only if a test asks for it.
 //!
 //! Packets are held during a partition and arrive once it heals, like TCP retransmissions.
 
@@ -15,7 +15,7 @@ use std::rc::Rc;
 
 use phantom_base::{Map, Nanos, Random, SeededRandom, Set};
 
-use super::{ConnId, ListenerId, Moving, Net, Ready, Released};
+use super::{ConnId, DetachedSocket, ListenerId, Net, Ready, Released};
 use crate::slots::Slots;
 
 /// Bytes that one way holds between its sender and its reader.
@@ -59,7 +59,7 @@ enum Packet {
 
 /// One direction of a connection.
 #[derive(Debug, Default)]
-struct Way {
+struct HalfConnection {
     packets: VecDeque<(Nanos, Packet)>,
     /// Bytes that have arrived but have not been read.
     arrived: VecDeque<u8>,
@@ -79,7 +79,7 @@ struct Line {
     hosts: [usize; 2],
     ends: [Option<ConnId>; 2],
     /// By sender.
-    ways: [Way; 2],
+    ways: [HalfConnection; 2],
     /// Whether the dialling side knows that the connection is established.
     is_open: bool,
     entry: Entry,
@@ -286,7 +286,7 @@ impl Fabric {
         for way in &mut found.ways {
             let arrived = std::mem::take(&mut way.arrived);
             let held = arrived.len();
-            *way = Way { has_ended: true, arrived, held, ..Way::default() };
+            *way = HalfConnection { has_ended: true, arrived, held, ..HalfConnection::default() };
         }
         for side in [0, 1] {
             let end = self.end_of(line, side);
@@ -535,11 +535,11 @@ impl Net for SimSockets {
     }
 
     fn release(&mut self, conn: ConnId) -> Released {
-        Released(Moving::Simulated(conn))
+        Released(DetachedSocket::Simulated(conn))
     }
 
     fn adopt(&mut self, released: Released) -> io::Result<ConnId> {
-        let Moving::Simulated(before) = released.0 else {
+        let DetachedSocket::Simulated(before) = released.0 else {
             unreachable!("a node has one kind of network")
         };
         let (mut fabric, conn) = (self.fabric.borrow_mut(), before.on_thread(self.thread));

@@ -20,7 +20,7 @@ use phantom_raft::Parcel;
 
 use crate::frame::{Decoder, Route, Section};
 use incoming::Assembly;
-use outgoing::{Beats, OutQueue};
+use outgoing::{Heartbeats, OutQueue};
 use parts::PartOrder;
 
 /// The number of streams in a link.
@@ -55,7 +55,7 @@ pub struct Link {
     /// The route that incoming frames must carry; `None` while disconnected.
     in_route: Option<Route>,
     out: [OutQueue; STREAMS],
-    beats: Beats,
+    beats: Heartbeats,
     decoders: [Decoder; STREAMS],
     /// When the first bytes of each stream's incomplete frame arrived.
     began_at: [Option<Nanos>; STREAMS],
@@ -75,7 +75,7 @@ impl Link {
             out_route: route,
             in_route: None,
             out: Default::default(),
-            beats: Beats::default(),
+            beats: Heartbeats::default(),
             decoders: Default::default(),
             began_at: Default::default(),
             heard_at: None,
@@ -98,7 +98,7 @@ impl Link {
     pub fn disconnect(&mut self) {
         self.in_route = None;
         self.out = Default::default();
-        self.beats = Beats::default();
+        self.beats = Heartbeats::default();
         self.decoders = Default::default();
         self.began_at = Default::default();
         self.heard_at = None;

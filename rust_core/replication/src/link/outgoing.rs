@@ -18,7 +18,7 @@ const LAZY_BYTES_MAX: usize = 64 << 10;
 
 /// The newest heartbeat, support request, and answer to each. They supersede older ones.
 #[derive(Debug, Default)]
-pub(super) struct Beats {
+pub(super) struct Heartbeats {
     heartbeat: Option<Vec<u8>>,
     answer: Option<Vec<u8>>,
     asked: Option<Vec<u8>>,
@@ -52,7 +52,7 @@ impl Link {
 
     /// Whether a liveness message is pending.
     pub fn has_beats(&self) -> bool {
-        let Beats { heartbeat, answer, asked, given } = &self.beats;
+        let Heartbeats { heartbeat, answer, asked, given } = &self.beats;
         [heartbeat, answer, asked, given].into_iter().any(Option::is_some)
     }
 
@@ -144,7 +144,7 @@ impl Link {
         if let Some(clock) = clock {
             builder.add(Section::Clock, &clock);
         }
-        let Beats { heartbeat, answer, asked, given } = std::mem::take(&mut self.beats);
+        let Heartbeats { heartbeat, answer, asked, given } = std::mem::take(&mut self.beats);
         for promise in [asked, given].into_iter().flatten() {
             builder.add(Section::Support, &promise);
         }

@@ -77,7 +77,7 @@ impl DiskReport {
 
 /// A group that this node should no longer lead.
 #[derive(Clone, Copy, Debug, Default)]
-struct Leaving {
+struct PendingTransfer {
     /// Since when a transfer target has existed.
     since: Option<Nanos>,
     /// No new transfer starts before this time.
@@ -95,7 +95,7 @@ pub(super) struct SpaceWatch {
     /// The log's end at the last measurement, and now.
     looked_at: Lsn,
     log_end: Lsn,
-    leaving: Map<GroupId, Leaving>,
+    leaving: Map<GroupId, PendingTransfer>,
 }
 
 impl SpaceWatch {
@@ -227,7 +227,7 @@ impl Replication {
             }
             leaving.since.get_or_insert(now);
             if now >= leaving.kept_until && self.machine.may_hand_over(now, gid) {
-                *leaving = Leaving { since: None, kept_until: now + KEEP_NS };
+                *leaving = PendingTransfer { since: None, kept_until: now + KEEP_NS };
                 mark!("full_leader_handed_over");
                 let led = self.machine.leave(now, gid);
                 assert_eq!(led, Ok(()), "{gid}: only a leader has a transfer target");

@@ -32,7 +32,7 @@ pub use known::REPAIR_AFTER;
 pub use known::facts;
 pub use known::is_foreign;
 use known::{IDEMPOTENCY_KEY, Kind, MAX_CONNECTIONS, SETTINGS, find};
-use modes::{Course, Modes};
+use modes::{Modes, TransactionProgress};
 pub use networks::{LOGIN_FROM, Networks};
 use path::{Path, Temporary};
 use routines::REPLICATION_ROLE;
@@ -472,7 +472,7 @@ impl Settings {
 
     /// The next transaction begins with the modes of the last (AND CHAIN).
     pub fn chain_transaction(&mut self) {
-        self.transaction.course = Course::default();
+        self.transaction.course = TransactionProgress::default();
         self.transaction.constraints = Constraints::default();
     }
 

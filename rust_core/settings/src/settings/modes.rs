@@ -13,12 +13,12 @@ pub(super) struct Modes {
     pub(super) is_read_only: bool,
     pub(super) is_deferrable: bool,
     pub(super) constraints: Constraints,
-    pub(super) course: Course,
+    pub(super) course: TransactionProgress,
 }
 
 /// A transaction's progress, which decides whether its modes can still change.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Course {
+pub(super) struct TransactionProgress {
     pub(super) has_queried: bool,
     pub(super) has_written: bool,
     /// Whether it has savepoints.
@@ -40,7 +40,7 @@ impl Modes {
     /// `25001` for a value that can be set only before the transaction's first query.
     pub(super) fn check_time_of(&self, lower: &str, value: &str) -> Result<()> {
         let isolation = self.isolation.as_deref().unwrap_or("read committed");
-        let Course { has_queried, has_written, is_nested } = self.course;
+        let TransactionProgress { has_queried, has_written, is_nested } = self.course;
         let message = match lower {
             // A retry would repeat the writes that were made before the key was set.
             IDEMPOTENCY_KEY if has_written => {

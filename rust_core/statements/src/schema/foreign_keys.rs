@@ -86,7 +86,7 @@ pub fn due(keys: &Set<u32>) -> Step {
 
 /// The parts of a table that foreign keys need, as they will be after the change.
 #[derive(Default)]
-struct Own {
+struct TableOutline {
     name: TableName,
     columns: Vec<Column>,
     primary_key: Vec<u16>,
@@ -101,7 +101,7 @@ impl SchemaChange {
     /// # Errors
     /// PostgreSQL's errors for an invalid reference.
     pub fn foreign_keys(&self, catalog: &CatalogSnapshot) -> Result<Vec<ResolvedKey>> {
-        let mut own = Own::default();
+        let mut own = TableOutline::default();
         let mut resolved = Vec::new();
         match self {
             Self::CreateTable(create) => {
@@ -125,7 +125,7 @@ impl SchemaChange {
                 let mut table = Table::clone(table);
                 for action in &alter.actions {
                     if let Action::AddForeignKey(key) = action {
-                        own = Own::of(&table, name.clone());
+                        own = TableOutline::of(&table, name.clone());
                         own.taken.extend(resolved.iter().map(|it: &ResolvedKey| it.name.clone()));
                         resolved.push(own.resolve(key, catalog)?);
                     }
@@ -138,7 +138,7 @@ impl SchemaChange {
     }
 }
 
-impl Own {
+impl TableOutline {
     fn of(table: &Table, name: TableName) -> Self {
         let unique = table.indexes.iter().filter(|index| index.keeps_columns());
         let constraints = table.indexes.iter().filter(|index| index.is_constraint);

@@ -14,7 +14,7 @@ use super::{
 use crate::schema::foreign_keys::NewForeignKey;
 
 /// The role whose privileges are checked, and the catalog.
-struct Asked<'c> {
+struct PrivilegeCheck<'c> {
     catalog: &'c CatalogSnapshot,
     role: u32,
 }
@@ -28,7 +28,7 @@ impl SchemaChange {
         if catalog.is_superuser(role) {
             return Ok(());
         }
-        let asked = Asked { catalog, role };
+        let asked = PrivilegeCheck { catalog, role };
         match self {
             Self::CreateTable(create) => {
                 let may = asked.may_create(&create.name.0);
@@ -91,7 +91,7 @@ impl SchemaChange {
     }
 }
 
-impl Asked<'_> {
+impl PrivilegeCheck<'_> {
     fn holder(&self, (schema, name): &TableName) -> Option<&Table> {
         self.catalog.holder(schema, name).map(|table| &**table)
     }
@@ -329,7 +329,7 @@ impl Asked<'_> {
     fn may_give(&self, (schema, _): &TableName, owner: &str) -> Result<()> {
         self.may_become(owner)?;
         let Some(new) = self.catalog.role(owner) else { return Ok(()) };
-        Asked { catalog: self.catalog, role: new.oid }.may_create(schema)
+        PrivilegeCheck { catalog: self.catalog, role: new.oid }.may_create(schema)
     }
 
     fn may_become(&self, owner: &str) -> Result<()> {

@@ -123,7 +123,7 @@ fn reads_rows(expr: &Expr) -> bool {
 }
 
 /// The state for replacing a statement's calls with their values.
-struct Asked<'a> {
+struct CallResolver<'a> {
     session: &'a mut dyn FnMut(SessionRequest<'_>) -> Result<String>,
     values: Scope<'a>,
     eval: &'a EvalContext,
@@ -149,7 +149,8 @@ impl Prepared {
     ) -> Result<Self> {
         let Body::Query(planned) = &self.body else { return Ok(self.clone()) };
 
-        let mut asked = Asked { session, values: Scope::new(parameters, eval), eval, failed: None };
+        let mut asked =
+            CallResolver { session, values: Scope::new(parameters, eval), eval, failed: None };
         if let Some(shared) = &planned.shared
             && parameters.len() == planned.query.parameters.len()
         {
@@ -173,7 +174,7 @@ impl Prepared {
     }
 }
 
-impl Asked<'_> {
+impl CallResolver<'_> {
     fn answer_query(&mut self, query: &mut Query) {
         query.for_each_expr_mut(&mut |expr| self.answer(expr));
         query.for_each_query_mut(&mut |inside| self.answer_query(inside));

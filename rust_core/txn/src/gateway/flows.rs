@@ -230,8 +230,10 @@ impl Gateway {
             },
             _ => false,
         };
-        let along =
-            wire::Along { tree: has_tree, rows: has != Some(flow.fragment.overlay.revision()) };
+        let along = wire::RequestParts {
+            tree: has_tree,
+            rows: has != Some(flow.fragment.overlay.revision()),
+        };
         let message = wire::encode_work(&flow.fragment, id, along);
         if message.len() + wire::envelope::HEAD_BYTES > MESSAGE_BYTES_MAX {
             let error = too_large("statement", message.len());

@@ -19,11 +19,11 @@ struct State {
     newest: Map<GroupId, Timestamp>,
     notes: Map<RelationId, Arc<Notes>>,
     /// The vector indexes, by their table's relation and their own storage id.
-    vectors: Map<(RelationId, u32), Watched>,
+    vectors: Map<(RelationId, u32), WatchedIndex>,
 }
 
 /// A vector index. Its generation is kept here so that it is withdrawn as soon as keys are no longer noted.
-struct Watched {
+struct WatchedIndex {
     notes: Arc<Notes>,
     published: Option<Arc<Published>>,
 }
@@ -61,7 +61,7 @@ impl Watcher {
     pub(super) fn watch_vectors(&self, index: (RelationId, u32), applied: Timestamp) -> Arc<Notes> {
         let mut state = self.0.lock();
         let notes = Arc::new(Notes::with_history(state.missed(index.0, applied)));
-        state.vectors.insert(index, Watched { notes: Arc::clone(&notes), published: None });
+        state.vectors.insert(index, WatchedIndex { notes: Arc::clone(&notes), published: None });
         notes
     }
 

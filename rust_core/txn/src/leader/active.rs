@@ -16,7 +16,7 @@ use super::absence::{Absence, AbsenceCheck};
 use super::commit::bound_to;
 use super::point::{self, Evaluated, PointJob};
 use super::rows::{self, Checks, Wanted};
-use super::sequences::{Aside, Calls};
+use super::sequences::{Calls, SequenceReservation};
 use super::shards::{OpenChanges, OpenRead};
 use super::steps::{Running, Stepped, StepsJob};
 use super::transactions::Scope;
@@ -130,7 +130,7 @@ pub enum Job {
     /// A query that waits for sequence values.
     WantsValues(Box<Query>, Calls),
     /// The leader's own request to reserve sequence values.
-    SetAside(Box<Aside>),
+    SetAside(Box<SequenceReservation>),
     ReadRows(Vec<RowSpan>),
     WriteRows(Vec<RowPut>),
     /// The commit of a transaction's buffered writes, which were bound to these tables.

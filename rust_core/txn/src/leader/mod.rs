@@ -101,7 +101,7 @@ pub use transactions::schema::schema_key_in;
 pub use transactions::snapshots::is_snapshot_conflict;
 pub(crate) use transactions::snapshots::{StorageCheck, changed_reads};
 use transactions::watches::Watches;
-use transactions::{OWNERS, Recent, Scope, Transaction};
+use transactions::{OWNERS, RecentWrites, Scope, Transaction};
 pub use turns::cancelled;
 use work::{ANY_TERM, Finish, Fragment, Kept, Level, Origin, Reply, Work};
 use work::{ShardWork, Visit};
@@ -129,7 +129,7 @@ pub struct GroupLeader {
     unready: Vec<RequestId>,
     admissions: Admissions,
     transactions: Map<TxnId, Transaction>,
-    recent: Recent,
+    recent: RecentWrites,
     watches: Watches,
     gates: Gates,
     /// See `Input::TurnAway`.
@@ -161,7 +161,7 @@ impl GroupLeader {
             unready: Vec::new(),
             admissions: Admissions::default(),
             transactions: Map::new(),
-            recent: Recent::default(),
+            recent: RecentWrites::default(),
             watches: Watches::default(),
             gates: Gates::default(),
             turns_away_until: 0,

@@ -30,14 +30,14 @@ pub enum Coverage {
 /// A node, as a round sees it.
 #[derive(Clone, Copy, Debug)]
 #[expect(clippy::struct_excessive_bools, reason = "each is an independent fact")]
-struct Asked {
+struct PolledNode {
     has_answered: bool,
     is_down: bool,
     is_indispensable: bool,
     votes_for_catalog: bool,
 }
 
-fn coverage(nodes: impl Iterator<Item = Asked> + Clone) -> Option<Coverage> {
+fn coverage(nodes: impl Iterator<Item = PolledNode> + Clone) -> Option<Coverage> {
     let missing = nodes.clone().filter(|node| !node.has_answered);
     let spare = usize::from(nodes.clone().count() >= 3);
     if missing.clone().count() <= spare && missing.clone().all(|node| !node.is_indispensable) {
@@ -98,7 +98,7 @@ impl ClockRounds {
         // A voter may have joined so recently that this node's list lacks it.
         let mut nodes = routes.voters().clone();
         nodes.extend(cluster.nodes());
-        coverage(nodes.iter().map(|&node| Asked {
+        coverage(nodes.iter().map(|&node| PolledNode {
             has_answered: node == cluster.node() || self.has_answered(node, round),
             is_down: !cluster.is_connected(node) || !cluster.hears(node, SILENCE_NS),
             is_indispensable: routes.is_indispensable(node),
@@ -125,7 +125,7 @@ mod tests {
 
     /// One letter a node: answered, slow or down; a capital is the only voter of a shard.
     fn of(nodes: &str) -> Option<Coverage> {
-        coverage(nodes.chars().enumerate().map(|(at, it)| Asked {
+        coverage(nodes.chars().enumerate().map(|(at, it)| PolledNode {
             has_answered: it.eq_ignore_ascii_case(&'a'),
             is_down: it.eq_ignore_ascii_case(&'d'),
             is_indispensable: it.is_uppercase(),

@@ -12,7 +12,7 @@ use super::activity::{Activity, After, Deferred};
 use super::codec::{self, Bind, Frontend, Target};
 use super::encoding::decode_value;
 use super::message::{Outcome, Request};
-use super::portals::{Fetch, For, Portal, Rest, Statement, Waiting};
+use super::portals::{Fetch, For, Portal, Statement, UnsentRows, Waiting};
 use super::session::PgSession;
 
 /// The most named statements per session, which stops leaks in connection pools (53400).
@@ -218,7 +218,7 @@ impl PgSession {
     /// Runs a new portal; `is_last` if nothing follows it in its transaction, as far as can be known.
     fn start(&mut self, name: String, rows_max: u32, is_last: bool) {
         let portal = self.portals.get_mut(&name).expect("the portal exists");
-        portal.rest = Some(Rest::ended());
+        portal.rest = Some(UnsentRows::ended());
         let (statement, formats) = (portal.statement.clone(), portal.result_formats.clone());
         let parameters = portal.parameters.clone();
         match &statement.body {

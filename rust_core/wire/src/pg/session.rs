@@ -14,8 +14,8 @@ use super::codec::{self, Frontend};
 use super::copy::Incoming;
 use super::message::{Outcome, Progress, Request};
 use super::portals::{ByName, Portal, Statement};
-use super::startup::{Admission, Entering};
-use super::steps::{Clearing, Steps};
+use super::startup::{Admission, Authentication};
+use super::steps::{OnCommitActions, Steps};
 use super::transaction::{Standby, Transaction};
 use super::utility::Notifications;
 
@@ -44,7 +44,7 @@ pub struct PgSession {
     pub(super) admission: Admission,
     pub(super) phase: Phase,
     /// The startup parameters and SCRAM state, during authentication.
-    pub(super) entering: Option<Box<Entering>>,
+    pub(super) entering: Option<Box<Authentication>>,
     pub(super) role: String,
     pub(super) settings: Settings,
     input: Vec<u8>,
@@ -62,7 +62,7 @@ pub struct PgSession {
     /// The routines that are running.
     pub(super) calls: Calls,
     /// The ON COMMIT actions of temporary tables.
-    pub(super) clearing: Clearing,
+    pub(super) clearing: OnCommitActions,
     requests: VecDeque<Request>,
     awaiting: bool,
     outcome: Option<Outcome>,
@@ -115,7 +115,7 @@ impl PgSession {
             activity: Activity::None,
             steps: None,
             calls: Calls::default(),
-            clearing: Clearing::default(),
+            clearing: OnCommitActions::default(),
             requests: VecDeque::new(),
             awaiting: false,
             outcome: None,

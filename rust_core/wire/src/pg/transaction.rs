@@ -97,7 +97,7 @@ impl Transaction {
 }
 
 /// The result of a transaction command: its tag, and whether the driver must commit first.
-type Carried = (&'static str, bool);
+type CommandResult = (&'static str, bool);
 
 impl PgSession {
     /// Sets whether the node is a standby. The client sees the change with its next transaction.
@@ -351,7 +351,7 @@ impl PgSession {
 
     /// # Errors
     /// `25P01` outside a block, `3B001` for an unknown savepoint.
-    fn run_transaction(&mut self, verb: &TransactionVerb) -> Result<Carried> {
+    fn run_transaction(&mut self, verb: &TransactionVerb) -> Result<CommandResult> {
         use TransactionVerb as Verb;
         match verb {
             Verb::Begin { is_start, modes } => {

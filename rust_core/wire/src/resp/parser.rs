@@ -17,7 +17,7 @@ const ANONYMOUS_ARGUMENTS_MAX: usize = 10;
 const ANONYMOUS_ARGUMENT_BYTES_MAX: usize = 16 << 10;
 
 /// The reason why the input cannot be parsed.
-pub type Broken = String;
+pub type ParseError = String;
 
 /// The command that is being parsed.
 #[derive(Debug, Default)]
@@ -34,7 +34,7 @@ impl Parser {
         &mut self,
         input: &mut &[u8],
         is_authenticated: bool,
-    ) -> Result<Option<Command>, Broken> {
+    ) -> Result<Option<Command>, ParseError> {
         while self.missing == 0 {
             match input.first() {
                 None => return Ok(None),
@@ -72,7 +72,7 @@ impl Parser {
         &self,
         input: &mut &'a [u8],
         is_authenticated: bool,
-    ) -> Result<Option<&'a [u8]>, Broken> {
+    ) -> Result<Option<&'a [u8]>, ParseError> {
         match input.first() {
             None => return Ok(None),
             Some(b'$') => {}
@@ -96,7 +96,7 @@ impl Parser {
 /// A line without its ending, and the input after it.
 type Line<'a> = (&'a [u8], &'a [u8]);
 
-fn line<'a>(input: &'a [u8], what: &str) -> Result<Option<Line<'a>>, Broken> {
+fn line<'a>(input: &'a [u8], what: &str) -> Result<Option<Line<'a>>, ParseError> {
     match input.iter().take(LINE_BYTES_MAX).position(|byte| *byte == b'\n') {
         Some(end) => {
             let line = &input[..end];
@@ -108,7 +108,7 @@ fn line<'a>(input: &'a [u8], what: &str) -> Result<Option<Line<'a>>, Broken> {
 }
 
 /// Parses an array's length. An empty or null array is skipped, as in Redis.
-fn argument_count(digits: &[u8], is_authenticated: bool) -> Result<usize, Broken> {
+fn argument_count(digits: &[u8], is_authenticated: bool) -> Result<usize, ParseError> {
     let count = integer(digits).map(|count| usize::try_from(count).unwrap_or(0));
     let count = count.filter(|it| *it <= ARGUMENTS_MAX).ok_or("invalid multibulk length")?;
     if !is_authenticated && count > ANONYMOUS_ARGUMENTS_MAX {
@@ -165,7 +165,7 @@ mod tests {
     use super::*;
 
     /// Parses input that arrives in pieces of `step` bytes.
-    fn commands(input: &[u8], step: usize) -> Result<Vec<Command>, Broken> {
+    fn commands(input: &[u8], step: usize) -> Result<Vec<Command>, ParseError> {
         let (mut parser, mut held, mut all) = (Parser::default(), Vec::new(), Vec::new());
         for piece in input.chunks(step) {
             held.extend_from_slice(piece);

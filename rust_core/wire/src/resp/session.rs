@@ -8,8 +8,8 @@ use std::collections::VecDeque;
 
 use phantom_base::{Error, sqlstate};
 
-use super::parser::{Broken, Parser};
-use super::shortcut::{Batch, Context, Plain};
+use super::parser::{ParseError, Parser};
+use super::shortcut::{Batch, Context, SimpleCommand};
 use super::{Command, LaneId, Mode, Shared, Store, reply};
 use crate::caller::Rows;
 
@@ -56,7 +56,7 @@ pub struct RespSession {
     queue: VecDeque<Command>,
     queue_bytes: usize,
     /// The reason why no command follows those in the queue.
-    broken: Option<Broken>,
+    broken: Option<ParseError>,
     has_input_ended: bool,
     out: Vec<u8>,
 }
@@ -210,11 +210,13 @@ impl RespSession {
             let usage = &context.shared.usage;
             match plain(&command, context) {
                 None => return Some(self.delegate(command, context)),
-                Some(Plain::Ping) => {
+                Some(SimpleCommand::Ping) => {
                     usage.commands.add(1);
                     self.out.extend(reply::PONG);
                 }
-                Some(Plain::Read(read)) if context.read_at_once(read, &command, &mut self.out) => {
+                Some(SimpleCommand::Read(read))
+                    if context.read_at_once(read, &command, &mut self.out) =>
+                {
                     context.shared.usage.commands.add(1);
                 }
                 Some(plain) => {
@@ -375,9 +377,9 @@ impl RespSession {
     }
 }
 
-fn plain(command: &Command, context: &Context<'_>) -> Option<Plain> {
+fn plain(command: &Command, context: &Context<'_>) -> Option<SimpleCommand> {
     let Context { mode, shared, .. } = context;
-    (mode.has_shortcut && mode.role.is_some()).then(|| Plain::of(command, mode, shared))?
+    (mode.has_shortcut && mode.role.is_some()).then(|| SimpleCommand::of(command, mode, shared))?
 }
 
 /// Whether a write may have taken effect. An internal error promises nothing.
@@ -394,7 +396,7 @@ fn size_bytes(command: &Command) -> usize {
 }
 
 /// A web page can make a browser post to this port, and the body would be read as inline commands.
-fn refuse_http(command: Option<Command>) -> Result<Option<Command>, Broken> {
+fn refuse_http(command: Option<Command>) -> Result<Option<Command>, ParseError> {
     let is_http =
         |name: &[u8]| name.eq_ignore_ascii_case(b"POST") || name.eq_ignore_ascii_case(b"Host:");
     match command {

@@ -56,7 +56,7 @@ impl Read {
 
 /// A command that the shortcut can answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Plain {
+pub enum SimpleCommand {
     Ping,
     /// The keys are all arguments.
     Read(Read),
@@ -75,7 +75,7 @@ pub enum Plain {
     Bound(Arc<str>, usize),
 }
 
-impl Plain {
+impl SimpleCommand {
     /// Recognises a command. `None` leaves it to the control plane.
     pub fn of(command: &Command, mode: &Mode, shared: &Shared) -> Option<Self> {
         let mut plain = Self::by_name(command)?;
@@ -252,8 +252,8 @@ impl Context<'_> {
     }
 
     /// The shard of a command that is a SET of one key, without a condition.
-    pub fn shard_of_set(&mut self, plain: &Plain, command: &Command) -> Option<u32> {
-        let is_simple = matches!(plain, Plain::Set { pairs: 1, if_absent: false, .. });
+    pub fn shard_of_set(&mut self, plain: &SimpleCommand, command: &Command) -> Option<u32> {
+        let is_simple = matches!(plain, SimpleCommand::Set { pairs: 1, if_absent: false, .. });
         is_simple.then(|| self.store.shard_of(self.mode, &key_id(&command[1])))?
     }
 
@@ -329,32 +329,35 @@ impl Answer {
 /// Consecutive commands that one statement answers.
 #[derive(Debug)]
 pub struct Batch {
-    commands: Vec<(Plain, Command)>,
+    commands: Vec<(SimpleCommand, Command)>,
     /// The ids of the commands' keys, in their order.
     ids: Vec<Vec<u8>>,
     size_bytes: usize,
 }
 
 impl Batch {
-    pub fn new(plain: Plain, command: Command) -> Self {
+    pub fn new(plain: SimpleCommand, command: Command) -> Self {
         let mut batch = Self { commands: Vec::new(), ids: Vec::new(), size_bytes: 0 };
         batch.add(plain, command);
         batch
     }
 
-    pub fn add(&mut self, plain: Plain, command: Command) {
+    pub fn add(&mut self, plain: SimpleCommand, command: Command) {
         self.ids.extend(plain.keys(&command).map(key_id));
         self.size_bytes += command[1..].iter().map(Vec::len).sum::<usize>();
         self.commands.push((plain, command));
     }
 
     /// Whether the batch's statement can answer this command too.
-    pub fn accepts(&self, plain: &Plain, command: &Command) -> bool {
+    pub fn accepts(&self, plain: &SimpleCommand, command: &Command) -> bool {
         let keys = self.ids.len() + plain.keys(command).count();
         let is_new = |key: &[u8]| self.ids.iter().all(|id| id[8..] != *key);
         match (&self.commands[0].0, plain) {
-            (Plain::Read(_), Plain::Read(_)) => keys <= KEYS_MAX,
-            (Plain::Set { if_absent: false, .. }, Plain::Set { if_absent: false, .. }) => {
+            (SimpleCommand::Read(_), SimpleCommand::Read(_)) => keys <= KEYS_MAX,
+            (
+                SimpleCommand::Set { if_absent: false, .. },
+                SimpleCommand::Set { if_absent: false, .. },
+            ) => {
                 keys <= ROWS_MAX
                     && self.size_bytes < JOINED_BYTES_MAX
                     && plain.keys(command).all(is_new)
@@ -372,7 +375,7 @@ impl Batch {
     pub fn writes(&self) -> Vec<Write<'_>> {
         let (mut ids, mut writes) = (self.ids.iter(), Vec::with_capacity(self.ids.len()));
         for (plain, command) in &self.commands {
-            let Plain::Set { value, pairs, ttl_ms, .. } = plain else { continue };
+            let SimpleCommand::Set { value, pairs, ttl_ms, .. } = plain else { continue };
             let values = command[*value..].iter().step_by(2).take(*pairs);
             writes.extend(values.zip(&mut ids).map(|(value, id)| (&id[..], &value[..], *ttl_ms)));
         }
@@ -380,7 +383,10 @@ impl Batch {
     }
 
     pub fn is_write(&self) -> bool {
-        matches!(self.commands[0].0, Plain::Set { .. } | Plain::Add(_) | Plain::Delete)
+        matches!(
+            self.commands[0].0,
+            SimpleCommand::Set { .. } | SimpleCommand::Add(_) | SimpleCommand::Delete
+        )
     }
 
     pub fn into_commands(self) -> Vec<Command> {
@@ -395,19 +401,19 @@ impl Batch {
         let mut parameters = Vec::with_capacity(3 * self.ids.len() + 2);
         let (first, amount);
         let (shape, keys) = match &self.commands[0] {
-            (Plain::Ping, _) => unreachable!("PING needs no statement"),
-            (Plain::Bound(text, prefix), command) => {
+            (SimpleCommand::Ping, _) => unreachable!("PING needs no statement"),
+            (SimpleCommand::Bound(text, prefix), command) => {
                 return store.start(role, text, &[Parameter::Text(&command[1][*prefix..])]);
             }
-            (plain @ (Plain::Read(_) | Plain::Delete), _) => {
+            (plain @ (SimpleCommand::Read(_) | SimpleCommand::Delete), _) => {
                 // Keys are repeated up to a power of two, so that there are few statements.
                 parameters.extend(ids.cycle().take(self.ids.len().next_power_of_two()));
                 (
-                    if *plain == Plain::Delete { Shape::Delete } else { Shape::Select },
+                    if *plain == SimpleCommand::Delete { Shape::Delete } else { Shape::Select },
                     parameters.len(),
                 )
             }
-            (Plain::Set { if_absent, .. }, _) => {
+            (SimpleCommand::Set { if_absent, .. }, _) => {
                 parameters.push(Parameter::Int8(store.draw().cast_signed()));
                 for (id, value, ttl_ms) in self.writes() {
                     let ttl = ttl_ms.map_or(Parameter::Null, Parameter::Int8);
@@ -415,7 +421,7 @@ impl Batch {
                 }
                 (if *if_absent { Shape::UpsertIfAbsent } else { Shape::Upsert }, self.ids.len())
             }
-            (Plain::Add(by), _) => {
+            (SimpleCommand::Add(by), _) => {
                 (first, amount) = (by.to_string(), Parameter::Int8(*by));
                 parameters.push(Parameter::Int8(store.draw().cast_signed()));
                 parameters.extend(ids.chain([
@@ -433,8 +439,8 @@ impl Batch {
     /// `rows` is the statement's result, sorted.
     pub fn split_off_oversized(&mut self, rows: &[Row]) -> Vec<Command> {
         let (mut ids, mut bytes) = (self.ids.iter(), 0);
-        let is_oversized = |(plain, command): &(Plain, Command)| {
-            let Plain::Read(read) = plain else { return false };
+        let is_oversized = |(plain, command): &(SimpleCommand, Command)| {
+            let SimpleCommand::Read(read) = plain else { return false };
             let entries = ids.by_ref().take(command.len() - 1).map(|id| find_entry(rows, id));
             bytes += entries.map(|entry| read.value_bytes(entry.as_ref())).sum::<usize>();
             bytes > REPLY_BYTES_MAX
@@ -451,7 +457,9 @@ impl Batch {
     pub fn reply(&self, result: &Rows, context: &mut Context<'_>, out: &mut Vec<u8>) {
         let is_resp3 = context.mode.is_resp3;
         context.shared.usage.commands.add(self.commands.len());
-        if matches!(self.commands[0].0, Plain::Set { .. } | Plain::Add(_)) && result.count > 0 {
+        if matches!(self.commands[0].0, SimpleCommand::Set { .. } | SimpleCommand::Add(_))
+            && result.count > 0
+        {
             context.shared.usage.bytes_written.add(self.size_bytes + 8 * self.ids.len());
             self.ids.iter().for_each(|id| context.touch(id));
         }
@@ -459,8 +467,8 @@ impl Batch {
         let first = result.rows.first().and_then(|row| row.first()?.as_deref());
         for (plain, command) in &self.commands {
             match plain {
-                Plain::Ping => unreachable!("PING needs no statement"),
-                Plain::Read(read) => {
+                SimpleCommand::Ping => unreachable!("PING needs no statement"),
+                SimpleCommand::Read(read) => {
                     let mut answer = Answer::begin(*read, command.len() - 1, context, out);
                     for id in ids.by_ref().take(command.len() - 1) {
                         let entry = find_entry(&result.rows, id);
@@ -471,18 +479,18 @@ impl Batch {
                     }
                     answer.end(&context.shared.usage, out);
                 }
-                Plain::Bound(..) => {
+                SimpleCommand::Bound(..) => {
                     let usage = &context.shared.usage;
                     if first.is_some() { &usage.hits } else { &usage.misses }.add(1);
                     reply::bulk(out, first, is_resp3);
                 }
-                Plain::Set { .. } if result.count == 0 => reply::bulk(out, None, is_resp3),
-                Plain::Set { .. } => out.extend(reply::OK),
-                Plain::Add(_) => match first.and_then(integer) {
+                SimpleCommand::Set { .. } if result.count == 0 => reply::bulk(out, None, is_resp3),
+                SimpleCommand::Set { .. } => out.extend(reply::OK),
+                SimpleCommand::Add(_) => match first.and_then(integer) {
                     Some(sum) => reply::number(out, b':', sum),
                     None => out.extend(reply::WRONG_TYPE),
                 },
-                Plain::Delete => {
+                SimpleCommand::Delete => {
                     let was_live = |row: &&Row| row[0].as_deref() == Some(&[1]);
                     reply::length(out, b':', result.rows.iter().filter(was_live).count());
                 }

@@ -26,12 +26,12 @@ impl Counter {
 }
 
 #[derive(Debug)]
-struct Uses {
+struct KeyUses {
     since_ms: u64,
     records: Box<[AtomicU64]>,
 }
 
-impl Uses {
+impl KeyUses {
     fn record(&self, hash: u64) -> &AtomicU64 {
         &self.records[hash as usize % RECORDS]
     }
@@ -57,7 +57,7 @@ pub struct Usage {
     /// Connections that were closed because the client did not read.
     pub slow_clients: Counter,
     is_tracking: AtomicBool,
-    uses: OnceLock<Uses>,
+    uses: OnceLock<KeyUses>,
 }
 
 impl Usage {
@@ -80,7 +80,7 @@ impl Usage {
     pub fn track(&self, is_tracking: bool, now_ms: u64) {
         if is_tracking {
             let records = || (0..RECORDS).map(|_| AtomicU64::new(0)).collect();
-            self.uses.get_or_init(|| Uses { since_ms: now_ms, records: records() });
+            self.uses.get_or_init(|| KeyUses { since_ms: now_ms, records: records() });
         }
         self.is_tracking.store(is_tracking, Relaxed);
     }

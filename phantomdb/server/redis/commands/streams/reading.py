@@ -29,7 +29,7 @@ _OPTIONS = {b"block": 1, b"count": 1, b"group": 2, b"noack": 0}
 
 
 @dataclass(slots=True)
-class Reading:
+class ReadArguments:
     """The arguments of either command."""
 
     keys: Args = field(default_factory=list)
@@ -42,7 +42,7 @@ class Reading:
     needs_ack: bool = True
 
     @classmethod
-    def parse(cls, name: str, args: Args) -> "Reading":
+    def parse(cls, name: str, args: Args) -> "ReadArguments":
         """Parse the arguments of the command `name`, except for the IDs."""
         reading, at = cls(), 0
         while at < len(args) and (option := args[at].lower()) != b"streams":
@@ -84,7 +84,7 @@ class Reading:
 
 def _keys(words: Args) -> Args:
     try:
-        return Reading.parse(words[0].decode().lower(), words[1:]).keys
+        return ReadArguments.parse(words[0].decode().lower(), words[1:]).keys
     except ReplyError:
         return []
 
@@ -92,12 +92,12 @@ def _keys(words: Args) -> Args:
 def would_block(words: Args) -> bool:
     """Whether the words of either command are valid, and include BLOCK."""
     try:
-        return Reading.parse(words[0].decode().lower(), words[1:]).timeout_s is not None
+        return ReadArguments.parse(words[0].decode().lower(), words[1:]).timeout_s is not None
     except ReplyError:
         return False
 
 
-async def last_ids(db: Keyspace, reading: Reading) -> Args:
+async def last_ids(db: Keyspace, reading: ReadArguments) -> Args:
     """Return the IDs of an XREAD, with each `$` replaced by its stream's last ID."""
     ids = []
     for key, text in zip(reading.keys, reading.ids, strict=True):
@@ -109,7 +109,7 @@ async def last_ids(db: Keyspace, reading: Reading) -> Args:
 
 @TABLE.add("xread", -4, f"{READ} blocking", find_keys=_keys)
 async def _xread(db: Keyspace, args: Args) -> Reply:
-    reading = Reading.parse("xread", args)
+    reading = ReadArguments.parse("xread", args)
     found: list[tuple[bytes, Reply]] = []
     for key, text in zip(reading.keys, reading.ids, strict=True):
         await db.pacer.pause()
@@ -125,7 +125,7 @@ async def _xread(db: Keyspace, args: Args) -> Reply:
     return Keyed(found) if found else NULL_ARRAY
 
 
-async def has_undelivered(db: Keyspace, reading: Reading) -> bool:
+async def has_undelivered(db: Keyspace, reading: ReadArguments) -> bool:
     """Whether a blocked XREADGROUP would get entries. Raises an error if its group is gone."""
     for key in reading.keys:
         await db.pacer.pause()
@@ -140,7 +140,7 @@ async def has_undelivered(db: Keyspace, reading: Reading) -> bool:
     return False
 
 
-async def _group(db: Keyspace, key: bytes, reading: Reading) -> Deliveries:
+async def _group(db: Keyspace, key: bytes, reading: ReadArguments) -> Deliveries:
     if deliveries := await open_group(db, key, reading.member[0]):
         return deliveries
     raise no_group(key, reading.member[0], " in XREADGROUP with GROUP option")
@@ -148,7 +148,7 @@ async def _group(db: Keyspace, key: bytes, reading: Reading) -> Deliveries:
 
 @TABLE.add("xreadgroup", -7, f"{WRITE} blocking", find_keys=_keys)
 async def _xreadgroup(db: Keyspace, args: Args) -> Reply:
-    reading = Reading.parse("xreadgroup", args)
+    reading = ReadArguments.parse("xreadgroup", args)
     for key, text in zip(reading.keys, reading.ids, strict=True):
         await db.pacer.pause()
         await _group(db, key, reading)
@@ -172,7 +172,7 @@ async def _xreadgroup(db: Keyspace, args: Args) -> Reply:
     return Keyed(found) if found else NULL_ARRAY
 
 
-async def _deliver(deliveries: Deliveries, reading: Reading, now_ms: int) -> list[Reply]:
+async def _deliver(deliveries: Deliveries, reading: ReadArguments, now_ms: int) -> list[Reply]:
     """Give a consumer the entries that its group has not seen."""
     stream, group = deliveries.stream, deliveries.group
     entries = await stream.between(group.delivered_id + 1, ID_MAX, reading.count)
@@ -200,7 +200,9 @@ async def _count_as_read(deliveries: Deliveries, numbers: list[int]) -> None:
     group.delivered_id = numbers[-1]
 
 
-async def _redeliver(deliveries: Deliveries, reading: Reading, after: int, now_ms: int) -> Reply:
+async def _redeliver(
+    deliveries: Deliveries, reading: ReadArguments, after: int, now_ms: int
+) -> Reply:
     """Give a consumer its own pending entries again. A deleted one has no fields."""
     known = await deliveries.consumer(reading.member[1])
     pending = await deliveries.between(after + 1, ID_MAX, reading.count, known) if known else []

@@ -18,22 +18,22 @@ use crate::row_store::RowStore;
 #[expect(clippy::large_enum_variant, reason = "an operator has one, in its box")]
 pub(crate) enum Maker {
     /// Set-returning functions, side by side. `counted` adds the column of WITH ORDINALITY.
-    Calls { of: Vec<EachCall>, counted: bool },
+    Calls { of: Vec<LateralCall>, counted: bool },
     /// A query whose last parameters are its outer references. The `exported` row identities follow
     /// its columns.
     Query { query: Box<Query>, inputs: Inputs, outer: Vec<Program>, exported: Vec<Source> },
 }
 
 /// A call of a function that returns rows.
-pub(crate) struct EachCall {
+pub(crate) struct LateralCall {
     pub procedure: &'static SetProcedure,
     /// The arguments, over the input's columns.
     pub arguments: Vec<Program>,
     pub types: Vec<TypeId>,
 }
 
-/// The configuration of an `Each`.
-pub(crate) struct EachParts {
+/// The configuration of a `LateralJoin`.
+pub(crate) struct LateralParts {
     pub input: Box<dyn Operator>,
     pub maker: Maker,
     /// The types of the input's columns.
@@ -47,9 +47,9 @@ pub(crate) struct EachParts {
 }
 
 /// A lateral join.
-pub(crate) struct Each {
-    parts: EachParts,
-    left: Option<Left>,
+pub(crate) struct LateralJoin {
+    parts: LateralParts,
+    left: Option<OuterBatch>,
     run: Option<Run>,
     /// The account of the inner operators, which are rebuilt for each row.
     memory: Memory,
@@ -59,7 +59,7 @@ pub(crate) struct Each {
 }
 
 /// The input batch whose rows are being joined, one at a time.
-struct Left {
+struct OuterBatch {
     batch: Batch,
     /// The values that the maker reads, for each row.
     arguments: Arc<[Column]>,
@@ -72,7 +72,7 @@ struct Run {
     has_found: bool,
 }
 
-impl EachParts {
+impl LateralParts {
     /// Whether the produced rows can be returned unchanged.
     fn is_alone(&self) -> bool {
         let is_called = matches!(self.maker, Maker::Calls { .. });
@@ -83,9 +83,9 @@ impl EachParts {
     }
 }
 
-impl Each {
+impl LateralJoin {
     /// Creates the operator.
-    pub fn new(parts: EachParts, memory: Memory) -> Self {
+    pub fn new(parts: LateralParts, memory: Memory) -> Self {
         let types: Vec<TypeId> = parts.left_types.iter().chain(&parts.types).copied().collect();
         Self {
             parts,
@@ -106,7 +106,7 @@ impl Each {
         for program in programs {
             arguments.push(program.run(batch.columns(), batch.selection(), cx.eval)?);
         }
-        self.left = Some(Left { batch, arguments: arguments.into(), row: 0 });
+        self.left = Some(OuterBatch { batch, arguments: arguments.into(), row: 0 });
         Ok(())
     }
 
@@ -118,7 +118,7 @@ impl Each {
     }
 
     /// Builds the operator that produces the rows for the current input row.
-    fn made(&self, left: &Left, cx: &StepContext<'_>) -> Result<Box<dyn Operator>> {
+    fn made(&self, left: &OuterBatch, cx: &StepContext<'_>) -> Result<Box<dyn Operator>> {
         let mut values = left.arguments.iter().map(|column| column.datum(left.row));
         match &self.parts.maker {
             Maker::Calls { of, counted } => {
@@ -187,7 +187,7 @@ impl Each {
     }
 }
 
-impl Operator for Each {
+impl Operator for LateralJoin {
     fn step(&mut self, cx: &mut StepContext<'_>) -> Result<Progress> {
         let held = cx.eval.meter.held();
         loop {
@@ -231,11 +231,11 @@ impl Operator for Each {
 }
 
 /// The remaining rows of one function, or `None` after its end, and its column types.
-type Called = (Option<Box<dyn sets::Rows>>, Vec<TypeId>);
+type FunctionRows = (Option<Box<dyn sets::Rows>>, Vec<TypeId>);
 
 /// The rows of functions side by side, until all have ended.
 struct CallRows {
-    calls: Vec<Called>,
+    calls: Vec<FunctionRows>,
     /// The number of rows so far, for WITH ORDINALITY.
     counted: Option<i64>,
     held: Reservation,

@@ -13,7 +13,7 @@ use crate::build::Inputs;
 use crate::build::scan::{first_rows_of, open};
 use crate::op::ScanParts;
 use crate::operator::{KeyUse, Operator, Progress, StepContext};
-use crate::path::{Finder, Wanted};
+use crate::path::{Finder, RowGoal};
 use crate::plan::{KeyFeed, ScanPlan};
 use crate::program::{Shape, Source};
 
@@ -29,7 +29,7 @@ pub(crate) struct LateScan {
     relation: u16,
     conditions: Vec<Expr>,
     order: Vec<(Expr, SortKey)>,
-    wanted: Option<Wanted<'static>>,
+    wanted: Option<RowGoal<'static>>,
     feeds: Vec<Arc<KeyFeed>>,
     inputs: Inputs,
 }
@@ -43,9 +43,9 @@ impl LateScan {
         inputs: Inputs,
     ) -> Self {
         let order = plan.wanted.iter().flat_map(|wanted| &wanted.order);
-        let unordered = |it: &Wanted<'_>| Wanted {
+        let unordered = |it: &RowGoal<'_>| RowGoal {
             presorted: it.presorted.clone(),
-            ..Wanted::new(Vec::new(), it.rows)
+            ..RowGoal::new(Vec::new(), it.rows)
         };
         Self {
             subqueries,
@@ -82,7 +82,7 @@ impl LateScan {
         }
         let conditions: Vec<&Expr> = conditions.iter().filter(|it| !it.has_subquery()).collect();
         let order = self.order.iter().map(|(expr, key)| (expr, *key)).collect();
-        let wanted = self.wanted.clone().map(|wanted| Wanted { order, ..wanted });
+        let wanted = self.wanted.clone().map(|wanted| RowGoal { order, ..wanted });
         let parts = self.parts.take().expect("the scan is opened once");
         let (table, with) = (&parts.table, &self.inputs.estimator(eval));
         let finder = Finder { table, relation: self.relation, conditions: &conditions, with };

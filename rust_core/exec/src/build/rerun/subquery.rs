@@ -39,7 +39,7 @@ pub(crate) struct SubqueryColumn {
     parts: SubqueryParts,
     /// Whether the subquery is volatile, so that its results cannot be memoised.
     draws: bool,
-    asking: Option<Asking>,
+    asking: Option<PendingBatch>,
     run: Option<Run>,
     /// The account of the inner operators, which are rebuilt for each run.
     memory: Memory,
@@ -55,7 +55,7 @@ pub(crate) struct SubqueryColumn {
 type Answer = std::result::Result<Datum, i32>;
 
 /// The input batch whose values are being computed, one row at a time.
-struct Asking {
+struct PendingBatch {
     batch: Batch,
     outer: Arc<[Column]>,
     values: Column,
@@ -94,7 +94,7 @@ impl SubqueryColumn {
         }
         let values = Column::with_capacity(self.parts.ty, batch.rows());
         let errors = Column::with_capacity(TypeId::INT4, batch.rows());
-        self.asking = Some(Asking { batch, outer: outer.into(), values, errors });
+        self.asking = Some(PendingBatch { batch, outer: outer.into(), values, errors });
         self.reserve(cx)
     }
 
@@ -251,7 +251,7 @@ impl Operator for SubqueryColumn {
             if !self.ask(cx)? {
                 return Ok(Progress::Yield);
             }
-            if let Some(Asking { batch, values, errors, .. }) = self.asking.take() {
+            if let Some(PendingBatch { batch, values, errors, .. }) = self.asking.take() {
                 let rows = batch.rows();
                 let mut columns = batch.into_columns();
                 columns.extend([values, errors]);

@@ -9,7 +9,7 @@ use phantom_base::{Error, Result};
 use phantom_query::catalog::{ForeignKey, Table, layout_of};
 use phantom_types::{Batch, Datum, ValueRef};
 
-use crate::backfill::{Drained, SortedEntries};
+use crate::backfill::{DrainStep, SortedEntries};
 use crate::entries::{Indexes, names_no_row};
 use crate::foreign::{ParentKey, missing_parent, mixed_nulls};
 use crate::memory::Reservation;
@@ -93,15 +93,15 @@ impl Enforce {
     fn drain(&mut self, cx: &mut StepContext<'_>) -> Result<Progress> {
         assert!(self.run.is_none(), "the previous run was not taken");
         match self.entries.next_run(self.run_bytes.unwrap_or(WRITTEN_BYTES))? {
-            Drained::Done => return Ok(Progress::Done),
-            Drained::Duplicate(index, key) => {
+            DrainStep::Done => return Ok(Progress::Done),
+            DrainStep::Duplicate(index, key) => {
                 let (table, layout) = (&self.parts.table, layout_of(&self.parts.table));
                 let row = cx.storage.get(table, &key)?.ok_or_else(|| names_no_row(table))?;
                 let values = layout.open(&row.bytes)?.values(layout.defaults())?;
                 return Err(self.entries.duplicate(table, index, &values, cx.eval));
             }
-            Drained::Run(run) if self.run_bytes.is_some() => self.run = Some(run),
-            Drained::Run(run) => self.write(run),
+            DrainStep::Run(run) if self.run_bytes.is_some() => self.run = Some(run),
+            DrainStep::Run(run) => self.write(run),
         }
         let bytes = self.written_bytes + self.writes.capacity() * size_of::<RowWrite>();
         let run_bytes = self.run.as_ref().map_or(0, |run| run.pairs.len());

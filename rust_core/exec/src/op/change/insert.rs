@@ -40,7 +40,7 @@ pub(crate) enum NewRows {
 }
 
 /// The action for a row whose key already exists.
-pub(crate) enum Taken {
+pub(crate) enum ConflictAction {
     /// Raise an error.
     Refuse,
     /// DO NOTHING.
@@ -60,7 +60,7 @@ pub(crate) struct InsertParts {
     pub table: Arc<Table>,
     pub indexes: Indexes,
     pub rows: NewRows,
-    pub taken: Taken,
+    pub taken: ConflictAction,
     /// The conflict target: index OIDs, with 0 for the primary key; empty means any. Other
     /// conflicts are errors.
     pub arbiters: Vec<u32>,
@@ -150,12 +150,14 @@ impl InsertRows {
         let find_conflict = self.find_conflict(&key, &entries, cx)?;
         let judged = find_conflict.iter().find(|(at, _)| self.is_arbiter(*at));
         match (judged, &self.parts.taken) {
-            (Some((_, Holder::Stored(key))), Taken::Skip) => {
+            (Some((_, Holder::Stored(key))), ConflictAction::Skip) => {
                 self.seen_row(key, cx)?;
                 return Ok(None);
             }
-            (Some(_), Taken::Skip) => return Ok(None),
-            (Some((_, holder)), Taken::Update { .. }) => return self.change(&values, holder, cx),
+            (Some(_), ConflictAction::Skip) => return Ok(None),
+            (Some((_, holder)), ConflictAction::Update { .. }) => {
+                return self.change(&values, holder, cx);
+            }
             _ => {}
         }
         if let Some((at, _)) = find_conflict.first() {
@@ -280,7 +282,8 @@ impl InsertRows {
         let mut both = Batch::with_types(&[types, types].concat());
         both.push_row(&[old.as_slice(), excluded].concat());
         let conflict = Conflict { key, version: stored.version, old };
-        let Taken::Update { subqueries: Some(subqueries), .. } = &mut self.parts.taken else {
+        let ConflictAction::Update { subqueries: Some(subqueries), .. } = &mut self.parts.taken
+        else {
             return self.update(conflict, &both, cx);
         };
         subqueries.supply(both);
@@ -290,7 +293,7 @@ impl InsertRows {
 
     /// Continues a DO UPDATE that waits for its subqueries. Returns the new row, once there is one.
     fn resume_conflict(&mut self, cx: &mut StepContext<'_>) -> Result<Option<Vec<Datum>>> {
-        let (Taken::Update { subqueries: Some(subqueries), .. }, Some(_)) =
+        let (ConflictAction::Update { subqueries: Some(subqueries), .. }, Some(_)) =
             (&mut self.parts.taken, &self.conflict)
         else {
             return Ok(None);
@@ -308,7 +311,7 @@ impl InsertRows {
         cx: &mut StepContext<'_>,
     ) -> Result<Option<Vec<Datum>>> {
         let mut new = old.clone();
-        let Taken::Update { assignments, filter, .. } = &mut self.parts.taken else {
+        let ConflictAction::Update { assignments, filter, .. } = &mut self.parts.taken else {
             unreachable!("the action is DO UPDATE");
         };
         if narrow(filter, both.columns(), 1, cx.eval)?.is_some_and(|kept| kept.is_empty()) {

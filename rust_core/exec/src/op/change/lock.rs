@@ -19,10 +19,10 @@ const ROW_BYTES: usize = 128;
 
 /// The rows that the queries of a statement lock, each once.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct LockedRows(Arc<JobMutex<Noted>>);
+pub(crate) struct LockedRows(Arc<JobMutex<LockSet>>);
 
 #[derive(Debug, Default)]
-struct Noted {
+struct LockSet {
     /// By the OID of the table, and the key.
     rows: Map<(u32, Arc<[u8]>), LockedRow>,
     bytes: usize,

@@ -14,7 +14,7 @@ mod several;
 
 pub(crate) use analyze::Analyze;
 pub(crate) use enforce::{Enforce, EnforceParts};
-pub(crate) use insert::{InsertParts, InsertRows, NewRows, Taken};
+pub(crate) use insert::{ConflictAction, InsertParts, InsertRows, NewRows};
 pub use loaded::{Chunk, ChunkRows};
 pub(crate) use loaded::{LoadedBatches, LoadedRows};
 pub(crate) use lock::{LockRows, LockedRows, RowByRow, RowsOf, SkipLocked};

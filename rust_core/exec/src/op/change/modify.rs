@@ -36,7 +36,7 @@ pub(crate) enum Change {
 }
 
 /// An updated row that awaits insertion under its new key.
-struct Moved {
+struct MovedRow {
     from: Arc<[u8]>,
     key: Arc<[u8]>,
     values: Vec<Datum>,
@@ -86,7 +86,7 @@ pub(crate) struct ModifyParts {
 }
 
 /// The new row under a key, or `None` to delete it, and the state that was read there.
-type Written = (Option<Vec<u8>>, Seen);
+type RowChange = (Option<Vec<u8>>, Seen);
 
 /// The operator of UPDATE and DELETE.
 pub(crate) struct Modify {
@@ -95,8 +95,8 @@ pub(crate) struct Modify {
     changes_key: bool,
     is_read: bool,
     count: u64,
-    writes: Map<Arc<[u8]>, Written>,
-    moved: Vec<Moved>,
+    writes: Map<Arc<[u8]>, RowChange>,
+    moved: Vec<MovedRow>,
     /// The old keys of moved rows, by their new keys. Only kept if other tables reference this one.
     came_from: Map<TableKey, Arc<[u8]>>,
     entries: EntryWrites,
@@ -302,12 +302,12 @@ impl Modify {
         }
         self.hold(new_key.len() + values.len() * size_of::<Datum>() + WRITE_BYTES, cx)?;
         self.writes.insert(Arc::clone(&key), (None, seen));
-        self.moved.push(Moved { from: key, key: new_key, values, row: bytes });
+        self.moved.push(MovedRow { from: key, key: new_key, values, row: bytes });
         Ok(())
     }
 
     /// Puts a row under its new key.
-    fn arrive(&mut self, moved: Moved, cx: &StepContext<'_>) -> Result<()> {
+    fn arrive(&mut self, moved: MovedRow, cx: &StepContext<'_>) -> Result<()> {
         let is_taken = || match self.parts.earlier.has_row(&self.parts.table, &moved.key) {
             Some(is_taken) => Ok(is_taken),
             None => cx.newest().get(&self.parts.table, &moved.key).map(|row| row.is_some()),

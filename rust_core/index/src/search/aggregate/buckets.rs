@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use xxhash_rust::xxh3::xxh3_128;
 
 use super::dates::Intervals;
-use super::{Block, Collector, Source, Used, collectors};
+use super::{Block, Collector, ResourceUsage, Source, collectors};
 use crate::derived::Segment;
 use crate::search::bad_request;
 use crate::search::mapping::Scalar;
@@ -35,7 +35,7 @@ struct Keywords {
 }
 
 impl Keywords {
-    fn number(&mut self, keyword: &[u8], used: &mut Used) -> u32 {
+    fn number(&mut self, keyword: &[u8], used: &mut ResourceUsage) -> u32 {
         let hash = xxh3_128(keyword);
         let mut place = hash as u64;
         loop {
@@ -93,7 +93,12 @@ impl Keys {
     }
 
     /// Finds the keys of a block's documents. A key may repeat for one document.
-    fn find(&mut self, block: Block<'_>, keys: &mut Values, used: &mut Used) -> Result<()> {
+    fn find(
+        &mut self,
+        block: Block<'_>,
+        keys: &mut Values,
+        used: &mut ResourceUsage,
+    ) -> Result<()> {
         match self {
             Self::Numbers(source) => map_values(source, block, keys, |_, value| value),
             Self::Histogram(source, interval, offset) => {
@@ -274,7 +279,7 @@ impl Buckets {
     }
 
     /// Counts a block of the top level, for buckets without aggregations. False if the keys do not allow that.
-    fn count_alone(&mut self, block: Block<'_>, used: &mut Used) -> Result<bool> {
+    fn count_alone(&mut self, block: Block<'_>, used: &mut ResourceUsage) -> Result<bool> {
         if let Some(counts) = self.keys.count(block)? {
             for (key, count) in (0..).zip(counts).filter(|(_, count)| *count > 0) {
                 let number = self.cached_bucket(0, key, used);
@@ -296,7 +301,7 @@ impl Buckets {
     }
 
     #[inline]
-    fn cached_bucket(&mut self, parent: usize, key: u64, used: &mut Used) -> u32 {
+    fn cached_bucket(&mut self, parent: usize, key: u64, used: &mut ResourceUsage) -> u32 {
         match self.dense.get(key as usize) {
             Some(number) if parent == 0 && *number != UNKNOWN => return *number,
             _ => {}
@@ -311,7 +316,7 @@ impl Buckets {
     }
 
     #[inline(never)]
-    fn bucket(&mut self, parent: usize, key: u64, used: &mut Used) -> u32 {
+    fn bucket(&mut self, parent: usize, key: u64, used: &mut ResourceUsage) -> u32 {
         if parent >= self.numbers.len() {
             self.numbers.resize_with(parent + 1, NumberIndex::default);
         }
@@ -342,7 +347,7 @@ impl Collector for Buckets {
         self.children.iter_mut().try_for_each(|child| child.begin_segment(segment))
     }
 
-    fn collect(&mut self, block: Block<'_>, used: &mut Used) -> Result<()> {
+    fn collect(&mut self, block: Block<'_>, used: &mut ResourceUsage) -> Result<()> {
         if block.is_top && self.children.is_empty() && self.count_alone(block, used)? {
             return used.check();
         }

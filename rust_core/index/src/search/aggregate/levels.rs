@@ -5,7 +5,7 @@
 use phantom_base::{Result, Set};
 use serde_json::{Value, json};
 
-use super::{Block, Collector, Used, collectors};
+use super::{Block, Collector, ResourceUsage, collectors};
 use crate::derived::Segment;
 use crate::search::request::Agg;
 use crate::search::text::{Compiler, TextBody};
@@ -47,7 +47,7 @@ impl Collector for Levels {
         self.children.iter_mut().try_for_each(|child| child.begin_segment(segment))
     }
 
-    fn collect(&mut self, block: Block<'_>, used: &mut Used) -> Result<()> {
+    fn collect(&mut self, block: Block<'_>, used: &mut ResourceUsage) -> Result<()> {
         let (mut docs, mut buckets) = (Vec::new(), Vec::new());
         for (at, (&doc, &bucket)) in block.docs.iter().zip(block.buckets).enumerate() {
             if self.is_upward {

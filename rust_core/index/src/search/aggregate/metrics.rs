@@ -11,7 +11,7 @@ use phantom_base::{NumberIndex, Result};
 use serde_json::{Value, json};
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::{Block, Collector, Source, Used};
+use super::{Block, Collector, ResourceUsage, Source};
 use crate::search::mapping::Scalar;
 use crate::search::text::{Kind, float_of};
 
@@ -48,7 +48,7 @@ impl<S> Metric<S> {
 }
 
 impl<S: State> Collector for Metric<S> {
-    fn collect(&mut self, block: Block<'_>, used: &mut Used) -> Result<()> {
+    fn collect(&mut self, block: Block<'_>, used: &mut ResourceUsage) -> Result<()> {
         let column = self.source.read(block)?;
         let mut read = std::mem::take(&mut self.source.read);
         if S::TAKES_HASHES {

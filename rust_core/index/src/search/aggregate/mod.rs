@@ -31,12 +31,12 @@ const MEMORY_BYTES_MAX: usize = 256 << 20;
 
 /// The resources that a request's collectors have used.
 #[derive(Default)]
-struct Used {
+struct ResourceUsage {
     buckets: usize,
     bytes: usize,
 }
 
-impl Used {
+impl ResourceUsage {
     fn check(&self) -> Result<()> {
         if self.buckets > BUCKETS_MAX {
             let message = format!("the aggregations have over {BUCKETS_MAX} buckets in one shard");
@@ -68,7 +68,7 @@ trait Collector: Send {
         Ok(())
     }
 
-    fn collect(&mut self, block: Block<'_>, used: &mut Used) -> Result<()>;
+    fn collect(&mut self, block: Block<'_>, used: &mut ResourceUsage) -> Result<()>;
 
     /// Takes the state of one of the parent's buckets.
     fn finish(&mut self, bucket: u32) -> Value;
@@ -150,7 +150,7 @@ fn collectors(aggs: &[Agg], compiler: Compiler<'_>) -> Result<Vec<Box<dyn Collec
 /// All aggregations of a request.
 pub struct Aggregations {
     collectors: Vec<Box<dyn Collector>>,
-    used: Used,
+    used: ResourceUsage,
     /// The one bucket of the top level, for each document of a block.
     zeros: Vec<u32>,
 }
@@ -159,7 +159,7 @@ impl Aggregations {
     pub fn new(aggs: &[Agg], compiler: Compiler<'_>) -> Result<Self> {
         Ok(Self {
             collectors: collectors(aggs, compiler)?,
-            used: Used::default(),
+            used: ResourceUsage::default(),
             zeros: Vec::new(),
         })
     }

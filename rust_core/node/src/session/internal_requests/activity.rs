@@ -18,7 +18,7 @@ use phantom_types::{Draws, EvalContext, Reach};
 
 use crate::health::time_of;
 use crate::session::census::Census;
-use crate::session::directory::Letter;
+use crate::session::directory::FrontMessage;
 use crate::session::roles::rights::role_of;
 use crate::session::{SLOT_BITS, SessionId, Sessions, TxnServices, progress};
 
@@ -196,7 +196,7 @@ impl Sessions {
 
     /// Passes a signal to the front of a session on this node.
     pub fn post_signal(&self, pid: u32, ends: bool) {
-        self.post_to_pid(pid, Letter::Signal(pid, ends));
+        self.post_to_pid(pid, FrontMessage::Signal(pid, ends));
     }
 
     /// Cancels the statement of this front's session with that pid, or terminates the session if `ends`.

@@ -25,17 +25,17 @@ pub struct Locks {
     /// The leader's grant, once any lock is held.
     grant: Option<Grant>,
     /// The hold counts of each lock.
-    taken: Map<AdvisoryKey, Taken>,
+    taken: Map<AdvisoryKey, LockCounts>,
 }
 
 /// How often a lock was taken.
 #[derive(Clone, Copy, Default)]
-struct Taken {
+struct LockCounts {
     shared: u32,
     alone: u32,
 }
 
-impl Taken {
+impl LockCounts {
     fn count(&mut self, is_shared: bool) -> &mut u32 {
         if is_shared { &mut self.shared } else { &mut self.alone }
     }

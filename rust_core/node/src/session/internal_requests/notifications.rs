@@ -5,7 +5,7 @@ use phantom_base::Set;
 use phantom_base::sync::Arc;
 use phantom_wire::pg::Notified;
 
-use crate::session::directory::Letter;
+use crate::session::directory::FrontMessage;
 use crate::session::{SessionId, Sessions};
 
 /// The sessions that listen on some channel, and the notifications for other nodes.
@@ -43,7 +43,7 @@ impl Sessions {
         if self.directory.fronts() == 1 {
             return self.deliver_here(notified, from);
         }
-        self.directory.post_to_all(|| Letter::Notified(Arc::clone(notified), from));
+        self.directory.post_to_all(|| FrontMessage::Notified(Arc::clone(notified), from));
     }
 
     pub(in crate::session) fn deliver_here(
@@ -63,7 +63,7 @@ impl Sessions {
         if self.directory.fronts() == 1 {
             return self.warn_listeners();
         }
-        self.directory.post_to_all(|| Letter::Missed);
+        self.directory.post_to_all(|| FrontMessage::Missed);
     }
 
     pub(in crate::session) fn warn_listeners(&mut self) {

@@ -38,7 +38,7 @@ pub enum Recipient {
 
 /// The client side of one internal session.
 #[derive(Debug, Default)]
-struct Own {
+struct InternalClient {
     caller: Caller,
     /// Set while a call runs.
     recipient: Option<Recipient>,
@@ -48,7 +48,7 @@ struct Own {
 /// All internal sessions.
 #[derive(Default)]
 pub(super) struct OwnSessions {
-    open: NumberIndex<Box<Own>>,
+    open: NumberIndex<Box<InternalClient>>,
     /// The control plane's sessions, by the numbers that it has chosen.
     by_handle: Map<u64, SessionId>,
 }

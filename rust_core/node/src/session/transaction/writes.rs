@@ -17,7 +17,7 @@ use super::Views;
 use crate::session::internal_requests::locks::OwnLocks;
 
 /// Keys of advisory locks, and the modes in which they are still held.
-type Left = Vec<(Vec<u8>, Option<Mode>)>;
+type RemainingLocks = Vec<(Vec<u8>, Option<Mode>)>;
 
 /// A transaction of several statements, or of one that writes in several groups.
 pub struct Transaction {
@@ -224,7 +224,7 @@ impl Transaction {
 
     /// Undoes the writes since a savepoint, which remains set. Returns the advisory locks to release or
     /// downgrade, and the first flow to undo; `None` for a restart point, whose intents the commit abandons.
-    pub(super) fn roll_back_to(&mut self, savepoint: usize) -> Option<(Left, FlowId)> {
+    pub(super) fn roll_back_to(&mut self, savepoint: usize) -> Option<(RemainingLocks, FlowId)> {
         let keeps_locks = self.savepoints[savepoint].is_restart_point;
         let (mut has_locked, mut from) = (self.locks.len(), FlowId::MAX);
         for mut undone in self.savepoints.drain(savepoint..).rev() {

@@ -12,7 +12,7 @@ use phantom_base::{LogIndex, ReplicaId, Term, mark, mutant};
 
 use super::super::{Context, Group, Role};
 use crate::progress::State;
-use crate::{Body, Event, LogRecord, LostWhy, Members, Position, Refused};
+use crate::{Body, Event, LogRecord, Members, Position, Refused, StepDownCause};
 
 impl Group {
     pub(in crate::group) fn is_too_far_behind(&self) -> bool {
@@ -76,7 +76,7 @@ impl Group {
         }
         mark!("install_begun");
         if !matches!(self.role, Role::Follower) {
-            self.become_follower(self.term, None, LostWhy::Asked, cx);
+            self.become_follower(self.term, None, StepDownCause::Asked, cx);
         }
         (self.lacks, self.is_installing, self.handed) = (None, true, self.applied);
         self.give_up_proposals(cx);
@@ -98,7 +98,7 @@ impl Group {
             return Err(Refused::NoSnapshot);
         }
         if term > self.term && !mutant!("snapshot_terms_ignored") {
-            self.become_follower(term, None, LostWhy::NewerTerm, cx);
+            self.become_follower(term, None, StepDownCause::NewerTerm, cx);
         }
         // The term must be durable first. Otherwise a crash could leave the entry applied under a
         // term whose leader lacks it.
@@ -131,7 +131,7 @@ impl Group {
             return Err(Refused::NoSnapshot);
         }
         if term > self.term && !mutant!("snapshot_terms_ignored") {
-            self.become_follower(term, None, LostWhy::NewerTerm, cx);
+            self.become_follower(term, None, StepDownCause::NewerTerm, cx);
         }
         let keeps_tail = is_held || mutant!("conflicting_tail_kept") && at.index < self.log.last();
         let truncates = !keeps_tail && at.index <= self.log.last();

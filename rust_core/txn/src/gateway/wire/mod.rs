@@ -91,9 +91,12 @@ pub fn encode_to_leader(message: &ToLeader, has_tree: bool) -> Vec<u8> {
     let mut bytes = Vec::new();
     let mut out = Encoder::new(&mut bytes);
     match message {
-        ToLeader::Run(fragment) => {
-            encode_run(fragment, fragment.flow, Along { tree: has_tree, rows: true }, &mut out)
-        }
+        ToLeader::Run(fragment) => encode_run(
+            fragment,
+            fragment.flow,
+            RequestParts { tree: has_tree, rows: true },
+            &mut out,
+        ),
         ToLeader::Credit(flow, credit) => {
             out.array(3).and_then(|out| out.u8(2)?.u64(*flow)?.u64(*credit)).map(|_| ())
         }
@@ -119,7 +122,7 @@ pub fn encode_to_leader(message: &ToLeader, has_tree: bool) -> Vec<u8> {
 
 /// Selects the parts of a request to send. A part that the leader has cached can be omitted.
 #[derive(Clone, Copy, Debug)]
-pub struct Along {
+pub struct RequestParts {
     /// Whether to include the plan of a bound query.
     pub tree: bool,
     /// Whether to include the transaction's buffered writes.
@@ -127,13 +130,18 @@ pub struct Along {
 }
 
 /// Encodes a request under the given flow id.
-pub fn encode_work(fragment: &Fragment, flow: FlowId, along: Along) -> Vec<u8> {
+pub fn encode_work(fragment: &Fragment, flow: FlowId, along: RequestParts) -> Vec<u8> {
     let mut bytes = Vec::new();
     encode_run(fragment, flow, along, &mut Encoder::new(&mut bytes)).expect(WRITES);
     bytes
 }
 
-fn encode_run(fragment: &Fragment, flow: FlowId, along: Along, out: &mut Out<'_>) -> Written {
+fn encode_run(
+    fragment: &Fragment,
+    flow: FlowId,
+    along: RequestParts,
+    out: &mut Out<'_>,
+) -> Written {
     let is_part = !fragment.is_autocommit();
     let (fields, tag) = if is_part { (11, 4) } else { (6, 1) };
     let has_locks = fragment.lock_timeout_ms > 0

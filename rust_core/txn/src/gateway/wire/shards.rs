@@ -137,7 +137,9 @@ pub fn read_request(input: &mut Decoder<'_>) -> Read<ShardWork> {
         (5, 1) => ShardWork::Waits,
         (6, 3) => ShardWork::BreakDeadlock(read_txn(input)?, input.u64()?),
         (tag, _) => {
-            return Err(Wrong::message(format!("unknown shard request {tag} with {fields} fields")));
+            return Err(Wrong::message(format!(
+                "unknown shard request {tag} with {fields} fields"
+            )));
         }
     })
 }

@@ -12,7 +12,7 @@ use phantom_mvcc::key::RelationId;
 use phantom_query::catalog::Table;
 use phantom_types::{SequenceValues, Share};
 
-use super::{Calls, Lacking, see_sequences, used_up};
+use super::{Calls, Shortage, see_sequences, used_up};
 use crate::catalog::number_key;
 use crate::leader::active::{Active, Answer, Job, Stage};
 use crate::leader::commit::Put;
@@ -21,14 +21,14 @@ use crate::leader::work::{Finish, Level, Origin, Reply, ShardReply, ShardWork};
 use crate::leader::{Context, GroupLeader, RequestId, point, rows};
 
 /// A reservation of sequence values in progress.
-pub struct Aside {
+pub struct SequenceReservation {
     sequence: Arc<Table>,
     count: u64,
     /// The reserved range, once known, and whether it reaches the end of the sequence.
     values: Option<(SequenceValues, bool)>,
 }
 
-impl Aside {
+impl SequenceReservation {
     /// The key of the row that stores the sequence's position.
     pub fn key(&self) -> Vec<u8> {
         RelationId::SEQUENCES.key(&number_key(self.sequence.storage_id))
@@ -111,8 +111,8 @@ impl GroupLeader {
     }
 
     /// Parks a request until values are reserved, and starts the reservation unless one is in progress.
-    fn await_values(&mut self, context: &mut Context<'_>, request: RequestId, lacking: Lacking) {
-        let Lacking { sequence, count } = lacking;
+    fn await_values(&mut self, context: &mut Context<'_>, request: RequestId, lacking: Shortage) {
+        let Shortage { sequence, count } = lacking;
         let catalog = context.shared.catalog.all_seen_by(&self.get(request).overlay);
         let found = catalog.map(|catalog| catalog.table_by_oid(sequence).cloned());
         let found = match found {
@@ -145,7 +145,8 @@ impl GroupLeader {
             staleness: None,
         };
         let origin = Origin { gateway: NodeId::NONE, flow: 0 };
-        let job = Job::SetAside(Box::new(Aside { sequence: found, count, values: None }));
+        let job =
+            Job::SetAside(Box::new(SequenceReservation { sequence: found, count, values: None }));
         let (part, budget) = ((scope, Arc::default()), StepBudget::WORKER);
         let memory = &context.shared.memory;
         let active = Active::new(origin, part, job, budget, Share::default(), memory);

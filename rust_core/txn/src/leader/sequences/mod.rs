@@ -23,7 +23,7 @@ use super::shared::{Shared, stale_schema};
 use super::transactions::schema::{SchemaLocks, schema_key};
 use crate::catalog::number_key;
 
-pub use aside::Aside;
+pub use aside::SequenceReservation;
 
 /// The first and the largest size of a reservation, unless a statement needs more. The size doubles each
 /// time; it starts small because a leader change turns unused values into a gap.
@@ -58,7 +58,7 @@ struct Held {
 
 /// A sequence with too few reserved values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Lacking {
+pub struct Shortage {
     pub sequence: u32,
     /// The number of values needed.
     pub count: u64,
@@ -103,14 +103,14 @@ impl Sequences {
 
     /// Takes values for a statement, or takes none and returns the sequence that needs a reservation first.
     /// Returns fewer values than requested where a sequence ends or cycles.
-    pub fn take(&mut self, calls: &Calls) -> Result<Vec<SequenceValues>, Lacking> {
+    pub fn take(&mut self, calls: &Calls) -> Result<Vec<SequenceValues>, Shortage> {
         for (sequence, count) in calls {
             let is_enough = |held: &Held| {
                 let Held { values, is_last, .. } = held;
                 values.left >= *count || *is_last && values.left > 0 || values.end.is_some()
             };
             if !self.held.get(sequence).is_some_and(is_enough) {
-                return Err(Lacking { sequence: *sequence, count: *count });
+                return Err(Shortage { sequence: *sequence, count: *count });
             }
         }
         let take = |(sequence, count): &(u32, u64)| {
@@ -231,7 +231,7 @@ mod tests {
     #[test]
     fn values_are_issued_once_and_unused_ones_return_unless_later_ones_were_drawn() {
         let mut sequences = Sequences::default();
-        let lacking = Err(Lacking { sequence: 7, count: 2 });
+        let lacking = Err(Shortage { sequence: 7, count: 2 });
         assert_eq!(sequences.take(&vec![(7, 2)]), lacking);
         sequences.fill(values(1, 32), false, (7, 1));
         let first = sequences.take(&vec![(7, 10)]).unwrap();
@@ -241,7 +241,7 @@ mod tests {
         assert_eq!(sequences.take(&vec![(7, 1)]).unwrap(), [values(4, 1)]);
         sequences.give_back(&[unused]);
         assert_eq!(sequences.take(&vec![(7, 1)]).unwrap(), [values(5, 1)], "another has taken 4");
-        assert_eq!(sequences.take(&vec![(7, 28)]), Err(Lacking { sequence: 7, count: 28 }));
+        assert_eq!(sequences.take(&vec![(7, 28)]), Err(Shortage { sequence: 7, count: 28 }));
         sequences.fill(values(33, 32), false, (7, 1));
         assert_eq!(sequences.take(&vec![(7, 28)]).unwrap(), [values(6, 28)]);
         // Another leader has reserved values in between.
@@ -261,6 +261,6 @@ mod tests {
         let mut sequences = Sequences::default();
         sequences.fill(values(3, 1), true, (7, 1));
         assert_eq!(sequences.take(&vec![(7, 5)]).unwrap(), [values(3, 1)]);
-        assert_eq!(sequences.take(&vec![(7, 5)]), Err(Lacking { sequence: 7, count: 5 }));
+        assert_eq!(sequences.take(&vec![(7, 5)]), Err(Shortage { sequence: 7, count: 5 }));
     }
 }

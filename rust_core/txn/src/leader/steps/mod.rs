@@ -339,7 +339,7 @@ impl GroupLeader {
             is_pinned,
             is_cancelled,
             ticket: context.shared.ticket(self.group, request),
-            peeks: running::Peeks::default(),
+            peeks: running::LookaheadSteps::default(),
         });
         self.give_to_worker(context, request, Task::Step(running));
     }

@@ -30,7 +30,7 @@ const PEEKS_MAX: u32 = 4;
 
 /// The steps that a worker runs ahead of a query's owner.
 #[derive(Default)]
-pub(super) struct Peeks {
+pub(super) struct LookaheadSteps {
     count: u32,
     /// The result of the next step, if it has run already.
     next: Option<Result<Progress>>,
@@ -60,7 +60,7 @@ pub struct Running {
     pub(super) is_pinned: bool,
     pub(super) is_cancelled: Arc<AtomicBool>,
     pub(super) ticket: Ticket,
-    pub(super) peeks: Peeks,
+    pub(super) peeks: LookaheadSteps,
     pub(super) tally: Option<Tally>,
 }
 
@@ -129,7 +129,7 @@ impl Running {
             is_pinned: false,
             is_cancelled,
             ticket,
-            peeks: Peeks::default(),
+            peeks: LookaheadSteps::default(),
         })
     }
 

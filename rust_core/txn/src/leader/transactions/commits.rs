@@ -29,7 +29,7 @@ pub enum Ended {
 
 /// The commits of one group, in two generations.
 #[derive(Debug, Default)]
-struct Recent {
+struct RecentCommits {
     /// The record is complete for commits after this timestamp.
     from: Timestamp,
     older: Map<TxnId, Timestamp>,
@@ -40,12 +40,14 @@ struct Recent {
 
 /// Recently committed transactions, by group.
 #[derive(Debug, Default)]
-pub struct Commits(Mutex<Map<GroupId, Recent>>);
+pub struct Commits(Mutex<Map<GroupId, RecentCommits>>);
 
 impl Commits {
     /// Starts an empty record for a group. Commits up to `from` are unknown.
     pub fn begin(&self, group: GroupId, from: Timestamp) {
-        self.0.lock().insert(group, Recent { from, began: from, ..Recent::default() });
+        self.0
+            .lock()
+            .insert(group, RecentCommits { from, began: from, ..RecentCommits::default() });
     }
 
     /// Records a commit.

@@ -7,7 +7,7 @@
 //! - A transaction is registered by its first statement that takes a lock or needs a snapshot. It is removed
 //!   when its commit ends, its gateway ends it, or the link to the gateway closes.
 //! - At commit, a serializable transaction's reads are checked against all writes proposed since its snapshot
-//!   (`Recent`).
+//!   (`RecentWrites`).
 
 pub mod advisory;
 pub mod commits;
@@ -33,7 +33,7 @@ use super::work::{Finish, FlowId, Fragment, Grant, Held, Level, Origin, Stalenes
 use super::{Context, GroupLeader, RequestId, Shared};
 use intents::key_of_intents;
 pub(super) use reads::ReadSet;
-pub(super) use recent::Recent;
+pub(super) use recent::RecentWrites;
 
 /// Set in the id of a transaction's first request to form its lock owner. The two ids must differ because a
 /// statement may read again while it holds locks.

@@ -20,7 +20,7 @@ const UNFILTERED_MAX: usize = 4;
 
 /// Written keys, by commit timestamp.
 #[derive(Default)]
-pub struct Recent {
+pub struct RecentWrites {
     /// The newest commit timestamp proposed.
     last: Timestamp,
     /// The history is complete after this timestamp. `None` while recording is off.
@@ -31,7 +31,7 @@ pub struct Recent {
     is_always_kept: bool,
 }
 
-impl Recent {
+impl RecentWrites {
     /// Starts recording, unless it is on already.
     pub fn begin(&mut self) {
         self.since.get_or_insert(self.last);

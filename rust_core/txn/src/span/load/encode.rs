@@ -31,11 +31,11 @@ pub struct Encoded {
 }
 
 /// A storage in which only the keys of the written tables and their indexes are absent.
-pub struct Assumed {
+pub struct LoadStorage {
     written: Set<u32>,
 }
 
-impl Assumed {
+impl LoadStorage {
     pub fn of(planned: &Planned) -> Self {
         let relations = |table: &Arc<Table>| {
             table.indexes.iter().map(|index| index.oid).chain([table.oid]).collect::<Vec<_>>()
@@ -44,7 +44,7 @@ impl Assumed {
     }
 }
 
-impl Storage for Assumed {
+impl Storage for LoadStorage {
     fn get(&self, table: &Table, _: &[u8]) -> Result<Option<StoredRow>> {
         let parent = || StoredRow { bytes: Vec::new(), version: Timestamp::MIN };
         Ok((!self.written.contains(&table.oid)).then(parent))
@@ -73,12 +73,12 @@ pub struct Encoder {
     /// The input from which the first step builds `fragment`.
     input: Option<(FragmentInput, Arc<dyn Chunk>)>,
     fragment: Option<Fragment>,
-    storage: Arc<Assumed>,
+    storage: Arc<LoadStorage>,
     memory: Share,
 }
 
 impl Encoder {
-    pub fn new(input: FragmentInput, chunk: Arc<dyn Chunk>, storage: Arc<Assumed>) -> Self {
+    pub fn new(input: FragmentInput, chunk: Arc<dyn Chunk>, storage: Arc<LoadStorage>) -> Self {
         let memory = input.memory.share();
         Self { input: Some((input, chunk)), fragment: None, storage, memory }
     }

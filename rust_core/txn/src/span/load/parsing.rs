@@ -8,7 +8,7 @@ use phantom_base::{Map, Result};
 use phantom_exec::{Chunk, FragmentInput};
 use phantom_types::{Draws, EvalContext, Meter, QueryMemory, SequenceValues};
 
-use super::encode::{Assumed, Encoded, Encoder};
+use super::encode::{Encoded, Encoder, LoadStorage};
 use super::merge::Merger;
 use crate::gateway::Round;
 use crate::leader::{cancelled, hidden_keys};
@@ -32,7 +32,7 @@ pub struct Parsing {
     encoded: Map<usize, Encoded>,
     /// The sequence values of the waiting chunks, one range for each of the plan's sequences.
     values: Vec<SequenceValues>,
-    storage: Arc<Assumed>,
+    storage: Arc<LoadStorage>,
     memory: QueryMemory,
     is_cancelled: Arc<AtomicBool>,
 }
@@ -55,7 +55,7 @@ impl Parsing {
             submitted: 0,
             encoded: Map::new(),
             values,
-            storage: Arc::new(Assumed::of(&query.planned)),
+            storage: Arc::new(LoadStorage::of(&query.planned)),
             memory,
             is_cancelled: Arc::default(),
         }

@@ -10,7 +10,7 @@ use phantom_sql::needs;
 use phantom_sql::statement::{Body, Declare, FetchRows, Prepared, TransactionVerb, Utility};
 use phantom_types::Datum;
 
-use super::{Candidates, Fetch, For, Life, Portal, Rest};
+use super::{Candidates, Fetch, For, Lifetime, Portal, UnsentRows};
 use crate::pg::activity::{Activity, After};
 use crate::pg::codec::Frontend;
 use crate::pg::message::{Outcome, Piece, Request};
@@ -25,14 +25,14 @@ pub(in crate::pg) enum Waiting {
     /// A statement of a query string, with its values, and the statements after it.
     Piece(Arc<Prepared>, Vec<Datum>, VecDeque<Piece>),
     /// The completion of DECLARE. A cursor that outlives its transaction buffers all rows first.
-    Declare(After, Life),
+    Declare(After, Lifetime),
 }
 
 impl Portal {
     /// The portal of a cursor that a routine has declared, with all its rows.
     pub(in crate::pg) fn filled(declare: &Declare, mut rows: Rows) -> Self {
         let types: Vec<_> = declare.query.columns.iter().map(|column| column.ty).collect();
-        let mut rest = Rest { end: Some(Ok(rows.count)), ..Rest::default() };
+        let mut rest = UnsentRows { end: Some(Ok(rows.count)), ..UnsentRows::default() };
         while let Some(batch) = rows.pop_batch(&types) {
             rest.put_last(batch);
         }
@@ -41,8 +41,8 @@ impl Portal {
 
     fn of_cursor(Declare { is_binary, outlives, query, .. }: &Declare) -> Self {
         let formats = if *is_binary { vec![1] } else { Vec::new() };
-        let life = if *outlives { Life::SessionOnceCommitted } else { Life::Transaction };
-        let is_locking_cursor = life == Life::Transaction && query.takes_locks();
+        let life = if *outlives { Lifetime::SessionOnceCommitted } else { Lifetime::Transaction };
+        let is_locking_cursor = life == Lifetime::Transaction && query.takes_locks();
         Self { life, is_locking_cursor, ..Self::new(query.clone(), Vec::new(), formats) }
     }
 }
@@ -86,7 +86,7 @@ impl PgSession {
         let rest = self.rest_of(&name);
         match outcome {
             Outcome::Rows(batch) => {
-                let is_declared = matches!(then, Waiting::Declare(_, Life::Transaction));
+                let is_declared = matches!(then, Waiting::Declare(_, Lifetime::Transaction));
                 match rest.candidates.as_mut().filter(|_| is_declared) {
                     Some(candidates) => candidates.add(batch),
                     None => rest.put_last(batch),
@@ -103,7 +103,7 @@ impl PgSession {
             Outcome::Failed(error) => {
                 // The error is saved for the portal's next fetch. A cancellation also fails the
                 // waiting work.
-                *rest = Rest { end: Some(Err(error.clone())), ..Rest::default() };
+                *rest = UnsentRows { end: Some(Err(error.clone())), ..UnsentRows::default() };
                 if error.sqlstate == sqlstate::QUERY_CANCELED {
                     self.fail_waiting(&error, &then);
                     return;
@@ -150,7 +150,7 @@ impl PgSession {
         }
         let candidates =
             locking.clone().map(|it| Box::new(Candidates::new(it, parameters.clone())));
-        let rest = Some(Rest { candidates, ..Rest::default() });
+        let rest = Some(UnsentRows { candidates, ..UnsentRows::default() });
         let portal = Portal { rest, ..Portal::of_cursor(declare) };
         let life = portal.life;
         if let Err(error) = self.add_portal(name, portal) {
@@ -206,7 +206,7 @@ impl PgSession {
     ) {
         let request = self.run_request(statement, parameters, is_last);
         let portal = self.portals.get_mut(&fetch.portal).expect("the portal exists");
-        portal.rest = Some(Rest::default());
+        portal.rest = Some(UnsentRows::default());
         self.ask(request, Activity::Executing(fetch));
     }
 

@@ -2,7 +2,7 @@
 
 use phantom_base::Error;
 
-use super::{Portal, Rest};
+use super::{Portal, UnsentRows};
 use crate::pg::activity::{Activity, After};
 use crate::pg::codec;
 use crate::pg::message::{Outcome, Request};
@@ -40,7 +40,7 @@ impl PgSession {
                 self.notices(&notices);
             }
             Outcome::Failed(error) => {
-                *rest = Rest::ended();
+                *rest = UnsentRows::ended();
                 self.fail_fetch(&error, &fetch.by);
                 return;
             }
@@ -69,7 +69,7 @@ impl PgSession {
                 if self.portal(&fetch.portal).is_running() {
                     self.notify(Request::Stop);
                 }
-                *self.rest_of(&fetch.portal) = Rest::ended();
+                *self.rest_of(&fetch.portal) = UnsentRows::ended();
                 return self.fail_fetch(&error, &fetch.by);
             }
         }
@@ -94,7 +94,7 @@ impl PgSession {
         match rest.end.clone() {
             None => self.ask(Request::More, Activity::Executing(fetch)),
             Some(end) => {
-                *rest = Rest::ended();
+                *rest = UnsentRows::ended();
                 match end {
                     Ok(rows) => self.fetched(fetch, Some(rows)),
                     Err(error) => self.fail_fetch(&error, &fetch.by),
@@ -131,7 +131,7 @@ impl PgSession {
         self.portals.get(name).expect("portals outlive their runs")
     }
 
-    pub(in crate::pg) fn rest_of(&mut self, name: &str) -> &mut Rest {
+    pub(in crate::pg) fn rest_of(&mut self, name: &str) -> &mut UnsentRows {
         let portal = self.portals.get_mut(name).expect("portals outlive their runs");
         portal.rest.as_mut().expect("the portal has run")
     }

@@ -57,18 +57,18 @@ pub(super) struct Portal {
     pub parameters: Vec<Datum>,
     pub result_formats: Vec<i16>,
     /// Its rows; `None` before it is run.
-    pub rest: Option<Rest>,
+    pub rest: Option<UnsentRows>,
     /// The savepoint depth at its creation.
     pub depth: usize,
     /// Its lifetime.
-    pub life: Life,
+    pub life: Lifetime,
     /// Whether it is a cursor whose query has a locking clause.
     pub is_locking_cursor: bool,
 }
 
 /// A portal's lifetime.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Life {
+pub(super) enum Lifetime {
     /// As long as its transaction.
     Transaction,
     /// As long as its session, if its transaction commits.
@@ -79,7 +79,7 @@ pub(super) enum Life {
 
 /// The rows of a portal that were not sent.
 #[derive(Debug, Default)]
-pub(super) struct Rest {
+pub(super) struct UnsentRows {
     /// The buffered batches.
     batches: VecDeque<Batch>,
     /// The number of rows of the first batch that were already sent.
@@ -92,7 +92,7 @@ pub(super) struct Rest {
     candidates: Option<Box<Candidates>>,
 }
 
-impl Rest {
+impl UnsentRows {
     /// The state of a finished statement, with no rows left.
     pub fn ended() -> Self {
         Self { end: Some(Ok(0)), ..Self::default() }
@@ -121,7 +121,7 @@ impl Rest {
 impl Portal {
     /// Creates a portal that has not run, and that lasts until its transaction ends.
     pub fn new(statement: Arc<Prepared>, parameters: Vec<Datum>, result_formats: Vec<i16>) -> Self {
-        let (rest, depth, life) = (None, 0, Life::Transaction);
+        let (rest, depth, life) = (None, 0, Lifetime::Transaction);
         Self { statement, parameters, result_formats, rest, depth, life, is_locking_cursor: false }
     }
 
@@ -182,7 +182,7 @@ impl PgSession {
 
     /// Drops the portals that end with the transaction.
     pub(super) fn drop_portals(&mut self) {
-        self.keep_portals(|portal| portal.life == Life::Session);
+        self.keep_portals(|portal| portal.life == Lifetime::Session);
     }
 
     /// Drops the portals created since a savepoint (the outermost is 0), and any running portal.
@@ -200,8 +200,10 @@ impl PgSession {
 
     /// Makes WITH HOLD cursors last for the session, once their transaction has committed.
     pub(super) fn keep_cursors(&mut self) {
-        for portal in self.portals.values_mut().filter(|it| it.life == Life::SessionOnceCommitted) {
-            (portal.life, portal.depth) = (Life::Session, 0);
+        for portal in
+            self.portals.values_mut().filter(|it| it.life == Lifetime::SessionOnceCommitted)
+        {
+            (portal.life, portal.depth) = (Lifetime::Session, 0);
         }
     }
 
@@ -218,7 +220,8 @@ impl PgSession {
 
     /// The size of all rows buffered for portals and routines, in bytes.
     pub fn kept_bytes(&self) -> usize {
-        let bytes = |rest: &Rest| rest.bytes + rest.candidates.as_ref().map_or(0, |it| it.bytes);
+        let bytes =
+            |rest: &UnsentRows| rest.bytes + rest.candidates.as_ref().map_or(0, |it| it.bytes);
         let of_portals: usize =
             self.portals.values().filter_map(|it| it.rest.as_ref()).map(bytes).sum();
         of_portals + self.calls.size_bytes()

@@ -20,7 +20,7 @@ const PROVED: u32 = 12;
 
 /// A client that has sent its startup packet, and is being authenticated.
 #[derive(Debug)]
-pub struct Entering {
+pub struct Authentication {
     pub role: String,
     pub minor: u16,
     pub parameters: Vec<(String, String)>,
@@ -39,7 +39,7 @@ enum Proof {
     Challenged(Challenge),
 }
 
-impl Entering {
+impl Authentication {
     pub fn new(role: String, minor: u16, parameters: Vec<(String, String)>) -> Self {
         Self { role, minor, parameters, asked: None }
     }
@@ -53,7 +53,7 @@ impl Entering {
 
 impl PgSession {
     /// Requests the role's login information from the driver.
-    pub(super) fn find_role(&mut self, entering: Entering) {
+    pub(super) fn find_role(&mut self, entering: Authentication) {
         let by_password = matches!(self.admission, Admission::Password(_));
         let (role, database) = (entering.role.clone(), entering.database().to_owned());
         let request = Request::Login { role, database, by_password };

@@ -11,7 +11,7 @@ use super::activity::Phase;
 use super::codec::{self, Startup};
 use super::message::{Login, Request};
 use super::session::PgSession;
-pub(super) use login::Entering;
+pub(super) use login::Authentication;
 
 /// The longest name, in bytes, as PostgreSQL has it.
 const NAME_BYTES_MAX: usize = 63;
@@ -68,17 +68,17 @@ impl PgSession {
             }
             Admission::Nobody(why) => return Err(why.clone()),
         }
-        self.find_role(Entering::new(role, minor, parameters));
+        self.find_role(Authentication::new(role, minor, parameters));
         Ok(())
     }
 
     /// Starts the session of an authenticated client.
-    fn enter(&mut self, entering: Entering, login: Login) -> Result<()> {
+    fn enter(&mut self, entering: Authentication, login: Login) -> Result<()> {
         if let Some(why) = login.refusal {
             return Err(make_fatal(why));
         }
         let name = entering.database().to_owned();
-        let Entering { role, minor, parameters, .. } = entering;
+        let Authentication { role, minor, parameters, .. } = entering;
         let Some(database) = login.database else {
             let message = format!("database \"{name}\" does not exist");
             return Err(fatal(sqlstate::INVALID_CATALOG_NAME, message));

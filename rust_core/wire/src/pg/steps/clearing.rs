@@ -13,14 +13,14 @@ use super::super::session::PgSession;
 
 /// The tables of a session that have ON COMMIT.
 #[derive(Debug, Default)]
-pub struct Clearing {
-    tables: Vec<Cleared>,
+pub struct OnCommitActions {
+    tables: Vec<OnCommitTable>,
     /// A table that is being created, and has no OID yet.
     new: Option<(TableName, OnCommit)>,
 }
 
 #[derive(Debug)]
-struct Cleared {
+struct OnCommitTable {
     oid: u32,
     action: OnCommit,
     /// Whether the transaction may have left rows there.
@@ -58,7 +58,11 @@ impl PgSession {
     fn number_cleared(&mut self) {
         let Some(((schema, name), action)) = self.clearing.new.take() else { return };
         if let Some(oid) = self.settings.format().names.oid(&schema, &name) {
-            self.clearing.tables.push(Cleared { oid, action, is_due: action == OnCommit::Drop });
+            self.clearing.tables.push(OnCommitTable {
+                oid,
+                action,
+                is_due: action == OnCommit::Drop,
+            });
         }
     }
 

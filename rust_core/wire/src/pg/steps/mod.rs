@@ -22,7 +22,7 @@ use super::activity::Activity;
 use super::message::{Outcome, Request};
 use super::session::PgSession;
 use super::transaction::Block;
-pub(super) use clearing::Clearing;
+pub(super) use clearing::OnCommitActions;
 
 /// The remaining steps of a schema change.
 #[derive(Debug)]

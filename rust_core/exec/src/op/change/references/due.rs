@@ -15,7 +15,7 @@ use phantom_query::bound::{Command, IndexFormulas, Query};
 use phantom_query::catalog::Table;
 use phantom_types::Datum;
 
-use super::{Changed, Key, ParentCheck, References, foreign_key_of};
+use super::{ChangedRow, Key, ParentCheck, References, foreign_key_of};
 use crate::entries::names_no_row;
 use crate::foreign::{ParentKey, still_referenced};
 use crate::op::change::LockedRows;
@@ -23,7 +23,7 @@ use crate::operator::StepContext;
 use crate::storage::RowSource;
 
 /// A pending check, with the OID of a table and the position of its foreign key.
-pub(super) enum Due {
+pub(super) enum PendingCheck {
     /// Check all writes of the transaction that concern this foreign key.
     Key(u32, usize),
     /// Check a written row of the child table.
@@ -33,7 +33,7 @@ pub(super) enum Due {
 }
 
 /// A scan of the whole child table.
-pub(super) struct All {
+pub(super) struct ChildScan {
     table: u32,
     foreign_key: usize,
     source: Box<dyn RowSource>,
@@ -51,7 +51,7 @@ impl References {
         for table in tables {
             let keys = table.foreign_keys.iter().enumerate();
             let wanted = keys.filter(|(_, key)| wanted.contains(&key.oid));
-            all.due.extend(wanted.map(|(at, _)| Due::Key(table.oid, at)));
+            all.due.extend(wanted.map(|(at, _)| PendingCheck::Key(table.oid, at)));
         }
         all
     }
@@ -63,10 +63,10 @@ impl References {
         Ok((parent, place.ok_or_else(|| Error::internal("referenced key is missing"))?))
     }
 
-    pub(super) fn look_back(&mut self, due: Due, cx: &StepContext<'_>) -> Result<()> {
+    pub(super) fn look_back(&mut self, due: PendingCheck, cx: &StepContext<'_>) -> Result<()> {
         match due {
-            Due::Key(of, foreign_key) => self.unfold((of, foreign_key), cx),
-            Due::Row(of, foreign_key, row) => {
+            PendingCheck::Key(of, foreign_key) => self.unfold((of, foreign_key), cx),
+            PendingCheck::Row(of, foreign_key, row) => {
                 let table = self.table(of)?;
                 let Some(now) = cx.storage.get(&table, &row)? else { return Ok(()) };
                 let before = cx.storage.before(&table, &row)?;
@@ -84,7 +84,7 @@ impl References {
                 }
                 Ok(())
             }
-            Due::Parent(of, foreign_key, key) => self.miss((of, foreign_key), key, cx),
+            PendingCheck::Parent(of, foreign_key, key) => self.miss((of, foreign_key), key, cx),
         }
     }
 
@@ -105,13 +105,15 @@ impl References {
             }
             phantom_base::mark!("all_rows_are_looked_at_before_a_commit");
             let source = cx.storage.scan(&table, None, None)?;
-            self.all = Some(All { table: of, foreign_key, source });
+            self.all = Some(ChildScan { table: of, foreign_key, source });
             return Ok(());
         };
         self.queued_bytes +=
             rows.iter().chain(&parents).map(|key| super::WRITE_BYTES + key.len()).sum::<usize>();
-        self.due.extend(rows.into_iter().map(|row| Due::Row(of, foreign_key, row.into())));
-        self.due.extend(parents.into_iter().map(|key| Due::Parent(of, foreign_key, key.into())));
+        self.due.extend(rows.into_iter().map(|row| PendingCheck::Row(of, foreign_key, row.into())));
+        self.due.extend(
+            parents.into_iter().map(|key| PendingCheck::Parent(of, foreign_key, key.into())),
+        );
         Ok(())
     }
 
@@ -134,7 +136,7 @@ impl References {
         let old = Some(self.rows(parent.oid)?.values(&row.bytes)?);
         self.written_bytes += key.len();
         self.gone.insert((place.relation.oid, Arc::clone(&key)), place.relation);
-        let changed = Arc::new(Changed { table: parent.oid, key, old, new: None });
+        let changed = Arc::new(ChangedRow { table: parent.oid, key, old, new: None });
         self.searches.push_back((changed, of, at));
         Ok(())
     }

@@ -36,7 +36,7 @@ use crate::operator::{Operator, Progress, StepContext, TableKey, Writer};
 use crate::referring::{following, referenced_key};
 use crate::storage::{LockedRow, RowSource, RowWrite, Seen};
 use columns::{encoded, is_identical};
-use due::{All, Due};
+use due::{ChildScan, PendingCheck};
 use written::Rows;
 
 /// The memory overhead of a written row.
@@ -45,7 +45,7 @@ const WRITE_BYTES: usize = 256;
 type Key = Arc<[u8]>;
 
 /// A changed row, with its old and new values.
-struct Changed {
+struct ChangedRow {
     table: u32,
     key: Key,
     old: Option<Vec<Datum>>,
@@ -64,7 +64,7 @@ struct ParentCheck {
 
 /// A search for the rows that reference a changed row.
 struct Search {
-    changed: Arc<Changed>,
+    changed: Arc<ChangedRow>,
     child: u32,
     foreign_key: usize,
     /// The encoded values of the foreign key to look for.
@@ -101,13 +101,13 @@ pub(crate) struct References {
     own: VecDeque<TableKey>,
     /// See `Writer::replaced`.
     replaced: Set<TableKey>,
-    changed: VecDeque<Changed>,
-    searches: VecDeque<(Arc<Changed>, u32, usize)>,
+    changed: VecDeque<ChangedRow>,
+    searches: VecDeque<(Arc<ChangedRow>, u32, usize)>,
     search: Option<Search>,
     parent_checks: VecDeque<ParentCheck>,
     /// The pending deferred checks.
-    due: VecDeque<Due>,
-    all: Option<All>,
+    due: VecDeque<PendingCheck>,
+    all: Option<ChildScan>,
     /// Deleted parent keys, by relation OID and key. They are written again to renew their locks.
     gone: Map<(u32, Key), Arc<Table>>,
     written_bytes: usize,
@@ -227,18 +227,18 @@ impl References {
         };
         let old = stored(before)?;
         if let Some(deleted) = stored(Some(&key).filter(|_| is_replaced && !has_left))? {
-            self.queue_checks(Changed {
+            self.queue_checks(ChangedRow {
                 table: target,
                 key: Arc::clone(&key),
                 old: Some(deleted),
                 new: None,
             })?;
         }
-        self.queue_checks(Changed { table: target, key, old, new })
+        self.queue_checks(ChangedRow { table: target, key, old, new })
     }
 
     /// Queues the parent checks and the searches for children that a change requires.
-    fn queue_checks(&mut self, changed: Changed) -> Result<()> {
+    fn queue_checks(&mut self, changed: ChangedRow) -> Result<()> {
         let table = self.table(changed.table)?;
         let row = self.rows(changed.table)?.in_storage(&changed.key);
         if let Some(new) = &changed.new {
@@ -297,7 +297,7 @@ impl References {
     /// Starts a search for the rows that reference a changed row.
     fn begin_search(
         &mut self,
-        (changed, child, foreign_key): (Arc<Changed>, u32, usize),
+        (changed, child, foreign_key): (Arc<ChangedRow>, u32, usize),
         cx: &StepContext<'_>,
     ) -> Result<()> {
         self.locked.look_for_children();
@@ -514,7 +514,7 @@ impl References {
         }
         rows.move_entries((&old, &key), new.as_ref().map(|new| (new, &at_key)), cx)?;
         self.written_bytes += written;
-        self.changed.push_back(Changed { table: oid, key: at_key, old: Some(old), new });
+        self.changed.push_back(ChangedRow { table: oid, key: at_key, old: Some(old), new });
         Ok(())
     }
 
