@@ -470,6 +470,7 @@ def start(
         raise click.BadParameter("it is not open", param_hint="--ready-fd") from closed
     if replace and not join:
         raise click.UsageError("--replace needs --join, to find the cluster")
+
     world = RealWorld.make()
     shown = name or NodeSettings.name_of(data)
     to_stderr(shown)

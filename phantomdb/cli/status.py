@@ -116,6 +116,7 @@ def _usage(member: Member) -> tuple[object, ...]:
 
 
 def _show(cluster: ClusterView, problems: list[str], output: TerminalOutput) -> None:
+    # Members and their load.
     output.table(
         ("member", "role", "state", "sql", "admin", "term", "lag", "disk free", "sql memory"),
         [
@@ -140,6 +141,8 @@ def _show(cluster: ClusterView, problems: list[str], output: TerminalOutput) -> 
             [(member.name, *_usage(member)) for member in cluster.members],
         )
         output.say("")
+
+    # The first groups in full, and the shard groups as a summary.
     output.table(
         ("group", "leader", "term", "replica", "applied", "lag"),
         [
@@ -159,6 +162,8 @@ def _show(cluster: ClusterView, problems: list[str], output: TerminalOutput) -> 
             [(name, f"{led[name]} of {len(shards)}", cluster.lag(name)) for name in names],
         )
         output.say("")
+
+    # Notices and the verdict.
     for notice in cluster.notices():
         output.say(notice)
     if cluster.network:

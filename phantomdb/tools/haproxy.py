@@ -96,6 +96,7 @@ def configuration(
     readers = "".join(_server(it, it.read_port or it.port, more) for it, more in options)
     listed = "".join(f"    nameserver dns{n} {it}\n" for n, it in enumerate(nameservers, start=1))
     resolvers = _RESOLVERS.format(servers=listed or "    parse-resolv-conf\n") if names else ""
+
     sections = (
         (
             "primary",

@@ -568,6 +568,8 @@ class Table:
         _, oid, version, storage_id, colocation, kind, schema, name, columns, key, key_name = (
             values[:11]
         )
+
+        # Older formats lack the later fields, which get defaults.
         defaults: list[Any] = [[], [], [], [], [], None, None]
         stored: list[Any] = values[12:19] if len(values) >= _FIELDS_WITH_RULES else []
         of_rules = [*stored, *defaults[len(stored) :]]
@@ -575,6 +577,7 @@ class Table:
         has_hints = values[0] >= FORMAT_WITH_GENERATED and len(values) > _HINTS
         has_partitions = values[0] >= FORMAT_WITH_PARTITIONS
         partitioning, partition = values[25:27] if has_partitions else (None, None)
+
         return cls(
             oid,
             version,

@@ -201,6 +201,8 @@ class DropSchema:
         oids = {table.oid for table in inside}
         gone, why = [], []
         outside = [table for table in self.related if table.oid not in oids]
+
+        # Collect the dependents of the tables, and then those of the types.
         for table in inside:
             description = f"{table.kind} {table.schema}.{table.name}"
             # An owned sequence or a partition goes with its table, without a notice.
@@ -230,6 +232,8 @@ class DropSchema:
         for what, cause in parts_using(self.other_types, self.types, cascades=self.cascades):
             gone.append(what)
             why.append(cause)
+
+        # Without CASCADE, any dependent is an error.
         if gone and not self.cascades:
             is_one = len(self.names) == 1
             what, it = (f"schema {self.names[0]}", "it") if is_one else (MANY, "them")

@@ -225,6 +225,8 @@ class Formation:
     async def _decide(self, answers: dict[Address, Message]) -> None:
         if self._form is not None:
             return
+
+        # Collect the candidates, unless one of them has formed the cluster already.
         candidates: dict[Address, Candidate] = {}
         for address, answer in answers.items():
             if isinstance(answer, Form):
@@ -244,6 +246,8 @@ class Formation:
                 candidates[address] = answer
         if len(candidates) < len(self._members):
             return
+
+        # All have answered. If they are distinct, the lowest address leads the formation.
         uuids = {candidate.uuid for candidate in candidates.values()}
         if len(uuids) < len(candidates):
             raise UsageError(

@@ -271,6 +271,8 @@ def _of_cluster(cluster: ClusterHealth) -> Iterator[Metric]:
     unled = sum(group.leader is None for group in cluster.groups)
     unwell = sum(member.state not in ("running", "streaming") for member in cluster.members)
     lag_s = None if own.lag_ms is None else own.lag_ms / 1_000
+
+    # Texts are exported as labels.
     for name, label, text in (
         ("build_info", "version", own.version),
         ("node_state", "state", own.state),
@@ -280,6 +282,7 @@ def _of_cluster(cluster: ClusterHealth) -> Iterator[Metric]:
         )
         family.add_metric([text], 1)
         yield family
+
     for name, help_, value in (
         ("phantomdb_lag_bytes", "Replication lag in bytes; NaN until first caught up.", own.lag),
         ("phantomdb_lag_seconds", "Upper bound on staleness; up to 0.5 when idle.", lag_s),

@@ -128,6 +128,8 @@ class NodeHealth:
         # Positions are sums over a node's groups, so they compare only if all have the same.
         base = own.report.position if copies else None
         others = [self._other(it, base) for it in self._roster.members() if it.node != own.node]
+
+        # Describe this node with Patroni's keys.
         if phase == "serving" and self._started is None:
             self._started = self._node.now()
         more: dict[str, object] = {
@@ -142,6 +144,7 @@ class NodeHealth:
         if own.lag is not None:
             more["dcs_last_seen"] = round(self._node.now().timestamp() - own.lag.ms / 1_000)
         more |= {"pause": True} if known.is_paused else {}
+
         tags, settings = [*own.report.tags.items()], [*known.parameters.items()]
         described = _described(own.name, self._scope, more)
         members = [self._shown(seen) for seen in self._roster.members()]

@@ -86,6 +86,8 @@ class Parts:
         self.node = node
         self._reactor = reactor
         self._labels = None if settings.labels is None else dict(settings.labels)
+
+        # Links to the peers, and the services that need only those.
         self.membership = Membership(node, own)
         self.links, self._detours, self.relay = self._make_links(world, settings, own, software)
         disks = self._disks = Disks(node)
@@ -97,6 +99,8 @@ class Parts:
         self._analyzer = Analyzer(node, settings.auto_analyze_s)
         self._transactions = TransactionService(node)
         self._snapshots = Snapshots(node, lambda: self.links.connected)
+
+        # Availability and sharding, which depend on the members' reports.
         first = _first_report(software, read_port, settings)
         roster = self.roster = Roster(node, disks, self.links, first)
         self.configured = Configured(node)
@@ -116,6 +120,8 @@ class Parts:
             lambda: disks.is_fit() and not (stopping.begun.is_set() or roster.own.is_nofailover),
             network=settings.network,
         )
+
+        # Services for clients and operators.
         self.health = NodeHealth(
             node,
             self.membership,

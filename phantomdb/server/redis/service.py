@@ -84,6 +84,7 @@ class CacheService:
             self._notify_removal,
             is_upgraded,
         )
+
         maintenance = Maintenance(node.resp, pool, store, peers)
         runner, scripts = Runner(node, store), Library(pool, tables, peers)
         evaluator = Evaluator(scripts, {b"publish": broker, b"spublish": shard_broker}, node.now)

@@ -97,6 +97,8 @@ def run(cluster: Cluster, checks: Checks, clock: Clock, random: Random, *, fails
         db.execute("CREATE TABLE transfers (number bigint, amount int)")
         opening = "INSERT INTO accounts SELECT n, $1 FROM generate_series(0, $2::int - 1) n"
         db.execute(opening, [BALANCE, ACCOUNTS])
+
+    # Book transfers through each fault, and measure the longest gap.
     troubles: dict[str, Callable[[NodeProcess], object]] = {
         "kill -9 of": NodeProcess.kill_soon,
         "switchover from": lambda it: Admin(it.admin).ask(
@@ -126,6 +128,7 @@ def run(cluster: Cluster, checks: Checks, clock: Clock, random: Random, *, fails
                 primary.wait_stopped()
                 primary.start()
                 primary.wait_ready()
+
     output.heading("The books")
     for node in cluster.nodes:
         _check(node, len(teller.booked_ns), checks)

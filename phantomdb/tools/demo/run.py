@@ -110,6 +110,8 @@ class Demo:
                 for node in cluster.nodes
             ],
         )
+
+        # The other loads have their own scenes.
         if plan.load == "orders":
             orders.run(cluster, checks, self._clock)
             return
@@ -122,6 +124,8 @@ class Demo:
         if folder is None:
             bank.run(cluster, checks, self._clock, self._random, fails=plan.has_trouble)
             return
+
+        # Load the flights, and show each feature on them.
         oracle = Oracle()
         output.heading("Load: what left New York's airports in 2013")
         Loader(cluster, output, self._clock).load(folder, oracle, checks, rows_max=plan.rows_max)
@@ -137,6 +141,8 @@ class Demo:
         search.show(cluster, checks)
         output.heading("Vectors with pgvector's SQL: hours with similar weather")
         vectors.show(cluster, checks)
+
+        # Disturb the cluster, and check that no row was lost.
         writes = None
         if plan.has_trouble:
             output.heading("Trouble: kill -9 of a leader, during transfers across shards")

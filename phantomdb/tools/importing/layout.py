@@ -125,6 +125,8 @@ def find_layout(source: Source, table: Sequence[Column] | None, options: Options
         source = replace(source, is_padded=any(first.cells[1:]))
         first = next(row for row in source.sample() if row.line == first.line)
         header = header and first
+
+    # Take the names from the first source that has them.
     if options.columns:
         names = list(options.columns)
     elif header is not None:
@@ -133,6 +135,8 @@ def find_layout(source: Source, table: Sequence[Column] | None, options: Options
         names = [column.name for column in table]
     else:
         names = [f"column_{at + 1}" for at in range(len(first.cells))]
+
+    # Match each name to a different column.
     ignored = {_key(name) for name in options.ignored_columns}
     columns = tuple(
         None if not name or _key(name) in ignored else _column(name, table, first.line)
@@ -144,6 +148,7 @@ def find_layout(source: Source, table: Sequence[Column] | None, options: Options
             raise BadFile(message, hint="Give the fields other names with --columns.")
     if not any(columns):
         raise BadFile("no column of the file is left to import")
+
     unnamed = tuple(at for at, name in enumerate(names) if not name and "" not in ignored)
     first_line = header.line + 1 if header else _first_line_of_data(sample, first, options)
     titles = tuple(row.line for row in sample if row.line < min(first.line, first_line))

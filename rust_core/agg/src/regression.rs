@@ -52,6 +52,8 @@ impl Pairs {
             _ if x.count == 0 => return Ok(Datum::Null),
             _ => {}
         }
+
+        // Derive means and co-moments from the exact sums.
         let n = x.count as f64;
         let mean = |of: &FloatSum| match of.sum.round() {
             sum if sum.is_infinite() && of.sum.is_finite() => {
@@ -64,6 +66,7 @@ impl Pairs {
             scaled_comoment((of, of), &squares.sum).map(|it| if it < 0.0 { 0.0 } else { it / n })
         };
         let products = || scaled_comoment((x, y), &xy.sum).map(|it| it / n);
+
         Ok(Datum::Float8(match of {
             Regression::Count => n,
             Regression::AverageOfX => mean(x)?,

@@ -173,6 +173,8 @@ impl States {
             return Ok(());
         };
         assert_eq!(column.len(), selection.of(), "the column must be as long as the batch");
+
+        // Some aggregates need more than a plain loop over one column.
         if self.phase == Phase::Final {
             return self.combine_column(groups, column, selection);
         }

@@ -81,11 +81,15 @@ impl MaintainedIndex {
     ) -> Result<()> {
         let scope = Scope::new(&[], eval);
         let (condition, mut expressions) = self.formulas()?;
+
+        // A partial index has no entry for a row that fails its condition.
         if let Some(condition) = condition
             && !scope.is_true(condition, row)?
         {
             return Ok(());
         }
+
+        // The row's key makes an entry distinct, unless duplicates must collide.
         let mut add = |key: &mut Vec<u8>, is_contended: bool| {
             if !is_contended {
                 key.extend_from_slice(row_key);
@@ -93,6 +97,8 @@ impl MaintainedIndex {
             self.check_length(key)?;
             visit(key, is_contended).map(|()| key.clear())
         };
+
+        // An ordered index gets one entry for all columns, an inverted one an entry per item.
         let mut has_null = false;
         key.clear();
         for (position, attnum) in self.index.columns().enumerate() {

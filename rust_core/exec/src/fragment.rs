@@ -140,6 +140,8 @@ impl Fragment {
         if !is_bound {
             return Err(Error::internal("tables do not match the query's relations"));
         }
+
+        // Collect the inputs that the operators share.
         let system = system_rows(&tables, &mut eval)?;
         let (tables, known): (Arc<[_]>, Arc<[_]>) = (tables.into(), known.into());
         let mut analyzed = None;
@@ -168,6 +170,8 @@ impl Fragment {
             locks_row_by_row: query.has_locks() && query.may_leave_subquery_unread(),
             chunk,
         };
+
+        // Build the operators within the memory limit.
         let mut memory = Memory::new(&inputs.memory);
         memory.resize(&mut Reservation::new("System catalog scan"), system.size_bytes())?;
         eval.meter.begin(memory.free());
@@ -208,10 +212,13 @@ impl Fragment {
     /// # Errors
     /// Errors from expressions and storage; `53200` if it exceeds its memory.
     pub fn step(&mut self, storage: &dyn Storage, budget: StepBudget) -> Result<Step> {
+        // Return the rest of the previous batch first.
         if let Some(batch) = self.next_part() {
             self.reserve_pending()?;
             return Ok(Step::Batch(batch));
         }
+
+        // Run the root operator for one budget of rows.
         assert!(!self.has_ended, "stepped a finished fragment");
         self.eval.meter.begin(self.memory.free());
         let before;
@@ -237,6 +244,8 @@ impl Fragment {
         self.eval.meter.begin(0);
         let noted = self.locked.size_bytes();
         self.memory.resize(&mut self.locking, noted).inspect_err(|_| self.has_ended = true)?;
+
+        // Return the rows, or the statement's effects once it has ended.
         match progress.inspect_err(|_| self.has_ended = true)? {
             Progress::Yield => Ok(Step::Yield),
             Progress::Batch(batch) => {

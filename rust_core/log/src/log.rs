@@ -416,6 +416,7 @@ impl Log {
     /// Reads entries from `from` on, up to `bytes_max` but at least one; none if `from` is past the
     /// last. Recent entries come from memory, older ones from segments.
     pub fn read(&self, stream: Stream, from: u64, bytes_max: usize) -> Result<Entries> {
+        // Under the lock, take the cached entries and locate the others.
         let mut found = Entries { first: from, list: Vec::new() };
         let mut cold = Vec::new();
         {
@@ -439,6 +440,8 @@ impl Log {
                 found.list.push((entry.term, entry.cached.unwrap_or_default()));
             }
         }
+
+        // Read the others from disk. Consecutive entries often share a record.
         let mut record: Option<(Lsn, Vec<u8>)> = None;
         for (place, entry, base, segment) in cold {
             let known = record.take().filter(|(lsn, _)| *lsn == entry.lsn);

@@ -27,6 +27,8 @@ pub(super) fn check_depth(text: &str) -> Result<usize> {
     let mut open = vec![Bracket::default()];
     let (mut depth, mut deepest) = (0, 0);
     let mut tokens = Tokens::new(text.as_bytes());
+
+    // Bound the depth of the syntax tree by counting the tokens in each open bracket.
     for token in &mut tokens {
         match token {
             Token::Open => open.push(Bracket::default()),
@@ -62,6 +64,7 @@ pub(super) fn check_depth(text: &str) -> Result<usize> {
         }
         deepest = deepest.max(depth);
     }
+
     if tokens.comment_depth > COMMENT_DEPTH_MAX {
         return Err(too_complex("Comments nest", COMMENT_DEPTH_MAX));
     }

@@ -185,6 +185,8 @@ fn add(query: &Query, tables: &mut Map<u16, u16>, sequences: &mut Vec<Need>) {
         Command::Delete => Some(Right::Delete),
     };
     let target = query.target;
+
+    // Scanned tables need SELECT, and locked ones UPDATE.
     let mut pending: Vec<&JoinTree> = query.from.iter().collect();
     while let Some(tree) = pending.pop() {
         match tree {
@@ -197,6 +199,8 @@ fn add(query: &Query, tables: &mut Map<u16, u16>, sequences: &mut Vec<Need>) {
     for lock in &query.locks {
         need(lock.relation, Right::Update);
     }
+
+    // The target needs SELECT only if the statement reads it.
     if let Some(right) = writes {
         need(target, right);
         if matches!(&query.command, Command::Insert(insert) if insert.update.is_some()) {
@@ -206,6 +210,8 @@ fn add(query: &Query, tables: &mut Map<u16, u16>, sequences: &mut Vec<Need>) {
             need(target, Right::Select);
         }
     }
+
+    // Add the needs of sequence calls and subqueries.
     query.for_each_expr(&mut |expr| {
         expr.any(&mut |expr| {
             sequences.extend(sequence_of(expr).filter(|need| !sequences.contains(need)));

@@ -66,6 +66,8 @@ impl Options {
         let list = read_list(text).ok_or_else(|| {
             Error::new(sqlstate::SYNTAX_ERROR, format!("invalid parameter list format: \"{text}\""))
         })?;
+
+        // Apply the options over PostgreSQL's defaults.
         let ([mut most, mut least, mut short, mut fragments], mut has_all) =
             ([35, 15, 3, 0], false);
         let [mut start, mut stop, mut delimiter] = ["<b>", "</b>", " ... "].map(str::to_owned);
@@ -91,6 +93,8 @@ impl Options {
                 _ => return Err(invalid(format!("unrecognized headline parameter: \"{name}\""))),
             }
         }
+
+        // Validate them together. HighlightAll waives these rules.
         let rules = [
             (least < most, "MinWords should be less than MaxWords"),
             (least > 0, "MinWords should be positive"),

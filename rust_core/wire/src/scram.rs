@@ -215,6 +215,8 @@ impl Exchange {
                 return Err(Error::new(sqlstate::PROTOCOL_VIOLATION, message));
             }
         };
+
+        // Parse the client's first message.
         let text = text_of(message)?;
         let flag_end = text.find(',').ok_or_else(|| malformed(ENDS))?;
         let (flag, rest) = text.split_at(flag_end);
@@ -237,6 +239,8 @@ impl Exchange {
             let message = "non-printable characters in SCRAM nonce";
             return Err(Error::new(sqlstate::PROTOCOL_VIOLATION, message));
         }
+
+        // Answer with the combined nonce, the salt and the iteration count.
         let nonce = format!("{nonce}{}", self.nonce);
         let Verifier { salt, iterations, .. } = &self.verifier;
         let said = format!("r={nonce},s={},i={iterations}", Base64::encode_string(salt));

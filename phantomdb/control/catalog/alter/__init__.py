@@ -257,6 +257,8 @@ class AlterTable:
         unused, keys = iter(numbers), iter(self.foreign_keys)
         changed: dict[int, Descriptor | None] = {}
         grouping: list[Table] = []
+
+        # Each action sees the table as the previous one left it.
         for kind, *fields in self.actions:
             if kind == "key_is_used_by":
                 grouping = [it for it in self.related if it.oid in fields[0]]
@@ -297,6 +299,7 @@ class AlterTable:
                     gone,
                     f"column {fields[0]} of table {before.name}",
                 )
+
         rules.check_documents(draft.get(before.oid) or before, before)
         decision = draft.decision(remarks)
         return replace(decision, objects=decision.objects | changed)

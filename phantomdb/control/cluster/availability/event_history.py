@@ -67,6 +67,8 @@ class EventHistory:
         if (system := self._node.find_group(SYSTEM_GROUP)) is None:
             return
         own, stats = self._roster.own, self._node.stats()
+
+        # Record the loss and the return of the quorum.
         without_s = trio.current_time() - self._led_at
         if not system.leader:
             is_long = without_s > QUORUM_SUPPORTS * stats["support_ms"] / 1_000
@@ -82,6 +84,8 @@ class EventHistory:
         if self._is_lost:
             why = f"there is a leader after {without_s:.0f} s without one"
             self._note("quorum", own.name, "has a quorum again", why)
+
+        # A new primary records why it was elected.
         transfers = stats["elections_by_handover"] + stats["elections_by_farewell"]
         if is_new := system.leader == own.node and system.term != self._term:
             why = "it has won the first election since its start"
@@ -93,6 +97,8 @@ class EventHistory:
             self._note("primary", own.name, "is the primary", why)
         self._leader, self._term, self._led_at = system.leader, system.term, trio.current_time()
         self._is_lost, self._transfers = False, transfers
+
+        # Every node tracks the members' states, but only the primary records their changes.
         self._note_membership(is_primary=system.leader == own.node)
         for member in self._roster.members():
             if member.state == "starting" or member.report is None:

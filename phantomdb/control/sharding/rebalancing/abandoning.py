@@ -46,6 +46,8 @@ async def assess(survey: Survey, groups: Collection[int]) -> Loss:
     if not survey.membership.has_feature(messages.RECOVERY):
         hint = "Every member must have run this release. Use `phantomdb recover` instead."
         raise CannotAbandon("some member's release cannot recreate a shard", hint=hint)
+
+    # Find the tables in each shard group.
     await survey.node.barrier(ROWS_GROUP)
     found = [(db, Table.decode(it)) for db, it in await survey.node.distributed_tables()]
     cluster = await survey.look()
@@ -58,6 +60,8 @@ async def assess(survey: Survey, groups: Collection[int]) -> Loss:
         raise UsageError(
             f"there is no shard group {unknown[0]}", hint="See `phantomdb shard list`."
         )
+
+    # Refuse if a copy survives, or if the request omits another lost shard.
     led = survey.leaders()
     dead = {it.group for it in shards if it.group not in led and not has_quorum(it.voters, hosts)}
     holders = {it: _holders(survey, cluster.placements[it]) for it in dead | set(groups)}
@@ -70,6 +74,8 @@ async def assess(survey: Survey, groups: Collection[int]) -> Loss:
         named = " ".join(map(str, sorted([*groups, *others])))
         message = f"the copies of group {', '.join(map(str, others))} are lost too"
         raise CannotAbandon(message, hint=f"Start their nodes, or abandon all of: {named}")
+
+    # The unreachable holders of these shards will be removed.
     live = survey.membership.nodes.live
     lost = sorted(it for it in live if any(it in of for of in holders.values()))
     lost = [it for it in lost if not survey.is_heard(it)]

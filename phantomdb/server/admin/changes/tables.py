@@ -110,6 +110,8 @@ async def read_changes(call: Call) -> Response:
     position = re.fullmatch(pattern, cursor)
     if cursor and not (position and position[1].count(",") == len(names) and body.get("to")):
         raise UsageError('"cursor" does not belong to this window')
+
+    # Resolve the tables, and check that the caller may read their rows.
     after, upto = await window(node, body)
     if position:
         oids = [int(oid) for oid in position[1].split(",")]
@@ -121,6 +123,8 @@ async def read_changes(call: Call) -> Response:
     tables = await follow(changes, names, oids, (after, upto), by_number=by_number)
     if call.caller.is_restricted and await has_row_security(changes, tables, node.hlc()):
         call.caller.needs_all_rows()
+
+    # Handle shards that were emptied and tables that were renamed.
     store = call.services.rebalancing.survey.store
     if any(it.table.sharding and it.after is not None for it in tables):
         await store.refresh()
@@ -134,6 +138,8 @@ async def read_changes(call: Call) -> Response:
     # A cursor carries OIDs, so the names in the request prove nothing.
     read = {str(it.table.oid): it.qualified_name for it in tables}
     await call.audit_read({"read": "feed", "database": oids[0], "tables": read})
+
+    # Read the next pages from the cursor's position.
     parts = [(at, keys) for at, table in enumerate(tables) for keys in table.parts()]
     reading = _Reading(changes, oids[0], tables, upto, parts)
     if position:

@@ -136,6 +136,8 @@ class _Run:
             raise ReplyError("ERR Please specify at least one argument for this redis lib call")
         name = words[0].lower()
         command = COMMANDS.get(name) or COMMANDS.get(b"|".join(words[:2]).lower())
+
+        # Refuse the commands that scripts may not call.
         is_stream = name in (b"xread", b"xreadgroup")
         if is_stream and would_block(words):
             given = words[0].decode()
@@ -160,6 +162,8 @@ class _Run:
         if self._db.store.is_full and "denyoom" in command.flags and not self._has_written:
             raise out_of_memory()
         self._has_written |= command.writes
+
+        # Run the command, loading the keys that the script is likely to use next.
         ahead = await self._ahead.load(self._db, command.keys(words))
         reply = await execute(self._db, command, words)
         if ahead and command.name in ("del", "unlink"):

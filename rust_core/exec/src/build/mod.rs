@@ -169,11 +169,15 @@ impl Builder<'_> {
         let limit = self.row_count(query.limit.as_ref(), Clause::Limit)?;
         let is_ordered = !query.sort.is_empty();
         let bound = limit.map(|limit| limit.saturating_add(offset));
+
+        // Plan and build FROM and WHERE.
         let wanted = RowGoal::of(query, &self.estimator());
         let plan = plan(query, wanted.as_ref(), &self.estimator())?;
         let mut needed = self.needed();
         needed.extend(self.identities().chain(exported.iter().copied()));
         let mut built = self.without_taken(self.rows(&plan, &needed)?)?;
+
+        // Add grouping and windows. Presorted input can stop after the first groups.
         let has_on = !query.distinct_on.is_empty();
         let mut sorted = wanted.filter(|wanted| !wanted.order.is_empty());
         if let Some(wanted) =
@@ -190,6 +194,8 @@ impl Builder<'_> {
             built = self.window(window, built)?;
             built.0 = self.counted(Role::Window(at), built.0);
         }
+
+        // Compute the targets. LIMIT comes first unless a sort or DISTINCT needs all rows.
         let cuts_late = is_ordered || query.distinct;
         if !cuts_late {
             built.0 = self.limited(built.0, offset, limit);
@@ -200,6 +206,8 @@ impl Builder<'_> {
         targets.extend(self.shown_identities(exported, &shape)?);
         let types: Vec<TypeId> = targets.iter().map(Program::ty).collect();
         let mut operator: Box<dyn Operator> = Box::new(Project::new(input, targets));
+
+        // Add DISTINCT, ORDER BY, DISTINCT ON, LIMIT and row locks, in that order.
         if query.distinct && !has_on {
             operator = Box::new(Distinct::new(operator, self.visible()));
             operator = self.counted(Role::Distinct, operator);

@@ -53,6 +53,8 @@ impl Builder<'_> {
             shape.push(Source::Key(relation), TypeId::BYTEA);
             shape.push(Source::Version(relation), TypeId::INT8);
         }
+
+        // A pruned partition has no rows.
         if table.partition.is_some()
             && plan.late.is_empty()
             && plan.feeds.is_empty()
@@ -60,15 +62,20 @@ impl Builder<'_> {
         {
             return Ok((Box::new(Append::new(Vec::new(), shape.types().to_vec())), shape));
         }
+
         let conditions = self.scan_conditions(relation, &plan.conditions)?;
         let parts =
             ScanParts { table: table.clone(), conditions, output: places(&columns), with_identity };
+
+        // Conditions that depend on subqueries delay the scan until those have run.
         if !plan.late.is_empty() {
             let one: Built = (Box::new(OneRow::default()), Shape::default());
             let values = self.with_subqueries(plan.late.iter().copied(), one)?;
             shape.append(&values.1);
             return Ok((Box::new(LateScan::new(plan, parts, values, self.inputs.clone())), shape));
         }
+
+        // Use a vector index if the plan chose one.
         let (access, first) = (plan.access.clone(), first_rows_of(plan.wanted.as_ref()));
         if let (Some(nearest), Some(wanted)) = (plan.nearest, &plan.wanted) {
             let index =
@@ -78,6 +85,8 @@ impl Builder<'_> {
             let vector = self.single_value(nearest.vector)?;
             return Ok((Box::new(NearestScan::new((parts, access), index, wanted, vector)), shape));
         }
+
+        // A correlated scan that no index serves may build a transient one.
         let compared = self.correlation(plan, self.compiler());
         let is_unindexed = |(columns, _): &(Vec<u16>, _)| {
             !access.first().is_by_key()

@@ -68,6 +68,8 @@ impl Builder<'_> {
         if table.partitioning.is_none() {
             return self.one_write(query, keys_of(query), (earlier, None));
         }
+
+        // Build a writer for each partition. An UPDATE may move rows between them.
         let route = query.checks.iter().find(|it| it.is_partition_bound());
         let moves = route.is_some() && matches!(query.command, Command::Update { .. });
         let (mut modifiers, mut inserters) = (Vec::new(), Map::new());
@@ -92,6 +94,7 @@ impl Builder<'_> {
                 modifiers.push(writer);
             }
         }
+
         Ok(Box::new(PartitionedWrite::new(PartitionedParts {
             table: Arc::clone(table),
             parents: self

@@ -16,6 +16,8 @@ impl Builder<'_> {
     pub(super) fn window(&self, window: &Window, built: Built) -> Result<Built> {
         let (input, mut shape) = self.with_subqueries(window.operands(), built)?;
         let width = shape.types().len();
+
+        // The partition and sort keys become extra columns after the input's own.
         let mut programs = self.compiler().compile_all(window.partition.iter(), &shape)?;
         programs.extend(self.compiler().compile_all(window.order.iter(), &shape)?);
         let first = |count: usize| width + count;
@@ -33,6 +35,8 @@ impl Builder<'_> {
             }
             order.push(SortKey { target: key(partition.len() + at).target, ..*sort });
         }
+
+        // So do each call's arguments and filter.
         let mut calls = Vec::with_capacity(window.calls.len());
         for call in &window.calls {
             let start = first(programs.len());
@@ -48,6 +52,8 @@ impl Builder<'_> {
         if first(programs.len()) > usize::from(u16::MAX) {
             return Err(Error::internal("window has too many input columns"));
         }
+
+        // The output has the input's columns and one for each call.
         let frame = self.row_frame(window)?;
         let own = programs.iter().map(Program::ty);
         let types: Vec<TypeId> = shape.types().iter().copied().chain(own).collect();

@@ -196,6 +196,8 @@ impl Builder<'_> {
     ) -> Result<ShapedWriter> {
         let (query, target) = (self.query, self.query.target);
         let values = || assignments.into_iter().flatten().map(|(_, value)| value);
+
+        // Plan the scan. Only a DELETE without indexes or triggers can omit the old row.
         let mut needed = Source::of_all(query.targets.iter().map(|target| &target.expr));
         needed.extend(Source::of_all(values()));
         needed.extend([Source::Key(target), Source::Version(target)]);
@@ -207,6 +209,8 @@ impl Builder<'_> {
         needed.extend(all.iter().map(|attnum| Source::Column(target, *attnum)));
         let built = self.rows(&plan(query, None, &self.estimator())?, &needed)?;
         let (input, shape): Built = self.with_subqueries(values(), built)?;
+
+        // Compile the assignments, and find the indexes that they affect.
         let place = |source| shape.find(source).map(|(at, _)| at);
         let formulas = &self.inputs.formulas;
         let is_assigned = |attnum| assignments.into_iter().flatten().any(|it| it.0 == attnum);
@@ -220,6 +224,7 @@ impl Builder<'_> {
                 (change, Indexes::changed_by(table, formulas, is_assigned))
             }
         };
+
         let writer = Modify::new(ModifyParts {
             table: table.clone(),
             indexes,

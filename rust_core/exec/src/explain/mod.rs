@@ -217,6 +217,8 @@ impl Explainer<'_> {
         let target = |at: usize| query.targets.get(at).map(|target| &target.expr);
         let first = query.sort.get(..step.presorted).unwrap_or_default();
         let mut first = self.sorted(query, first, target, &mut Step::default())?;
+
+        // Add the nodes that run before the targets are computed.
         if let Some(grouping) = &query.grouping {
             let node = if grouping.keys.is_empty() { "Aggregate" } else { "HashAggregate" };
             let node = &match grouping.aggregates.first().map(|it| it.phase) {
@@ -242,6 +244,8 @@ impl Explainer<'_> {
         for target in &query.targets {
             self.text(query, &target.expr, &mut step)?;
         }
+
+        // Add those that run afterwards, in the executor's order.
         if query.distinct && query.distinct_on.is_empty() {
             step = self.over(query, ("HashAggregate", Role::Distinct), step);
             step.rows = None;

@@ -221,6 +221,8 @@ impl Scope<'_> {
         let columns =
             |count| parts.iter().take(count).filter_map(|it| it.column()).collect::<Vec<_>>();
         let listed = columns(allowed.listed());
+
+        // Estimate the rows that the path reads.
         let mut part = cost::part_of(self, parts, &allowed);
         if let Some(index) = index.filter(|index| index.condition.is_some()) {
             part *= self.predicate_part(index, &listed);
@@ -231,6 +233,8 @@ impl Scope<'_> {
             rows = allowed.places.len() as f64;
             part = part.min(rows * f64::EPSILON);
         }
+
+        // Estimate the cost of reaching the ranges, and of each row.
         let reach = cost::of_places(&relation, &allowed.places);
         let sorted = Sorted::of(self, parts, &allowed);
         let row_cost = match (index, parts.first(), allowed.places.len()) {
@@ -238,6 +242,8 @@ impl Scope<'_> {
             (_, Some(first), 1) if sorted.is_none() => 1.0 + cost::of_ranged_row(self, *first),
             _ => 1.0 + GET,
         };
+
+        // Find how much of the requested order the path provides.
         let presorted = sorted.as_ref().map_or(0, |sorted| sorted.keys);
         let tied = sorted.as_ref().filter(|_| presorted < self.order.len());
         let tied =
@@ -453,6 +459,8 @@ impl Choice {
             let table = self.table.path.of_table().expect("the path scans the table");
             return Access::only(Ranges::of_keys(&table.relation, Vec::new()));
         }
+
+        // Estimate the result's size, and the cost of the best path.
         let is_estimated = |it: &&Candidate| self.costs.has_statistics || it.path.is_by_key();
         let estimated = self.indexes.iter().chain([&self.table]).filter(is_estimated);
         let rows = estimated.map(|it| it.rows).fold(f64::INFINITY, f64::min);
@@ -460,6 +468,8 @@ impl Choice {
         let Self { table, costs, .. } = self;
         let table_cost = table.whole_cost() + costs.sort(&table);
         let mut cost = indexes.first().map_or_else(|| costs.early(&table), |it| costs.early(it));
+
+        // Try a bounded table scan first if it is likely to end early.
         let mut paths = Vec::with_capacity(indexes.len() + 2);
         let hopeful = costs.early(&table) * OPTIMISM.0 + OPTIMISM.1;
         let direction = table.path.of_table().map(|ranges| &ranges.direction);
@@ -468,6 +478,8 @@ impl Choice {
             paths.push(Path { rows_max: cost as usize, ..table.path.clone() });
             cost = costs.early(&table);
         }
+
+        // Each index gets a row limit, beyond which the next path takes over. The table comes last.
         let mut indexes = indexes.into_iter().peekable();
         while let Some(index) = indexes.next() {
             let next = indexes.peek().map(|next| (costs.early(next), next.is_sorted()));

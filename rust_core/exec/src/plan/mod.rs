@@ -327,6 +327,8 @@ fn joined<'q>(
     if search::applies(&items, with) {
         return search::best(&items, conditions, wanted, with);
     }
+
+    // Push each condition down to the one item that it reads, if there is one.
     let mut open = Vec::new();
     for condition in conditions {
         // A condition that reads no relation is checked by the first item.
@@ -345,6 +347,8 @@ fn joined<'q>(
         |it: &Item<'_>| matches!(it.tree, JoinTree::Derived(_)) && !it.needs.is_empty();
     let wanted = wanted.filter(|_| items.iter().skip(1).all(is_lateral));
     let mut side = planned(items.remove(0), wanted, with);
+
+    // Join the other items one at a time, applying each condition as early as possible.
     let mut items: Map<usize, Item<'q>> = items.into_iter().enumerate().collect();
     let home: Map<u16, usize> =
         items.iter().flat_map(|(at, item)| item.relations.iter().map(|of| (*of, *at))).collect();
@@ -469,6 +473,7 @@ fn join<'q>(
     builds_left: Option<bool>,
     with: &Estimator<'_>,
 ) -> Side<'q> {
+    // Equalities between the two sides become hash keys.
     let (mut keys, mut residual) = (Vec::new(), Vec::new());
     for condition in conditions {
         match equated(&condition, &left.relations, &right.relations) {
@@ -482,6 +487,8 @@ fn join<'q>(
         _ => (residual, Vec::new()),
     };
     let residual = in_order(&residual);
+
+    // Build the hash table from the smaller side, if the kind of join allows it.
     let sizes = (left.rows, right.rows);
     let rows = with.join(kind, sizes, &keys, !residual.is_empty());
     let is_smaller = matches!(sizes, (Some(left), Some(right)) if left.rows < right.rows);
@@ -499,6 +506,7 @@ fn join<'q>(
         }
     }
     let is_turned = turns && kind != JoinKind::Inner;
+
     let (feeds, built_rows) = (Vec::new(), right.rows.map(|estimate| estimate.rows));
     let (left, right, lookup, order) = (left.plan, right.plan, None, None);
     let join = Join {

@@ -309,6 +309,8 @@ impl<'q> Graph<'q> {
         {
             return None;
         }
+
+        // Estimate the result's size from the conditions that connect the two sides.
         let leaves = left.leaves | right.leaves;
         let owner = if attachment.is_some() { right.leaves } else { 0 };
         let edges = self.edges.iter().filter(|edge| {
@@ -328,6 +330,8 @@ impl<'q> Graph<'q> {
             }
             Some(_) => pairs.max(left.rows),
         };
+
+        // Estimate the cost with either side as the hash table, and take the cheaper.
         let cost = |probe: Tree, built: Tree, drops_unmatched: bool| {
             let lookups = keyed.clone().flat_map(|edge| &edge.lookups);
             let lookups = lookups.filter(|(bit, _)| *bit == probe.leaves && drops_unmatched);

@@ -14,6 +14,7 @@ use crate::foreign::{Concerns, ParentKey, is_deferred};
 
 /// The point plan of a query over the tables of its range table; `None` if it is not one.
 pub fn classify(query: &Arc<Query>, tables: &[Arc<Table>]) -> Option<PointPlan> {
+    // Rule out the clauses that need the executor.
     let plain = query.grouping.is_none()
         && !query.distinct
         && query.limit.is_none()
@@ -50,6 +51,8 @@ pub fn classify(query: &Arc<Query>, tables: &[Arc<Table>]) -> Option<PointPlan> 
         indexes: table.map_or_else(Indexes::default, |table| written(query, table)),
         layout: table.map_or_else(|| RowLayout::new(&[]), |table| layout_of(table)),
     };
+
+    // Find the keys that the command touches.
     match &query.command {
         Command::Insert(insert) => {
             let table = tables.first()?;

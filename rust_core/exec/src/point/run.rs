@@ -210,6 +210,8 @@ impl PointRun<'_> {
             found: Vec::new(),
             events: Vec::new(),
         };
+
+        // Run the command over the rows that were looked up.
         match &self.plan.query.command {
             Command::Insert(insert) if self.plan.indexes.is_empty() => {
                 self.insert(touched, insert, found, &mut effect)?;
@@ -238,6 +240,7 @@ impl PointRun<'_> {
                 }
             }
         }
+
         self.check_parents(touched, found, &effect)?;
         Ok(effect)
     }

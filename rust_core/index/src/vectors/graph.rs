@@ -188,6 +188,7 @@ impl<E: Element, W: Word> Graph<'_, E, W> {
             std::mem::replace(word, *word | bit) & bit == 0
         };
         mark(start.node());
+
         let mut pending = BinaryHeap::with_capacity(4 * count);
         let mut best = BinaryHeap::with_capacity(count);
         pending.push(Reverse(start));
@@ -195,6 +196,8 @@ impl<E: Element, W: Word> Graph<'_, E, W> {
         // Once there are enough results, this is the farthest of them.
         let mut bound = if best.len() < count { Near(u64::MAX) } else { start };
         let mut fresh = vec![0; 2 * self.shape.links];
+
+        // Expand the nearest pending node, until none is nearer than the farthest result.
         while let Some(Reverse(next)) = pending.pop().filter(|next| next.0 <= bound) {
             let mut length = 0;
             for node in self.neighbours(next.node(), layer) {

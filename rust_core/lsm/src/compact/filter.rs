@@ -202,6 +202,8 @@ impl Filter {
         if self.garbage.purged.iter().any(|purged| purged.has(logical)) {
             return Verdict::Drop;
         }
+
+        // Look up the collection rules once for each logical key.
         if !self.started || logical != self.logical {
             self.logical.clear();
             self.logical.extend_from_slice(logical);
@@ -214,6 +216,8 @@ impl Filter {
                 self.void = void.cloned().unwrap_or_default();
             }
         }
+
+        // Drop void versions and shadowed writes.
         if !self.void.is_empty() && self.void.binary_search(&key::split(key).1).is_ok() {
             self.started = true;
             return Verdict::Drop;
@@ -229,6 +233,8 @@ impl Filter {
         }
         self.started = true;
         self.class = class;
+
+        // Only entries at or below the oldest snapshot boundary can be garbage.
         if class.is_none() || class != oldest {
             return Verdict::Keep;
         }

@@ -58,9 +58,13 @@ impl Engine {
             let seq = inner.visible.load(Ordering::Acquire);
             return Ok((Seq(seq), inner.log.durable()));
         }
+
+        // Check the disk's space, the compaction debt and earlier failures.
         inner.admit_space(batch.len() as u64)?;
         Inner::admit_debt(inner)?;
         inner.refuse_if_poisoned()?;
+
+        // Log and insert under one lock, so that both have the same order.
         let (seq, lsn) = {
             let mut commit = inner.commit.lock();
             let first_seq = commit.next_seq;
@@ -69,6 +73,8 @@ impl Engine {
             inner.rotate_if_full(&mut commit, lsn);
             (seq, lsn)
         };
+
+        // Wait for durability outside the lock, so that writers share a sync.
         match durability {
             Durability::Queued => {}
             Durability::Os => inner.log.commit(lsn, Level::Written)?,

@@ -81,6 +81,8 @@ pub(crate) fn load(fs: &dyn Vfs, dir: &Path) -> Result<Option<(u64, [u8; 16], St
         }
         Ok(header)
     };
+
+    // Open the manifest that CURRENT names.
     let pointer = head(&bytes, CURRENT_MAGIC, &current)?;
     let path = path_of(dir, pointer.file);
     let corrupt = |offset, what| Error::Corruption { file: path.clone(), offset, what };
@@ -90,6 +92,8 @@ pub(crate) fn load(fs: &dyn Vfs, dir: &Path) -> Result<Option<(u64, [u8; 16], St
     if (header.database, header.file) != (pointer.database, pointer.file) {
         return Err(corrupt(0, "the manifest is not the one that CURRENT names"));
     }
+
+    // Replay its edits. A torn tail is ignored unless it is known to have been synced.
     let framing = Framing::new(&header.database, header.base);
     let (mut state, mut at, mut edits) = (State::default(), FILE_HEADER, 0);
     loop {

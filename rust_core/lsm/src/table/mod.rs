@@ -230,6 +230,7 @@ impl Table {
         (target, tag): (&[u8], u64),
         access: Access,
     ) -> Result<Found> {
+        // Find the first entry at or after the target.
         let i = self.index.seek(target, tag);
         if i == self.index.len() {
             return Ok(Found::Absent);
@@ -239,6 +240,8 @@ impl Table {
         let Some(hit) = block.search(target, tag).map_err(corrupt)? else {
             return Err(corrupt("block ends before its index key"));
         };
+
+        // Compare its prefix-compressed key with the target, without copying it.
         let entry = hit.entry;
         let suffix = block.bytes(entry.suffix.clone());
         let same = |n: usize| {

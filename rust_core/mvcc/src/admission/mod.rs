@@ -210,9 +210,13 @@ impl Admissions {
     ) -> Asked {
         assert!(!self.reads.contains_key(&request), "request {request} is already a read");
         assert!(!self.waits.contains_key(&request), "request {request} is already waiting");
+
+        // Keep only the strongest mode for each key.
         wanted.sort_unstable_by(|(a, of_a), (b, of_b)| a.cmp(b).then(of_b.cmp(of_a)));
         wanted.dedup_by(|(next, _), (key, _)| next == key);
         self.convert_latched(owner, &wanted);
+
+        // Take the available keys and queue for the others. An upgrade goes to the queue's front.
         let holding = self.owners.entry(owner).or_default();
         assert!(holding.waiting.is_none(), "{owner} already has a waiting request");
         let companions = holding.companions.clone();
@@ -248,6 +252,8 @@ impl Admissions {
         if missing.is_empty() {
             return Asked::Held;
         }
+
+        // Record the wait, unless it would deadlock.
         let holds_any = !holding.taken.is_empty();
         holding.waiting = Some(request);
         self.waits.insert(request, Wait { owner, missing });
@@ -468,6 +474,8 @@ impl Admissions {
         if !self.proposed.values().any(is_below) {
             return true;
         }
+
+        // Find the proposals at or below the read's timestamp that may write its keys.
         let wide = self.wide.iter().filter(|it| self.proposed.get(it).is_some_and(is_below));
         let mut in_the_way: Set<Owner> = wide.copied().collect();
         let mut look = |queue: &Queue| {
@@ -491,6 +499,8 @@ impl Admissions {
         if in_the_way.is_empty() {
             return true;
         }
+
+        // Wait until each of them has ended.
         self.reads.insert(request, in_the_way.len());
         for holder in in_the_way {
             let holding = self.owners.get_mut(&holder).expect("the holder exists");

@@ -381,6 +381,7 @@ impl ViewIter {
     }
 
     fn next_of_both(&mut self) -> Result<Option<Entry<'_>>, Error> {
+        // Advance to the next key in scan order, among own and stored rows.
         let is_own = loop {
             let Some(merged) = &mut self.merged else { return self.stored.next() };
             let own = merged.next_own();
@@ -406,6 +407,8 @@ impl ViewIter {
                 (None, _) => break false,
             }
         };
+
+        // Return the row from the side that came first.
         let merged = self.merged.as_mut().expect("the merged iterator exists");
         if is_own {
             return Ok(merged.own_entry());

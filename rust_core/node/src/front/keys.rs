@@ -130,6 +130,8 @@ impl KeyStore<'_> {
         let (table, layout) = self.access.table.as_ref()?;
         let key = whole_key_of(table, &codec::key::lookup(&[Datum::Bytes(id.into())])?);
         let group = group_of_set(u32::from_be_bytes(*key.first_chunk()?));
+
+        // Read the row only if that needs no waiting: under a lease, and from memory.
         let (row, stamp): (Option<Row>, _) = match &mut self.front.host {
             Host::Core(replication, leaders) => {
                 let (leader, shared) = leaders.get(group)?;
@@ -163,6 +165,8 @@ impl KeyStore<'_> {
             found(None);
             return Some(());
         };
+
+        // Decode the entry. An expired key counts as absent.
         let row = layout.open(Some(row.bytes()).filter(|it| it.len() <= ROW_BYTES_MAX)?).ok()?;
         let column = |at| row.column(at).ok().flatten();
         let (kind, value) = (column(1)?, column(2)?);

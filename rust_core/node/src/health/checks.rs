@@ -45,6 +45,8 @@ impl Health<'_> {
         if !matches!(request.method.as_str(), "GET" | "HEAD" | "OPTIONS") {
             return None;
         }
+
+        // Determine which kinds of traffic this node can take.
         let RoleStatus { is_primary, has_leaders, term, hlc, .. } = self.role_status;
         let serves = self.profile.phase == Phase::Serving;
         let is_fit =
@@ -57,6 +59,8 @@ impl Health<'_> {
             && self.is_near(request)
             && self.profile.lag.is_some_and(|(_, ms)| ms <= LAG_MS_MAX);
         let is_voter = !self.profile.is_learner;
+
+        // Evaluate the route's condition.
         let path = request.path.strip_suffix('/').unwrap_or(&request.path);
         let (holds, routes) = match path {
             "" | "/primary" | "/read-write" | "/master" | "/leader" => (primary, true),
@@ -77,6 +81,7 @@ impl Health<'_> {
             "/liveness" | "/patroni" => (true, false),
             _ => return None,
         };
+
         let body = match path {
             _ if request.method == "OPTIONS" => String::new(),
             "/liveness" => r#"{"state": "running"}"#.to_owned(),

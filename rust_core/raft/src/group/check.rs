@@ -14,6 +14,8 @@ impl Group {
                 broken.push(format!("{} on {}: {rule}: {self:?}", self.gid, self.me.node));
             }
         };
+
+        // Invariants of the log.
         let last = self.log.last_position();
         must(self.commit <= last.index, "committed entries are in the log");
         must(self.handed <= self.commit, "only committed entries are delivered");
@@ -21,6 +23,8 @@ impl Group {
         must(self.handed <= self.log.durable(), "only durable entries are delivered");
         must(last.term <= self.term, "no entry has a future term");
         must(self.log.first().previous() <= self.applied, "only applied entries are released");
+
+        // Invariants of the role.
         match &self.role {
             Role::Leader(leader) => {
                 must(self.leader == Some(self.me.replica), "a leader records itself as leader");

@@ -165,6 +165,8 @@ impl Group {
             is_installing,
             spares_full,
         };
+
+        // A promise made before the restart still binds this replica.
         group.fortified = group.restored_promise(hard.lead, hard.lead_epoch);
         if group.is_alone() {
             group.deadline = cx.now; // It waits for nobody.

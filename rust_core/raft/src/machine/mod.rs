@@ -349,6 +349,8 @@ impl Machine {
         if heartbeat {
             self.ask_support();
         }
+
+        // Tick each group, and report the elections that are due.
         let (mut cx, groups) = self.split(now);
         let mut due = Vec::new();
         let mut next_tick = Nanos::MAX;
@@ -367,6 +369,7 @@ impl Machine {
             self.out.events.push(Event::ElectionDue(due));
         }
         self.next_tick = next_tick.min(self.next_lapse(now));
+
         if heartbeat {
             self.beat(now);
             self.next_heartbeat = now + self.limits.heartbeat_ns;
@@ -393,12 +396,15 @@ impl Machine {
         stamp: impl Into<Option<Timestamp>>,
         entries: &dyn Entries,
     ) -> Ready {
+        // Visit only the groups that have had input, or that were waiting for a timestamp.
         let stamp = stamp.into();
         let mut touched = std::mem::take(&mut self.touched);
         if stamp.is_some() {
             touched.append(&mut self.unstamped);
         }
         self.changed.extend(&touched);
+
+        // Let each group start its read round, send its appends and report its commits.
         let (mut cx, groups) = self.split(now);
         let (mut committed, mut unstamped, mut notices) = (Vec::new(), Set::new(), Vec::new());
         for gid in touched {
@@ -419,6 +425,8 @@ impl Machine {
         for (gid, at) in notices {
             self.schedule_notice(gid, at);
         }
+
+        // Hand the accumulated output to the caller.
         let out = &mut self.out;
         for peer in std::mem::take(&mut out.met) {
             self.support.meet(peer);

@@ -158,6 +158,8 @@ impl Client {
         if context.is_draining {
             front.end_idle_session(self.session);
         }
+
+        // Feed the session and send its output, until the socket or the session has to wait.
         let mut budget = WRITE_BYTES_A_TURN;
         loop {
             if !self.held.is_empty() {
@@ -184,10 +186,14 @@ impl Client {
             context.stirred |= out.goes_on;
             socket.push(out.bytes);
         }
+
+        // The login deadline ends with the startup phase.
         if self.phase == Phase::Starting && !front.session_is_starting(self.session) {
             self.phase = Phase::Serving;
             socket.deadline = None;
         }
+
+        // Close a finished session. After bad input, linger so that the client can read the error.
         let is_over = socket.has_sent_all() && front.session_is_closing(self.session);
         if is_over && self.phase != Phase::Lingering {
             if self.phase != Phase::Misspoken || socket.has_ended() {

@@ -633,6 +633,8 @@ impl Connections {
         socket.send_close_notify(net);
         net.close(id);
         self.endings.count(why);
+
+        // Release the connection's timer and its slot at the listener.
         if let Some(at) = socket.timer {
             self.timers.remove(&(at, id));
         }
@@ -643,12 +645,16 @@ impl Connections {
             (Some(listener), None) => self.entrance.left(listener, Some(id)),
             (None, _) => {}
         }
+
+        // Report a failed TLS handshake.
         if let Part::Greeting(Greeting { dial, .. }) = &part
             && let Ending::BadTls(why) = why
         {
             let event = self.distrust.report(&socket.address, dial.is_some(), why, now);
             self.events.extend(event);
         }
+
+        // End the session, link or request that used the connection.
         match part {
             Part::Client(client) => {
                 self.sessions.remove(&client.session);

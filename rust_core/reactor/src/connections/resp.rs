@@ -153,6 +153,8 @@ impl RespClient {
             }
             self.session.drain();
         }
+
+        // Run the commands, and drop a client that has too much buffered.
         self.step(socket.id, context);
         if self.session.has_overflowed() {
             context.resp.shared.usage.slow_clients.add(1);
@@ -163,6 +165,8 @@ impl RespClient {
             self.reported = Reported::Ended;
             context.events.push_back(Event::Resp(RespEvent::Ended(socket.id)));
         }
+
+        // Send earlier output before taking more.
         let mut budget = WRITE_BYTES_A_TURN;
         socket.flush(context.net, &mut budget)?;
         if !socket.has_sent_all() {
@@ -177,6 +181,8 @@ impl RespClient {
         }
         // Other connections have their turn before the next batch.
         context.serves_again = self.session.has_more();
+
+        // Linger before closing, so that the client can read the last reply.
         if self.session.is_closing() && socket.has_sent_all() && !self.is_lingering {
             if socket.has_ended() || context.is_draining {
                 return Ok(Disposition::Closes(Ending::ClientLeft));

@@ -191,6 +191,7 @@ impl Replication {
     /// Carries out one `Ready`; returns whether it had any work. Timers run even while a slow disk
     /// keeps the clock from issuing timestamps, but no read-index round starts.
     pub(super) fn take_ready(&mut self, now: Nanos) -> Result<bool> {
+        // Collect Raft's output.
         let stamp = self.stamps.tick(&*self.clock);
         self.machine.tick(now);
         let view = LogView::new(&self.log);
@@ -200,11 +201,15 @@ impl Replication {
             return Ok(false);
         }
         let Ready { records, messages, committed, done, barriers, events } = ready;
+
+        // Queue the records for the log's next group commit.
         if !records.is_empty() {
             let end = self.push_records(&records, now)?;
             self.watch.pushed(end);
             self.machine.pushed(end);
         }
+
+        // Send the messages, without waiting for that commit.
         for (peer, mut parcel) in messages {
             if let Parcel::Group(Message { body: Body::TooFarBehind { released }, .. }) =
                 &mut parcel
@@ -218,9 +223,13 @@ impl Replication {
                 link.send_parcel_by(&parcel, due_at);
             }
         }
+
+        // Apply the committed entries.
         for range in committed {
             self.apply(now, range)?;
         }
+
+        // Keep the results and events for the caller.
         self.pending.done.extend(done);
         self.pending.barriers.extend(barriers);
         if events.iter().any(|it| matches!(it, Event::MembersChanged { gid: GroupId::SYSTEM, .. }))
@@ -288,6 +297,9 @@ impl Replication {
             self.engine.freeze();
             self.engine_worker.ring();
         }
+
+        // Release the flushed entries that all members have, or all flushed ones of an overlong
+        // log.
         let gids: Vec<GroupId> = self.marks.keys().copied().collect();
         for gid in gids {
             let stream = Stream(gid.0);

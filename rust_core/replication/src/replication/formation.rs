@@ -217,6 +217,8 @@ pub fn form_with_peers(
     if !peers.map_or_else(|| formation.is_founder(), is_listed) {
         return Err(Error::BadFormation("must include this node"));
     }
+
+    // Repeating the same formation is harmless. A different one is refused.
     let options = EngineOptions::new(database_name(formation), Arc::new(NoClock));
     let engine = Engine::open(Arc::clone(fs), dir, options)?;
     let log = engine.log();
@@ -229,6 +231,8 @@ pub fn form_with_peers(
     if is_restored && (formation.members.len(), formation.node, peers) != (1, FOUNDER, None) {
         return Err(Error::BadFormation("of a restored directory must have no other node"));
     }
+
+    // Log the founding records, and sync them.
     let configuration = formation.founders().encode();
     let peers = peers.map(Peers::encode);
     let encoded = formation.encode_as(if peers.is_some() || is_restored {

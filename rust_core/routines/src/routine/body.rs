@@ -70,6 +70,8 @@ impl Body {
             variables.pass(*slot, value, cx)?;
         }
         code.found.into_iter().for_each(|slot| variables.set(slot, Datum::Bool(false)));
+
+        // A trigger also gets its special variables, OLD, NEW and the transition tables.
         let mut tables = Vec::new();
         if let Some(trigger) = invocation.trigger {
             for (name, value) in trigger.variables {
@@ -89,6 +91,7 @@ impl Body {
             }
             tables = trigger.tables;
         }
+
         Ok(Self {
             operands: Operands::new(&code, tables),
             code,
@@ -254,6 +257,8 @@ impl Body {
     ) -> Step<Option<usize>> {
         let instruction = code.loaded.program.code.get(self.at);
         let op = &instruction.ok_or_else(|| Error::internal("a routine's program has no end"))?.op;
+
+        // Evaluate the remaining operands. An ASSERT that holds skips its message.
         while let Some(operand) = code.operands[self.at].get(self.operands.values.len())
             && self.operands.answer.is_none()
         {
@@ -264,6 +269,8 @@ impl Body {
             }
             self.operands.evaluate((code, operand), &self.variables, reply, cx)?;
         }
+
+        // Execute the instruction, and return the target of any jump.
         match op {
             Op::Assign { target, .. } => match &self.operands.values[0] {
                 Value::Row(_, Some(parts)) if !target.subscripts.is_empty() => {
@@ -394,6 +401,8 @@ impl Body {
             }
             _ => None,
         };
+
+        // Assign the result to the INTO targets, or to the output arguments of a CALL.
         let refused = |message: &str| Error::new(sqlstate::SYNTAX_ERROR, message);
         match (into, call) {
             (Some(_), _) if !statement.returns_rows() => {
@@ -423,6 +432,8 @@ impl Body {
             }
             _ => {}
         }
+
+        // Update ROW_COUNT and FOUND.
         let is_query = call.is_none()
             && (statement.query().is_some()
                 || statement.returns_rows()

@@ -18,6 +18,8 @@ const RAISE: &str = "exec_stmt_raise";
 /// The message of a RAISE, given the texts of its arguments and options. `None` for a level that clients do not see.
 pub(super) fn raised(raise: &Raise, texts: Vec<Option<String>>) -> Result<Option<Error>> {
     let mut texts = texts.into_iter();
+
+    // Fill in the format's placeholders.
     let mut message = raise.pieces.as_ref().map(|pieces| {
         let mut message = pieces.first().cloned().unwrap_or_default();
         for (piece, value) in pieces.iter().skip(1).zip(texts.by_ref()) {
@@ -25,6 +27,8 @@ pub(super) fn raised(raise: &Raise, texts: Vec<Option<String>>) -> Result<Option
         }
         message
     });
+
+    // Apply the USING options.
     let mut code = raise.sqlstate.as_deref().and_then(SqlState::parse);
     let (mut condition, mut fields) =
         (raise.condition.clone(), Error::new(RAISE_EXCEPTION, "").fields().clone());
@@ -53,6 +57,8 @@ pub(super) fn raised(raise: &Raise, texts: Vec<Option<String>>) -> Result<Option
             }
         }
     }
+
+    // The level gives the severity and the default SQLSTATE. DEBUG and LOG are not sent.
     let default;
     (fields.severity, default) = match raise.level.as_str() {
         "exception" => (Severity::Error, RAISE_EXCEPTION),

@@ -122,6 +122,8 @@ impl RoutineFrame {
     fn begin(&mut self, reply: Reply, cx: &mut Context<'_>) -> Step {
         let callee = &self.callee;
         let invocation = self.invocation.as_ref().expect("the call has not begun");
+
+        // On the first attempt, apply STRICT, SECURITY DEFINER and the SET clauses.
         if self.stamp.is_none() {
             if callee.routine().is_some_and(|it| it.is_strict)
                 && body::has_null_argument(invocation)
@@ -143,6 +145,8 @@ impl RoutineFrame {
             }
             self.stamp = Some(cx.stamp);
         }
+
+        // Take the code from the reply or the cache, or else request it.
         let key = (self.stamp.unwrap_or_default(), callee.key);
         let load = |compiled| {
             Stop::Ask(Action::Bind(Arc::new(Binding::Routine(Arc::clone(callee), compiled))))

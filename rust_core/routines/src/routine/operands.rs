@@ -125,6 +125,7 @@ impl Operands {
         reply: &mut Reply,
         cx: &mut Context<'_>,
     ) -> Step {
+        // Take the awaited reply, or find a plan that fits the variables' current types.
         if !matches!(self.waiting, Waiting::Nothing) {
             match (std::mem::take(&mut self.waiting), std::mem::replace(reply, Reply::None)) {
                 (Waiting::Running(plan), Reply::Rows(rows, _)) => {
@@ -164,6 +165,8 @@ impl Operands {
             };
             self.plans[operand.number] = Some(Arc::clone(plan));
         }
+
+        // Pass the variables as parameters.
         let plan = self.plans[operand.number].as_ref().expect("the plan is cached");
         let mut parameters = std::mem::take(&mut cx.scratch);
         parameters.extend(
@@ -171,6 +174,8 @@ impl Operands {
                 .iter()
                 .map(|it| value_of(*it, &variables.values, &self.tables)),
         );
+
+        // Evaluate a simple expression here, and run anything else as a statement.
         if plan.is_inline && operand.usage == Usage::Expression && !yields_row(&plan.statement) {
             let mut value = Datum::Null;
             if cx.evaluate(&plan.statement, &parameters, &mut |it| value = it)?.is_some() {

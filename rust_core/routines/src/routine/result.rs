@@ -127,6 +127,8 @@ pub(super) fn append(
         }
         return Ok(());
     }
+
+    // Check the query's columns against the declared result.
     if !loaded.is_sql {
         check_structure(fields, columns, MISMATCH, cx)?;
     } else if fields.len() != columns.len() {
@@ -138,6 +140,8 @@ pub(super) fn append(
         );
         return Err(Error::new(INVALID_FUNCTION_DEFINITION, message).with_detail(detail).into());
     }
+
+    // Move the rows if their types already match, and otherwise convert them.
     let is_same = |(a, b): (&ResultColumn, &ResultColumn)| {
         a.ty == b.ty && (b.typmod < 0 || a.typmod == b.typmod)
     };

@@ -232,6 +232,7 @@ impl Variables {
         value: &Value,
         cx: &mut Context<'_>,
     ) -> Step<Assignment> {
+        // An assignment to a field keeps the rest of the row.
         if let Some(name) = field {
             let composite = self.values[slot].expanded(cx);
             let Value::Row(fields, old) = composite.as_ref().unwrap_or(&self.values[slot]) else {
@@ -251,6 +252,8 @@ impl Variables {
             }
             return Ok(Assignment(slot, Some(at), Value::Scalar(value, fields[at].ty)));
         }
+
+        // Convert the value to the variable's declared type.
         let variable = &self.loaded.program.variables[slot];
         let new = match (&self.loaded.declared[slot], value) {
             (Some(Shape::Scalar(ty, typmod)), _) => {
@@ -273,6 +276,7 @@ impl Variables {
             }
             _ => value.clone(),
         };
+
         if variable.not_null && new.is_null() {
             let message = format!(
                 "null value cannot be assigned to variable \"{}\" declared NOT NULL",

@@ -207,6 +207,8 @@ impl Settings {
             self.keep(lower.clone(), value.map_or_else(start, str::to_owned));
             return Ok(());
         };
+
+        // Some settings have rules of their own.
         if matches!(known.kind, Kind::Role) {
             self.check_not_in_definer(known.name)?;
             return self.set_role(known, value);
@@ -220,6 +222,8 @@ impl Settings {
             let message = format!("parameter \"{}\" cannot be changed", known.name);
             return Err(Error::new(sqlstate::CANT_CHANGE_RUNTIME_PARAM, message));
         }
+
+        // Validate the value. Without one, return to the value at startup.
         let value = match value {
             Some(value) => {
                 let value = value::read(known, value, &self.format)?;
@@ -231,6 +235,7 @@ impl Settings {
             }
             None => self.startup.get(&lower).cloned().unwrap_or_else(|| known.default.to_owned()),
         };
+
         if self.transaction.set(&lower, &value) {
             return Ok(()); // It ends with the transaction.
         }

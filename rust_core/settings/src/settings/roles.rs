@@ -38,6 +38,8 @@ impl Settings {
         let is_role = known.name == "role";
         let own = if is_role { self.session_role() } else { self.login_role() };
         let other = value.filter(|name| *name != own && (!is_role || *name != "none"));
+
+        // Switching to another role requires the right to do so.
         if let Some(name) = other {
             let names = &self.format.names;
             let role = names.role(name).ok_or_else(|| {
@@ -59,6 +61,8 @@ impl Settings {
                     .with_routine(Self::ROLE_CHECK));
             }
         }
+
+        // Store the new role, or reset it.
         match value {
             Some(name) if !is_role || name != "none" => {
                 self.keep(known.name.to_owned(), name.to_owned());

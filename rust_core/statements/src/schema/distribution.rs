@@ -186,6 +186,8 @@ impl DistributionChange {
         let values = values.collect::<Result<_>>()?;
         let call = Call { function: self.function, values, context };
         let first = call.required(self.function.parameters()[0].0)?;
+
+        // Find the tables to change, and their new distribution.
         let (tables, target) = match self.function {
             DistributionFunction::Distribute | DistributionFunction::DistributeConcurrently => {
                 call.distribute(call.table(first)?)?
@@ -214,10 +216,14 @@ impl DistributionChange {
             }
         };
         let tables = with_partitions(tables, target, context.catalog)?;
+
+        // Rows move online if possible, and otherwise in steps of this statement.
         let moved = tables.iter().filter(|(table, _)| target.moves_rows_of(table));
         let moved: Vec<_> = moved.map(|(table, _)| Arc::clone(table)).collect();
         let is_online = (context.moves_online)(&moved);
         let steps = moved.iter().filter(|_| !is_online).flat_map(|table| copying(table)).collect();
+
+        // Collect the colocation groups in use, and the distributed children of reference tables.
         let colocation = |table: &Arc<Table>| {
             let sharding = table.sharding()?;
             Some((sharding.first_set, sharding.count, column_type(table, sharding).0))
@@ -228,6 +234,7 @@ impl DistributionChange {
         let children = children.into_iter().filter_map(|oid| context.catalog.table_by_oid(oid));
         let stays = |child: &&Arc<Table>| tables.iter().all(|(it, _)| it.oid != child.oid);
         let children = children.filter(|it| it.is_distributed()).filter(stays).cloned().collect();
+
         let shard_copies = context.shard_copies;
         let plan = Plan { tables, children, target, in_use, shard_copies, is_online, steps };
         Ok(Self { plan: Some(plan), ..self.clone() })

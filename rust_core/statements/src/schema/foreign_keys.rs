@@ -162,6 +162,7 @@ impl TableOutline {
     }
 
     fn resolve(&mut self, key: &NewForeignKey, catalog: &CatalogSnapshot) -> Result<ResolvedKey> {
+        // Find the parent, which may be this table.
         let there;
         let (parent, of) = if key.parent == self.name {
             (0, &*self)
@@ -179,6 +180,8 @@ impl TableOutline {
             there = Self::of(table, key.parent.clone());
             (table.oid, &there)
         };
+
+        // Match the referencing columns with the referenced ones.
         let columns = numbers(&self.columns, &key.columns)?;
         if columns.iter().any(|column| column_of(&self.columns, *column).generated.is_some()) {
             refuse_writing_actions(key)?;
@@ -194,6 +197,7 @@ impl TableOutline {
             let column = column_of(&self.columns, *column);
             check_types(&name, column, column_of(&of.columns, *referenced), catalog)?;
         }
+
         self.taken.push(name.clone());
         let actions = [key.on_delete, key.on_update];
         let columns = key.columns.clone();

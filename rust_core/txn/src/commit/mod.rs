@@ -212,6 +212,8 @@ impl Commits {
         let Some(open) = self.open.get_mut(&number) else { return };
         let was_prepare = open.in_flight.remove(&group) == Some(true);
         let was_decided = open.is_decided();
+
+        // Record the participant's state in the ledger.
         let reply = match result {
             FlowEvent::Shard(ShardReply::Part(state)) => {
                 open.ledger.note(group, state);
@@ -232,6 +234,8 @@ impl Commits {
         };
         open.unreported.push((group, reply));
         open.is_smooth &= reply == if was_prepare { "prepared" } else { "committed" };
+
+        // An undisturbed commit proceeds here. Any other is reported to the coordinator in Python.
         if open.is_smooth {
             if open.in_flight.is_empty() {
                 self.advance_smoothly(number, gateway, context);
@@ -361,6 +365,8 @@ impl Commits {
     /// Reports replies, ends commits that have been open for too long, and begins recoveries.
     pub fn poll(&mut self, gateway: &mut Gateway, context: Context<'_>) {
         let now = context.now;
+
+        // Report the replies that are due to the coordinator.
         if now >= self.resolved.1 || self.due.first().is_some_and(|(at, _)| *at <= now) {
             self.due.extend(self.resolved.0.drain(..).map(|number| (now, number)));
         }
@@ -370,6 +376,8 @@ impl Commits {
                 self.events.push(open.report(number));
             }
         }
+
+        // Report finished commits in batches.
         if now >= self.batch.1 && !self.batch.0.is_empty() {
             let event = ("commits_resolved", std::mem::take(&mut self.batch.0));
             self.events.push(minicbor::to_vec(event).expect(WRITES));
@@ -382,6 +390,8 @@ impl Commits {
             self.close(number, gateway, context);
             self.events.push(minicbor::to_vec(("commit_expired", number)).expect(WRITES));
         }
+
+        // Periodically look for records that no coordinator is handling.
         if now >= self.next_search {
             self.next_search = now + SEARCH_EVERY_NS;
             self.forgets.check(&self.records, gateway, context);
@@ -397,12 +407,15 @@ impl Commits {
 
     /// Opens a commit for each old record of a group that this node leads.
     fn recover(&mut self, gateway: &Gateway, context: Context<'_>) {
+        // Find the overdue records in the groups that this node leads.
         let now = context.leaders.hlc();
         let old = self.records.select(|group, record| {
             let age_ms = if record.part.is_some() { RECOVER_AFTER_MS } else { OUTCOME_KEPT_MS };
             now.ms() >= record.stamp.ms() + age_ms
                 && context.leaders.leader(group) == gateway.node()
         });
+
+        // Start a bounded number of recoveries, one for each transaction.
         let mut known: Set<TxnId> = self.open.values().map(|open| open.txn).collect();
         let under_way = self.open.values().filter(|open| open.origin != "client").count();
         let new = old.into_iter().filter(|(txn, _)| known.insert(*txn));

@@ -173,6 +173,7 @@ impl Gateway {
 
     /// Sends a flow to its leader, or lets it wait for one.
     pub(super) fn send(&mut self, context: Context<'_>, id: FlowId) {
+        // Find the destination, and wait if it is unknown or unreachable.
         let flow = self.live.get(&id).expect("only live flows are sent");
         let leader = context.leaders.leader(flow.fragment.group);
         let of_replica = flow.fragment.staleness.is_some();
@@ -182,6 +183,8 @@ impl Gateway {
             self.wait(id, context.now + LOOK_AGAIN_NS);
             return;
         }
+
+        // Record this attempt.
         let id = self.rename(id);
         self.waiting.remove(&id);
         let flow = self.live.get_mut(&id).expect("the flow is live");
@@ -192,6 +195,8 @@ impl Gateway {
         let term = is_bound.then(|| context.leaders.term(flow.fragment.group));
         flow.sent = Some(Sent { to: leader, gives_up_at: None, term });
         flow.fragment.in_term = term.unwrap_or(ANY_TERM);
+
+        // An earlier attempt may have committed, so request its outcome instead of running again.
         if let Some(lost) = flow.in_doubt_term {
             let Fragment { group, txn, catalog_version, .. } = flow.fragment;
             let ask = Fragment::autocommit(group, txn, catalog_version, Work::Ask(lost));
@@ -203,6 +208,8 @@ impl Gateway {
             });
             return;
         }
+
+        // Find the revision of the transaction's writes that the leader has cached.
         let mut has = None;
         if !flow.fragment.is_autocommit() {
             let holder = self.transactions.entry((flow.fragment.txn, flow.fragment.group));
@@ -215,11 +222,15 @@ impl Gateway {
                 has = holder.has.take();
             }
         }
+
+        // A local leader takes the request by value.
         if is_here {
             let fragment = Fragment { flow: id, ..flow.fragment.clone() };
             self.effects.push_back(Effect::Here(fragment.group, ToLeader::Run(fragment)));
             return;
         }
+
+        // Encode the request, without the plan and rows that the peer already has.
         let has_tree = match &flow.fragment.work {
             Work::Query(query) => match &query.call {
                 Call::Local { planned, .. } => {
@@ -284,6 +295,8 @@ impl Gateway {
         if flow.in_doubt_term.is_some() {
             return self.on_outcome(context, id, reply);
         }
+
+        // Pass the reply on to the flow's owner, or retry the flow.
         let owner = flow.owner;
         let mut notify = |event| self.effects.push_back(Effect::Notify(owner, event));
         match reply {

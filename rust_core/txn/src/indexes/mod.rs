@@ -149,6 +149,8 @@ impl Indexes {
             });
             self.tables = (catalog.version(), tables.collect());
         }
+
+        // Close the indexes whose table, mapping or local replica is gone.
         let (tables, watcher, count) = (&self.tables.1, &self.node.watcher, self.open.len());
         self.open.retain(|relation, open| {
             let same = tables.get(&open.table.oid).filter(|(table, format)| {
@@ -163,6 +165,8 @@ impl Indexes {
             same.is_some() && is_here
         });
         self.needs_sweep |= self.open.len() < count;
+
+        // Open an index for each readable shard that lacks one.
         for (table, format) in tables.values() {
             for set in table.sets().filter(|set| replication.is_readable(group_of_set(*set))) {
                 let relation = RelationId { set, number: table.storage_id };
@@ -184,6 +188,8 @@ impl Indexes {
                 });
             }
         }
+
+        // Delete the files of closed indexes in the background.
         if std::mem::take(&mut self.needs_sweep) {
             let (fs, dir) = (Arc::clone(&self.node.fs), self.dir.clone());
             let kept: Set<RelationId> = self.open.keys().copied().collect();

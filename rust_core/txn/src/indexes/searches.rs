@@ -114,12 +114,16 @@ impl Indexes {
                 return false;
             }
         };
+
+        // A new search waits until the index is fresh enough.
         let Some(pin) = waiting.request.pin.as_ref().filter(|pin| pin.action != PinAction::Open)
         else {
             let needs_barrier = matches!(waiting.stage, Stage::Barrier);
             self.searches.waiting.insert(token, waiting);
             return needs_barrier;
         };
+
+        // Otherwise close or search an existing point in time.
         let name = (pin.id.clone(), waiting.relation);
         if pin.action == PinAction::Close {
             self.searches.pins.remove(&name);

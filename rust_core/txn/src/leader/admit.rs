@@ -24,6 +24,8 @@ impl GroupLeader {
         if self.stops_at_a_gate(context, request) {
             return;
         }
+
+        // Reserve the job's memory.
         let (group, set) = (self.group, self.set());
         let active = self.get(request);
         if let Job::Point(job) = &active.job
@@ -32,6 +34,8 @@ impl GroupLeader {
             self.fail(context, request, error);
             return;
         }
+
+        // Check that the request belongs in this group, and pin its snapshot.
         let (snapshot, has_snapshot) = (active.scope.read_ts, active.scope.has_snapshot());
         let has_snapshot = has_snapshot && active.scope.keeps();
         let reads_rows = !matches!(active.job, Job::WriteRows(_) | Job::Advisory(_));
@@ -55,6 +59,8 @@ impl GroupLeader {
             self.fail(context, request, snapshot_too_old());
             return;
         }
+
+        // Start the job's first stage.
         match &self.get(request).job {
             Job::OfNewer(_) => {
                 self.get(request).stage = Stage::Catalog;
@@ -245,6 +251,8 @@ impl GroupLeader {
         // A prepared schema change above the snapshot may be in the catalog already.
         let upto = given.unwrap_or(if has_prepared { stamp } else { at });
         let may_stamp_again = snapshot.is_none() && given.is_none() && !active.has_met_prepared;
+
+        // Record the read set, and look for earlier proposals in flight.
         if given.is_none() {
             self.note_reads(request, &reads);
         }
@@ -253,6 +261,8 @@ impl GroupLeader {
         let active = self.get(request);
         active.admitted_upto = upto;
         active.has_met_prepared = may_stamp_again && (is_overtaken || has_prepared && !is_admitted);
+
+        // Wait for those proposals, take a newer timestamp, or read now.
         if !is_admitted {
             active.stage = Stage::InFlight(at, term);
         } else if active.has_met_prepared {
@@ -287,6 +297,7 @@ impl GroupLeader {
         term: Term,
         reads: Option<Reads>,
     ) {
+        // Leadership, advisory locks and the schema may have changed during the wait.
         let of_replica = self.get(request).scope.staleness.is_some();
         if !of_replica && self.term != Some(term) {
             self.return_to_gateway(context, request);
@@ -310,6 +321,8 @@ impl GroupLeader {
         if let Job::Shard(_) = self.get(request).job {
             return self.fenced(context, request, stamp);
         }
+
+        // Pin the row versions that the read sees.
         let scope = &self.get(request).scope;
         // A statement that runs again has waited for all commits so far, but still reads its snapshot.
         let (own, at) = (Arc::clone(&scope.intents), scope.read_ts.unwrap_or(stamp));
@@ -328,6 +341,8 @@ impl GroupLeader {
         let check = self.storage_check(context.shared, request, &reader);
         let active = self.get(request);
         let view = View::new(reader.clone(), &active.overlay);
+
+        // Run the job over that view.
         match &active.job {
             Job::Point(job) => {
                 let keys = if let Some(Reads::Keys(keys)) = reads { keys } else { job.full_keys() };
@@ -433,6 +448,8 @@ impl GroupLeader {
         let active = self.get(request);
         active.latched_in = term;
         active.waits_until = None;
+
+        // The session's advisory locks may have been lost during the wait.
         let held = active.scope.held;
         if !self.has_locks_of(held) {
             self.fail(context, request, lost_advisory_locks());
@@ -443,6 +460,8 @@ impl GroupLeader {
             self.advised(context, request, true);
             return;
         }
+
+        // Read the newest versions of the latched keys.
         let latched = active.job.latched_keys(&active.overlay);
         let keys: Vec<Vec<u8>> = latched.into_iter().map(|(key, _)| key).collect();
         // A commit validates against committed rows, so it ignores its own overlay.

@@ -194,15 +194,21 @@ impl GroupLeader {
             self.prove(context, request, true, checked.map(|()| answer));
             return;
         }
+
+        // A statement outside a transaction commits now.
         if !keeps {
             let puts: Vec<Put<'_>> = writes.iter().map(Put::of).collect();
             self.propose(context, request, tables, &puts, answer);
             return;
         }
+
+        // A large transaction stores its writes as intents.
         if !writes.is_empty() && self.writes_intents(context, request, writes) {
             self.write_intents(context, request, tables, writes.iter().map(keyed), Some(answer));
             return;
         }
+
+        // Otherwise the writes return to the gateway, which holds them until COMMIT.
         if let Err(error) = self.check_schema(context.shared, request, tables) {
             self.prove(context, request, true, Err(error));
             return;
@@ -233,6 +239,8 @@ impl GroupLeader {
         let tables: Vec<BoundTable> = bound.iter().copied().filter(is_foreign).collect();
         let is_prepare = active.prepare.is_some();
         let tables = self.check_schema(context.shared, request, &tables).is_ok().then_some(tables);
+
+        // Validate the locks, the overwritten versions, the schema and the read set.
         let version =
             |row: &Option<StoredRow>| row.as_ref().map_or(Timestamp::MIN, |row| row.version);
         let mut rows = overlay.compared().zip(found);
@@ -252,6 +260,8 @@ impl GroupLeader {
             Some(tables) if is_prepare && mutant!("reads_not_checked_at_prepare") => Ok(tables),
             Some(tables) => self.check_reads(request).map(|()| tables),
         };
+
+        // Vote in a commit across shards, or else propose all writes as one entry.
         match checked {
             Ok(tables) if is_prepare => self.prepare(context, request, &tables),
             Ok(tables) => {
@@ -319,6 +329,8 @@ impl GroupLeader {
         };
         // The intents are committed, or the next leader decides their fate.
         self.get(request).intents.clear();
+
+        // Reply to the gateway.
         match outcome {
             Outcome::Committed => {
                 self.is_set_aside(context, request);

@@ -238,6 +238,8 @@ pub(super) fn query_job(
     let Query { mut is_point, call, eval, defers, values, built } = query;
     // A point plan's writes must fit one entry, and are not much larger than the call.
     is_point &= call.size_bytes() <= ENTRY_BYTES_MAX / 8 * 7;
+
+    // Give the statement this node's randomness, clock and names.
     let draws = Draws::of(&mut context.shared.random).at(context.replica.clock_ms());
     let draws = draws.with_clock(context.shared.clock.clone());
     let mut eval = EvalContext { draws, ..eval };
@@ -245,6 +247,8 @@ pub(super) fn query_job(
     if matches!(call, Call::Remote { .. }) {
         use_local_names(&context.shared.catalog, &mut eval, own)?;
     }
+
+    // An index build has its own job. Any other statement needs its plan.
     if let Some(table) = &built {
         let job = StepsJob::building(&call, eval, table, locks.set())?;
         return Ok(job.map(|job| Job::Steps(Box::new(job))));
@@ -270,6 +274,8 @@ pub(super) fn query_job(
             return Ok(Some(Job::Blocked(Box::new(query), blocker)));
         }
     };
+
+    // Draw the sequence values, or wait for a new reservation.
     if !values.is_empty() {
         eval.draws.add(values);
     } else if !planned.sequences.is_empty() {
@@ -282,6 +288,8 @@ pub(super) fn query_job(
         // Execution in steps can draw more values.
         is_point &= is_enough;
     }
+
+    // Choose between the executor and the point plan.
     let (parameters, is_local) = match call {
         Call::Local { parameters, .. } => (parameters, true),
         Call::Remote { parameters, .. } => (read_parameters(&planned, &parameters)?.into(), false),
@@ -465,12 +473,16 @@ impl GroupLeader {
             self.latch(context, request);
             return;
         }
+
+        // Fail on a conflicting row that is newer than the snapshot.
         let in_conflict = self.point_job(request).in_conflict(found);
         if self.is_beyond_snapshot(request, in_conflict.into_iter()) {
             self.fail(context, request, concurrent_update());
             return;
         }
         self.note_obstacles(request, found);
+
+        // Evaluate a cheap plan on this thread.
         let job = self.point_job(request);
         if job.effort == Effort::Little {
             job.eval.meter = Meter::brief();
@@ -481,6 +493,8 @@ impl GroupLeader {
             }
             job.effort = Effort::TooMuch;
         }
+
+        // Give an expensive plan to a worker.
         let bytes = found.iter().flatten().map(|row| row.bytes.len()).sum();
         if let Err(error) = self.hold_found(context, request, bytes) {
             self.fail(context, request, error);
@@ -548,6 +562,8 @@ impl GroupLeader {
             Err(error) if job.meets_newer_row => Err(self.conflict_or(request, error)),
             evaluated => evaluated,
         };
+
+        // Replace the reservation for the rows found by one for the result.
         self.note_inserted_keys(request);
         let active = self.get(request);
         active.found.release();
@@ -556,6 +572,8 @@ impl GroupLeader {
             let bytes = if takes_locks { evaluated.answer.size_bytes() } else { 0 };
             active.held.resize(made + bytes).map(|()| evaluated)
         });
+
+        // Write the rows. Without writes, reply once the result is confirmed.
         let result = match evaluated {
             Ok(Evaluated { answer, writes, found }) if !writes.is_empty() || answer.locks_rows => {
                 self.leave_unneeded(request, &writes);

@@ -303,6 +303,8 @@ impl GroupLeader {
             relation == RelationId::schema(relation.set) && found.is_some() && is_guard
         };
         let locks_rows = puts.iter().any(is_held) || puts.iter().zip(found).any(changes_schema);
+
+        // Only the precondition `Unused` needs the current time.
         let now = if puts.iter().any(|put| put.expected == Expected::Unused) {
             match context.replica.tick() {
                 Some(now) => now,
@@ -311,6 +313,8 @@ impl GroupLeader {
         } else {
             Timestamp::MIN
         };
+
+        // Check the preconditions. Then return the writes to the transaction, or propose them.
         let mut answer = Answer { count: puts.len() as u64, locks_rows, ..Answer::default() };
         let written = puts.iter().zip(found).filter(|(put, _)| !is_held(put));
         let unmet = puts.iter().zip(found).find_map(|(put, found)| unmet(put, found.as_ref(), now));

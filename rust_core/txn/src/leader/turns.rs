@@ -61,6 +61,7 @@ impl GroupLeader {
     /// Handles the loss of leadership by returning waiting requests to their gateways. Proposals and
     /// barriers in flight get their own inputs later, and a running scan keeps its snapshot.
     pub(super) fn lost(&mut self, context: &mut Context<'_>) {
+        // Stop lease reads, and drop the state that belongs to this term.
         if !mutant!("gate_open_after_a_step_down") {
             self.close_read_gate();
         }
@@ -74,6 +75,8 @@ impl GroupLeader {
         self.watches = Watches::default();
         self.gates = Gates::default();
         self.turns_away_until = 0;
+
+        // Return the waiting requests to their gateways, which retry at the next leader.
         let is_stranded = |stage: &Stage| {
             matches!(
                 stage,

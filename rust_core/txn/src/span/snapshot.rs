@@ -96,6 +96,8 @@ impl Fences {
                 flows.send(group, Work::Shard(work));
             }
         }
+
+        // Fences that only read travel in bundles.
         fences.bundles = Bundles::send(plain, flows);
         fences
     }
@@ -238,6 +240,8 @@ impl Fences {
         let is_of_transaction = snapshot.is_some() && !query.has_view_timestamp();
         let has_newest = snapshot.is_some() && query.planned.query.is_write();
         let is_bulk = matches!(&query.planned.query.command, Command::Insert(it) if it.rows.len() >= BULK_ROWS);
+
+        // Read each group from the local replica if possible, and otherwise from its leader.
         for group in groups_of(query) {
             let Written { overlay, intents, .. } =
                 written.and_then(|all| all.get(&group)).cloned().unwrap_or_default();

@@ -230,6 +230,8 @@ impl State {
         if self.crashed {
             return Err(stopped());
         }
+
+        // Count the call, and add it to the trace.
         self.calls += 1;
         self.changes += u64::from(op.is_change());
         self.fold(op as u64);
@@ -246,6 +248,8 @@ impl State {
             offset: target.offset,
             number: self.calls,
         };
+
+        // Inject the fault that is due, if any.
         let action = self.script.decide(&call, &mut self.random);
         if op.is_change() && self.crash_at_change == Some(self.changes) {
             self.crashed = true;

@@ -171,12 +171,15 @@ impl PgSession {
             return self.answer_later(Outcome::Failed(error), caller);
         }
         self.begin_implicit_transaction();
+
+        // The statement timeout covers the outermost call as a whole.
         let is_outermost = !self.calls.is_running();
         if is_outermost {
             let timeout = self.settings.statement_timeout_ms().cast_signed();
             self.calls.deadline = (timeout > 0).then(|| self.now + timeout * 1_000);
             self.calls.interrupt = None;
         }
+
         let is_alone =
             is_outermost && self.transaction.block == Block::None && self.steps.is_none();
         let course = self.calls.copy.take().filter(|_| matches!(caller, Activity::CopyingIn));
@@ -186,6 +189,8 @@ impl PgSession {
             // The INSERT may have been bound again, with triggers that are new.
             incoming.last_insert = Some(Arc::clone(&statement));
         }
+
+        // Push an interpreter, which starts at the session's next step.
         let types = statement.columns.iter().map(|column| column.ty).collect();
         let (course, events) = course.unwrap_or((Course::Whole, Vec::new()));
         let view = self.calls.view_for(course);
@@ -256,6 +261,7 @@ impl PgSession {
     }
 
     fn resume_machine(&mut self, mut input: Input) {
+        // A cancellation or a timeout replaces the input.
         if let Some(error) = self.calls.interrupt.take() {
             input = Input::Failed(error);
         } else if self.calls.deadline.is_some_and(|end| end <= self.now) {
@@ -265,6 +271,8 @@ impl PgSession {
             );
             input = Input::Failed(error.with_routine("ProcessInterrupts"));
         }
+
+        // Take the interpreter out of the session while it runs, since it borrows the session.
         let call = self.calls.running.last_mut().expect("a routine is running");
         call.rows = Rows::default();
         call.cursor = None;
@@ -276,6 +284,8 @@ impl PgSession {
         let call = self.calls.running.last_mut().expect("a routine is running");
         call.machine = Some(machine);
         call.view = if let Action::Run { view, .. } = action { view } else { ViewUse::Independent };
+
+        // Perform the action at which it stopped.
         match action {
             Action::Bind(binding) => self.ask(Request::Bind(binding), Activity::Resuming),
             Action::Compile(source) => self.ask(Request::Compile(source), Activity::Resuming),
@@ -329,22 +339,29 @@ impl PgSession {
         for steps in self.calls.running.iter().filter_map(|it| it.steps.as_ref()) {
             steps.check_nested(&statement, &self.settings)?;
         }
+
+        // A cursor's query runs to its end.
         if let Body::Declare(declare) = &statement.body {
             let call = self.calls.running.last_mut().expect("a routine is running");
             call.cursor = Some(Arc::clone(declare));
             return self.run_nested(Arc::clone(&declare.query), parameters, usize::MAX);
         }
+
         let is_lock = matches!(statement.body, Body::Lock(_));
         if let Some(error) =
             self.refusal(&statement).filter(|_| !is_lock).or_else(|| statement.plan_error.clone())
         {
             return Err(error);
         }
+
+        // Only a query without side effects may stop at the row limit.
         let is_pure = statement
             .query()
             .is_some_and(|it| !it.takes_locks() && !it.query.draws() && it.point.is_none());
         let call = self.calls.running.last_mut().expect("a routine is running");
         call.rows_max = if is_pure { rows_max } else { usize::MAX };
+
+        // Run session commands here, and request everything else from the node.
         let done = |rows| Outcome::Done { rows, notices: Vec::new() };
         match &statement.body {
             Body::Empty => self.answer_later(done(0), Activity::Calling),

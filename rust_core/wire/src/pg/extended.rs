@@ -97,6 +97,8 @@ impl PgSession {
         if let Some(error) = self.refusal_of_failed(Some(&statement)) {
             return Err(error);
         }
+
+        // Check the message's counts against the statement.
         let wanted = statement.parameters.len();
         if values.len() != wanted {
             let message = format!(
@@ -130,6 +132,8 @@ impl PgSession {
             let value = value.as_deref().map(decode).transpose()?;
             parameters.push(parameter(*ty, value.as_deref(), is_binary, at, &eval)?);
         }
+
+        // The portal of an EXECUTE runs the prepared statement that it names.
         let (statement, of_execute) = self.executed(&statement)?;
         let parameters = of_execute.unwrap_or(parameters);
         Ok(Portal::new(statement, parameters, result_formats.clone()))

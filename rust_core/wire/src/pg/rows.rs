@@ -96,6 +96,8 @@ impl PgSession {
             statement.columns.len(),
             "a batch has the result's columns"
         );
+
+        // Choose each column's format once for the batch.
         let writer = ValueWriter {
             are_binary: (0..statement.columns.len())
                 .map(|at| format_of(formats, at) == 1)
@@ -104,6 +106,8 @@ impl PgSession {
         };
         let encoding = self.settings.client_encoding();
         let mut text = String::new();
+
+        // Write one message for each row, in the client's encoding.
         for row in rows {
             try_write_message(&mut self.out, b'D', |out| {
                 write_count(out, statement.columns.len());

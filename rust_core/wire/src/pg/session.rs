@@ -390,6 +390,7 @@ impl PgSession {
     }
 
     fn outcome(&mut self, outcome: Outcome) {
+        // A cancellation replaces the result.
         let outcome = match self.cancelled.take() {
             Some(error) => Outcome::Failed(error),
             None => outcome,
@@ -399,6 +400,8 @@ impl PgSession {
             return self.begin_call(statement, parameters, activity);
         }
         let Some((activity, outcome)) = self.after_steps(activity, outcome) else { return };
+
+        // Continue the activity that made the request.
         match activity {
             Activity::None | Activity::Stepping => {
                 unreachable!("an outcome belongs to an activity")
@@ -419,6 +422,8 @@ impl PgSession {
             Activity::Clearing { tag, after } => self.clearing_outcome(tag, after, outcome),
             Activity::Committing { tag, after } => self.commit_outcome(&tag, after, outcome),
         }
+
+        // Send a large output without waiting for Sync.
         if self.out.len() - self.taken > EARLY_BYTES {
             self.sendable = self.out.len();
         }

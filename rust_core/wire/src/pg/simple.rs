@@ -102,6 +102,7 @@ impl PgSession {
         values: Vec<Datum>,
         rest: VecDeque<Piece>,
     ) {
+        // Resolve EXECUTE to its prepared statement, after revalidating an outdated one.
         if self.refusal_of_failed(Some(statement)).is_none()
             && let Some(name) = self.outdated_target(statement)
         {
@@ -119,6 +120,8 @@ impl PgSession {
             self.keep_rest(portal, Waiting::Piece(statement, values, rest));
             return;
         }
+
+        // Run session commands here, and request everything else from the node.
         if statement.returns_rows() {
             self.row_description(&statement, &[]);
         }

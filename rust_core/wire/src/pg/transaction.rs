@@ -186,6 +186,7 @@ impl PgSession {
         parameters: Vec<Datum>,
         is_last: bool,
     ) -> Request {
+        // Note the work that must follow the statement.
         let goes_on = self.note_steps(&statement, &parameters);
         let is_cleared = self.note_clearing(&statement);
         if let Body::Schema(SchemaChange::AlterTable(alter)) = &statement.body
@@ -203,6 +204,8 @@ impl PgSession {
         // Only a part of a transaction can leave foreign keys unchecked.
         let is_unchecked = self.settings.skip_checks_of(statement.target_table());
         let has_sequel = is_unchecked || goes_on || is_cleared || has_key || may_fail_late;
+
+        // A statement commits by itself only if nothing else belongs to its transaction.
         let is_alone = is_last
             && !statement.has_parts()
             && !has_sequel

@@ -463,6 +463,8 @@ impl Batch {
             context.shared.usage.bytes_written.add(self.size_bytes + 8 * self.ids.len());
             self.ids.iter().for_each(|id| context.touch(id));
         }
+
+        // Answer each command of the batch from the shared result.
         let mut ids = self.ids.iter();
         let first = result.rows.first().and_then(|row| row.first()?.as_deref());
         for (plain, command) in &self.commands {

@@ -103,6 +103,7 @@ def _parse_new_id(text: bytes) -> range:
 
 @TABLE.add("xadd", -5, GROW)
 async def _xadd(db: Keyspace, args: Args) -> Reply:
+    # Parse the arguments.
     trim, at, creates = _Trim(), 1, True
     while at < len(args):
         if args[at].lower() == b"nomkstream":
@@ -118,12 +119,15 @@ async def _xadd(db: Keyspace, args: Args) -> Reply:
         raise wrong_arity("xadd")
     if allowed.stop == 1:
         raise ReplyError("ERR The ID specified in XADD must be greater than 0-0")
+
     stream = await Stream.open(db, args[0])
     if not stream.exists:
         if not creates:
             return None
         db.store.require_upgrade("streams")
     check_length(sum(map(len, words)) + _WORD_BYTES * (len(words) - 2))
+
+    # Choose an ID above the stream's last one.
     if stream.header.last_id == ID_MAX:
         raise ReplyError(
             "ERR The stream has exhausted the last possible ID, unable to add more items"
@@ -134,6 +138,8 @@ async def _xadd(db: Keyspace, args: Args) -> Reply:
         raise ReplyError(
             "ERR The ID specified in XADD is equal or smaller than the target stream top item"
         )
+
+    # Append the entry, trim the stream, and wake blocked readers.
     excess = await trim.excess(stream, new_id)  # Reaches a limit before anything has changed.
     stream.append(new_id, words)
     await stream.delete(excess)

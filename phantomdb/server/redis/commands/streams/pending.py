@@ -184,9 +184,12 @@ async def _xautoclaim(db: Keyspace, args: Args) -> Reply:
                 raise ReplyError("ERR COUNT must be > 0")
         else:
             raise syntax_error()
+
     deliveries, now_ms = await _group(db, args), await wall_ms(db)
     check_names(args[2:3])
     claim = _Claim(deliveries, args[2], now_ms, idle_ms, now_ms, has_only_ids=has_only_ids)
+
+    # Claim idle entries within a bounded scan, and release those that were deleted.
     found = await deliveries.between(first, ID_MAX, _ATTEMPTS * count + 1)
     claimed: list[StreamEntry] = []
     deleted: list[Reply] = []
@@ -204,6 +207,7 @@ async def _xautoclaim(db: Keyspace, args: Args) -> Reply:
                 deleted.append(id_text(pending.id))
             elif await claim.take(pending.id, pending):
                 claimed.append((pending.id, words))
+
     if claimed or deleted:
         deliveries.save()
     return [id_text(found[at].id if at < len(found) else 0), await claim.reply(claimed), deleted]

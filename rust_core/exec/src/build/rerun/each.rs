@@ -249,6 +249,8 @@ impl Operator for CallRows {
         if most == 0 {
             return Ok(Progress::Yield);
         }
+
+        // Take the next rows of each function.
         let mut made = Vec::with_capacity(self.calls.len());
         for (rows, types) in &mut self.calls {
             let mut columns: Vec<Column> = types.iter().map(|ty| Column::new(*ty)).collect();
@@ -269,12 +271,16 @@ impl Operator for CallRows {
         if count == 0 {
             return Ok(Progress::Done);
         }
+
+        // Pad the shorter results with NULL.
         let mut columns: Vec<Column> = made.into_iter().flatten().collect();
         for column in &mut columns {
             while column.len() < count {
                 column.push_null();
             }
         }
+
+        // Add the column of WITH ORDINALITY.
         if let Some(counted) = &mut self.counted {
             let mut numbers = Vec::with_capacity(count);
             for _ in 0..count {

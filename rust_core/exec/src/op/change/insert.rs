@@ -361,6 +361,8 @@ impl InsertRows {
         if let Some(row) = self.resume_conflict(cx)?.filter(|_| !self.parts.returning.is_empty()) {
             returned.push_row(&row);
         }
+
+        // Rows from VALUES are evaluated one at a time.
         if let NewRows::Written { query, parameters, next } = &self.parts.rows {
             let (query, parameters) = (query.clone(), parameters.clone());
             let Command::Insert(insert) = &query.command else {
@@ -385,6 +387,8 @@ impl InsertRows {
             let has_more = at < insert.rows.len() || self.conflict.is_some();
             return Ok((has_more || returned.rows() > 0).then_some(returned));
         }
+
+        // Other rows arrive in batches. A conflict suspends the batch.
         let (new, mut at) = match self.found.take() {
             Some(rest) => rest,
             None if self.conflict.is_some() || returned.rows() > 0 => return Ok(Some(returned)),

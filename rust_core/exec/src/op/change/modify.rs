@@ -149,6 +149,8 @@ impl Modify {
             batch = updated(batch, assignments, &self.parts.columns, cx)?;
             batch = updated(batch, &mut self.parts.generated, &self.parts.columns, cx)?;
         }
+
+        // Record the write of each row that this statement has not changed yet.
         let mut kept = Vec::with_capacity(batch.rows());
         for row in 0..batch.rows() {
             let (Datum::Bytes(key), Some(version)) = (
@@ -196,6 +198,8 @@ impl Modify {
             }
         }
         self.count += kept.len() as u64;
+
+        // Evaluate RETURNING for the changed rows.
         batch.select(kept);
         let batch = batch.compact();
         let mut columns = Vec::with_capacity(self.parts.returning.len());

@@ -182,6 +182,8 @@ impl<'a> Walk<'a> {
     fn field(&mut self, at: usize, given: &'a Value) {
         let mapping = self.mapping;
         let field = &mapping.fields[at];
+
+        // Index the value in the `copy_to` targets too. Copies are not copied again.
         if !self.is_copying {
             for target in &field.copy_to {
                 let path = std::mem::replace(&mut self.path, target.clone());
@@ -190,6 +192,8 @@ impl<'a> Walk<'a> {
                 (self.path, self.is_copying) = (path, false);
             }
         }
+
+        // Convert the value to the field's type.
         let reads_text = field.is_textual() || field.ty == FieldType::Date;
         let written = (reads_text && given.is_f64()).then(|| self.as_written()).flatten();
         let value = written.as_ref().or(Some(given)).filter(|it| !it.is_null());
@@ -208,6 +212,8 @@ impl<'a> Walk<'a> {
             }
             return;
         };
+
+        // Check the document's limits, and emit the value.
         if !self.levels.contains(&field.level) {
             return self.refuse(failure(": [copy_to] cannot lead into another nested object"));
         }

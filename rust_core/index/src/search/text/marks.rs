@@ -108,6 +108,8 @@ impl Highlighter {
         if leaves.is_empty() {
             return Ok(Vec::new());
         }
+
+        // Analyze the text as the field does.
         let own = self.mapping.field(at)?.analyzer.clone();
         let tokens =
             own.map_or_else(|| self.mapping.analyzer(&"keyword".into()), Ok)?.tokens(text)?;
@@ -119,6 +121,8 @@ impl Highlighter {
         let select = |is_match: &dyn Fn(&str) -> bool| -> Vec<usize> {
             terms.iter().filter(|it| is_match(it.0)).flat_map(|it| it.1).copied().collect()
         };
+
+        // Mark the tokens that any leaf of the query matches.
         let mut marked = Set::new();
         for leaf in leaves {
             match leaf {
@@ -142,6 +146,7 @@ impl Highlighter {
                 }
             }
         }
+
         let marked = marked.into_iter().map(|index| &tokens[index]);
         let mut marks: Vec<_> = marked.map(|it| (it.start, it.end, it.text.to_string())).collect();
         marks.sort_unstable();

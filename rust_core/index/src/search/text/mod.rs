@@ -128,6 +128,8 @@ impl Documents {
         for name in ["raw", "default"] {
             tokenizers.register(name, RawTokenizer::default());
         }
+
+        // Declare each field, and hash the mapping up to it.
         let terms = TextFieldIndexing::default().set_tokenizer("raw").set_fieldnorms(false);
         let (mut schema, mut hashes, mut vectors) = (Schema::builder(), vec![VERSION], Map::new());
         schema.add_text_field("present", STRING.set_indexing_options(terms.clone()));
@@ -154,6 +156,8 @@ impl Documents {
             let definition = field.definition.as_bytes();
             hashes.push(xxhash_rust::xxh3::xxh3_64_with_seed(definition, hashes[at]));
         }
+
+        // Analyzers that add terms at one position need a column for the true length.
         let lengths = (0..mapping.fields.len())
             .filter(|at| mapping.fields[*at].expanding_analyzer().is_some())
             .map(|at| (at, schema.add_u64_field(&field_name(at), FAST)))
@@ -287,10 +291,14 @@ impl Format for Documents {
                 }
             }
         };
+
+        // Walk the source, and close the root document last.
         let finding =
             self.mapping.read(text_of(&stored.source).unwrap_or_default().as_bytes(), &mut emit);
         emit(Event::Close(0));
         builder.bad_documents += u64::from(finding.error.is_some());
+
+        // Each vector field gets a slot for the document, even without a value.
         for ((at, format), own) in self.vectors.iter().zip(&mut builder.vectors) {
             format.push(own, vectors.get(at).map(Vec::as_slice))?;
         }

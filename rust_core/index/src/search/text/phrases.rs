@@ -74,6 +74,7 @@ impl Phrase {
     /// The matching documents of a level.
     #[expect(clippy::cast_precision_loss, reason = "scores have single precision")]
     pub fn search(&self, level: &Level, field: usize, rarity: Rarity) -> Result<Scored> {
+        // Open the postings of each word. A single word needs no positions.
         let index = level.reader().inverted_index(field_of(field)).map_err(failed)?;
         let (is_word, mut words) = (self.words.len() == 1, Vec::new());
         let option = if is_word {
@@ -86,6 +87,8 @@ impl Phrase {
             let all = all.filter_map(std::result::Result::transpose);
             words.push(all.collect::<std::io::Result<Vec<_>>>().map_err(failed)?);
         }
+
+        // Score each document that has all words with BM25. Closer matches count more.
         let norms =
             level.reader().fieldnorms_readers().get_field(field_of(field)).map_err(failed)?;
         let lengths = if norms.is_some() { level.column(field)? } else { None };

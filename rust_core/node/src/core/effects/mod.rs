@@ -204,6 +204,8 @@ impl NodeCore {
             }
             return;
         }
+
+        // Reassemble a message that was sent in parts.
         let whole = match self.parts.receive(from, section, &bytes) {
             Ok(Some(whole)) => whole,
             Ok(None) => return,
@@ -215,6 +217,8 @@ impl NodeCore {
                 return;
             }
         };
+
+        // Advance the clock and dispatch the message. An invalid one closes the link.
         let (stamp, whole) = envelope::open(&whole);
         if stamp.is_some_and(|stamp| !self.replication.observe(stamp)) {
             phantom_base::mark!("an_envelope_was_too_far_ahead");

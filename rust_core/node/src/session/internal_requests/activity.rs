@@ -54,6 +54,8 @@ impl Sessions {
             let (asks, role) = (asks(), role_of(&catalog, other));
             catalog.is_superuser(asks) || asks == role || catalog.may_become(asks, role)
         };
+
+        // Supply the rows of the system views that show this node's live state.
         let mut eval = session.pg.eval();
         let format = Arc::make_mut(&mut eval.format);
         let mut names = std::mem::take(&mut format.names).measured(Arc::clone(&self.sizes));
@@ -90,6 +92,8 @@ impl Sessions {
             names = names.with_rows(table.oid, rows);
         }
         format.names = names;
+
+        // List the sessions that the statement may signal.
         let reach = planned.signals_sessions.then(|| {
             let own = self.pid_node() << SLOT_BITS..(self.pid_node() + 1) << SLOT_BITS;
             let listed = self.directory.listed.lock();

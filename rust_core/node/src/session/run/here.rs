@@ -66,12 +66,16 @@ impl Sessions {
     pub(super) fn run_here(&mut self, services: &mut TxnServices<'_>, id: SessionId) {
         let running = self.live.get(&id).and_then(|session| session.running.as_ref());
         let Some(planned) = running.and_then(Running::query).cloned() else { return };
+
+        // A query of sessions first waits for their census.
         let census = if reads_sessions(&planned) {
             self.census(id, Self::run_here)
         } else {
             Some(Census::default())
         };
         let Some(census) = census else { return };
+
+        // Collect the executor's input.
         let eval = match self.eval_here(id, &planned, &census) {
             Ok(eval) => eval,
             Err(error) => return self.fail_running(services, id, error),
@@ -93,6 +97,8 @@ impl Sessions {
             clock: self.clock.clone(),
             known: Vec::new(),
         };
+
+        // Queue the query. Its first step builds the fragment.
         let build = move || {
             views.map_or(Ok(()), |views| views.supply(&mut input))?;
             Fragment::new(input)

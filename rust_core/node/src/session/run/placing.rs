@@ -48,10 +48,14 @@ impl Sessions {
         let is_old = snapshot.is_some_and(|snapshot| {
             services.leaders.hlc().ms() > snapshot.reading.at().ms() + SNAPSHOT_YOUNG_MS
         });
+
+        // A statement on local tables normally runs at their leader.
         if !is_distributed(planned) {
             let spans = !planned.locks.is_empty() && locks_proxied_rows(planned, &self.snapshot());
             return (!spans && !is_old && running.plan.is_none()).then_some(group);
         }
+
+        // A shard's leader takes only small statements that need no state from another group.
         let scans_references = || planned.scanned_references().next().is_some();
         let is_simple = transaction.is_none_or(|it| {
             let is_small = it.state().size_bytes() <= services.spans.intents_from_bytes() / 2;
@@ -67,6 +71,8 @@ impl Sessions {
         if running.spans || !is_small || !is_simple || is_old || session.held().is_some() {
             return None;
         }
+
+        // Find the one shard to which the keys or the conditions confine the statement.
         let is_by_key = query.is_point && !pins::has_parents_outside(planned);
         let set = if is_by_key && planned.sequences.is_empty() && !planned.query.draws() {
             pins::set_of_keys(planned, parameters, &query.eval)
@@ -91,6 +97,8 @@ impl Sessions {
         if planned.takes_locks() {
             self.begin_implicit_transaction(services, id);
         }
+
+        // Find the tables that have changed since the statement's snapshot.
         let caller = self.caller(services, id);
         let session = self.live.get(&id).expect("the session is live");
         let running = session.running.as_ref().expect("a statement is running");
@@ -104,6 +112,8 @@ impl Sessions {
             applied.table_by_oid(bound.oid).filter(|it| it.storage_id == bound.storage_id).cloned()
         });
         let changed_tables = committed.collect();
+
+        // Prune the shards that the parameters rule out.
         let (eval, values) = (query.eval, query.values);
         let narrowed = match &plan {
             Some(plan) => Some(plan.bind(&planned, &parameters, &eval)),
@@ -113,6 +123,7 @@ impl Sessions {
         let plan = plan.or_else(|| narrowed.is_some().then(|| Arc::new(Plan::spanning(""))));
         let plan = plan.filter(|_| !planned.takes_locks());
         let (planned, pushdown) = (narrowed.map_or(planned, Arc::new), plan.map(Pushdown::new));
+
         let query = span::Query {
             caller,
             planned,

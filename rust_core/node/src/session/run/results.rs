@@ -20,6 +20,7 @@ impl Sessions {
         statement: u64,
         event: FlowEvent,
     ) {
+        // Ignore events of a statement that has ended.
         let Some(session) = self.live.get_mut(&id) else { return };
         let is_of =
             |running: &&mut Running| running.number == statement && running.stage.has_request();
@@ -27,6 +28,8 @@ impl Sessions {
         if let FlowEvent::Finished(_, commit) = &event {
             session.last_seen = session.last_seen.max(*commit);
         }
+
+        // Continue the procedure that awaits the event, or record the statement's output.
         let is_internal = matches!(running.stage, Stage::InternalRequest);
         match event {
             FlowEvent::Kept(kept) if is_internal => {

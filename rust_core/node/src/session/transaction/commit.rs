@@ -41,6 +41,8 @@ impl Sessions {
         let done = Outcome::Done { rows: 0, notices: Vec::new() };
         let Some(mut transaction) = self.take_transaction(id) else { return self.resume(id, done) };
         transaction.leave_unused_keys();
+
+        // Find the participants, and end the transaction in all other groups.
         let session = self.live.get(&id).expect("the session is live");
         let (txn, pid, held) = (transaction.id(), session.pg.identity().pid, session.held());
         let participants = transaction.participants(services.gateway, held.is_some());
@@ -48,6 +50,8 @@ impl Sessions {
         if participants.is_empty() {
             return self.resume(id, done);
         }
+
+        // The commit runs as the session's next statement.
         let session = self.live.get_mut(&id).expect("the session is live");
         if self.tracks_statements && !session.from.is_empty() {
             session.timing.track_commit();
@@ -69,12 +73,16 @@ impl Sessions {
             let held = held.filter(|_| group == GroupId::ROWS);
             Start { part, pid, held, ..Start::new(owner, group, work) }
         };
+
+        // A single participant commits in one phase.
         if let [group] = participants[..] {
             let running = self.live.get_mut(&id).and_then(|session| session.running.as_mut());
             running.expect("it has just begun").output.memory = memory;
             return services
                 .send(Input::Start(start(group, Work::Commit(transaction.tables_in(group)))));
         }
+
+        // Several participants each get a Prepare request.
         let prepare = |group: &GroupId| {
             let (tables, participants) = (transaction.tables_in(*group), participants.clone());
             let prepare =

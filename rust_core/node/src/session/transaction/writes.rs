@@ -153,6 +153,8 @@ impl Transaction {
         if !has_rows {
             return Ok(kept.count);
         }
+
+        // Merge the writes into the overlay, and keep undo records for the newest savepoint.
         self.views.note_writes(tables, &kept);
         if !kept.intents.is_empty() {
             let new = kept.intents.iter().map(|at| at.0);
@@ -170,6 +172,8 @@ impl Transaction {
             }
             overlay.write(key, own.row, own.seen);
         }
+
+        // Enforce the limits on size and memory.
         let bytes = written.overlay.size_bytes();
         if bytes > ENTRY_BYTES_MAX {
             let message =
@@ -179,6 +183,8 @@ impl Transaction {
         }
         let undo: usize = self.savepoints.iter().map(|savepoint| savepoint.bytes).sum();
         self.memory.resize(2 * self.state.size_bytes() + undo)?;
+
+        // Remember the tables, whose versions the commit checks.
         for table in tables_in(tables, group) {
             if !self.tables.contains(&(group, table)) {
                 self.tables.push((group, table));

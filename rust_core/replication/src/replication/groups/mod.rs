@@ -44,11 +44,15 @@ impl Replication {
             return Ok(Err(Refused::BadMembers(malformed)));
         }
         let Some(me) = members.on(self.node()) else { return Ok(Err(Refused::NoMember)) };
+
+        // A replica is created only once.
         let was_dropped = self.dropped.get(&gid).is_some_and(|last| *last >= me.replica);
         let is_known = self.replica(gid).is_some_and(|own| own >= me.replica);
         if is_known || (was_dropped && !mutant!("replica_made_twice")) {
             return Ok(Ok(false));
         }
+
+        // An earlier replica of the group must be purged first.
         if let Err(refused) = self.drop_replica(gid, &members)? {
             return Ok(Err(refused));
         }
@@ -63,6 +67,8 @@ impl Replication {
         }
         let (stream, slot) = (Stream(gid.0), group_slot::CONFIGURATION);
         self.log.push(&[Record::State { stream, slot, bytes: &members.encode() }])?;
+
+        // Start the replica with an empty log.
         let hard = HardState { term: members.first_term(), ..HardState::default() };
         let restored = Restored {
             gid,

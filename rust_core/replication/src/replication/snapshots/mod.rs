@@ -262,6 +262,8 @@ impl Replication {
         // The system group is small, and may use the reserve.
         let fits =
             |bytes: u64| gid == GroupId::SYSTEM || disk.free.saturating_sub(disk.reserve) >= bytes;
+
+        // The first chunk is the header. The others must follow in order, and go to the worker.
         match &mut incoming.stage {
             Stage::Empty(covers) if chunk.number == 0 && !chunk.is_last => {
                 let is_meant = |it: &Header| {

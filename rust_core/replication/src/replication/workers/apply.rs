@@ -308,6 +308,8 @@ impl<'a> Chunk<'a> {
     ) -> Result<Self> {
         let mut mark = before;
         let (mut own, mut batches) = (Batch::new(), Vec::new());
+
+        // Decode each entry, and advance the applied mark over it.
         for (term, data) in entries {
             mark.index = mark.index.next();
             mark.bytes += data.len() as u64;
@@ -334,6 +336,8 @@ impl<'a> Chunk<'a> {
             mark.newest = mark.newest.max(seen_from.unwrap_or_default());
             batches.push(Applied { gid, index, term: Term(*term), batch, seen_from });
         }
+
+        // The mark is stored atomically with the rows.
         own.put(Keyspace::APPLIED, &mark_key(gid), &mark.encode());
         Ok(Self { gid, mark, own, batches })
     }

@@ -39,6 +39,8 @@ pub fn write_eval(
         IntervalOutput::SqlStandard => 2,
         IntervalOutput::Iso8601 => 3,
     };
+
+    // The last field that differs from its default determines the array's length.
     let (path, asker) = (eval.format.names.path(), eval.format.names.asker());
     let database = eval.format.names.database();
     let text = Some(eval.format.text).filter(|it| has_additions && *it != TextSettings::default());
@@ -60,6 +62,8 @@ pub fn write_eval(
     } else {
         6
     })?;
+
+    // Write the fields up to that one.
     out.i64(eval.transaction_time)?.i64(eval.statement_time)?.u8(output)?.u8(order)?;
     out.str(eval.format.time_zone.name())?.i32(eval.format.extra_float_digits)?;
     if has_more {
@@ -98,6 +102,8 @@ pub fn read_eval(input: &mut Decoder<'_>) -> Read<EvalContext> {
     if ![6, 8, 9, 10, 11, 12, 13].contains(&fields) {
         return Err(Wrong::message(format!("invalid settings with {fields} fields")));
     }
+
+    // Every release sends these fields.
     let (transaction_time, statement_time) = (input.i64()?, input.i64()?);
     let date_output = match input.u8()? {
         0 => DateOutput::Iso,
@@ -116,6 +122,8 @@ pub fn read_eval(input: &mut Decoder<'_>) -> Read<EvalContext> {
     let time_zone = TimeZone::from_setting(zone)
         .ok_or_else(|| Wrong::message(format!("unknown time zone {zone}")))?;
     let extra_float_digits = input.i32()?;
+
+    // Later fields are optional, and have defaults.
     let bytea_output = match if fields > 6 { input.u8()? } else { 0 } {
         0 => BytesOutput::Hex,
         1 => BytesOutput::Escape,
@@ -145,6 +153,7 @@ pub fn read_eval(input: &mut Decoder<'_>) -> Read<EvalContext> {
     }
     let database = if fields > 10 { input.decode()? } else { None };
     let hnsw = if fields > 11 { read_hnsw(input)? } else { SearchSettings::default() };
+
     Ok(EvalContext {
         transaction_time,
         statement_time,

@@ -51,12 +51,15 @@ impl GroupLeader {
                 Err(error) => return self.fail(context, request, error),
             }
         }
+
         let active = self.get(request);
         let calls: Calls = match &active.job {
             Job::WantsValues(_, calls) => calls.clone(),
             Job::Steps(job) => job.calls(),
             _ => unreachable!("this job uses no sequences"),
         };
+
+        // A job that runs in steps starts again with more values.
         if let Job::Steps(job) = &mut active.job {
             match context.shared.sequences.take(&calls) {
                 Ok(more) => {
@@ -67,6 +70,8 @@ impl GroupLeader {
             }
             return;
         }
+
+        // Any other job is built again, which draws its values.
         let own = Arc::clone(&active.overlay);
         let job = std::mem::replace(&mut active.job, Job::ReadRows(Vec::new()));
         let Job::WantsValues(query, _) = job else { unreachable!("the query awaits values") };
@@ -123,12 +128,16 @@ impl GroupLeader {
             let message = format!("could not open relation with OID {sequence}");
             return self.fail(context, request, Error::new(sqlstate::UNDEFINED_TABLE, message));
         };
+
+        // Only the first waiter starts a reservation.
         self.get(request).stage = Stage::Values;
         let waiting = self.awaiting_values.entry(sequence).or_default();
         waiting.push(request);
         if waiting.len() > 1 {
             return;
         }
+
+        // The reservation is a transaction of its own, so that no rollback undoes it.
         let own = context.shared.next_request();
         let count = context.shared.sequences.count_of(sequence, count);
         let scope = Scope {

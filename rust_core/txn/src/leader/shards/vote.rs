@@ -44,6 +44,8 @@ impl GroupLeader {
         if !self.is_in_its_term(request) {
             return self.outlived(context, request);
         }
+
+        // A serializable transaction must not overwrite the reads of a prepared one.
         let active = self.active.get(&request).expect("the request is active");
         let (txn, owner) = (active.scope.txn, active.scope.owner);
         let is_serializable = active.scope.level == Level::Serializable;
@@ -57,6 +59,8 @@ impl GroupLeader {
         let Some(vote) = context.tick_with_parity(1) else {
             return self.await_stamp(context, request, None);
         };
+
+        // Log the rows together with their locks, so that the next leader can restore both.
         let part = Part {
             is_serializable,
             rows: active.overlay.iter().map(|(key, own)| (key.clone(), own.row.clone())).collect(),
@@ -75,6 +79,8 @@ impl GroupLeader {
         if let Err(error) = check_write_bytes(bytes).and_then(|()| active.held.grow(bytes)) {
             return self.fail(context, request, error);
         }
+
+        // The part counts as prepared from now on, while its entry is still in flight.
         active.stage = Stage::Proposed(Answer::default(), vote);
         self.admissions.proposed(owner, vote, is_wide);
         let reads = Some(self.take_reads(txn));
@@ -114,6 +120,8 @@ impl GroupLeader {
         if !self.is_ready || is_ending || prepared.as_ref().is_some_and(|it| it.is_in_flight) {
             return self.return_to_gateway(context, request);
         }
+
+        // Some decisions take effect before they are logged.
         let is_early = prepared.as_ref().is_some_and(|it| match how {
             Resolution::Status => false,
             Resolution::Decided(_) => !blocks_all_reads(it.part()),
@@ -122,6 +130,8 @@ impl GroupLeader {
         if is_early {
             return self.decide(context, request, txn, how);
         }
+
+        // Reply at once if the request changes nothing.
         let record = prepared.map(|prepared| Arc::clone(&prepared.record));
         let known = match (&record, how) {
             (Some(record), Resolution::Status) => Some(PartState::Prepared(record.stamp)),
@@ -134,6 +144,8 @@ impl GroupLeader {
         if let Some(state) = known {
             return self.end_with(context, request, ShardReply::Part(state));
         }
+
+        // Advance the clock past the commit timestamp.
         let commit = match (&record, how) {
             (Some(_), Resolution::Commit(at) | Resolution::Decided(at)) => Some(at),
             _ => None,
@@ -143,6 +155,8 @@ impl GroupLeader {
             return self.return_to_gateway(context, request);
         };
         self.shards.newest_decision = self.shards.newest_decision.max(commit.unwrap_or_default());
+
+        // Build the entry, and record its writes for serializable checks.
         let forgotten = self.take_forgettable(context);
         let entry = resolution((group, txn), record.as_deref(), commit, &forgotten);
         match (self.shards.prepared.get_mut(txn), commit) {
@@ -158,6 +172,8 @@ impl GroupLeader {
                 }
             }
         }
+
+        // Propose the entry.
         let term = self.term;
         let active = self.get(request);
         let answer = Answer { count: commit.is_some().into(), ..Answer::default() };

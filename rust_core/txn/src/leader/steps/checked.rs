@@ -18,6 +18,8 @@ impl GroupLeader {
     ) {
         let job = self.steps_job(request);
         let finished = job.finished.clone().expect("the query has finished");
+
+        // Run again if a row changed between the scan and its lock.
         let seen = compared(&finished.writes).map(|write| write.seen);
         let seen = seen.map(Some);
         let seen = seen.chain(finished.locks.iter().map(|row| row.version.map(Seen::Version)));
@@ -37,6 +39,8 @@ impl GroupLeader {
             self.repeat(context, request);
             return;
         }
+
+        // A sorted run or a part of a large write is stored before the query continues.
         if let Some(run) = job.run.clone() {
             return self.write_run(context, request, &run, None);
         }
@@ -54,6 +58,8 @@ impl GroupLeader {
             self.write_intents(context, request, &tables, writes, None);
             return;
         }
+
+        // Repeat foreign key checks that concurrent commits may have invalidated.
         let can_look_again = !self.steps_job(request).restarts.needs_tables()
             && self.get(request).intents.is_empty();
         if finished.looked_for_children && !self.has_seen_all(request) {
@@ -73,6 +79,8 @@ impl GroupLeader {
             }
             return;
         }
+
+        // All checks have passed.
         let job = self.steps_job(request);
         let rows = std::mem::take(&mut job.held);
         // A table must not change until its new constraint is committed. The absence of child rows holds only

@@ -282,6 +282,8 @@ impl GroupLeader {
             self.fail(context, request, lost_locks());
             return;
         }
+
+        // Collect the executor's input.
         let (memory, clock) = (context.shared.memory.for_fragments(), context.shared.clock.clone());
         let active = self.get(request);
         let known = match &active.job {
@@ -305,6 +307,8 @@ impl GroupLeader {
             clock,
             known,
         };
+
+        // Open the storage that the query reads.
         let planned = Arc::clone(&job.planned);
         let (is_local, is_pinned) = (job.is_local, job.pin.is_some());
         let taken = self.taken_rows(request, &planned);
@@ -323,6 +327,8 @@ impl GroupLeader {
             Ok(rows) => rows,
             Err(error) => return self.fail(context, request, error),
         };
+
+        // A worker builds the fragment and runs its first step.
         let running = Box::new(Running {
             check,
             tally: tally::Tally::of(&input),

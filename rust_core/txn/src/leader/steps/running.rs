@@ -177,6 +177,7 @@ impl Running {
 
     /// `None` if the budget was used up.
     fn progress(&mut self, budget: StepBudget) -> Result<Option<Progress>> {
+        // The first step validates the storage and builds the fragment.
         if let Some((check, snapshot)) = self.check.take() {
             check.run(&snapshot)?;
         }
@@ -186,9 +187,13 @@ impl Running {
                 fragment.write_runs(run_bytes(self.intents_from_bytes));
             }
         }
+
+        // Hand over pending writes before producing more.
         if let Some(part) = self.next_part() {
             return Ok(Some(part));
         }
+
+        // Run one step, once the query is admitted.
         let fragment = self.fragment.as_mut().expect("the fragment was built");
         let Some(budget) = self.ticket.begin_step(fragment.demand_bytes(), budget) else {
             // The node's thread parks it until it is admitted.
@@ -199,6 +204,7 @@ impl Running {
             self.tally.iter_mut().for_each(|tally| tally.written += run.rows);
             return Ok(Some(Progress::Run(encode_run(run))));
         }
+
         Ok(match step {
             Step::Batch(batch) => {
                 let is_small = batch.rows() < PEEK_ROWS as usize && batch.size_bytes() < PEEK_BYTES;

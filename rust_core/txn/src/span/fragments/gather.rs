@@ -110,6 +110,7 @@ impl Gather {
         } else {
             PlanReport::default()
         };
+
         let mut gather = Self {
             job: flows.id,
             here: flows.context.cluster.node(),
@@ -129,6 +130,8 @@ impl Gather {
             is_stopped: Arc::default(),
             outbox: flows.queues.fragments.outbox.clone(),
         };
+
+        // Start each fragment's tasks: by shard, or by key range for a local table.
         for (at, fragment) in plan.fragments.iter().enumerate() {
             let driver = gather.table(fragment.driver);
             if driver.is_distributed() {
@@ -304,6 +307,8 @@ impl Gather {
                 table.read_sets().filter(|_| read.contains(&relation)).collect()
             }
         };
+
+        // Leave out the settings and fields that some member's release lacks.
         let mut eval = self.input.eval.clone();
         if !self.input.tables.iter().any(|table| table.has_hnsw()) {
             // An older peer cannot read these settings.
@@ -314,6 +319,7 @@ impl Gather {
             Arc::make_mut(&mut eval.format).text = phantom_types::TextSettings::default();
         }
         let has_feature = features & PINNED != 0;
+
         Order {
             fenced: if has_feature { self.fenced.clone() } else { Vec::new() },
             catalog_version: flows.context.node.catalog.version(),

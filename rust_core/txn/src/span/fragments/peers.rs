@@ -127,6 +127,8 @@ impl Spans {
 /// A stale schema if this node's catalog differs from the gateway's; `XX000` for a malformed order.
 fn serve(order: Order, catalog: &Catalog) -> Result<Query> {
     let Order { query: encoded, mut eval, sets, split, driver, .. } = order;
+
+    // Validate the peer's request.
     let query = codec::decode(&encoded)?;
     let is_relation = |relation: &u16| usize::from(*relation) < sets.len();
     let is_valid = sets.len() == query.relations.len()
@@ -136,6 +138,8 @@ fn serve(order: Order, catalog: &Catalog) -> Result<Query> {
     if !is_valid {
         return Err(Error::internal("fragment does not match its request"));
     }
+
+    // Resolve the tables at their bound versions, restricted to the requested shards.
     let snapshot = catalog.of_database(eval.format.names.database());
     if catalog.version() < order.catalog_version {
         return Err(stale_schema());
@@ -150,6 +154,8 @@ fn serve(order: Order, catalog: &Catalog) -> Result<Query> {
             Arc::new(table.narrowed(|set| sets.contains(&set)))
         });
     }
+
+    // Wrap the fragment in a query that forwards its rows.
     use_local_names(catalog, &mut eval, &Overlay::default())?;
     let planned = Arc::new(Planned::new(forwarding(&query), tables));
     let parameters = read_parameters(&planned, &order.parameters)?.into();

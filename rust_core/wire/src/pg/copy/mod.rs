@@ -142,6 +142,7 @@ impl Incoming {
 impl PgSession {
     /// Starts a COPY.
     pub(super) fn begin_copy(&mut self, copy: Arc<Copy>, after: After) {
+        // COPY TO runs as a query.
         let CopyWith::Table { columns, need, .. } = &copy.with else {
             let CopyWith::Query(text) = &copy.with else { unreachable!("the COPY has a query") };
             let request = Request::Prepare { text: text.as_str().into(), parameter_types: vec![] };
@@ -157,6 +158,8 @@ impl PgSession {
             self.fail(&error, &after);
             return;
         }
+
+        // Send CopyInResponse, and wait for the data.
         let is_binary = copy.form.format == CopyFormat::Binary;
         codec::write_message(&mut self.out, b'G', |out| head(is_binary, columns.len(), out));
         self.sendable = self.out.len();

@@ -119,6 +119,8 @@ impl Reader {
         if self.form.format == CopyFormat::Binary {
             return self.next_binary(is_all);
         }
+
+        // Read and decode one line of text or CSV.
         let Some((from, to)) = self.line(is_all)? else { return Ok(None) };
         let line = match decode(self.encoding, &self.buffer[from..to])? {
             Cow::Borrowed(line) => line,
@@ -131,6 +133,8 @@ impl Reader {
             self.has_ended = true;
             return Ok(None);
         }
+
+        // Split it, and apply FORCE_NOT_NULL and FORCE_NULL.
         let mut fields = self.checked(self.fields(line)?)?;
         let Forced { not_null, null, .. } = &self.form.forced;
         if not_null.is_some() || null.is_some() {

@@ -52,6 +52,8 @@ impl PgSession {
     /// Sends buffered rows, and requests more from the driver until the fetch is satisfied.
     pub(in crate::pg) fn go_on_fetching(&mut self, mut fetch: Fetch) {
         let statement = self.portal(&fetch.portal).statement.clone();
+
+        // Send buffered rows, up to the requested count.
         let rest = self.rest_of(&fetch.portal);
         if let Some(batch) = rest.pop() {
             let from = std::mem::take(&mut rest.sent);
@@ -73,6 +75,7 @@ impl PgSession {
                 return self.fail_fetch(&error, &fetch.by);
             }
         }
+
         if fetch.wanted == Some(fetch.got) {
             self.fetched(fetch, None);
             return;
@@ -83,6 +86,8 @@ impl PgSession {
             self.answer_later(Outcome::Rows(batch), Activity::Executing(fetch));
             return;
         }
+
+        // A locking cursor locks only as many candidates as the client requests.
         let wanted = fetch.wanted.map_or(u64::MAX, |wanted| wanted - fetch.got);
         if let (Some(Ok(_)), Some(candidates)) = (&rest.end, &mut rest.candidates)
             && let Some((locking, parameters)) = candidates.take(wanted)
@@ -91,6 +96,8 @@ impl PgSession {
             let request = self.run_request(locking, parameters, false);
             return self.ask(request, Activity::Executing(fetch));
         }
+
+        // Request more rows, or report the end.
         match rest.end.clone() {
             None => self.ask(Request::More, Activity::Executing(fetch)),
             Some(end) => {

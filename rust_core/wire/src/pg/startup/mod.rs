@@ -88,6 +88,8 @@ impl PgSession {
         if replicates {
             return Err(fatal(sqlstate::FEATURE_NOT_SUPPORTED, "replication is not supported"));
         }
+
+        // Apply the stored settings, and then those of the startup packet.
         self.begin_as(&role);
         self.settings.enter_database(&name, database);
         self.role = role;
@@ -104,6 +106,8 @@ impl PgSession {
                 name => self.settings.set_at_startup(name, value).map_err(make_fatal)?,
             }
         }
+
+        // Complete the handshake.
         if minor > 0 || !unknown_options.is_empty() {
             self.negotiate(&unknown_options);
         }

@@ -241,6 +241,8 @@ impl References {
     fn queue_checks(&mut self, changed: ChangedRow) -> Result<()> {
         let table = self.table(changed.table)?;
         let row = self.rows(changed.table)?.in_storage(&changed.key);
+
+        // As a child, the row needs a parent for each foreign key whose values changed.
         if let Some(new) = &changed.new {
             for (at, foreign_key) in table.foreign_keys.iter().enumerate() {
                 if self.deferred.contains(&foreign_key.oid) {
@@ -258,6 +260,8 @@ impl References {
                 }
             }
         }
+
+        // As a parent, it needs a search for the children of each key that it gave up.
         let Some(old) = changed.old.as_ref().filter(|_| self.affects_children) else {
             return Ok(());
         };
@@ -285,6 +289,8 @@ impl References {
                 }
             }
         }
+
+        // Queue the searches, and count their memory.
         let size = |value: &Datum| size_of::<Datum>() + value.heap_bytes();
         let rows = changed.old.iter().chain(&changed.new);
         let bytes: usize = rows.flatten().map(size).sum();
@@ -306,6 +312,8 @@ impl References {
         let old = changed.old.as_ref().expect("the parent has an old row");
         let values = encoded(old, &key.parent_columns).expect("a referenced key has no NULL");
         let parent = self.table(key.parent)?;
+
+        // Choose the key or index of the child whose prefix the parent's values fix furthest.
         let value = |column: &u16| {
             let of = *key.parent_columns.get(key.columns.iter().position(|of| of == column)?)?;
             let is_direct = refers_directly(table.column(*column)?.ty, parent.column(of)?.ty);
@@ -329,6 +337,8 @@ impl References {
                 }
             }
         }
+
+        // Scan that prefix.
         let (start, index) = best;
         let end = codec::key::after_prefix(&start);
         let relation = index.map_or_else(|| Arc::clone(&table), |it| it.relation(&table).into());
@@ -371,6 +381,8 @@ impl References {
         let rows = self.rows(search.child)?;
         let table = Arc::clone(&rows.table);
         let foreign_key = foreign_key_of(&table, search.foreign_key)?;
+
+        // Read the child's current row, and skip it if it no longer references the key.
         let row = key;
         let key = rows.now(&row);
         let (bytes, seen) = match rows.by_key.get(&key) {
@@ -385,6 +397,8 @@ impl References {
         if self.referenced(&old, foreign_key, cx)?.as_ref() != Some(&search.values) {
             return Ok(());
         }
+
+        // Apply the referential action.
         let changed = &search.changed;
         let by_delete = changed.new.is_none();
         let new = match foreign_key.action(by_delete) {
@@ -425,6 +439,7 @@ impl References {
                 Some(new)
             }
         };
+
         if self.watched.contains(&foreign_key.oid) {
             return self.delegate(
                 (search.child, foreign_key.oid),
@@ -481,6 +496,8 @@ impl References {
         if let Seen::Version(version) = seen {
             cx.check_seen(&table, &key, version)?;
         }
+
+        // Compute generated columns, check constraints, and report the row to triggers.
         if let Some(new) = &mut new {
             let rules = self.dependents.get(&oid);
             generate(rules.map_or(&[][..], |of| &of.generated), new, cx.eval)?;
@@ -491,6 +508,8 @@ impl References {
         if is_watched {
             cx.eval.draws.report(event((oid, &rows.layout), Some(&old), new.as_deref())?)?;
         }
+
+        // Encode the new row, and track a change of its key.
         let (mut at_key, mut bytes) = (Arc::clone(&key), Vec::new());
         if let Some(new) = &new {
             rows.layout.encode(new, &mut bytes)?;
@@ -503,6 +522,8 @@ impl References {
             rows.came_from.insert(Arc::clone(&at_key), Arc::clone(&row));
             rows.now_at.insert(row, Arc::clone(&at_key));
         }
+
+        // Replace the row and its index entries.
         rows.by_key.insert(Arc::clone(&key), (None, seen));
         if let Some(new) = &new {
             let seen = match rows.by_key.get(&at_key) {
@@ -514,6 +535,8 @@ impl References {
         }
         rows.move_entries((&old, &key), new.as_ref().map(|new| (new, &at_key)), cx)?;
         self.written_bytes += written;
+
+        // This change may cascade further.
         self.changed.push_back(ChangedRow { table: oid, key: at_key, old: Some(old), new });
         Ok(())
     }

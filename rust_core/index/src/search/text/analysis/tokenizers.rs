@@ -121,6 +121,8 @@ impl Tokenizer {
 
     pub fn split<'a>(&self, text: &'a str) -> Result<Vec<Token<'a>>> {
         let mut out = Tokens::default();
+
+        // Find the words. Some tokenizers produce their tokens directly.
         let (words, length_max) = match self {
             Self::Standard { length_max } => (unicode_words(text), length_max.get()),
             Self::Letter { length_max } => {
@@ -150,6 +152,8 @@ impl Tokenizer {
                 return Ok(out.all);
             }
         };
+
+        // Split the words that exceed the maximum length.
         out.all.reserve(words.len());
         for Range { mut start, end } in words {
             while start < end {
