@@ -233,7 +233,7 @@ impl Exchange {
             return Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
         }
         let mut attributes = bare.split(',');
-        value(attributes.next(), 'n')?; // Who it is, the startup packet has said.
+        value(attributes.next(), 'n')?; // The startup packet has already named the role.
         let nonce = value(attributes.next(), 'r')?;
         if nonce.is_empty() || !nonce.bytes().all(|byte| byte.is_ascii_graphic()) {
             let message = "non-printable characters in SCRAM nonce";

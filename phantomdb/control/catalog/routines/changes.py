@@ -152,10 +152,10 @@ def decode(
     check_syntax: SyntaxCheck | None,
 ) -> RoutineChange:
     """Decode the fields that `rust_core/statements/src/schema/routine.rs` writes."""
-    oids, notices, (kind, *own) = fields
+    oids, messages, (kind, *own) = fields
     by_oid = {it.oid: it for it in routines}
     targets = tuple(by_oid[oid] for oid in oids)
-    remarks = tuple(Notice(SUCCESS, notice) for notice in notices)
+    remarks = tuple(Notice(SUCCESS, message) for message in messages)
     match kind:
         case "create":
             encoded, options, replaces, checks_body, position = own

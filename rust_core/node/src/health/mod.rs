@@ -141,7 +141,7 @@ impl Profile {
             })
         };
         read().map_err(|error| {
-            Error::new(sqlstate::INVALID_PARAMETER_VALUE, format!("a profile: {error}"))
+            Error::new(sqlstate::INVALID_PARAMETER_VALUE, format!("invalid profile: {error}"))
         })
     }
 }

@@ -384,7 +384,7 @@ impl Sessions {
 
     fn request(&mut self, services: &mut TxnServices<'_>, id: SessionId, request: Request) {
         if request.has_names() && !self.keeps_tables(id) {
-            return; // What it names would be something else.
+            return; // Its temporary tables are gone, so a name could resolve to a permanent table.
         }
         match request {
             Request::Split(text) => {

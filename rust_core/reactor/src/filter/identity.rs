@@ -45,7 +45,7 @@ pub struct Identity {
 /// `InvalidData` if the certificate is malformed.
 pub(super) fn end_point(certificate: &CertificateDer<'_>) -> io::Result<Option<Vec<u8>>> {
     let found: CertificateInner = CertificateInner::from_der(certificate)
-        .map_err(|error| bad(format!("no certificate: {error}")))?;
+        .map_err(|error| bad(format!("invalid certificate: {error}")))?;
     let hash = match found.signature_algorithm().oid {
         MD5_WITH_RSA
         | SHA_1_WITH_RSA_ENCRYPTION
@@ -65,7 +65,7 @@ impl Identity {
     /// `InvalidData` if the certificate is malformed or has no valid name.
     pub fn of(certificate: &CertificateDer<'_>) -> io::Result<Self> {
         let found: CertificateInner = CertificateInner::from_der(certificate)
-            .map_err(|error| bad(format!("no certificate: {error}")))?;
+            .map_err(|error| bad(format!("invalid certificate: {error}")))?;
         let found = found.tbs_certificate();
         let usage = found
             .get_extension::<ExtendedKeyUsage>()

@@ -138,7 +138,7 @@ pub enum BadFrame {
     #[error(transparent)]
     Clock(#[from] ClockAhead),
     /// A section ends outside its frame.
-    #[error("a section: {0}")]
+    #[error("malformed section: {0}")]
     Section(#[from] Truncated),
     /// A section that this release does not know.
     #[error("unknown section kind {0}")]

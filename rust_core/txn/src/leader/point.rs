@@ -348,7 +348,7 @@ impl GroupLeader {
     fn point_job(&mut self, request: RequestId) -> &mut PointJob {
         match &mut self.get(request).job {
             Job::Point(job) => job,
-            _ => unreachable!("the job is a point job"),
+            _ => unreachable!("the caller matched the job"),
         }
     }
 

@@ -291,7 +291,7 @@ impl GroupLeader {
     ) {
         let active = self.get(request);
         let keeps = active.scope.keeps();
-        let Job::WriteRows(puts) = &active.job else { unreachable!("the job is a point job") };
+        let Job::WriteRows(puts) = &active.job else { unreachable!("the caller matched the job") };
         let is_held = |put: &RowPut| matches!(put.expected, Expected::Held(_));
         // Rows that are copied or validated under a schema key are complete only if that lock lasts until the
         // commit. The grant makes the commit fail if a new leader has let writers in.

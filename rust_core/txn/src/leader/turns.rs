@@ -98,7 +98,7 @@ impl GroupLeader {
         // In the order in which they came.
         for request in stranded.map(|(request, _)| *request).collect::<Set<_>>() {
             if !self.active.contains_key(&request) {
-                continue; // It went with what it waited for.
+                continue; // It ended together with the request that it awaited.
             }
             self.return_to_gateway(context, request);
         }

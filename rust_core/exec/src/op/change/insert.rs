@@ -366,7 +366,7 @@ impl InsertRows {
         if let NewRows::Written { query, parameters, next } = &self.parts.rows {
             let (query, parameters) = (query.clone(), parameters.clone());
             let Command::Insert(insert) = &query.command else {
-                return Err(Error::internal("an INSERT inserts"));
+                return Err(Error::internal("command is not an INSERT"));
             };
             let mut at = *next;
             while at < insert.rows.len()

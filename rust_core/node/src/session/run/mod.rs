@@ -305,7 +305,7 @@ impl Sessions {
             self.run_here(services, id);
             return;
         }
-        let running = session.running.as_mut().expect("it has just begun");
+        let running = session.running.as_mut().expect("a statement is running");
         let mut memory = services.gateway.memory().share();
         let effect =
             effect.and_then(|effect| memory.resize(effect.rows.size_bytes()).map(|()| effect));

@@ -77,7 +77,7 @@ impl Sessions {
         // A single participant commits in one phase.
         if let [group] = participants[..] {
             let running = self.live.get_mut(&id).and_then(|session| session.running.as_mut());
-            running.expect("it has just begun").output.memory = memory;
+            running.expect("a statement is running").output.memory = memory;
             return services
                 .send(Input::Start(start(group, Work::Commit(transaction.tables_in(group)))));
         }

@@ -171,7 +171,7 @@ impl GroupLeader {
         found: &[Option<StoredRow>],
     ) {
         let Job::SetAside(aside) = &mut self.get(request).job else {
-            unreachable!("the job is a point job");
+            unreachable!("the caller matched the job");
         };
         let last = found.first().and_then(Option::as_ref);
         let last =

@@ -265,7 +265,7 @@ impl GroupLeader {
     fn steps_job(&mut self, request: RequestId) -> &mut StepsJob {
         match &mut self.get(request).job {
             Job::Steps(job) => job,
-            _ => unreachable!("the job is a point job"),
+            _ => unreachable!("the caller matched the job"),
         }
     }
 

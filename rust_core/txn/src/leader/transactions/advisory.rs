@@ -53,7 +53,7 @@ impl GroupLeader {
         active.latched_in = term;
         let owner = active.scope.owner;
         let Job::Advisory(Advisory { ask, .. }) = &active.job else {
-            unreachable!("the job is a point job")
+            unreachable!("the caller matched the job")
         };
         match ask.clone() {
             AdvisoryAsk::Take { key, mode, waits: false }
