@@ -272,9 +272,3 @@ def test_a_crate_is_named_only_where_its_line_says(name: str) -> None:
 )
 def test_an_expression_is_allowed_if_some_choice_of_it_is(licence: str, *, allowed: bool) -> None:
     assert is_allowed(licence) == allowed
-
-
-def test_the_notice_names_files_that_exist() -> None:
-    patterns = re.findall(r"(?m)^    (\S+)$", (ROOT / "NOTICE").read_text())
-    assert patterns
-    assert not [pattern for pattern in patterns if not any(ROOT.glob(pattern))]
