@@ -25,7 +25,7 @@ ALL_LISTENERS = {"serves_resp": True, "serves_search": True}
 os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
 
 # Statistics that arrive in the middle of a test would change its plans and counts. Tests of
-# automatic ANALYZE turn it on again.
+# automatic ANALYZE, and all of `tests/fault`, turn it on again.
 os.environ.setdefault("PHANTOMDB_AUTO_ANALYZE_S", "0")
 
 # The same examples in each run, however long the machine takes over one of them.

@@ -29,6 +29,8 @@ def open_accounts(cluster, rows):
     start_shard_groups(cluster, 40)
     with session(cluster.nodes[0]) as db:
         db.execute("CREATE TABLE accounts (id int PRIMARY KEY, balance int NOT NULL, note text)")
+        # With statistics, the planner could prefer a scan to the index that `assert_whole` checks.
+        db.execute("ALTER TABLE accounts SET (autovacuum_enabled = false)")
         data = (f"{n}\t{BALANCE}\taccount {n}\n" for n in range(rows))
         copy_in(db, data, "COPY accounts FROM STDIN")
 

@@ -29,7 +29,7 @@ _KEPT = 2
 _SCHEMA = (
     """CREATE TABLE readings (
         batch int, line int, tenant int NOT NULL, tags int[], code int, body text,
-        PRIMARY KEY (batch, line))""",
+        PRIMARY KEY (batch, line)) WITH (autovacuum_enabled = false)""",
     "CREATE INDEX ON readings USING gin (tags)",
     "ALTER TABLE readings ENABLE ROW LEVEL SECURITY",
     f"CREATE POLICY own ON readings {OWN_ROWS}",

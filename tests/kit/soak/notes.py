@@ -45,6 +45,8 @@ _SCHEMA = (
         PRIMARY KEY (tenant, id, stage)) PARTITION BY RANGE (stage)""",
     f"CREATE TABLE notes_open PARTITION OF notes FOR VALUES FROM ({INSERTED}) TO ({MOVED})",
     "CREATE TABLE notes_closed PARTITION OF notes DEFAULT",
+    "ALTER TABLE notes_open SET (autovacuum_enabled = false)",
+    "ALTER TABLE notes_closed SET (autovacuum_enabled = false)",
     "CREATE INDEX ON notes USING gin (tags)",
     "CREATE TABLE history (id int NOT NULL, operation text, stage int)",
     "SELECT create_distributed_table('history', 'id', shard_count => 2)",

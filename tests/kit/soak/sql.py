@@ -41,7 +41,11 @@ def has_index(db, name: str) -> bool:
 
 
 def through_index(db, index: str, query: str):
-    """Return the rows of a query, which must use an index whose name contains `index`."""
+    """Return the rows of a query, which must use an index whose name contains `index`.
+
+    Its table must have `autovacuum_enabled = false`: with statistics, the planner would scan the
+    table for a query that reads most of it, and the index would go unchecked.
+    """
     plan = "\n".join(line for (line,) in db.execute(f"EXPLAIN {query}"))
     assert index in plan, f"no index serves {query}:\n{plan}"
     return db.execute(query).fetchall()
