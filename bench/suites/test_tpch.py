@@ -1,9 +1,11 @@
 """TPC-H: how long do its 22 queries and two index builds take beside PostgreSQL?
 
-PostgreSQL 15 has one copy, the same keys and indexes, its default parallel workers and `work_mem`,
-and as much buffer memory as a node has block cache. PhantomDB has local tables, then distributed
-ones. Both have answered each query before it is timed, and the answers must be equal. The figures
-are medians of milliseconds; each endpoint repeats each query for one cell.
+PostgreSQL 15 has one copy, the same keys and indexes, and its default parallel workers. Its buffers
+match a node's block cache, and its `work_mem` a node's SQL memory. PhantomDB has local tables, then
+distributed ones.
+
+Both have answered each query before it is timed, and the answers must be equal. The figures are
+medians of milliseconds; each endpoint repeats each query for one cell.
 
 PHANTOM_TPCH_SCALE is the scale factor, and PHANTOM_TPCH_NODES the number of nodes.
 """
@@ -31,6 +33,8 @@ SHARDS = 6
 #: What a node has by default on a machine with 24 GiB; half of it is block cache.
 MEMORY_BYTES = 3 << 30
 SQL_MEMORY_BYTES = 6 << 30
+#: A hash table may take twice `work_mem` in each of a parallel query's three processes.
+WORK_MEM_BYTES = SQL_MEMORY_BYTES // (2 * 3)
 OWN = "phantomdb"
 
 
@@ -55,8 +59,12 @@ def files(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 @pytest.fixture(scope="module")
 def peer(files: Path) -> Iterator[tuple[psycopg.Connection, float]]:
-    buffers = f"{MEMORY_BYTES // 2 >> 20}MB"
-    with peer_endpoint(shared_buffers=buffers, max_wal_size="4GB") as at, connect(at) as db:
+    memory = {
+        "shared_buffers": f"{MEMORY_BYTES // 2 >> 20}MB",
+        "work_mem": f"{WORK_MEM_BYTES >> 20}MB",
+        "maintenance_work_mem": f"{SQL_MEMORY_BYTES >> 20}MB",
+    }
+    with peer_endpoint(**memory, max_wal_size="4GB") as at, connect(at) as db:
         yield db, prepare(db, files)
 
 

@@ -2,7 +2,8 @@
 
 Both servers have one copy, `m = 16` and `ef_construction = 64`. pgvector builds in memory with a
 worker for each core. For each filter, each side gets the least `hnsw.ef_search` at which its recall
-reaches 0.98; pgvector scans iteratively, in its faster order.
+reaches 0.98; pgvector scans iteratively, in its faster order. Its planner can choose badly, so
+it gets the faster of its index and an exact scan. PhantomDB chooses its own plan.
 One client sends prepared queries with binary vectors.
 
 PHANTOM_VECTORS is the number of rows, and PHANTOM_VECTOR_QUERIES that of different queries.
@@ -32,13 +33,20 @@ PEER_SETTINGS = DURABLE | {
     "max_parallel_maintenance_workers": str(len(os.sched_getaffinity(0))),
     "hnsw.iterative_scan": "relaxed_order",
 }
+#: The settings that force each of pgvector's plans. An exact scan can still use a btree's bitmap.
+PEER_PLANS = {
+    "hnsw": "SET enable_indexscan = on; SET enable_sort = off",
+    "exact scan": "SET enable_indexscan = off; SET enable_sort = on",
+}
+OWN_PLANS = {"default plan": "RESET enable_indexscan"}
 
 
 class Side:
     """One server, with the table loaded."""
 
-    def __init__(self, name, endpoint, db, items):
+    def __init__(self, name, endpoint, db, items, plans):
         self.name, self._pids, self.db = name, endpoint.pids, db
+        self._plans = plans
         db.execute(f"CREATE EXTENSION vector; {TABLE.format(128)}")
         items.copy(db)
         db.execute("VACUUM ANALYZE")
@@ -49,8 +57,9 @@ class Side:
         work()
         return time.perf_counter() - before[0], cpu.used_s(self._pids) - before[1]
 
-    def prepare(self, buckets):
+    def prepare(self, buckets, plan, ef_search):
         """Prepare the unnamed statement, for `ask`."""
+        self.db.execute(f"{self._plans[plan]}; SET hnsw.ef_search = {ef_search}")
         self.db.pgconn.prepare(b"", top_10(buckets).replace("%s", "$1").encode())
 
     def ask(self, query):
@@ -64,14 +73,22 @@ class Side:
         return rate_and_cpu(self._pids, lambda: len([*map(self.ask, queries)]))
 
     def tune(self, buckets, queries, truth):
-        """Set the least `ef_search` that reaches the recall, and return both."""
-        for ef_search in EF_SEARCH:
-            self.db.execute(f"SET hnsw.ef_search = {ef_search}")
-            self.prepare(buckets)
-            found = (len(it & {*self.ask(query)}) for query, it in zip(queries, truth, strict=True))
-            if (recall := sum(found) / (10 * len(queries))) >= RECALL:
-                break
-        return ef_search, recall
+        """Choose the fastest plan that reaches the recall, and return its description."""
+        candidates = []
+        for plan in self._plans:
+            for ef_search in EF_SEARCH:
+                self.prepare(buckets, plan, ef_search)
+                answers = zip(map(self.ask, queries), truth, strict=True)
+                recall = statistics.mean(len(right & {*found}) / 10 for found, right in answers)
+                if recall >= RECALL:
+                    rate, _ = self.take(queries)
+                    candidates.append((rate, plan, ef_search, recall))
+                    break
+        assert candidates, f"{self.name} does not reach a recall of {RECALL}"
+
+        _, plan, ef_search, recall = max(candidates)
+        self.prepare(buckets, plan, ef_search)
+        return f"{plan}, ef_search {ef_search}, recall {recall:.3f}"
 
 
 def compare(what, sides, buckets, items, points):
@@ -81,12 +98,9 @@ def compare(what, sides, buckets, items, points):
     tuned = [side.tune(buckets, queries, truth) for side in sides]
     rounds = [[side.take(queries) for side in sides] for _ in range(ROUNDS)]
     rates, costs = [], []
-    for side, (ef_search, recall), cells in zip(
-        sides, tuned, zip(*rounds, strict=True), strict=True
-    ):
+    for side, setting, cells in zip(sides, tuned, zip(*rounds, strict=True), strict=True):
         rates.append(statistics.median(rate for rate, _ in cells))
         costs.append(statistics.median(cpu_us for _, cpu_us in cells))
-        setting = f"ef_search {ef_search}, recall {recall:.3f}"
         print(f"  {side.name}: {rates[-1]:,.0f}/s, {costs[-1]:,.0f} us, {setting}")
     print(
         f"{what}: {rates[1] / rates[0]:.2f}x the rate, {costs[0] / costs[1]:.2f}x by CPU time",
@@ -108,13 +122,15 @@ def test_beside_pgvector(benchmark, tmp_path):
         connect(theirs := Endpoint(peer.port, [peer.pid])) as peer_db,
         connect(ours := Endpoint(cluster.nodes[0].pg.port, [cluster.nodes[0].pid])) as db,
     ):
-        sides = [Side("pgvector", theirs, peer_db, items), Side("phantomdb", ours, db, items)]
+        sides = [
+            Side("pgvector", theirs, peer_db, items, PEER_PLANS),
+            Side("phantomdb", ours, db, items, OWN_PLANS),
+        ]
         builds = [side.timed(lambda side=side: side.db.execute(INDEX)) for side in sides]
         ratios = {"build": builds[1][0] / builds[0][0]}
         for side, (wall, used) in zip(sides, builds, strict=True):
             print(f"\n  {side.name}: {wall:.1f} s, {used:.1f} s of processor time", end="")
         print(f"\nbuild: {ratios['build']:.2f}x the time")
-        peer_db.execute("SET enable_seqscan = off")
 
         def measure(what, buckets):
             ratios[what] = compare(what, sides, buckets, items, points)
@@ -122,8 +138,7 @@ def test_beside_pgvector(benchmark, tmp_path):
         measure("no filter", BUCKETS)
         measure("1 %, no index on the filter", 10)
         db.execute("CREATE INDEX ON items (bucket)")
-        measure("1 %, our btree against the iterative scan", 10)
-        peer_db.execute("CREATE INDEX ON items (bucket); ANALYZE; RESET enable_seqscan")
+        peer_db.execute("CREATE INDEX ON items (bucket); ANALYZE")
         measure("1 %, a btree on both sides", 10)
     for what, ratio in ratios.items():
         print(verdict("vectors", what, ratio))
