@@ -404,23 +404,23 @@ class Node:
         session: int,
         event: int,
         objects: Mapping[int, bytes | None],
-        remarks: Sequence[Notice],
+        notices: Sequence[Notice],
     ) -> None:
         """Answer a `SchemaWanted` with new descriptors by OID; `None` drops the object."""
-        notices = [_fields(remark) for remark in remarks]
+        fields = [_fields(notice) for notice in notices]
         changed = [[oid, it] for oid, it in objects.items()]
-        self._core.resume(session, event, cbor2.dumps([1, changed, notices]))
+        self._core.resume(session, event, cbor2.dumps([1, changed, fields]))
 
     def answer_call(
         self,
         session: int,
         event: int,
         rows: Sequence[Sequence[str | None]],
-        remarks: Sequence[Notice],
+        notices: Sequence[Notice],
     ) -> None:
         """Answer a `CallWanted` with the function's rows, as text."""
-        notices = [_fields(remark) for remark in remarks]
-        self._core.resume(session, event, cbor2.dumps([7, rows, notices]))
+        fields = [_fields(notice) for notice in notices]
+        self._core.resume(session, event, cbor2.dumps([7, rows, fields]))
 
     def answer_compile(self, session: int, event: int, program: str) -> None:
         """Answer a `CompileWanted` with the program."""

@@ -69,7 +69,7 @@ def _decide_duplicate(name: str, *, if_not_exists: bool) -> Decision:
     message = f'relation "{name}" already exists'
     if not if_not_exists:
         raise DuplicateTable(message)
-    return Decision(remarks=(Notice(DuplicateTable.sqlstate, f"{message}, skipping"),))
+    return Decision(notices=(Notice(DuplicateTable.sqlstate, f"{message}, skipping"),))
 
 
 def _with_object_oid(comment: Comment, table: Table) -> Comment:
@@ -187,7 +187,7 @@ class AlterSequence:
             message = f'relation "{self.name}" does not exist'
             if not self.if_exists:
                 raise UndefinedTable(message)
-            return Decision(remarks=(Notice(SUCCESS, f"{message}, skipping"),))
+            return Decision(notices=(Notice(SUCCESS, f"{message}, skipping"),))
         if self.existing.sequence is None:
             raise WrongObjectType(f'"{self.name}" is not a sequence')
         [storage_id] = numbers if self.restarts else [self.existing.storage_id]
@@ -220,13 +220,13 @@ class Drop:
         """
         assert not numbers
         dropped: dict[int, Table] = {}
-        remarks = []
+        notices = []
         for name, table in zip(self.names, self.existing, strict=True):
             if table is not None:
                 self._check(name, table)
                 dropped[table.oid] = table
             elif self.if_exists:
-                remarks.append(Notice(SUCCESS, f'{self.kind} "{name}" does not exist, skipping'))
+                notices.append(Notice(SUCCESS, f'{self.kind} "{name}" does not exist, skipping'))
             else:
                 raise UndefinedTable(f'{self.kind} "{name}" does not exist')
         draft = Draft([*self.related, *self.existing])
@@ -236,7 +236,7 @@ class Drop:
         views = dependent_views([*self.related, *self.existing], list(dropped.values()))
         what = MANY if len(self.names) > 1 else f"{self.kind} {self.names[0]}"
         removed = [*dropped.values(), *(it for it in self.related if it.oid in self.owned)]
-        remarks += drop_dependents(
+        notices += drop_dependents(
             draft,
             lost,
             what,
@@ -247,7 +247,7 @@ class Drop:
         )
         for table in dropped.values():
             draft.drop(table)
-        decision = draft.decision(remarks)
+        decision = draft.decision(notices)
         return replace(decision, objects=decision.objects | dict.fromkeys(self.owned))
 
     def _check(self, name: str, table: Table) -> None:

@@ -61,7 +61,7 @@ class Decision:
     """New descriptors by OID (`None` for a dropped object), and notices for the client."""
 
     objects: dict[int, Descriptor | None] = field(default_factory=dict)
-    remarks: tuple[Notice, ...] = ()
+    notices: tuple[Notice, ...] = ()
 
 
 def skipped(message: str) -> Notice:

@@ -70,7 +70,7 @@ class AlterDomain:
             message = f'constraint "{name}" of domain "{self.name}" does not exist'
             if not any(if_exists):
                 raise UndefinedObject(message)
-            return Decision(remarks=(skipped(message),))
+            return Decision(notices=(skipped(message),))
         users = (it for it in self.related if any(of.domain == domain.oid for of in it.columns))
         changed: list[Table | Enumeration] = [self._changed(numbers), *users]
         return Decision({it.oid: replace(it, version=it.version + 1) for it in changed})

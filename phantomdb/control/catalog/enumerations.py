@@ -149,7 +149,7 @@ class AlterType:
             raise _undefined(self.type_name)
         changed = self.change(self.existing, numbers)
         if isinstance(changed, Notice):
-            return Decision(remarks=(changed,))
+            return Decision(notices=(changed,))
         check_name_free(changed.name, self.taken)
         changed = replace(changed, version=self.existing.version + 1)
         return Decision({changed.oid: changed})
@@ -224,12 +224,12 @@ class DropTypes:
         """Return the new descriptors. Raises `UndefinedObject`, `DependentObjectsExist`."""
         assert not numbers
         dropped: dict[int, Enumeration] = {}
-        remarks = []
+        notices = []
         for name, it in zip(self.names, self.existing, strict=True):
             if isinstance(it, Enumeration):
                 dropped[it.oid] = it
             elif self.if_exists:
-                remarks.append(skipped(f'type "{name}" does not exist'))
+                notices.append(skipped(f'type "{name}" does not exist'))
             else:
                 raise _undefined(name)
         draft = Draft(self.related)
@@ -245,8 +245,8 @@ class DropTypes:
             message = f"cannot drop {what} because other objects depend on {them}"
             detail = "\n".join(f"{gone} depends on {why}" for gone, why in lost)
             raise DependentObjectsExist(message, detail=detail, hint=CASCADE_HINT)
-        remarks += cascaded([gone for gone, _ in lost])
-        decision = draft.decision(remarks)
+        notices += cascaded([gone for gone, _ in lost])
+        decision = draft.decision(notices)
         return replace(decision, objects={**decision.objects, **dict.fromkeys(dropped)})
 
 

@@ -120,7 +120,7 @@ class Draft:
             if child is not None:
                 yield from ((child, key) for key in child.foreign_keys if key.parent == parent.oid)
 
-    def decision(self, remarks: Sequence[Notice] = ()) -> Decision:
+    def decision(self, notices: Sequence[Notice] = ()) -> Decision:
         """Return all changed descriptors, each with its next version."""
         objects: dict[int, Descriptor | None] = {}
         for oid, table in self._now.items():
@@ -131,7 +131,7 @@ class Draft:
                 objects[oid] = replace(table, version=before.version + 1)
             else:
                 objects[oid] = table
-        return Decision(objects, tuple(remarks))
+        return Decision(objects, tuple(notices))
 
 
 @dataclass(frozen=True, slots=True)

@@ -153,8 +153,8 @@ class CreateIndex:
             message = f'relation "{self.index.name}" already exists'
             if not self.if_not_exists:
                 raise DuplicateTable(message)
-            remark = replace(skipped(message), sqlstate=DuplicateTable.sqlstate)
-            return Decision(remarks=(remark,))
+            notice = replace(skipped(message), sqlstate=DuplicateTable.sqlstate)
+            return Decision(notices=(notice,))
         changed = self.index.added_to(table, iter(numbers))
         check_partitioned(changed)
         return Decision({table.oid: replace(changed, version=table.version + 1)})
@@ -179,7 +179,7 @@ class RenameIndex:
             message = f'relation "{self.name}" does not exist'
             if not self.if_exists:
                 raise UndefinedTable(message)
-            return Decision(remarks=(skipped(message),))
+            return Decision(notices=(skipped(message),))
         check_names_free([self.new], [taken])
         if table.name == self.name:
             raise NotSupported("ALTER INDEX .. RENAME of a table is not supported")
@@ -206,13 +206,13 @@ class DropIndex:
         """
         assert not numbers
         draft = Draft([*self.related, *self.existing])
-        remarks = []
+        notices = []
         for name, table in zip(self.names, self.existing, strict=True):
             if table is None:
                 message = f'index "{name}" does not exist'
                 if not self.if_exists:
                     raise UndefinedObject(message)
-                remarks.append(skipped(message))
+                notices.append(skipped(message))
                 continue
             index = self._checked(name, table)
             now = without_index(draft.get(table.oid) or table, index)
@@ -220,8 +220,8 @@ class DropIndex:
             referring = draft.references(now)
             lost = [it for it in referring if not has_unique_key(now, it[1].parent_columns)]
             on = f"index {name}"
-            remarks += drop_dependents(draft, lost, on, partial(_named, on), cascades=self.cascades)
-        return draft.decision(remarks)
+            notices += drop_dependents(draft, lost, on, partial(_named, on), cascades=self.cascades)
+        return draft.decision(notices)
 
     def _checked(self, name: str, table: Table) -> Index:
         if table.name == name:

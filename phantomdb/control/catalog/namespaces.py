@@ -70,7 +70,7 @@ class CreateSchema:
             message = f'schema "{self.name}" already exists'
             if not self.if_not_exists:
                 raise DuplicateSchema(message)
-            return Decision(remarks=(Notice(DuplicateSchema.sqlstate, f"{message}, skipping"),))
+            return Decision(notices=(Notice(DuplicateSchema.sqlstate, f"{message}, skipping"),))
         made = _next_version(self.name, self.existing, numbers)
         access = made.access if self.owner is None else Access(self.owner)
         return Decision({made.oid: replace(made, is_dropped=False, comment=None, access=access)})
@@ -174,7 +174,7 @@ class DropSchema:
 
     def decide(self, numbers: Sequence[int]) -> Decision:
         """Return the new descriptors. Raises `UndefinedSchema`, `DependentObjectsExist`."""
-        remarks: list[Notice] = []
+        notices: list[Notice] = []
         dropped: dict[int, Descriptor | None] = {}
         gone = []
         for name, row in zip(self.names, self.existing, strict=True):
@@ -183,16 +183,16 @@ class DropSchema:
                 dropped |= _removal(name, row, [numbers[self.names.index(name)]])
                 gone.append(name)
             elif self.if_exists:
-                remarks.append(skipped(f'schema "{name}" does not exist'))
+                notices.append(skipped(f'schema "{name}" does not exist'))
             else:
                 raise UndefinedSchema(f'schema "{name}" does not exist')
         inside = [table for table in self.related if table.schema in gone]
         draft = Draft(self.related)
         inside = list({it.oid: it for table in inside for it in draft.tree(table)}.values())
-        remarks += self._drop_dependents(draft, inside)
+        notices += self._drop_dependents(draft, inside)
         for table in inside:
             draft.drop(table)
-        decision = draft.decision(remarks)
+        decision = draft.decision(notices)
         dropped |= dict.fromkeys(it.oid for it in self.types)
         return replace(decision, objects={**decision.objects, **dropped})
 

@@ -32,21 +32,21 @@ class CreateView:
         """Return the new descriptors. Raises `DuplicateTable`, `WrongObjectType`."""
         [oid] = numbers
         name, existing = self.view.name, self.existing
-        remark = Notice(SUCCESS, f'view "{name}" will be a temporary view')
-        remarks = (remark,) if self.becomes_temporary else ()
+        notice = Notice(SUCCESS, f'view "{name}" will be a temporary view')
+        notices = (notice,) if self.becomes_temporary else ()
         if existing is None:
             made = replace(self.view, oid=oid, version=1, storage_id=oid, colocation=FIRST_SET)
-            return Decision({oid: made}, remarks)
+            return Decision({oid: made}, notices)
         if self.if_not_exists:
             message = f'relation "{name}" already exists, skipping'
-            return Decision(remarks=(Notice(DuplicateTable.sqlstate, message),))
+            return Decision(notices=(Notice(DuplicateTable.sqlstate, message),))
         if not self.replaces:
             raise DuplicateTable(f'relation "{name}" already exists')
         if existing.kind != "view" or existing.name != name:
             raise WrongObjectType(f'"{name}" is not a view')
         columns, view, version = self.view.columns, self.view.view, existing.version + 1
         made = replace(existing, version=version, columns=columns, view=view, hints=self.view.hints)
-        return Decision({made.oid: made}, remarks)
+        return Decision({made.oid: made}, notices)
 
 
 def dependent_views(

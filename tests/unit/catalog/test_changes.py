@@ -58,8 +58,8 @@ def test_a_table_is_created_unless_it_exists() -> None:
     assert create(None, if_not_exists=False) == Decision({20_000: BIRDS})
     with pytest.raises(DuplicateTable, match='relation "birds" already exists'):
         create(BIRDS, if_not_exists=False)
-    remark = Notice("42P07", 'relation "birds" already exists, skipping')
-    assert create(BIRDS, if_not_exists=True) == Decision(remarks=(remark,))
+    notice = Notice("42P07", 'relation "birds" already exists, skipping')
+    assert create(BIRDS, if_not_exists=True) == Decision(notices=(notice,))
 
 
 def test_the_first_temporary_table_creates_its_schema() -> None:
@@ -90,8 +90,8 @@ def test_tables_are_dropped_all_or_none() -> None:
     drop: list[object] = ["drop", "table", ["birds", "bees"]]
     with pytest.raises(UndefinedTable, match='table "bees" does not exist'):
         decide([*drop, False, False, []], BIRDS, None)
-    remark = Notice("00000", 'table "bees" does not exist, skipping')
-    assert decide([*drop, True, False, []], BIRDS, None) == Decision({20_000: None}, (remark,))
+    notice = Notice("00000", 'table "bees" does not exist, skipping')
+    assert decide([*drop, True, False, []], BIRDS, None) == Decision({20_000: None}, (notice,))
     bees = replace(BIRDS, oid=20_010, name="bees")
     dropped = decide([*drop, False, False, []], BIRDS, bees)
     assert dropped == Decision({20_000: None, 20_010: None})
@@ -144,9 +144,9 @@ def test_a_table_is_altered_action_by_action() -> None:
     made = alter(["drop_column", "code", False, False], ["add_column", seen, None, False])
     assert [column.is_dropped for column in made.columns] == [False, True, False]
     assert alter(["set_default", "code", "'x'"]).columns[1].default == "'x'"
-    remark = Notice("00000", 'column "x" of relation "birds" does not exist, skipping')
+    notice = Notice("00000", 'column "x" of relation "birds" does not exist, skipping')
     nothing = ["alter_table", ["birds"], [["drop_column", "x", True, False]], False]
-    assert decide(nothing, BIRDS) == Decision(remarks=(remark,))
+    assert decide(nothing, BIRDS) == Decision(notices=(notice,))
 
 
 @pytest.mark.parametrize(
@@ -345,8 +345,8 @@ def test_a_table_records_the_tables_that_reference_it() -> None:
     left = decision.objects[NESTS.oid]
     assert left is not None
     assert (decision.objects[BIRDS.oid], left.foreign_keys, left.version) == (None, (), 3)
-    [remark] = decision.remarks
-    assert remark.message == "drop cascades to constraint nests_n_fkey on table nests"
+    [notice] = decision.notices
+    assert notice.message == "drop cascades to constraint nests_n_fkey on table nests"
 
 
 def test_a_referenced_table_is_not_truncated_alone() -> None:
@@ -380,9 +380,9 @@ def test_a_sequence_is_altered_and_a_restart_gives_it_new_storage() -> None:
     assert (made.storage_id, made.sequence) == (30_001, options)
     with pytest.raises(WrongObjectType, match='"s" is not a sequence'):
         decide(alter, BIRDS, numbers=(1,))
-    remark = Notice("00000", 'relation "s" does not exist, skipping')
+    notice = Notice("00000", 'relation "s" does not exist, skipping')
     absent = ["alter_sequence", "s", OPTIONS, False, True]
-    assert decide(absent, None) == Decision(remarks=(remark,))
+    assert decide(absent, None) == Decision(notices=(notice,))
 
 
 def test_a_change_that_the_core_does_not_write_is_a_bug() -> None:

@@ -48,4 +48,4 @@ def test_dropping_a_database_drops_its_objects() -> None:
     with pytest.raises(UndefinedDatabase):
         decided(["drop_database", "shop", False, []], None, numbers=[])
     skipped = decided(["drop_database", "shop", True, []], None, numbers=[])
-    assert (skipped.objects, len(skipped.remarks)) == ({}, 1)
+    assert (skipped.objects, len(skipped.notices)) == ({}, 1)

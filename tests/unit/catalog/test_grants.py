@@ -64,8 +64,8 @@ def test_a_grant_option_passes_on_only_its_privileges_in_its_holders_name() -> N
     given = access_after(ADA, SELECT | INSERT, BOB, access=access)
     assert given.grants is not None
     assert given.grants[2] == Grant(BOB, ADA, SELECT, 0)
-    [remark] = decide(ADA, SELECT | INSERT, BOB, access=access).remarks
-    assert remark.message == 'not all privileges were granted for "birds"'
+    [notice] = decide(ADA, SELECT | INSERT, BOB, access=access).notices
+    assert notice.message == 'not all privileges were granted for "birds"'
     with pytest.raises(Denied, match="permission denied for table birds"):
         decide(EVE, SELECT, BOB, access=access)
 

@@ -208,7 +208,7 @@ class AlterTable:
         """Return the new descriptors. Raises the errors that PostgreSQL would, with its codes."""
         name, before = self.names[0], self.existing[0]
         if before is None and self.if_exists:
-            return Decision(remarks=(skipped(f'relation "{name}" does not exist'),))
+            return Decision(notices=(skipped(f'relation "{name}" does not exist'),))
         if before is not None and not self.actions:
             return Decision()  # Nothing changes, whatever the kind of relation.
         kinds = {kind for kind, *_ in self.actions}
@@ -248,12 +248,12 @@ class AlterTable:
             return decision
         message = f'cannot change owner of index "{self.names[0]}"'
         hint = "Change the ownership of the index's table, instead."
-        return replace(decision, remarks=(Notice(WARNING, message, hint=hint),))
+        return replace(decision, notices=(Notice(WARNING, message, hint=hint),))
 
     def _applied(self, before: Table, numbers: Sequence[int]) -> Decision:
         """Apply the actions in order."""
         draft = Draft([*self.related, before])
-        remarks: list[Notice] = []
+        notices: list[Notice] = []
         unused, keys = iter(numbers), iter(self.foreign_keys)
         changed: dict[int, Descriptor | None] = {}
         grouping: list[Table] = []
@@ -266,7 +266,7 @@ class AlterTable:
             if kind == "invalidate":
                 draft.put(invalidated(draft.get(fields[0]) or before, fields[1]))
                 continue
-            table, remark = draft.get(before.oid) or before, None
+            table, notice = draft.get(before.oid) or before, None
             # The last field of these actions concerns other tables, so it is handled here.
             cascades = kind in ("drop_column", "drop_constraint") and fields.pop()
             match kind:
@@ -276,18 +276,18 @@ class AlterTable:
                     now = next(keys).added_to(table, next(unused))
                 case _:
                     own = [next(unused) for _ in range(_OIDS_NEEDED.get(kind, 0))]
-                    now, remark, *others = _ACTIONS[kind](table, *fields, *own)
+                    now, notice, *others = _ACTIONS[kind](table, *fields, *own)
                     for other in others:
                         changed |= other
             if kind == "move_rows":
                 now = _with_new_entries(now, before.indexes, unused)
-            remarks += [] if remark is None else [remark]
+            notices += [] if notice is None else [notice]
             if now == table:
                 continue
             _check_readers(self.related, table, kind, fields)
             draft.put(now)
             if kind in ("drop_column", "drop_constraint"):
-                remarks += _drop_dependents(
+                notices += _drop_dependents(
                     draft, self.related, table, kind, fields[0], grouping, cascades=cascades
                 )
             if kind == "drop_column":
@@ -301,7 +301,7 @@ class AlterTable:
                 )
 
         rules.check_documents(draft.get(before.oid) or before, before)
-        decision = draft.decision(remarks)
+        decision = draft.decision(notices)
         return replace(decision, objects=decision.objects | changed)
 
 

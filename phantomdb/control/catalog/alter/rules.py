@@ -178,20 +178,20 @@ def use_index(
     index = find_index(table, index_name)
     if index is None:
         raise UndefinedObject(f'index "{index_name}" does not exist')
-    remark = None
+    notice = None
     if name != index_name:
         if name == table.primary_key_name or find_index(table, name):
             raise DuplicateTable(f'relation "{name}" already exists')
         renames = f'will rename index "{index_name}" to "{name}"'
-        remark = Notice(SUCCESS, f"ALTER TABLE / ADD CONSTRAINT USING INDEX {renames}")
+        notice = Notice(SUCCESS, f"ALTER TABLE / ADD CONSTRAINT USING INDEX {renames}")
     if is_primary:
         hints = (it._replace(of=PRIMARY_KEY) if it.of == index.oid else it for it in table.hints)
-        return without_index(replace(table, hints=tuple(hints)), index), remark
+        return without_index(replace(table, hints=tuple(hints)), index), notice
     if has_constraint(table, name):
         raise DuplicateObject(f'constraint "{name}" for relation "{table.name}" already exists')
     used = replace(index, name=name, is_constraint=True)
     indexes = tuple(used if it == index else it for it in table.indexes)
-    return replace(table, indexes=indexes), remark
+    return replace(table, indexes=indexes), notice
 
 
 def drop_expression(

@@ -39,7 +39,7 @@ class CreateExtension:
         message = f'extension "{self.name}" already exists'
         if not self.if_not_exists:
             raise DuplicateObject(message)
-        return Decision(remarks=(Notice(DuplicateObject.sqlstate, f"{message}, skipping"),))
+        return Decision(notices=(Notice(DuplicateObject.sqlstate, f"{message}, skipping"),))
 
 
 @dataclass(frozen=True, slots=True)
@@ -60,7 +60,7 @@ class DropExtension:
             message = f'extension "{self.name}" does not exist'
             if not self.if_exists:
                 raise UndefinedObject(message)
-            return Decision(remarks=(skipped(message),))
+            return Decision(notices=(skipped(message),))
         if self.dependent is not None:
             undo = "call undistribute_table() on them" if self.name == "citus" else "their columns"
             raise DependentObjectsExist(

@@ -78,7 +78,7 @@ class Options:
         return self.password is not None and others and not self.named
 
     @property
-    def remarks(self) -> list[Notice]:
+    def notices(self) -> list[Notice]:
         """The notices for the client."""
         if self.password != "":
             return []
@@ -176,14 +176,14 @@ class Roles:
                 detail=f"Only superusers and members of {_ADMIN} may manage it and its members.",
             )
 
-    def decision(self, remarks: Sequence[Notice] = ()) -> Decision:
+    def decision(self, notices: Sequence[Notice] = ()) -> Decision:
         """Return all changed roles, each with its next version."""
         objects: dict[int, Descriptor | None] = {}
         for oid, role in self._now.items():
             before = self._before.get(oid)
             version = 0 if before is None else before.version
             objects[oid] = None if role is None else replace(role, version=version + 1)
-        return Decision(objects, tuple(remarks))
+        return Decision(objects, tuple(notices))
 
 
 def _check_members(roles: Roles, role: Role) -> None:
@@ -205,7 +205,7 @@ def _add(roles: Roles, name: str, members: Iterable[str], *, is_admin: bool) -> 
         _check_members(roles, role)
         if role.name == _DATABASE_OWNER:
             raise PhantomError(f'role "{name}" cannot have explicit members')
-    remarks = []
+    notices = []
     for member in map(roles.named, members):
         if member.name == _DATABASE_OWNER:
             raise PhantomError(f'role "{member.name}" cannot be a member of any role')
@@ -214,32 +214,32 @@ def _add(roles: Roles, name: str, members: Iterable[str], *, is_admin: bool) -> 
         old = next((it for it in member.member_of if it.role == role.oid), None)
         if old is not None and (old.is_admin or not is_admin):
             message = f'role "{member.name}" is already a member of role "{name}"'
-            remarks.append(Notice(SUCCESS, message))
+            notices.append(Notice(SUCCESS, message))
             continue
         grantor = 0 if roles.caller is None else roles.caller.oid
         others = tuple(it for it in member.member_of if it != old)
         new = Membership(role.oid, is_admin, grantor)
         roles.put(replace(member, member_of=(*others, new)))
         roles.put(roles.named(name))  # A new version makes concurrent membership changes conflict.
-    return remarks
+    return notices
 
 
 def _remove(roles: Roles, name: str, members: Iterable[str], *, is_admin: bool) -> list[Notice]:
     """Revoke memberships, or with `is_admin` only their admin option."""
     role = roles.named(name)
     _check_members(roles, role)
-    remarks = []
+    notices = []
     for member in map(roles.named, members):
         old = next((it for it in member.member_of if it.role == role.oid), None)
         if old is None:
             message = f'role "{member.name}" is not a member of role "{name}"'
-            remarks.append(Notice(WARNING, message))
+            notices.append(Notice(WARNING, message))
             continue
         left = [it for it in member.member_of if it != old]
         if is_admin:
             left.append(replace(old, is_admin=False))
         roles.put(replace(member, member_of=tuple(left)))
-    return remarks
+    return notices
 
 
 def _check_name(name: str) -> None:
@@ -275,12 +275,12 @@ class CreateRole:
         role = self.options.applied_to(Role(oid, 0, self.name, Attribute(0)))
         roles.check_may_manage(role, "create")
         roles.put(role)
-        remarks = self.options.remarks
+        notices = self.options.notices
         for other in self.member_of:
-            remarks += _add(roles, other, [self.name], is_admin=False)
-        remarks += _add(roles, self.name, self.admins, is_admin=True)
-        remarks += _add(roles, self.name, self.members, is_admin=False)
-        return roles.decision(remarks)
+            notices += _add(roles, other, [self.name], is_admin=False)
+        notices += _add(roles, self.name, self.admins, is_admin=True)
+        notices += _add(roles, self.name, self.members, is_admin=False)
+        return roles.decision(notices)
 
 
 #: Attributes that only superusers may grant, with the wording for the error.
@@ -323,7 +323,7 @@ class AlterRole:
             # No role might be left that could restore the attribute.
             raise Denied("permission denied: bootstrap user must be superuser")
         roles.put(altered)
-        return roles.decision(self.options.remarks)
+        return roles.decision(self.options.notices)
 
 
 @dataclass(frozen=True, slots=True)
@@ -428,10 +428,10 @@ class GrantRole:
         """Return the new descriptors. Raises `Denied`, `InvalidGrant`, `UndefinedObject`."""
         assert not numbers
         change: Callable[..., list[Notice]] = _remove if self.revokes else _add
-        remarks: list[Notice] = []
+        notices: list[Notice] = []
         for name in self.names:
-            remarks += change(self.roles, name, self.members, is_admin=self.is_admin)
-        return self.roles.decision(remarks)
+            notices += change(self.roles, name, self.members, is_admin=self.is_admin)
+        return self.roles.decision(notices)
 
 
 @dataclass(frozen=True, slots=True)
@@ -452,7 +452,7 @@ class DropRole:
         Raises `Denied`, `UndefinedObject`, `InUse`, `DependentObjectsExist`.
         """
         assert not numbers
-        roles, remarks = self.roles, []
+        roles, notices = self.roles, []
         roles.check(Attribute.CREATEROLE, "permission denied to drop role")
         for name, held in zip(self.names, self.held, strict=True):
             role = roles.find(name)
@@ -460,7 +460,7 @@ class DropRole:
                 message = f'role "{name}" does not exist'
                 if not self.if_exists:
                     raise UndefinedObject(message)
-                remarks.append(skipped(message))
+                notices.append(skipped(message))
                 continue
             if role == roles.caller:
                 raise InUse("current user cannot be dropped")
@@ -476,7 +476,7 @@ class DropRole:
                 message = f'role "{name}" cannot be dropped because some objects depend on it'
                 raise DependentObjectsExist(message, detail="\n".join(held))
             roles.drop(role)
-        return roles.decision(remarks)
+        return roles.decision(notices)
 
 
 RoleChange = CreateRole | AlterRole | RenameRole | SetRole | CommentRole | GrantRole | DropRole

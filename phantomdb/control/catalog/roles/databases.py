@@ -94,7 +94,7 @@ class DropDatabase:
         """Return the new descriptors. Raises `UndefinedDatabase`."""
         assert not numbers
         if self.existing is None and self.if_exists:
-            return Decision(remarks=(skipped(f'database "{self.name}" does not exist'),))
+            return Decision(notices=(skipped(f'database "{self.name}" does not exist'),))
         dropped: dict[int, Descriptor | None] = dict.fromkeys(self.inside)
         dropped[_next_version(self.name, self.existing).oid] = None
         return Decision(dropped)

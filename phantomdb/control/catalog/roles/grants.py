@@ -71,7 +71,7 @@ class GrantRights:
         if self.is_option and not self.revokes and PUBLIC in self.grantees:
             raise InvalidGrant("grant options can only be granted to roles")
         objects: dict[int, Descriptor | None] = {}
-        remarks: list[Notice] = []
+        notices: list[Notice] = []
         for at, (name, access) in enumerate(zip(self.names, self.accesses, strict=True)):
             found = self.existing[at]
             if isinstance(found, Routine):
@@ -87,10 +87,10 @@ class GrantRights:
                 # The statement may name a schema twice.
                 found = found or Namespace.first(numbers[self.names.index(name)], 0, name)
             assert found is not None, "a missing object has raised an error above"
-            now = self._changed(found.name, kind, access, remarks)
+            now = self._changed(found.name, kind, access, notices)
             changed = replace(found, access=now, version=found.version + 1)
             objects[changed.oid] = changed
-        return Decision(objects, tuple(remarks))
+        return Decision(objects, tuple(notices))
 
     def _kind(self, name: str, found: Table | Namespace | None) -> str:
         """Return the relation's kind.
@@ -107,7 +107,7 @@ class GrantRights:
             raise InvalidGrant("invalid privilege type USAGE for table")
         return found.kind
 
-    def _changed(self, name: str, kind: str, access: Access, remarks: list[Notice]) -> Access:
+    def _changed(self, name: str, kind: str, access: Access, notices: list[Notice]) -> Access:
         all_rights = ALL_RIGHTS[kind]
         wanted = self.rights & all_rights or all_rights
         grantor, options = self._grantor(access, wanted, all_rights)
@@ -118,7 +118,7 @@ class GrantRights:
             code = _NOT_REVOKED if self.revokes else _NOT_GRANTED
             outcome = "could be revoked" if self.revokes else "were granted"
             what = "not all privileges" if allowed else "no privileges"
-            remarks.append(Notice(code, f'{what} {outcome} for "{name}"'))
+            notices.append(Notice(code, f'{what} {outcome} for "{name}"'))
         if not allowed:
             return access
         for grantee in self.grantees:

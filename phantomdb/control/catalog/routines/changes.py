@@ -55,7 +55,7 @@ class CreateRoutine:
     position: int
     existing: Routine | None
     related: tuple[Table, ...] = ()
-    remarks: tuple[Notice, ...] = ()
+    notices: tuple[Notice, ...] = ()
     check_syntax: SyntaxCheck | None = None
 
     @property
@@ -79,7 +79,7 @@ class CreateRoutine:
             raise DuplicateFunction(message)
         if new.language == "plpgsql":
             new = replace(new, program=self._program(new))
-        return Decision(_with_callers(new, self.related), self.remarks)
+        return Decision(_with_callers(new, self.related), self.notices)
 
     def _program(self, routine: Routine) -> str | None:
         try:
@@ -125,12 +125,12 @@ class DropRoutines:
 
     existing: tuple[Routine, ...]
     cascades: bool
-    remarks: tuple[Notice, ...] = ()
+    notices: tuple[Notice, ...] = ()
 
     def decide(self, numbers: Sequence[int]) -> Decision:
         """Return the removal of the routines."""
         assert not numbers
-        return Decision(dict.fromkeys(it.oid for it in self.existing), self.remarks)
+        return Decision(dict.fromkeys(it.oid for it in self.existing), self.notices)
 
 
 def _moved(routine: Routine, fields: Sequence[Any]) -> Routine:
@@ -155,14 +155,14 @@ def decode(
     oids, messages, (kind, *own) = fields
     by_oid = {it.oid: it for it in routines}
     targets = tuple(by_oid[oid] for oid in oids)
-    remarks = tuple(Notice(SUCCESS, message) for message in messages)
+    notices = tuple(Notice(SUCCESS, message) for message in messages)
     match kind:
         case "create":
             encoded, options, replaces, checks_body, position = own
             new = (Routine.decode(encoded), options, replaces, checks_body, position)
-            return CreateRoutine(*new, next(iter(targets), None), related, remarks, check_syntax)
+            return CreateRoutine(*new, next(iter(targets), None), related, notices, check_syntax)
         case "drop":
-            return DropRoutines(targets, own[0], remarks)
+            return DropRoutines(targets, own[0], notices)
         case "alter":
             return AlterRoutine(targets[0], lambda it: with_options(it, own[0]), related)
         case "own":

@@ -123,7 +123,7 @@ class WithRoutines:
             message = f"cannot drop {subject.description} because other objects depend on {them}"
             raise DependentObjectsExist(message, detail="\n".join(lines), hint=CASCADE_HINT)
         names = [gone for gone, _ in lost] if subject else []
-        return Decision(objects, _with_cascaded(decision.remarks, names))
+        return Decision(objects, _with_cascaded(decision.notices, names))
 
     def _extended(
         self, objects: dict[int, Descriptor | None]
@@ -147,12 +147,12 @@ class WithRoutines:
         return objects, lost
 
 
-def _with_cascaded(remarks: Sequence[Notice], names: Sequence[str]) -> tuple[Notice, ...]:
+def _with_cascaded(notices: Sequence[Notice], names: Sequence[str]) -> tuple[Notice, ...]:
     """Add objects to the notice that lists those dropped by CASCADE."""
     if not names:
-        return tuple(remarks)
-    earlier = [name for it in remarks if isinstance(it, Cascaded) for name in it.dropped]
-    others = (it for it in remarks if not isinstance(it, Cascaded))
+        return tuple(notices)
+    earlier = [name for it in notices if isinstance(it, Cascaded) for name in it.dropped]
+    others = (it for it in notices if not isinstance(it, Cascaded))
     return (*others, *cascaded([*earlier, *names]))
 
 

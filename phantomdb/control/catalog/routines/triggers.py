@@ -80,7 +80,7 @@ class ChangeTrigger:
         """Return the table's new descriptor. Raises `UndefinedObject`, `DuplicateObject`."""
         table, (kind, notice, *_) = self.table, self.action
         if table is None or (kind == "drop" and notice and _find(table, self.name) is None):
-            return Decision(remarks=(skipped(notice),))
+            return Decision(notices=(skipped(notice),))
         changed = replace(self._changed(table, numbers), version=table.version + 1)
         return Decision({table.oid: changed})
 

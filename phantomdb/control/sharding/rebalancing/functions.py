@@ -51,7 +51,7 @@ class Result:
     """A function's rows and notices. The default is the one row of a `void` function."""
 
     rows: Sequence[Row] = (("",),)
-    remarks: Sequence[Notice] = ()
+    notices: Sequence[Notice] = ()
 
 
 class ClusterFunctions:
@@ -100,14 +100,14 @@ class ClusterFunctions:
             self._node.fail_session(session, call.event, PhantomError(f"{call.function} failed"))
         else:
             self._publish()
-            self._node.answer_call(session, call.event, result.rows, result.remarks)
+            self._node.answer_call(session, call.event, result.rows, result.notices)
 
     async def _list_statements(self, call: CallWanted) -> Result:
         shows_text = call.arguments.get("showtext") != "f"
         return Result(*await self._statements.rows(call.role, shows_text=shows_text))
 
     async def _reset_statements(self, _call: CallWanted) -> Result:
-        return Result(remarks=await self._statements.reset())
+        return Result(notices=await self._statements.reset())
 
     async def _list_sessions(self, call: CallWanted) -> Result:
         return Result(*await self._activity.rows(call.role))
@@ -147,7 +147,7 @@ class ClusterFunctions:
         store = self._survey.store
         await store.refresh()
         if not (store.state.running or store.state.leaving):
-            return Result(remarks=[Notice(WARNING, "no ongoing rebalance that can be waited on")])
+            return Result(notices=[Notice(WARNING, "no ongoing rebalance that can be waited on")])
         while store.state.running or store.state.leaving:
             await trio.sleep(_CHECK_S)
         return Result()
@@ -158,11 +158,11 @@ class ClusterFunctions:
             SUCCESS, "automatic rebalancing is paused", "citus_rebalance_start() resumes it."
         )
         idle = [] if job else [Notice(WARNING, "no ongoing rebalance that can be stopped")]
-        return Result(remarks=[*idle, paused])
+        return Result(notices=[*idle, paused])
 
     async def _rebalance(self, call: CallWanted) -> Result:
         moves = await self._operations.run(call.role, await self._planner(call))
-        return Result(remarks=[Notice(SUCCESS, f"{len(moves)} moves are done")])
+        return Result(notices=[Notice(SUCCESS, f"{len(moves)} moves are done")])
 
     async def _plan(self, call: CallWanted) -> Result:
         """List the copies that would be made, once for each table that has a shard in the group."""
@@ -232,7 +232,7 @@ class ClusterFunctions:
             )
         warnings = await self._operations.drain(name, call.role, removes=removes)
         await self._operations.wait_for_drain(node, removes=removes)
-        return Result(remarks=[Notice(WARNING, warning) for warning in warnings])
+        return Result(notices=[Notice(WARNING, warning) for warning in warnings])
 
     async def _reload(self, _call: CallWanted) -> Result:
         await self._survey.configured.read()

@@ -136,12 +136,12 @@ async def _rebuild(session: SqlSession, index: Index) -> None:
     [[name, definition, comment]] = (await session.execute(_INDEX, index.oid)).rows
     drops, creates = ([], []) if index.is_constraint else ([f"DROP INDEX {name}"], [definition])
     constraints = (await session.execute(_CONSTRAINTS, index.oid)).rows
-    for table, constraint, rule, is_foreign, remark in constraints:
+    for table, constraint, rule, is_foreign, notice in constraints:
         drops.insert(0, f"ALTER TABLE {table} DROP CONSTRAINT {constraint}")
         # Its parents may be lost.
         unchecked = " NOT VALID" if is_foreign and not rule.endswith(" NOT VALID") else ""
         creates.append(f"ALTER TABLE {table} ADD CONSTRAINT {constraint} {rule}{unchecked}")
-        creates += [f"COMMENT ON CONSTRAINT {constraint} ON {table} IS {remark}"] * bool(remark)
+        creates += [f"COMMENT ON CONSTRAINT {constraint} ON {table} IS {notice}"] * bool(notice)
     creates += [f"COMMENT ON INDEX {name} IS {comment}"] * bool(comment)
     await session.execute_many([(it, ()) for it in ("BEGIN", *drops, *creates, "COMMIT")])
 
