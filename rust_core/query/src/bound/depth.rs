@@ -158,5 +158,5 @@ fn chained_mut(expr: &mut Expr) -> Option<&mut Expr> {
 pub fn too_complex(what: &str, levels: usize) -> Error {
     Error::new(sqlstate::STATEMENT_TOO_COMPLEX, "stack depth limit exceeded")
         .with_detail(format!("{what} deeper than {levels} levels."))
-        .with_hint("Split the statement, or write what nests as a list (AND, OR, IN, VALUES).")
+        .with_hint("Split the statement, or replace the nesting with a list (AND, OR, IN, VALUES).")
 }

@@ -147,7 +147,7 @@ impl Printer<'_> {
     }
 
     fn put(&mut self, text: fmt::Arguments<'_>) {
-        self.out.write_fmt(text).expect("a String takes every write");
+        self.out.write_fmt(text).expect("writing to a String cannot fail");
     }
 
     /// Prints an operand. In brief mode, adds parentheses if it needs them; otherwise it prints its

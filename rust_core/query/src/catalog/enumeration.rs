@@ -101,7 +101,7 @@ impl Enumeration {
     pub(super) fn read(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
         let fields = counted(input)?;
         if fields < 8 + Self::OWN_FIELDS {
-            return Err(DecodeError::message("a type that says too little"));
+            return Err(DecodeError::message("type has too few fields"));
         }
         input.skip()?;
         let (oid, version) = (input.u32()?, input.u32()?);
@@ -114,7 +114,7 @@ impl Enumeration {
             let text = input.str()?.to_owned();
             skip(input, fields, 3)?;
             if position <= labels.last().map_or(0, |last| last.position) {
-                return Err(DecodeError::message("labels that are not in their order"));
+                return Err(DecodeError::message("enum labels are out of order"));
             }
             labels.push(Label { oid, position, text });
         }
@@ -126,7 +126,7 @@ impl Enumeration {
         }
         let access = input.decode()?;
         if TypeId(oid).enumeration() != Some(TypeId(oid)) {
-            return Err(DecodeError::message(format!("{oid} is no number of a user's type")));
+            return Err(DecodeError::message(format!("invalid user type OID {oid}")));
         }
         let (mut columns, mut checks, is_enum) = (Vec::new(), Vec::new(), TypeId(oid).is_enum());
         if !is_enum {

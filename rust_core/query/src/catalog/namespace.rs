@@ -48,7 +48,7 @@ impl Namespace {
     pub(super) fn read(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
         let fields = counted(input)?;
         if fields < 8 + Self::OWN_FIELDS {
-            return Err(DecodeError::message("a schema that says too little"));
+            return Err(DecodeError::message("schema has too few fields"));
         }
         input.skip()?;
         let (oid, version) = (input.u32()?, input.u32()?);

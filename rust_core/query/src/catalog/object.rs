@@ -195,7 +195,7 @@ fn encoded(
     write: impl FnOnce(&mut Encoder<&mut Vec<u8>>) -> Result<(), WriteError<Infallible>>,
 ) -> Vec<u8> {
     let mut bytes = Vec::new();
-    write(&mut Encoder::new(&mut bytes)).expect("a Vec takes every write");
+    write(&mut Encoder::new(&mut bytes)).expect("writing to a Vec cannot fail");
     bytes
 }
 

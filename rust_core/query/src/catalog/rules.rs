@@ -175,7 +175,10 @@ impl Referential {
 
     fn read(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
         let number = usize::from(input.u8()?);
-        Self::ALL.get(number).copied().ok_or_else(|| DecodeError::message("no referential action"))
+        Self::ALL
+            .get(number)
+            .copied()
+            .ok_or_else(|| DecodeError::message("unknown referential action"))
     }
 }
 
@@ -314,7 +317,7 @@ impl Index {
             condition = input.decode()?;
         }
         if keys.iter().filter(|key| key.column == 0).count() != expressions.len() {
-            return Err(DecodeError::message("an index has as many expressions as it says"));
+            return Err(DecodeError::message("index has the wrong number of expressions"));
         }
         let method = if fields > 9 { Method::read(input, keys.len())? } else { Method::BTree };
         let included = if fields > 10 { input.decode()? } else { Vec::new() };
@@ -429,7 +432,7 @@ impl ForeignKey {
         let flags = if fields > 8 { input.u8()? } else { 0 };
         skip(input, fields, 9)?;
         if columns.len() != parent_columns.len() {
-            return Err(DecodeError::message("a foreign key refers to as many columns as it has"));
+            return Err(DecodeError::message("foreign key column counts differ"));
         }
         let key = Self { oid, name, columns, parent, parent_columns, on_delete, ..Self::default() };
         let (deferral, is_full) = (Deferral::from_flags(flags), flags & FULL != 0);

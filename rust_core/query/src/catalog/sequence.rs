@@ -85,7 +85,7 @@ impl Sequence {
         skip(input, fields, 9)?;
         let is_within = |value: &i64| (min..=max).contains(value);
         let Some(ty) = ty.filter(|_| increment != 0 && is_within(&start)) else {
-            return Err(DecodeError::message("a sequence that cannot be meant"));
+            return Err(DecodeError::message("invalid sequence options"));
         };
         Ok(Self { ty, start, restart, increment, min, max, cycles, cache, owner })
     }

@@ -180,7 +180,7 @@ impl Trigger {
         let it: Stored = input.decode()?;
         let mut used = it.numbers.iter().copied().chain(it.when.iter().flat_map(Formula::columns));
         if used.any(|number| table.column(number).is_none()) {
-            return Err(DecodeError::message("a trigger names a column that is not there"));
+            return Err(DecodeError::message("a trigger names a missing column"));
         }
         Ok(Self {
             oid: it.oid,

@@ -26,7 +26,7 @@ pub struct NoColumns;
 
 impl Columns for NoColumns {
     fn column(&self, relation: u16, attnum: u16) -> Result<Datum> {
-        Err(Error::internal(format!("column {relation}.{attnum} is read where there is no row")))
+        Err(Error::internal(format!("column {relation}.{attnum} is read without a row")))
     }
 }
 
@@ -46,7 +46,7 @@ impl Columns for [Datum] {
 #[inline]
 fn procedure(oid: u32) -> Result<&'static Procedure> {
     catalog::procedure(oid)
-        .ok_or_else(|| Error::internal(format!("function {oid} is not one of ours")))
+        .ok_or_else(|| Error::internal(format!("unknown built-in function {oid}")))
 }
 
 /// Evaluates `needle operator ANY (array)`, or ALL. Returns `None`, for NULL, if no element decides
@@ -60,7 +60,7 @@ pub fn any_of(
     let array = match array {
         Datum::Array(array) => array,
         Datum::Null => return Ok(None),
-        _ => return Err(Error::internal("ANY of what is no array")),
+        _ => return Err(Error::internal("operand of ANY is not an array")),
     };
     let mut unknown = false;
     for row in 0..array.len() {
@@ -118,7 +118,7 @@ impl Scope<'_> {
             }
             ExprKind::Column { relation, attnum } => row.column(*relation, *attnum),
             ExprKind::GroupKey(_) | ExprKind::AggregateRef(_) => {
-                Err(Error::internal("a group is read where there is a row"))
+                Err(Error::internal("group value is read outside an aggregation"))
             }
             ExprKind::Call(oid, arguments) => self.function((*oid, expr.ty), arguments, row),
             ExprKind::Pure(pure, arguments) => self.pure(pure, arguments, row),
@@ -157,13 +157,11 @@ impl Scope<'_> {
                 Ok(found.map_or(Datum::Null, Datum::Bool))
             }
             ExprKind::Steps(steps) => self.steps(steps, row),
-            ExprKind::Subquery(_) => {
-                Err(Error::internal("a query is evaluated where there is no storage"))
-            }
+            ExprKind::Subquery(_) => Err(Error::internal("subquery is evaluated without storage")),
             ExprKind::Previous => self
                 .previous
                 .and_then(Cell::take)
-                .ok_or_else(|| Error::internal("the value of a step is read where it is not")),
+                .ok_or_else(|| Error::internal("chain value is read outside a chain")),
         }
     }
 
@@ -219,7 +217,7 @@ impl Scope<'_> {
             self.eval.meter.keep(held, value.heap_bytes())?;
             previous.set(Some(value));
         }
-        previous.take().ok_or_else(|| Error::internal("no steps"))
+        previous.take().ok_or_else(|| Error::internal("empty chain"))
     }
 
     /// Whether a condition is true: neither false nor NULL.

@@ -158,7 +158,7 @@ pub fn figures(
     values: &Column,
     rows: f64,
 ) -> ColumnStatistics {
-    assert!(!values.is_empty(), "no rows say nothing");
+    assert!(!values.is_empty(), "the sample is empty");
     let met = Met::of(values);
     let length = i32::from(column.ty.length());
     let there = met.rows - met.nulls;
@@ -181,7 +181,7 @@ pub fn figures(
     let distinct = met.distinct(&runs, rows);
     figures.distinct = distinct as f32;
     let value = |at: usize| {
-        let (key, _, row) = met.found.get(at).expect("a run stands for values that were met");
+        let (key, _, row) = met.found.get(at).expect("a run is not empty");
         Valued { value: values.datum(*row), key: key.clone() }
     };
     let common = met.common(&runs, (distinct, rows));

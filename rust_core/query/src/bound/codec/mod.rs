@@ -40,7 +40,7 @@ pub const FORMAT: u32 = 1;
 /// The CBOR form of a query.
 pub fn encode(query: &Query) -> Vec<u8> {
     let mut writer = Writer { out: Encoder::new(Vec::new()), value: Vec::new() };
-    writer.query(query).expect("a Vec takes every write");
+    writer.query(query).expect("writing to a Vec cannot fail");
     writer.out.into_writer()
 }
 

@@ -34,7 +34,7 @@ pub(super) fn as_call(pure: &Pure, arguments: &[Expr]) -> ExprKind {
         code.iter().try_for_each(|op| write_op(op, &mut writer))?;
         zone.map_or(Ok(()), |zone| writer.out.str(zone.name()).map(drop))
     };
-    write().expect("a Vec takes every write");
+    write().expect("writing to a Vec cannot fail");
     let body = Expr::constant(Datum::Bytes(writer.out.into_writer().into()), TypeId::BYTEA);
     ExprKind::Call(pure.oid(), [&[body], arguments].concat())
 }
@@ -89,7 +89,8 @@ pub(super) fn of_call(
     let (is_strict, ignores_session, slots) = (input.bool()?, input.bool()?, input.u16()?);
     let count = input.array()?.unwrap_or(0);
     let code = (0..count).map(|_| read_op(&mut reader)).collect::<Result<_, _>>()?;
-    let named = |name| TimeZone::from_setting(name).ok_or_else(|| Wrong::message("a time zone"));
+    let named =
+        |name| TimeZone::from_setting(name).ok_or_else(|| Wrong::message("invalid time zone"));
     let zone = has_zone.then(|| reader.input.str().and_then(named)).transpose()?;
     Ok(ExprKind::Pure(
         Arc::new(Pure {
@@ -133,6 +134,6 @@ fn read_op(reader: &mut Reader<'_>) -> Result<PureOp, Wrong> {
         }
         6 => PureOp::EndTry,
         7 => PureOp::Reraise(input.u16()?),
-        other => return Err(Wrong::message(format!("an instruction of kind {other}"))),
+        other => return Err(Wrong::message(format!("unknown instruction kind {other}"))),
     })
 }

@@ -26,7 +26,7 @@ impl Reader<'_> {
     pub fn query(&mut self) -> Read<Query> {
         let fields = self.count()?;
         if !(12..=25).contains(&fields) {
-            return Err(wrong(format!("a query of {fields} fields")));
+            return Err(wrong(format!("invalid query with {fields} fields")));
         }
         let format = self.input.u32()?;
         if format != FORMAT {
@@ -69,7 +69,7 @@ impl Reader<'_> {
     fn dependent(&mut self) -> Read<Dependent> {
         let fields = self.count()?;
         if !matches!(fields, 3 | 4) {
-            return Err(wrong(format!("a dependent table of {fields} fields")));
+            return Err(wrong(format!("invalid dependent table with {fields} fields")));
         }
         let (table, checks) = (self.input.u32()?, self.list(Self::check)?);
         let defaults = self.assignments()?;
@@ -80,7 +80,7 @@ impl Reader<'_> {
     fn analysis(&mut self) -> Read<Analysis> {
         let fields = self.count()?;
         if !matches!(fields, 4..=6) {
-            return Err(wrong(format!("an analysis of {fields} fields")));
+            return Err(wrong(format!("invalid analysis with {fields} fields")));
         }
         let (is_json, has_times) = (self.input.bool()?, self.input.bool()?);
         let has_summary = self.input.bool()?;
@@ -95,7 +95,7 @@ impl Reader<'_> {
             0 => AnalysisMode::Run,
             1 => AnalysisMode::PlanOnly,
             2 => AnalysisMode::Task,
-            other => return Err(wrong(format!("mode {other} of an analysis"))),
+            other => return Err(wrong(format!("unknown analysis mode {other}"))),
         };
         Ok(Analysis { names, is_json, has_times, has_summary, has_costs, mode })
     }
@@ -139,7 +139,7 @@ impl Reader<'_> {
             (2, 1) => FrameEnd::Current,
             (3, 2) => FrameEnd::Behind(self.expr()?),
             (4, 1) => FrameEnd::Last,
-            (end, _) => return Err(wrong(format!("end {end} of a frame of {fields} fields"))),
+            (end, _) => return Err(wrong(format!("unknown frame end {end} with {fields} fields"))),
         })
     }
 
@@ -159,13 +159,13 @@ impl Reader<'_> {
             1 => LockStrength::Share,
             2 => LockStrength::NoKeyUpdate,
             3 => LockStrength::Update,
-            other => return Err(wrong(format!("lock strength {other}"))),
+            other => return Err(wrong(format!("unknown lock strength {other}"))),
         };
         let taken = match self.input.u8()? {
             0 => WhenTaken::Wait,
             1 => WhenTaken::Skip,
             2 => WhenTaken::Fail,
-            other => return Err(wrong(format!("what to do with a taken row: {other}"))),
+            other => return Err(wrong(format!("unknown lock wait policy {other}"))),
         };
         Ok(RowLock { relation, strength, taken })
     }
@@ -173,7 +173,7 @@ impl Reader<'_> {
     fn common(&mut self) -> Read<Common> {
         let fields = self.count()?;
         if !matches!(fields, 2 | 4) {
-            return Err(wrong(format!("a query of WITH of {fields} fields")));
+            return Err(wrong(format!("invalid WITH query with {fields} fields")));
         }
         let (number, query) = (self.input.u16()?, self.inner_query()?);
         let recursion = if fields == 2 {
@@ -197,7 +197,7 @@ impl Reader<'_> {
                     0 => SetOperation::Union,
                     1 => SetOperation::Intersect,
                     2 => SetOperation::Except,
-                    other => return Err(wrong(format!("set operation {other}"))),
+                    other => return Err(wrong(format!("unknown set operation {other}"))),
                 };
                 let all = self.input.bool()?;
                 Rows::Set { operation, all, of: self.list(Self::inner_query)? }
@@ -212,7 +212,9 @@ impl Reader<'_> {
                 })?;
                 Rows::Calls { of, counted: self.input.bool()? }
             }
-            (tag, _) => return Err(wrong(format!("rows {tag} of {fields} fields"))),
+            (tag, _) => {
+                return Err(wrong(format!("unknown row source {tag} with {fields} fields")));
+            }
         };
         Ok(Box::new(Derived { relation, types, rows }))
     }
@@ -245,13 +247,13 @@ impl Reader<'_> {
     fn array_of(&mut self, expected: u64) -> Read<()> {
         match self.input.array()? {
             Some(found) if found == expected => Ok(()),
-            found => Err(wrong(format!("array of {found:?} where {expected} belong"))),
+            found => Err(wrong(format!("expected an array of {expected} items, got {found:?}"))),
         }
     }
 
     fn count(&mut self) -> Read<usize> {
         let count = self.input.array()?.ok_or_else(|| wrong("array of unknown length".into()))?;
-        usize::try_from(count).map_err(|_| wrong(format!("array of {count}")))
+        usize::try_from(count).map_err(|_| wrong(format!("invalid array length {count}")))
     }
 
     fn list<T>(&mut self, mut read: impl FnMut(&mut Self) -> Read<T>) -> Read<Vec<T>> {
@@ -294,7 +296,7 @@ impl Reader<'_> {
             (4, 2) => Ok(Command::Enforce(self.numbers()?)),
             (5, 2) => Ok(Command::Settle(self.numbers()?)),
             (6, 2) => Ok(Command::Analyze(self.numbers()?)),
-            (tag, _) => Err(wrong(format!("command {tag} of {fields} fields"))),
+            (tag, _) => Err(wrong(format!("unknown command {tag} with {fields} fields"))),
         }
     }
 
@@ -328,14 +330,14 @@ impl Reader<'_> {
                         2 => JoinKind::Full,
                         3 => JoinKind::Semi,
                         4 => JoinKind::Anti,
-                        other => return Err(wrong(format!("join kind {other}"))),
+                        other => return Err(wrong(format!("unknown join kind {other}"))),
                     };
                     let left = Box::new(r.join_tree()?);
                     let right = Box::new(r.join_tree()?);
                     Ok(JoinTree::Join { kind, left, right, on: r.maybe(Self::expr)? })
                 }
                 (2, 4) => Ok(JoinTree::Derived(r.derived()?)),
-                (tag, _) => Err(wrong(format!("join tree {tag} of {fields} fields"))),
+                (tag, _) => Err(wrong(format!("unknown join tree {tag} with {fields} fields"))),
             }
         })
     }
@@ -346,7 +348,7 @@ impl Reader<'_> {
         let aggregates = self.list(|r| {
             let fields = r.count()?;
             if !matches!(fields, 5..=7) {
-                return Err(wrong(format!("an aggregate of {fields} fields")));
+                return Err(wrong(format!("invalid aggregate with {fields} fields")));
             }
             let aggregate = Aggregate {
                 procedure: r.input.u32()?,
@@ -369,7 +371,7 @@ impl Reader<'_> {
         match self.input.u8()? {
             1 => Ok(Phase::Partial),
             2 => Ok(Phase::Final),
-            other => Err(wrong(format!("phase {other} of an aggregate"))),
+            other => Err(wrong(format!("unknown aggregate phase {other}"))),
         }
     }
 
@@ -477,12 +479,12 @@ impl Reader<'_> {
                 array: self.boxed()?,
             },
             (tag::STEPS, 4) => match self.list(Self::expr)? {
-                steps if steps.is_empty() => return Err(wrong("no steps".into())),
+                steps if steps.is_empty() => return Err(wrong("empty chain".into())),
                 steps => ExprKind::Steps(steps),
             },
             (tag::PREVIOUS, 3) => ExprKind::Previous,
             (tag::SUBQUERY, 6) => ExprKind::Subquery(self.subquery()?),
-            _ => return Err(wrong(format!("expression {tag} of {fields} fields"))),
+            _ => return Err(wrong(format!("unknown expression {tag} with {fields} fields"))),
         };
         Ok(kind)
     }

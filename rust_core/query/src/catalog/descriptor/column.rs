@@ -79,7 +79,7 @@ impl Column {
     pub fn missing_value(&self) -> Datum {
         let value = |bytes: &Vec<u8>| format::read_binary(self.ty, NO_TYPMOD, bytes, 1);
         let value = self.missing.as_ref().map(value).transpose();
-        value.expect("it was read once when the descriptor was").unwrap_or(Datum::Null)
+        value.expect("the descriptor was validated").unwrap_or(Datum::Null)
     }
 
     /// Encodes the column as an array. These trailing fields are omitted if unset: the collation's
@@ -137,14 +137,13 @@ impl Column {
         let name = input.str()?.to_owned();
         let oid = input.u32()?;
         let ty = TypeId::from_oid(oid)
-            .ok_or_else(|| DecodeError::message(format!("{oid} is no type of this release")))?;
+            .ok_or_else(|| DecodeError::message(format!("unknown type {oid}")))?;
         let (typmod, not_null) = (input.i32()?, input.bool()?);
         let mut collation = Collation::Default;
         if fields >= 5 {
             let name = input.str()?;
-            collation = Collation::known(name).ok_or_else(|| {
-                DecodeError::message(format!("{name} is no collation of this release"))
-            })?;
+            collation = Collation::known(name)
+                .ok_or_else(|| DecodeError::message(format!("unknown collation {name}")))?;
         }
         let mut default = None;
         if fields >= 6 {
@@ -159,7 +158,7 @@ impl Column {
         }
         if let Some(missing) = &missing {
             let value = format::read_binary(ty, NO_TYPMOD, missing, 1);
-            value.map_err(|_| DecodeError::message("no value of the column"))?;
+            value.map_err(|_| DecodeError::message("invalid value for the column"))?;
         }
         let is_dropped = fields >= 8 && input.bool()?;
         let generated = if fields >= 9 { input.decode()? } else { None };
@@ -193,7 +192,9 @@ impl ColumnDefault {
                     0 => Identity::Serial,
                     1 => Identity::ByDefault,
                     2 => Identity::Always,
-                    other => return Err(DecodeError::message(format!("{other} is no identity"))),
+                    other => {
+                        return Err(DecodeError::message(format!("unknown identity kind {other}")));
+                    }
                 };
                 Some(Self::Sequence(oid, identity))
             }

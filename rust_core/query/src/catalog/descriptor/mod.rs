@@ -194,7 +194,7 @@ impl Table {
     /// Its CBOR form.
     pub fn encode(&self) -> Vec<u8> {
         let mut out = Vec::new();
-        self.write(&mut Encoder::new(&mut out)).expect("a Vec takes every write");
+        self.write(&mut Encoder::new(&mut out)).expect("writing to a Vec cannot fail");
         out
     }
 
@@ -353,7 +353,7 @@ impl Table {
             self.indexes.iter().flat_map(|index| [index.reads(), index.included.clone()].concat());
         let of_keys = self.foreign_keys.iter().flat_map(|it| &it.columns).copied();
         if of_indexes.chain(of_keys).chain(of_checks).any(|column| self.column(column).is_none()) {
-            return Err(DecodeError::message("a constraint names a column that is not there"));
+            return Err(DecodeError::message("a constraint names a missing column"));
         }
         Ok(())
     }
@@ -408,7 +408,7 @@ impl Table {
         }
         let has_rules = format >= FORMAT_WITH_RULES;
         if has_rules && fields < 16 {
-            return Err(DecodeError::message("a table with rules that says none"));
+            return Err(DecodeError::message("table has too few fields"));
         }
         let (oid, version, storage_id) = (input.u32()?, input.u32()?, input.u32()?);
         let colocation = input.u32()?;
@@ -416,7 +416,7 @@ impl Table {
             TABLE | DROPPED => (false, false),
             SEQUENCE if fields >= 12 => (true, false),
             VIEW if fields >= 18 => (false, true),
-            other => return Err(DecodeError::message(format!("{other} is no kind of table"))),
+            other => return Err(DecodeError::message(format!("unknown table kind {other}"))),
         };
         let (schema, name) = (input.str()?.to_owned(), input.str()?.to_owned());
         let mut columns = Vec::new();
@@ -430,7 +430,7 @@ impl Table {
         let primary_key_name = input.str()?.to_owned();
         let sequence = is_sequence.then(|| Sequence::read(input)).transpose()?;
         if !primary_key.iter().all(|at| (1..=columns.len()).contains(&usize::from(*at))) {
-            return Err(DecodeError::message("primary key names a column that is not there"));
+            return Err(DecodeError::message("primary key names a missing column"));
         }
         let writes_all = fields >= 16;
         if writes_all && !is_sequence {

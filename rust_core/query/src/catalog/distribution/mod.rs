@@ -162,7 +162,7 @@ impl Distribution {
                 let sharding = is_valid.then(|| Sharding::new(column, first_set, count));
                 sharding.map(Self::Hash).ok_or_else(|| DecodeError::message("invalid sharding"))
             }
-            other => Err(DecodeError::message(format!("{other} is no distribution"))),
+            other => Err(DecodeError::message(format!("unknown distribution {other}"))),
         }
     }
 }

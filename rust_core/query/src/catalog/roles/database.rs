@@ -178,7 +178,7 @@ impl Database {
     pub(in crate::catalog) fn read(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
         let fields = counted(input)?;
         if fields < 8 + Self::OWN_FIELDS {
-            return Err(DecodeError::message("a database that says too little"));
+            return Err(DecodeError::message("database has too few fields"));
         }
         input.skip()?;
         let (oid, version) = (input.u32()?, input.u32()?);

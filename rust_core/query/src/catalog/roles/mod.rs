@@ -150,7 +150,7 @@ impl Role {
     pub(in crate::catalog) fn read(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
         let fields = counted(input)?;
         if fields < 8 + Self::OWN_FIELDS {
-            return Err(DecodeError::message("a role that says too little"));
+            return Err(DecodeError::message("role has too few fields"));
         }
         input.skip()?;
         let (oid, version) = (input.u32()?, input.u32()?);

@@ -26,7 +26,7 @@ impl Statistics {
     /// Their CBOR form.
     pub fn encode(&self) -> Vec<u8> {
         let mut bytes = Vec::new();
-        self.write(&mut Encoder::new(&mut bytes)).expect("a Vec takes every write");
+        self.write(&mut Encoder::new(&mut bytes)).expect("writing to a Vec cannot fail");
         bytes
     }
 
@@ -83,7 +83,7 @@ impl ColumnStatistics {
 
     fn read(input: &mut Decoder<'_>) -> Read<Self> {
         if input.array()? != Some(10) {
-            return Err(minicbor::decode::Error::message("a column of other fields"));
+            return Err(minicbor::decode::Error::message("wrong number of column fields"));
         }
         let column = input.u16()?;
         let ty = TypeId::from_oid(input.u32()?);
@@ -95,7 +95,7 @@ impl ColumnStatistics {
         let count = input.array()?.unwrap_or(0);
         let parts = (0..count).map(|_| input.f32()).collect::<Read<Vec<f32>>>()?;
         if parts.len() != common.len() {
-            return Err(minicbor::decode::Error::message("values without their parts"));
+            return Err(minicbor::decode::Error::message("values and frequencies differ in count"));
         }
         let common = common.into_iter().zip(parts).collect();
         let bounds = values_of(ty.0, input.bytes()?)?;

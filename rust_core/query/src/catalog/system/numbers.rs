@@ -40,13 +40,13 @@ pub const IVFFLAT: u32 = 9459;
 
 /// The index of a table's primary key.
 pub fn index_of(table: u32) -> u32 {
-    assert!(table < CONSTRAINT, "table {table} has a number of an index or a constraint");
+    assert!(table < CONSTRAINT, "table OID {table} is in the range of indexes and constraints");
     table | INDEX
 }
 
 /// The constraint that is a table's primary key.
 pub fn constraint_of(table: u32) -> u32 {
-    assert!(table < CONSTRAINT, "table {table} has a number of an index or a constraint");
+    assert!(table < CONSTRAINT, "table OID {table} is in the range of indexes and constraints");
     table | CONSTRAINT
 }
 

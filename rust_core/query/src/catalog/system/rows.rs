@@ -40,7 +40,7 @@ impl Cell<'_> {
     }
 
     fn datum(&self, ty: TypeId) -> Datum {
-        const FITS: &str = "what is told of the catalog fits its columns";
+        const FITS: &str = "catalog rows match their columns";
         match *self {
             Self::Null => Datum::Null,
             Self::Flag(flag) => Datum::Bool(flag),
@@ -74,7 +74,7 @@ impl Cell<'_> {
 }
 
 fn list<'a>(ty: TypeId, cells: impl Iterator<Item = Cell<'a>>) -> Datum {
-    let element = ty.element().expect("lists stand in columns of arrays");
+    let element = ty.element().expect("a list's column has an array type");
     let values: Vec<Datum> = cells.map(|cell| cell.datum(element)).collect();
     // An `int2vector` or `oidvector` has one dimension even if it is empty.
     let array = if values.is_empty() && !ty.is_vector() {
@@ -117,7 +117,7 @@ impl From<TypeId> for Cell<'_> {
 
 impl From<usize> for Cell<'_> {
     fn from(count: usize) -> Self {
-        Self::Number(i64::try_from(count).expect("nothing is counted that far"))
+        Self::Number(i64::try_from(count).expect("the count is in range"))
     }
 }
 
