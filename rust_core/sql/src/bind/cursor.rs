@@ -47,7 +47,7 @@ impl Binder<'_> {
             name: declare.portalname.clone(),
             is_binary: declare.options & BINARY != 0,
             outlives: declare.options & HOLD != 0,
-            query: text_of(query.expect("it was matched"))?,
+            query: text_of(query.expect("DECLARE has a query"))?,
         });
         Ok(bound)
     }
@@ -99,7 +99,7 @@ impl Binder<'_> {
                 // Evaluation here cannot be cancelled, and has no access to sequences.
                 let is_refused = error.sqlstate.as_str().starts_with("53");
                 let absent =
-                    Error::unsupported("EXECUTE with a large computed value or a sequence's");
+                    Error::unsupported("EXECUTE with a large computed value or a sequence call");
                 if is_refused { self.located(location_of(param), absent) } else { error }
             })?;
             let text = (!matches!(value, Datum::Null)).then(|| {
@@ -124,7 +124,7 @@ pub(super) fn fetch(fetch: &protobuf::FetchStmt) -> Result<Utility> {
         (FetchDirection::FetchForward, ALL) => None,
         (FetchDirection::FetchForward, count @ 1..) => Some(count.cast_unsigned()),
         (FetchDirection::FetchForward | FetchDirection::FetchBackward, 0) => {
-            return Err(Error::unsupported(format!("{word} of the row that a cursor is at")));
+            return Err(Error::unsupported(format!("{word} of a cursor's current row")));
         }
         (FetchDirection::FetchForward | FetchDirection::FetchBackward, _) => {
             let message = "cursor can only scan forward";

@@ -247,7 +247,7 @@ impl Item {
         });
         let Some(column) = is_there.or(self.witness.as_ref()) else {
             return Err(Error::unsupported(format!(
-                "{what} of a table that an outer join may lack"
+                "{what} of a table on the nullable side of an outer join"
             )));
         };
         let lacks = Expr::condition(ExprKind::Is(Test::Null, Box::new(column.clone())));

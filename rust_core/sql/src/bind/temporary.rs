@@ -128,7 +128,7 @@ pub(super) fn refuse_defaults(body: &Body, named: &[u32], context: Context<'_>) 
     let is_lasting = name.is_some_and(|(schema, _)| !is_temporary(schema));
     let mut found = named.iter().filter_map(|oid| context.catalog.table_by_oid(*oid));
     if is_lasting && found.any(|table| is_temporary(&table.schema)) {
-        let what = "a lasting table with a DEFAULT that names something temporary";
+        let what = "a permanent table with a DEFAULT that uses a temporary object";
         return Err(Error::unsupported(what));
     }
     Ok(())

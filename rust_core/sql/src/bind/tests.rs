@@ -332,7 +332,10 @@ fn errors_name_the_unsupported_feature() {
         ("comment on database postgres is ''", "a change of the database postgres"),
         ("create type t as range (subtype = int4)", "CREATE TYPE .. AS RANGE"),
         ("move absolute 3 in c", "MOVE ABSOLUTE"),
-        ("execute p (repeat('x', 1000000))", "EXECUTE with a large computed value or a sequence's"),
+        (
+            "execute p (repeat('x', 1000000))",
+            "EXECUTE with a large computed value or a sequence call",
+        ),
         ("/* a */ alter role all set x = 1", "ALTER ROLE ALL"),
         (
             "select sum(delay) over (order by day groups 1 preceding) from flights",

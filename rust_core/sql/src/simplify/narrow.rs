@@ -149,7 +149,9 @@ fn input_of(query: &Query, at: u16) -> Option<Expr> {
 
 fn put_keys(expr: &mut Expr, keys: &[Expr]) {
     match expr.kind {
-        ExprKind::GroupKey(at) => expr.clone_from(keys.get(usize::from(at)).expect("it was bound")),
+        ExprKind::GroupKey(at) => {
+            expr.clone_from(keys.get(usize::from(at)).expect("the group key exists"));
+        }
         _ => expr.for_each_operand_mut(&mut |operand| put_keys(operand, keys)),
     }
 }

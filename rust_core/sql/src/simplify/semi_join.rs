@@ -22,7 +22,7 @@ pub(super) fn semi_join(query: &mut Query) {
             continue;
         };
         let (right, on) = parts(subquery);
-        let left = Box::new(joined(std::mem::take(&mut query.from)).expect("it was not empty"));
+        let left = Box::new(joined(std::mem::take(&mut query.from)).expect("FROM is not empty"));
         query.from = vec![JoinTree::Join { kind, left, right: Box::new(right), on }];
     }
     query.filter = all_of(kept);
@@ -96,5 +96,5 @@ fn parts(subquery: &Subquery) -> (JoinTree, Option<Expr>) {
     for condition in &mut conditions {
         replace(condition, &handed);
     }
-    (joined(query.from).expect("checked before"), all_of(conditions))
+    (joined(query.from).expect("FROM is not empty"), all_of(conditions))
 }

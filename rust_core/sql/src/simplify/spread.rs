@@ -124,7 +124,7 @@ fn follow(conditions: &[&Expr], own: &Set<u16>, known: &mut Known) -> Vec<Expr> 
         links.iter().position(|(from, to, _)| known.contains_key(from) && !known.contains_key(to))
     {
         let (from, to, column) = links.swap_remove(at);
-        let value = known.get(&from).expect("it was found").clone();
+        let value = known.get(&from).expect("the value is known").clone();
         implied.extend(equality(column, &value));
         known.insert(to, value);
     }

@@ -241,7 +241,7 @@ pub(in crate::bind) fn parsed(text: &str) -> Result<Node> {
         },
         _ => None,
     };
-    value.cloned().ok_or_else(|| Error::internal(format!("{text} is no expression")))
+    value.cloned().ok_or_else(|| Error::internal(format!("{text} is not an expression")))
 }
 
 /// The step that looks for a row violating a new constraint.

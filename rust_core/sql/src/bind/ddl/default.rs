@@ -23,7 +23,7 @@ pub(super) const SELECT: &str = "SELECT ";
 impl Binder<'_> {
     /// The value of a column when a statement supplies none.
     pub(in crate::bind) fn column_default(&mut self, table: &Table, attnum: u16) -> Result<Expr> {
-        let column = table.column(attnum).expect("the caller looked it up");
+        let column = table.column(attnum).expect("the column exists");
         let inherited = column.domain.map(|_| self.with_domain_default(column));
         match &inherited.as_ref().unwrap_or(column).default {
             None => Ok(Expr::null(column.ty)),

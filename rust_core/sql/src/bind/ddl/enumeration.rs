@@ -124,7 +124,7 @@ impl Binder<'_> {
     /// # Errors
     /// `22P02` for an unknown label.
     pub(in crate::bind) fn label(&mut self, ty: TypeId, text: &str, is_kept: bool) -> Result<Expr> {
-        let of = ty.enumeration().expect("the caller looked");
+        let of = ty.enumeration().expect("the type is an enum");
         let labels = self.labels(of);
         let find = |text: &str| {
             let by_position = |label: &Label| text.parse() == Ok(label.position);
@@ -238,7 +238,7 @@ impl Binder<'_> {
         let words = match inner(object) {
             Some(Node::List(list)) => strings_of(&list.items),
             Some(Node::TypeName(name)) => strings_of(&name.names),
-            _ => return Err(Error::unsupported("ALTER TYPE of what has no name")),
+            _ => return Err(Error::unsupported("ALTER TYPE without a type name")),
         };
         if let EnumerationAction::SetSchema(schema) = &action {
             refuse_moves(schema)?;

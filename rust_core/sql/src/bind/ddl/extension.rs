@@ -83,7 +83,7 @@ impl Binder<'_> {
                 (text.as_deref() == Some(PLPGSQL.comment)).then_some(Utility::Maintain("COMMENT"));
             return same
                 .map(Body::Utility)
-                .ok_or_else(|| Error::unsupported("another comment on plpgsql"));
+                .ok_or_else(|| Error::unsupported("changing the comment on plpgsql"));
         }
         let installed =
             Extension::named(name).filter(|it| self.context.catalog.has_schema(it.marker));

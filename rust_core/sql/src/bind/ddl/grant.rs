@@ -102,7 +102,7 @@ fn granted_rights(named: &[protobuf::Node], to: Granted) -> Result<u16> {
     for right in named {
         let Some(Node::AccessPriv(right)) = inner(Some(right)) else { continue };
         if !right.cols.is_empty() {
-            return Err(Error::unsupported("rights to columns"));
+            return Err(Error::unsupported("a column privilege"));
         }
         let name = &right.priv_name;
         let found = Right::named(name).ok_or_else(|| {

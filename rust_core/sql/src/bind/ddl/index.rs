@@ -219,7 +219,7 @@ impl Binder<'_> {
             Formula { text: shown(&bound, false, &names), shown: shown(&bound, true, &names) };
         // Bind the stored text again, since later writes will evaluate that.
         let Ok(expr) = self.bound_formula(table, &formula, clause) else {
-            let what = format!("what cannot be read again in an {one}");
+            let what = format!("an expression that cannot be read again in an {one}");
             return Err(self.unsupported(location_of(node), what));
         };
         Ok(Over { expr, collation, is_call: is_call(&bound), formula })

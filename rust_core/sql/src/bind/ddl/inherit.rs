@@ -447,7 +447,9 @@ impl Family<'_> {
     fn missing_parts(&self, parent: &Table) -> Result<Vec<Step>> {
         let (table, own) = (self.table, name_of(self.table));
         let defined = |of| {
-            self.names.definition(of).ok_or_else(|| Error::internal("a part of a table has gone"))
+            self.names
+                .definition(of)
+                .ok_or_else(|| Error::internal("inherited definition is missing"))
         };
         let constraint = |oid| defined(Definition::Constraint { oid, brief: false });
         let adding = |name: &str, oid| {

@@ -25,14 +25,14 @@ impl Binder<'_> {
         if create.objtype() != ObjectType::ObjectTable {
             return self.create_materialized(create);
         }
-        let into = create.into.as_ref().expect("the grammar says where to");
+        let into = create.into.as_ref().expect("the statement has INTO");
         let query = inner(create.query.as_deref()).expect("the grammar gives a query");
         self.table_of_query(query, into, create.if_not_exists)
     }
 
     /// SELECT .. INTO.
     pub(in crate::bind) fn select_into(&mut self, select: &protobuf::SelectStmt) -> Result<Body> {
-        let into = select.into_clause.as_ref().expect("the caller looked");
+        let into = select.into_clause.as_ref().expect("SELECT has INTO");
         let query = protobuf::SelectStmt { into_clause: None, ..select.clone() };
         self.table_of_query(&Node::SelectStmt(Box::new(query)), into, false)
     }
@@ -125,7 +125,7 @@ impl Binder<'_> {
             }
             _ => None,
         };
-        let query = query.ok_or_else(|| Error::internal("a table is made of no query"))?;
+        let query = query.ok_or_else(|| Error::internal("CREATE TABLE AS has no query"))?;
         let text = query.deparse(DeparseOptions::default());
         text.map_err(|error| Error::internal(format!("a query: {error}")))
     }

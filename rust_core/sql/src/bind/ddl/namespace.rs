@@ -24,8 +24,8 @@ impl Binder<'_> {
         self.known_role(create.authrole.as_ref())?;
         let owner = create.authrole.as_ref().map(|role| self.role_name(role)).transpose()?;
         if !create.schema_elts.is_empty() {
-            return Err(Error::unsupported("CREATE SCHEMA with what is to be in it")
-                .with_hint("Make the schema first, then its tables."));
+            return Err(Error::unsupported("CREATE SCHEMA with schema elements")
+                .with_hint("Create the schema first, then its tables."));
         }
         let name = owner.as_ref().filter(|_| create.schemaname.is_empty());
         let name = name.unwrap_or(&create.schemaname).clone();
@@ -38,7 +38,7 @@ impl Binder<'_> {
         let (old, new) = (&rename.subname, &rename.newname);
         check_name(new)?;
         if is_temporary(old) {
-            return Err(Error::unsupported("another name for a temporary schema"));
+            return Err(Error::unsupported("renaming a temporary schema"));
         }
         if NEEDED.contains(&old.as_str()) {
             let message = format!("permission denied: \"{old}\" is a system schema");

@@ -57,7 +57,8 @@ impl Binder<'_> {
             return Err(Error::new(sqlstate::DATATYPE_MISMATCH, message).with_hint(hint));
         }
         if let Some(using) = inner(definition.raw_default.as_deref()) {
-            let table = self.context.catalog.table(schema, table).cloned().expect("just seen");
+            let table =
+                self.context.catalog.table(schema, table).cloned().expect("the table exists");
             self.check_using(using, &new, &table)?;
         }
         let keeps_rows = new.using.is_none() && is_wider(known, &new);

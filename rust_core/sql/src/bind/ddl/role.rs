@@ -90,7 +90,7 @@ impl Binder<'_> {
     }
 
     fn alter_role(&mut self, alter: &protobuf::AlterRoleStmt) -> Result<Body> {
-        let name = self.role_name(alter.role.as_ref().expect("it names one"))?;
+        let name = self.role_name(alter.role.as_ref().expect("the role is named"))?;
         check_systems(&name)?;
         let specified = self.role_options(&alter.options)?;
         if specified.seen == ["rolemembers"] {
@@ -118,7 +118,7 @@ impl Binder<'_> {
         &self,
         set: Option<&protobuf::VariableSetStmt>,
     ) -> Result<Option<(String, Option<String>)>> {
-        let set = set.expect("it sets something");
+        let set = set.expect("the statement has SET");
         let setting = set.name.to_ascii_lowercase();
         let value = match set.kind() {
             VariableSetKind::VarResetAll => return Ok(None),
@@ -234,7 +234,7 @@ impl Binder<'_> {
                     Some("") => Password::Kept(String::new()),
                     Some(text) if is_md5(text) => {
                         return Err(Error::unsupported("a password that was hashed with MD5")
-                            .with_hint("Say the password itself; SCRAM-SHA-256 is what is kept."));
+                            .with_hint("Give the plain password; it is stored as SCRAM-SHA-256."));
                     }
                     Some(text) => Password::Plaintext(text.to_owned()),
                 });

@@ -138,7 +138,7 @@ impl Binder<'_> {
         }
         let described = Arc::new(table.described());
         for (at, node) in generations {
-            let column = table.columns.get_mut(at).expect("it was added above");
+            let column = table.columns.get_mut(at).expect("the column exists");
             column.generated = Some(self.generation(&described, column, &node)?);
         }
         let (primary, unique) = found.keys.into_iter().partition(|key| key.is_primary);

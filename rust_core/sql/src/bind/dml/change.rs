@@ -80,7 +80,7 @@ impl Binder<'_> {
                 continue;
             }
             let attnum = self.target_column(target, table)?;
-            let column = table.column(attnum).expect("it was just found");
+            let column = table.column(attnum).expect("the column exists");
             if column.generated.is_some() && value.is_some() {
                 let message = format!("column \"{}\" can only be updated to DEFAULT", column.name);
                 return Err(generated::not_writable(message, column));

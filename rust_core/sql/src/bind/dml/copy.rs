@@ -109,7 +109,7 @@ impl Binder<'_> {
                         );
                         Error::new(sqlstate::UNDEFINED_COLUMN, message)
                     })?;
-                    let ty = copied_type(table.column(attnum).expect("it was just found"))?;
+                    let ty = copied_type(table.column(attnum).expect("the column exists"))?;
                     if columns.iter().any(|(known, _)| known == name) {
                         let message = format!("column \"{name}\" specified more than once");
                         return Err(Error::new(sqlstate::DUPLICATE_COLUMN, message));

@@ -130,7 +130,7 @@ impl Binder<'_> {
         attnum: u16,
         insert: &protobuf::InsertStmt,
     ) -> Result<Expr> {
-        let column = table.column(attnum).expect("the caller looked it up");
+        let column = table.column(attnum).expect("the column exists");
         if column.generated.is_some() && value.is_some() {
             let message =
                 format!("cannot insert a non-DEFAULT value into column \"{}\"", column.name);
@@ -191,7 +191,7 @@ impl Binder<'_> {
             values.into_iter().zip(wanted).zip(1..).zip(locations)
         {
             let found = || self.ranges.get(&relation).map(|range| range.column(relation, own));
-            let value = value.or_else(found).expect("it was just made");
+            let value = value.or_else(found).expect("the relation is in scope");
             let bound = self.inserted(Some((value, location)), table, *attnum, insert)?;
             *row.get_mut(usize::from(*attnum) - 1).expect("a column of the table") = bound;
         }
@@ -247,7 +247,7 @@ impl Binder<'_> {
         let columns: Vec<RangeColumn> = columns.collect();
         let rows = queries_of(rows);
         let derived = self.derived("", rows, columns);
-        let range = self.ranges.get(&derived.relation).expect("it was just made");
+        let range = self.ranges.get(&derived.relation).expect("the relation is in scope");
         let row = (1..).take(derived.types.len()).map(|at| range.column(derived.relation, at));
         (vec![row.collect()], vec![JoinTree::Derived(Box::new(derived))])
     }
@@ -281,7 +281,7 @@ impl Binder<'_> {
             if defaults.is_none() {
                 defaults = Some(self.default_row(table, &wanted[..bound.len()])?);
             }
-            let mut row = defaults.clone().expect("it was just made");
+            let mut row = defaults.clone().expect("the defaults are bound");
             for (value, attnum) in bound.into_iter().zip(wanted) {
                 let bound = self.inserted(value, table, *attnum, insert)?;
                 *row.get_mut(usize::from(*attnum) - 1).expect("a column of the table") = bound;
@@ -337,7 +337,7 @@ impl Binder<'_> {
         table: &Table,
         attnum: u16,
     ) -> Result<Expr> {
-        let column = table.column(attnum).expect("the caller looked it up");
+        let column = table.column(attnum).expect("the column exists");
         let Some((bound, location)) = value else {
             return self.column_default(table, attnum);
         };

@@ -65,7 +65,7 @@ impl Binder<'_> {
             return Ok(Expr::constant(Datum::Array(Array::empty(ty).into()), ty));
         }
         let element_type =
-            if is_nested { ty } else { ty.element().expect("an array is of something") };
+            if is_nested { ty } else { ty.element().expect("an array has an element type") };
         let mut of = Vec::with_capacity(elements.len());
         for (element, location) in elements.into_iter().zip(locations) {
             of.push(self.coerce(element, element_type, typmod, context, location)?);
@@ -85,8 +85,7 @@ impl Binder<'_> {
         if let Some(field) = self.selected_field(indirection)? {
             return Ok(field);
         }
-        let base =
-            inner(indirection.arg.as_deref()).expect("the grammar gives what is looked into");
+        let base = inner(indirection.arg.as_deref()).expect("a subscript has an operand");
         let whole = self.expr(base)?;
         let mut indices = Vec::with_capacity(indirection.indirection.len());
         for part in &indirection.indirection {
@@ -116,7 +115,7 @@ impl Binder<'_> {
                 typmod,
             });
         }
-        let array = element.array().expect("it was found in one");
+        let array = element.array().expect("the element has an array type");
         let whole = self.coerce(whole, array, typmod, Context::Implicit, location_of(base))?;
         Ok(Expr { kind: ExprKind::Call(SLICE, [vec![whole], place].concat()), ty: array, typmod })
     }

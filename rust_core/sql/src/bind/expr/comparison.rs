@@ -82,7 +82,7 @@ impl Binder<'_> {
             conditions.push(self.binary_operator(name, needle, other, expr.location)?);
         }
         Ok(match conditions.len() {
-            1 => conditions.pop().expect("one"),
+            1 => conditions.pop().expect("one condition is left"),
             _ if negated => Expr::condition(ExprKind::And(conditions)),
             _ => Expr::condition(ExprKind::Or(conditions)),
         })

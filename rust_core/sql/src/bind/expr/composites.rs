@@ -50,7 +50,7 @@ pub(in crate::bind) fn row_is_null(row: Expr, is_null: bool) -> Expr {
 
 /// The field with index `at` of a composite value.
 fn field_at(row: Expr, of: &Enumeration, at: usize) -> Visible {
-    let column = of.columns.get(at).expect("the caller found it");
+    let column = of.columns.get(at).expect("the field exists");
     let index = Datum::Int4(i32::try_from(at).expect("a type has few attributes"));
     let name = Expr::constant(Datum::text(&column.name), TypeId::TEXT);
     let kind = ExprKind::Call(ROW_FIELD, vec![row, Expr::constant(index, TypeId::INT4), name]);
@@ -211,7 +211,7 @@ impl Binder<'_> {
                 .subscripts(&AIndirection { arg, indirection: subscripts.to_vec() })
                 .map(Some);
         }
-        let (name, before) = head.split_last().expect("it was just found");
+        let (name, before) = head.split_last().expect("the path is not empty");
         let row = self.child(Some(&with_parts(of, before)))?;
         let location = inner(of.arg.as_deref()).map_or(-1, location_of);
         self.field_named(row, string_of(name).unwrap_or_default(), location).map(Some)

@@ -399,7 +399,7 @@ fn become_operand(expr: &mut Expr) {
         ExprKind::And(of) | ExprKind::Or(of) | ExprKind::Coalesce(of) => of.into_iter().next(),
         ExprKind::NullIf(_, left, _) => Some(*left),
         ExprKind::Case { otherwise, .. } => otherwise.map(|otherwise| *otherwise),
-        other => unreachable!("{other:?} stands for none of its operands"),
+        other => unreachable!("{other:?} cannot fold to an operand"),
     };
     // A CASE without ELSE becomes NULL.
     if let Some(operand) = operand {

@@ -120,7 +120,7 @@ impl Binder<'_> {
         let left_type = row.left.expect("binary operators have a left operand");
         let resolved = resolve((&[left_type, row.right], row.ret), &[left.ty, right.ty]);
         let (wanted, ty) = self.at(location, resolved)?;
-        let [left_type, right_type] = wanted[..] else { unreachable!("two were asked for") };
+        let [left_type, right_type] = wanted[..] else { unreachable!("the operator is binary") };
         let left = self.coerce(left, left_type, NO_TYPMOD, Context::Implicit, location)?;
         let right = self.coerce(right, right_type, NO_TYPMOD, Context::Implicit, location)?;
         Ok(Resolved { procedure: row.procedure, ty, left, right })

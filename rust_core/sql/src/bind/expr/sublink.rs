@@ -85,7 +85,7 @@ impl Binder<'_> {
             return Err(self.error(sqlstate::SYNTAX_ERROR, link.location, message));
         }
         let derived = self.derived("", Rows::Query(Box::new(Nested::of(query))), columns);
-        let range = self.ranges.get(&derived.relation).expect("it was just made");
+        let range = self.ranges.get(&derived.relation).expect("the relation is in scope");
         let values: Vec<Expr> =
             (1..).zip(&derived.types).map(|(at, _)| range.column(derived.relation, at)).collect();
         let types = derived.types.clone();
@@ -130,7 +130,7 @@ impl Binder<'_> {
         kind: SubqueryKind,
     ) -> Result<Expr> {
         let Selected { query, columns } = self.inner_select(node, true)?;
-        let test = inner(link.testexpr.as_deref()).expect("the grammar gives what is looked for");
+        let test = inner(link.testexpr.as_deref()).expect("the subquery test has an operand");
         let names = strings_of(&link.oper_name);
         let operator = names.last().copied().unwrap_or("=").to_owned();
         let row = self.row_value(Some(test))?;
@@ -143,7 +143,7 @@ impl Binder<'_> {
         }
         let rows = Rows::Query(Box::new(Nested::of(query)));
         let derived = self.derived("", rows, columns);
-        let member = self.ranges.get(&derived.relation).expect("it was just made");
+        let member = self.ranges.get(&derived.relation).expect("the relation is in scope");
         let members = (1..).zip(&values).map(|(at, _)| member.column(derived.relation, at));
         let mut members: Vec<Expr> = members.collect();
         let (mut values, handed): (Vec<Expr>, Vec<_>) =

@@ -140,7 +140,7 @@ impl Binder<'_> {
     }
 
     fn determined_column(&self, relation: u16, attnum: u16, keys: &mut Keys) -> Result<Expr> {
-        let range = self.ranges.get(&relation).expect("it is in the scope");
+        let range = self.ranges.get(&relation).expect("the relation is in scope");
         let column = range.column(relation, attnum);
         if keys.determined.contains(&relation) {
             self.note(|notes| notes.grouping_keys.extend(range.table.as_ref().map(|it| it.oid)));

@@ -57,7 +57,7 @@ impl Binder<'_> {
         let common = self.common.len();
         let bound = bind(self);
         self.common.truncate(common);
-        let level = self.outer.pop().expect("it was pushed");
+        let level = self.outer.pop().expect("the level was pushed");
         self.scope = level.scope;
         self.aggregates = level.aggregates;
         self.no_aggregates_in = level.no_aggregates_in;
@@ -78,7 +78,7 @@ impl Binder<'_> {
         bind: impl FnOnce(&mut Self) -> T,
     ) -> T {
         let swap = |binder: &mut Self| {
-            let level = binder.outer.get_mut(depth).expect("the caller found it");
+            let level = binder.outer.get_mut(depth).expect("the outer level exists");
             std::mem::swap(&mut binder.scope, &mut level.scope);
             std::mem::swap(&mut binder.aggregates, &mut level.aggregates);
             std::mem::swap(&mut binder.no_aggregates_in, &mut level.no_aggregates_in);
@@ -121,7 +121,7 @@ impl Binder<'_> {
     ) -> Selected {
         let derived = self.derived("", rows, columns.clone());
         let relation = derived.relation;
-        let range = self.ranges.get(&relation).expect("it was just made");
+        let range = self.ranges.get(&relation).expect("the relation is in scope");
         let targets = (1..).zip(&columns).map(|(attnum, column)| Target {
             expr: range.column(relation, attnum),
             name: column.name.clone(),
@@ -161,7 +161,7 @@ impl Binder<'_> {
         }
         let name = alias.map_or("", |alias| alias.aliasname.as_str());
         let derived = self.derived(name, rows, columns);
-        let range = self.ranges.get(&derived.relation).expect("it was just made");
+        let range = self.ranges.get(&derived.relation).expect("the relation is in scope");
         let scope = Scope::of(derived.relation, range, true);
         Ok((JoinTree::Derived(Box::new(derived)), scope))
     }

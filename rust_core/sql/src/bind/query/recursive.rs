@@ -114,7 +114,7 @@ impl Binder<'_> {
         let mut columns = shown.clone();
         let named = ("WITH query", common.ctename.as_str());
         self.at(common.location, rename(&mut columns, &common.aliascolnames, named))?;
-        self.common.get_mut(at).expect("it is there until it is bound").columns = columns;
+        self.common.get_mut(at).expect("the WITH query is in scope").columns = columns;
         self.open(at, None);
         let right = self.arm(select.rarg.as_deref())?;
         let opened = self.common.get(at).and_then(|common| common.opened);
@@ -192,7 +192,7 @@ impl Binder<'_> {
 
     fn open(&mut self, at: usize, refusal: Option<Refusal>) {
         let opened = self.common.get_mut(at).and_then(|common| common.opened.as_mut());
-        opened.expect("it is bound now").refusal = refusal;
+        opened.expect("the WITH query is being bound").refusal = refusal;
     }
 
     /// Binds a part of a query in which enclosing recursive queries may not reference themselves.
@@ -224,7 +224,7 @@ impl Binder<'_> {
     /// # Errors
     /// `42P19` for an invalid self-reference.
     pub(super) fn note_recursion(&mut self, at: usize, location: i32) -> Result<bool> {
-        let common = self.common.get_mut(at).expect("the caller has found it");
+        let common = self.common.get_mut(at).expect("the WITH query is in scope");
         let Some(opened) = &mut common.opened else { return Ok(false) };
         opened.references += 1;
         let name = &common.name;

@@ -343,14 +343,14 @@ impl Binder<'_> {
             self.ranges.insert(relation, range);
             self.listed = Some(Listed { relation, calls: Vec::new() });
         }
-        let listed = self.listed.as_mut().expect("it was just put there");
+        let listed = self.listed.as_mut().expect("the list exists");
         let relation = listed.relation;
         let known = listed.calls.iter().position(|known| *known == call_of);
         let before = listed.calls.iter().take(known.unwrap_or(usize::MAX));
         let at = before.map(|call| call.types.len()).sum::<usize>() + field;
         if known.is_none() {
             let name = strings_of(&call.funcname).last().copied().unwrap_or_default();
-            let range = self.ranges.get_mut(&relation).expect("it was made with the list");
+            let range = self.ranges.get_mut(&relation).expect("the relation is in scope");
             let callee = self.routines.callee(call_of.procedure);
             for (at, ty) in call_of.types.iter().enumerate() {
                 let domain = callee.and_then(|it| result_domain(self.context.catalog, it, at));
@@ -427,7 +427,7 @@ impl Binder<'_> {
             return None;
         }
         let moved: Map<usize, u16> = columns.into_iter().flatten().zip(1..).collect();
-        let all = &self.ranges.get(&listed.relation).expect("it was made with the list").columns;
+        let all = &self.ranges.get(&listed.relation).expect("the relation is in scope").columns;
         let columns = moved.keys().filter_map(|at| all.get(at - 1)).cloned().collect();
         let rows = Rows::Calls { of: of.into_iter().cloned().collect(), counted: false };
         let derived = self.derived("", rows, columns);

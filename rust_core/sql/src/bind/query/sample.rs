@@ -33,7 +33,7 @@ impl Binder<'_> {
             return Err(self.error(sqlstate::FEATURE_NOT_SUPPORTED, location, message));
         };
         let mut arguments = self.sample_arguments(sample)?;
-        let range = self.ranges.get(&relation).expect("it was just bound");
+        let range = self.ranges.get(&relation).expect("the relation is in scope");
         // The primary key identifies a row, or else all of its values do.
         let is_key =
             |attnum: &u16| table.primary_key.is_empty() || table.primary_key.contains(attnum);
@@ -58,7 +58,7 @@ impl Binder<'_> {
         let filter = Some(Expr::condition(ExprKind::Call(catalog::IS_SAMPLED, arguments)));
         let query = Query { filter, ..Query::select(vec![tree], targets) };
         let derived = self.derived(&item.name, Rows::Query(Box::new(Nested::of(query))), columns);
-        let range = self.ranges.get(&derived.relation).expect("it was just made");
+        let range = self.ranges.get(&derived.relation).expect("the relation is in scope");
         let mut sampled = Scope::of(derived.relation, range, item.aliased);
         sampled.items.iter_mut().for_each(|it| it.schema.clone_from(&item.schema));
         Ok((JoinTree::Derived(Box::new(derived)), sampled))

@@ -333,10 +333,10 @@ impl Binder<'_> {
             bound = Some(expr);
         }
         if let Some(at) = found {
-            self.settle_target(targets.get_mut(at).expect("it was found there"))?;
+            self.settle_target(targets.get_mut(at).expect("the target exists"))?;
             return Ok(at);
         }
-        let bound = bound.expect("what is no output was bound");
+        let bound = bound.expect("a new target has been bound");
         let bound = self.settle(bound, location_of(node))?;
         if distinct {
             return Err(self.error(

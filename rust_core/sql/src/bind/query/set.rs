@@ -94,7 +94,7 @@ impl Binder<'_> {
         }
         for at in 0..width {
             let shape = |arm: &Arm| {
-                let column = arm.selected.columns.get(at).expect("as wide");
+                let column = arm.selected.columns.get(at).expect("the arms are equally wide");
                 let value = Expr { typmod: column.typmod, ..Expr::null(column.ty) };
                 (value, arm.locations.get(at).copied().unwrap_or(-1))
             };
@@ -167,7 +167,7 @@ impl Binder<'_> {
         let value = std::mem::replace(&mut target.expr, Expr::null(ty));
         let location = arm.locations.get(at).copied().unwrap_or(-1);
         target.expr = self.coerce(value, ty, NO_TYPMOD, Context::Implicit, location)?;
-        let column = arm.selected.columns.get_mut(at).expect("it is still there");
+        let column = arm.selected.columns.get_mut(at).expect("the column exists");
         (column.ty, column.typmod) = (ty, target.expr.typmod);
         Ok(())
     }

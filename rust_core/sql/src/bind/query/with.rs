@@ -146,7 +146,7 @@ impl Binder<'_> {
         let named = self.common.iter().rposition(|common| common.name == range.relname);
         let Some(at) = named else { return Ok(None) };
         let is_working = self.note_recursion(at, range.location)?;
-        let named = self.common.get(at).expect("it was found there");
+        let named = self.common.get(at).expect("the WITH query is in scope");
         if !named.has_rows {
             let message = format!("WITH query \"{}\" does not have a RETURNING clause", named.name);
             return Err(self.error(sqlstate::FEATURE_NOT_SUPPORTED, range.location, message));

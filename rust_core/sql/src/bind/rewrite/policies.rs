@@ -222,7 +222,7 @@ impl Applier<'_, '_> {
             Command::Insert(insert) => {
                 if let Some(update) = &mut insert.update {
                     let allowed = Expr::all(self.assertions(&of, &updating, Some("new"))?)
-                        .expect("there is one");
+                        .expect("a check exists");
                     // Even a leakproof WHERE would reveal the row's values, by whether the statement fails.
                     update.filter = Some(
                         update.filter.take().unwrap_or_else(|| Expr::truth(true)).only_if(allowed),
@@ -405,7 +405,7 @@ impl Applier<'_, '_> {
         self.active.push(of.table.oid);
         self.query(&mut query)?;
         self.active.pop();
-        Ok(query.filter.expect("it was set above"))
+        Ok(query.filter.expect("the filter was set"))
     }
 }
 

@@ -154,7 +154,7 @@ impl Binder<'_> {
             }
         }
         let statement = parse::parse(&editor.finish())?.into_iter().next();
-        statement.map(|it| it.node).ok_or_else(|| Error::internal("a statement has gone"))
+        statement.map(|it| it.node).ok_or_else(|| Error::internal("rewritten view is empty"))
     }
 
     /// The tables that a query reads, with the columns that it uses.
@@ -279,7 +279,7 @@ impl Binder<'_> {
         let Some(table) = found.filter(|it| it.is_view() || self.is_refreshed(it, range)) else {
             return Ok(None);
         };
-        let view = table.view.as_ref().expect("it was just looked at");
+        let view = table.view.as_ref().expect("the relation is a view");
         self.reads(range, &table);
         self.check_views(&table)?;
         let by = self.view_reader();
@@ -321,7 +321,8 @@ impl Binder<'_> {
             aliasname: range.relname.clone(),
             colnames: Vec::new(),
         });
-        self.rests_on.push(self.context.catalog.table_by_oid(table.oid).cloned().expect("found"));
+        self.rests_on
+            .push(self.context.catalog.table_by_oid(table.oid).cloned().expect("the view exists"));
         // Execution checks that the view is unchanged, as it does for tables.
         self.add_relation(&table)?;
         let (tree, scope) = self.range_of(rows, columns, Some(&alias))?;

@@ -53,7 +53,7 @@ impl<'a> Printer<'a> {
             text = format!("SELECT v.{} FROM ({text}) v({})", names.join(", v."), names.join(", "));
         }
         let statement =
-            parse::parse(&text)?.pop().ok_or_else(|| Error::internal("a view has gone"))?;
+            parse::parse(&text)?.pop().ok_or_else(|| Error::internal("view text is empty"))?;
         let text = statement.node.deparse(DeparseOptions::default());
         text.map_err(|error| Error::internal(format!("a view: {error}")))
     }

@@ -257,7 +257,7 @@ pub(super) fn project(
     }
     if sources::is_streamed(&query) {
         let Some(JoinTree::Derived(derived)) = query.from.pop() else {
-            unreachable!("it is streamed")
+            unreachable!("a streamed query has a derived source")
         };
         let relation = derived.relation;
         let mut each = |emitter: &mut Emitter<'_, '_>, values: Vec<Expr>| {

@@ -370,7 +370,7 @@ fn insert_or_update(
 ) -> Result<()> {
     let (table, target) = (emitter.table(insert.target), insert.target);
     let Command::Insert(Insert { arbiters, .. }) = &insert.command else {
-        unreachable!("the caller made it")
+        unreachable!("the command is an INSERT")
     };
     let columns = conflict_columns(&table, arbiters).ok_or_else(|| {
         Error::unsupported("ON CONFLICT on this index beside routines or BEFORE triggers")
