@@ -165,7 +165,7 @@ impl Account {
 
     fn give_back(&self, bytes: usize) {
         let before = self.held.fetch_sub(bytes, Ordering::Relaxed);
-        assert!(before >= bytes, "{bytes} bytes come back, and {before} were held");
+        assert!(before >= bytes, "released {bytes} bytes, but only {before} were held");
     }
 
     /// Reserves `bytes` for a query. Returns false if they do not fit.
@@ -283,7 +283,7 @@ impl Share {
         let Some(account) = &self.account else { return };
         if bytes > held {
             let is_drawn = account.draw(bytes - held, usize::MAX);
-            assert!(is_drawn, "no process holds as many bytes as there are addresses");
+            assert!(is_drawn, "the memory account overflowed");
         } else if bytes < held {
             account.give_back(held - bytes);
         }

@@ -5,7 +5,7 @@ use phantom_base::{Error, sqlstate};
 use crate::TypeId;
 
 /// Why writing to a `String` cannot fail.
-pub(crate) const TO_STRING: &str = "a String takes all";
+pub(crate) const TO_STRING: &str = "writing to a String cannot fail";
 
 /// C's `isspace` in the `C` locale.
 pub(crate) fn is_space(c: char) -> bool {

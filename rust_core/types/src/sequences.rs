@@ -161,7 +161,7 @@ pub struct SequenceBounds {
 }
 
 /// The error message of an evaluation that needs more sequence values than were reserved.
-const USED_UP: &str = "more values of a sequence are wanted than were set aside";
+const USED_UP: &str = "the statement needs more sequence values than were reserved";
 
 /// Whether an evaluation ran out of reserved sequence values. It is then restarted with more.
 pub fn has_used_up_values(error: &Error) -> bool {

@@ -234,7 +234,7 @@ impl RowLayout {
         (column, index): (usize, usize),
         count: usize,
     ) -> Result<Option<Values>> {
-        let malformed = || corrupt(&format!("has a value that is no {ty}"));
+        let malformed = || corrupt(&format!("has an invalid {ty} value"));
         let rows = rows.iter().flat_map(|Alike { shape, rows }| {
             rows.iter().map(|bytes| Row { layout: self, bytes, shape: *shape })
         });
@@ -324,15 +324,15 @@ impl<'a> Row<'a> {
                 Ok(read_fixed(ty, &self.bytes[at..at + width]))
             }
             Place::Variable(index) => read_variable(ty, self.variable(index)?)
-                .ok_or_else(|| corrupt(&format!("has a value that is no {ty}"))),
+                .ok_or_else(|| corrupt(&format!("has an invalid {ty} value"))),
         }
     }
 
     fn text(&self, column: usize) -> Result<&'a str> {
         let Place::Variable(index) = self.layout.places[column] else {
-            panic!("column {column} is no text")
+            panic!("column {column} is not text")
         };
-        std::str::from_utf8(self.variable(index)?).map_err(|_| corrupt("has a text that is none"))
+        std::str::from_utf8(self.variable(index)?).map_err(|_| corrupt("has invalid text"))
     }
 
     #[inline]

@@ -214,9 +214,9 @@ fn short_offset(seconds: i32) -> String {
     let (hours, rest) = (seconds.abs() / 3600, seconds.abs() % 3600);
     let mut out = format!("{sign}{hours:02}");
     if rest > 0 {
-        write!(out, ":{:02}", rest / 60).expect("a String takes all");
+        write!(out, ":{:02}", rest / 60).expect("writing to a String cannot fail");
         if rest % 60 > 0 {
-            write!(out, ":{:02}", rest % 60).expect("a String takes all");
+            write!(out, ":{:02}", rest % 60).expect("writing to a String cannot fail");
         }
     }
     out

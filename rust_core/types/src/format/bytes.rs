@@ -107,7 +107,7 @@ pub(super) fn write_uuid(uuid: [u8; 16], out: &mut String) {
 }
 
 pub(super) fn write_lsn(lsn: u64, out: &mut String) {
-    write!(out, "{:X}/{:X}", lsn >> 32, lsn as u32).expect("a String takes every write");
+    write!(out, "{:X}/{:X}", lsn >> 32, lsn as u32).expect("writing to a String cannot fail");
 }
 
 /// Reads a `pg_lsn`: two numbers of up to eight hex digits, separated by a slash.

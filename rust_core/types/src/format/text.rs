@@ -128,7 +128,7 @@ pub fn read_literal(
             Datum::Registered(ty, number)
         }
         _ if ty.is_array() => {
-            let element = ty.element().expect("an array is of something");
+            let element = ty.element().expect("an array has an element type");
             let read = |text: &str| read_part(element, typmod, text);
             Datum::Array(array::read_text(ty, text, read)?.into())
         }

@@ -163,7 +163,7 @@ fn encode(bytes: &[u8], form: &str) -> Result<String> {
                 match byte {
                     b'\\' => out.push_str("\\\\"),
                     1..=0x7F => out.push(char::from(byte)),
-                    _ => write!(out, "\\{byte:03o}").expect("a String takes all"),
+                    _ => write!(out, "\\{byte:03o}").expect("writing to a String cannot fail"),
                 }
             }
         }

@@ -93,7 +93,7 @@ pub(super) fn lookup3(bytes: &[u8], seed: u64) -> u64 {
 
 fn hex_md5(bytes: &[u8]) -> String {
     Md5::digest(bytes).iter().fold(String::with_capacity(32), |mut out, byte| {
-        write!(out, "{byte:02x}").expect("a String takes all");
+        write!(out, "{byte:02x}").expect("writing to a String cannot fail");
         out
     })
 }

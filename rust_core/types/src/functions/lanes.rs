@@ -58,14 +58,14 @@ macro_rules! native {
             fn of(datum: &Datum) -> $native {
                 match datum {
                     Datum::$variant(value) $(| Datum::$also(_, value))? => *value,
-                    _ => panic!("{datum:?} is no {}", Self::TYPE),
+                    _ => panic!("{datum:?} is not of type {}", Self::TYPE),
                 }
             }
 
             fn lane(values: &Values) -> &[$native] {
                 match values {
                     Values::$variant(values) => values,
-                    _ => panic!("a column of another type than {}", Self::TYPE),
+                    _ => panic!("the column is not of type {}", Self::TYPE),
                 }
             }
 
@@ -134,14 +134,14 @@ macro_rules! lent {
             fn of(datum: &Datum) -> &$owned {
                 match datum {
                     Datum::$variant(value) => value,
-                    _ => panic!("{datum:?} is no {}", Self::TYPE),
+                    _ => panic!("{datum:?} is not of type {}", Self::TYPE),
                 }
             }
 
             fn lane(values: &Values) -> &[$owned] {
                 match values {
                     Values::$variant(values) => values,
-                    _ => panic!("a column of another type than {}", Self::TYPE),
+                    _ => panic!("the column is not of type {}", Self::TYPE),
                 }
             }
 
@@ -200,14 +200,14 @@ macro_rules! texts {
             fn of(datum: &Datum) -> &str {
                 match datum {
                     Datum::$variant(text) => text,
-                    _ => panic!("{datum:?} is no {}", Self::TYPE),
+                    _ => panic!("{datum:?} is not of type {}", Self::TYPE),
                 }
             }
 
             fn lane(values: &Values) -> &TextVector {
                 match values {
                     Values::$variant(values) => values,
-                    _ => panic!("a column of another type than {}", Self::TYPE),
+                    _ => panic!("the column is not of type {}", Self::TYPE),
                 }
             }
 

@@ -10,7 +10,7 @@ use crate::record::{Encoded, decode, pack};
 use crate::{Datum, EvalContext, Kernel, NO_TYPMOD, TypeId};
 
 fn bytes_of(row: &Datum) -> &[u8] {
-    let Datum::Packed(_, bytes) = row else { panic!("{row:?} is no row value") };
+    let Datum::Packed(_, bytes) = row else { panic!("expected a row, got {row:?}") };
     bytes
 }
 

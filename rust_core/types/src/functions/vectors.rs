@@ -112,7 +112,7 @@ pub(crate) const TO_ARRAY: Kernel =
 
 /// The elements of an array of numbers. A sparse vector may have more of them than a dense one.
 pub(super) fn elements_of(array: &Datum, is_sparse: bool) -> Result<Arc<[f32]>> {
-    let Datum::Array(array) = array else { panic!("{array:?} is no array") };
+    let Datum::Array(array) = array else { panic!("expected an array, got {array:?}") };
     if array.dimensions().len() > 1 {
         return Err(Error::new(sqlstate::DATA_EXCEPTION, "array must be 1-D"));
     }
@@ -125,7 +125,7 @@ pub(super) fn elements_of(array: &Datum, is_sparse: bool) -> Result<Arc<[f32]>> 
         ValueRef::Float4(value) => check_element(value),
         ValueRef::Float8(value) => check_element(value as f32),
         ValueRef::Numeric(value) => check_element(parse_real(&value.to_string())?),
-        other => panic!("{other:?} is no element of a vector"),
+        other => panic!("invalid vector element {other:?}"),
     };
     (0..array.len()).map(element).collect()
 }

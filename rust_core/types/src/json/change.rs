@@ -50,7 +50,7 @@ fn at_step(
             match wanted {
                 _ if !is_last => {
                     if is_there {
-                        let inner = items.get(at).expect("it is there");
+                        let inner = items.get(at).expect("the item exists");
                         elements[place] = at_step(inner, path, (depth + 1, wanted))?;
                     }
                 }

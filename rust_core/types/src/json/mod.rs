@@ -245,7 +245,7 @@ pub(crate) fn scalar(value: &View<'_>) -> Vec<u8> {
             value.write_stored(&mut out);
             out
         }
-        View::Array(_) | View::Object(_) => unreachable!("the caller has a value of no parts"),
+        View::Array(_) | View::Object(_) => unreachable!("the value is a scalar"),
     }
 }
 

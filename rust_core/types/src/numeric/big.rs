@@ -201,7 +201,7 @@ impl Big {
     /// The quotient with `scale` digits after the point, rounded half away from zero or truncated.
     /// `other` must not be zero.
     pub fn divide(&self, other: &Self, scale: u32, round: bool, meter: &Meter) -> Result<Self> {
-        assert!(!other.is_zero(), "the caller answers division by zero");
+        assert!(!other.is_zero(), "the caller checks for division by zero");
         if self.is_zero() {
             return Ok(Self::zero(scale));
         }
@@ -252,7 +252,7 @@ impl Big {
                 carry = u16::from(u32::from(*digit) >= BASE);
                 *digit -= carry * BASE as u16;
             }
-            assert_eq!(carry, 0, "there is a zero in front");
+            assert_eq!(carry, 0, "the leading zero absorbs the carry");
         }
         Self::new(self.negative, self.weight + 1, shown, digits)
     }

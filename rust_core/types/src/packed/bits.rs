@@ -16,7 +16,7 @@ const GROUP: u8 = 0x80;
 
 /// The number of bits of a packed value.
 pub(crate) fn len(packed: &[u8]) -> usize {
-    let (last, groups) = packed.split_last().expect("it was checked");
+    let (last, groups) = packed.split_last().expect("the bits were validated");
     groups.len() * GROUP_BITS + usize::from(*last) - GROUP_BITS
 }
 

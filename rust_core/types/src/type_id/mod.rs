@@ -345,7 +345,7 @@ impl TypeId {
     }
 
     fn known(self) -> Facts {
-        self.facts().unwrap_or_else(|| panic!("type {} is not one of ours", self.0))
+        self.facts().unwrap_or_else(|| panic!("unknown type {}", self.0))
     }
 
     /// Whether this is a pseudo-type that stands for other types, so that no value has it.

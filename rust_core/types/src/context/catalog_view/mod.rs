@@ -569,7 +569,7 @@ impl CatalogView {
             return Ok(Arc::clone(rows));
         }
         let relations = self.relations.as_ref();
-        let relations = relations.ok_or_else(|| Error::internal("no catalog is at hand"))?;
+        let relations = relations.ok_or_else(|| Error::internal("no catalog is available"))?;
         relations.rows(oid, format)
     }
 

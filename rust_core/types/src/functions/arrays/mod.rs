@@ -20,7 +20,7 @@ pub(super) fn array(datum: &Datum) -> Option<&Arc<Array>> {
     match datum {
         Datum::Null => None,
         Datum::Array(array) => Some(array),
-        _ => panic!("{datum:?} is no array"),
+        _ => panic!("expected an array, got {datum:?}"),
     }
 }
 

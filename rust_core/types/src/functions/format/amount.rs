@@ -231,7 +231,9 @@ fn write_exact(template: &Template, value: &Numeric) -> Result<Datum> {
 }
 
 pub(crate) const NUMERIC_TO_CHAR: Kernel = Kernel::scalar(|arguments, cx| {
-    let Datum::Numeric(value) = &arguments[0] else { panic!("{arguments:?} are no numeric") };
+    let Datum::Numeric(value) = &arguments[0] else {
+        panic!("expected a numeric, got {arguments:?}")
+    };
     if !value.is_finite() {
         return Err(Error::unsupported("to_char of a numeric that is not finite"));
     }
@@ -254,7 +256,7 @@ pub(crate) const FLOAT_TO_CHAR: Kernel = Kernel::scalar(|arguments, cx| {
     let (value, significant) = match &arguments[0] {
         Datum::Float4(value) => (f64::from(value * 10_f32.powi(shift)), REAL_DIGITS),
         Datum::Float8(value) => (value * 10_f64.powi(shift), FLOAT_DIGITS),
-        other => panic!("{other:?} is no float"),
+        other => panic!("expected a float, got {other:?}"),
     };
     if !value.is_finite() {
         return Err(Error::unsupported("to_char of a float that is not finite"));

@@ -23,14 +23,14 @@ fn jsonb(datum: &Datum) -> Json<'_> {
     match datum {
         Datum::Jsonb(bytes) => Json::new(bytes),
         Datum::Packed(crate::TypeId::HSTORE, bytes) => Json::new(bytes),
-        _ => panic!("{datum:?} is no jsonb"),
+        _ => panic!("expected jsonb, got {datum:?}"),
     }
 }
 
 fn json_text(datum: &Datum) -> &str {
     match datum {
         Datum::Json(text) => text,
-        _ => panic!("{datum:?} is no json"),
+        _ => panic!("expected json, got {datum:?}"),
     }
 }
 
@@ -53,7 +53,7 @@ fn invalid(message: impl Into<String>) -> Error {
 
 /// The texts of an array argument; `None` for NULL.
 fn texts(datum: &Datum) -> Vec<Option<Datum>> {
-    let Datum::Array(array) = datum else { panic!("{datum:?} is no array") };
+    let Datum::Array(array) = datum else { panic!("expected an array, got {datum:?}") };
     let text = |row: usize| Some(array.elements().datum(row)).filter(|text| !text.is_null());
     (0..array.len()).map(text).collect()
 }

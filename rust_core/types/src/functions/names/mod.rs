@@ -17,7 +17,7 @@ pub(crate) fn oid_of(datum: &Datum) -> Result<u32> {
         Datum::Int2(value) => Ok(i32::from(*value).cast_unsigned()),
         Datum::Int4(value) => Ok(value.cast_unsigned()),
         Datum::Int8(value) => u32::try_from(*value).map_err(|_| out_of_range("OID")),
-        other => Err(Error::internal(format!("{other:?} is no OID"))),
+        other => Err(Error::internal(format!("expected an OID, got {other:?}"))),
     }
 }
 

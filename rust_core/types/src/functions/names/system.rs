@@ -119,7 +119,7 @@ pub(crate) const IS_PUBLISHABLE: Kernel = Kernel::scalar(|arguments, cx| {
 /// `acldefault("char", oid)`: the default privileges for a kind of object, first those of PUBLIC
 /// and then the owner's.
 pub(crate) const DEFAULT_RIGHTS: Kernel = Kernel::scalar(|arguments, cx| {
-    let Datum::Char(kind) = arguments[0] else { unreachable!("the kind of something") };
+    let Datum::Char(kind) = arguments[0] else { unreachable!("the object kind is a char") };
     let (everybodys, owners) = match kind {
         b'c' => ("", ""),
         b'r' => ("", "arwdDxt"),
@@ -250,7 +250,7 @@ pub(crate) const SIZE_PRETTY: Kernel =
 pub(crate) const NUMERIC_SIZE_PRETTY: Kernel = Kernel::scalar(|arguments, _| {
     let Datum::Numeric(size) = &arguments[0] else { return Ok(Datum::Null) };
     let Some((whole, 0)) = size.trunc(0)?.as_i128() else {
-        let message = "pg_size_pretty of what is no number of up to 38 digits is not supported";
+        let message = "pg_size_pretty of a non-finite number or over 38 digits is not supported";
         return Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
     };
     if whole.abs() >= UNITS[0].1 {
@@ -342,7 +342,7 @@ fn asked<'a>(
     cx: &EvalContext,
 ) -> Result<(Option<u32>, &'a Datum, &'a str)> {
     let [others @ .., object, privileges] = arguments else {
-        panic!("a right is one to do something")
+        panic!("expected an object and privileges")
     };
     let role = others.first().map(|role| role_of(role, cx)).transpose()?;
     Ok((role, object, Text::of(privileges)))

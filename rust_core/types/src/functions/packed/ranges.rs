@@ -6,7 +6,7 @@ use crate::format::range::{Bounds, Cut, pack, unpack};
 use crate::{Datum, Kernel};
 
 fn bounds(range: &Datum) -> Bounds {
-    let Datum::Packed(ty, bytes) = range else { panic!("{range:?} is no range") };
+    let Datum::Packed(ty, bytes) = range else { panic!("expected a range, got {range:?}") };
     unpack(*ty, bytes)
 }
 

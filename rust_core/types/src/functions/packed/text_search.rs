@@ -74,7 +74,7 @@ fn configured<'a>(
 
 /// The kinds that the filter of `json_to_tsvector` names.
 fn json_kinds(filter: &Datum) -> Result<Vec<&'static str>> {
-    let Datum::Jsonb(filter) = filter else { panic!("{filter:?} is no jsonb") };
+    let Datum::Jsonb(filter) = filter else { panic!("expected jsonb, got {filter:?}") };
     let flags = match Json::new(filter).view() {
         View::Object(_) => {
             return Err(invalid("wrong flag type, only arrays and scalars are allowed"));
@@ -105,7 +105,7 @@ fn json_texts(document: &Datum, kinds: &[&str]) -> Result<Vec<String>> {
             json::write_text(Json::new(bytes), &mut printed);
             &printed
         }
-        _ => panic!("{document:?} is no JSON"),
+        _ => panic!("expected JSON, got {document:?}"),
     });
     let (mut texts, mut next) = (Vec::new(), tokens.next()?);
     loop {

@@ -11,7 +11,7 @@ use crate::vector::{check_dimensions, check_same, check_typmod, distance, half, 
 use crate::{Datum, EvalContext, Kernel, TypeId};
 
 fn packed(value: &Datum) -> (TypeId, &[u8]) {
-    let Datum::Packed(ty, bytes) = value else { panic!("{value:?} is no halfvec or sparsevec") };
+    let Datum::Packed(ty, bytes) = value else { panic!("{value:?} is not a halfvec or sparsevec") };
     (*ty, bytes)
 }
 

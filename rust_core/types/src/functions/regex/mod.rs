@@ -132,7 +132,7 @@ const IGNORING_CASE: Flags = Flags {
 fn text(datum: &Datum) -> &str {
     match datum.into() {
         ValueRef::Text(text) | ValueRef::Padded(text) => text,
-        other => panic!("{other:?} is no text"),
+        other => panic!("expected text, got {other:?}"),
     }
 }
 
@@ -157,7 +157,7 @@ fn matches(arguments: &[Datum], last: &mut Last, flags: Flags) -> Result<Datum> 
 }
 
 fn not(value: &Datum) -> Result<Datum> {
-    let value = value.as_bool().ok_or_else(|| Error::internal("a match is true or false"))?;
+    let value = value.as_bool().ok_or_else(|| Error::internal("match result is not boolean"))?;
     Ok(Datum::Bool(!value))
 }
 
@@ -225,7 +225,7 @@ fn each(
     let mut next = Some(from);
     while let Some(from) = next {
         let Some(found) = pattern.find(whole, from)? else { break };
-        let place = found.first().cloned().flatten().expect("a match is somewhere");
+        let place = found.first().cloned().flatten().expect("a match has a position");
         pace.step(1 + place.end - from)?;
         if !take(&found, place.start, place.end)? {
             break;

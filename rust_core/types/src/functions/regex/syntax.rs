@@ -311,7 +311,9 @@ impl Writer<'_> {
                     return Ok(Atom::Part(None));
                 }
                 Some('=' | '!' | '<') => {
-                    return Err(Error::unsupported("looking around in a regular expression"));
+                    return Err(Error::unsupported(
+                        "lookahead or lookbehind in a regular expression",
+                    ));
                 }
                 _ => return Err(invalid("quantifier operand invalid")),
             }

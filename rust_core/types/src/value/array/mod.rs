@@ -58,7 +58,7 @@ impl Array {
 
     /// A one-dimensional array with lower bound 1, or 0 for `int2vector` and `oidvector`.
     pub fn list(ty: TypeId, elements: Column) -> Self {
-        let length = i32::try_from(elements.len()).expect("a column is shorter than that");
+        let length = i32::try_from(elements.len()).expect("the column's length is in range");
         let dimension = Dimension { length, lower: i32::from(!ty.is_vector()) };
         Self::with_elements(ty, vec![dimension], elements)
     }

@@ -48,7 +48,7 @@ impl TextVector {
         let before = self.bytes.len();
         let result = write(&mut self.bytes);
         let end = self.bytes.len();
-        assert!(end >= before, "text was taken away");
+        assert!(end >= before, "the writer shortened the buffer");
         self.ends.push(u32::try_from(end).expect("a column of a batch stays below 4 GiB"));
         result
     }
