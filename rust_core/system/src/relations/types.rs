@@ -46,7 +46,7 @@ pub(super) fn facts(ty: TypeId) -> &'static Facts {
 fn read(line: &'static str) -> (u32, Facts) {
     let words: Vec<&str> = line.split(' ').collect();
     let [oid, by_value, alignment, storage, functions @ ..] = words.as_slice() else {
-        panic!("a type is more than {line}");
+        panic!("too few fields in type line: {line}");
     };
     let number = |word: &str| word.parse().expect("an OID");
     let mut oids = [0; FUNCTIONS.len()];

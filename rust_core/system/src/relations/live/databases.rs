@@ -21,7 +21,7 @@ pub const BACKGROUND_WRITER: u32 = 12_289;
 /// # Errors
 /// None: the row is short.
 pub fn idle_process(view: u32, since: Option<i64>) -> Result<EncodedRows> {
-    let mut rows = Rows::of(relation(view).expect("it is in the list"));
+    let mut rows = Rows::of(relation(view).expect("the relation is listed"));
     rows.add(&[("stats_reset", since.into())])?;
     Ok(rows.finish())
 }
@@ -58,7 +58,7 @@ pub fn databases(
     usage: &Map<u32, Usage>,
     since: Option<i64>,
 ) -> Result<EncodedRows> {
-    let mut rows = Rows::of(relation(DATABASES).expect("it is in the list"));
+    let mut rows = Rows::of(relation(DATABASES).expect("the relation is listed"));
     for database in catalog.databases() {
         let usage = usage.get(&database.oid).copied().unwrap_or_default();
         rows.add(&[

@@ -45,7 +45,7 @@ pub enum LockedBy {
 /// # Errors
 /// `54000` for a row that is too long.
 pub fn locks(locks: &[ShownLock]) -> Result<EncodedRows> {
-    let mut rows = Rows::of(relation(LOCKS).expect("it is in the list"));
+    let mut rows = Rows::of(relation(LOCKS).expect("the relation is listed"));
     for lock in locks {
         let mut row = vec![
             ("pid", lock.pid.and_then(|pid| i32::try_from(pid).ok()).into()),
@@ -116,7 +116,7 @@ pub fn activity<'a>(
     catalog: &CatalogSnapshot,
     sessions: impl Iterator<Item = Activity<'a>>,
 ) -> Result<EncodedRows> {
-    let mut rows = Rows::of(relation(ACTIVITY).expect("it is in the list"));
+    let mut rows = Rows::of(relation(ACTIVITY).expect("the relation is listed"));
     for session in sessions {
         rows.add(&[
             ("datid", catalog.database_named(session.database).map(|it| it.oid).into()),

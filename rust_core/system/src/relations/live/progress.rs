@@ -210,7 +210,7 @@ pub struct Operation<'a> {
 /// # Errors
 /// `54000` for a row that is too long.
 pub fn rows(view: u32, catalog: &CatalogSnapshot, all: &[Operation<'_>]) -> Result<EncodedRows> {
-    let mut rows = Rows::of(relation(view).expect("it is in the list"));
+    let mut rows = Rows::of(relation(view).expect("the relation is listed"));
     let is_shown =
         |it: &&Operation<'_>| view == ALL_COMMANDS || it.progress.command.view() == Some(view);
     for it in all.iter().filter(is_shown) {

@@ -35,7 +35,7 @@ pub struct ShownReplica {
 /// # Errors
 /// `54000` for a row that is too long.
 pub fn replication(replicas: &[ShownReplica]) -> Result<EncodedRows> {
-    let mut rows = Rows::of(relation(REPLICATION).expect("it is in the list"));
+    let mut rows = Rows::of(relation(REPLICATION).expect("the relation is listed"));
     for replica in replicas.iter().filter(|replica| replica.is_linked) {
         let mut row = vec![
             ("pid", replica.node.into()),
@@ -58,7 +58,7 @@ pub fn replication(replicas: &[ShownReplica]) -> Result<EncodedRows> {
 /// # Errors
 /// `54000` for a row that is too long.
 pub fn slots(replicas: &[ShownReplica]) -> Result<EncodedRows> {
-    let mut rows = Rows::of(relation(SLOTS).expect("it is in the list"));
+    let mut rows = Rows::of(relation(SLOTS).expect("the relation is listed"));
     for replica in replicas {
         rows.add(&[
             ("slot_name", (&replica.name).into()),
