@@ -8,7 +8,7 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, ClassVar
 
-from phantomdb.base.errors import LimitExceeded, NotSupported, PhantomError, Remark, UsageError
+from phantomdb.base.errors import LimitExceeded, Notice, NotSupported, PhantomError, UsageError
 from phantomdb.control.catalog.alter import without_column
 from phantomdb.control.catalog.decisions import (
     Decision,
@@ -139,7 +139,7 @@ class AlterType:
 
     type_name: str
     oids_needed: int
-    change: Callable[[Enumeration, Sequence[int]], Enumeration | Remark]
+    change: Callable[[Enumeration, Sequence[int]], Enumeration | Notice]
     existing: Descriptor | None
     taken: tuple[Descriptor | None, ...] = ()
 
@@ -148,8 +148,8 @@ class AlterType:
         if not isinstance(self.existing, Enumeration):
             raise _undefined(self.type_name)
         changed = self.change(self.existing, numbers)
-        if isinstance(changed, Remark):
-            return Decision(remarks=(changed,))
+        if isinstance(changed, Notice):
+            return Decision(notices=(changed,))
         check_name_free(changed.name, self.taken)
         changed = replace(changed, version=self.existing.version + 1)
         return Decision({changed.oid: changed})
@@ -164,7 +164,7 @@ class AddLabel:
     is_after: bool
     if_not_exists: bool
 
-    def __call__(self, of: Enumeration, numbers: Sequence[int]) -> Enumeration | Remark:
+    def __call__(self, of: Enumeration, numbers: Sequence[int]) -> Enumeration | Notice:
         """Return the type with the label.
 
         Raises `DuplicateObject`, `UsageError` or `TooManyLabels`.
@@ -174,7 +174,7 @@ class AddLabel:
             message = f'enum label "{self.text}" already exists'
             if not self.if_not_exists:
                 raise DuplicateObject(message)
-            return Remark(DuplicateObject.sqlstate, f"{message}, skipping")
+            return Notice(DuplicateObject.sqlstate, f"{message}, skipping")
         at = len(texts)
         if self.beside is not None:
             at = _label_index(texts, self.beside) + self.is_after
@@ -224,12 +224,12 @@ class DropTypes:
         """Return the new descriptors. Raises `UndefinedObject`, `DependentObjectsExist`."""
         assert not numbers
         dropped: dict[int, Enumeration] = {}
-        remarks = []
+        notices = []
         for name, it in zip(self.names, self.existing, strict=True):
             if isinstance(it, Enumeration):
                 dropped[it.oid] = it
             elif self.if_exists:
-                remarks.append(skipped(f'type "{name}" does not exist'))
+                notices.append(skipped(f'type "{name}" does not exist'))
             else:
                 raise _undefined(name)
         draft = Draft(self.related)
@@ -245,8 +245,8 @@ class DropTypes:
             message = f"cannot drop {what} because other objects depend on {them}"
             detail = "\n".join(f"{gone} depends on {why}" for gone, why in lost)
             raise DependentObjectsExist(message, detail=detail, hint=CASCADE_HINT)
-        remarks += cascaded([gone for gone, _ in lost])
-        decision = draft.decision(remarks)
+        notices += cascaded([gone for gone, _ in lost])
+        decision = draft.decision(notices)
         return replace(decision, objects={**decision.objects, **dict.fromkeys(dropped)})
 
 

@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from typing import Any, ClassVar
 
-from phantomdb.base.errors import PhantomError, Remark
+from phantomdb.base.errors import Notice, PhantomError
 from phantomdb.control.catalog.decisions import Decision, DependentObjectsExist, cascaded, skipped
 from phantomdb.control.catalog.descriptors import Descriptor, Enumeration, Namespace, Table
 from phantomdb.control.catalog.enumerations import drop_type_dependents, parts_using
@@ -70,7 +70,7 @@ class CreateSchema:
             message = f'schema "{self.name}" already exists'
             if not self.if_not_exists:
                 raise DuplicateSchema(message)
-            return Decision(remarks=(Remark(DuplicateSchema.sqlstate, f"{message}, skipping"),))
+            return Decision(notices=(Notice(DuplicateSchema.sqlstate, f"{message}, skipping"),))
         made = _next_version(self.name, self.existing, numbers)
         access = made.access if self.owner is None else Access(self.owner)
         return Decision({made.oid: replace(made, is_dropped=False, comment=None, access=access)})
@@ -174,7 +174,7 @@ class DropSchema:
 
     def decide(self, numbers: Sequence[int]) -> Decision:
         """Return the new descriptors. Raises `UndefinedSchema`, `DependentObjectsExist`."""
-        remarks: list[Remark] = []
+        notices: list[Notice] = []
         dropped: dict[int, Descriptor | None] = {}
         gone = []
         for name, row in zip(self.names, self.existing, strict=True):
@@ -183,24 +183,26 @@ class DropSchema:
                 dropped |= _removal(name, row, [numbers[self.names.index(name)]])
                 gone.append(name)
             elif self.if_exists:
-                remarks.append(skipped(f'schema "{name}" does not exist'))
+                notices.append(skipped(f'schema "{name}" does not exist'))
             else:
                 raise UndefinedSchema(f'schema "{name}" does not exist')
         inside = [table for table in self.related if table.schema in gone]
         draft = Draft(self.related)
         inside = list({it.oid: it for table in inside for it in draft.tree(table)}.values())
-        remarks += self._drop_dependents(draft, inside)
+        notices += self._drop_dependents(draft, inside)
         for table in inside:
             draft.drop(table)
-        decision = draft.decision(remarks)
+        decision = draft.decision(notices)
         dropped |= dict.fromkeys(it.oid for it in self.types)
         return replace(decision, objects={**decision.objects, **dropped})
 
-    def _drop_dependents(self, draft: Draft, inside: Sequence[Table]) -> list[Remark]:
+    def _drop_dependents(self, draft: Draft, inside: Sequence[Table]) -> list[Notice]:
         """Drop dependents outside the schemas, and return the CASCADE notices."""
         oids = {table.oid for table in inside}
         gone, why = [], []
         outside = [table for table in self.related if table.oid not in oids]
+
+        # Collect the dependents of the tables, and then those of the types.
         for table in inside:
             description = f"{table.kind} {table.schema}.{table.name}"
             # An owned sequence or a partition goes with its table, without a notice.
@@ -230,6 +232,8 @@ class DropSchema:
         for what, cause in parts_using(self.other_types, self.types, cascades=self.cascades):
             gone.append(what)
             why.append(cause)
+
+        # Without CASCADE, any dependent is an error.
         if gone and not self.cascades:
             is_one = len(self.names) == 1
             what, it = (f"schema {self.names[0]}", "it") if is_one else (MANY, "them")

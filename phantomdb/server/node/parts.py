@@ -22,7 +22,7 @@ from phantomdb.control.cluster.detours.service import Detours
 from phantomdb.control.cluster.dialling import Dialler
 from phantomdb.control.cluster.disks import Disks
 from phantomdb.control.cluster.formation import Self
-from phantomdb.control.cluster.links import Links, Where
+from phantomdb.control.cluster.links import AddressSources, Links
 from phantomdb.control.cluster.membership import Membership
 from phantomdb.control.cluster.orphaned_schemas import OrphanedSchemas
 from phantomdb.control.cluster.reports import Reports
@@ -86,6 +86,8 @@ class Parts:
         self.node = node
         self._reactor = reactor
         self._labels = None if settings.labels is None else dict(settings.labels)
+
+        # Links to the peers, and the services that need only those.
         self.membership = Membership(node, own)
         self.links, self._detours, self.relay = self._make_links(world, settings, own, software)
         disks = self._disks = Disks(node)
@@ -97,6 +99,8 @@ class Parts:
         self._analyzer = Analyzer(node, settings.auto_analyze_s)
         self._transactions = TransactionService(node)
         self._snapshots = Snapshots(node, lambda: self.links.connected)
+
+        # Availability and sharding, which depend on the members' reports.
         first = _first_report(software, read_port, settings)
         roster = self.roster = Roster(node, disks, self.links, first)
         self.configured = Configured(node)
@@ -116,6 +120,8 @@ class Parts:
             lambda: disks.is_fit() and not (stopping.begun.is_set() or roster.own.is_nofailover),
             network=settings.network,
         )
+
+        # Services for clients and operators.
         self.health = NodeHealth(
             node,
             self.membership,
@@ -144,7 +150,7 @@ class Parts:
             world.random,
             settings.limits,
             software,
-            where=Where(own.peer, self.membership.peer_address, settings.join),
+            where=AddressSources(own.peer, self.membership.peer_address, settings.join),
             membership=self.membership,
         )
         detours = Detours(self.node, links, dialler, lambda: self._elections.network)
@@ -248,7 +254,7 @@ class Parts:
     def _publish(self) -> None:
         """Give the core this node's description now, without waiting for the next report."""
         report = self.roster.own.report
-        assert report is not None, "a node has its own"
+        assert report is not None, "this node has a report"
         self._reactor.describe(self.health.profile(report.phase))
 
     def _transfer_targets(self, groups: list[int]) -> dict[int, int]:

@@ -43,13 +43,17 @@ impl Pairs {
 
     /// The result; NULL where it is undefined. Fails with 22003 if it overflows.
     pub fn finish(&self, function: Function) -> Result<Datum> {
-        let Function::Regression(of) = function else { unreachable!("{function:?} has no pairs") };
+        let Function::Regression(of) = function else {
+            unreachable!("{function:?} is not a regression aggregate")
+        };
         let [x, y, xx, yy, xy] = &self.0;
         match of {
             Regression::Count => return Ok(Datum::Int8(x.count)),
             _ if x.count == 0 => return Ok(Datum::Null),
             _ => {}
         }
+
+        // Derive means and co-moments from the exact sums.
         let n = x.count as f64;
         let mean = |of: &FloatSum| match of.sum.round() {
             sum if sum.is_infinite() && of.sum.is_finite() => {
@@ -62,6 +66,7 @@ impl Pairs {
             scaled_comoment((of, of), &squares.sum).map(|it| if it < 0.0 { 0.0 } else { it / n })
         };
         let products = || scaled_comoment((x, y), &xy.sum).map(|it| it / n);
+
         Ok(Datum::Float8(match of {
             Regression::Count => n,
             Regression::AverageOfX => mean(x)?,

@@ -28,7 +28,7 @@ const ITEMS_MAX: usize = 10_000;
 
 /// An index whose entries a statement writes.
 #[derive(Debug)]
-pub(crate) struct KeptIndex {
+pub(crate) struct MaintainedIndex {
     pub index: Index,
     /// The relation of its entries.
     pub relation: Arc<Table>,
@@ -40,7 +40,7 @@ pub(crate) struct KeptIndex {
 
 /// Indexes of a table.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Indexes(Arc<[KeptIndex]>);
+pub(crate) struct Indexes(Arc<[MaintainedIndex]>);
 
 /// The key of a row's entry in an index.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -52,7 +52,7 @@ pub(crate) struct Entry {
     pub is_contended: bool,
 }
 
-impl KeptIndex {
+impl MaintainedIndex {
     /// Its predicate, and its key expressions in key order.
     fn formulas(&self) -> Result<(Option<&Expr>, impl Iterator<Item = &Expr>)> {
         let formulas = self.formulas.as_ref();
@@ -65,7 +65,7 @@ impl KeptIndex {
             return Ok((condition, expressions.iter()));
         }
         Err(Error::internal(format!(
-            "index \"{}\" is written without its formulas",
+            "index \"{}\" is written without its expressions",
             self.index.name
         )))
     }
@@ -81,11 +81,15 @@ impl KeptIndex {
     ) -> Result<()> {
         let scope = Scope::new(&[], eval);
         let (condition, mut expressions) = self.formulas()?;
+
+        // A partial index has no entry for a row that fails its condition.
         if let Some(condition) = condition
             && !scope.is_true(condition, row)?
         {
             return Ok(());
         }
+
+        // The row's key makes an entry distinct, unless duplicates must collide.
         let mut add = |key: &mut Vec<u8>, is_contended: bool| {
             if !is_contended {
                 key.extend_from_slice(row_key);
@@ -93,12 +97,14 @@ impl KeptIndex {
             self.check_length(key)?;
             visit(key, is_contended).map(|()| key.clear())
         };
+
+        // An ordered index gets one entry for all columns, an inverted one an entry per item.
         let mut has_null = false;
         key.clear();
         for (position, attnum) in self.index.columns().enumerate() {
             let made;
             let value = if attnum == 0 {
-                made = scope.value(expressions.next().expect("there is one for each"), row)?;
+                made = scope.value(expressions.next().expect("the key has an expression"), row)?;
                 &made
             } else {
                 row.get(usize::from(attnum) - 1).expect("a row has all columns of its table")
@@ -173,11 +179,11 @@ impl Indexes {
     ) -> Self {
         let meant =
             table.indexes.iter().filter(|index| index.method.has_entries() && is_meant(index));
-        let kept = meant.map(|index| KeptIndex {
+        let kept = meant.map(|index| MaintainedIndex {
             index: index.clone(),
             relation: index.relation(table).into(),
             formulas: formulas.iter().find(|formulas| formulas.index == index.oid).cloned(),
-            classes: index.classes(table).expect("they were checked with the descriptor"),
+            classes: index.classes(table).expect("the descriptor was validated"),
         });
         Self(kept.collect())
     }
@@ -199,12 +205,12 @@ impl Indexes {
         self.0.is_empty()
     }
 
-    pub fn iter(&self) -> impl Iterator<Item = &KeptIndex> {
+    pub fn iter(&self) -> impl Iterator<Item = &MaintainedIndex> {
         self.0.iter()
     }
 
-    pub fn get(&self, at: usize) -> &KeptIndex {
-        self.0.get(at).expect("an index is named by its place")
+    pub fn get(&self, at: usize) -> &MaintainedIndex {
+        self.0.get(at).expect("the index position is in range")
     }
 
     /// The entries of a row, sorted.
@@ -270,7 +276,7 @@ pub(crate) enum Holder {
 }
 
 /// The new value of an entry, or `None` to delete it, and the state that was read there.
-type Written = (Option<Arc<[u8]>>, Seen);
+type EntryChange = (Option<Arc<[u8]>>, Seen);
 
 /// Writes by the OID of their table or index, and by key.
 type WritesByKey = Map<u32, Map<Vec<u8>, RowWrite>>;
@@ -293,7 +299,7 @@ impl EarlierWrites {
 
     /// Adds a write. If the key was written before, `seen` keeps the value of the first write.
     pub fn add(&self, mut write: RowWrite) {
-        let mut all = self.0.as_ref().expect("only a shared set is added to").lock();
+        let mut all = self.0.as_ref().expect("the set is shared").lock();
         let of_table = all.entry(write.table.oid).or_default();
         write.seen = of_table.get(&write.key).map_or(write.seen, |first| first.seen);
         of_table.insert(write.key.clone(), write);
@@ -310,7 +316,7 @@ impl EarlierWrites {
 pub(crate) struct EntryWrites {
     pub indexes: Indexes,
     earlier: EarlierWrites,
-    writes: Map<(usize, Vec<u8>), Written>,
+    writes: Map<(usize, Vec<u8>), EntryChange>,
     bytes: usize,
 }
 
@@ -426,7 +432,7 @@ impl EntryWrites {
     /// `XX000` if it belongs to none of the indexes.
     pub fn adopt(&mut self, write: RowWrite) -> Result<()> {
         let at = self.indexes.iter().position(|index| index.relation.oid == write.table.oid);
-        let at = at.ok_or_else(|| Error::internal("an entry of no index"))?;
+        let at = at.ok_or_else(|| Error::internal("entry belongs to an unknown index"))?;
         self.set(at, write.key, write.row.map(Arc::from), write.seen);
         Ok(())
     }
@@ -445,16 +451,16 @@ impl EntryWrites {
 
 /// The error for an entry that outlived its row.
 pub(crate) fn names_no_row(table: &Table) -> Error {
-    let message = format!("an index of table \"{}\" names a row that is not there", table.name);
+    let message = format!("an index of table \"{}\" points to a missing row", table.name);
     Error::new(sqlstate::INDEX_CORRUPTED, message)
-        .with_hint("Drop the indexes of the table and create them anew.")
+        .with_hint("Drop the table's indexes and create them again.")
 }
 
 fn lacks_entry(index: &Index, is_new: bool) -> Error {
     if is_new {
         let message = format!("index \"{}\" lacks an entry of a row", index.name);
         return Error::new(sqlstate::INDEX_CORRUPTED, message)
-            .with_hint("Drop the index and create it anew.");
+            .with_hint("Drop the index and create it again.");
     }
     let message = format!(
         "could not serialize access: index \"{}\" is newer than the transaction's snapshot",

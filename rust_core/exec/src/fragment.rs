@@ -139,14 +139,14 @@ impl Fragment {
         let is_bound = tables.len() == query.relations.len()
             && tables.iter().zip(&query.relations).all(|(table, of)| table.oid == of.table);
         if !is_bound {
-            return Err(Error::internal("a query comes with the tables that it was bound to"));
+            return Err(Error::internal("tables do not match the query's relations"));
         }
         let mut reserved = Memory::new(&memory);
         let system = system_rows(&query, &mut tables, &parameters, &mut eval, &mut reserved)?;
         let (tables, known): (Arc<[_]>, Arc<[_]>) = (tables.into(), known.into());
         let mut analyzed = None;
         if query.analysis.is_some() {
-            let clock = clock.ok_or_else(|| Error::internal("times are told without a clock"))?;
+            let clock = clock.ok_or_else(|| Error::internal("EXPLAIN ANALYZE needs a clock"))?;
             let new =
                 Analyzed::new(&query, (tables.clone(), known.clone()), parameters.clone(), clock);
             query = Arc::clone(&new.query);
@@ -209,11 +209,14 @@ impl Fragment {
     /// # Errors
     /// Errors from expressions and storage; `53200` if it exceeds its memory.
     pub fn step(&mut self, storage: &dyn Storage, budget: StepBudget) -> Result<Step> {
+        // Return the rest of the previous batch first.
         if let Some(batch) = self.next_part() {
             self.reserve_pending()?;
             return Ok(Step::Batch(batch));
         }
-        assert!(!self.has_ended, "a fragment ends once");
+
+        // Run the root operator for one budget of rows.
+        assert!(!self.has_ended, "stepped a finished fragment");
         self.eval.meter.begin(self.memory.free());
         let before;
         let storage = if self.system.is_empty() {
@@ -238,6 +241,8 @@ impl Fragment {
         self.eval.meter.begin(0);
         let noted = self.locked.size_bytes();
         self.memory.resize(&mut self.locking, noted).inspect_err(|_| self.has_ended = true)?;
+
+        // Return the rows, or the statement's effects once it has ended.
         match progress.inspect_err(|_| self.has_ended = true)? {
             Progress::Yield => Ok(Step::Yield),
             Progress::Batch(batch) => {

@@ -22,7 +22,7 @@ use crate::queue::published::Published;
 use crate::queue::{Next, Queue};
 use crate::reclaim::{self, Failed, Oldest};
 use crate::recover;
-use crate::segment::{MAKE, Making, path_of};
+use crate::segment::{MAKE, SegmentRequest, path_of};
 use crate::{
     Bounds, Entries, Error, Level, LogOptions, Reclaimed, Record, Recovered, Result, Stream,
     Ticket, codec,
@@ -63,7 +63,7 @@ pub(crate) struct State {
 pub struct Work(pub(crate) Kind);
 
 pub(crate) enum Kind {
-    Make { making: Making, file: Option<Arc<dyn VfsFile>> },
+    Make { making: SegmentRequest, file: Option<Arc<dyn VfsFile>> },
     Write { file: Arc<dyn VfsFile>, offset: u64, bytes: Vec<u8>, end: Lsn },
     Sync { file: Arc<dyn VfsFile>, upto: Lsn },
 }
@@ -236,7 +236,7 @@ impl Log {
     /// Reports the result of an I/O step. The first failure poisons the log.
     pub fn done(&self, work: Work, result: io::Result<()>) {
         let mut state = self.state.lock();
-        assert!(state.queue.busy, "a step ends that was never handed out");
+        assert!(state.queue.busy, "finished a step that never started");
         state.queue.busy = false;
         match (result, work.0) {
             (Err(error), kind) => {
@@ -244,7 +244,7 @@ impl Log {
                 state.queue.poison(cause);
             }
             (Ok(()), Kind::Make { making, file }) => {
-                let file = file.expect("run made the file");
+                let file = file.expect("the step created the file");
                 state.index.segment_of(making.header.base).file = Some(file.clone());
                 state.queue.active = Some(file);
                 state.queue.ahead.is_making = false;
@@ -416,6 +416,7 @@ impl Log {
     /// Reads entries from `from` on, up to `bytes_max` but at least one; none if `from` is past the
     /// last. Recent entries come from memory, older ones from segments.
     pub fn read(&self, stream: Stream, from: u64, bytes_max: usize) -> Result<Entries> {
+        // Under the lock, take the cached entries and locate the others.
         let mut found = Entries { first: from, list: Vec::new() };
         let mut cold = Vec::new();
         {
@@ -439,6 +440,8 @@ impl Log {
                 found.list.push((entry.term, entry.cached.unwrap_or_default()));
             }
         }
+
+        // Read the others from disk. Consecutive entries often share a record.
         let mut record: Option<(Lsn, Vec<u8>)> = None;
         for (place, entry, base, segment) in cold {
             let known = record.take().filter(|(lsn, _)| *lsn == entry.lsn);
@@ -502,7 +505,7 @@ impl Log {
             match framing.decode(&bytes, at - page) {
                 Found::Record(record) => return Ok(record.payload.into_owned()),
                 Found::Bad(bad) if bad < bytes.len() as u64 || n < PAGE as usize => {
-                    let (file, what) = (path, "an entry's frame");
+                    let (file, what) = (path, "invalid entry frame");
                     return Err(Error::Corruption { file, offset: page + bad, what });
                 }
                 _ => {}
@@ -616,7 +619,7 @@ impl State {
     }
 
     /// Keeps the list of segments in step with the queue.
-    fn placed(&mut self, placed: &crate::queue::Placed) {
+    fn placed(&mut self, placed: &crate::queue::RecordLocation) {
         if let Some((number, base)) = placed.begun {
             if let Some((_, before)) = self.index.segments.iter_mut().next_back() {
                 before.end = before.end.max(placed.closed);

@@ -27,12 +27,14 @@ pub(super) fn check_depth(text: &str) -> Result<usize> {
     let mut open = vec![Bracket::default()];
     let (mut depth, mut deepest) = (0, 0);
     let mut tokens = Tokens::new(text.as_bytes());
+
+    // Bound the depth of the syntax tree by counting the tokens in each open bracket.
     for token in &mut tokens {
         match token {
             Token::Open => open.push(Bracket::default()),
             Token::Close => {
                 if open.len() > 1 {
-                    let closed = open.pop().expect("one more than one");
+                    let closed = open.pop().expect("a bracket is open");
                     depth -= closed.depth();
                 }
                 // The bracket as a whole was one operand of the chain around it.
@@ -62,6 +64,7 @@ pub(super) fn check_depth(text: &str) -> Result<usize> {
         }
         deepest = deepest.max(depth);
     }
+
     if tokens.comment_depth > COMMENT_DEPTH_MAX {
         return Err(too_complex("Comments nest", COMMENT_DEPTH_MAX));
     }

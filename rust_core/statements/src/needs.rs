@@ -162,7 +162,7 @@ pub fn of(query: &Query, seen: Seen, catalog: &CatalogSnapshot) -> Vec<Need> {
     needs.extend(seen.views);
     needs.extend(seen.routines.into_iter().map(Need::execute));
     let relation = |(at, rights): (u16, u16)| {
-        let relation = query.relations.get(usize::from(at)).expect("it stands in the statement");
+        let relation = query.relations.get(usize::from(at)).expect("the relation is in the query");
         let by = seen.owners.get(&at).copied();
         Need { of: relation.table, rights, any: false, by, is_named: true }
     };
@@ -191,6 +191,8 @@ fn add(query: &Query, tables: &mut Map<u16, u16>, sequences: &mut Vec<Need>) {
         Command::Delete => Some(Right::Delete),
     };
     let target = query.target;
+
+    // Scanned tables need SELECT, and locked ones UPDATE.
     let mut pending: Vec<&JoinTree> = query.from.iter().collect();
     while let Some(tree) = pending.pop() {
         match tree {
@@ -203,6 +205,8 @@ fn add(query: &Query, tables: &mut Map<u16, u16>, sequences: &mut Vec<Need>) {
     for lock in &query.locks {
         need(lock.relation, Right::Update);
     }
+
+    // The target needs SELECT only if the statement reads it.
     if let Some(right) = writes {
         need(target, right);
         if matches!(&query.command, Command::Insert(insert) if insert.update.is_some()) {
@@ -212,6 +216,8 @@ fn add(query: &Query, tables: &mut Map<u16, u16>, sequences: &mut Vec<Need>) {
             need(target, Right::Select);
         }
     }
+
+    // Add the needs of sequence calls and subqueries.
     query.for_each_expr(&mut |expr| {
         expr.any(&mut |expr| {
             sequences.extend(sequence_of(expr).filter(|need| !sequences.contains(need)));

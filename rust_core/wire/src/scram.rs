@@ -18,7 +18,7 @@ use base64ct::{Base64, Encoding};
 use phantom_base::{Error, Result, sqlstate};
 
 /// How often a password is hashed: the least that RFC 7677 allows, and PostgreSQL's number.
-const ITERATIONS: NonZeroU32 = NonZeroU32::new(4_096).expect("it is not 0");
+const ITERATIONS: NonZeroU32 = NonZeroU32::new(4_096).expect("4096 is not zero");
 const KEY_BYTES: usize = digest::SHA256_OUTPUT_LEN;
 /// The length of a salt, in bytes.
 pub const SALT_BYTES: usize = 16;
@@ -91,11 +91,11 @@ impl fmt::Debug for Source {
 
 fn sign(key: &[u8], message: &[u8]) -> Key {
     let key = hmac::Key::new(hmac::HMAC_SHA256, key);
-    hmac::sign(&key, message).as_ref().try_into().expect("HMAC-SHA-256 has so many bytes")
+    hmac::sign(&key, message).as_ref().try_into().expect("HMAC-SHA-256 has 32 bytes")
 }
 
 fn hash(bytes: &[u8]) -> Key {
-    digest::digest(&digest::SHA256, bytes).as_ref().try_into().expect("SHA-256 has so many bytes")
+    digest::digest(&digest::SHA256, bytes).as_ref().try_into().expect("SHA-256 has 32 bytes")
 }
 
 /// The stored form of a password.
@@ -215,6 +215,8 @@ impl Exchange {
                 return Err(Error::new(sqlstate::PROTOCOL_VIOLATION, message));
             }
         };
+
+        // Parse the client's first message.
         let text = text_of(message)?;
         let flag_end = text.find(',').ok_or_else(|| malformed(ENDS))?;
         let (flag, rest) = text.split_at(flag_end);
@@ -231,12 +233,14 @@ impl Exchange {
             return Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
         }
         let mut attributes = bare.split(',');
-        value(attributes.next(), 'n')?; // Who it is, the startup packet has said.
+        value(attributes.next(), 'n')?; // The startup packet has already named the role.
         let nonce = value(attributes.next(), 'r')?;
         if nonce.is_empty() || !nonce.bytes().all(|byte| byte.is_ascii_graphic()) {
             let message = "non-printable characters in SCRAM nonce";
             return Err(Error::new(sqlstate::PROTOCOL_VIOLATION, message));
         }
+
+        // Answer with the combined nonce, the salt and the iteration count.
         let nonce = format!("{nonce}{}", self.nonce);
         let Verifier { salt, iterations, .. } = &self.verifier;
         let said = format!("r={nonce},s={},i={iterations}", Base64::encode_string(salt));

@@ -37,7 +37,7 @@ def listeners(recorder: Recorder, clients_gone: trio.Event | None = None) -> Lis
         recorder.fake_handler("listeners", "log_failure"),
         recorder.fake_handler("greetings", "heard"),
         stopping,
-        recorder.fake_handler("admin", "asked"),
+        recorder.fake_handler("admin", "on_request"),
     )
 
 
@@ -49,7 +49,7 @@ def test_each_event_reaches_its_handler(
     left, allocated = events.TablesLeft(), events.ShardsAllocated()
     all_of_them = Events(
         listeners(recorder),
-        fake_handler("links", "came", "went", "heard"),
+        fake_handler("links", "on_link_up", "on_link_down", "heard"),
         fake_handler("decisions", "wanted", "gone"),
         fake_handler("elections", "due"),
         fake_handler("control", "received"),
@@ -132,5 +132,5 @@ async def test_the_departure_of_the_last_client_is_noticed(recorder: Recorder) -
 
 
 def test_a_core_event_before_there_is_a_core_is_a_bug(recorder: Recorder) -> None:
-    with pytest.raises(AssertionError, match="before there is a core"):
+    with pytest.raises(AssertionError, match="before the core is open"):
         listeners(recorder).take(events.BecameLeader(1, 5))

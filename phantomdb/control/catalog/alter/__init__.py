@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from typing import Any
 
-from phantomdb.base.errors import NotSupported, PhantomError, Remark
+from phantomdb.base.errors import Notice, NotSupported, PhantomError
 from phantomdb.control.catalog import partitions, policies
 from phantomdb.control.catalog.alter import hints, rules
 from phantomdb.control.catalog.alter.rules import (
@@ -175,7 +175,7 @@ class Truncate:
             )
         named = {it.oid for table in self.existing if table for it in draft.tree(table)}
         others = [table for table in emptied if table.oid not in named]
-        notices = (Remark(SUCCESS, f'truncate cascades to table "{it.name}"') for it in others)
+        notices = (Notice(SUCCESS, f'truncate cascades to table "{it.name}"') for it in others)
         return Decision(tables, tuple(notices))
 
 
@@ -208,7 +208,7 @@ class AlterTable:
         """Return the new descriptors. Raises the errors that PostgreSQL would, with its codes."""
         name, before = self.names[0], self.existing[0]
         if before is None and self.if_exists:
-            return Decision(remarks=(skipped(f'relation "{name}" does not exist'),))
+            return Decision(notices=(skipped(f'relation "{name}" does not exist'),))
         if before is not None and not self.actions:
             return Decision()  # Nothing changes, whatever the kind of relation.
         kinds = {kind for kind, *_ in self.actions}
@@ -248,15 +248,17 @@ class AlterTable:
             return decision
         message = f'cannot change owner of index "{self.names[0]}"'
         hint = "Change the ownership of the index's table, instead."
-        return replace(decision, remarks=(Remark(WARNING, message, hint=hint),))
+        return replace(decision, notices=(Notice(WARNING, message, hint=hint),))
 
     def _applied(self, before: Table, numbers: Sequence[int]) -> Decision:
         """Apply the actions in order."""
         draft = Draft([*self.related, before])
-        remarks: list[Remark] = []
+        notices: list[Notice] = []
         unused, keys = iter(numbers), iter(self.foreign_keys)
         changed: dict[int, Descriptor | None] = {}
         grouping: list[Table] = []
+
+        # Each action sees the table as the previous one left it.
         for kind, *fields in self.actions:
             if kind == "key_is_used_by":
                 grouping = [it for it in self.related if it.oid in fields[0]]
@@ -264,7 +266,7 @@ class AlterTable:
             if kind == "invalidate":
                 draft.put(invalidated(draft.get(fields[0]) or before, fields[1]))
                 continue
-            table, remark = draft.get(before.oid) or before, None
+            table, notice = draft.get(before.oid) or before, None
             # The last field of these actions concerns other tables, so it is handled here.
             cascades = kind in ("drop_column", "drop_constraint") and fields.pop()
             match kind:
@@ -274,18 +276,18 @@ class AlterTable:
                     now = next(keys).added_to(table, next(unused))
                 case _:
                     own = [next(unused) for _ in range(_OIDS_NEEDED.get(kind, 0))]
-                    now, remark, *others = _ACTIONS[kind](table, *fields, *own)
+                    now, notice, *others = _ACTIONS[kind](table, *fields, *own)
                     for other in others:
                         changed |= other
             if kind == "move_rows":
                 now = _with_new_entries(now, before.indexes, unused)
-            remarks += [] if remark is None else [remark]
+            notices += [] if notice is None else [notice]
             if now == table:
                 continue
             _check_readers(self.related, table, kind, fields)
             draft.put(now)
             if kind in ("drop_column", "drop_constraint"):
-                remarks += _drop_dependents(
+                notices += _drop_dependents(
                     draft, self.related, table, kind, fields[0], grouping, cascades=cascades
                 )
             if kind == "drop_column":
@@ -297,8 +299,9 @@ class AlterTable:
                     gone,
                     f"column {fields[0]} of table {before.name}",
                 )
+
         rules.check_documents(draft.get(before.oid) or before, before)
-        decision = draft.decision(remarks)
+        decision = draft.decision(notices)
         return replace(decision, objects=decision.objects | changed)
 
 
@@ -359,7 +362,7 @@ def _drop_dependents(
     grouping: Sequence[Table],
     *,
     cascades: bool,
-) -> list[Remark]:
+) -> list[Notice]:
     """Drop the views, foreign keys, generated columns and triggers that need a column or key.
 
     `grouping` are the views that rely on the primary key.
@@ -458,7 +461,7 @@ def _add_column(
         message = f'column "{added.name}" of relation "{table.name}" already exists'
         if not if_not_exists:
             raise DuplicateColumn(message)
-        return table, Remark(DuplicateColumn.sqlstate, f"{message}, skipping")
+        return table, Notice(DuplicateColumn.sqlstate, f"{message}, skipping")
     if len(table.columns) >= COLUMNS_MAX:
         raise TooManyColumns(f"tables can have at most {COLUMNS_MAX} columns")
     return replace(table, columns=(*table.columns, added)), None

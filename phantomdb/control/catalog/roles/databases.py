@@ -94,7 +94,7 @@ class DropDatabase:
         """Return the new descriptors. Raises `UndefinedDatabase`."""
         assert not numbers
         if self.existing is None and self.if_exists:
-            return Decision(remarks=(skipped(f'database "{self.name}" does not exist'),))
+            return Decision(notices=(skipped(f'database "{self.name}" does not exist'),))
         dropped: dict[int, Descriptor | None] = dict.fromkeys(self.inside)
         dropped[_next_version(self.name, self.existing).oid] = None
         return Decision(dropped)
@@ -204,4 +204,4 @@ def decode(
         case "drop_database":
             if_exists, inside = arguments
             return DropDatabase(name, if_exists, tuple(inside), existing)
-    raise AssertionError(f"a change of databases of kind {kind}")
+    raise AssertionError(f"unknown kind of database change: {kind}")

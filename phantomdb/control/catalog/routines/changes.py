@@ -8,7 +8,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, ClassVar
 
-from phantomdb.base.errors import NotSupported, PhantomError, Remark
+from phantomdb.base.errors import Notice, NotSupported, PhantomError
 from phantomdb.control.catalog.decisions import SUCCESS, Decision
 from phantomdb.control.catalog.descriptors import Descriptor, Table
 from phantomdb.control.catalog.foreign_keys import shown
@@ -55,7 +55,7 @@ class CreateRoutine:
     position: int
     existing: Routine | None
     related: tuple[Table, ...] = ()
-    remarks: tuple[Remark, ...] = ()
+    notices: tuple[Notice, ...] = ()
     check_syntax: SyntaxCheck | None = None
 
     @property
@@ -79,7 +79,7 @@ class CreateRoutine:
             raise DuplicateFunction(message)
         if new.language == "plpgsql":
             new = replace(new, program=self._program(new))
-        return Decision(_with_callers(new, self.related), self.remarks)
+        return Decision(_with_callers(new, self.related), self.notices)
 
     def _program(self, routine: Routine) -> str | None:
         try:
@@ -125,12 +125,12 @@ class DropRoutines:
 
     existing: tuple[Routine, ...]
     cascades: bool
-    remarks: tuple[Remark, ...] = ()
+    notices: tuple[Notice, ...] = ()
 
     def decide(self, numbers: Sequence[int]) -> Decision:
         """Return the removal of the routines."""
         assert not numbers
-        return Decision(dict.fromkeys(it.oid for it in self.existing), self.remarks)
+        return Decision(dict.fromkeys(it.oid for it in self.existing), self.notices)
 
 
 def _moved(routine: Routine, fields: Sequence[Any]) -> Routine:
@@ -152,17 +152,17 @@ def decode(
     check_syntax: SyntaxCheck | None,
 ) -> RoutineChange:
     """Decode the fields that `rust_core/statements/src/schema/routine.rs` writes."""
-    oids, notices, (kind, *own) = fields
+    oids, messages, (kind, *own) = fields
     by_oid = {it.oid: it for it in routines}
     targets = tuple(by_oid[oid] for oid in oids)
-    remarks = tuple(Remark(SUCCESS, notice) for notice in notices)
+    notices = tuple(Notice(SUCCESS, message) for message in messages)
     match kind:
         case "create":
             encoded, options, replaces, checks_body, position = own
             new = (Routine.decode(encoded), options, replaces, checks_body, position)
-            return CreateRoutine(*new, next(iter(targets), None), related, remarks, check_syntax)
+            return CreateRoutine(*new, next(iter(targets), None), related, notices, check_syntax)
         case "drop":
-            return DropRoutines(targets, own[0], remarks)
+            return DropRoutines(targets, own[0], notices)
         case "alter":
             return AlterRoutine(targets[0], lambda it: with_options(it, own[0]), related)
         case "own":
@@ -172,4 +172,4 @@ def decode(
             return AlterRoutine(targets[0], lambda it: _moved(it, own))
         case "comment":
             return AlterRoutine(targets[0], lambda it: replace(it, comment=own[0]))
-    raise AssertionError(f"a change of routines of kind {kind}")
+    raise AssertionError(f"unknown kind of routine change: {kind}")

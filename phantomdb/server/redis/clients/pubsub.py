@@ -14,7 +14,7 @@ from phantomdb.server.redis.commands.table import (
 )
 from phantomdb.server.redis.limits import PATTERNS_COST_MAX, PATTERNS_MAX, SUBSCRIPTIONS_MAX
 from phantomdb.server.redis.patterns import cost_of, matcher
-from phantomdb.server.redis.replies import Push, Reply, ReplyError, Several, encode
+from phantomdb.server.redis.replies import Push, Reply, ReplyError, ReplySequence, encode
 
 TABLE = Table[Client]("pubsub", NO_KEY)
 #: The command is refused inside MULTI.
@@ -25,7 +25,7 @@ _NAMES_AT_ONCE = 64
 
 def _confirm(client: Client, confirmations: list[Push]) -> None:
     """Send confirmations at once, so that no message overtakes them."""
-    client.flush(encode(Several(confirmations), client.protocol))
+    client.flush(encode(ReplySequence(confirmations), client.protocol))
 
 
 def _count(client: Client, prefix: bytes) -> int:
@@ -46,9 +46,9 @@ async def _subscribe(client: Client, args: Args, *, prefix: bytes) -> Reply:
     topics, own = client.topics(prefix)
     check_names(args)
     if client.subscriptions + len(set(args) - own.keys()) > SUBSCRIPTIONS_MAX:
-        raise ReplyError(f"ERR a connection may have {SUBSCRIPTIONS_MAX} subscriptions")
+        raise ReplyError(f"ERR a connection may have at most {SUBSCRIPTIONS_MAX} subscriptions")
     if is_pattern and len(topics.subscribers.keys() | args) > PATTERNS_MAX:
-        raise ReplyError(f"ERR a node may have {PATTERNS_MAX} patterns")
+        raise ReplyError(f"ERR a node may have at most {PATTERNS_MAX} patterns")
     distinct = Slices(dict.fromkeys(args if is_pattern else ()), 1)
     matchers = {it: (matcher(it), cost_of(it)) async for [it] in distinct}
     costs = topics.costs | {name: cost for name, (_, cost) in matchers.items()}
@@ -63,7 +63,7 @@ async def _subscribe(client: Client, args: Args, *, prefix: bytes) -> Reply:
             own[name] = None
             confirmations.append(Push([command, name, _count(client, prefix)]))
         _confirm(client, confirmations)
-    return Several([])
+    return ReplySequence([])
 
 
 @TABLE.add("unsubscribe", -1, NO_MULTI, prefix=b"")
@@ -82,7 +82,7 @@ async def _unsubscribe(client: Client, args: Args, *, prefix: bytes) -> Reply:
                 topics.remove(name, client)
             confirmations.append(Push([command, name, _count(client, prefix)]))
         _confirm(client, confirmations)
-    return Several([])
+    return ReplySequence([])
 
 
 @TABLE.add("publish", 3, is_sharded=False)

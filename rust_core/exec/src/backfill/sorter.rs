@@ -40,7 +40,7 @@ impl Place {
     fn pair<'b>(&self, bytes: &'b [u8]) -> (&'b [u8], &'b [u8]) {
         let (at, key_len) = (self.at as usize, self.key_len as usize);
         let pair = bytes.get(at..at + key_len + self.value_len as usize);
-        pair.expect("it was pushed").split_at(key_len)
+        pair.expect("the pair was buffered").split_at(key_len)
     }
 }
 
@@ -50,12 +50,12 @@ enum StoredBlock {
 }
 
 /// A sorted chunk, with a cursor.
-struct Pile {
+struct SortedChunk {
     reader: SortedReader,
     blocks: VecDeque<StoredBlock>,
 }
 
-impl Pile {
+impl SortedChunk {
     /// Moves to the next pair, and returns whether there is one.
     #[inline]
     fn advance(&mut self) -> Result<bool> {
@@ -71,33 +71,33 @@ impl Pile {
 }
 
 /// The pile with the smallest key is the greatest, so that it tops the heap.
-impl Ord for Pile {
+impl Ord for SortedChunk {
     #[inline]
     fn cmp(&self, other: &Self) -> Ordering {
         other.reader.key().cmp(self.reader.key())
     }
 }
 
-impl PartialOrd for Pile {
+impl PartialOrd for SortedChunk {
     #[inline]
     fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
         Some(self.cmp(other))
     }
 }
 
-impl PartialEq for Pile {
+impl PartialEq for SortedChunk {
     fn eq(&self, other: &Self) -> bool {
         self.cmp(other).is_eq()
     }
 }
 
-impl Eq for Pile {}
+impl Eq for SortedChunk {}
 
 /// Sorts pairs by a numbered part, and then by key.
 pub(super) struct Sorter {
     bytes: Vec<u8>,
     places: Vec<Place>,
-    piles: BinaryHeap<Pile>,
+    piles: BinaryHeap<SortedChunk>,
     /// The size of the piles in memory.
     kept_bytes: usize,
     file: Option<Arc<dyn SpillFile>>,
@@ -107,7 +107,7 @@ pub(super) struct Sorter {
 impl Sorter {
     pub fn new() -> Self {
         let (bytes, places, piles) = Default::default();
-        let held = Reservation::new("Entries of indexes");
+        let held = Reservation::new("Index maintenance");
         Self { bytes, places, piles, kept_bytes: 0, file: None, held }
     }
 
@@ -187,7 +187,7 @@ impl Sorter {
         }
         self.bytes.clear();
         self.places.clear();
-        let mut pile = Pile { reader: SortedReader::default(), blocks };
+        let mut pile = SortedChunk { reader: SortedReader::default(), blocks };
         if pile.advance()? {
             self.piles.push(pile);
         }

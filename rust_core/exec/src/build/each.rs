@@ -9,7 +9,7 @@ use phantom_types::catalog::{self, Meaning};
 use super::derived::parameterized;
 use super::lock::{exported_by, identity_type};
 use super::{Builder, Built};
-use crate::build::rerun::{Each, EachCall, EachParts, Maker};
+use crate::build::rerun::{LateralCall, LateralJoin, LateralParts, Maker};
 use crate::memory::Memory;
 use crate::op::OneRow;
 use crate::plan::Plan;
@@ -48,8 +48,8 @@ impl Builder<'_> {
         push_columns(derived, exported, &mut shape);
         let types = shape.types().iter().skip(left_types.len()).copied().collect();
         let conditions = self.conditions(conditions, &shape)?;
-        let parts = EachParts { input, maker, left_types, types, conditions, keeps_unmatched };
-        Ok((Box::new(Each::new(parts, Memory::new(&self.inputs.memory))), shape))
+        let parts = LateralParts { input, maker, left_types, types, conditions, keeps_unmatched };
+        Ok((Box::new(LateralJoin::new(parts, Memory::new(&self.inputs.memory))), shape))
     }
 
     fn maker(&self, derived: &Derived, exported: &[Source], shape: &Shape) -> Result<Maker> {
@@ -58,7 +58,9 @@ impl Builder<'_> {
                 let types = of.iter().flat_map(|call| &call.types).copied();
                 let types = types.chain(counted.then_some(TypeId::INT8));
                 if of.is_empty() || !types.eq(derived.types.iter().copied()) {
-                    return Err(Error::internal("functions that return other columns"));
+                    return Err(Error::internal(
+                        "functions in FROM return unexpected column types",
+                    ));
                 }
                 let calls = of.iter().map(|call| self.set_call(call, shape));
                 Ok(Maker::Calls { of: calls.collect::<Result<_>>()?, counted: *counted })
@@ -68,17 +70,19 @@ impl Builder<'_> {
                 let query = parameterized(nested, self.inputs.parameters.len())?;
                 let types: Vec<TypeId> = query.visible_targets().map(|of| of.expr.ty).collect();
                 if !types.iter().zip(&derived.types).all(|(a, b)| same_form(*a, *b)) {
-                    return Err(Error::internal("a subquery that returns other columns"));
+                    return Err(Error::internal(
+                        "lateral subquery returns unexpected column types",
+                    ));
                 }
                 let outer = self.compiler().compile_all(outer, shape)?;
                 let (inputs, exported) = (self.inputs.clone(), exported.to_vec());
                 Ok(Maker::Query { query: Box::new(query), inputs, outer, exported })
             }
-            _ => Err(Error::internal("rows that are made for none")),
+            _ => Err(Error::internal("lateral source is not a function or subquery")),
         }
     }
 
-    fn set_call(&self, call: &SetCall, shape: &Shape) -> Result<EachCall> {
+    fn set_call(&self, call: &SetCall, shape: &Shape) -> Result<LateralCall> {
         let procedure = catalog::set_procedure(call.procedure).filter(|row| {
             if row.oid == catalog::PACKED_ROWS {
                 return call.arguments.len() == 1;
@@ -97,10 +101,10 @@ impl Builder<'_> {
                 && columns.zip(call.types.iter().copied()).all(fits)
         });
         let procedure = procedure.ok_or_else(|| {
-            Error::internal(format!("function {} is not called so", call.procedure))
+            Error::internal(format!("wrong signature for function {}", call.procedure))
         })?;
         let arguments = self.compiler().compile_all(&call.arguments, shape)?;
-        Ok(EachCall { procedure, arguments, types: call.types.clone() })
+        Ok(LateralCall { procedure, arguments, types: call.types.clone() })
     }
 }
 

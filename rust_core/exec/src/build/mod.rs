@@ -34,7 +34,7 @@ use crate::op::{
     Side, Sort, TransientIndexes, Watch,
 };
 use crate::operator::Operator;
-use crate::path::Wanted;
+use crate::path::RowGoal;
 use crate::plan::{Join, Plan, Role, plan};
 use crate::program::{Compiler, Failures, Program, Shape, Source};
 use lock::identity_type;
@@ -169,11 +169,15 @@ impl Builder<'_> {
         let limit = self.row_count(query.limit.as_ref(), Clause::Limit)?;
         let is_ordered = !query.sort.is_empty();
         let bound = limit.map(|limit| limit.saturating_add(offset));
-        let wanted = Wanted::of(query, &self.estimator());
+
+        // Plan and build FROM and WHERE.
+        let wanted = RowGoal::of(query, &self.estimator());
         let plan = plan(query, wanted.as_ref(), &self.estimator())?;
         let mut needed = self.needed();
         needed.extend(self.identities().chain(exported.iter().copied()));
         let mut built = self.without_taken(self.rows(&plan, &needed)?)?;
+
+        // Add grouping and windows. Presorted input can stop after the first groups.
         let has_on = !query.distinct_on.is_empty();
         let mut sorted = wanted.filter(|wanted| !wanted.order.is_empty());
         if let Some(wanted) =
@@ -190,6 +194,8 @@ impl Builder<'_> {
             built = self.window(window, built)?;
             built.0 = self.counted(Role::Window(at), built.0);
         }
+
+        // Compute the targets. LIMIT comes first unless a sort or DISTINCT needs all rows.
         let cuts_late = is_ordered || query.distinct;
         if !cuts_late {
             built.0 = self.limited(built.0, offset, limit);
@@ -200,6 +206,8 @@ impl Builder<'_> {
         targets.extend(self.shown_identities(exported, &shape)?);
         let types: Vec<TypeId> = targets.iter().map(Program::ty).collect();
         let mut operator: Box<dyn Operator> = Box::new(Project::new(input, targets));
+
+        // Add DISTINCT, ORDER BY, DISTINCT ON, LIMIT and row locks, in that order.
         if query.distinct && !has_on {
             operator = Box::new(Distinct::new(operator, self.visible()));
             operator = self.counted(Role::Distinct, operator);
@@ -211,7 +219,7 @@ impl Builder<'_> {
         if has_on {
             let on: Vec<usize> = query.distinct_on.iter().copied().map(usize::from).collect();
             if !query.distinct || on.iter().any(|at| *at >= query.targets.len()) {
-                return Err(Error::internal("DISTINCT ON is over no target"));
+                return Err(Error::internal("DISTINCT ON key is not in the target list"));
             }
             operator = self.counted(Role::Unique, Box::new(Distinct::in_order(operator, on)));
         }
@@ -226,12 +234,12 @@ impl Builder<'_> {
         &self,
         (input, types): (Box<dyn Operator>, &[TypeId]),
         bound: Option<u64>,
-        wanted: Option<Wanted<'_>>,
+        wanted: Option<RowGoal<'_>>,
     ) -> Result<Box<dyn Operator>> {
         let (keys, bound) =
             (self.query.sort.clone(), bound.and_then(|it| usize::try_from(it).ok()));
         if keys.iter().any(|key| usize::from(key.target) >= self.query.targets.len()) {
-            return Err(Error::internal("a sort key is no target"));
+            return Err(Error::internal("sort key is not in the target list"));
         }
         let sort: Box<dyn Operator> = match wanted {
             Some(it) => Box::new(IncrementalSort::new(input, types, keys, (bound, it.presorted))),
@@ -393,9 +401,11 @@ impl Builder<'_> {
         let row = match (aggregate.phase, aggregate.arguments.as_slice()) {
             (Phase::Final, [Expr { ty: TypeId::BYTEA, .. }]) => {
                 let row = phantom_agg::aggregate(aggregate.procedure);
-                row.ok_or_else(|| Error::internal("states are combined by no aggregate"))?
+                row.ok_or_else(|| Error::internal("final aggregate is unknown"))?
             }
-            (Phase::Final, _) => return Err(Error::internal("a final aggregate takes one state")),
+            (Phase::Final, _) => {
+                return Err(Error::internal("final aggregate needs one state argument"));
+            }
             _ => aggregate_row(aggregate.procedure, &aggregate.arguments, aggregate.ty)?,
         };
         let operands = aggregate.arguments.iter().chain(&aggregate.keys);
@@ -406,7 +416,7 @@ impl Builder<'_> {
         };
         let sort = taken_order(aggregate, row.function.shows_order());
         if sort.iter().any(|key| usize::from(key.target) >= operands.len()) {
-            return Err(Error::internal("a sort key is no operand"));
+            return Err(Error::internal("aggregate sort key is out of range"));
         }
         let states = States::returning(row, aggregate.ty).in_phase(aggregate.phase);
         let distinct = aggregate.distinct;
@@ -417,7 +427,7 @@ impl Builder<'_> {
     fn row_count(&self, expr: Option<&Expr>, clause: Clause) -> Result<Option<u64>> {
         let Some(expr) = expr else { return Ok(None) };
         if expr.ty != TypeId::INT8 {
-            return Err(Error::internal("a row count is bigint"));
+            return Err(Error::internal("LIMIT or OFFSET is not a bigint"));
         }
         let mut program = self.compiler().compile(expr, &Shape::default())?;
         let one = Batch::new(Vec::new(), 1);
@@ -451,7 +461,7 @@ fn aggregate_row(
             && row.args.iter().zip(arguments).all(takes)
             && returned.is_some_and(|returned| same_form(returned, ty))
     });
-    row.ok_or_else(|| Error::internal(format!("aggregate {procedure} is not called so")))
+    row.ok_or_else(|| Error::internal(format!("wrong signature for aggregate {procedure}")))
 }
 
 /// The sort keys of an aggregate's input; empty if the order does not matter. As in PostgreSQL,

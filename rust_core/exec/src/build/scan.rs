@@ -14,7 +14,7 @@ use crate::op::{
     TransientScan,
 };
 use crate::operator::Operator;
-use crate::path::{Access, Finder, Presorted, Wanted};
+use crate::path::{Access, Finder, Presorted, RowGoal};
 use crate::plan::{KeyFeed, ScanPlan, column_of};
 use crate::program::{Compiler, Shape, Source};
 
@@ -22,7 +22,7 @@ use crate::program::{Compiler, Shape, Source};
 /// order will do.
 type FirstRows = Option<(Presorted, bool)>;
 
-pub(super) fn first_rows_of(wanted: Option<&Wanted<'_>>) -> FirstRows {
+pub(super) fn first_rows_of(wanted: Option<&RowGoal<'_>>) -> FirstRows {
     wanted.map(|wanted| (wanted.presorted.clone(), wanted.order.is_empty()))
 }
 
@@ -45,7 +45,7 @@ impl Builder<'_> {
     pub(super) fn scan(&self, plan: &ScanPlan<'_>, needed: &Set<Source>) -> Result<Built> {
         let relation = plan.relation;
         let table = self.inputs.tables.get(usize::from(relation));
-        let table = table.ok_or_else(|| Error::internal("a relation without a table"))?;
+        let table = table.ok_or_else(|| Error::internal("scanned table is missing"))?;
         let columns = columns_of(relation, needed);
         let mut shape = self.scan_shape(relation, &columns)?;
         let with_identity = needed.contains(&Source::Key(relation));
@@ -53,6 +53,8 @@ impl Builder<'_> {
             shape.push(Source::Key(relation), TypeId::BYTEA);
             shape.push(Source::Version(relation), TypeId::INT8);
         }
+
+        // A pruned partition has no rows.
         if table.partition.is_some()
             && plan.late.is_empty()
             && plan.feeds.is_empty()
@@ -60,23 +62,31 @@ impl Builder<'_> {
         {
             return Ok((Box::new(Append::new(Vec::new(), shape.types().to_vec())), shape));
         }
+
         let conditions = self.scan_conditions(relation, &plan.conditions)?;
         let parts =
             ScanParts { table: table.clone(), conditions, output: places(&columns), with_identity };
+
+        // Conditions that depend on subqueries delay the scan until those have run.
         if !plan.late.is_empty() {
             let one: Built = (Box::new(OneRow::default()), Shape::default());
             let values = self.with_subqueries(plan.late.iter().copied(), one)?;
             shape.append(&values.1);
             return Ok((Box::new(LateScan::new(plan, parts, values, self.inputs.clone())), shape));
         }
+
+        // Use a vector index if the plan chose one.
         let (access, first) = (plan.access.clone(), first_rows_of(plan.wanted.as_ref()));
         if let (Some(nearest), Some(wanted)) = (plan.nearest, &plan.wanted) {
-            let index = table.indexes.get(nearest.index).expect("it was found there").storage_id;
+            let index =
+                table.indexes.get(nearest.index).expect("the planned index exists").storage_id;
             #[expect(clippy::cast_sign_loss, reason = "it is a LIMIT")]
             let wanted = (wanted.rows as usize, wanted.presorted.clone());
             let vector = self.single_value(nearest.vector)?;
             return Ok((Box::new(NearestScan::new((parts, access), index, wanted, vector)), shape));
         }
+
+        // A correlated scan that no index serves may build a transient one.
         let compared = self.correlation(plan, self.compiler());
         let is_unindexed = |(columns, _): &(Vec<u16>, _)| {
             !access.first().is_by_key()

@@ -46,7 +46,7 @@ impl Builder<'_> {
             let write = Arc::new(common.query.clone());
             let rows = self.inputs.common.get(&common.number).map(|(rows, _)| Arc::clone(rows));
             let rows = rows.filter(|_| !write.has_writes_in_with());
-            let rows = rows.ok_or_else(|| Error::internal("a write stands in an inner WITH"))?;
+            let rows = rows.ok_or_else(|| Error::internal("nested WITH contains a write"))?;
             let inputs = Builder { query: &write, ..*self }.with_common()?;
             let builder = Builder { query: &write, inputs: &inputs, eval: self.eval };
             let writer = builder.any_write((&write, of), &mut keys, &earlier)?;
@@ -68,6 +68,8 @@ impl Builder<'_> {
         if table.partitioning.is_none() {
             return self.one_write(query, keys_of(query), (earlier, None));
         }
+
+        // Build a writer for each partition. An UPDATE may move rows between them.
         let route = query.checks.iter().find(|it| it.is_partition_bound());
         let moves = route.is_some() && matches!(query.command, Command::Update { .. });
         let (mut modifiers, mut inserters) = (Vec::new(), Map::new());
@@ -92,6 +94,7 @@ impl Builder<'_> {
                 modifiers.push(writer);
             }
         }
+
         Ok(Box::new(PartitionedWrite::new(PartitionedParts {
             table: Arc::clone(table),
             parents: self

@@ -8,7 +8,7 @@ use phantom_query::window_functions::WINDOW_FUNCTIONS;
 use phantom_types::{Batch, TypeId};
 
 use super::{Builder, Built, aggregate_row};
-use crate::op::{Over, OverCall, RowFrame, WindowParts, WindowRows};
+use crate::op::{Over, RowFrame, WindowComputation, WindowParts, WindowRows};
 use crate::program::{Program, Shape, Source};
 
 impl Builder<'_> {
@@ -16,6 +16,8 @@ impl Builder<'_> {
     pub(super) fn window(&self, window: &Window, built: Built) -> Result<Built> {
         let (input, mut shape) = self.with_subqueries(window.operands(), built)?;
         let width = shape.types().len();
+
+        // The partition and sort keys become extra columns after the input's own.
         let mut programs = self.compiler().compile_all(window.partition.iter(), &shape)?;
         programs.extend(self.compiler().compile_all(window.order.iter(), &shape)?);
         let first = |count: usize| width + count;
@@ -29,10 +31,12 @@ impl Builder<'_> {
         for sort in &window.sort {
             let at = usize::from(sort.target);
             if at >= window.order.len() {
-                return Err(Error::internal("a window is sorted by what it has not"));
+                return Err(Error::internal("window sort key is out of range"));
             }
             order.push(SortKey { target: key(partition.len() + at).target, ..*sort });
         }
+
+        // So do each call's arguments and filter.
         let mut calls = Vec::with_capacity(window.calls.len());
         for call in &window.calls {
             let start = first(programs.len());
@@ -43,11 +47,13 @@ impl Builder<'_> {
                 filter = Some(first(programs.len()));
                 programs.push(self.compiler().condition(condition, &shape)?);
             }
-            calls.push(OverCall { over: over(call)?, arguments, filter, ty: call.ty });
+            calls.push(WindowComputation { over: over(call)?, arguments, filter, ty: call.ty });
         }
         if first(programs.len()) > usize::from(u16::MAX) {
-            return Err(Error::internal("a window over too many columns"));
+            return Err(Error::internal("window has too many input columns"));
         }
+
+        // The output has the input's columns and one for each call.
         let frame = self.row_frame(window)?;
         let own = programs.iter().map(Program::ty);
         let types: Vec<TypeId> = shape.types().iter().copied().chain(own).collect();
@@ -73,7 +79,7 @@ impl Builder<'_> {
             && frame.end != FrameEnd::First
             && (frame.by_rows || [start, end].iter().flatten().all(|offset| *offset == 0));
         if !is_known {
-            return Err(Error::internal("a frame of this form is not made"));
+            return Err(Error::internal("invalid window frame"));
         }
         Ok(RowFrame { by_rows: frame.by_rows, start, end })
     }
@@ -113,7 +119,7 @@ fn over(call: &WindowCall) -> Result<Over> {
             && same_form(if row.ret.is_pseudo() { value } else { row.ret }, call.ty)
     });
     let row = row.ok_or_else(|| {
-        Error::internal(format!("window function {} is not called so", call.procedure))
+        Error::internal(format!("wrong signature for window function {}", call.procedure))
     })?;
     Ok(Over::Place(row.function))
 }

@@ -10,8 +10,8 @@ use super::{Builder, Built, Inputs};
 use crate::entries::{EarlierWrites, Indexes};
 use crate::foreign::{Concerns, ParentKey};
 use crate::op::{
-    Analyze, Change, Enforce, EnforceParts, InsertParts, InsertRows, LoadedBatches, LoadedRows,
-    Modify, ModifyParts, NewRows, Project, QueuedRows, References, Returning, RowQueue, Taken,
+    Analyze, Change, ConflictAction, Enforce, EnforceParts, InsertParts, InsertRows, LoadedBatches,
+    LoadedRows, Modify, ModifyParts, NewRows, Project, QueuedRows, References, Returning, RowQueue,
     ValueRows,
 };
 use crate::operator::{Operator, Writer};
@@ -22,7 +22,7 @@ use crate::program::{Program, Shape, Source};
 type ShapedWriter = (Box<dyn Writer>, Shape);
 
 /// The earlier writes of the statement, and the queue of the rows that enter or leave a partition.
-type Beside<'a> = (&'a EarlierWrites, Option<&'a RowQueue>);
+type WriteContext<'a> = (&'a EarlierWrites, Option<&'a RowQueue>);
 
 impl Builder<'_> {
     /// Builds a write. Its columns are those of RETURNING.
@@ -62,7 +62,7 @@ impl Builder<'_> {
             && query.offset.is_none()
             && query.targets.iter().all(|target| !target.hidden);
         let table = self.inputs.tables.get(usize::from(query.target)).filter(|_| is_plain);
-        table.ok_or_else(|| Error::internal("a write of this form is not made"))
+        table.ok_or_else(|| Error::internal("invalid plan for a write"))
     }
 
     /// An INSERT, UPDATE or DELETE, without its foreign keys.
@@ -70,14 +70,14 @@ impl Builder<'_> {
         &self,
         query: &Arc<Query>,
         hidden_keys: Vec<[u8; 12]>,
-        earlier: Beside<'_>,
+        earlier: WriteContext<'_>,
     ) -> Result<Box<dyn Writer>> {
         let table = self.target()?;
         let (writer, shape) = match &query.command {
             Command::Insert(insert) => self.insert(table, insert, (query, hidden_keys), earlier)?,
             Command::Update { assignments } => self.modify(table, Some(assignments), earlier)?,
             Command::Delete => self.modify(table, None, earlier)?,
-            _ => return Err(Error::internal("a command of this kind writes no rows")),
+            _ => return Err(Error::internal("command is not a write")),
         };
         let targets: Vec<&Expr> = query.targets.iter().map(|target| &target.expr).collect();
         let (Some(subqueries), shape) = self.subquery_values(&targets, shape)? else {
@@ -106,7 +106,7 @@ impl Builder<'_> {
                 let (query, parameters) = (query.clone(), self.inputs.parameters.clone());
                 NewRows::Written { query, parameters, next: 0 }
             }
-            _ => return Err(Error::internal("an INSERT of this form is not made")),
+            _ => return Err(Error::internal("invalid row source for INSERT")),
         })
     }
 
@@ -130,7 +130,7 @@ impl Builder<'_> {
         table: &Arc<Table>,
         insert: &Insert,
         (query, hidden_keys): (&Arc<Query>, Vec<[u8; 12]>),
-        (earlier, queue): Beside<'_>,
+        (earlier, queue): WriteContext<'_>,
     ) -> Result<ShapedWriter> {
         let rows = match queue {
             Some(queue) => {
@@ -143,8 +143,8 @@ impl Builder<'_> {
         };
         let all: Vec<u16> = (1..).take(table.columns.len()).collect();
         let taken = match &insert.update {
-            None if insert.skip_conflicts => Taken::Skip,
-            None => Taken::Refuse,
+            None if insert.skip_conflicts => ConflictAction::Skip,
+            None => ConflictAction::Refuse,
             Some(update) => self.upsert(table, update, &all)?,
         };
         let shape = self.scan_shape(query.target, &all)?;
@@ -171,7 +171,7 @@ impl Builder<'_> {
 
     /// Compiles DO UPDATE over the columns of the existing row, followed by those of the excluded
     /// row.
-    fn upsert(&self, table: &Table, update: &Upsert, all: &[u16]) -> Result<Taken> {
+    fn upsert(&self, table: &Table, update: &Upsert, all: &[u16]) -> Result<ConflictAction> {
         let mut shape = self.scan_shape(self.query.target, all)?;
         for (attnum, column) in (1..).zip(&table.columns) {
             shape.push(Source::Column(update.excluded, attnum), column.ty);
@@ -180,7 +180,7 @@ impl Builder<'_> {
         let exprs: Vec<&Expr> =
             update.assignments.iter().map(|(_, value)| value).chain(&update.filter).collect();
         let (subqueries, shape) = self.subquery_values(&exprs, shape)?;
-        Ok(Taken::Update {
+        Ok(ConflictAction::Update {
             subqueries,
             assignments: self.assignments(table, &update.assignments, &shape)?,
             filter: self.conditions(&filter, &shape)?,
@@ -192,10 +192,12 @@ impl Builder<'_> {
         &self,
         table: &Arc<Table>,
         assignments: Option<&Vec<(u16, Expr)>>,
-        (earlier, queue): Beside<'_>,
+        (earlier, queue): WriteContext<'_>,
     ) -> Result<ShapedWriter> {
         let (query, target) = (self.query, self.query.target);
         let values = || assignments.into_iter().flatten().map(|(_, value)| value);
+
+        // Plan the scan. Only a DELETE without indexes or triggers can omit the old row.
         let mut needed = Source::of_all(query.targets.iter().map(|target| &target.expr));
         needed.extend(Source::of_all(values()));
         needed.extend([Source::Key(target), Source::Version(target)]);
@@ -207,6 +209,8 @@ impl Builder<'_> {
         needed.extend(all.iter().map(|attnum| Source::Column(target, *attnum)));
         let built = self.rows(&plan(query, None, &self.estimator())?, &needed)?;
         let (input, shape): Built = self.with_subqueries(values(), built)?;
+
+        // Compile the assignments, and find the indexes that they affect.
         let place = |source| shape.find(source).map(|(at, _)| at);
         let formulas = &self.inputs.formulas;
         let is_assigned = |attnum| assignments.into_iter().flatten().any(|it| it.0 == attnum);
@@ -220,6 +224,7 @@ impl Builder<'_> {
                 (change, Indexes::changed_by(table, formulas, is_assigned))
             }
         };
+
         let writer = Modify::new(ModifyParts {
             table: table.clone(),
             indexes,
@@ -250,11 +255,11 @@ impl Builder<'_> {
         for key in table.foreign_keys.iter().filter(|key| rules.contains(&key.oid)) {
             let parent = self.inputs.tables.iter().find(|table| table.oid == key.parent);
             let place = parent.and_then(|parent| ParentKey::of(key, parent));
-            let place = place.ok_or_else(|| Error::internal("a foreign key refers to no key"))?;
-            parents.push((key.clone(), Arc::clone(parent.expect("it has a key")), place));
+            let place = place.ok_or_else(|| Error::internal("referenced key is missing"))?;
+            parents.push((key.clone(), Arc::clone(parent.expect("the parent exists")), place));
         }
         if indexes.iter().count() + parents.len() != rules.len() {
-            return Err(Error::internal("a rule is enforced that the table has not"));
+            return Err(Error::internal("constraint to validate is not on the table"));
         }
         let mut read: Set<u16> = indexes.iter().flat_map(|kept| kept.index.reads()).collect();
         read.extend(parents.iter().flat_map(|(key, ..)| &key.columns));
@@ -293,7 +298,7 @@ impl Builder<'_> {
         for (attnum, value) in assignments {
             let column = table.column(*attnum).filter(|_| seen.insert(*attnum));
             if !column.is_some_and(|column| same_form(column.ty, value.ty)) {
-                return Err(Error::internal(format!("an assignment to column {attnum}")));
+                return Err(Error::internal(format!("invalid assignment to column {attnum}")));
             }
             programs.push((usize::from(*attnum) - 1, self.compiler().compile(value, shape)?));
         }
@@ -316,5 +321,9 @@ fn over_relation(mut expr: Expr, target: u16) -> Expr {
 fn check_row(table: &Table, row: &[Expr]) -> Result<()> {
     let fits = row.len() == table.columns.len()
         && row.iter().zip(&table.columns).all(|(expr, column)| same_form(expr.ty, column.ty));
-    if fits { Ok(()) } else { Err(Error::internal("a row of INSERT does not fit its table")) }
+    if fits {
+        Ok(())
+    } else {
+        Err(Error::internal("INSERT row does not match the table's columns"))
+    }
 }

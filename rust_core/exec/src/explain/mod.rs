@@ -21,7 +21,7 @@ use phantom_types::{Datum, EvalContext, NO_TYPMOD, TypeId, format};
 use crate::build::{parameterized, query_of};
 use crate::estimate::Estimator;
 use crate::op::{Count, Counts};
-use crate::path::Wanted;
+use crate::path::RowGoal;
 use crate::plan::{Join, Plan, Role, plan};
 use crate::program::Compiler;
 use crate::report::PlanReport;
@@ -209,7 +209,7 @@ impl Explainer<'_> {
     /// FROM and WHERE.
     fn found(&self, query: &Query) -> Result<Step> {
         let with = &self.estimator();
-        self.rows(query, &plan(query, Wanted::of(query, with).as_ref(), with)?)
+        self.rows(query, &plan(query, RowGoal::of(query, with).as_ref(), with)?)
     }
 
     fn query(&self, query: &Query) -> Result<Step> {
@@ -217,6 +217,8 @@ impl Explainer<'_> {
         let target = |at: usize| query.targets.get(at).map(|target| &target.expr);
         let first = query.sort.get(..step.presorted).unwrap_or_default();
         let mut first = self.sorted(query, first, target, &mut Step::default())?;
+
+        // Add the nodes that run before the targets are computed.
         if let Some(grouping) = &query.grouping {
             let node = if grouping.keys.is_empty() { "Aggregate" } else { "HashAggregate" };
             let node = &match grouping.aggregates.first().map(|it| it.phase) {
@@ -242,6 +244,8 @@ impl Explainer<'_> {
         for target in &query.targets {
             self.text(query, &target.expr, &mut step)?;
         }
+
+        // Add those that run afterwards, in the executor's order.
         if query.distinct && query.distinct_on.is_empty() {
             step = self.over(query, ("HashAggregate", Role::Distinct), step);
             step.rows = None;
@@ -293,7 +297,8 @@ impl Explainer<'_> {
         Ok(match plan {
             Plan::OneRow => Step::new("Result"),
             Plan::Scan(scan) => {
-                let table = self.tables.get(usize::from(scan.relation)).expect("it was planned");
+                let table =
+                    self.tables.get(usize::from(scan.relation)).expect("the table is bound");
                 let count = self.count(query, plan.role());
                 ScanStep { explainer: self, query, plan: scan, table, count }.step()?
             }

@@ -10,7 +10,7 @@ use phantom_query::bound::JoinKind;
 use super::search::{BUILD, Graph, PROBE};
 use super::{Plan, ScanPlan, Side, filtered, join, lookup};
 use crate::estimate::Estimator;
-use crate::path::{SORT, Wanted};
+use crate::path::{RowGoal, SORT};
 
 /// The wanted rows may be spread unevenly, so a chain must be expected to save this factor.
 const SAVING_MIN: f64 = 2.0;
@@ -36,7 +36,7 @@ impl<'q> Chain<'q> {
     pub fn cheapest(
         graph: &mut Graph<'q>,
         whole: usize,
-        wanted: &Wanted<'q>,
+        wanted: &RowGoal<'q>,
         with: &Estimator<'_>,
     ) -> Option<Self> {
         let whole = graph.tree(whole);
@@ -53,7 +53,7 @@ impl<'q> Chain<'q> {
     fn driven_by(
         graph: &mut Graph<'q>,
         driver: usize,
-        (wanted, all_rows): (&Wanted<'q>, f64),
+        (wanted, all_rows): (&RowGoal<'q>, f64),
         with: &Estimator<'_>,
     ) -> Option<Self> {
         let share = wanted.rows / all_rows;
@@ -83,12 +83,12 @@ impl<'q> Chain<'q> {
     pub fn build(
         self,
         graph: &mut Graph<'q>,
-        wanted: &Wanted<'q>,
+        wanted: &RowGoal<'q>,
         with: &Estimator<'_>,
     ) -> Side<'q> {
         let (driver, scan) = self.driver;
         let mut side = graph.take_leaf(driver);
-        *side.plan.as_scan_mut().expect("only a scan drives") = scan;
+        *side.plan.as_scan_mut().expect("the driving input is a scan") = scan;
         for Link { leaf, leaves, is_lookup } in self.links {
             let attached = graph.take_attachment(leaf);
             let (kind, on) =
@@ -98,7 +98,7 @@ impl<'q> Chain<'q> {
                 Plan::Filter { input, .. } => input.as_mut(),
                 plan => plan,
             };
-            let Plan::Join(joined) = joined else { unreachable!("it was just joined") };
+            let Plan::Join(joined) = joined else { unreachable!("the plan is a join") };
             joined.order = Some(wanted.presorted.clone());
             joined.lookup =
                 is_lookup.then(|| lookup::inner_feed(joined, with)).flatten().map(Arc::new);

@@ -34,7 +34,7 @@ use phantom_query::bound::{
 use phantom_query::equality::{is_equality, same_keys};
 
 use crate::estimate::{Estimate, Estimator, UNKNOWN_PART, equated_column, plain_column};
-use crate::path::{Presorted, Wanted};
+use crate::path::{Presorted, RowGoal};
 use crate::program::Source;
 
 /// The most tables of a query: operators nest as deep as joins do.
@@ -162,7 +162,7 @@ struct Side<'q> {
 /// `XX000` if FROM names a relation twice or names an unknown one; `54001` for too many relations.
 pub(crate) fn plan<'q>(
     query: &'q Query,
-    wanted: Option<&Wanted<'q>>,
+    wanted: Option<&RowGoal<'q>>,
     with: &Estimator<'_>,
 ) -> Result<Plan<'q>> {
     check_relations(query, with.tables.len())?;
@@ -177,7 +177,7 @@ pub(crate) fn plan<'q>(
     Ok(plan)
 }
 
-fn found<'q>(query: &'q Query, wanted: Option<&Wanted<'q>>, with: &Estimator<'_>) -> Side<'q> {
+fn found<'q>(query: &'q Query, wanted: Option<&RowGoal<'q>>, with: &Estimator<'_>) -> Side<'q> {
     let (mut items, mut conditions) = (Vec::new(), Vec::new());
     for tree in &query.from {
         flatten(tree, &mut items, &mut conditions);
@@ -203,7 +203,7 @@ fn fixed_columns(query: &Query) -> Vec<(u16, u16)> {
 fn scanned<'q>(
     relation: u16,
     conditions: Vec<Condition<'q>>,
-    wanted: Option<Wanted<'q>>,
+    wanted: Option<RowGoal<'q>>,
     with: &Estimator<'_>,
 ) -> Plan<'q> {
     let (simple, nested) = without_queries(conditions);
@@ -216,7 +216,7 @@ fn scanned<'q>(
 /// One ordered scan for each aggregate, if all are `min` or `max` and keys have their orders.
 fn extremes<'q>(
     query: &'q Query,
-    scan: impl Fn(Option<Wanted<'q>>) -> Plan<'q>,
+    scan: impl Fn(Option<RowGoal<'q>>) -> Plan<'q>,
 ) -> Option<Plan<'q>> {
     let aggregates = &query.grouping.as_ref().filter(|it| it.keys.is_empty())?.aggregates;
     // Each scan evaluates WHERE again.
@@ -232,7 +232,7 @@ fn extremes<'q>(
         is_extreme.then_some((argument, SortKey { target: 0, descending, nulls_first: false }))
     };
     let orders: Vec<_> = aggregates.iter().map(order).collect::<Option<_>>().filter(|_| fits)?;
-    let arms = orders.into_iter().map(|key| scan(Some(Wanted::new(vec![key], 1.0))));
+    let arms = orders.into_iter().map(|key| scan(Some(RowGoal::new(vec![key], 1.0))));
     let is_sorted =
         |arm: &Plan<'_>| arm.as_scan().is_some_and(|it| it.access.first().presorted > 0);
     arms.map(|arm| is_sorted(&arm).then_some(arm)).collect::<Option<_>>().map(Plan::Extremes)
@@ -321,12 +321,14 @@ fn flatten<'q>(tree: &'q JoinTree, items: &mut Vec<Item<'q>>, conditions: &mut V
 fn joined<'q>(
     mut items: Vec<Item<'q>>,
     conditions: Vec<Condition<'q>>,
-    wanted: Option<&Wanted<'q>>,
+    wanted: Option<&RowGoal<'q>>,
     with: &Estimator<'_>,
 ) -> Side<'q> {
     if search::applies(&items, with) {
         return search::best(&items, conditions, wanted, with);
     }
+
+    // Push each condition down to the one item that it reads, if there is one.
     let mut open = Vec::new();
     for condition in conditions {
         // A condition that reads no relation is checked by the first item.
@@ -345,6 +347,8 @@ fn joined<'q>(
         |it: &Item<'_>| matches!(it.tree, JoinTree::Derived(_)) && !it.needs.is_empty();
     let wanted = wanted.filter(|_| items.iter().skip(1).all(is_lateral));
     let mut side = planned(items.remove(0), wanted, with);
+
+    // Join the other items one at a time, applying each condition as early as possible.
     let mut items: Map<usize, Item<'q>> = items.into_iter().enumerate().collect();
     let home: Map<u16, usize> =
         items.iter().flat_map(|(at, item)| item.relations.iter().map(|of| (*of, *at))).collect();
@@ -391,11 +395,11 @@ fn next_item<'q>(
     let at = open.iter().filter_map(connected).filter(&is_ready).min();
     // An item that needs a missing relation is rejected when it is compiled.
     let at = at.or_else(|| items.keys().copied().find(&is_ready));
-    let at = at.or_else(|| items.keys().next().copied()).expect("the caller has looked");
-    items.remove(&at).expect("it is one of them")
+    let at = at.or_else(|| items.keys().next().copied()).expect("an item is left");
+    items.remove(&at).expect("the item exists")
 }
 
-fn planned<'q>(item: Item<'q>, wanted: Option<&Wanted<'q>>, with: &Estimator<'_>) -> Side<'q> {
+fn planned<'q>(item: Item<'q>, wanted: Option<&RowGoal<'q>>, with: &Estimator<'_>) -> Side<'q> {
     match item.tree {
         JoinTree::Relation(relation) => {
             let plan = scanned(*relation, item.conditions, wanted.cloned(), with);
@@ -469,6 +473,7 @@ fn join<'q>(
     builds_left: Option<bool>,
     with: &Estimator<'_>,
 ) -> Side<'q> {
+    // Equalities between the two sides become hash keys.
     let (mut keys, mut residual) = (Vec::new(), Vec::new());
     for condition in conditions {
         match equated(&condition, &left.relations, &right.relations) {
@@ -482,6 +487,8 @@ fn join<'q>(
         _ => (residual, Vec::new()),
     };
     let residual = in_order(&residual);
+
+    // Build the hash table from the smaller side, if the kind of join allows it.
     let sizes = (left.rows, right.rows);
     let rows = with.join(kind, sizes, &keys, !residual.is_empty());
     let is_smaller = matches!(sizes, (Some(left), Some(right)) if left.rows < right.rows);
@@ -499,6 +506,7 @@ fn join<'q>(
         }
     }
     let is_turned = turns && kind != JoinKind::Inner;
+
     let (feeds, built_rows) = (Vec::new(), right.rows.map(|estimate| estimate.rows));
     let (left, right, lookup, order) = (left.plan, right.plan, None, None);
     let join = Join {

@@ -10,7 +10,7 @@ use phantom_types::{Batch, Datum, EvalContext, RowEvent, SideEffects, TypeId, co
 
 use super::PointPlan;
 use crate::check::{check_row, generate};
-use crate::entries::{Entry, KeptIndex};
+use crate::entries::{Entry, MaintainedIndex};
 use crate::errors::{changed_twice, duplicate_key};
 use crate::events::event;
 use crate::foreign::{missing_parent, mixed_nulls};
@@ -210,6 +210,8 @@ impl PointRun<'_> {
             found: Vec::new(),
             events: Vec::new(),
         };
+
+        // Run the command over the rows that were looked up.
         match &self.plan.query.command {
             Command::Insert(insert) if self.plan.indexes.is_empty() => {
                 self.insert(touched, insert, found, &mut effect)?;
@@ -238,6 +240,7 @@ impl PointRun<'_> {
                 }
             }
         }
+
         self.check_parents(touched, found, &effect)?;
         Ok(effect)
     }
@@ -252,7 +255,7 @@ impl PointRun<'_> {
         for parent in self.plan.parents.iter().filter(|of| !(touched.defers && of.is_deferred)) {
             let table = self.table();
             let key = table.foreign_keys.get(parent.foreign_key);
-            let key = key.expect("the plan is of this table");
+            let key = key.expect("the plan belongs to this table");
             let is_written = |row: &&NewRow| effect.writes.iter().any(|write| write.key == row.key);
             let mut rows = touched.rows.iter().filter(|row| key.refuses_nulls(&row.values));
             if rows.any(|row| is_written(&row)) {
@@ -275,7 +278,7 @@ impl PointRun<'_> {
             if let Some(row) = touched.rows.iter().find(is_written) {
                 let table = self.table();
                 let foreign_key = table.foreign_keys.get(parent.foreign_key);
-                let foreign_key = foreign_key.expect("the plan is of this table");
+                let foreign_key = foreign_key.expect("the plan belongs to this table");
                 return Err(missing_parent(
                     table,
                     foreign_key,
@@ -328,14 +331,14 @@ impl PointRun<'_> {
             Command::Update { assignments } => {
                 let new = self.completed(updated((&old, old.as_slice()), assignments, scope)?)?;
                 let key = key.to_vec();
-                assert_eq!(key_of(table, &new)?, key, "a point plan leaves its key as it is");
+                assert_eq!(key_of(table, &new)?, key, "a point plan changed the row's key");
                 self.leave(&old, &key, Some(&new), effect)?;
                 effect.writes.push(self.write(key, &new, seen)?);
                 self.report(Some(&old), Some(&new), effect)?;
                 self.return_row(new.as_slice(), effect)
             }
             Command::Insert(_) | Command::Enforce(_) | Command::Settle(_) | Command::Analyze(_) => {
-                unreachable!("it finds no rows by key")
+                unreachable!("the command has no point plan")
             }
         }
     }
@@ -396,7 +399,7 @@ impl PointRun<'_> {
         let table = self.table();
         let mut is_own = vec![false; found.len()];
         for NewRow { key, values, .. } in &touched.rows {
-            let at = touched.keys.binary_search(key).expect("the keys are those of the rows");
+            let at = touched.keys.binary_search(key).expect("each row's key is listed");
             let is_own = is_own.get_mut(at).expect("each key was looked up");
             let stored = found.get(at).and_then(Option::as_ref);
             let (row, seen) = match (&insert.update, stored) {
@@ -477,11 +480,11 @@ impl PointRun<'_> {
         &'t self,
         touched: &'t Touched,
         row: &'t NewRow,
-    ) -> impl Iterator<Item = (usize, Option<&'t KeptIndex>)> {
-        let own = touched.keys.binary_search(&row.key).expect("the keys are those of the rows");
+    ) -> impl Iterator<Item = (usize, Option<&'t MaintainedIndex>)> {
+        let own = touched.keys.binary_search(&row.key).expect("each row's key is listed");
         let entries = row.compared().map(|(at, entry)| {
             let place = touched.entries.binary_search_by(|(of, key)| (of, key).cmp(&(&at, entry)));
-            let place = place.expect("the entries are those of the rows");
+            let place = place.expect("each index entry is listed");
             (touched.keys.len() + place, Some(self.plan.indexes.get(at)))
         });
         std::iter::once((own, None)).chain(entries)
@@ -495,7 +498,7 @@ impl PointRun<'_> {
         excluded: &[Datum],
     ) -> Result<Option<Vec<Datum>>> {
         let old = self.old_row(stored)?;
-        let both = Both { old: &old, excluded: (update.excluded, excluded) };
+        let both = ConflictRows { old: &old, excluded: (update.excluded, excluded) };
         let scope = self.scope();
         if let Some(filter) = &update.filter
             && !scope.is_true(filter, &both)?
@@ -549,12 +552,12 @@ impl PointRun<'_> {
 }
 
 /// The existing row as relation 0, and the excluded row.
-struct Both<'a> {
+struct ConflictRows<'a> {
     old: &'a [Datum],
     excluded: (u16, &'a [Datum]),
 }
 
-impl Columns for Both<'_> {
+impl Columns for ConflictRows<'_> {
     fn column(&self, relation: u16, attnum: u16) -> Result<Datum> {
         let (excluded, new) = self.excluded;
         if relation == excluded { new.column(0, attnum) } else { self.old.column(relation, attnum) }
@@ -570,7 +573,7 @@ fn updated<C: Columns + ?Sized>(
     let mut new = old.to_vec();
     for (attnum, value) in assignments {
         let slot = usize::from(*attnum).checked_sub(1).and_then(|at| new.get_mut(at));
-        let slot = slot.ok_or_else(|| Error::internal("an assignment to no column"))?;
+        let slot = slot.ok_or_else(|| Error::internal("assigned column does not exist"))?;
         *slot = scope.value(value, columns)?;
     }
     Ok(new)

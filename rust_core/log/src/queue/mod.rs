@@ -78,7 +78,7 @@ pub(crate) enum Next {
 
 /// The state of segment preallocation.
 #[derive(Default)]
-pub(crate) struct Ahead {
+pub(crate) struct Preallocation {
     /// The number and file of the preallocated segment.
     pub ready: Option<(u64, Arc<dyn VfsFile>)>,
     /// Whether a segment is being created, in advance or on demand.
@@ -94,7 +94,7 @@ pub(crate) struct Ahead {
 pub(crate) struct Queue {
     database: [u8; 16],
     segment_bytes: u64,
-    pub ahead: Ahead,
+    pub ahead: Preallocation,
     /// `None` until the first push after an open.
     pub tail: Option<Tail>,
     next_number: u64,
@@ -122,7 +122,7 @@ pub(crate) struct Queue {
 }
 
 /// The location that was assigned to a record.
-pub(crate) struct Placed {
+pub(crate) struct RecordLocation {
     pub at: Lsn,
     pub end: Lsn,
     /// The number and base of the segment that was started for it, if any.
@@ -136,7 +136,7 @@ impl Queue {
         Self {
             database,
             segment_bytes,
-            ahead: Ahead::default(),
+            ahead: Preallocation::default(),
             tail: None,
             next_number: next.0,
             next_base: next.1,
@@ -160,10 +160,10 @@ impl Queue {
     }
 
     /// Frames a record at the end of the log, starting a new segment if the current one is full.
-    pub fn place(&mut self, kind: u8, payload: &[u8], now: impl Fn() -> Nanos) -> Placed {
+    pub fn place(&mut self, kind: u8, payload: &[u8], now: impl Fn() -> Nanos) -> RecordLocation {
         let begun = self.make_space(payload.len(), &now);
         let closed = self.end;
-        let tail = self.tail.as_mut().expect("there is space, hence a segment");
+        let tail = self.tail.as_mut().expect("a segment is open");
         let end_of = frame::end_of(tail.at, payload.len());
         let bytes = match self.steps.back_mut() {
             Some(Step::Write { bytes, end, .. })
@@ -182,7 +182,7 @@ impl Queue {
                 });
                 match self.steps.back_mut() {
                     Some(Step::Write { bytes, .. }) => bytes,
-                    _ => unreachable!("it was just pushed"),
+                    _ => unreachable!("the last step is a write"),
                 }
             }
         };
@@ -191,7 +191,7 @@ impl Queue {
         self.end = Lsn(tail.framing.base.0 + end_of);
         self.published.set_end(self.end);
         self.last_is_idle = kind == codec::IDLE;
-        Placed { at: Lsn(tail.framing.base.0 + start), end: self.end, begun, closed }
+        RecordLocation { at: Lsn(tail.framing.base.0 + start), end: self.end, begun, closed }
     }
 
     fn make_space(&mut self, payload: usize, now: &impl Fn() -> Nanos) -> Option<(u64, Lsn)> {
@@ -231,12 +231,12 @@ impl Queue {
     }
 
     fn close_segment(&mut self, now: &impl Fn() -> Nanos) {
-        let tail = self.tail.as_ref().expect("only a segment that was begun is closed");
+        let tail = self.tail.as_ref().expect("a segment is open");
         let end = frame::end_of(tail.at, 0);
         assert!(end <= tail.capacity, "the trailer ends at {end} of {}", tail.capacity);
         let was_idle = self.last_is_idle;
         // A closed segment is synced as a whole, so its trailer need not fit into a group.
-        let tail = self.tail.as_mut().expect("as above");
+        let tail = self.tail.as_mut().expect("a segment is open");
         let mut bytes = Vec::new();
         tail.framing.encode(&mut bytes, tail.at, self.durable, codec::TRAILER, &[]);
         let end_lsn = Lsn(tail.framing.base.0 + end);
@@ -279,7 +279,7 @@ impl Queue {
                 Some(Step::Write { offset, bytes, end, .. }) => {
                     Next::Write { file: self.active(), offset, bytes, end }
                 }
-                _ => unreachable!("the front was looked at"),
+                _ => unreachable!("the first step was matched above"),
             },
             None if sync_due => self.sync(),
             None => return None,
@@ -324,7 +324,7 @@ impl Queue {
         self.published.set_rests_until(self.pace.rests_until());
         self.durable = self.durable.max(upto);
         self.published.set_durable(self.durable);
-        assert!(self.durable <= self.written, "{} is durable, unwritten", self.durable);
+        assert!(self.durable <= self.written, "{} is durable but not written", self.durable);
         while self.unsynced.front().is_some_and(|(start, _)| *start < self.durable) {
             self.unsynced.pop_front();
         }

@@ -20,7 +20,7 @@ use std::sync::Arc;
 
 use phantom_base::Map;
 
-use super::unwanted::{Purged, Unwanted};
+use super::unwanted::{DroppableSpans, Purged};
 use crate::key;
 use crate::table::Table;
 
@@ -35,9 +35,9 @@ pub(crate) struct Garbage {
     pub epoch: u64,
     /// The void timestamps of all rules, each with the first epoch that has it.
     pub void_since: Arc<Map<u64, u64>>,
-    pub unwanted: Unwanted,
+    pub unwanted: DroppableSpans,
     /// Like `unwanted`, with its own timestamp, for data whose retention period has ended.
-    pub expired: Unwanted,
+    pub expired: DroppableSpans,
     pub purged: Vec<Purged>,
 }
 
@@ -167,7 +167,10 @@ pub(crate) struct Filter {
 impl Filter {
     /// Creates a filter. `boundaries` must be sorted and not empty.
     pub fn new(boundaries: Vec<u64>, versioned: bool, garbage: Garbage) -> Self {
-        assert!(boundaries.is_sorted() && !boundaries.is_empty(), "{boundaries:?}");
+        assert!(
+            boundaries.is_sorted() && !boundaries.is_empty(),
+            "invalid boundaries {boundaries:?}"
+        );
         Self {
             boundaries,
             versioned,
@@ -199,6 +202,8 @@ impl Filter {
         if self.garbage.purged.iter().any(|purged| purged.has(logical)) {
             return Verdict::Drop;
         }
+
+        // Look up the collection rules once for each logical key.
         if !self.started || logical != self.logical {
             self.logical.clear();
             self.logical.extend_from_slice(logical);
@@ -211,6 +216,8 @@ impl Filter {
                 self.void = void.cloned().unwrap_or_default();
             }
         }
+
+        // Drop void versions and shadowed writes.
         if !self.void.is_empty() && self.void.binary_search(&key::split(key).1).is_ok() {
             self.started = true;
             return Verdict::Drop;
@@ -226,6 +233,8 @@ impl Filter {
         }
         self.started = true;
         self.class = class;
+
+        // Only entries at or below the oldest snapshot boundary can be garbage.
         if class.is_none() || class != oldest {
             return Verdict::Keep;
         }
@@ -346,7 +355,7 @@ mod tests {
     #[test]
     fn an_unwanted_span_drops_old_versions_that_every_snapshot_sees() {
         let judge = |key: &[u8], boundary| {
-            let unwanted = Unwanted::new(vec![((b"k".to_vec(), b"l".to_vec()), 20)]);
+            let unwanted = DroppableSpans::new(vec![((b"k".to_vec(), b"l".to_vec()), 20)]);
             let garbage = Garbage { unwanted, ..Garbage::default() };
             let mut filter = Filter::new(vec![boundary], true, garbage);
             [30, 20, 10].map(|ts| {
@@ -363,7 +372,7 @@ mod tests {
     fn an_expired_span_has_its_own_timestamp() {
         let span = |start: &[u8], end: &[u8], below| vec![((start.to_vec(), end.to_vec()), below)];
         let (unwanted, expired) =
-            (Unwanted::new(span(b"k", b"l", 20)), Unwanted::new(span(b"e", b"f", 10)));
+            (DroppableSpans::new(span(b"k", b"l", 20)), DroppableSpans::new(span(b"e", b"f", 10)));
         let garbage = Garbage { unwanted, expired, ..Garbage::default() };
         let mut filter = Filter::new(vec![99], true, garbage);
         let mut judge = |key: &[u8]| {

@@ -58,9 +58,13 @@ impl Engine {
             let seq = inner.visible.load(Ordering::Acquire);
             return Ok((Seq(seq), inner.log.durable()));
         }
+
+        // Check the disk's space, the compaction debt and earlier failures.
         inner.admit_space(batch.len() as u64)?;
         Inner::admit_debt(inner)?;
         inner.refuse_if_poisoned()?;
+
+        // Log and insert under one lock, so that both have the same order.
         let (seq, lsn) = {
             let mut commit = inner.commit.lock();
             let first_seq = commit.next_seq;
@@ -69,6 +73,8 @@ impl Engine {
             inner.rotate_if_full(&mut commit, lsn);
             (seq, lsn)
         };
+
+        // Wait for durability outside the lock, so that writers share a sync.
         match durability {
             Durability::Queued => {}
             Durability::Os => inner.log.commit(lsn, Level::Written)?,
@@ -297,7 +303,7 @@ impl Inner {
         if check.since < SPACE_STEP && !check.read_only {
             return Ok(());
         }
-        let space = self.fs.space().map_err(|e| Error::io("ask for the disk's space", &e))?;
+        let space = self.fs.space().map_err(|e| Error::io("read the disk's free space", &e))?;
         let reserve = disk_reserve(self.options.disk_reserve, space.total);
         check.read_only = space.free < reserve.saturating_add(bytes);
         check.since = 0;
@@ -310,7 +316,7 @@ impl Inner {
     /// Refuses a compaction that could use up the free space that flushes, the log and votes need.
     /// Its inputs and its output coexist for a while.
     pub(super) fn admit_compaction(&self, bytes: u64) -> Result<()> {
-        let space = self.fs.space().map_err(|e| Error::io("ask for the disk's space", &e))?;
+        let space = self.fs.space().map_err(|e| Error::io("read the disk's free space", &e))?;
         let kept = disk_reserve(self.options.disk_reserve, space.total) / 4;
         if space.free < kept.saturating_add(bytes) {
             mark!("compaction_waits_for_space");

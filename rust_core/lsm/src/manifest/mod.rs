@@ -24,7 +24,7 @@ use phantom_log::frame::{Found, Framing};
 use phantom_log::header::{FILE_HEADER, FORMAT, FileHeader};
 use phantom_vfs::{File, FileClass, OpenMode, Vfs, read_exact_at, write_all_at};
 
-pub(crate) use edit::{Edit, Placed, State};
+pub(crate) use edit::{Edit, State, TableLocation};
 
 use crate::{Error, Result};
 
@@ -74,13 +74,15 @@ pub(crate) fn load(fs: &dyn Vfs, dir: &Path) -> Result<Option<(u64, [u8; 16], St
     let head = |bytes: &[u8], magic, file: &Path| {
         let corrupt = |what| Error::Corruption { file: file.to_owned(), offset: 0, what };
         let header =
-            FileHeader::decode(bytes, magic).ok_or_else(|| corrupt("the file's header"))?;
+            FileHeader::decode(bytes, magic).ok_or_else(|| corrupt("invalid file header"))?;
         if header.format > FORMAT {
-            let what = format!("{} is of a newer release", file.display());
+            let what = format!("{} is from a newer release", file.display());
             return Err(Error::Unsupported { what });
         }
         Ok(header)
     };
+
+    // Open the manifest that CURRENT names.
     let pointer = head(&bytes, CURRENT_MAGIC, &current)?;
     let path = path_of(dir, pointer.file);
     let corrupt = |offset, what| Error::Corruption { file: path.clone(), offset, what };
@@ -90,6 +92,8 @@ pub(crate) fn load(fs: &dyn Vfs, dir: &Path) -> Result<Option<(u64, [u8; 16], St
     if (header.database, header.file) != (pointer.database, pointer.file) {
         return Err(corrupt(0, "the manifest is not the one that CURRENT names"));
     }
+
+    // Replay its edits. A torn tail is ignored unless it is known to have been synced.
     let framing = Framing::new(&header.database, header.base);
     let (mut state, mut at, mut edits) = (State::default(), FILE_HEADER, 0);
     loop {
@@ -99,7 +103,7 @@ pub(crate) fn load(fs: &dyn Vfs, dir: &Path) -> Result<Option<(u64, [u8; 16], St
                     let edit = Edit::decode(&record.payload)
                         .map_err(|_| corrupt(record.at, "an edit is cut short"))?;
                     let edit = edit.ok_or_else(|| Error::Unsupported {
-                        what: format!("{} has an edit of a newer release", path.display()),
+                        what: format!("{} has an edit from a newer release", path.display()),
                     })?;
                     state.apply(&edit).map_err(|what| corrupt(record.at, what))?;
                     edits += 1;
@@ -107,14 +111,14 @@ pub(crate) fn load(fs: &dyn Vfs, dir: &Path) -> Result<Option<(u64, [u8; 16], St
                 at = record.end;
             }
             Found::Bad(bad) if framing.proves_durable(&bytes, bad) => {
-                return Err(corrupt(bad, "a durable edit"));
+                return Err(corrupt(bad, "invalid edit in synced data"));
             }
             Found::End | Found::Bad(_) => break,
         }
     }
     if edits == 0 {
         // CURRENT named it only after its snapshot was synced.
-        return Err(corrupt(FILE_HEADER, "the manifest's snapshot"));
+        return Err(corrupt(FILE_HEADER, "invalid manifest snapshot"));
     }
     Ok(Some((pointer.file, header.database, state)))
 }

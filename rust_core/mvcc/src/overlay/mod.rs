@@ -118,7 +118,7 @@ impl Overlay {
             }
             None => seen != OWN,
         };
-        assert!(is_allowed, "a row is written over what was read there");
+        assert!(is_allowed, "a write does not match the version that was read");
         if is_catalog_key(&key) {
             self.catalog_log.get_or_insert_default().push(&key, self.rows.size() + LOG_EXCESS_MAX);
         }
@@ -356,7 +356,7 @@ impl View {
             end: end.to_vec(),
             at: Vec::new(),
             next: Next::Unknown,
-            current: Copied::default(),
+            current: CopiedRow::default(),
         });
         Ok(ViewIter { stored: self.reader.scan_towards(direction, start, end)?, merged })
     }
@@ -379,12 +379,12 @@ struct Merged {
     at: Vec<u8>,
     next: Next,
     /// The stored row that was returned last.
-    current: Copied,
+    current: CopiedRow,
 }
 
 /// A stored row, copied to be compared.
 #[derive(Default)]
-struct Copied {
+struct CopiedRow {
     key: Vec<u8>,
     row: Vec<u8>,
     version: Timestamp,
@@ -393,7 +393,7 @@ struct Copied {
 /// The prefetched next row of storage.
 enum Next {
     Unknown,
-    Row(Copied),
+    Row(CopiedRow),
     End,
 }
 
@@ -414,6 +414,7 @@ impl ViewIter {
     }
 
     fn next_of_both(&mut self) -> Result<Option<Entry<'_>>, Error> {
+        // Advance to the next key in scan order, among own and stored rows.
         let is_own = loop {
             let Some(merged) = &mut self.merged else { return self.stored.next() };
             let own = merged.next_own();
@@ -424,7 +425,7 @@ impl ViewIter {
                 }
                 merged.next = self.stored.next()?.map_or(Next::End, |entry| {
                     let (key, row) = (entry.key.to_vec(), entry.row.to_vec());
-                    Next::Row(Copied { key, row, version: entry.version })
+                    Next::Row(CopiedRow { key, row, version: entry.version })
                 });
             }
             match (own, &merged.next) {
@@ -439,7 +440,9 @@ impl ViewIter {
                 (None, _) => break false,
             }
         };
-        let merged = self.merged.as_mut().expect("the loop has looked at it");
+
+        // Return the row from the side that came first.
+        let merged = self.merged.as_mut().expect("the merged iterator exists");
         if is_own {
             return Ok(merged.own_entry());
         }
@@ -450,7 +453,7 @@ impl ViewIter {
                 return Ok(None);
             }
         }
-        let Copied { key, row, version } = &merged.current;
+        let CopiedRow { key, row, version } = &merged.current;
         Ok(Some(Entry { key, row, version: *version }))
     }
 }

@@ -9,7 +9,7 @@ use phantom_base::{Error, Nanos, Severity, sqlstate};
 use phantom_txn::gateway::{Input, Owner};
 use phantom_wire::pg::Identity;
 
-use super::directory::Letter;
+use super::directory::FrontMessage;
 use super::state::Running;
 use super::{SLOT_BITS, SessionId, Sessions, TxnServices};
 
@@ -68,7 +68,7 @@ impl Sessions {
 
     /// Passes a request to cancel a statement to the front of its session on this node.
     pub fn post_cancel(&self, session: Identity) {
-        self.post_to_pid(session.pid, Letter::Cancel(session));
+        self.post_to_pid(session.pid, FrontMessage::Cancel(session));
     }
 
     /// Passes a request to cancel a statement to the node and the front that its pid names.
@@ -107,9 +107,9 @@ impl Sessions {
         why: &Error,
     ) {
         phantom_base::mark!("a_cancelled_write_was_not_told");
-        let message = format!("{}, and what has become of it is unknown", why.message);
+        let message = format!("{}, and its outcome is unknown", why.message);
         let error = Error::new(sqlstate::STATEMENT_COMPLETION_UNKNOWN, message)
-            .with_hint("Look whether it took effect before you send it again.");
+            .with_hint("Check whether it took effect before you send it again.");
         let Some(session) = self.live.get_mut(&id) else { return };
         session.cancel(error);
         self.advance(services, id);

@@ -68,7 +68,7 @@ use crate::health::{Profile, Tally};
 use decisions::routes::Routes;
 use internal_requests::notifications::Listeners;
 use plans::PlanCache;
-use slow::{Slow, Wait};
+use slow::{SlowLog, Wait};
 use state::{Again, Session, Stage};
 
 /// The low bits of a pid, which identify the session. The rest identifies the node.
@@ -169,7 +169,7 @@ pub struct Sessions {
     /// The node's start time, in microseconds since 2000-01-01 UTC.
     started: Option<i64>,
     statements: u64,
-    slow: Slow,
+    slow: SlowLog,
     /// Whether `pg_stat_statements` counts anything.
     tracks_statements: bool,
     /// The clock for the timings of EXPLAIN ANALYZE.
@@ -237,7 +237,7 @@ impl Sessions {
             listeners: Listeners::default(),
             started: None,
             statements: 0,
-            slow: Slow::new(0),
+            slow: SlowLog::new(0),
             tracks_statements,
             clock: None,
             heavy: None,
@@ -281,7 +281,7 @@ impl Sessions {
 
     /// Sets the threshold of the slow statement log; 0 disables it.
     pub fn set_slow_threshold(&mut self, limit_ns: Nanos) {
-        self.slow = Slow::new(limit_ns);
+        self.slow = SlowLog::new(limit_ns);
     }
 
     /// Sets the clock for the timings of EXPLAIN ANALYZE.
@@ -384,7 +384,7 @@ impl Sessions {
 
     fn request(&mut self, services: &mut TxnServices<'_>, id: SessionId, request: Request) {
         if request.has_names() && !self.keeps_tables(id) {
-            return; // What it names would be something else.
+            return; // Its temporary tables are gone, so a name could resolve to a permanent table.
         }
         match request {
             Request::Split(text) => {
@@ -428,7 +428,7 @@ impl Sessions {
                 self.live.get_mut(&id).into_iter().for_each(|it| it.close_views());
             }
             Request::More => {
-                let session = self.live.get_mut(&id).expect("it has just asked");
+                let session = self.live.get_mut(&id).expect("the session is live");
                 session.timing.asked_for_more(services.now);
                 if let Some(running) = session.running.as_mut() {
                     running.output.is_wanted = true;
@@ -450,7 +450,7 @@ impl Sessions {
     }
 
     fn time_text(&mut self, now: Nanos, id: SessionId, text: &Arc<str>) {
-        let session = self.live.get_mut(&id).expect("it has just asked");
+        let session = self.live.get_mut(&id).expect("the session is live");
         session.timing.begin(now, text);
         let shown = slow::cut(text);
         session.text = if shown.len() < text.len() { shown.into() } else { Arc::clone(text) };
@@ -486,7 +486,7 @@ impl Sessions {
     fn ask(&mut self, id: SessionId, kind: &'static str, body: Vec<u8>) {
         let event = SessionEvent { id: self.next_event, kind, body };
         self.next_event += 1;
-        let session = self.live.get_mut(&id).expect("it has just asked");
+        let session = self.live.get_mut(&id).expect("the session is live");
         session.asked = Some(event.id);
         session.event = Some(event);
         self.notify.insert(id);

@@ -36,7 +36,7 @@ struct Round {
 
 /// A follower's read-index request to its leader.
 #[derive(Debug)]
-struct Ask {
+struct ReadIndexRequest {
     request: u64,
     tokens: Vec<Token>,
     asked_at: Nanos,
@@ -56,7 +56,7 @@ struct Opening {
 pub struct Barriers {
     waiting: Vec<Waiter>,
     rounds: VecDeque<Round>,
-    asks: Vec<Ask>,
+    asks: Vec<ReadIndexRequest>,
     openings: Vec<Opening>,
     /// Tokens in all of the above.
     tokens: usize,
@@ -119,10 +119,10 @@ impl Group {
                 .into_iter()
                 .map(|waiter| match waiter {
                     Waiter::Own(token) => token,
-                    Waiter::Follower { .. } => unreachable!("only a leader is asked"),
+                    Waiter::Follower { .. } => unreachable!("read barrier on a non-leader"),
                 })
                 .collect();
-            self.barriers.asks.push(Ask { request, tokens, asked_at: cx.now });
+            self.barriers.asks.push(ReadIndexRequest { request, tokens, asked_at: cx.now });
             self.send(leader, self.term, Body::Ask { request }, cx);
         }
     }
@@ -165,7 +165,7 @@ impl Group {
 
     pub(super) fn close_rounds(&mut self, cx: &mut Context<'_>) {
         while self.barriers.rounds.front().is_some_and(|round| self.is_confirmed(round)) {
-            let round = self.barriers.rounds.pop_front().expect("just seen");
+            let round = self.barriers.rounds.pop_front().expect("the queue is not empty");
             for waiter in round.waiters {
                 self.confirm(waiter, round.index, round.stamp, cx);
             }

@@ -3,9 +3,9 @@
 use phantom_base::{LogIndex, ReplicaId, mark, mutant};
 
 use super::{Context, Group};
-use crate::out::Act;
+use crate::out::DurableAction;
 use crate::{
-    Body, Contradiction, Entry, FreeSpace, Line, LineAnswer, LogRecord, LostWhy, Position,
+    Body, Contradiction, Entry, FreeSpace, Line, LineAnswer, LogRecord, Position, StepDownCause,
 };
 
 impl Group {
@@ -54,7 +54,7 @@ impl Group {
     pub(super) fn append(&mut self, entries: &[Entry], commit: LogIndex, cx: &mut Context<'_>) {
         let (Some(head), Some(tail)) = (entries.first(), entries.last()) else { return };
         assert!(head.index > self.commit, "{}: truncates committed {}", self.gid, head.index);
-        assert!(tail.term <= self.term, "{}: {:?} is of the future", self.gid, tail.position());
+        assert!(tail.term <= self.term, "{}: {:?} has a future term", self.gid, tail.position());
         let cuts = head.index <= self.log.last();
         if cuts {
             mark!("entries_cut");
@@ -69,7 +69,7 @@ impl Group {
         self.log.append(entries);
         cx.out.record(LogRecord::Append { gid: self.gid, entries: entries.to_vec() });
         self.needs = cx.out.batch;
-        cx.out.hold(self.needs, Act::Durable { gid: self.gid, upto: tail.position() });
+        cx.out.hold(self.needs, DurableAction::Durable { gid: self.gid, upto: tail.position() });
         self.on_entries(entries, cx);
     }
 
@@ -77,7 +77,7 @@ impl Group {
     pub(super) fn learn_commit(&mut self, commit: LogIndex) {
         assert!(
             commit <= self.log.last(),
-            "{}: the leader counted entries up to {commit} that end at {}",
+            "{}: commit index {commit} is beyond the last index {}",
             self.gid,
             self.log.last()
         );
@@ -110,7 +110,7 @@ impl Group {
         }
         self.validate_line(line)?;
         if line.term > self.term {
-            self.become_follower(line.term, None, LostWhy::NewerTerm, cx);
+            self.become_follower(line.term, None, StepDownCause::NewerTerm, cx);
         }
         if line.term == self.term {
             self.follow(line.from, cx);

@@ -13,7 +13,7 @@ use phantom_base::{NodeId, ReplicaId, Term, Timestamp, mark, mutant};
 
 use super::{Context, Group, Role};
 use crate::progress::{Progress, State};
-use crate::{Body, ElectionCause, LeadershipTransfer, LostWhy, Refused};
+use crate::{Body, ElectionCause, LeadershipTransfer, Refused, StepDownCause};
 
 impl Group {
     /// Starts a leadership transfer to `transfer_target`, or to any member if that is `NONE`.
@@ -30,7 +30,7 @@ impl Group {
         {
             return Err(Refused::NoTransferTarget);
         }
-        let Role::Leader(leader) = &mut self.role else { unreachable!("it leads") };
+        let Role::Leader(leader) = &mut self.role else { unreachable!("this replica leads") };
         leader.leaving_since.get_or_insert(cx.now);
         leader.transfer_target = transfer_target;
         Ok(())
@@ -55,7 +55,7 @@ impl Group {
             return;
         }
         let last = self.log.last();
-        let Role::Leader(leader) = &self.role else { unreachable!("it leaves") };
+        let Role::Leader(leader) = &self.role else { unreachable!("this replica leads") };
         let Some(ready) =
             self.transfer_targets(leader.transfer_target, cx).find(|f| f.matched == last)
         else {
@@ -66,11 +66,11 @@ impl Group {
         let served = cx.support.hlc();
         self.broadcast(self.term, &Body::Handover { transfer_target, served }, cx);
         if mutant!("lease_kept_after_transfer") {
-            let Role::Leader(leader) = &mut self.role else { unreachable!("it leads") };
+            let Role::Leader(leader) = &mut self.role else { unreachable!("this replica leads") };
             leader.leaving_since = None;
             return;
         }
-        self.become_follower(self.term, None, LostWhy::Asked, cx);
+        self.become_follower(self.term, None, StepDownCause::Asked, cx);
         // Wait the longest timeout, so that the target campaigns first.
         self.deadline = cx.now + cx.limits.election_max_ns;
     }

@@ -22,12 +22,12 @@ use std::sync::Arc;
 use phantom_base::{GroupId, LogIndex, Map, Nanos, NodeId, Random, ReplicaId, Set, Term, mutant};
 
 use crate::entries::GroupLog;
-use crate::out::{Act, Batch, Out};
+use crate::out::{Batch, DurableAction, Out};
 use crate::support::Support;
 use crate::{
     Body, Contradiction, Done, ElectionCause, Entries, FreeSpace, HardState, Identity,
-    LeadershipTransfer, Limits, LogRecord, LostWhy, Member, Message, Outcome, Parcel, Position,
-    Refused, Restored, Token,
+    LeadershipTransfer, Limits, LogRecord, Member, Message, Outcome, Parcel, Position, Refused,
+    Restored, StepDownCause, Token,
 };
 
 use barrier::Barriers;
@@ -128,11 +128,11 @@ pub struct Group {
 impl Group {
     pub fn restore(restored: Restored, entries: &dyn Entries, cx: &mut Context<'_>) -> Self {
         let Restored { gid, me, members, hard, applied, spares_full, is_installing } = restored;
-        assert_eq!(members.check(), Ok(()), "{gid}: {members:?}");
-        assert_eq!(me.node, cx.identity.node, "{gid}: a replica of this node");
+        assert_eq!(members.check(), Ok(()), "{gid}: invalid members {members:?}");
+        assert_eq!(me.node, cx.identity.node, "{gid}: the replica belongs to another node");
         let log = GroupLog::restore(gid, entries);
         assert!(applied <= log.last(), "{gid}: applied {applied}, log ends at {}", log.last());
-        assert!(hard.term >= log.last_position().term, "{gid}: a term precedes its entries");
+        assert!(hard.term >= log.last_position().term, "{gid}: the log is ahead of the term");
         // A commit index is logged before the entries that came with it, so it may exceed the log.
         // An applied entry was committed, whatever the last state record says.
         let commit = hard.commit.max(applied).min(log.last());
@@ -165,6 +165,8 @@ impl Group {
             is_installing,
             spares_full,
         };
+
+        // A promise made before the restart still binds this replica.
         group.fortified = group.restored_promise(hard.lead, hard.lead_epoch);
         if group.is_alone() {
             group.deadline = cx.now; // It waits for nobody.
@@ -264,7 +266,7 @@ impl Group {
             _ => {}
         }
         if term > self.term {
-            self.become_follower(term, None, LostWhy::NewerTerm, cx);
+            self.become_follower(term, None, StepDownCause::NewerTerm, cx);
         }
         if term < self.term {
             return self.on_stale(from, &body, cx);
@@ -328,7 +330,7 @@ impl Group {
     /// Sends at once. Only for messages that do not depend on this node's disk.
     fn send(&self, to: ReplicaId, term: Term, body: Body, cx: &mut Context<'_>) {
         let member = Member::of(to);
-        assert_ne!(member, self.me, "nobody writes to itself");
+        assert_ne!(member, self.me, "a node cannot message itself");
         let message = Message { gid: self.gid, from: self.me.replica, to, term, body };
         cx.out.messages.push((member.node, Parcel::Group(message)));
     }
@@ -343,7 +345,7 @@ impl Group {
         if self.needs <= cx.out.durable || (is_vote && mutant!("vote_before_sync")) {
             cx.out.messages.push((member.node, parcel));
         } else {
-            cx.out.hold(self.needs, Act::Send { to: member.node, parcel });
+            cx.out.hold(self.needs, DurableAction::Send { to: member.node, parcel });
         }
     }
 
@@ -438,7 +440,7 @@ impl Group {
     /// Steps down, and ends all pending proposals and barriers.
     pub fn stop(&mut self, cx: &mut Context<'_>) {
         if self.is_leader() {
-            let _ = self.step_down(LostWhy::Asked, cx);
+            let _ = self.step_down(StepDownCause::Asked, cx);
         }
         self.give_up_proposals(cx);
         self.stop_barriers(cx);

@@ -18,12 +18,13 @@ use phantom_base::{GroupId, LogIndex, Lsn, Map, Nanos, NodeId, Random, Set, Term
 use beats::Pair;
 
 use crate::group::{Context, Group, GroupStatus};
-use crate::out::{Act, Batch, Out};
+use crate::out::{Batch, DurableAction, Out};
 use crate::support::Support;
 use crate::types::Noop;
 use crate::{
     Committed, Contradiction, ElectionCause, Elections, Entries, Event, FreeSpace, GroupMap,
-    Identity, Limits, LostWhy, Message, Parcel, Ready, Refused, Restored, SupportState, Token,
+    Identity, Limits, Message, Parcel, Ready, Refused, Restored, StepDownCause, SupportState,
+    Token,
 };
 
 /// The low bits of a context, which hold a counter. The others hold the node's incarnation.
@@ -77,8 +78,11 @@ impl Machine {
         noop: impl Into<Arc<[u8]>>,
         random: Box<dyn Random>,
     ) -> Self {
-        assert!(identity.node != NodeId::NONE, "a node has a number");
-        assert!(identity.incarnation < 1 << (64 - CONTEXT_BITS), "{identity:?}");
+        assert!(identity.node != NodeId::NONE, "node ID must not be zero");
+        assert!(
+            identity.incarnation < 1 << (64 - CONTEXT_BITS),
+            "incarnation overflow: {identity:?}"
+        );
         Self {
             identity,
             limits,
@@ -109,7 +113,7 @@ impl Machine {
     /// Adds a replica with the state that the log holds for it.
     pub fn add_group(&mut self, now: Nanos, restored: Restored, entries: &dyn Entries) {
         let gid = restored.gid;
-        assert!(!self.groups.contains_key(&gid), "{gid} exists");
+        assert!(!self.groups.contains_key(&gid), "{gid} already exists");
         let (mut cx, _) = self.split(now);
         let group = Group::restore(restored, entries, &mut cx);
         let peers = group.members().nodes().filter(|peer| *peer != self.identity.node);
@@ -176,7 +180,7 @@ impl Machine {
     /// Handles a parcel from a peer; parcels for unknown groups are dropped. After an error the
     /// caller must close the peer's link.
     pub fn step(&mut self, now: Nanos, from: NodeId, parcel: Parcel) -> Result<(), Contradiction> {
-        assert!(from != self.identity.node, "nobody writes to itself");
+        assert!(from != self.identity.node, "a node cannot message itself");
         if self.stopped {
             return Ok(());
         }
@@ -264,7 +268,7 @@ impl Machine {
 
     /// Gives leadership up; the followers may elect at once.
     pub fn step_down(&mut self, now: Nanos, gid: GroupId) -> Result<(), Refused> {
-        self.with(now, gid, |group, cx| group.step_down(LostWhy::Asked, cx))
+        self.with(now, gid, |group, cx| group.step_down(StepDownCause::Asked, cx))
     }
 
     /// Transfers leadership as soon as a member has caught up, refusing proposals meanwhile. If
@@ -345,6 +349,8 @@ impl Machine {
         if heartbeat {
             self.ask_support();
         }
+
+        // Tick each group, and report the elections that are due.
         let (mut cx, groups) = self.split(now);
         let mut due = Vec::new();
         let mut next_tick = Nanos::MAX;
@@ -363,6 +369,7 @@ impl Machine {
             self.out.events.push(Event::ElectionDue(due));
         }
         self.next_tick = next_tick.min(self.next_lapse(now));
+
         if heartbeat {
             self.beat(now);
             self.next_heartbeat = now + self.limits.heartbeat_ns;
@@ -389,12 +396,15 @@ impl Machine {
         stamp: impl Into<Option<Timestamp>>,
         entries: &dyn Entries,
     ) -> Ready {
+        // Visit only the groups that have had input, or that were waiting for a timestamp.
         let stamp = stamp.into();
         let mut touched = std::mem::take(&mut self.touched);
         if stamp.is_some() {
             touched.append(&mut self.unstamped);
         }
         self.changed.extend(&touched);
+
+        // Let each group start its read round, send its appends and report its commits.
         let (mut cx, groups) = self.split(now);
         let (mut committed, mut unstamped, mut notices) = (Vec::new(), Set::new(), Vec::new());
         for gid in touched {
@@ -415,6 +425,8 @@ impl Machine {
         for (gid, at) in notices {
             self.schedule_notice(gid, at);
         }
+
+        // Hand the accumulated output to the caller.
         let out = &mut self.out;
         for peer in std::mem::take(&mut out.met) {
             self.support.meet(peer);
@@ -429,7 +441,7 @@ impl Machine {
         };
         if !ready.records.is_empty() {
             // The batch's end is not known before `pushed`.
-            assert!(out.unpushed.is_none(), "the records of the Ready before were not pushed");
+            assert!(out.unpushed.is_none(), "the previous Ready's records were not pushed");
             out.unpushed = Some(out.batch);
             out.batch = out.batch.next();
         }
@@ -474,11 +486,11 @@ impl Machine {
         }
     }
 
-    fn act(&mut self, now: Nanos, act: Act) {
+    fn act(&mut self, now: Nanos, act: DurableAction) {
         match act {
-            Act::Send { to, parcel } => self.out.messages.push((to, parcel)),
-            Act::Promises { bound } => self.support.durable(bound),
-            Act::OwnVote { gid, term } => {
+            DurableAction::Send { to, parcel } => self.out.messages.push((to, parcel)),
+            DurableAction::Promises { bound } => self.support.durable(bound),
+            DurableAction::OwnVote { gid, term } => {
                 self.touched.insert(gid);
                 let (mut cx, groups) = self.split(now);
                 let Some(group) = groups.get_mut(&gid) else { return };
@@ -486,7 +498,7 @@ impl Machine {
                 let next = group.next_tick(&cx);
                 self.next_tick = self.next_tick.min(next);
             }
-            Act::Durable { gid, upto } => {
+            DurableAction::Durable { gid, upto } => {
                 self.touched.insert(gid);
                 let (mut cx, groups) = self.split(now);
                 if let Some(group) = groups.get_mut(&gid) {
@@ -499,13 +511,13 @@ impl Machine {
     /// The caller has applied up to `index`.
     pub fn applied(&mut self, now: Nanos, gid: GroupId, index: LogIndex) {
         let (mut cx, groups) = self.split(now);
-        groups.get_mut(&gid).expect("only own groups are applied").applied(index, &mut cx);
+        groups.get_mut(&gid).expect("the applied group is local").applied(index, &mut cx);
         self.touched.insert(gid);
     }
 
     /// The caller has released entries up to `upto` in the log.
     pub fn released(&mut self, gid: GroupId, upto: LogIndex) {
-        self.groups.get_mut(&gid).expect("only own groups are released").released(upto);
+        self.groups.get_mut(&gid).expect("the released group is local").released(upto);
     }
 
     /// Up to where all members of the group hold its entries durably, as far as is known here.

@@ -67,7 +67,7 @@ use crate::slots::Slots;
 use crate::traffic::{Command, Event};
 use backend::Backend;
 use client::{Client, Refused};
-use distrust::Distrust;
+use distrust::RecentFailures;
 pub use ending::{Ending, Endings};
 use entrance::Entrance;
 pub use entrance::Kind;
@@ -78,7 +78,7 @@ use resp::RespClient;
 pub use security::Security;
 use socket::Socket;
 use splice::Splice;
-pub use turn::{Laps, Turn};
+pub use turn::{PhaseTimes, Turn};
 
 /// How much of a socket is read at once, in bytes.
 const READ_BYTES: usize = 64 << 10;
@@ -218,7 +218,7 @@ pub struct Connections {
     /// Whether the core was given work since it was last polled.
     stirred: bool,
     endings: Endings,
-    distrust: Distrust,
+    distrust: RecentFailures,
     /// The clock that times turns, if timing is enabled.
     clock: Option<Arc<dyn Clock>>,
 }
@@ -251,7 +251,7 @@ impl Connections {
             has_reported_drained: false,
             stirred: false,
             endings: Endings::default(),
-            distrust: Distrust::default(),
+            distrust: RecentFailures::default(),
             clock: None,
         }
     }
@@ -266,7 +266,7 @@ impl Connections {
     /// threads, whose turns the caller must run.
     #[must_use]
     pub fn attach(&mut self, mut core: NodeCore) -> Vec<Self> {
-        assert!(matches!(self.backend, Backend::None), "one core for a node's life");
+        assert!(matches!(self.backend, Backend::None), "the node already has a core");
         let fronts = core.take_thread_fronts().into_iter();
         let threads = fronts.map(|front| self.add_thread(front, core.runtime())).collect();
         (self.backend, self.stirred) = (Backend::Core(Box::new(core)), true);
@@ -332,7 +332,7 @@ impl Connections {
         commands: Vec<Command>,
         now: Nanos,
     ) -> Result<Turn, Error> {
-        let mut laps = Laps::begin(self.clock.as_deref());
+        let mut laps = PhaseTimes::begin(self.clock.as_deref());
         let mut moved = !ready.is_empty() || !commands.is_empty();
         if let Backend::Thread(front) = &mut self.backend {
             moved |= front.catch_up();
@@ -633,6 +633,8 @@ impl Connections {
         socket.send_close_notify(net);
         net.close(id);
         self.endings.count(why);
+
+        // Release the connection's timer and its slot at the listener.
         if let Some(at) = socket.timer {
             self.timers.remove(&(at, id));
         }
@@ -643,12 +645,16 @@ impl Connections {
             (Some(listener), None) => self.entrance.left(listener, Some(id)),
             (None, _) => {}
         }
+
+        // Report a failed TLS handshake.
         if let Part::Greeting(Greeting { dial, .. }) = &part
             && let Ending::BadTls(why) = why
         {
             let event = self.distrust.report(&socket.address, dial.is_some(), why, now);
             self.events.extend(event);
         }
+
+        // End the session, link or request that used the connection.
         match part {
             Part::Client(client) => {
                 self.sessions.remove(&client.session);
@@ -727,5 +733,5 @@ impl Connections {
 }
 
 fn broken_listener(error: &io::Error) -> Error {
-    Error::new(sqlstate::IO_ERROR, format!("a listener takes no connections: {error}"))
+    Error::new(sqlstate::IO_ERROR, format!("cannot accept connections: {error}"))
 }

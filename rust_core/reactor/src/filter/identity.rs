@@ -45,7 +45,7 @@ pub struct Identity {
 /// `InvalidData` if the certificate is malformed.
 pub(super) fn end_point(certificate: &CertificateDer<'_>) -> io::Result<Option<Vec<u8>>> {
     let found: CertificateInner = CertificateInner::from_der(certificate)
-        .map_err(|error| bad(format!("no certificate: {error}")))?;
+        .map_err(|error| bad(format!("invalid certificate: {error}")))?;
     let hash = match found.signature_algorithm().oid {
         MD5_WITH_RSA
         | SHA_1_WITH_RSA_ENCRYPTION
@@ -65,11 +65,11 @@ impl Identity {
     /// `InvalidData` if the certificate is malformed or has no valid name.
     pub fn of(certificate: &CertificateDer<'_>) -> io::Result<Self> {
         let found: CertificateInner = CertificateInner::from_der(certificate)
-            .map_err(|error| bad(format!("no certificate: {error}")))?;
+            .map_err(|error| bad(format!("invalid certificate: {error}")))?;
         let found = found.tbs_certificate();
         let usage = found
             .get_extension::<ExtendedKeyUsage>()
-            .map_err(|error| bad(format!("a certificate with a strange usage: {error}")))?;
+            .map_err(|error| bad(format!("a certificate with an invalid key usage: {error}")))?;
         Ok(Self {
             name: text(found.subject(), COMMON_NAME)?
                 .ok_or_else(|| bad("a certificate without a common name"))?,
@@ -89,11 +89,11 @@ fn text(name: &Name, attribute: ObjectIdentifier) -> io::Result<Option<String>> 
         return Err(bad("a certificate with two names"));
     }
     let text = DirectoryString::try_from(&value.value)
-        .map_err(|error| bad(format!("a certificate with a strange name: {error}")))?;
+        .map_err(|error| bad(format!("a certificate with an invalid name: {error}")))?;
     let text = text.value().into_owned();
     // C code would stop at the first NUL, and read a different name.
     if text.is_empty() || text.contains('\0') {
-        return Err(bad("a certificate with a strange name"));
+        return Err(bad("a certificate with an invalid name"));
     }
     Ok(Some(text))
 }

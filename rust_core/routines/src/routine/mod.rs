@@ -102,7 +102,7 @@ impl RoutineFrame {
             return stop;
         }
         cx.may_commit &= self.may_commit();
-        match self.body.as_mut().expect("it has begun").run(reply, cx) {
+        match self.body.as_mut().expect("the body has begun").run(reply, cx) {
             Stop::Run(statement, ..) if self.forbids(&statement) => {
                 let verb = statement.name_of_write().unwrap_or_else(|| statement.tag(0));
                 let message = format!("{verb} is not allowed in a non-volatile function");
@@ -121,7 +121,9 @@ impl RoutineFrame {
 
     fn begin(&mut self, reply: Reply, cx: &mut Context<'_>) -> Step {
         let callee = &self.callee;
-        let invocation = self.invocation.as_ref().expect("it has not begun");
+        let invocation = self.invocation.as_ref().expect("the call has not begun");
+
+        // On the first attempt, apply STRICT, SECURITY DEFINER and the SET clauses.
         if self.stamp.is_none() {
             if callee.routine().is_some_and(|it| it.is_strict)
                 && body::has_null_argument(invocation)
@@ -143,6 +145,8 @@ impl RoutineFrame {
             }
             self.stamp = Some(cx.stamp);
         }
+
+        // Take the code from the reply or the cache, or else request it.
         let key = (self.stamp.unwrap_or_default(), callee.key);
         let load = |compiled| {
             Stop::Ask(Action::Bind(Arc::new(Binding::Routine(Arc::clone(callee), compiled))))

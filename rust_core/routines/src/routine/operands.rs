@@ -125,6 +125,7 @@ impl Operands {
         reply: &mut Reply,
         cx: &mut Context<'_>,
     ) -> Step {
+        // Take the awaited reply, or find a plan that fits the variables' current types.
         if !matches!(self.waiting, Waiting::Nothing) {
             match (std::mem::take(&mut self.waiting), std::mem::replace(reply, Reply::None)) {
                 (Waiting::Running(plan), Reply::Rows(rows, _)) => {
@@ -164,13 +165,17 @@ impl Operands {
             };
             self.plans[operand.number] = Some(Arc::clone(plan));
         }
-        let plan = self.plans[operand.number].as_ref().expect("it was just found");
+
+        // Pass the variables as parameters.
+        let plan = self.plans[operand.number].as_ref().expect("the plan is cached");
         let mut parameters = std::mem::take(&mut cx.scratch);
         parameters.extend(
             sources(&plan.statement)
                 .iter()
                 .map(|it| value_of(*it, &variables.values, &self.tables)),
         );
+
+        // Evaluate a simple expression here, and run anything else as a statement.
         if plan.is_inline && operand.usage == Usage::Expression && !yields_row(&plan.statement) {
             let mut value = Datum::Null;
             if cx.evaluate(&plan.statement, &parameters, &mut |it| value = it)?.is_some() {
@@ -273,7 +278,7 @@ impl Operands {
                         )?
                     }
                     (Waiting::Binding(_), Reply::Bound(Bound::Script(texts))) => {
-                        let script = self.script.as_mut().expect("it was set above");
+                        let script = self.script.as_mut().expect("a script is running");
                         script.pop_front();
                         texts.into_iter().rev().for_each(|text| script.push_front(text));
                         continue;

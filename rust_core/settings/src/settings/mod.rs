@@ -32,7 +32,7 @@ pub use known::REPAIR_AFTER;
 pub use known::facts;
 pub use known::is_foreign;
 use known::{IDEMPOTENCY_KEY, Kind, MAX_CONNECTIONS, SETTINGS, find};
-use modes::{Course, Modes};
+use modes::{Modes, TransactionProgress};
 pub use networks::{LOGIN_FROM, Networks};
 use path::{Path, Temporary};
 use routines::REPLICATION_ROLE;
@@ -188,7 +188,7 @@ impl Settings {
         SETTINGS
             .iter()
             .filter(|known| !known.hidden)
-            .map(|known| (known.name, self.show(known.name).expect("a name of the list")))
+            .map(|known| (known.name, self.show(known.name).expect("the setting is known")))
             .collect()
     }
 
@@ -207,12 +207,14 @@ impl Settings {
             self.keep(lower.clone(), value.map_or_else(start, str::to_owned));
             return Ok(());
         };
+
+        // Some settings have rules of their own.
         if matches!(known.kind, Kind::Role) {
             self.check_not_in_definer(known.name)?;
             return self.set_role(known, value);
         }
         if matches!(known.kind, Kind::Networks) {
-            let message = format!("parameter \"{}\" belongs to roles", known.name);
+            let message = format!("parameter \"{}\" can only be set for a role", known.name);
             return Err(Error::new(sqlstate::CANT_CHANGE_RUNTIME_PARAM, message)
                 .with_hint("Use ALTER ROLE .. SET."));
         }
@@ -220,6 +222,8 @@ impl Settings {
             let message = format!("parameter \"{}\" cannot be changed", known.name);
             return Err(Error::new(sqlstate::CANT_CHANGE_RUNTIME_PARAM, message));
         }
+
+        // Validate the value. Without one, return to the value at startup.
         let value = match value {
             Some(value) => {
                 let value = value::read(known, value, &self.format)?;
@@ -231,6 +235,7 @@ impl Settings {
             }
             None => self.startup.get(&lower).cloned().unwrap_or_else(|| known.default.to_owned()),
         };
+
         if self.transaction.set(&lower, &value) {
             return Ok(()); // It ends with the transaction.
         }
@@ -397,7 +402,7 @@ impl Settings {
         SETTINGS
             .iter()
             .filter(|known| known.reported)
-            .map(|known| (known.name, self.show(known.name).expect("a name of the list")))
+            .map(|known| (known.name, self.show(known.name).expect("the setting is known")))
             .collect()
     }
 
@@ -472,7 +477,7 @@ impl Settings {
 
     /// The next transaction begins with the modes of the last (AND CHAIN).
     pub fn chain_transaction(&mut self) {
-        self.transaction.course = Course::default();
+        self.transaction.course = TransactionProgress::default();
         self.transaction.constraints = Constraints::default();
     }
 

@@ -86,7 +86,7 @@ pub fn due(keys: &Set<u32>) -> Step {
 
 /// The parts of a table that foreign keys need, as they will be after the change.
 #[derive(Default)]
-struct Own {
+struct TableOutline {
     name: TableName,
     columns: Vec<Column>,
     primary_key: Vec<u16>,
@@ -101,7 +101,7 @@ impl SchemaChange {
     /// # Errors
     /// PostgreSQL's errors for an invalid reference.
     pub fn foreign_keys(&self, catalog: &CatalogSnapshot) -> Result<Vec<ResolvedKey>> {
-        let mut own = Own::default();
+        let mut own = TableOutline::default();
         let mut resolved = Vec::new();
         match self {
             Self::CreateTable(create) => {
@@ -125,7 +125,7 @@ impl SchemaChange {
                 let mut table = Table::clone(table);
                 for action in &alter.actions {
                     if let Action::AddForeignKey(key) = action {
-                        own = Own::of(&table, name.clone());
+                        own = TableOutline::of(&table, name.clone());
                         own.taken.extend(resolved.iter().map(|it: &ResolvedKey| it.name.clone()));
                         resolved.push(own.resolve(key, catalog)?);
                     }
@@ -138,7 +138,7 @@ impl SchemaChange {
     }
 }
 
-impl Own {
+impl TableOutline {
     fn of(table: &Table, name: TableName) -> Self {
         let unique = table.indexes.iter().filter(|index| index.keeps_columns());
         let constraints = table.indexes.iter().filter(|index| index.is_constraint);
@@ -162,6 +162,7 @@ impl Own {
     }
 
     fn resolve(&mut self, key: &NewForeignKey, catalog: &CatalogSnapshot) -> Result<ResolvedKey> {
+        // Find the parent, which may be this table.
         let there;
         let (parent, of) = if key.parent == self.name {
             (0, &*self)
@@ -179,6 +180,8 @@ impl Own {
             there = Self::of(table, key.parent.clone());
             (table.oid, &there)
         };
+
+        // Match the referencing columns with the referenced ones.
         let columns = numbers(&self.columns, &key.columns)?;
         if columns.iter().any(|column| column_of(&self.columns, *column).generated.is_some()) {
             refuse_writing_actions(key)?;
@@ -194,6 +197,7 @@ impl Own {
             let column = column_of(&self.columns, *column);
             check_types(&name, column, column_of(&of.columns, *referenced), catalog)?;
         }
+
         self.taken.push(name.clone());
         let actions = [key.on_delete, key.on_update];
         let columns = key.columns.clone();
@@ -299,7 +303,7 @@ fn number_of(columns: &[Column], name: &str) -> Option<u16> {
 }
 
 fn column_of(columns: &[Column], number: u16) -> &Column {
-    columns.get(usize::from(number) - 1).expect("it was found by its name")
+    columns.get(usize::from(number) - 1).expect("the column exists")
 }
 
 fn numbers(columns: &[Column], names: &[String]) -> Result<Vec<u16>> {

@@ -123,7 +123,7 @@ fn reads_rows(expr: &Expr) -> bool {
 }
 
 /// The state for replacing a statement's calls with their values.
-struct Asked<'a> {
+struct CallResolver<'a> {
     session: &'a mut dyn FnMut(SessionRequest<'_>) -> Result<String>,
     values: Scope<'a>,
     eval: &'a EvalContext,
@@ -149,14 +149,15 @@ impl Prepared {
     ) -> Result<Self> {
         let Body::Query(planned) = &self.body else { return Ok(self.clone()) };
 
-        let mut asked = Asked { session, values: Scope::new(parameters, eval), eval, failed: None };
+        let mut asked =
+            CallResolver { session, values: Scope::new(parameters, eval), eval, failed: None };
         if let Some(shared) = &planned.shared
             && parameters.len() == planned.query.parameters.len()
         {
             let mut all = parameters.to_vec();
             for call in &shared.calls {
                 let ExprKind::Call(oid, arguments) = &call.kind else {
-                    unreachable!("it is a call")
+                    unreachable!("the expression is a call")
                 };
                 all.push(asked.value(*oid, arguments)?);
             }
@@ -173,7 +174,7 @@ impl Prepared {
     }
 }
 
-impl Asked<'_> {
+impl CallResolver<'_> {
     fn answer_query(&mut self, query: &mut Query) {
         query.for_each_expr_mut(&mut |expr| self.answer(expr));
         query.for_each_query_mut(&mut |inside| self.answer_query(inside));
@@ -201,7 +202,7 @@ impl Asked<'_> {
     }
 
     fn fact(&mut self, fact: Option<Fact>, ty: TypeId) -> Result<Expr> {
-        let known = (self.session)(SessionRequest::Know(fact.expect("the caller has found it")))?;
+        let known = (self.session)(SessionRequest::Know(fact.expect("the function reads a fact")))?;
         let known: i64 = known.parse().expect("facts are numbers");
         let value = match ty {
             TypeId::BOOL => Datum::Bool(known != 0),
@@ -252,7 +253,9 @@ impl Asked<'_> {
     /// Evaluates a call's arguments, which must not depend on rows.
     fn given(&self, arguments: &[Expr]) -> Result<Vec<Datum>> {
         if arguments.iter().any(reads_rows) {
-            return Err(Error::unsupported("a setting or a sequence that rows name"));
+            return Err(Error::unsupported(
+                "a setting or sequence function with an argument that depends on a row",
+            ));
         }
         arguments.iter().map(|argument| self.values.value(argument, &NoColumns)).collect()
     }

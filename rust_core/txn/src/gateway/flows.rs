@@ -80,7 +80,7 @@ impl Flow {
         let writes = match &fragment.work {
             Work::Query(query) => match &query.call {
                 Call::Local { planned, .. } => planned.query.is_write(),
-                Call::Remote { .. } => unreachable!("a gateway gives out what was bound here"),
+                Call::Remote { .. } => unreachable!("a gateway's calls are always local"),
             },
             Work::WriteRows(_) | Work::Commit(_) | Work::Shard(ShardWork::Prepare(_)) => true,
             Work::ReadRows(_) | Work::Advisory(_) | Work::Locks | Work::Ask(_) | Work::Shard(_) => {
@@ -151,7 +151,7 @@ impl Flow {
 impl Gateway {
     /// Handles the reply to a query for the outcome of a write that was sent to a former leader.
     fn on_outcome(&mut self, context: Context<'_>, id: FlowId, reply: Reply) {
-        let flow = self.live.get_mut(&id).expect("the caller looked it up");
+        let flow = self.live.get_mut(&id).expect("the flow is live");
         match (reply, &flow.fragment.work) {
             (Reply::Finished { commit: Timestamp::MIN, .. }, _) => {
                 phantom_base::mark!("a_write_was_not_committed_by_the_leader_that_was_lost");
@@ -173,6 +173,7 @@ impl Gateway {
 
     /// Sends a flow to its leader, or lets it wait for one.
     pub(super) fn send(&mut self, context: Context<'_>, id: FlowId) {
+        // Find the destination, and wait if it is unknown or unreachable.
         let flow = self.live.get(&id).expect("only live flows are sent");
         let leader = context.leaders.leader(flow.fragment.group);
         let of_replica = flow.fragment.staleness.is_some();
@@ -182,9 +183,11 @@ impl Gateway {
             self.wait(id, context.now + LOOK_AGAIN_NS);
             return;
         }
+
+        // Record this attempt.
         let id = self.rename(id);
         self.waiting.remove(&id);
-        let flow = self.live.get_mut(&id).expect("it has just got its name");
+        let flow = self.live.get_mut(&id).expect("the flow is live");
         // A Prepare whose leader is lost is never sent again: the coordinator asks for its status.
         let is_prepare = matches!(flow.fragment.work, Work::Shard(_));
         let is_bound =
@@ -192,6 +195,8 @@ impl Gateway {
         let term = is_bound.then(|| context.leaders.term(flow.fragment.group));
         flow.sent = Some(Sent { to: leader, gives_up_at: None, term });
         flow.fragment.in_term = term.unwrap_or(ANY_TERM);
+
+        // An earlier attempt may have committed, so request its outcome instead of running again.
         if let Some(lost) = flow.in_doubt_term {
             let Fragment { group, txn, catalog_version, .. } = flow.fragment;
             let ask = Fragment::autocommit(group, txn, catalog_version, Work::Ask(lost));
@@ -203,6 +208,8 @@ impl Gateway {
             });
             return;
         }
+
+        // Find the revision of the transaction's writes that the leader has cached.
         let mut has = None;
         if !flow.fragment.is_autocommit() {
             let holder = self.transactions.entry((flow.fragment.txn, flow.fragment.group));
@@ -215,11 +222,15 @@ impl Gateway {
                 has = holder.has.take();
             }
         }
+
+        // A local leader takes the request by value.
         if is_here {
             let fragment = Fragment { flow: id, ..flow.fragment.clone() };
             self.effects.push_back(Effect::Here(fragment.group, ToLeader::Run(fragment)));
             return;
         }
+
+        // Encode the request, without the plan and rows that the peer already has.
         let has_tree = match &flow.fragment.work {
             Work::Query(query) => match &query.call {
                 Call::Local { planned, .. } => {
@@ -230,8 +241,10 @@ impl Gateway {
             },
             _ => false,
         };
-        let along =
-            wire::Along { tree: has_tree, rows: has != Some(flow.fragment.overlay.revision()) };
+        let along = wire::RequestParts {
+            tree: has_tree,
+            rows: has != Some(flow.fragment.overlay.revision()),
+        };
         let message = wire::encode_work(&flow.fragment, id, along);
         if message.len() + wire::envelope::HEAD_BYTES > MESSAGE_BYTES_MAX {
             let error = too_large("statement", message.len());
@@ -256,7 +269,7 @@ impl Gateway {
         }
         let next = self.front.take(&mut self.next_flow);
         self.by_owner.insert(flow.owner, next);
-        let flow = self.live.remove(&id).expect("looked up above");
+        let flow = self.live.remove(&id).expect("the flow is live");
         self.live.insert(next, flow);
         next
     }
@@ -282,6 +295,8 @@ impl Gateway {
         if flow.in_doubt_term.is_some() {
             return self.on_outcome(context, id, reply);
         }
+
+        // Pass the reply on to the flow's owner, or retry the flow.
         let owner = flow.owner;
         let mut notify = |event| self.effects.push_back(Effect::Notify(owner, event));
         match reply {
@@ -353,7 +368,7 @@ impl Gateway {
 
 /// The error for a statement that committed, but whose result was lost with its leader.
 fn unseen_result() -> Error {
-    let message = "the statement has committed, but its leader was lost before it told the result";
+    let message = "the statement has committed, but its leader was lost before it sent the result";
     Error::new(sqlstate::STATEMENT_COMPLETION_UNKNOWN, message).with_hint("Do not send it again.")
 }
 
@@ -381,9 +396,8 @@ fn is_unknown(sent: &mut Set<u128>, hash: u128, tree: &[u8]) -> bool {
 
 /// The error for a message that exceeds the size limit between nodes.
 pub fn too_large(what: &str, bytes: usize) -> Error {
-    let message = format!(
-        "the {what} takes {bytes} bytes between nodes; at most {MESSAGE_BYTES_MAX} are sent"
-    );
+    let message =
+        format!("the {what} takes {bytes} bytes between nodes; the limit is {MESSAGE_BYTES_MAX}");
     Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message)
         .with_hint("Split it into several statements.")
 }

@@ -24,6 +24,8 @@ impl GroupLeader {
         if self.stops_at_a_gate(context, request) {
             return;
         }
+
+        // Reserve the job's memory.
         let (group, set) = (self.group, self.set());
         let active = self.get(request);
         if let Job::Point(job) = &active.job
@@ -32,6 +34,8 @@ impl GroupLeader {
             self.fail(context, request, error);
             return;
         }
+
+        // Check that the request belongs in this group, and pin its snapshot.
         let (snapshot, has_snapshot) = (active.scope.read_ts, active.scope.has_snapshot());
         let has_snapshot = has_snapshot && active.scope.keeps();
         let reads_rows = !matches!(active.job, Job::WriteRows(_) | Job::Advisory(_));
@@ -55,6 +59,8 @@ impl GroupLeader {
             self.fail(context, request, snapshot_too_old());
             return;
         }
+
+        // Start the job's first stage.
         match &self.get(request).job {
             Job::OfNewer(_) => {
                 self.get(request).stage = Stage::Catalog;
@@ -168,7 +174,7 @@ impl GroupLeader {
         let (origin, own, owner) = (active.origin, Arc::clone(&active.overlay), active.scope.owner);
         let job = std::mem::replace(&mut active.job, Job::ReadRows(Vec::new()));
         let (Job::OfNewer(query) | Job::Blocked(query, _)) = job else {
-            unreachable!("only such a request waits to start")
+            unreachable!("the request is not waiting to start")
         };
         let locks = self.schema_locks_for(owner);
         match result.and_then(|()| point::query_job(context, *query, &own, locks)) {
@@ -212,7 +218,7 @@ impl GroupLeader {
                 }
             }
             Stage::Barrier => self.admit_read(context, request, stamp, term),
-            _ => panic!("a barrier was answered that nobody asked for"),
+            _ => panic!("the request is not waiting for a barrier"),
         }
     }
 
@@ -245,6 +251,8 @@ impl GroupLeader {
         // A prepared schema change above the snapshot may be in the catalog already.
         let upto = given.unwrap_or(if has_prepared { stamp } else { at });
         let may_stamp_again = snapshot.is_none() && given.is_none() && !active.has_met_prepared;
+
+        // Record the read set, and look for earlier proposals in flight.
         if given.is_none() {
             self.note_reads(request, &reads);
         }
@@ -253,6 +261,8 @@ impl GroupLeader {
         let active = self.get(request);
         active.admitted_upto = upto;
         active.has_met_prepared = may_stamp_again && (is_overtaken || has_prepared && !is_admitted);
+
+        // Wait for those proposals, take a newer timestamp, or read now.
         if !is_admitted {
             active.stage = Stage::InFlight(at, term);
         } else if active.has_met_prepared {
@@ -287,6 +297,7 @@ impl GroupLeader {
         term: Term,
         reads: Option<Reads>,
     ) {
+        // Leadership, advisory locks and the schema may have changed during the wait.
         let of_replica = self.get(request).scope.staleness.is_some();
         if !of_replica && self.term != Some(term) {
             self.return_to_gateway(context, request);
@@ -310,6 +321,8 @@ impl GroupLeader {
         if let Job::Shard(_) = self.get(request).job {
             return self.fenced(context, request, stamp);
         }
+
+        // Pin the row versions that the read sees.
         let scope = &self.get(request).scope;
         // A statement that runs again has waited for all commits so far, but still reads its snapshot.
         let (own, at) = (Arc::clone(&scope.intents), scope.read_ts.unwrap_or(stamp));
@@ -328,6 +341,8 @@ impl GroupLeader {
         let check = self.storage_check(context.shared, request, &reader);
         let active = self.get(request);
         let view = View::new(reader.clone(), &active.overlay);
+
+        // Run the job over that view.
         match &active.job {
             Job::Point(job) => {
                 let keys = if let Some(Reads::Keys(keys)) = reads { keys } else { job.full_keys() };
@@ -351,7 +366,7 @@ impl GroupLeader {
             | Job::SetAside(_)
             | Job::Shard(_)
             | Job::Advisory(_) => {
-                unreachable!("it reads nothing")
+                unreachable!("this job does not read")
             }
         }
     }
@@ -386,7 +401,7 @@ impl GroupLeader {
         if self.shards.prepared.is_empty() {
             return false;
         }
-        let active = self.active.get(&request).expect("a request in hand is active");
+        let active = self.active.get(&request).expect("the request is active");
         let is_impatient = match &active.job {
             Job::Advisory(Advisory { ask: AdvisoryAsk::Take { waits, .. }, .. }) => !waits,
             Job::Shard(ShardWork::Apply(apply, waits)) => {
@@ -439,11 +454,13 @@ impl GroupLeader {
 
     /// Reads the rows of a write that has got its latches, and so sees their newest versions.
     pub(super) fn latched(&mut self, context: &mut Context<'_>, request: RequestId) {
-        assert!(self.term.is_some(), "who waits for latches is sent away with leadership");
+        assert!(self.term.is_some(), "latches were granted after leadership ended");
         let term = self.term;
         let active = self.get(request);
         active.latched_in = term;
         active.waits_until = None;
+
+        // The session's advisory locks may have been lost during the wait.
         let held = active.scope.held;
         if !self.has_locks_of(held) {
             self.fail(context, request, lost_advisory_locks());
@@ -454,6 +471,8 @@ impl GroupLeader {
             self.advised(context, request, true);
             return;
         }
+
+        // Read the newest versions of the latched keys.
         let latched = active.job.latched_keys(&active.overlay);
         let keys: Vec<Vec<u8>> = latched.into_iter().map(|(key, _)| key).collect();
         // A commit validates against committed rows, so it ignores its own overlay.
@@ -547,7 +566,7 @@ impl GroupLeader {
             | Job::Blocked(..)
             | Job::WantsValues(..)
             | Job::Advisory(_) => {
-                unreachable!("it looks no rows up by key")
+                unreachable!("this job has no key lookups")
             }
         }
     }
@@ -580,18 +599,16 @@ impl GroupLeader {
 
 /// The error for a snapshot whose versions were garbage-collected after the leader that pinned them was lost.
 pub(crate) fn snapshot_too_old() -> Error {
-    let message = "could not serialize access: the transaction's snapshot is no longer there";
+    let message = "could not serialize access: the transaction's snapshot is no longer available";
     Error::new(sqlstate::SERIALIZATION_FAILURE, message)
-        .with_detail("Its leader was lost, and versions that it may see are collected.")
+        .with_detail("Its leader was lost, and row versions that it needs have been collected.")
         .with_hint("Nothing was done; the transaction might succeed if retried.")
 }
 
 pub(super) fn deadlock() -> Error {
     Error::new(sqlstate::DEADLOCK_DETECTED, "deadlock detected")
-        .with_detail(
-            "The transaction would wait for one that waits for it, if only through others.",
-        )
-        .with_hint("Nothing of it is done; the transaction might succeed if retried.")
+        .with_detail("The transaction would wait for one that directly or indirectly waits for it.")
+        .with_hint("Nothing was committed; the transaction might succeed if retried.")
 }
 
 /// The error for a request with keys of another group.

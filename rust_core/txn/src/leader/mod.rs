@@ -101,7 +101,7 @@ pub use transactions::schema::schema_key_in;
 pub use transactions::snapshots::is_snapshot_conflict;
 pub(crate) use transactions::snapshots::{StorageCheck, changed_reads};
 use transactions::watches::Watches;
-use transactions::{OWNERS, Recent, Scope, Transaction};
+use transactions::{OWNERS, RecentWrites, Scope, Transaction};
 pub use turns::cancelled;
 use work::{ANY_TERM, Finish, Fragment, Kept, Level, Origin, Reply, Work};
 use work::{ShardWork, Visit};
@@ -129,7 +129,7 @@ pub struct GroupLeader {
     unready: Vec<RequestId>,
     admissions: Admissions,
     transactions: Map<TxnId, Transaction>,
-    recent: Recent,
+    recent: RecentWrites,
     watches: Watches,
     gates: Gates,
     /// See `Input::TurnAway`.
@@ -161,7 +161,7 @@ impl GroupLeader {
             unready: Vec::new(),
             admissions: Admissions::default(),
             transactions: Map::new(),
-            recent: Recent::default(),
+            recent: RecentWrites::default(),
             watches: Watches::default(),
             gates: Gates::default(),
             turns_away_until: 0,
@@ -381,7 +381,7 @@ impl GroupLeader {
     }
 
     fn get(&mut self, request: RequestId) -> &mut Active {
-        self.active.get_mut(&request).expect("a request in hand is active")
+        self.active.get_mut(&request).expect("the request is active")
     }
 
     fn fail(&mut self, context: &mut Context<'_>, request: RequestId, error: Error) {
@@ -448,7 +448,7 @@ impl GroupLeader {
     fn end(&mut self, request: RequestId) -> Box<Active> {
         let waiting = self.awaiting(request);
         self.freed.extend(waiting);
-        let active = self.active.remove(&request).expect("a request in hand is active");
+        let active = self.active.remove(&request).expect("the request is active");
         // A request whose link closed is not in `by_origin`: its flow id may have been reused.
         if active.origin.gateway != NodeId::NONE {
             self.by_origin.remove(&active.origin);

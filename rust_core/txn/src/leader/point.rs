@@ -238,6 +238,8 @@ pub(super) fn query_job(
     let Query { mut is_point, call, eval, defers, values, built } = query;
     // A point plan's writes must fit one entry, and are not much larger than the call.
     is_point &= call.size_bytes() <= ENTRY_BYTES_MAX / 8 * 7;
+
+    // Give the statement this node's randomness, clock and names.
     let draws = Draws::of(&mut context.shared.random).at(context.replica.clock_ms());
     let draws = draws.with_clock(context.shared.clock.clone());
     let mut eval = EvalContext { draws, ..eval };
@@ -245,6 +247,8 @@ pub(super) fn query_job(
     if matches!(call, Call::Remote { .. }) {
         use_local_names(&context.shared.catalog, &mut eval, own)?;
     }
+
+    // An index build has its own job. Any other statement needs its plan.
     if let Some(table) = &built {
         let job = StepsJob::building(&call, eval, table, locks.set())?;
         return Ok(job.map(|job| Job::Steps(Box::new(job))));
@@ -270,6 +274,8 @@ pub(super) fn query_job(
             return Ok(Some(Job::Blocked(Box::new(query), blocker)));
         }
     };
+
+    // Draw the sequence values, or wait for a new reservation.
     if !values.is_empty() {
         eval.draws.add(values);
     } else if !planned.sequences.is_empty() {
@@ -282,6 +288,8 @@ pub(super) fn query_job(
         // Execution in steps can draw more values.
         is_point &= is_enough;
     }
+
+    // Choose between the executor and the point plan.
     let (parameters, is_local) = match call {
         Call::Local { parameters, .. } => (parameters, true),
         Call::Remote { parameters, .. } => (read_parameters(&planned, &parameters)?.into(), false),
@@ -291,7 +299,7 @@ pub(super) fn query_job(
         return Ok(Some(Job::Steps(Box::new(job.in_set(locks.set())))));
     }
     if planned.point.is_none() {
-        return Err(Error::internal("a query is run as a point plan that it has not"));
+        return Err(Error::internal("query has no point plan"));
     }
     let eval = EvalContext { meter: Meter::brief(), ..eval };
     let mut job = PointJob {
@@ -353,7 +361,7 @@ impl GroupLeader {
     /// conflicting row that will stay anyway. Such locks last long only on existing rows. If no row is found
     /// after all, the INSERT takes the full lock (`wants_more`).
     pub(super) fn expect_rows(&mut self, request: RequestId, wanted: &mut [(Vec<u8>, Mode)]) {
-        let active = self.active.get_mut(&request).expect("a request in hand is active");
+        let active = self.active.get_mut(&request).expect("the request is active");
         let owner = active.scope.owner;
         let Job::Point(job) = &mut active.job else { return };
         let Some(mode) = job.mode_of_conflict().filter(|_| !job.expects_rows) else { return };
@@ -369,7 +377,7 @@ impl GroupLeader {
     /// INSERT .. ON CONFLICT locks all of its keys as for new rows. This narrows the locks that its
     /// transaction keeps to those that the actual writes need.
     fn leave_unneeded(&mut self, request: RequestId, writes: &[RowWrite]) {
-        let active = self.active.get_mut(&request).expect("a request in hand is active");
+        let active = self.active.get_mut(&request).expect("the request is active");
         let Job::Point(job) = &mut active.job else { return };
         if !active.scope.keeps() || job.on_conflict().is_none() {
             return;
@@ -395,7 +403,7 @@ impl GroupLeader {
     /// A statement with a list of keys locks them all before it reads. This releases those under which it
     /// has found no row, so that others may insert them.
     fn leave_unfound(&mut self, request: RequestId, found: &[usize]) {
-        let active = self.active.get(&request).expect("a request in hand is active");
+        let active = self.active.get(&request).expect("the request is active");
         let Job::Point(job) = &active.job else { return };
         if !active.scope.keeps() || found.is_empty() || found.len() == job.keys().len() {
             return;
@@ -409,7 +417,7 @@ impl GroupLeader {
 
     /// Whether a request needs a stronger lock, because a row that it expected is missing.
     fn wants_more(&mut self, request: RequestId, found: &[Option<StoredRow>]) -> bool {
-        let active = self.active.get(&request).expect("a request in hand is active");
+        let active = self.active.get(&request).expect("the request is active");
         let Job::Point(job) = &active.job else { return false };
         if !job.expects_rows {
             return false;
@@ -465,12 +473,16 @@ impl GroupLeader {
             self.latch(context, request);
             return;
         }
+
+        // Fail on a conflicting row that is newer than the snapshot.
         let in_conflict = self.point_job(request).in_conflict(found);
         if self.is_beyond_snapshot(request, in_conflict.into_iter()) {
             self.fail(context, request, concurrent_update());
             return;
         }
         self.note_obstacles(request, found);
+
+        // Evaluate a cheap plan on this thread.
         let job = self.point_job(request);
         if job.effort == Effort::Little {
             job.eval.meter = Meter::brief();
@@ -481,6 +493,8 @@ impl GroupLeader {
             }
             job.effort = Effort::TooMuch;
         }
+
+        // Give an expensive plan to a worker.
         let bytes = found.iter().flatten().map(|row| row.bytes.len()).sum();
         if let Err(error) = self.hold_found(context, request, bytes) {
             self.fail(context, request, error);
@@ -548,6 +562,8 @@ impl GroupLeader {
             Err(error) if job.meets_newer_row => Err(self.conflict_or(request, error)),
             evaluated => evaluated,
         };
+
+        // Replace the reservation for the rows found by one for the result.
         self.note_inserted_keys(request);
         let active = self.get(request);
         active.found.release();
@@ -556,6 +572,8 @@ impl GroupLeader {
             let bytes = if takes_locks { evaluated.answer.size_bytes() } else { 0 };
             active.held.resize(made + bytes).map(|()| evaluated)
         });
+
+        // Write the rows. Without writes, reply once the result is confirmed.
         let result = match evaluated {
             Ok(Evaluated { answer, writes, found }) if !writes.is_empty() || answer.locks_rows => {
                 self.leave_unneeded(request, &writes);
@@ -611,7 +629,7 @@ impl GroupLeader {
 pub fn read_parameters(planned: &Planned, values: &[Option<Vec<u8>>]) -> Result<Vec<Datum>> {
     let types = &planned.query.parameters;
     if types.len() != values.len() {
-        return Err(Error::internal("a fragment has other parameters than its query"));
+        return Err(Error::internal("fragment parameters do not match the query"));
     }
     let read = |(at, (ty, value)): (usize, (&phantom_types::TypeId, &Option<Vec<u8>>))| {
         value

@@ -233,7 +233,7 @@ pub(super) fn check(puts: &[RowPut]) -> Result<()> {
             continue;
         };
         if oid.is_none_or(|oid| number_key(oid) != put.key) {
-            let message = format!("a row of relation {relation:?} is no row of the catalog");
+            let message = format!("relation {relation:?} is not part of the catalog");
             return Err(Error::new(phantom_base::sqlstate::INVALID_PARAMETER_VALUE, message));
         }
     }
@@ -303,6 +303,8 @@ impl GroupLeader {
             relation == RelationId::schema(relation.set) && found.is_some() && is_guard
         };
         let locks_rows = puts.iter().any(is_held) || puts.iter().zip(found).any(changes_schema);
+
+        // Only the precondition `Unused` needs the current time.
         let now = if puts.iter().any(|put| put.expected == Expected::Unused) {
             match context.replica.tick() {
                 Some(now) => now,
@@ -311,6 +313,8 @@ impl GroupLeader {
         } else {
             Timestamp::MIN
         };
+
+        // Check the preconditions. Then return the writes to the transaction, or propose them.
         let mut answer = Answer { count: puts.len() as u64, locks_rows, ..Answer::default() };
         let written = puts.iter().zip(found).filter(|(put, _)| !is_held(put));
         let unmet = puts.iter().zip(found).find_map(|(put, found)| unmet(put, found.as_ref(), now));
@@ -344,7 +348,7 @@ fn unmet(put: &RowPut, found: Option<&StoredRow>, now: Timestamp) -> Option<Erro
     match &put.expected {
         Expected::Anything => None,
         Expected::Version(seen) => (*seen != version(found).0).then(|| {
-            let message = "a system row was changed by somebody else";
+            let message = "a system row was changed concurrently";
             Error::new(phantom_base::sqlstate::SERIALIZATION_FAILURE, message)
         }),
         Expected::Row(row) => (row.as_deref() != found.map(|row| &*row.bytes)).then(stale_schema),

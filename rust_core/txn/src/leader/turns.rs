@@ -22,7 +22,7 @@ impl GroupLeader {
     /// Whether a write took its latches in the current term, so that the rows it read are still valid.
     pub(super) fn is_in_its_term(&mut self, request: RequestId) -> bool {
         let latched_in = self.get(request).latched_in;
-        assert!(latched_in.is_some(), "a write looks under its latches");
+        assert!(latched_in.is_some(), "a write must hold its latches while it reads");
         self.term == latched_in
     }
 
@@ -61,6 +61,7 @@ impl GroupLeader {
     /// Handles the loss of leadership by returning waiting requests to their gateways. Proposals and
     /// barriers in flight get their own inputs later, and a running scan keeps its snapshot.
     pub(super) fn lost(&mut self, context: &mut Context<'_>) {
+        // Stop lease reads, and drop the state that belongs to this term.
         if !mutant!("gate_open_after_a_step_down") {
             self.close_read_gate();
         }
@@ -74,6 +75,8 @@ impl GroupLeader {
         self.watches = Watches::default();
         self.gates = Gates::default();
         self.turns_away_until = 0;
+
+        // Return the waiting requests to their gateways, which retry at the next leader.
         let is_stranded = |stage: &Stage| {
             matches!(
                 stage,
@@ -96,7 +99,7 @@ impl GroupLeader {
         // In the order in which they came.
         for request in stranded.map(|(request, _)| *request).collect::<Set<_>>() {
             if !self.active.contains_key(&request) {
-                continue; // It went with what it waited for.
+                continue; // It ended together with the request that it awaited.
             }
             self.return_to_gateway(context, request);
         }

@@ -96,6 +96,8 @@ impl Fences {
                 flows.send(group, Work::Shard(work));
             }
         }
+
+        // Fences that only read travel in bundles.
         fences.bundles = Bundles::send(plain, flows);
         fences
     }
@@ -238,6 +240,8 @@ impl Fences {
         let is_of_transaction = snapshot.is_some() && !query.has_view_timestamp();
         let has_newest = snapshot.is_some() && query.planned.query.is_write();
         let is_bulk = matches!(&query.planned.query.command, Command::Insert(it) if it.rows.len() >= BULK_ROWS);
+
+        // Read each group from the local replica if possible, and otherwise from its leader.
         for group in groups_of(query) {
             let Written { overlay, intents, .. } =
                 written.and_then(|all| all.get(&group)).cloned().unwrap_or_default();
@@ -276,7 +280,8 @@ impl Fences {
                 let has_lists = context.cluster.common_features() & KEY_LISTS != 0;
                 *fetcher = Some(context.node.fetchers.create(reading.ok_or_else(late)?, has_lists));
             }
-            let pages = Pages::new(fetcher.clone().expect("created above"), group, at, intents);
+            let pages =
+                Pages::new(fetcher.clone().expect("the fetcher exists"), group, at, intents);
             let mut remote = RemoteStorage::new(set, pages, overlay, taken, is_of_transaction);
             if let Some(target) = query.planned.tables.first().filter(|_| !is_fenced && is_bulk) {
                 remote.assume_empty(target);

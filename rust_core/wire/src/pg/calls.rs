@@ -181,12 +181,15 @@ impl PgSession {
             return self.answer_later(Outcome::Failed(error), caller);
         }
         self.begin_implicit_transaction();
+
+        // The statement timeout covers the outermost call as a whole.
         let is_outermost = !self.calls.is_running();
         if is_outermost {
             let timeout = self.settings.statement_timeout_ms().cast_signed();
             self.calls.deadline = (timeout > 0).then(|| self.now + timeout * 1_000);
             self.calls.interrupt = None;
         }
+
         let is_alone =
             is_outermost && self.transaction.block == Block::None && self.steps.is_none();
         let course = self.calls.copy.take().filter(|_| matches!(caller, Activity::CopyingIn));
@@ -196,6 +199,8 @@ impl PgSession {
             // The INSERT may have been bound again, with triggers that are new.
             incoming.last_insert = Some(Arc::clone(&statement));
         }
+
+        // Push an interpreter, which starts at the session's next step.
         let types = statement.columns.iter().map(|column| column.ty).collect();
         let (course, events) = course.unwrap_or((Course::Whole, Vec::new()));
         let view = self.calls.view_for(course);
@@ -218,7 +223,7 @@ impl PgSession {
 
     /// Passes the next rows of a machine's result, or its end, to the activity that waits for them.
     fn deliver(&mut self, activity: Activity) {
-        let (rows, types) = self.calls.result.as_mut().expect("the caller looked");
+        let (rows, types) = self.calls.result.as_mut().expect("a result is open");
         let outcome = match rows.pop_batch(types) {
             Some(batch) => Outcome::Rows(batch),
             None => Outcome::Done { rows: rows.count, notices: Vec::new() },
@@ -231,7 +236,7 @@ impl PgSession {
 
     /// Handles the outcome of a machine's request. `is_run` if that was a nested statement.
     pub(super) fn call_outcome(&mut self, outcome: Outcome, is_run: bool) {
-        let call = self.calls.running.last_mut().expect("a machine has asked");
+        let call = self.calls.running.last_mut().expect("a routine is running");
         let input = match outcome {
             Outcome::Rows(batch) => {
                 call.rows.push_batch(&batch);
@@ -266,6 +271,7 @@ impl PgSession {
     }
 
     fn resume_machine(&mut self, mut input: Input) {
+        // A cancellation or a timeout replaces the input.
         if let Some(error) = self.calls.interrupt.take() {
             input = Input::Failed(error);
         } else if self.calls.deadline.is_some_and(|end| end <= self.now) {
@@ -275,17 +281,21 @@ impl PgSession {
             );
             input = Input::Failed(error.with_routine("ProcessInterrupts"));
         }
-        let call = self.calls.running.last_mut().expect("a machine has asked");
+
+        // Take the interpreter out of the session while it runs, since it borrows the session.
+        let call = self.calls.running.last_mut().expect("a routine is running");
         call.rows = Rows::default();
         call.cursor = None;
-        let mut machine = call.machine.take().expect("it is not running");
+        let mut machine = call.machine.take().expect("the interpreter is idle");
         let mut cache = std::mem::take(&mut self.calls.cache);
         self.calls.events.clear();
         let action = machine.resume(input, self, &mut cache);
         self.calls.cache = cache;
-        let call = self.calls.running.last_mut().expect("it is still there");
+        let call = self.calls.running.last_mut().expect("a routine is running");
         call.machine = Some(machine);
         call.view = if let Action::Run { view, .. } = action { view } else { ViewUse::Independent };
+
+        // Perform the action at which it stopped.
         match action {
             Action::Bind(binding) => self.ask(Request::Bind(binding), Activity::Resuming),
             Action::Compile(source) => self.ask(Request::Compile(source), Activity::Resuming),
@@ -309,7 +319,7 @@ impl PgSession {
 
     fn end_call(&mut self, result: Result<Finished>) {
         let Call { types, caller, steps, is_batch, .. } =
-            self.calls.running.pop().expect("a machine has ended");
+            self.calls.running.pop().expect("a routine is running");
         self.steps = steps;
         if !self.calls.is_running() && !is_batch {
             self.notify(Request::CloseViews);
@@ -338,27 +348,32 @@ impl PgSession {
         check_nested(&statement)?;
         self.calls.check_under_steps(&statement, &self.settings)?;
         if let Body::Declare(declare) = &statement.body {
-            let call = self.calls.running.last_mut().expect("a machine has asked");
+            let call = self.calls.running.last_mut().expect("a routine is running");
             call.cursor = Some(Arc::clone(declare));
             return self.run_nested(Arc::clone(&declare.query), parameters, usize::MAX);
         }
+
         let is_lock = matches!(statement.body, Body::Lock(_));
         if let Some(error) =
             self.refusal(&statement).filter(|_| !is_lock).or_else(|| statement.plan_error.clone())
         {
             return Err(error);
         }
+
+        // Only a query without side effects may stop at the row limit.
         let is_pure = statement
             .query()
             .is_some_and(|it| !it.takes_locks() && !it.query.draws() && it.point.is_none());
-        let call = self.calls.running.last_mut().expect("a machine has asked");
+        let call = self.calls.running.last_mut().expect("a routine is running");
         call.rows_max = if is_pure { rows_max } else { usize::MAX };
+
+        // Run session commands here, and request everything else from the node.
         let done = |rows| Outcome::Done { rows, notices: Vec::new() };
         match &statement.body {
             Body::Empty => self.answer_later(done(0), Activity::Calling),
             Body::Utility(utility) => {
                 let (rows, steps) = (self.run_utility(utility)?, self.steps_of(utility));
-                let call = self.calls.running.last_mut().expect("a machine has asked");
+                let call = self.calls.running.last_mut().expect("a routine is running");
                 for row in &rows {
                     call.rows.push(row.iter().map(|it| Datum::text(it)).collect());
                 }
@@ -379,7 +394,7 @@ impl PgSession {
     /// Runs a procedure's COMMIT or ROLLBACK.
     fn end_in_procedure(&mut self, commits: bool, chain: bool) {
         let portals = std::mem::replace(&mut self.portals, ByName::new());
-        self.calls.running.last_mut().expect("a machine has asked").portals = Some(portals);
+        self.calls.running.last_mut().expect("a routine is running").portals = Some(portals);
         self.transaction.chains = chain;
         if commits {
             return self.commit(String::new(), After::Procedure);
@@ -395,8 +410,8 @@ impl PgSession {
             self.roll_back();
             self.end_transaction();
         }
-        let call = self.calls.running.last_mut().expect("a machine has asked");
-        self.portals = call.portals.take().expect("they were put aside");
+        let call = self.calls.running.last_mut().expect("a routine is running");
+        self.portals = call.portals.take().expect("the portals were saved");
         self.transaction.block = Block::None;
         self.begin_transaction();
         self.begin_implicit_transaction();

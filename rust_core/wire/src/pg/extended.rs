@@ -12,7 +12,7 @@ use super::activity::{Activity, After, Deferred};
 use super::codec::{self, Bind, Frontend, Target};
 use super::encoding::decode_value;
 use super::message::{Outcome, Request};
-use super::portals::{Fetch, For, Portal, Rest, Statement, Waiting};
+use super::portals::{Fetch, For, Portal, Statement, UnsentRows, Waiting};
 use super::session::PgSession;
 
 /// The most named statements per session, which stops leaks in connection pools (53400).
@@ -97,6 +97,8 @@ impl PgSession {
         if let Some(error) = self.refusal_of_failed(Some(&statement)) {
             return Err(error);
         }
+
+        // Check the message's counts against the statement.
         let wanted = statement.parameters.len();
         if values.len() != wanted {
             let message = format!(
@@ -130,6 +132,8 @@ impl PgSession {
             let value = value.as_deref().map(decode).transpose()?;
             parameters.push(parameter(*ty, value.as_deref(), is_binary, at, &eval)?);
         }
+
+        // The portal of an EXECUTE runs the prepared statement that it names.
         let (statement, of_execute) = self.executed(&statement)?;
         let parameters = of_execute.unwrap_or(parameters);
         Ok(Portal::new(statement, parameters, result_formats.clone()))
@@ -151,7 +155,9 @@ impl PgSession {
         match target {
             Target::Statement => match self.statement(name).cloned() {
                 Ok(statement) if self.hides(&statement) => {
-                    let error = self.refusal_of_failed(Some(&statement)).expect("it is hidden");
+                    let error = self
+                        .refusal_of_failed(Some(&statement))
+                        .expect("the transaction has failed");
                     self.fail_extended(&error);
                 }
                 Ok(statement) => {
@@ -215,8 +221,8 @@ impl PgSession {
 
     /// Runs a new portal; `is_last` if nothing follows it in its transaction, as far as can be known.
     fn start(&mut self, name: String, rows_max: u32, is_last: bool) {
-        let portal = self.portals.get_mut(&name).expect("the caller looked it up");
-        portal.rest = Some(Rest::ended());
+        let portal = self.portals.get_mut(&name).expect("the portal exists");
+        portal.rest = Some(UnsentRows::ended());
         let (statement, formats) = (portal.statement.clone(), portal.result_formats.clone());
         let parameters = portal.parameters.clone();
         match &statement.body {
@@ -264,7 +270,7 @@ impl PgSession {
     /// Holds a message that follows a deferred write. Runs the write instead if the message shows
     /// that more work follows, or is a Flush.
     pub(super) fn hold(&mut self, message: Frontend) {
-        let deferred = self.deferred.as_mut().expect("the caller looked");
+        let deferred = self.deferred.as_mut().expect("a COPY is deferred");
         let is_harmless = matches!(
             message,
             Frontend::Parse { .. }
@@ -281,7 +287,7 @@ impl PgSession {
 
     /// Runs the deferred write, then replays the held messages and `message`.
     pub(super) fn run_deferred(&mut self, message: Frontend) {
-        let mut deferred = self.deferred.take().expect("the caller looked");
+        let mut deferred = self.deferred.take().expect("a COPY is deferred");
         let is_last = matches!(message, Frontend::Sync);
         deferred.held.push_back(message);
         deferred.held.append(&mut self.replay);

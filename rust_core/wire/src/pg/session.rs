@@ -14,8 +14,8 @@ use super::codec::{self, Frontend};
 use super::copy::Incoming;
 use super::message::{Outcome, Progress, Request};
 use super::portals::{ByName, Portal, Statement};
-use super::startup::{Admission, Entering};
-use super::steps::{Clearing, Steps};
+use super::startup::{Admission, Authentication};
+use super::steps::{OnCommitActions, Steps};
 use super::transaction::{Standby, Transaction};
 use super::utility::Notifications;
 
@@ -44,7 +44,7 @@ pub struct PgSession {
     pub(super) admission: Admission,
     pub(super) phase: Phase,
     /// The startup parameters and SCRAM state, during authentication.
-    pub(super) entering: Option<Box<Entering>>,
+    pub(super) entering: Option<Box<Authentication>>,
     pub(super) role: String,
     pub(super) settings: Settings,
     input: Vec<u8>,
@@ -62,7 +62,7 @@ pub struct PgSession {
     /// The routines that are running.
     pub(super) calls: Calls,
     /// The ON COMMIT actions of temporary tables.
-    pub(super) clearing: Clearing,
+    pub(super) clearing: OnCommitActions,
     requests: VecDeque<Request>,
     awaiting: bool,
     outcome: Option<Outcome>,
@@ -115,7 +115,7 @@ impl PgSession {
             activity: Activity::None,
             steps: None,
             calls: Calls::default(),
-            clearing: Clearing::default(),
+            clearing: OnCommitActions::default(),
             requests: VecDeque::new(),
             awaiting: false,
             outcome: None,
@@ -184,7 +184,7 @@ impl PgSession {
     pub fn serve_as(&mut self, role: &str, timeout: &str) {
         self.begin_as(role);
         let set = self.settings.set_at_startup("statement_timeout", timeout);
-        set.expect("the node gives its own sessions a length of time");
+        set.expect("internal sessions have a valid timeout");
         self.phase = Phase::Ready;
     }
 
@@ -390,6 +390,7 @@ impl PgSession {
     }
 
     fn outcome(&mut self, outcome: Outcome) {
+        // A cancellation replaces the result.
         let outcome = match self.cancelled.take() {
             Some(error) => Outcome::Failed(error),
             None => outcome,
@@ -399,6 +400,8 @@ impl PgSession {
             return self.begin_call(statement, parameters, activity);
         }
         let Some((activity, outcome)) = self.after_steps(activity, outcome) else { return };
+
+        // Continue the activity that made the request.
         match activity {
             Activity::None | Activity::Stepping => {
                 unreachable!("an outcome belongs to an activity")
@@ -419,6 +422,8 @@ impl PgSession {
             Activity::Clearing { tag, after } => self.clearing_outcome(tag, after, outcome),
             Activity::Committing { tag, after } => self.commit_outcome(&tag, after, outcome),
         }
+
+        // Send a large output without waiting for Sync.
         if self.out.len() - self.taken > EARLY_BYTES {
             self.sendable = self.out.len();
         }
@@ -426,7 +431,7 @@ impl PgSession {
 
     /// Issues a request, and waits for its outcome in `activity`.
     pub(super) fn ask(&mut self, request: Request, activity: Activity) {
-        assert!(!self.awaiting, "one request at a time");
+        assert!(!self.awaiting, "a request is already pending");
         let Some((request, activity)) = self.serve_call(request, activity) else { return };
         self.awaiting = true;
         self.activity = activity;
@@ -435,7 +440,7 @@ impl PgSession {
 
     /// Schedules an outcome that is already known, as if the driver had delivered it.
     pub(super) fn answer_later(&mut self, outcome: Outcome, activity: Activity) {
-        assert!(!self.awaiting && self.outcome.is_none(), "one answer at a time");
+        assert!(!self.awaiting && self.outcome.is_none(), "a reply is already pending");
         (self.awaiting, self.activity, self.outcome) = (true, activity, Some(outcome));
     }
 

@@ -97,7 +97,7 @@ impl Transaction {
 }
 
 /// The result of a transaction command: its tag, and whether the driver must commit first.
-type Carried = (&'static str, bool);
+type CommandResult = (&'static str, bool);
 
 impl PgSession {
     /// Sets whether the node is a standby. The client sees the change with its next transaction.
@@ -186,6 +186,7 @@ impl PgSession {
         parameters: Vec<Datum>,
         is_last: bool,
     ) -> Request {
+        // Note the work that must follow the statement.
         let goes_on = self.note_steps(&statement, &parameters);
         let is_cleared = self.note_clearing(&statement);
         if let Body::Schema(SchemaChange::AlterTable(alter)) = &statement.body
@@ -203,6 +204,8 @@ impl PgSession {
         // Only a part of a transaction can leave foreign keys unchecked.
         let is_unchecked = self.settings.skip_checks_of(statement.target_table());
         let has_sequel = is_unchecked || goes_on || is_cleared || has_key || may_fail_late;
+
+        // A statement commits by itself only if nothing else belongs to its transaction.
         let is_alone = is_last
             && !statement.has_parts()
             && !has_sequel
@@ -351,7 +354,7 @@ impl PgSession {
 
     /// # Errors
     /// `25P01` outside a block, `3B001` for an unknown savepoint.
-    fn run_transaction(&mut self, verb: &TransactionVerb) -> Result<Carried> {
+    fn run_transaction(&mut self, verb: &TransactionVerb) -> Result<CommandResult> {
         use TransactionVerb as Verb;
         match verb {
             Verb::Begin { is_start, modes } => {
@@ -459,7 +462,7 @@ impl PgSession {
         if let Some(settings) = self.transaction.leave_savepoints(at + 1) {
             self.settings.go_back(*settings);
         }
-        let savepoint = self.transaction.savepoints.last_mut().expect("the caller has found it");
+        let savepoint = self.transaction.savepoints.last_mut().expect("the savepoint exists");
         self.notifications.roll_back_to(savepoint.notified);
         if let Some(settings) = savepoint.settings.take() {
             self.settings.go_back(*settings);

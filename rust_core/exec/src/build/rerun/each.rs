@@ -18,22 +18,22 @@ use crate::row_store::RowStore;
 #[expect(clippy::large_enum_variant, reason = "an operator has one, in its box")]
 pub(crate) enum Maker {
     /// Set-returning functions, side by side. `counted` adds the column of WITH ORDINALITY.
-    Calls { of: Vec<EachCall>, counted: bool },
+    Calls { of: Vec<LateralCall>, counted: bool },
     /// A query whose last parameters are its outer references. The `exported` row identities follow
     /// its columns.
     Query { query: Box<Query>, inputs: Inputs, outer: Vec<Program>, exported: Vec<Source> },
 }
 
 /// A call of a function that returns rows.
-pub(crate) struct EachCall {
+pub(crate) struct LateralCall {
     pub procedure: &'static SetProcedure,
     /// The arguments, over the input's columns.
     pub arguments: Vec<Program>,
     pub types: Vec<TypeId>,
 }
 
-/// The configuration of an `Each`.
-pub(crate) struct EachParts {
+/// The configuration of a `LateralJoin`.
+pub(crate) struct LateralParts {
     pub input: Box<dyn Operator>,
     pub maker: Maker,
     /// The types of the input's columns.
@@ -47,9 +47,9 @@ pub(crate) struct EachParts {
 }
 
 /// A lateral join.
-pub(crate) struct Each {
-    parts: EachParts,
-    left: Option<Left>,
+pub(crate) struct LateralJoin {
+    parts: LateralParts,
+    left: Option<OuterBatch>,
     run: Option<Run>,
     /// The account of the inner operators, which are rebuilt for each row.
     memory: Memory,
@@ -59,7 +59,7 @@ pub(crate) struct Each {
 }
 
 /// The input batch whose rows are being joined, one at a time.
-struct Left {
+struct OuterBatch {
     batch: Batch,
     /// The values that the maker reads, for each row.
     arguments: Arc<[Column]>,
@@ -72,7 +72,7 @@ struct Run {
     has_found: bool,
 }
 
-impl EachParts {
+impl LateralParts {
     /// Whether the produced rows can be returned unchanged.
     fn is_alone(&self) -> bool {
         let is_called = matches!(self.maker, Maker::Calls { .. });
@@ -83,9 +83,9 @@ impl EachParts {
     }
 }
 
-impl Each {
+impl LateralJoin {
     /// Creates the operator.
-    pub fn new(parts: EachParts, memory: Memory) -> Self {
+    pub fn new(parts: LateralParts, memory: Memory) -> Self {
         let types: Vec<TypeId> = parts.left_types.iter().chain(&parts.types).copied().collect();
         Self {
             parts,
@@ -93,7 +93,7 @@ impl Each {
             run: None,
             memory,
             pairs: RowStore::new(&types),
-            held: Reservation::new("Rows of each row"),
+            held: Reservation::new("Lateral join"),
         }
     }
 
@@ -106,7 +106,7 @@ impl Each {
         for program in programs {
             arguments.push(program.run(batch.columns(), batch.selection(), cx.eval)?);
         }
-        self.left = Some(Left { batch, arguments: arguments.into(), row: 0 });
+        self.left = Some(OuterBatch { batch, arguments: arguments.into(), row: 0 });
         Ok(())
     }
 
@@ -118,7 +118,7 @@ impl Each {
     }
 
     /// Builds the operator that produces the rows for the current input row.
-    fn made(&self, left: &Left, cx: &StepContext<'_>) -> Result<Box<dyn Operator>> {
+    fn made(&self, left: &OuterBatch, cx: &StepContext<'_>) -> Result<Box<dyn Operator>> {
         let mut values = left.arguments.iter().map(|column| column.datum(left.row));
         match &self.parts.maker {
             Maker::Calls { of, counted } => {
@@ -145,7 +145,7 @@ impl Each {
 
     /// Pairs the current input row with produced rows, and buffers the pairs that pass.
     fn pair(&mut self, made: Batch, cx: &StepContext<'_>) -> Result<()> {
-        let left = self.left.as_ref().expect("they are made for a row of it");
+        let left = self.left.as_ref().expect("an input batch is loaded");
         let rows = made.rows();
         let same = vec![left.row as u32; rows];
         let of_left = left.batch.columns().iter().map(|column| column.gather(&same));
@@ -158,15 +158,15 @@ impl Each {
         }
         if pairs.rows() > 0 {
             self.pairs.push(&pairs);
-            self.run.as_mut().expect("it has made them").has_found = true;
+            self.run.as_mut().expect("a run is active").has_found = true;
         }
         Ok(())
     }
 
     /// Finishes the current input row.
     fn end_row(&mut self) {
-        let run = self.run.take().expect("it has begun");
-        let left = self.left.as_mut().expect("it is one of its rows");
+        let run = self.run.take().expect("a run is active");
+        let left = self.left.as_mut().expect("an input batch is loaded");
         if self.parts.keeps_unmatched && !run.has_found {
             let same = [left.row as u32];
             let of_left = left.batch.columns().iter().map(|column| column.gather(&same));
@@ -187,7 +187,7 @@ impl Each {
     }
 }
 
-impl Operator for Each {
+impl Operator for LateralJoin {
     fn step(&mut self, cx: &mut StepContext<'_>) -> Result<Progress> {
         let held = cx.eval.meter.held();
         loop {
@@ -211,7 +211,7 @@ impl Operator for Each {
                 let operator = self.made(left, cx)?;
                 self.run = Some(Run { operator, has_found: false });
             }
-            let run = self.run.as_mut().expect("it has begun");
+            let run = self.run.as_mut().expect("a run is active");
             match cx.within(&mut self.memory, |cx| run.operator.step(cx))? {
                 Progress::Batch(made) if self.parts.is_alone() && self.pairs.len() == 0 => {
                     return Ok(Progress::Batch(made));
@@ -231,11 +231,11 @@ impl Operator for Each {
 }
 
 /// The remaining rows of one function, or `None` after its end, and its column types.
-type Called = (Option<Box<dyn sets::Rows>>, Vec<TypeId>);
+type FunctionRows = (Option<Box<dyn sets::Rows>>, Vec<TypeId>);
 
 /// The rows of functions side by side, until all have ended.
 struct CallRows {
-    calls: Vec<Called>,
+    calls: Vec<FunctionRows>,
     /// The number of rows so far, for WITH ORDINALITY.
     counted: Option<i64>,
     held: Reservation,
@@ -249,6 +249,8 @@ impl Operator for CallRows {
         if most == 0 {
             return Ok(Progress::Yield);
         }
+
+        // Take the next rows of each function.
         let mut made = Vec::with_capacity(self.calls.len());
         for (rows, types) in &mut self.calls {
             let mut columns: Vec<Column> = types.iter().map(|ty| Column::new(*ty)).collect();
@@ -269,12 +271,16 @@ impl Operator for CallRows {
         if count == 0 {
             return Ok(Progress::Done);
         }
+
+        // Pad the shorter results with NULL.
         let mut columns: Vec<Column> = made.into_iter().flatten().collect();
         for column in &mut columns {
             while column.len() < count {
                 column.push_null();
             }
         }
+
+        // Add the column of WITH ORDINALITY.
         if let Some(counted) = &mut self.counted {
             let mut numbers = Vec::with_capacity(count);
             for _ in 0..count {

@@ -39,7 +39,7 @@ pub(crate) struct SubqueryColumn {
     parts: SubqueryParts,
     /// Whether the subquery is volatile, so that its results cannot be memoised.
     draws: bool,
-    asking: Option<Asking>,
+    asking: Option<PendingBatch>,
     run: Option<Run>,
     /// The account of the inner operators, which are rebuilt for each run.
     memory: Memory,
@@ -55,7 +55,7 @@ pub(crate) struct SubqueryColumn {
 type Answer = std::result::Result<Datum, i32>;
 
 /// The input batch whose values are being computed, one row at a time.
-struct Asking {
+struct PendingBatch {
     batch: Batch,
     outer: Arc<[Column]>,
     values: Column,
@@ -94,7 +94,7 @@ impl SubqueryColumn {
         }
         let values = Column::with_capacity(self.parts.ty, batch.rows());
         let errors = Column::with_capacity(TypeId::INT4, batch.rows());
-        self.asking = Some(Asking { batch, outer: outer.into(), values, errors });
+        self.asking = Some(PendingBatch { batch, outer: outer.into(), values, errors });
         self.reserve(cx)
     }
 
@@ -126,7 +126,7 @@ impl SubqueryColumn {
                     None => return Ok(false),
                 },
             };
-            let asking = self.asking.as_mut().expect("it is asked for");
+            let asking = self.asking.as_mut().expect("a subquery is pending");
             asking.values.push(answer.as_ref().unwrap_or(&Datum::Null));
             asking.errors.push(&answer.err().map_or(Datum::Null, Datum::Int4));
         }
@@ -159,7 +159,7 @@ impl SubqueryColumn {
         self.memory.forget();
         cx.eval.meter.settle(held);
         Ok(Some(match answer {
-            Ok(answer) => Ok(answer.expect("matched above")),
+            Ok(answer) => Ok(answer.expect("the answer is known")),
             // These errors end the statement, whether or not the value is read.
             Err(error) if is_of_statement(&error) => return Err(error),
             Err(error) => {
@@ -167,7 +167,7 @@ impl SubqueryColumn {
                 self.reserve(cx)?;
                 let mut failures = self.parts.inputs.failures.lock();
                 failures.push(error);
-                Err(i32::try_from(failures.len() - 1).expect("memory ends before numbers do"))
+                Err(i32::try_from(failures.len() - 1).expect("the memory limit bounds the count"))
             }
         }))
     }
@@ -177,12 +177,12 @@ impl SubqueryColumn {
             if cx.take(1) == 0 {
                 return Ok(None);
             }
-            let asking = self.asking.as_ref().expect("it is asked for");
+            let asking = self.asking.as_ref().expect("a subquery is pending");
             let inputs = self.parts.inputs.with_row(&asking.outer, row);
             let builder = Builder { query: &self.parts.query, inputs: &inputs, eval: cx.eval };
             self.run = Some(Run { operator: builder.select()?, found: None });
         }
-        let run = self.run.as_mut().expect("it has begun");
+        let run = self.run.as_mut().expect("a run is active");
         loop {
             let progress = cx.within(&mut self.memory, |cx| run.operator.step(cx))?;
             let batch = match progress {
@@ -251,7 +251,7 @@ impl Operator for SubqueryColumn {
             if !self.ask(cx)? {
                 return Ok(Progress::Yield);
             }
-            if let Some(Asking { batch, values, errors, .. }) = self.asking.take() {
+            if let Some(PendingBatch { batch, values, errors, .. }) = self.asking.take() {
                 let rows = batch.rows();
                 let mut columns = batch.into_columns();
                 columns.extend([values, errors]);

@@ -40,7 +40,7 @@ pub(crate) enum NewRows {
 }
 
 /// The action for a row whose key already exists.
-pub(crate) enum Taken {
+pub(crate) enum ConflictAction {
     /// Raise an error.
     Refuse,
     /// DO NOTHING.
@@ -60,7 +60,7 @@ pub(crate) struct InsertParts {
     pub table: Arc<Table>,
     pub indexes: Indexes,
     pub rows: NewRows,
-    pub taken: Taken,
+    pub taken: ConflictAction,
     /// The conflict target: index OIDs, with 0 for the primary key; empty means any. Other
     /// conflicts are errors.
     pub arbiters: Vec<u32>,
@@ -131,7 +131,7 @@ impl InsertRows {
             written_bytes: 0,
             taken: 0,
             held: Reservation::new("Insert"),
-            held_entries: Reservation::new("Entries of indexes"),
+            held_entries: Reservation::new("Index maintenance"),
         }
     }
 
@@ -150,12 +150,14 @@ impl InsertRows {
         let find_conflict = self.find_conflict(&key, &entries, cx)?;
         let judged = find_conflict.iter().find(|(at, _)| self.is_arbiter(*at));
         match (judged, &self.parts.taken) {
-            (Some((_, Holder::Stored(key))), Taken::Skip) => {
+            (Some((_, Holder::Stored(key))), ConflictAction::Skip) => {
                 self.seen_row(key, cx)?;
                 return Ok(None);
             }
-            (Some(_), Taken::Skip) => return Ok(None),
-            (Some((_, holder)), Taken::Update { .. }) => return self.change(&values, holder, cx),
+            (Some(_), ConflictAction::Skip) => return Ok(None),
+            (Some((_, holder)), ConflictAction::Update { .. }) => {
+                return self.change(&values, holder, cx);
+            }
             _ => {}
         }
         if let Some((at, _)) = find_conflict.first() {
@@ -216,7 +218,7 @@ impl InsertRows {
             // The rows of a query or a chunk share one id, followed by the row's number.
             NewRows::Found { .. } | NewRows::Loaded(_) => {
                 let mut key = self.parts.hidden_keys.first().ok_or_else(missing)?.to_vec();
-                let number = u32::try_from(self.rows).expect("memory ends before numbers do");
+                let number = u32::try_from(self.rows).expect("the memory limit bounds the count");
                 key.extend(number.to_be_bytes());
                 key
             }
@@ -280,7 +282,8 @@ impl InsertRows {
         let mut both = Batch::with_types(&[types, types].concat());
         both.push_row(&[old.as_slice(), excluded].concat());
         let conflict = Conflict { key, version: stored.version, old };
-        let Taken::Update { subqueries: Some(subqueries), .. } = &mut self.parts.taken else {
+        let ConflictAction::Update { subqueries: Some(subqueries), .. } = &mut self.parts.taken
+        else {
             return self.update(conflict, &both, cx);
         };
         subqueries.supply(both);
@@ -290,13 +293,13 @@ impl InsertRows {
 
     /// Continues a DO UPDATE that waits for its subqueries. Returns the new row, once there is one.
     fn resume_conflict(&mut self, cx: &mut StepContext<'_>) -> Result<Option<Vec<Datum>>> {
-        let (Taken::Update { subqueries: Some(subqueries), .. }, Some(_)) =
+        let (ConflictAction::Update { subqueries: Some(subqueries), .. }, Some(_)) =
             (&mut self.parts.taken, &self.conflict)
         else {
             return Ok(None);
         };
         let Some(both) = subqueries.poll(cx)? else { return Ok(None) };
-        let conflict = self.conflict.take().expect("matched above");
+        let conflict = self.conflict.take().expect("a conflict is pending");
         self.update(conflict, &both, cx)
     }
 
@@ -308,8 +311,8 @@ impl InsertRows {
         cx: &mut StepContext<'_>,
     ) -> Result<Option<Vec<Datum>>> {
         let mut new = old.clone();
-        let Taken::Update { assignments, filter, .. } = &mut self.parts.taken else {
-            unreachable!("the caller matched it");
+        let ConflictAction::Update { assignments, filter, .. } = &mut self.parts.taken else {
+            unreachable!("the action is DO UPDATE");
         };
         if narrow(filter, both.columns(), 1, cx.eval)?.is_some_and(|kept| kept.is_empty()) {
             return Ok(None);
@@ -358,10 +361,12 @@ impl InsertRows {
         if let Some(row) = self.resume_conflict(cx)?.filter(|_| !self.parts.returning.is_empty()) {
             returned.push_row(&row);
         }
+
+        // Rows from VALUES are evaluated one at a time.
         if let NewRows::Written { query, parameters, next } = &self.parts.rows {
             let (query, parameters) = (query.clone(), parameters.clone());
             let Command::Insert(insert) = &query.command else {
-                return Err(Error::internal("an INSERT inserts"));
+                return Err(Error::internal("command is not an INSERT"));
             };
             let mut at = *next;
             while at < insert.rows.len()
@@ -369,7 +374,7 @@ impl InsertRows {
                 && self.conflict.is_none()
                 && cx.take(1) > 0
             {
-                let exprs = insert.rows.get(at).expect("it is below their number");
+                let exprs = insert.rows.get(at).expect("the row index is in range");
                 let values = values(exprs, &parameters, cx)?;
                 // The encoded row has a reservation, so release it from the meter.
                 cx.eval.meter.settle(held);
@@ -382,6 +387,8 @@ impl InsertRows {
             let has_more = at < insert.rows.len() || self.conflict.is_some();
             return Ok((has_more || returned.rows() > 0).then_some(returned));
         }
+
+        // Other rows arrive in batches. A conflict suspends the batch.
         let (new, mut at) = match self.found.take() {
             Some(rest) => rest,
             None if self.conflict.is_some() || returned.rows() > 0 => return Ok(Some(returned)),
@@ -405,7 +412,7 @@ impl InsertRows {
     fn insert_loaded(&mut self, cx: &mut StepContext<'_>) -> Result<Progress> {
         while cx.take(1) > 0 {
             let NewRows::Loaded(rows) = &mut self.parts.rows else {
-                unreachable!("the caller matched it");
+                unreachable!("the rows come from a load");
             };
             let Some(values) = rows.next_row(cx.eval)? else { return Ok(Progress::Done) };
             self.insert(values, cx)?;
@@ -416,7 +423,7 @@ impl InsertRows {
     /// The next rows of the query, as rows of the table.
     fn next_found(&mut self, cx: &mut StepContext<'_>) -> Result<Progress> {
         let NewRows::Found { input, row } = &mut self.parts.rows else {
-            unreachable!("the caller matched the other kind");
+            unreachable!("the rows come from a query");
         };
         let batch = match input.step(cx)? {
             Progress::Batch(batch) => batch,

@@ -19,10 +19,10 @@ const ROW_BYTES: usize = 128;
 
 /// The rows that the queries of a statement lock, each once.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct LockedRows(Arc<JobMutex<Noted>>);
+pub(crate) struct LockedRows(Arc<JobMutex<LockSet>>);
 
 #[derive(Debug, Default)]
-struct Noted {
+struct LockSet {
     /// By the OID of the table, and the key.
     rows: Map<(u32, Arc<[u8]>), LockedRow>,
     bytes: usize,
@@ -78,7 +78,7 @@ impl RowsOf {
         let version = batch.column(self.version).datum(row).as_i64();
         match (batch.column(self.key).datum(row), version) {
             (Datum::Bytes(key), Some(version)) => Ok((key, Timestamp(version.cast_unsigned()))),
-            _ => Err(Error::internal("a row that is locked has a key and a version")),
+            _ => Err(Error::internal("row to lock has no key or version")),
         }
     }
 }

@@ -36,7 +36,7 @@ pub(crate) enum Change {
 }
 
 /// An updated row that awaits insertion under its new key.
-struct Moved {
+struct MovedRow {
     from: Arc<[u8]>,
     key: Arc<[u8]>,
     values: Vec<Datum>,
@@ -86,7 +86,7 @@ pub(crate) struct ModifyParts {
 }
 
 /// The new row under a key, or `None` to delete it, and the state that was read there.
-type Written = (Option<Vec<u8>>, Seen);
+type RowChange = (Option<Vec<u8>>, Seen);
 
 /// The operator of UPDATE and DELETE.
 pub(crate) struct Modify {
@@ -95,8 +95,8 @@ pub(crate) struct Modify {
     changes_key: bool,
     is_read: bool,
     count: u64,
-    writes: Map<Arc<[u8]>, Written>,
-    moved: Vec<Moved>,
+    writes: Map<Arc<[u8]>, RowChange>,
+    moved: Vec<MovedRow>,
     /// The old keys of moved rows, by their new keys. Only kept if other tables reference this one.
     came_from: Map<TableKey, Arc<[u8]>>,
     entries: EntryWrites,
@@ -135,7 +135,7 @@ impl Modify {
             taken: KeyTable::default(),
             writes_bytes: 0,
             held: Reservation::new("Modify"),
-            held_entries: Reservation::new("Entries of indexes"),
+            held_entries: Reservation::new("Index maintenance"),
         }
     }
 
@@ -149,13 +149,15 @@ impl Modify {
             batch = updated(batch, assignments, &self.parts.columns, cx)?;
             batch = updated(batch, &mut self.parts.generated, &self.parts.columns, cx)?;
         }
+
+        // Record the write of each row that this statement has not changed yet.
         let mut kept = Vec::with_capacity(batch.rows());
         for row in 0..batch.rows() {
             let (Datum::Bytes(key), Some(version)) = (
                 batch.column(self.parts.key).datum(row),
                 batch.column(self.parts.version).datum(row).as_i64(),
             ) else {
-                return Err(Error::internal("a row that is changed has a key and a version"));
+                return Err(Error::internal("row to change has no key or version"));
             };
             let old = old.get(row).map_or(&[][..], Vec::as_slice);
             let is_changed = self.parts.earlier.has_row(&self.parts.table, &key).is_some();
@@ -196,6 +198,8 @@ impl Modify {
             }
         }
         self.count += kept.len() as u64;
+
+        // Evaluate RETURNING for the changed rows.
         batch.select(kept);
         let batch = batch.compact();
         let mut columns = Vec::with_capacity(self.parts.returning.len());
@@ -271,7 +275,7 @@ impl Modify {
             return Ok(());
         }
         let Some((Some(bytes), _)) = self.writes.get(&row) else {
-            return Err(Error::internal("an entry comes with its row"));
+            return Err(Error::internal("index entry was written without its row"));
         };
         let values = self.layout.open(bytes)?.values(self.layout.defaults())?;
         Err(self.entries.indexes.get(entry.index).duplicate(&self.parts.table, &values, cx.eval))
@@ -302,12 +306,12 @@ impl Modify {
         }
         self.hold(new_key.len() + values.len() * size_of::<Datum>() + WRITE_BYTES, cx)?;
         self.writes.insert(Arc::clone(&key), (None, seen));
-        self.moved.push(Moved { from: key, key: new_key, values, row: bytes });
+        self.moved.push(MovedRow { from: key, key: new_key, values, row: bytes });
         Ok(())
     }
 
     /// Puts a row under its new key.
-    fn arrive(&mut self, moved: Moved, cx: &StepContext<'_>) -> Result<()> {
+    fn arrive(&mut self, moved: MovedRow, cx: &StepContext<'_>) -> Result<()> {
         let is_taken = || match self.parts.earlier.has_row(&self.parts.table, &moved.key) {
             Some(is_taken) => Ok(is_taken),
             None => cx.newest().get(&self.parts.table, &moved.key).map(|row| row.is_some()),

@@ -18,7 +18,7 @@ use phantom_types::{Draws, EvalContext, Reach};
 
 use crate::health::time_of;
 use crate::session::census::Census;
-use crate::session::directory::Letter;
+use crate::session::directory::FrontMessage;
 use crate::session::roles::rights::role_of;
 use crate::session::{SLOT_BITS, SessionId, Sessions, TxnServices, progress};
 
@@ -47,13 +47,15 @@ impl Sessions {
         census: &Census,
     ) -> Result<EvalContext> {
         let catalog = self.catalog_of(id);
-        let session = self.live.get(&id).expect("its statement runs");
+        let session = self.live.get(&id).expect("the session is live");
         // A superuser sees and signals all sessions; other roles only those of roles that they may assume.
         let asks = || role_of(&catalog, session.pg.settings().role());
         let is_open = |other: &str| {
             let (asks, role) = (asks(), role_of(&catalog, other));
             catalog.is_superuser(asks) || asks == role || catalog.may_become(asks, role)
         };
+
+        // Supply the rows of the system views that show this node's live state.
         let mut eval = session.pg.eval();
         let format = Arc::make_mut(&mut eval.format);
         let mut names = std::mem::take(&mut format.names).measured(Arc::clone(&self.sizes));
@@ -90,6 +92,8 @@ impl Sessions {
             names = names.with_rows(table.oid, rows);
         }
         format.names = names;
+
+        // List the sessions that the statement may signal.
         let reach = planned.signals_sessions.then(|| {
             let own = self.pid_node() << SLOT_BITS..(self.pid_node() + 1) << SLOT_BITS;
             let listed = self.directory.listed.lock();
@@ -154,7 +158,7 @@ impl Sessions {
             Fact::IsStandby => self.is_standby.into(),
             Fact::Position => services.leaders.position().0.cast_signed(),
             Fact::LastCommit => time_of(services.leaders.position().1).unwrap_or(0),
-            Fact::Transaction => unreachable!("it has a number for the whole of it"),
+            Fact::Transaction => unreachable!("the transaction ID is handled earlier"),
         }
     }
 
@@ -196,7 +200,7 @@ impl Sessions {
 
     /// Passes a signal to the front of a session on this node.
     pub fn post_signal(&self, pid: u32, ends: bool) {
-        self.post_to_pid(pid, Letter::Signal(pid, ends));
+        self.post_to_pid(pid, FrontMessage::Signal(pid, ends));
     }
 
     /// Cancels the statement of this front's session with that pid, or terminates the session if `ends`.

@@ -46,7 +46,7 @@ impl LocalQuery {
         if let Some(build) = self.build.take() {
             self.fragment = Some(build()?);
         }
-        let fragment = self.fragment.as_mut().expect("the first step builds it");
+        let fragment = self.fragment.as_mut().expect("the first step built the fragment");
         let budget = self.ticket.begin_step(fragment.demand_bytes(), StepBudget::WORKER);
         match budget.map_or(Ok(Step::Yield), |budget| fragment.step(&NoStorage, budget))? {
             Step::Batch(batch) => {
@@ -66,19 +66,23 @@ impl Sessions {
     pub(super) fn run_here(&mut self, services: &mut TxnServices<'_>, id: SessionId) {
         let running = self.live.get(&id).and_then(|session| session.running.as_ref());
         let Some(planned) = running.and_then(Running::query).cloned() else { return };
+
+        // A query of sessions first waits for their census.
         let census = if reads_sessions(&planned) {
             self.census(id, Self::run_here)
         } else {
             Some(Census::default())
         };
         let Some(census) = census else { return };
+
+        // Collect the executor's input.
         let eval = match self.eval_here(id, &planned, &census) {
             Ok(eval) => eval,
             Err(error) => return self.fail_running(services, id, error),
         };
         let views = self.shard_views(services, id, &planned);
         let memory = services.gateway.memory().for_fragments();
-        let session = self.live.get_mut(&id).expect("it has just been answered");
+        let session = self.live.get_mut(&id).expect("the session is live");
         let Some(running) = &mut session.running else { return };
         let is_cancelled = Arc::new(AtomicBool::new(false));
         let meter = Meter::of_query(&memory, is_cancelled.clone());
@@ -93,6 +97,8 @@ impl Sessions {
             clock: self.clock.clone(),
             known: Vec::new(),
         };
+
+        // Queue the query. Its first step builds the fragment.
         let build = move || {
             views.map_or(Ok(()), |views| views.supply(&mut input))?;
             Fragment::new(input)
@@ -122,11 +128,11 @@ impl Sessions {
         session.timing.wait(now, Some(Wait::Worker));
         let at_worker = Stage::AtWorker(query.is_cancelled.clone());
         let Stage::Queued(query) = std::mem::replace(stage, at_worker) else {
-            unreachable!("matched above")
+            unreachable!("the variant was matched above")
         };
         let (mailbox, mut next) = (self.local.clone(), Some(query));
         self.runtime.submit_turns(Box::new(move || {
-            let mut query = next.take().expect("it ends once");
+            let mut query = next.take().expect("the job has not ended");
             let result = contain("executor", || query.step()).transpose();
             if result.is_some() {
                 // Freeing the operators' rows may take too long for the node's thread.
@@ -158,8 +164,8 @@ impl Sessions {
         match result {
             Ok(Finished { count, side_effects, .. }) => {
                 self.note_signals(id, &side_effects.signals);
-                let session = self.live.get_mut(&id).expect("looked up above");
-                let running = session.running.as_mut().expect("looked up above");
+                let session = self.live.get_mut(&id).expect("the session is live");
+                let running = session.running.as_mut().expect("a statement is running");
                 session.pg.note_sequences(&side_effects);
                 running.sets = side_effects.set;
                 running.output.batches.extend(local.query.batches);

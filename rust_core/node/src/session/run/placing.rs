@@ -37,8 +37,8 @@ impl Sessions {
         query: &Query,
     ) -> Option<GroupId> {
         let Call::Local { planned, parameters } = &query.call else { return Some(group) };
-        let session = self.live.get(&id).expect("its statement runs");
-        let running = session.running.as_ref().expect("its statement runs");
+        let session = self.live.get(&id).expect("the session is live");
+        let running = session.running.as_ref().expect("a statement is running");
         let transaction = session.transaction.as_deref();
         // A leader has only the transaction's newest writes, and would restart a write at a timestamp of its own.
         if running.hides_writes() || running.view.is_some() && planned.takes_locks() {
@@ -48,10 +48,14 @@ impl Sessions {
         let is_old = snapshot.is_some_and(|snapshot| {
             services.leaders.hlc().ms() > snapshot.reading.at().ms() + SNAPSHOT_YOUNG_MS
         });
+
+        // A statement on local tables normally runs at their leader.
         if !is_distributed(planned) {
             let spans = !planned.locks.is_empty() && locks_proxied_rows(planned, &self.snapshot());
             return (!spans && !is_old && running.plan.is_none()).then_some(group);
         }
+
+        // A shard's leader takes only small statements that need no state from another group.
         let scans_references = || planned.scanned_references().next().is_some();
         let is_simple = transaction.is_none_or(|it| {
             let is_small = it.state().size_bytes() <= services.spans.intents_from_bytes() / 2;
@@ -67,6 +71,8 @@ impl Sessions {
         if running.spans || !is_small || !is_simple || is_old || session.held().is_some() {
             return None;
         }
+
+        // Find the one shard to which the keys or the conditions confine the statement.
         let is_by_key = query.is_point && !pins::has_parents_outside(planned);
         let set = if is_by_key && planned.sequences.is_empty() && !planned.query.draws() {
             pins::set_of_keys(planned, parameters, &query.eval)
@@ -81,19 +87,21 @@ impl Sessions {
     /// Runs a session's query on this node, over all groups of its tables.
     pub(super) fn span(&mut self, services: &mut TxnServices<'_>, id: SessionId, query: Query) {
         let Call::Local { planned, parameters } = query.call else {
-            unreachable!("a session runs what was bound here")
+            unreachable!("a session's calls are always local")
         };
-        let session = self.live.get(&id).expect("its statement runs");
-        let running = session.running.as_ref().expect("its statement runs");
+        let session = self.live.get(&id).expect("the session is live");
+        let running = session.running.as_ref().expect("a statement is running");
         let defers = running.is_part;
         let is_prunable = !planned.takes_locks() || !running.spans && pins::may_narrow(&planned);
         let plan = running.plan.clone().filter(|_| is_prunable);
         if planned.takes_locks() {
             self.begin_implicit_transaction(services, id);
         }
+
+        // Find the tables that have changed since the statement's snapshot.
         let caller = self.caller(services, id);
-        let session = self.live.get(&id).expect("its statement runs");
-        let running = session.running.as_ref().expect("its statement runs");
+        let session = self.live.get(&id).expect("the session is live");
+        let running = session.running.as_ref().expect("a statement is running");
         let snapshot =
             running.view_snapshot().or_else(|| session.transaction.as_ref()?.snapshot.as_ref());
         let view = running.view.as_ref().and_then(|view| view.writes.clone());
@@ -104,6 +112,8 @@ impl Sessions {
             applied.table_by_oid(bound.oid).filter(|it| it.storage_id == bound.storage_id).cloned()
         });
         let changed_tables = committed.collect();
+
+        // Prune the shards that the parameters rule out.
         let (eval, values) = (query.eval, query.values);
         let narrowed = match &plan {
             Some(plan) => Some(plan.bind(&planned, &parameters, &eval)),
@@ -113,6 +123,7 @@ impl Sessions {
         let plan = plan.or_else(|| narrowed.is_some().then(|| Arc::new(Plan::spanning(""))));
         let plan = plan.filter(|_| !planned.takes_locks());
         let (planned, pushdown) = (narrowed.map_or(planned, Arc::new), plan.map(Pushdown::new));
+
         let query = span::Query {
             caller,
             planned,
@@ -139,7 +150,7 @@ impl Sessions {
             let (level, read_ts) = self.isolation(services, id);
             Transaction { level, read_ts, ..self.transaction(services, id).state().clone() }
         });
-        let session = self.live.get(&id).expect("its statement runs");
+        let session = self.live.get(&id).expect("the session is live");
         let lock_timeout_ms = session.pg.settings().lock_timeout_ms();
         Caller {
             transaction,
@@ -157,8 +168,8 @@ impl Sessions {
         job: Request,
         stage: Stage,
     ) {
-        let session = self.live.get_mut(&id).expect("its statement runs");
-        let running = session.running.as_mut().expect("its statement runs");
+        let session = self.live.get_mut(&id).expect("the session is live");
+        let running = session.running.as_mut().expect("a statement is running");
         debug_assert!(stage.has_request(), "the result of the job would be dropped");
         running.stage = stage;
         session.timing.wait(services.now, Some(Wait::Leader));

@@ -17,7 +17,7 @@ use super::Views;
 use crate::session::internal_requests::locks::OwnLocks;
 
 /// Keys of advisory locks, and the modes in which they are still held.
-type Left = Vec<(Vec<u8>, Option<Mode>)>;
+type RemainingLocks = Vec<(Vec<u8>, Option<Mode>)>;
 
 /// A transaction of several statements, or of one that writes in several groups.
 pub struct Transaction {
@@ -153,6 +153,8 @@ impl Transaction {
         if !has_rows {
             return Ok(kept.count);
         }
+
+        // Merge the writes into the overlay, and keep undo records for the newest savepoint.
         self.views.note_writes(tables, &kept);
         if !kept.intents.is_empty() {
             let new = kept.intents.iter().map(|at| at.0);
@@ -162,7 +164,7 @@ impl Transaction {
             let overlay = Arc::make_mut(&mut written.overlay);
             if !overlay.allows(&key, own.seen) {
                 return Err(Error::internal(
-                    "a leader has written over a row that was never there",
+                    "the leader's write does not match the transaction's earlier writes",
                 ));
             }
             if let Some(savepoint) = self.savepoints.last_mut() {
@@ -170,16 +172,19 @@ impl Transaction {
             }
             overlay.write(key, own.row, own.seen);
         }
+
+        // Enforce the limits on size and memory.
         let bytes = written.overlay.size_bytes();
         if bytes > ENTRY_BYTES_MAX {
-            let message = format!(
-                "the transaction writes {bytes} bytes; one can write at most {ENTRY_BYTES_MAX}"
-            );
+            let message =
+                format!("the transaction writes {bytes} bytes; the limit is {ENTRY_BYTES_MAX}");
             return Err(Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message)
                 .with_hint("Split it into several transactions."));
         }
         let undo: usize = self.savepoints.iter().map(|savepoint| savepoint.bytes).sum();
         self.memory.resize(2 * self.state.size_bytes() + undo)?;
+
+        // Remember the tables, whose versions the commit checks.
         for table in tables_in(tables, group) {
             if !self.tables.contains(&(group, table)) {
                 self.tables.push((group, table));
@@ -225,7 +230,7 @@ impl Transaction {
 
     /// Undoes the writes since a savepoint, which remains set. Returns the advisory locks to release or
     /// downgrade, and the first flow to undo; `None` for a restart point, whose intents the commit abandons.
-    pub(super) fn roll_back_to(&mut self, savepoint: usize) -> Option<(Left, FlowId)> {
+    pub(super) fn roll_back_to(&mut self, savepoint: usize) -> Option<(RemainingLocks, FlowId)> {
         let keeps_locks = self.savepoints[savepoint].is_restart_point;
         let (mut has_locked, mut from) = (self.locks.len(), FlowId::MAX);
         for mut undone in self.savepoints.drain(savepoint..).rev() {
@@ -235,7 +240,7 @@ impl Transaction {
                 written.intents = undone.intents.remove(group).unwrap_or_default();
             }
             for ((group, key), before) in undone.before {
-                let written = self.state.groups.get_mut(&group).expect("it has written there");
+                let written = self.state.groups.get_mut(&group).expect("the group has writes");
                 Arc::make_mut(&mut written.overlay).put_back(key, before);
             }
         }

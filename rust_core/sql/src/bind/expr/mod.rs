@@ -31,9 +31,9 @@ use phantom_query::bound::{Expr, ExprKind, Test};
 use phantom_types::{Array, Column, Datum, NO_TYPMOD, Numeric, TypeId};
 
 use super::ddl::enumeration::is_kept;
-use super::view::row_labels;
 use super::ddl::{check, index};
 use super::expr::coerce::Context;
+use super::view::row_labels;
 use super::{Binder, inner, names, strings_of, words};
 use crate::bind::calls::builtin::call_by_name;
 

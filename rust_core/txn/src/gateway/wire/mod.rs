@@ -91,9 +91,12 @@ pub fn encode_to_leader(message: &ToLeader, has_tree: bool) -> Vec<u8> {
     let mut bytes = Vec::new();
     let mut out = Encoder::new(&mut bytes);
     match message {
-        ToLeader::Run(fragment) => {
-            encode_run(fragment, fragment.flow, Along { tree: has_tree, rows: true }, &mut out)
-        }
+        ToLeader::Run(fragment) => encode_run(
+            fragment,
+            fragment.flow,
+            RequestParts { tree: has_tree, rows: true },
+            &mut out,
+        ),
         ToLeader::Credit(flow, credit) => {
             out.array(3).and_then(|out| out.u8(2)?.u64(*flow)?.u64(*credit)).map(|_| ())
         }
@@ -119,7 +122,7 @@ pub fn encode_to_leader(message: &ToLeader, has_tree: bool) -> Vec<u8> {
 
 /// Selects the parts of a request to send. A part that the leader has cached can be omitted.
 #[derive(Clone, Copy, Debug)]
-pub struct Along {
+pub struct RequestParts {
     /// Whether to include the plan of a bound query.
     pub tree: bool,
     /// Whether to include the transaction's buffered writes.
@@ -127,13 +130,18 @@ pub struct Along {
 }
 
 /// Encodes a request under the given flow id.
-pub fn encode_work(fragment: &Fragment, flow: FlowId, along: Along) -> Vec<u8> {
+pub fn encode_work(fragment: &Fragment, flow: FlowId, along: RequestParts) -> Vec<u8> {
     let mut bytes = Vec::new();
     encode_run(fragment, flow, along, &mut Encoder::new(&mut bytes)).expect(WRITES);
     bytes
 }
 
-fn encode_run(fragment: &Fragment, flow: FlowId, along: Along, out: &mut Out<'_>) -> Written {
+fn encode_run(
+    fragment: &Fragment,
+    flow: FlowId,
+    along: RequestParts,
+    out: &mut Out<'_>,
+) -> Written {
     let is_part = !fragment.is_autocommit();
     let (fields, tag) = if is_part { (11, 4) } else { (6, 1) };
     let has_locks = fragment.lock_timeout_ms > 0
@@ -170,7 +178,7 @@ pub fn decode_to_leader(bytes: &[u8]) -> Read<ToLeader> {
         (tag @ 1, 6 | 7) | (tag @ 4, 11 | 12) => {
             let (flow, group) = (input.u64()?, GroupId(input.u64()?));
             let txn =
-                input.bytes()?.try_into().map_err(|_| Wrong::message("a transaction's id"))?;
+                input.bytes()?.try_into().map_err(|_| Wrong::message("invalid transaction ID"))?;
             let catalog_version = input.u64()?;
             let work = read_work(&mut input)?;
             let fragment = Fragment::autocommit(group, txn, catalog_version, work);
@@ -186,12 +194,12 @@ pub fn decode_to_leader(bytes: &[u8]) -> Read<ToLeader> {
         (5, 3) => {
             let group = GroupId(input.u64()?);
             let txn = input.bytes()?.try_into();
-            ToLeader::End(group, txn.map_err(|_| Wrong::message("a transaction's id"))?)
+            ToLeader::End(group, txn.map_err(|_| Wrong::message("invalid transaction ID"))?)
         }
         (tag @ (6 | 7), 4) => {
             let group = GroupId(input.u64()?);
             let txn =
-                input.bytes()?.try_into().map_err(|_| Wrong::message("a transaction's id"))?;
+                input.bytes()?.try_into().map_err(|_| Wrong::message("invalid transaction ID"))?;
             match tag {
                 6 => ToLeader::Leave(group, txn, read_left(&mut input)?),
                 _ => ToLeader::Undo(group, txn, input.u64()?),
@@ -201,7 +209,9 @@ pub fn decode_to_leader(bytes: &[u8]) -> Read<ToLeader> {
         (9, 2) => ToLeader::Hurry(GroupId(input.u64()?)),
         (2, 3) => ToLeader::Credit(input.u64()?, input.u64()?),
         (3, 2) => ToLeader::Cancel(input.u64()?),
-        (tag, _) => return Err(Wrong::message(format!("request {tag} of {fields} fields"))),
+        (tag, _) => {
+            return Err(Wrong::message(format!("unknown request {tag} with {fields} fields")));
+        }
     })
 }
 
@@ -338,7 +348,9 @@ pub fn decode_reply(bytes: &[u8]) -> Read<(FlowId, Reply)> {
             let events = if fields > 5 { events::read(&mut input)? } else { Vec::new() };
             Reply::Sequences(SideEffects { drawn, set, signals: Vec::new(), notifications, events })
         }
-        (tag, _) => return Err(Wrong::message(format!("reply {tag} of {fields} fields"))),
+        (tag, _) => {
+            return Err(Wrong::message(format!("unknown reply {tag} with {fields} fields")));
+        }
     };
     Ok((flow, reply))
 }

@@ -12,7 +12,7 @@ use phantom_mvcc::key::RelationId;
 use phantom_query::catalog::Table;
 use phantom_types::{SequenceValues, Share};
 
-use super::{Calls, Lacking, see_sequences, used_up};
+use super::{Calls, Shortage, see_sequences, used_up};
 use crate::catalog::number_key;
 use crate::leader::active::{Active, Answer, Job, Stage};
 use crate::leader::commit::Put;
@@ -21,14 +21,14 @@ use crate::leader::work::{Finish, Level, Origin, Reply, ShardReply, ShardWork};
 use crate::leader::{Context, GroupLeader, RequestId, point, rows};
 
 /// A reservation of sequence values in progress.
-pub struct Aside {
+pub struct SequenceReservation {
     sequence: Arc<Table>,
     count: u64,
     /// The reserved range, once known, and whether it reaches the end of the sequence.
     values: Option<(SequenceValues, bool)>,
 }
 
-impl Aside {
+impl SequenceReservation {
     /// The key of the row that stores the sequence's position.
     pub fn key(&self) -> Vec<u8> {
         RelationId::SEQUENCES.key(&number_key(self.sequence.storage_id))
@@ -38,7 +38,7 @@ impl Aside {
 impl GroupLeader {
     /// Gives a request its sequence values and resumes it, or makes it wait for a reservation.
     pub(in crate::leader) fn draw_values(&mut self, context: &mut Context<'_>, request: RequestId) {
-        let active = self.active.get(&request).expect("a request in hand is active");
+        let active = self.active.get(&request).expect("the request is active");
         let owner = active.scope.owner;
         if let Job::Shard(_) = active.job {
             return self.draw_for_gateway(context, request);
@@ -51,12 +51,15 @@ impl GroupLeader {
                 Err(error) => return self.fail(context, request, error),
             }
         }
+
         let active = self.get(request);
         let calls: Calls = match &active.job {
             Job::WantsValues(_, calls) => calls.clone(),
             Job::Steps(job) => job.calls(),
-            _ => unreachable!("nobody else waits for values"),
+            _ => unreachable!("this job uses no sequences"),
         };
+
+        // A job that runs in steps starts again with more values.
         if let Job::Steps(job) = &mut active.job {
             match context.shared.sequences.take(&calls) {
                 Ok(more) => {
@@ -67,13 +70,15 @@ impl GroupLeader {
             }
             return;
         }
+
+        // Any other job is built again, which draws its values.
         let own = Arc::clone(&active.overlay);
         let job = std::mem::replace(&mut active.job, Job::ReadRows(Vec::new()));
-        let Job::WantsValues(query, _) = job else { unreachable!("matched above") };
+        let Job::WantsValues(query, _) = job else { unreachable!("the query awaits values") };
         match point::query_job(context, *query, &own, self.schema_locks_for(owner)) {
             Ok(Some(Job::WantsValues(query, calls))) => {
                 let lacking =
-                    context.shared.sequences.take(&calls).expect_err("it has just lacked");
+                    context.shared.sequences.take(&calls).expect_err("values are missing");
                 self.get(request).job = Job::WantsValues(query, calls);
                 self.await_values(context, request, lacking);
             }
@@ -94,7 +99,7 @@ impl GroupLeader {
     fn draw_for_gateway(&mut self, context: &mut Context<'_>, request: RequestId) {
         let active = self.get(request);
         let Job::Shard(ShardWork::Draw(calls, unused)) = &mut active.job else {
-            unreachable!("no other shard work draws")
+            unreachable!("this shard work uses no sequences")
         };
         context.shared.sequences.give_back(&std::mem::take(unused));
         let (calls, own, owner) = (calls.clone(), Arc::clone(&active.overlay), active.scope.owner);
@@ -111,8 +116,8 @@ impl GroupLeader {
     }
 
     /// Parks a request until values are reserved, and starts the reservation unless one is in progress.
-    fn await_values(&mut self, context: &mut Context<'_>, request: RequestId, lacking: Lacking) {
-        let Lacking { sequence, count } = lacking;
+    fn await_values(&mut self, context: &mut Context<'_>, request: RequestId, lacking: Shortage) {
+        let Shortage { sequence, count } = lacking;
         let catalog = context.shared.catalog.all_seen_by(&self.get(request).overlay);
         let found = catalog.map(|catalog| catalog.table_by_oid(sequence).cloned());
         let found = match found {
@@ -123,12 +128,16 @@ impl GroupLeader {
             let message = format!("could not open relation with OID {sequence}");
             return self.fail(context, request, Error::new(sqlstate::UNDEFINED_TABLE, message));
         };
+
+        // Only the first waiter starts a reservation.
         self.get(request).stage = Stage::Values;
         let waiting = self.awaiting_values.entry(sequence).or_default();
         waiting.push(request);
         if waiting.len() > 1 {
             return;
         }
+
+        // The reservation is a transaction of its own, so that no rollback undoes it.
         let own = context.shared.next_request();
         let count = context.shared.sequences.count_of(sequence, count);
         let scope = Scope {
@@ -145,7 +154,8 @@ impl GroupLeader {
             staleness: None,
         };
         let origin = Origin { gateway: NodeId::NONE, flow: 0 };
-        let job = Job::SetAside(Box::new(Aside { sequence: found, count, values: None }));
+        let job =
+            Job::SetAside(Box::new(SequenceReservation { sequence: found, count, values: None }));
         let (part, budget) = ((scope, Arc::default()), StepBudget::WORKER);
         let memory = &context.shared.memory;
         let active = Active::new(origin, part, job, budget, Share::default(), memory);
@@ -166,7 +176,7 @@ impl GroupLeader {
         let last = found.first().and_then(Option::as_ref);
         let last =
             last.and_then(|row| row.bytes.as_slice().try_into().ok()).map(i64::from_be_bytes);
-        let sequence = aside.sequence.sequence.expect("it was looked up as one");
+        let sequence = aside.sequence.sequence.expect("the relation is a sequence");
         let sequences = &context.shared.sequences;
         let last = sequences.goes_on_from(aside.sequence.oid, sequence.increment).or(last);
         let (next, left, ends) = sequence.following(last, aside.count);

@@ -30,7 +30,7 @@ const PEEKS_MAX: u32 = 4;
 
 /// The steps that a worker runs ahead of a query's owner.
 #[derive(Default)]
-pub(super) struct Peeks {
+pub(super) struct LookaheadSteps {
     count: u32,
     /// The result of the next step, if it has run already.
     next: Option<Result<Progress>>,
@@ -60,7 +60,7 @@ pub struct Running {
     pub(super) is_pinned: bool,
     pub(super) is_cancelled: Arc<AtomicBool>,
     pub(super) ticket: Ticket,
-    pub(super) peeks: Peeks,
+    pub(super) peeks: LookaheadSteps,
     pub(super) tally: Option<Tally>,
 }
 
@@ -129,7 +129,7 @@ impl Running {
             is_pinned: false,
             is_cancelled,
             ticket,
-            peeks: Peeks::default(),
+            peeks: LookaheadSteps::default(),
         })
     }
 
@@ -177,6 +177,7 @@ impl Running {
 
     /// `None` if the budget was used up.
     fn progress(&mut self, budget: StepBudget) -> Result<Option<Progress>> {
+        // The first step validates the storage and builds the fragment.
         if let Some((check, snapshot)) = self.check.take() {
             check.run(&snapshot)?;
         }
@@ -186,10 +187,14 @@ impl Running {
                 fragment.write_runs(run_bytes(self.intents_from_bytes));
             }
         }
+
+        // Hand over pending writes before producing more.
         if let Some(part) = self.next_part() {
             return Ok(Some(part));
         }
-        let fragment = self.fragment.as_mut().expect("the first step makes it");
+
+        // Run one step, once the query is admitted.
+        let fragment = self.fragment.as_mut().expect("the fragment was built");
         let Some(budget) = self.ticket.begin_step(fragment.demand_bytes(), budget) else {
             // The node's thread parks it until it is admitted.
             return Ok(Some(Progress::Rows(Vec::new())));
@@ -199,6 +204,7 @@ impl Running {
             self.tally.iter_mut().for_each(|tally| tally.written += run.rows);
             return Ok(Some(Progress::Run(encode_run(run))));
         }
+
         Ok(match step {
             Step::Batch(batch) => {
                 let is_small = batch.rows() < PEEK_ROWS as usize && batch.size_bytes() < PEEK_BYTES;

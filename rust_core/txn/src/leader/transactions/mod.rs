@@ -7,7 +7,7 @@
 //! - A transaction is registered by its first statement that takes a lock or needs a snapshot. It is removed
 //!   when its commit ends, its gateway ends it, or the link to the gateway closes.
 //! - At commit, a serializable transaction's reads are checked against all writes proposed since its snapshot
-//!   (`Recent`).
+//!   (`RecentWrites`).
 
 pub mod advisory;
 pub mod commits;
@@ -33,7 +33,7 @@ use super::work::{Finish, FlowId, Fragment, Grant, Held, Level, Origin, Stalenes
 use super::{Context, GroupLeader, RequestId, Shared};
 use intents::key_of_intents;
 pub(super) use reads::ReadSet;
-pub(super) use recent::Recent;
+pub(super) use recent::RecentWrites;
 
 /// Set in the id of a transaction's first request to form its lock owner. The two ids must differ because a
 /// statement may read again while it holds locks.
@@ -214,7 +214,7 @@ impl GroupLeader {
         request: RequestId,
         mut rows: impl Iterator<Item = &'a StoredRow>,
     ) -> bool {
-        let scope = &self.active.get(&request).expect("a request in hand is active").scope;
+        let scope = &self.active.get(&request).expect("the request is active").scope;
         let transaction = self.transactions.get(&scope.txn);
         let Some(snapshot) = transaction.and_then(|it| it.snapshot.as_ref()) else { return false };
         let is_own = |at: Timestamp| at == OWN || scope.intents.binary_search(&at.0).is_ok();
@@ -224,7 +224,7 @@ impl GroupLeader {
     /// Adds to the read set of a serializable transaction, for validation at commit.
     pub(super) fn note_reads(&mut self, request: RequestId, reads: &Reads) {
         let set = self.set();
-        let active = self.active.get(&request).expect("a request in hand is active");
+        let active = self.active.get(&request).expect("the request is active");
         let Scope { txn, level, .. } = active.scope;
         // Rewrites and constraint checks run at a lower level: locks protect their reads.
         let is_checked = |it: &&mut Transaction| it.is_serializable && level == Level::Serializable;
@@ -315,7 +315,7 @@ impl GroupLeader {
     /// Ends a transaction and releases its locks and intents, unless its commit is in progress.
     pub(super) fn end_transaction(&mut self, txn: TxnId) {
         if self.transactions.get(&txn).is_some_and(|transaction| !transaction.is_ending) {
-            let transaction = self.transactions.remove(&txn).expect("just seen");
+            let transaction = self.transactions.remove(&txn).expect("the transaction exists");
             self.give_up_intents(transaction.intents);
             self.release_locks(transaction.owner);
         }
@@ -376,7 +376,7 @@ impl GroupLeader {
     /// Releases a request's locks: all of the transaction's if it ends with the request, otherwise only those
     /// that the request took.
     pub(super) fn release(&mut self, request: RequestId) {
-        let active = self.active.get(&request).expect("a request in hand is active");
+        let active = self.active.get(&request).expect("the request is active");
         let Scope { owner, mark, .. } = active.scope;
         if !active.scope.keeps() {
             self.release_locks(owner);

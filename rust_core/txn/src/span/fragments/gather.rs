@@ -110,6 +110,7 @@ impl Gather {
         } else {
             PlanReport::default()
         };
+
         let mut gather = Self {
             job: flows.id,
             here: flows.context.cluster.node(),
@@ -129,6 +130,8 @@ impl Gather {
             is_stopped: Arc::default(),
             outbox: flows.queues.fragments.outbox.clone(),
         };
+
+        // Start each fragment's tasks: by shard, or by key range for a local table.
         for (at, fragment) in plan.fragments.iter().enumerate() {
             let driver = gather.table(fragment.driver);
             if driver.is_distributed() {
@@ -304,6 +307,8 @@ impl Gather {
                 table.read_sets().filter(|_| read.contains(&relation)).collect()
             }
         };
+
+        // Leave out the settings and fields that some member's release lacks.
         let mut eval = self.input.eval.clone();
         if !self.input.tables.iter().any(|table| table.has_hnsw()) {
             // An older peer cannot read these settings.
@@ -314,6 +319,7 @@ impl Gather {
             Arc::make_mut(&mut eval.format).text = phantom_types::TextSettings::default();
         }
         let has_feature = features & PINNED != 0;
+
         Order {
             fenced: if has_feature { self.fenced.clone() } else { Vec::new() },
             catalog_version: flows.context.node.catalog.version(),
@@ -407,7 +413,7 @@ impl Gather {
         storage: Arc<TaskStorage>,
         flows: &mut Flows<'_, '_>,
     ) {
-        let task = self.tasks.get_mut(&number).expect("it was just added");
+        let task = self.tasks.get_mut(&number).expect("the task exists");
         task.shards = Some(Arc::clone(&storage.shards));
         task.parked = Some(Running::spanning(
             input,
@@ -443,7 +449,7 @@ impl Gather {
             }
             Ok(Progress::Done(_)) => self.end_task(number, None, flows),
             Ok(Progress::Writes(_) | Progress::Run(_)) => {
-                self.end_task(number, Some(Error::internal("a fragment writes")), flows);
+                self.end_task(number, Some(Error::internal("fragment attempted a write")), flows);
             }
             Err(error) => self.end_task(number, Some(error), flows),
         }
@@ -472,14 +478,14 @@ impl Gather {
     }
 
     fn deliver(&mut self, number: u64, rows: Rows, credit: usize, flows: &Flows<'_, '_>) {
-        let task = self.tasks.get_mut(&number).expect("the caller has looked it up");
+        let task = self.tasks.get_mut(&number).expect("the task exists");
         task.has_rows = true;
         task.credit = task.credit.saturating_sub_unsigned(credit as u64);
         let count = match &rows {
             Rows::Local(batch) => batch.rows() as u64,
             Rows::Remote { count, .. } => *count,
         };
-        let task = self.tasks.get(&number).expect("the caller has looked it up");
+        let task = self.tasks.get(&number).expect("the task exists");
         self.measure(task, flows.context.now, |actual| actual.rows += count);
         // Credit bounds these rows, so they are counted but never refused.
         let mut memory = flows.context.node.memory.share();

@@ -7,7 +7,7 @@ use crate::functions::definition::{Function, function};
 use crate::{Datum, Kernel};
 
 fn bounds(range: &Datum) -> Bounds {
-    let Datum::Packed(ty, bytes) = range else { panic!("{range:?} is no range") };
+    let Datum::Packed(ty, bytes) = range else { panic!("expected a range, got {range:?}") };
     unpack(*ty, bytes)
 }
 

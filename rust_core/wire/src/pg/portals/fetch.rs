@@ -2,7 +2,7 @@
 
 use phantom_base::Error;
 
-use super::{Portal, Rest};
+use super::{Portal, UnsentRows};
 use crate::pg::activity::{Activity, After};
 use crate::pg::codec;
 use crate::pg::message::{Outcome, Request};
@@ -40,7 +40,7 @@ impl PgSession {
                 self.notices(&notices);
             }
             Outcome::Failed(error) => {
-                *rest = Rest::ended();
+                *rest = UnsentRows::ended();
                 self.fail_fetch(&error, &fetch.by);
                 return;
             }
@@ -52,6 +52,8 @@ impl PgSession {
     /// Sends buffered rows, and requests more from the driver until the fetch is satisfied.
     pub(in crate::pg) fn go_on_fetching(&mut self, mut fetch: Fetch) {
         let statement = self.portal(&fetch.portal).statement.clone();
+
+        // Send buffered rows, up to the requested count.
         let rest = self.rest_of(&fetch.portal);
         if let Some(batch) = rest.pop() {
             let from = std::mem::take(&mut rest.sent);
@@ -69,10 +71,11 @@ impl PgSession {
                 if self.portal(&fetch.portal).is_running() {
                     self.notify(Request::Stop);
                 }
-                *self.rest_of(&fetch.portal) = Rest::ended();
+                *self.rest_of(&fetch.portal) = UnsentRows::ended();
                 return self.fail_fetch(&error, &fetch.by);
             }
         }
+
         if fetch.wanted == Some(fetch.got) {
             self.fetched(fetch, None);
             return;
@@ -83,6 +86,8 @@ impl PgSession {
             self.answer_later(Outcome::Rows(batch), Activity::Executing(fetch));
             return;
         }
+
+        // A locking cursor locks only as many candidates as the client requests.
         let wanted = fetch.wanted.map_or(u64::MAX, |wanted| wanted - fetch.got);
         if let (Some(Ok(_)), Some(candidates)) = (&rest.end, &mut rest.candidates)
             && let Some((locking, parameters)) = candidates.take(wanted)
@@ -91,10 +96,12 @@ impl PgSession {
             let request = self.run_request(locking, parameters, false);
             return self.ask(request, Activity::Executing(fetch));
         }
+
+        // Request more rows, or report the end.
         match rest.end.clone() {
             None => self.ask(Request::More, Activity::Executing(fetch)),
             Some(end) => {
-                *rest = Rest::ended();
+                *rest = UnsentRows::ended();
                 match end {
                     Ok(rows) => self.fetched(fetch, Some(rows)),
                     Err(error) => self.fail_fetch(&error, &fetch.by),
@@ -131,8 +138,8 @@ impl PgSession {
         self.portals.get(name).expect("portals outlive their runs")
     }
 
-    pub(in crate::pg) fn rest_of(&mut self, name: &str) -> &mut Rest {
+    pub(in crate::pg) fn rest_of(&mut self, name: &str) -> &mut UnsentRows {
         let portal = self.portals.get_mut(name).expect("portals outlive their runs");
-        portal.rest.as_mut().expect("it was run")
+        portal.rest.as_mut().expect("the portal has run")
     }
 }

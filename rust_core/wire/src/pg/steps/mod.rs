@@ -22,7 +22,7 @@ use super::activity::Activity;
 use super::message::{Outcome, Request};
 use super::session::PgSession;
 use super::transaction::Block;
-pub(super) use clearing::Clearing;
+pub(super) use clearing::OnCommitActions;
 
 /// The remaining steps of a schema change.
 #[derive(Debug)]
@@ -202,7 +202,7 @@ impl PgSession {
                 return self.next_step(steps, rows);
             }
             Outcome::Prepared(statement, _) if statement.plan_error.is_some() => {
-                statement.plan_error.clone().expect("matched above")
+                statement.plan_error.clone().expect("planning failed")
             }
             Outcome::Prepared(statement, _) => {
                 let parameters = steps.parameters_of(&statement);

@@ -36,7 +36,7 @@ use crate::operator::{Operator, Progress, StepContext, TableKey, Writer};
 use crate::referring::{following, referenced_key};
 use crate::storage::{LockedRow, RowSource, RowWrite, Seen};
 use columns::{encoded, is_identical};
-use due::{All, Due};
+use due::{ChildScan, PendingCheck};
 use written::Rows;
 
 /// The memory overhead of a written row.
@@ -45,7 +45,7 @@ const WRITE_BYTES: usize = 256;
 type Key = Arc<[u8]>;
 
 /// A changed row, with its old and new values.
-struct Changed {
+struct ChangedRow {
     table: u32,
     key: Key,
     old: Option<Vec<Datum>>,
@@ -64,7 +64,7 @@ struct ParentCheck {
 
 /// A search for the rows that reference a changed row.
 struct Search {
-    changed: Arc<Changed>,
+    changed: Arc<ChangedRow>,
     child: u32,
     foreign_key: usize,
     /// The encoded values of the foreign key to look for.
@@ -101,13 +101,13 @@ pub(crate) struct References {
     own: VecDeque<TableKey>,
     /// See `Writer::replaced`.
     replaced: Set<TableKey>,
-    changed: VecDeque<Changed>,
-    searches: VecDeque<(Arc<Changed>, u32, usize)>,
+    changed: VecDeque<ChangedRow>,
+    searches: VecDeque<(Arc<ChangedRow>, u32, usize)>,
     search: Option<Search>,
     parent_checks: VecDeque<ParentCheck>,
     /// The pending deferred checks.
-    due: VecDeque<Due>,
-    all: Option<All>,
+    due: VecDeque<PendingCheck>,
+    all: Option<ChildScan>,
     /// Deleted parent keys, by relation OID and key. They are written again to renew their locks.
     gone: Map<(u32, Key), Arc<Table>>,
     written_bytes: usize,
@@ -155,7 +155,7 @@ impl References {
 
     fn table(&self, oid: u32) -> Result<Arc<Table>> {
         let table = self.tables.get(&oid).cloned();
-        table.ok_or_else(|| Error::internal(format!("a foreign key leads to table {oid}, unbound")))
+        table.ok_or_else(|| Error::internal(format!("foreign key needs unbound table {oid}")))
     }
 
     fn rows(&mut self, oid: u32) -> Result<&mut Rows> {
@@ -227,20 +227,22 @@ impl References {
         };
         let old = stored(before)?;
         if let Some(deleted) = stored(Some(&key).filter(|_| is_replaced && !has_left))? {
-            self.queue_checks(Changed {
+            self.queue_checks(ChangedRow {
                 table: target,
                 key: Arc::clone(&key),
                 old: Some(deleted),
                 new: None,
             })?;
         }
-        self.queue_checks(Changed { table: target, key, old, new })
+        self.queue_checks(ChangedRow { table: target, key, old, new })
     }
 
     /// Queues the parent checks and the searches for children that a change requires.
-    fn queue_checks(&mut self, changed: Changed) -> Result<()> {
+    fn queue_checks(&mut self, changed: ChangedRow) -> Result<()> {
         let table = self.table(changed.table)?;
         let row = self.rows(changed.table)?.in_storage(&changed.key);
+
+        // As a child, the row needs a parent for each foreign key whose values changed.
         if let Some(new) = &changed.new {
             for (at, foreign_key) in table.foreign_keys.iter().enumerate() {
                 if self.deferred.contains(&foreign_key.oid) {
@@ -258,6 +260,8 @@ impl References {
                 }
             }
         }
+
+        // As a parent, it needs a search for the children of each key that it gave up.
         let Some(old) = changed.old.as_ref().filter(|_| self.affects_children) else {
             return Ok(());
         };
@@ -285,6 +289,8 @@ impl References {
                 }
             }
         }
+
+        // Queue the searches, and count their memory.
         let size = |value: &Datum| size_of::<Datum>() + value.heap_bytes();
         let rows = changed.old.iter().chain(&changed.new);
         let bytes: usize = rows.flatten().map(size).sum();
@@ -297,15 +303,17 @@ impl References {
     /// Starts a search for the rows that reference a changed row.
     fn begin_search(
         &mut self,
-        (changed, child, foreign_key): (Arc<Changed>, u32, usize),
+        (changed, child, foreign_key): (Arc<ChangedRow>, u32, usize),
         cx: &StepContext<'_>,
     ) -> Result<()> {
         self.locked.look_for_children();
         let table = self.table(child)?;
         let key = foreign_key_of(&table, foreign_key)?;
-        let old = changed.old.as_ref().expect("only who had values is missed");
-        let values = encoded(old, &key.parent_columns).expect("nobody refers to a NULL");
+        let old = changed.old.as_ref().expect("the parent has an old row");
+        let values = encoded(old, &key.parent_columns).expect("a referenced key has no NULL");
         let parent = self.table(key.parent)?;
+
+        // Choose the key or index of the child whose prefix the parent's values fix furthest.
         let value = |column: &u16| {
             let of = *key.parent_columns.get(key.columns.iter().position(|of| of == column)?)?;
             let is_direct = refers_directly(table.column(*column)?.ty, parent.column(of)?.ty);
@@ -329,6 +337,8 @@ impl References {
                 }
             }
         }
+
+        // Scan that prefix.
         let (start, index) = best;
         let end = codec::key::after_prefix(&start);
         let relation = index.map_or_else(|| Arc::clone(&table), |it| it.relation(&table).into());
@@ -342,7 +352,7 @@ impl References {
 
     /// Examines the next row of the search, and returns whether there was one.
     fn continue_search(&mut self, cx: &StepContext<'_>) -> Result<bool> {
-        let mut search = self.search.take().expect("the caller has looked");
+        let mut search = self.search.take().expect("a search is active");
         let Some(row) = search.source.next()? else {
             self.search = Some(search);
             return Ok(false);
@@ -371,6 +381,8 @@ impl References {
         let rows = self.rows(search.child)?;
         let table = Arc::clone(&rows.table);
         let foreign_key = foreign_key_of(&table, search.foreign_key)?;
+
+        // Read the child's current row, and skip it if it no longer references the key.
         let row = key;
         let key = rows.now(&row);
         let (bytes, seen) = match rows.by_key.get(&key) {
@@ -385,6 +397,8 @@ impl References {
         if self.referenced(&old, foreign_key, cx)?.as_ref() != Some(&search.values) {
             return Ok(());
         }
+
+        // Apply the referential action.
         let changed = &search.changed;
         let by_delete = changed.new.is_none();
         let new = match foreign_key.action(by_delete) {
@@ -394,7 +408,7 @@ impl References {
                 return Ok(());
             }
             Referential::Restrict => {
-                let parent = changed.old.as_ref().expect("only who had values is missed");
+                let parent = changed.old.as_ref().expect("the parent has an old row");
                 let of = self.table(changed.table)?;
                 return Err(still_referenced(&of, parent, foreign_key, &table, &cx.eval.format));
             }
@@ -425,6 +439,7 @@ impl References {
                 Some(new)
             }
         };
+
         if self.watched.contains(&foreign_key.oid) {
             return self.delegate(
                 (search.child, foreign_key.oid),
@@ -454,7 +469,7 @@ impl References {
 
     /// Queues a check that a row which has lost its parent has another one at the end.
     fn queue_parent_check(&mut self, search: &Search, row: Key) {
-        let parent = search.changed.old.clone().expect("only who had values is missed");
+        let parent = search.changed.old.clone().expect("the parent has an old row");
         let left = Some((search.changed.table, parent));
         self.queued_bytes += WRITE_BYTES;
         let (table, foreign_key) = (search.child, search.foreign_key);
@@ -465,7 +480,7 @@ impl References {
     fn default_of(&self, table: u32, column: u16, cx: &StepContext<'_>) -> Result<Datum> {
         let mut defaults = self.dependents.get(&table).into_iter().flat_map(|of| &of.defaults);
         let value = defaults.find(|(of, _)| *of == column).map(|(_, value)| value);
-        let value = value.ok_or_else(|| Error::internal("a column is set to no default"))?;
+        let value = value.ok_or_else(|| Error::internal("SET DEFAULT has no bound default"))?;
         Scope::new(&[], cx.eval).value(value, &NoColumns)
     }
 
@@ -481,6 +496,8 @@ impl References {
         if let Seen::Version(version) = seen {
             cx.check_seen(&table, &key, version)?;
         }
+
+        // Compute generated columns, check constraints, and report the row to triggers.
         if let Some(new) = &mut new {
             let rules = self.dependents.get(&oid);
             generate(rules.map_or(&[][..], |of| &of.generated), new, cx.eval)?;
@@ -491,6 +508,8 @@ impl References {
         if is_watched {
             cx.eval.draws.report(event((oid, &rows.layout), Some(&old), new.as_deref())?)?;
         }
+
+        // Encode the new row, and track a change of its key.
         let (mut at_key, mut bytes) = (Arc::clone(&key), Vec::new());
         if let Some(new) = &new {
             rows.layout.encode(new, &mut bytes)?;
@@ -503,6 +522,8 @@ impl References {
             rows.came_from.insert(Arc::clone(&at_key), Arc::clone(&row));
             rows.now_at.insert(row, Arc::clone(&at_key));
         }
+
+        // Replace the row and its index entries.
         rows.by_key.insert(Arc::clone(&key), (None, seen));
         if let Some(new) = &new {
             let seen = match rows.by_key.get(&at_key) {
@@ -514,7 +535,9 @@ impl References {
         }
         rows.move_entries((&old, &key), new.as_ref().map(|new| (new, &at_key)), cx)?;
         self.written_bytes += written;
-        self.changed.push_back(Changed { table: oid, key: at_key, old: Some(old), new });
+
+        // This change may cascade further.
+        self.changed.push_back(ChangedRow { table: oid, key: at_key, old: Some(old), new });
         Ok(())
     }
 
@@ -532,7 +555,7 @@ impl References {
         let row = rows.values(&bytes)?;
         let parent = self.table(foreign_key.parent)?;
         let place = ParentKey::of(foreign_key, &parent);
-        let place = place.ok_or_else(|| Error::internal("a foreign key refers to no key"))?;
+        let place = place.ok_or_else(|| Error::internal("referenced key is missing"))?;
         let Some(key) = place.converted_key(&row, cx.eval)? else {
             let is_mixed = foreign_key.refuses_nulls(&row);
             return if is_mixed { Err(mixed_nulls(&table, foreign_key)) } else { Ok(()) };
@@ -600,7 +623,7 @@ impl References {
             self.look_at(key, cx)?;
         } else if self.search.is_some() {
             if !self.continue_search(cx)? {
-                let mut search = self.search.take().expect("just seen");
+                let mut search = self.search.take().expect("a search is active");
                 for key in std::mem::take(&mut search.found) {
                     self.orphan(&search, key, cx)?;
                 }
@@ -623,7 +646,7 @@ impl References {
 }
 
 fn foreign_key_of(table: &Table, at: usize) -> Result<&ForeignKey> {
-    table.foreign_keys.get(at).ok_or_else(|| Error::internal("a foreign key that is not there"))
+    table.foreign_keys.get(at).ok_or_else(|| Error::internal("foreign key is missing"))
 }
 
 impl Operator for References {

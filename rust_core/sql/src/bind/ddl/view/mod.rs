@@ -137,7 +137,7 @@ impl Binder<'_> {
             }
         }
         let statement = parse::parse(&editor.finish())?.into_iter().next();
-        statement.map(|it| it.node).ok_or_else(|| Error::internal("a statement has gone"))
+        statement.map(|it| it.node).ok_or_else(|| Error::internal("rewritten view is empty"))
     }
 
     /// The tables that a query reads, with the columns that it uses.
