@@ -50,9 +50,10 @@ use std::path::Path;
 use phantom_base::read_gate::KeyTable;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, GroupId, LogIndex, Map, Nanos, NodeId, Term, Timestamp, sqlstate};
-use phantom_lsm::{Engine, EngineOptions};
+use phantom_lsm::{Batch, Engine, EngineOptions, Keyspace};
 use phantom_mvcc::Overlay;
 use phantom_mvcc::intents::RECORDS;
+use phantom_mvcc::key::{DATA, value_of};
 use phantom_query::catalog::Table;
 use phantom_raft::Outcome;
 use phantom_replication::entry::{BatchBody, Decoded, NewEntry, decode_entry};
@@ -62,12 +63,12 @@ use phantom_types::{Account, QueryMemory};
 use phantom_vfs::SimFs;
 
 use super::{KEYLESS, Scene, named, number, table, table_of};
-use crate::catalog::Catalog;
+use crate::catalog::{Catalog, schema_value};
 use crate::intent_records::RecordWatcher;
 use crate::leader::work::{Grant, Held, Kept, Origin, Reply, Rows};
 use crate::leader::{
     ABORTS, Context, Effect, GroupLeader, Input, KEY_SLOTS, LeaseReads, READY, ReadClock, Replica,
-    Shared, Task, Turn, Worked,
+    Shared, Task, Turn, Worked, schema_key_in,
 };
 use words::{fragment, refusal, shown};
 
@@ -168,6 +169,14 @@ impl Scene for LeaderScene {
         let options = EngineOptions::new([0; 16], Arc::new(RealClock::new()));
         let engine = Engine::open(Arc::new(SimFs::new(1)), Path::new("/db"), options);
         let engine = Arc::new(engine.expect("a fresh disk"));
+
+        // A read at a snapshot compares the stored schema key with the catalog.
+        let mut batch = Batch::new();
+        let (key, row) = (schema_key_in(1, table().oid), schema_value(table().oid, 1));
+        batch.put_at(Keyspace(DATA), &key, 1, &value_of(&row));
+        let applied = engine.apply(&[batch.bytes()], &[(1, 1)], engine.log().durable());
+        applied.expect("the memtable has space");
+
         let catalog = Catalog::default();
         catalog.show(1, table().oid, Some(table()));
         catalog.show_schema(table().oid, 1);
