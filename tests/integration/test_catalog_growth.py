@@ -52,8 +52,9 @@ def prepare(db):
 
 
 def add_tables(db, numbers):
-    for n in numbers:
-        db.execute(f"CREATE TABLE t{n} (id int PRIMARY KEY CHECK (id > 0))")
+    with db.transaction():
+        for n in numbers:
+            db.execute(f"CREATE TABLE t{n} (id int PRIMARY KEY CHECK (id > 0))")
 
 
 def visits(nodes, actions):

@@ -22,10 +22,10 @@ const CONDITIONS_MAX: usize = 64;
 
 /// The functions that cast a `name` to `text` and to `varchar`.
 const NAME_CASTS: [u32; 2] = [406, 1401];
-/// The function of `name ~ text`.
-const NAME_MATCHES: u32 = 79;
-/// The function of `name LIKE text`.
-const NAME_LIKE: u32 = 858;
+/// The function of `text ~ text`.
+const TEXT_MATCHES: u32 = 1254;
+/// The function of `text LIKE text`.
+const TEXT_LIKE: u32 = 850;
 
 /// An origin of the values that a column may have.
 #[derive(Clone, PartialEq)]
@@ -183,7 +183,7 @@ impl Finder<'_> {
                         found.extend(condition(a, || sources(b)));
                         found.extend(condition(b, || sources(a)));
                     }
-                    [name, pattern] if [NAME_MATCHES, NAME_LIKE].contains(function) => {
+                    [name, pattern] if [TEXT_MATCHES, TEXT_LIKE].contains(function) => {
                         found.extend(condition(name, || {
                             only_match(*function, self.constant(pattern)?.as_str()?)
                         }));
@@ -335,7 +335,7 @@ fn union(parts: impl Iterator<Item = Option<Vec<Source>>>) -> Option<Vec<Source>
 fn only_match(function: u32, pattern: &str) -> Option<Vec<Source>> {
     let is_word = |text: &str| text.chars().all(char::is_alphanumeric);
     let (text, underscore) = match function {
-        NAME_MATCHES => (pattern.strip_prefix("^(")?.strip_suffix(")$")?, "_"),
+        TEXT_MATCHES => (pattern.strip_prefix("^(")?.strip_suffix(")$")?, "_"),
         _ => (pattern, "\\_"),
     };
     let name = CatalogKey::Name(text.replace(underscore, "_"));
