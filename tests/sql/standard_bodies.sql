@@ -63,8 +63,6 @@ CREATE FUNCTION doubled(n int) RETURNS int LANGUAGE sql IMMUTABLE RETURN n * 2
 
 CREATE FUNCTION quadrupled(n int) RETURNS int LANGUAGE sql IMMUTABLE RETURN doubled(doubled(n))
 
-CREATE TABLE sized (id int PRIMARY KEY, size int GENERATED ALWAYS AS (quadrupled(id)) STORED)
-
-INSERT INTO sized VALUES (1) RETURNING size
+SELECT quadrupled(n) FROM generate_series(1, 3) n
 
 ROLLBACK

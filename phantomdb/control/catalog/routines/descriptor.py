@@ -110,11 +110,12 @@ class Routine:
 
     @property
     def dependencies(self) -> frozenset[int]:
-        """The OIDs of the types in its signature, and of the objects that its defaults name."""
+        """The OIDs of the objects that its signature and defaults name, or a bound body calls."""
         types = (it.declared.oid for it in self.parameters)
         defaults = [it.default for it in self.parameters if it.default]
         named = (named_in(text, of) for text in defaults for of in ("pg_proc", "pg_type"))
-        return frozenset((*types, self.result.oid)).union(*named)
+        called = named_in(self.source, "pg_proc") if self.standard_body else ()
+        return frozenset((*types, self.result.oid)).union(*named, called) - {self.oid}
 
     def encode(self) -> bytes:
         """Return the descriptor as CBOR."""
