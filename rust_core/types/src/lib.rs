@@ -58,8 +58,8 @@ pub use context::catalog_view::{CatalogKey, ColumnFilter, RowRequest};
 pub use context::catalog_view::{
     CatalogView, Definition, ENUM_IN, EncodedRows, KEPT_ROUTINES, KEPT_ZONE, Label, Part, ROLES,
     Relations, Right, Routine, RoutinePart, SCHEMAS, Securable, Sizes, TEMPORARY, TableFacts,
-    UserRoutine, is_temporary, kept_calls, support_functions, support_routines, with_routine_names,
-    with_type_names,
+    UserRoutine, is_temporary, kept_calls, replace_labels, support_functions, support_routines,
+    with_routine_names, with_type_names,
 };
 pub use context::{BytesOutput, Draws, EvalContext, Reach, SessionFormat, TextSettings};
 pub use datetime::{DateOrder, DateOutput, Interval, IntervalOutput, TimeZone};

@@ -4,7 +4,7 @@
 //! expressions have the positions themselves.
 
 use phantom_query::catalog::{CatalogSnapshot, View};
-use phantom_types::{TypeId, format};
+use phantom_types::{TypeId, replace_labels};
 
 use super::notes::Literal;
 use crate::bind::Binder;
@@ -47,7 +47,7 @@ fn renamed(catalog: &CatalogSnapshot, view: &View, ty: TypeId, text: &str) -> Op
         let (position, _) = seen.labels.iter().find(|(_, label)| label == old)?;
         label_at(catalog, ty, *position).filter(|label| label != old)
     };
-    format::replace_labels(ty, text, &|ty| field_types(catalog, ty), &current)
+    replace_labels(ty, text, &|ty| field_types(catalog, ty), &current)
 }
 
 /// Gives a constant of a stored expression its labels; `None` if it has no enum values.
@@ -57,7 +57,7 @@ pub(in crate::bind) fn of_positions(
     text: &str,
 ) -> Option<String> {
     let label = |ty: TypeId, position: &str| label_at(catalog, ty, position.parse().ok()?);
-    format::replace_labels(ty, text, &|ty| field_types(catalog, ty), &label)
+    replace_labels(ty, text, &|ty| field_types(catalog, ty), &label)
 }
 
 fn label_at(catalog: &CatalogSnapshot, ty: TypeId, position: u32) -> Option<String> {

@@ -187,5 +187,5 @@ fn with_labels(ty: TypeId, text: &str, relations: &dyn Relations) -> Option<Stri
         let labels = relations.labels(ty.0)?;
         labels.iter().find(|it| position.parse() == Ok(it.position)).map(|it| it.text.clone())
     };
-    crate::format::replace_labels(ty, text, &field_types, &label)
+    super::replace_labels(ty, text, &field_types, &label)
 }

@@ -10,6 +10,7 @@ mod read;
 mod request;
 mod right;
 mod routines;
+mod row_labels;
 mod user_routines;
 
 use std::sync::Arc;
@@ -23,6 +24,7 @@ pub(crate) use read::{is_missing, read};
 pub use request::{CatalogKey, ColumnFilter, RowRequest};
 pub use right::Right;
 pub use routines::{Routine, support_routines};
+pub use row_labels::replace_labels;
 pub use user_routines::{
     KEPT_ROUTINES, KEPT_ZONE, RoutinePart, UserRoutine, kept_calls, with_routine_names,
 };

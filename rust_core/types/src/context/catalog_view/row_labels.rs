@@ -1,7 +1,7 @@
 //! Rewrites the enum values inside the text of a composite value, such as `(1,a)`.
 
-use super::array;
-use crate::{Datum, SessionFormat, TypeId};
+use crate::TypeId;
+use crate::quoting::element_text;
 
 /// Replaces each enum value in a text that `write_text` wrote; `None` if nothing is replaced.
 ///
@@ -21,11 +21,8 @@ pub fn replace_labels(
         replace_labels(ty, text, field_types, replace).inspect(|_| is_changed = true)
     };
 
-    let mut new = String::new();
-    if ty.is_array() {
-        let element = |old: &str| Ok(Datum::text(part(user_type, old).as_deref().unwrap_or(old)));
-        let elements = array::read_text(TypeId::TEXT_ARRAY, text, element).ok()?;
-        array::write_text(&elements, &SessionFormat::default(), &mut new);
+    let new = if ty.is_array() {
+        replace_elements(text, |old| part(user_type, old))?
     } else {
         let mut is_quoted = false;
         let fields = text.strip_prefix('(')?.strip_suffix(')')?.split(|letter: char| {
@@ -36,9 +33,36 @@ pub fn replace_labels(
             let value = unquoted(field).and_then(|it| part(ty, &it));
             value.map_or_else(|| field.to_owned(), |it| quoted(&it))
         });
-        new = format!("({})", fields.collect::<Vec<_>>().join(","));
-    }
+        format!("({})", fields.collect::<Vec<_>>().join(","))
+    };
     is_changed.then_some(new)
+}
+
+/// Replaces elements in the text of an array, and keeps its bounds, braces and NULLs.
+fn replace_elements(text: &str, mut replace: impl FnMut(&str) -> Option<String>) -> Option<String> {
+    let (bounds, body) = text.split_at(text.find('{')?);
+    let mut new = bounds.to_owned();
+    let mut value = String::new();
+    let mut start = 0;
+    let mut is_quoted = false;
+
+    let mut letters = body.char_indices();
+    while let Some((at, letter)) = letters.next() {
+        match letter {
+            '"' => is_quoted = !is_quoted,
+            '\\' => value.push(letters.next()?.1),
+            '{' | ',' | '}' if !is_quoted => {
+                let written = &body[start..at];
+                let replaced = if matches!(written, "" | "NULL") { None } else { replace(&value) };
+                new += &replaced.map_or_else(|| written.to_owned(), |it| element_text(&it));
+                new.push(letter);
+                value.clear();
+                start = at + 1;
+            }
+            _ => value.push(letter),
+        }
+    }
+    Some(new)
 }
 
 /// The value of a field as `write_text` writes it; `None` for NULL.
