@@ -159,8 +159,7 @@ fn altered(version: u32) -> Vec<RowPut> {
         value: Some(value),
         expected,
     };
-    // Only the catalog knows the first version, because it is shown here without being applied.
-    let before = Expected::Row((version > 2).then(|| schema_value(table().oid, version - 1)));
+    let before = Expected::Row(Some(schema_value(table().oid, version - 1)));
     vec![
         put(RelationId::schema(table().colocation), schema_value(table().oid, version), before),
         put(RelationId::TABLES, of(version).encode(), Expected::Anything),
