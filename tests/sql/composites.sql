@@ -181,4 +181,8 @@ SELECT id, home::text FROM all_located()
 
 SELECT n, home::text FROM one_located()
 
-DROP FUNCTION all_located, one_located; DROP TABLE located; DROP TYPE locality
+DROP FUNCTION all_located, one_located
+
+DROP TABLE located
+
+DROP TYPE locality

@@ -65,7 +65,9 @@ SELECT * FROM withs
 DROP TABLE taken
 
 # A column keeps the domain of its values.
-CREATE DOMAIN above_zero AS int DEFAULT 7 CHECK (VALUE > 0); CREATE DOMAIN short_code AS varchar(3)
+CREATE DOMAIN above_zero AS int DEFAULT 7 CHECK (VALUE > 0)
+
+CREATE DOMAIN short_code AS varchar(3)
 
 CREATE TABLE measured (id int PRIMARY KEY, v above_zero, code short_code)
 
@@ -93,8 +95,14 @@ CREATE TABLE measured_sources (id, a, b, c, d, e, f, g, h) AS WITH w AS (SELECT 
 
 SELECT attname, format_type(atttypid, atttypmod) FROM pg_attribute WHERE attrelid = 'measured_sources'::regclass AND attnum > 0 ORDER BY attnum
 
-DROP VIEW measured_view; DROP FUNCTION first_code, all_measured; DROP TABLE measured, measured_values, measured_sources
+DROP VIEW measured_view
+
+DROP FUNCTION first_code, all_measured
+
+DROP TABLE measured, measured_values, measured_sources
 
 DROP DOMAIN above_zero
 
-DROP TABLE measured_copy; DROP DOMAIN above_zero, short_code
+DROP TABLE measured_copy
+
+DROP DOMAIN above_zero, short_code

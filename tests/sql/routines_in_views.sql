@@ -82,4 +82,8 @@ ALTER TABLE listed RENAME c TO renamed
 
 TABLE listed_c
 
-DROP VIEW listed_c; DROP FUNCTION all_listed; DROP TABLE listed
+DROP VIEW listed_c
+
+DROP FUNCTION all_listed
+
+DROP TABLE listed

@@ -169,7 +169,9 @@ CREATE VIEW eight AS SELECT doubled FROM times_two(4)
 
 TABLE eight
 
-DROP VIEW eight; DROP FUNCTION times_two, plus_one
+DROP VIEW eight
+
+DROP FUNCTION times_two, plus_one
 
 SET client_min_messages = warning
 

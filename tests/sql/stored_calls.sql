@@ -76,7 +76,11 @@ INSERT INTO visits VALUES (1, '2024-01-02 15:00'), (1, '2024-01-03 01:00') ON CO
 
 DO $$BEGIN DROP FUNCTION is_recent; EXCEPTION WHEN dependent_objects_still_exist THEN RAISE NOTICE 'in use'; END$$
 
-DROP TABLE visits; DROP FUNCTION local_day, is_recent; RESET TimeZone
+DROP TABLE visits
+
+DROP FUNCTION local_day, is_recent
+
+RESET TimeZone
 
 SET client_min_messages = warning
 
