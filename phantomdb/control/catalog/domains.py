@@ -120,7 +120,7 @@ def decode(
     existing: tuple[Descriptor | None, ...],
     related: tuple[Table, ...],
 ) -> CreateOfColumns | AlterDomain | SetAttributes | None:
-    """Decode a change from `rust_core/statements/src/schema/enumeration.rs`, or return `None`."""
+    """Decode a change from `rust_core/statements/src/schema/user_type.rs`, or return `None`."""
     match kind, *fields:
         case "create_composite", schema, name, columns:
             made = Enumeration(COMPOSITE_BITS, 1, schema, name, ())

@@ -353,7 +353,7 @@ def decode(
     related: tuple[Table, ...],
     types: tuple[Enumeration, ...],
 ) -> CreateType | AlterType | DropTypes | None:
-    """Decode a change from `rust_core/statements/src/schema/enumeration.rs`, or return `None`."""
+    """Decode a change from `rust_core/statements/src/schema/user_type.rs`, or return `None`."""
     match kind, *fields:
         case "create_type", schema, name, labels:
             return CreateType(schema, name, tuple(labels), existing[1:])

@@ -13,6 +13,6 @@ pub fn eval() -> EvalContext {
         database: "postgres".into(),
         server_version: "x".into(),
         meter: phantom_types::Meter::default(),
-        draws: phantom_types::Draws::default(),
+        draws: phantom_types::VolatileState::default(),
     }
 }

@@ -61,7 +61,9 @@ pub use context::catalog_view::{
     UserRoutine, is_temporary, kept_calls, replace_labels, support_functions, support_routines,
     with_routine_names, with_type_names,
 };
-pub use context::{BytesOutput, Draws, EvalContext, Reach, SessionFormat, TextSettings};
+pub use context::{
+    BytesOutput, EvalContext, SessionFormat, SignalTargets, TextSettings, VolatileState,
+};
 pub use datetime::{DateOrder, DateOutput, Interval, IntervalOutput, TimeZone};
 pub use format::record;
 pub use functions::names::system::size_pretty;

@@ -70,8 +70,8 @@ impl Builder<'_> {
             Ok(match end {
                 FrameEnd::First | FrameEnd::Last => None,
                 FrameEnd::Current => Some(0),
-                FrameEnd::Before(offset) => Some(-self.frame_offset(offset, which)?),
-                FrameEnd::Behind(offset) => Some(self.frame_offset(offset, which)?),
+                FrameEnd::Preceding(offset) => Some(-self.frame_offset(offset, which)?),
+                FrameEnd::Following(offset) => Some(self.frame_offset(offset, which)?),
             })
         };
         let (start, end) = (offset(&frame.start, "starting")?, offset(&frame.end, "ending")?);

@@ -142,7 +142,7 @@ struct Builder<'a> {
 
 /// Refuses a type that no value has.
 fn check_known(ty: TypeId) -> Result<()> {
-    let is_known = TypeId::ALL.contains(&ty) || ty.enumeration().is_some() || ty.has_rows();
+    let is_known = TypeId::ALL.contains(&ty) || ty.user_type().is_some() || ty.has_rows();
     is_known.then_some(()).ok_or_else(|| Error::internal(format!("unknown type {ty}")))
 }
 

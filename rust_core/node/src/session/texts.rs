@@ -182,9 +182,9 @@ pub fn is_current(prepared: &statement::Prepared, catalog: &CatalogSnapshot) -> 
     let mut looked_for = prepared.looked_for.iter();
     if looked_for.any(|(name, was_there)| catalog.has_name(name) != *was_there)
         || prepared.catalog_version.is_some_and(|version| version != catalog.version())
-        || prepared.rests_on.iter().any(|table| !catalog.holds(table))
+        || prepared.view_dependencies.iter().any(|table| !catalog.holds(table))
         || prepared.named.iter().any(|oid| !catalog.has_object(*oid))
-        || prepared.types.iter().any(|ty| catalog.enumeration_by_oid(ty.oid) != Some(ty))
+        || prepared.types.iter().any(|ty| catalog.user_type_by_oid(ty.oid) != Some(ty))
     {
         return false;
     }

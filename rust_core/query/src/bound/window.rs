@@ -54,11 +54,11 @@ pub enum FrameEnd {
     /// UNBOUNDED PRECEDING
     First,
     /// `n PRECEDING`, where `n` is an int8 that reads no columns.
-    Before(Expr),
+    Preceding(Expr),
     /// CURRENT ROW
     Current,
     /// `n FOLLOWING`
-    Behind(Expr),
+    Following(Expr),
     /// UNBOUNDED FOLLOWING
     Last,
 }
@@ -84,7 +84,7 @@ impl FrameEnd {
     /// Its offset.
     pub fn offset(&self) -> Option<&Expr> {
         match self {
-            Self::Before(offset) | Self::Behind(offset) => Some(offset),
+            Self::Preceding(offset) | Self::Following(offset) => Some(offset),
             Self::First | Self::Current | Self::Last => None,
         }
     }
@@ -92,7 +92,7 @@ impl FrameEnd {
     /// Its offset.
     pub fn offset_mut(&mut self) -> Option<&mut Expr> {
         match self {
-            Self::Before(offset) | Self::Behind(offset) => Some(offset),
+            Self::Preceding(offset) | Self::Following(offset) => Some(offset),
             Self::First | Self::Current | Self::Last => None,
         }
     }

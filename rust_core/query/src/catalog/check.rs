@@ -84,7 +84,7 @@ impl Check {
     pub fn renumbered(&self, number: &impl Fn(u16) -> u16) -> Self {
         let (condition, shown) =
             (renumbered(&self.condition, number), renumbered(&self.shown, number));
-        Self { oid: 0, name: self.name.clone(), condition, shown, is_unproven: false }
+        Self { oid: 0, name: self.name.clone(), condition, shown, is_not_valid: false }
     }
 
     /// Its distinct column numbers, in order of appearance.

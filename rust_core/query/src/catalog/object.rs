@@ -14,11 +14,11 @@ use minicbor::{Decoder, Encoder};
 use phantom_base::{Error, sqlstate};
 
 use super::descriptor::{Table, counted};
-use super::enumeration::Enumeration;
 use super::namespace::{CATALOG_SET, Namespace};
 use super::roles::Role;
 use super::roles::database::Database;
 use super::routine::Routine;
+use super::user_type::UserType;
 
 /// The kind tag of a schema. Tables and sequences have the lower tags.
 pub(super) const NAMESPACE: u8 = 3;
@@ -46,7 +46,7 @@ pub enum Object {
     /// A role.
     Role(Role),
     /// A type that a user has defined.
-    Enumeration(Enumeration),
+    UserType(UserType),
     /// A database.
     Database(Database),
     /// A function or a procedure.
@@ -71,9 +71,9 @@ impl From<Role> for Object {
     }
 }
 
-impl From<Enumeration> for Object {
-    fn from(enumeration: Enumeration) -> Self {
-        Self::Enumeration(enumeration)
+impl From<UserType> for Object {
+    fn from(user_type: UserType) -> Self {
+        Self::UserType(user_type)
     }
 }
 
@@ -96,7 +96,7 @@ impl Object {
             Self::Table(table) => table.oid,
             Self::Namespace(namespace) => namespace.oid,
             Self::Role(role) => role.oid,
-            Self::Enumeration(of) => of.oid,
+            Self::UserType(of) => of.oid,
             Self::Database(database) => database.oid,
             Self::Routine(routine) => routine.oid,
         }
@@ -108,7 +108,7 @@ impl Object {
             Self::Table(table) => table.version,
             Self::Namespace(namespace) => namespace.version,
             Self::Role(role) => role.version,
-            Self::Enumeration(of) => of.version,
+            Self::UserType(of) => of.version,
             Self::Database(database) => database.version,
             Self::Routine(routine) => routine.version,
         }
@@ -134,7 +134,7 @@ impl Object {
     pub fn schema(&self) -> Option<&str> {
         match self {
             Self::Table(table) => Some(&table.schema),
-            Self::Enumeration(of) => Some(&of.schema),
+            Self::UserType(of) => Some(&of.schema),
             Self::Routine(routine) => Some(&routine.schema),
             Self::Namespace(_) | Self::Role(_) | Self::Database(_) => None,
         }
@@ -150,7 +150,7 @@ impl Object {
             }
             Self::Namespace(namespace) => vec![(String::new(), namespace.name.clone())],
             Self::Role(role) => vec![(Role::SCHEMA.to_owned(), role.name.clone())],
-            Self::Enumeration(of) => vec![(Enumeration::names_of(&of.schema), of.name.clone())],
+            Self::UserType(of) => vec![(UserType::names_of(&of.schema), of.name.clone())],
             Self::Database(database) => vec![(Database::SCHEMA.to_owned(), database.name.clone())],
             Self::Routine(it) => vec![(Routine::names_of(&it.schema), it.unique_name())],
         }
@@ -162,7 +162,7 @@ impl Object {
             Self::Table(table) => table.encode(),
             Self::Namespace(namespace) => encoded(|out| namespace.write(out)),
             Self::Role(role) => encoded(|out| role.write(out)),
-            Self::Enumeration(of) => encoded(|out| of.write(out)),
+            Self::UserType(of) => encoded(|out| of.write(out)),
             Self::Database(database) => encoded(|out| database.write(out)),
             Self::Routine(routine) => encoded(|out| routine.write(out)),
         }
@@ -177,9 +177,7 @@ impl Object {
         let read = match kind(bytes) {
             Ok(NAMESPACE) => Namespace::read(&mut input).map(Self::Namespace),
             Ok(ROLE) => Role::read(&mut input).map(Self::Role),
-            Ok(ENUMERATION | DOMAIN | COMPOSITE) => {
-                Enumeration::read(&mut input).map(Self::Enumeration)
-            }
+            Ok(ENUMERATION | DOMAIN | COMPOSITE) => UserType::read(&mut input).map(Self::UserType),
             Ok(DATABASE) => Database::read(&mut input).map(Self::Database),
             Ok(ROUTINE) => Routine::read(&mut input).map(Self::Routine),
             _ => return Table::decode(bytes).map(Self::Table),
@@ -239,13 +237,13 @@ mod tests {
         };
         let plain = Role { valid_until: None, password: None, comment: None, ..role.clone() };
         let label = |oid, position| Label { oid, position, text: format!("label {oid}") };
-        let mood = Enumeration {
+        let mood = UserType {
             oid: 16_702,
             version: 1,
             schema: "public".to_owned(),
             name: "mood".to_owned(),
             labels: vec![label(16_704, 7), label(16_705, 9)].into(),
-            ..Enumeration::default()
+            ..UserType::default()
         };
         let (name, access) = ("shop".to_owned(), Access::of(20_000));
         let shop = Database {

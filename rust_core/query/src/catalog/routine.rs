@@ -224,7 +224,7 @@ impl Declared {
     #[must_use]
     pub fn base(self, catalog: &CatalogSnapshot) -> Self {
         let Self::Domain(oid) = self else { return self };
-        let base = catalog.enumeration_by_oid(oid).and_then(|domain| domain.base());
+        let base = catalog.user_type_by_oid(oid).and_then(|domain| domain.base());
         base.map_or(self, |it| Self::Scalar(it.ty))
     }
 }
@@ -311,7 +311,7 @@ impl Routine {
     pub fn dependencies(&self) -> Set<u32> {
         let declared = self.parameters.iter().map(|it| it.declared).chain([self.result]);
         let types = declared.filter_map(|declared| match declared {
-            Declared::Scalar(ty) => Some(ty.enumeration()?.0),
+            Declared::Scalar(ty) => Some(ty.user_type()?.0),
             Declared::Domain(oid) | Declared::Row(oid) => Some(oid),
             _ => None,
         });

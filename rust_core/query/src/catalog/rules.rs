@@ -93,7 +93,7 @@ pub struct Check {
     /// The condition for display, without redundant parentheses.
     pub shown: String,
     /// NOT VALID: older rows may violate it.
-    pub is_unproven: bool,
+    pub is_not_valid: bool,
 }
 
 /// A FOREIGN KEY constraint. Each row has a NULL in one of its columns, or matches a parent row.
@@ -121,7 +121,7 @@ pub struct ForeignKey {
     /// MATCH FULL: a row has NULL in all of its columns, or in none.
     pub is_full: bool,
     /// NOT VALID: older rows may violate it.
-    pub is_unproven: bool,
+    pub is_not_valid: bool,
 }
 
 /// When a foreign key is checked.
@@ -362,18 +362,18 @@ impl Check {
     /// # Errors
     /// Errors from the encoder.
     pub fn write<W: Write>(&self, out: &mut Encoder<W>) -> Written<W> {
-        out.array(if self.is_unproven { 5 } else { 4 })?.u32(self.oid)?.str(&self.name)?;
+        out.array(if self.is_not_valid { 5 } else { 4 })?.u32(self.oid)?.str(&self.name)?;
         out.str(&self.condition)?.str(&self.shown)?;
-        if self.is_unproven { out.bool(true).map(drop) } else { Ok(()) }
+        if self.is_not_valid { out.bool(true).map(drop) } else { Ok(()) }
     }
 
     pub(super) fn read(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
         let fields = counted(input)?;
         let (oid, name) = (input.u32()?, input.str()?.to_owned());
         let (condition, shown) = (input.str()?.to_owned(), input.str()?.to_owned());
-        let is_unproven = fields > 4 && input.bool()?;
+        let is_not_valid = fields > 4 && input.bool()?;
         skip(input, fields, 5)?;
-        Ok(Self { oid, name, condition, shown, is_unproven })
+        Ok(Self { oid, name, condition, shown, is_not_valid })
     }
 }
 
@@ -387,7 +387,7 @@ impl ForeignKey {
     /// Its flag bits. 1: deferrable, 2: initially deferred, 4: MATCH FULL, 8: NOT VALID.
     pub fn flags(&self) -> u8 {
         let full = if self.is_full { FULL } else { 0 };
-        self.deferral.flags() | full | if self.is_unproven { UNPROVEN } else { 0 }
+        self.deferral.flags() | full | if self.is_not_valid { UNPROVEN } else { 0 }
     }
 
     /// The action for a deleted or an updated parent row.
@@ -436,8 +436,8 @@ impl ForeignKey {
         }
         let key = Self { oid, name, columns, parent, parent_columns, on_delete, ..Self::default() };
         let (deferral, is_full) = (Deferral::from_flags(flags), flags & FULL != 0);
-        let is_unproven = flags & UNPROVEN != 0;
-        Ok(Self { on_update, set_columns, deferral, is_full, is_unproven, ..key })
+        let is_not_valid = flags & UNPROVEN != 0;
+        Ok(Self { on_update, set_columns, deferral, is_full, is_not_valid, ..key })
     }
 }
 
@@ -481,7 +481,7 @@ mod tests {
         let table = Table::decode(&bytes).unwrap();
         let key = &table.foreign_keys[0];
         assert_eq!((&*key.set_columns, key.deferral), (&[1][..], Deferral::Initial));
-        assert!(key.is_full && key.is_unproven && table.checks[0].is_unproven);
+        assert!(key.is_full && key.is_not_valid && table.checks[0].is_not_valid);
         assert_eq!(table.encode(), bytes);
     }
 }

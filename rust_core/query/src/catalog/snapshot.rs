@@ -11,7 +11,7 @@ use rpds::RedBlackTreeMapSync as SharedMap;
 use super::descriptor::Table;
 use super::system::{self, numbers};
 use super::terms::{Term, TermIndex};
-use super::{Database, Enumeration, FIRST_DATABASE, ForeignKey, Index, Namespace, Object, Role};
+use super::{Database, FIRST_DATABASE, ForeignKey, Index, Namespace, Object, Role, UserType};
 use crate::catalog::{Routine, Statistics, Trigger};
 
 static VISITED: AtomicU64 = AtomicU64::new(0);
@@ -38,7 +38,7 @@ fn is_systems(schema: &str) -> bool {
 fn parts_of(object: &Object) -> Vec<u32> {
     let table = match object {
         Object::Table(table) => table,
-        Object::Enumeration(domain) => return domain.checks.iter().map(|it| it.oid).collect(),
+        Object::UserType(domain) => return domain.checks.iter().map(|it| it.oid).collect(),
         _ => return Vec::new(),
     };
     let inverted = table.indexes.iter().filter(|index| index.method.inverted().is_some());
@@ -65,7 +65,7 @@ pub struct CatalogSnapshot {
     tables: SharedMap<u32, Arc<Table>>,
     namespaces: SharedMap<u32, Arc<Namespace>>,
     roles: SharedMap<u32, Arc<Role>>,
-    enumerations: SharedMap<u32, Arc<Enumeration>>,
+    user_types: SharedMap<u32, Arc<UserType>>,
     databases: SharedMap<u32, Arc<Database>>,
     routines: SharedMap<u32, Arc<Routine>>,
     /// The overloads of each qualified routine name, in OID order.
@@ -284,7 +284,7 @@ impl CatalogSnapshot {
         let oids = self.tables.values().map(|it| it.oid);
         let oids = oids.chain(self.namespaces.values().map(|it| it.oid));
         let oids = oids.chain(self.roles.values().map(|it| it.oid));
-        let oids = oids.chain(self.enumerations.values().map(|it| it.oid));
+        let oids = oids.chain(self.user_types.values().map(|it| it.oid));
         let oids = oids.chain(self.databases.values().map(|it| it.oid));
         let oids = oids.chain(self.routines.values().map(|it| it.oid));
         counted(oids).filter_map(|oid| self.object_by_oid(oid))
@@ -328,41 +328,41 @@ impl CatalogSnapshot {
     }
 
     /// The enumerated type of that name.
-    pub fn enumeration(&self, schema: &str, name: &str) -> Option<&Arc<Enumeration>> {
-        self.enumeration_named(&Enumeration::names_of(schema), name)
+    pub fn user_type(&self, schema: &str, name: &str) -> Option<&Arc<UserType>> {
+        self.user_type_named(&UserType::names_of(schema), name)
     }
 
-    /// The enum type of that name in a reserved schema (`Enumeration::names_of`).
-    pub fn enumeration_named(&self, place: &str, name: &str) -> Option<&Arc<Enumeration>> {
+    /// The enum type of that name in a reserved schema (`UserType::names_of`).
+    pub fn user_type_named(&self, place: &str, name: &str) -> Option<&Arc<UserType>> {
         // Most databases have none.
-        if self.enumerations.is_empty() {
+        if self.user_types.is_empty() {
             return None;
         }
         let key = (place.to_owned(), name.to_owned());
-        self.enumeration_by_oid(*self.names.get(&key)?)
+        self.user_type_by_oid(*self.names.get(&key)?)
     }
 
     /// The enumerated type of that OID.
-    pub fn enumeration_by_oid(&self, oid: u32) -> Option<&Arc<Enumeration>> {
-        self.enumerations.get(&oid)
+    pub fn user_type_by_oid(&self, oid: u32) -> Option<&Arc<UserType>> {
+        self.user_types.get(&oid)
     }
 
     /// Whether a type exists: it is built in, or an enum type of this snapshot.
     pub fn has_type(&self, ty: TypeId) -> bool {
-        ty.enumeration().is_none_or(|of| self.enumeration_by_oid(of.0).is_some())
+        ty.user_type().is_none_or(|of| self.user_type_by_oid(of.0).is_some())
     }
 
     /// The name of a type, qualified unless it is built in or in `public`.
     pub fn type_name(&self, ty: TypeId) -> String {
-        let found = ty.enumeration().and_then(|of| self.enumeration_by_oid(of.0));
+        let found = ty.user_type().and_then(|of| self.user_type_by_oid(of.0));
         let Some(of) = found else { return ty.sql_name().to_owned() };
         let schema = if of.schema == "public" { String::new() } else { quoted(&of.schema) + "." };
         format!("{schema}{}{}", quoted(&of.name), if ty.is_array() { "[]" } else { "" })
     }
 
     /// All enumerated types in OID order.
-    pub fn enumerations(&self) -> impl Iterator<Item = &Arc<Enumeration>> {
-        counted(self.enumerations.values())
+    pub fn user_types(&self) -> impl Iterator<Item = &Arc<UserType>> {
+        counted(self.user_types.values())
     }
 
     /// Whether a qualified name is taken. An empty schema means the names of schemas.
@@ -383,7 +383,7 @@ impl CatalogSnapshot {
             || self.role_by_oid(oid).is_some()
             || self.database_by_oid(oid).is_some()
             || self.routine(oid).is_some()
-            || TypeId(oid).enumeration().is_some_and(|of| self.enumeration_by_oid(of.0).is_some())
+            || TypeId(oid).user_type().is_some_and(|of| self.user_type_by_oid(of.0).is_some())
             || self.index_name(oid).is_some()
     }
 
@@ -392,7 +392,7 @@ impl CatalogSnapshot {
         let table = self.tables.get(&oid).map(|it| Object::Table(Table::clone(it)));
         let namespace = || self.namespace_by_oid(oid).map(|it| Namespace::clone(it).into());
         let role = || self.roles.get(&oid).map(|it| Role::clone(it).into());
-        let of_types = || self.enumeration_by_oid(oid).map(|it| Enumeration::clone(it).into());
+        let of_types = || self.user_type_by_oid(oid).map(|it| UserType::clone(it).into());
         let database = || self.databases.get(&oid);
         let database = || database().map(|it| Database::clone(it).into());
         let routine = || self.routine(oid).map(|it| Routine::clone(it).into());
@@ -481,8 +481,8 @@ impl CatalogSnapshot {
                     next.namespaces.insert_mut(oid, Arc::new(namespace));
                 }
                 Object::Role(role) => next.roles.insert_mut(oid, Arc::new(role)),
-                Object::Enumeration(of) => {
-                    next.enumerations.insert_mut(oid, Arc::new(of));
+                Object::UserType(of) => {
+                    next.user_types.insert_mut(oid, Arc::new(of));
                 }
                 Object::Database(database) => {
                     next.databases.insert_mut(oid, Arc::new(database));
@@ -525,7 +525,7 @@ impl CatalogSnapshot {
         self.tables.remove_mut(&oid);
         self.namespaces.remove_mut(&oid);
         self.roles.remove_mut(&oid);
-        self.enumerations.remove_mut(&oid);
+        self.user_types.remove_mut(&oid);
         self.databases.remove_mut(&oid);
         if let Some(routine) = self.routines.get(&oid).cloned() {
             self.routines.remove_mut(&oid);

@@ -74,7 +74,7 @@ impl TermIndex {
 fn terms_of(object: &Object) -> Vec<Term> {
     let (names, dependencies) = match object {
         Object::Table(table) => (names_of(table), dependencies_of(table)),
-        Object::Enumeration(ty) => {
+        Object::UserType(ty) => {
             let checks = ty.checks.iter().map(|check| &check.name);
             (checks.chain([&ty.name]).collect(), ty.dependencies())
         }
@@ -107,7 +107,7 @@ fn names_of(table: &Table) -> Vec<&String> {
 }
 
 fn dependencies_of(table: &Table) -> Set<u32> {
-    let mut oids = table.enumerations();
+    let mut oids = table.user_types();
     oids.extend(table.routines());
     oids.extend(table.stored_queries().flat_map(|query| &query.tables).map(|read| read.oid));
     oids.extend(table.columns.iter().filter_map(Column::sequence));

@@ -2,7 +2,7 @@
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Result, sqlstate};
-use phantom_types::{Datum, Draws, EvalContext, SessionFormat, TimeZone};
+use phantom_types::{Datum, EvalContext, SessionFormat, TimeZone, VolatileState};
 
 use super::{NoColumns, Scope};
 use crate::bound::{Expr, Pure, PureOp};
@@ -45,7 +45,7 @@ pub fn call_pure(pure: &Pure, mut arguments: Vec<Datum>, eval: &EvalContext) -> 
         database: Arc::clone(&eval.database),
         server_version: Arc::clone(&eval.server_version),
         meter: eval.meter.clone(),
-        draws: Draws::default(),
+        draws: VolatileState::default(),
     };
     let value = call.run(&fixed);
     if fixed.meter.ran_out() {

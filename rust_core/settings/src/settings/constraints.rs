@@ -23,7 +23,7 @@ pub struct Constraints {
 
 impl Constraints {
     fn is_untouched(&self, key: &ForeignKey) -> bool {
-        self.checks_none || self.untouched.contains(&key.oid) || self.is_copy && key.is_unproven
+        self.checks_none || self.untouched.contains(&key.oid) || self.is_copy && key.is_not_valid
     }
 
     /// This state as it applies to one step of a schema change.

@@ -75,7 +75,7 @@ impl Binder<'_> {
                 None => {}
             }
             // Recreating the constraints changes their OIDs, so depend on the table.
-            self.rests_on.push(table.clone());
+            self.view_dependencies.push(table.clone());
         }
         Ok(())
     }

@@ -59,7 +59,7 @@ impl Binder<'_> {
             let Some(Node::TypeName(name)) = inner(Some(argument)) else {
                 return Err(Error::internal("a type has no name"));
             };
-            types.push(self.type_name(name)?.0.0);
+            types.push(self.resolve_type(name)?.0.0);
         }
         let statement = inner(prepare.query.as_deref());
         let Some(

@@ -57,7 +57,8 @@ impl Binder<'_> {
         if matches!(body, Body::Schema(_)) {
             // The new relation's columns derive from the tables that were read, so it depends on them.
             let read = self.relations.iter().map(|relation| relation.table);
-            self.rests_on.extend(read.filter_map(|oid| context.catalog.table_by_oid(oid).cloned()));
+            self.view_dependencies
+                .extend(read.filter_map(|oid| context.catalog.table_by_oid(oid).cloned()));
         }
         let is_query = matches!(body, Body::Query(_) | Body::Staged(_));
         let follows_catalog = self.follows_catalog || self.routines.is_used && is_query;
@@ -68,7 +69,7 @@ impl Binder<'_> {
             schema_usage: self.lookups.schemas.take(),
             named: self.named,
             absent_routines: self.routines.absent.into_iter().collect(),
-            rests_on: self.rests_on,
+            view_dependencies: self.view_dependencies,
             types: self.types,
             needs: self.lookups.applied_to(needs),
             plan_error,

@@ -17,7 +17,6 @@ mod dml;
 mod explain;
 mod expr;
 mod finish;
-mod foreign;
 #[cfg(test)]
 mod hostile;
 mod locking_cursor;
@@ -32,6 +31,7 @@ mod split;
 mod temporary;
 #[cfg(test)]
 mod tests;
+mod unsupported;
 mod utility;
 mod vacuum;
 mod view;
@@ -44,7 +44,7 @@ use pg_query::protobuf::{self, DiscardMode, ObjectType};
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Result, Set, sqlstate};
 use phantom_query::bound::{Aggregate, Expr, ExprKind, Query, Relation, Window};
-use phantom_query::catalog::{CatalogSnapshot, Enumeration, Table, ViewTable};
+use phantom_query::catalog::{CatalogSnapshot, Table, UserType, ViewTable};
 use phantom_types::{EvalContext, Meter, TypeId};
 
 use crate::schema::{Exemptions, NamespaceChange, SchemaChange, TableName};
@@ -219,14 +219,14 @@ struct Binder<'a> {
     /// The source of the text that is being bound.
     origin: Origin,
     /// The enum types that the statement uses.
-    types: Vec<Arc<Enumeration>>,
+    types: Vec<Arc<UserType>>,
     /// For CREATE VIEW: the tables that the statement names directly, and the byte offsets and
     /// schemas of its unqualified table names.
     read: Vec<ViewTable>,
     unqualified: Vec<(usize, String)>,
     /// The views being expanded, innermost last, and all views met so far.
     views: Vec<Arc<Table>>,
-    rests_on: Vec<Arc<Table>>,
+    view_dependencies: Vec<Arc<Table>>,
     /// The cursor that is declared for the query, if one is.
     declared: Option<Declared>,
     /// The statement's call of a function that the control plane runs.
@@ -302,7 +302,7 @@ impl<'a> Binder<'a> {
             read: Vec::new(),
             unqualified: Vec::new(),
             views: Vec::new(),
-            rests_on: Vec::new(),
+            view_dependencies: Vec::new(),
             declared: None,
             cluster_call: None,
             copied: 0,
@@ -523,7 +523,7 @@ fn declared_type(oid: u32, catalog: &CatalogSnapshot) -> Result<Option<TypeId>> 
         }
         Some(ty) => Ok(Some(ty)),
         None if oid == 0 => Ok(None),
-        None => Err(Error::unsupported(match foreign::type_of_oid(oid) {
+        None => Err(Error::unsupported(match unsupported::type_of_oid(oid) {
             Some(name) => format!("type {name}"),
             None => format!("type with OID {oid}"),
         })),

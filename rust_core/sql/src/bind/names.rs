@@ -8,7 +8,7 @@ use phantom_query::bound::{Expr, ExprKind};
 use phantom_query::catalog::{NO_COLOCATION, Table, system};
 
 use super::scope::{Item, Scope};
-use super::{Binder, foreign, inner, strings_of};
+use super::{Binder, inner, strings_of, unsupported};
 use crate::statement::Body;
 
 /// PostgreSQL's system columns, which are unsupported here.
@@ -18,7 +18,7 @@ pub(super) const SYSTEM_COLUMNS: [&str; 6] = ["tableoid", "cmax", "xmax", "cmin"
 pub(super) fn refuse_system_catalog(schema: &str, name: &str) -> Result<()> {
     let is_storage = (schema == "pg_toast" && name.starts_with("pg_toast_"))
         || (schema == "pg_catalog" && name.starts_with("pg_") && name.ends_with("_index"));
-    if is_storage || foreign::is_system_relation(schema, name) {
+    if is_storage || unsupported::is_system_relation(schema, name) {
         return Err(Error::unsupported(format!("system catalog {schema}.{name}")));
     }
     Ok(())

@@ -38,7 +38,7 @@ impl Binder<'_> {
             let all = self.context.catalog.partition_tree(&table).into_iter();
             tables.extend(all.filter(|it| range.inh || it.oid == table.oid).cloned());
         }
-        self.rests_on.extend(tables.iter().cloned());
+        self.view_dependencies.extend(tables.iter().cloned());
         Ok(LockTables { tables, mode, waits: !lock.nowait })
     }
 

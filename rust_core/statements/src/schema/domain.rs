@@ -1,7 +1,7 @@
 //! The changes of a domain's default and constraints.
 
 use phantom_base::sync::Arc;
-use phantom_query::catalog::{CatalogSnapshot, Check, Enumeration, Table};
+use phantom_query::catalog::{CatalogSnapshot, Check, Table, UserType};
 
 use super::write::Out;
 use super::{Step, Written};
@@ -10,7 +10,7 @@ use super::{Step, Written};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AlterDomain {
     /// The domain at bind time.
-    pub bound: Arc<Enumeration>,
+    pub bound: Arc<UserType>,
     /// The tables with columns of it at that time.
     pub users: Vec<Arc<Table>>,
     /// The action.
@@ -44,7 +44,7 @@ impl AlterDomain {
 
     /// Whether its steps still cover all columns of the domain.
     pub(super) fn is_current(&self, catalog: &CatalogSnapshot) -> bool {
-        catalog.enumeration_by_oid(self.bound.oid) == Some(&self.bound)
+        catalog.user_type_by_oid(self.bound.oid) == Some(&self.bound)
             && Self::users_of(self.bound.oid, catalog).eq(&self.users)
     }
 

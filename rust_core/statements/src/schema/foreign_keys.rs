@@ -33,7 +33,7 @@ pub struct NewForeignKey {
     /// MATCH FULL.
     pub is_full: bool,
     /// NOT VALID.
-    pub is_unproven: bool,
+    pub is_not_valid: bool,
 }
 
 /// A new foreign key whose table and columns have been resolved.
@@ -201,8 +201,8 @@ impl TableOutline {
         self.taken.push(name.clone());
         let actions = [key.on_delete, key.on_update];
         let columns = key.columns.clone();
-        let NewForeignKey { deferral, is_full, is_unproven, .. } = *key;
-        let specified = ForeignKey { deferral, is_full, is_unproven, ..ForeignKey::default() };
+        let NewForeignKey { deferral, is_full, is_not_valid, .. } = *key;
+        let specified = ForeignKey { deferral, is_full, is_not_valid, ..ForeignKey::default() };
         let flags = specified.flags();
         Ok(ResolvedKey { parent, name, columns, parent_columns, actions, set_columns, flags })
     }

@@ -7,7 +7,6 @@ mod alter;
 mod database;
 mod distribution;
 mod domain;
-mod enumeration;
 mod extension;
 pub mod foreign_keys;
 mod grant;
@@ -18,6 +17,7 @@ mod role;
 mod routine;
 mod step;
 mod trigger;
+mod user_type;
 mod write;
 
 use std::sync::Arc;
@@ -35,7 +35,6 @@ pub use alter::{Action, AlterTable, Hinted, NewType, PolicyAction};
 pub use database::{DatabaseAction, DatabaseChange, DefaultGrant};
 pub use distribution::{CallContext, DistributionChange, DistributionFunction};
 pub use domain::{AlterDomain, DomainAction};
-pub use enumeration::{EnumerationAction, EnumerationChange};
 pub use extension::{CITUS_SCHEMA, EXTENSIONS, Extension, PLPGSQL};
 pub use grant::{GrantChange, Granted};
 pub use namespace::NamespaceChange;
@@ -43,6 +42,7 @@ pub use role::{Password, RoleAction, RoleChange, RoleOptions};
 pub use routine::{RoutineAction, RoutineChange, RoutineOption, callers, index_calls, indexed_by};
 pub use step::{Exemptions, Step, StepKind, emptied_table_error};
 pub use trigger::{TriggerAction, TriggerChange};
+pub use user_type::{UserTypeAction, UserTypeChange};
 pub use write::Written;
 
 /// A schema and an object name. Schemas themselves are named under the empty schema.
@@ -84,7 +84,7 @@ pub enum SchemaChange {
     /// GRANT and REVOKE of rights.
     Grant(Box<GrantChange>),
     /// CREATE, ALTER or DROP TYPE.
-    Enumeration(Box<EnumerationChange>),
+    UserType(Box<UserTypeChange>),
     /// CREATE, ALTER or DROP DATABASE.
     Database(Box<DatabaseChange>),
     /// `create_distributed_table` or one of its siblings.
@@ -384,7 +384,7 @@ impl SchemaChange {
             Self::Role(change) => change.tag(),
             Self::Grant(change) if change.revokes => "REVOKE",
             Self::Grant(_) => "GRANT",
-            Self::Enumeration(change) => change.tag(),
+            Self::UserType(change) => change.tag(),
             Self::Database(change) => change.tag(),
             Self::Distribution(change) => change.function.tag(),
             Self::Routine(change) => change.tag,
@@ -409,7 +409,7 @@ impl SchemaChange {
             Self::CreateView(create) => create.filling.as_deref().unwrap_or_default(),
             Self::Distribution(change) => change.steps(),
             Self::Routine(change) => change.steps(),
-            Self::Enumeration(change) => change.of_domain().map_or(&[], |it| &it.steps),
+            Self::UserType(change) => change.of_domain().map_or(&[], |it| &it.steps),
             Self::CreateTable(create) => create.of_query.as_deref().unwrap_or_default(),
             _ => &[],
         }
@@ -450,7 +450,7 @@ impl SchemaChange {
             Self::Database(change) => return change.is_current(catalog),
             Self::Routine(change) => return change.is_current(catalog),
             Self::Trigger(change) => return change.is_current(catalog),
-            Self::Enumeration(it) => return it.of_domain().is_none_or(|it| it.is_current(catalog)),
+            Self::UserType(it) => return it.of_domain().is_none_or(|it| it.is_current(catalog)),
             _ => {}
         }
         let (Self::AlterTable(AlterTable { names, bound, .. })
@@ -500,7 +500,7 @@ impl SchemaChange {
             Self::Role(_) | Self::Database(_) | Self::Routine(_) => Vec::new(),
             Self::Grant(change) if change.to == Granted::Databases => Vec::new(),
             Self::Grant(change) => change.names.clone(),
-            Self::Enumeration(change) => change.names(),
+            Self::UserType(change) => change.names(),
             Self::Distribution(change) => change.names(),
         }
     }

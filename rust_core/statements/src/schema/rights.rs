@@ -7,9 +7,9 @@ use phantom_query::catalog::{Attribute, CatalogSnapshot, Sequence, Table};
 use phantom_types::{Right, is_temporary};
 
 use super::{
-    Action, AlterTable, DatabaseAction, DatabaseChange, Drop, EnumerationAction, EnumerationChange,
-    Kind, NamespaceChange, RoutineAction, RoutineChange, SchemaChange, TableName, TriggerAction,
-    TriggerChange, Truncate,
+    Action, AlterTable, DatabaseAction, DatabaseChange, Drop, Kind, NamespaceChange, RoutineAction,
+    RoutineChange, SchemaChange, TableName, TriggerAction, TriggerChange, Truncate, UserTypeAction,
+    UserTypeChange,
 };
 use crate::schema::foreign_keys::NewForeignKey;
 
@@ -83,7 +83,7 @@ impl SchemaChange {
                 let names = change.names();
                 names.iter().try_for_each(|(_, name)| asked.owns_schema(name))
             }
-            Self::Enumeration(change) => asked.may_change_types(change),
+            Self::UserType(change) => asked.may_change_types(change),
             Self::Database(change) => asked.may_change_database(change),
             Self::Routine(change) => asked.may_change_routines(change),
             Self::Trigger(change) => asked.may_change_trigger(change),
@@ -165,20 +165,20 @@ impl PrivilegeCheck<'_> {
         Err(no_owner("schema", name))
     }
 
-    fn may_change_types(&self, change: &EnumerationChange) -> Result<()> {
+    fn may_change_types(&self, change: &UserTypeChange) -> Result<()> {
         if let Some((schema, _)) = change.new_name() {
             self.may_create(&schema)?;
         }
         for (schema, name) in &change.names {
-            let drops = matches!(change.action, EnumerationAction::Drop { .. });
+            let drops = matches!(change.action, UserTypeAction::Drop { .. });
             let of_schema = self.catalog.access_of_schema(schema).owner;
-            let Some(found) = self.catalog.enumeration(schema, name) else { continue };
+            let Some(found) = self.catalog.user_type(schema, name) else { continue };
             let is_owner = self.catalog.acts_for(self.role, found.access.owner);
             let may = is_owner || drops && self.catalog.acts_for(self.role, of_schema);
             if !may {
                 return Err(no_owner("type", name));
             }
-            if let EnumerationAction::SetOwner(owner) = &change.action {
+            if let UserTypeAction::SetOwner(owner) = &change.action {
                 self.may_give(&(schema.clone(), name.clone()), owner)?;
             }
         }

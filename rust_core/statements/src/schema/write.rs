@@ -28,7 +28,7 @@ impl SchemaChange {
             Self::Distribution(change) => change.write(out),
             Self::Role(change) => change.write(catalog, out),
             Self::Grant(change) => change.write(catalog, out),
-            Self::Enumeration(change) => change.write(catalog, out),
+            Self::UserType(change) => change.write(catalog, out),
             Self::Database(change) => change.write(catalog, out),
             Self::Routine(change) => change.write(catalog, out),
             Self::Trigger(change) => change.write(out),

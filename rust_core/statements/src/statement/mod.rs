@@ -17,7 +17,7 @@ use phantom_query::bound::{
     self, Command, Expr, ExprKind, IndexFormulas, JoinTree, Query, Relation, RowLock,
 };
 use phantom_query::catalog::system::LOCKS;
-use phantom_query::catalog::{Enumeration, NEXTVAL, SETVAL, STATE, Table};
+use phantom_query::catalog::{NEXTVAL, SETVAL, STATE, Table, UserType};
 use phantom_types::catalog::asks_catalog;
 use phantom_types::{Datum, Right, TypeId, is_temporary};
 
@@ -69,9 +69,9 @@ pub struct Prepared {
     pub named: Vec<u32>,
     /// Its dependencies besides the range table: the views that it reads, every relation that a
     /// schema change has read, or the table of a COPY.
-    pub rests_on: Vec<Arc<Table>>,
+    pub view_dependencies: Vec<Arc<Table>>,
     /// The enum types that it uses. If one changes, its labels may mean other values.
-    pub types: Vec<Arc<Enumeration>>,
+    pub types: Vec<Arc<UserType>>,
     /// The privileges that a role needs to run it.
     pub needs: Vec<Need>,
     /// The error from constant folding, if the statement can be described but not run.
@@ -436,7 +436,7 @@ impl Prepared {
         let text = Arc::from(text);
         let search_path = Arc::from("");
         let (is_single_use, explains, plan_error) = (false, false, None);
-        let (looked_for, named, rests_on) = (Vec::new(), Vec::new(), Vec::new());
+        let (looked_for, named, view_dependencies) = (Vec::new(), Vec::new(), Vec::new());
         Self {
             text,
             body,
@@ -447,7 +447,7 @@ impl Prepared {
             search_path,
             looked_for,
             named,
-            rests_on,
+            view_dependencies,
             types: Vec::new(),
             needs: Vec::new(),
             plan_error,
@@ -628,7 +628,9 @@ impl Prepared {
                 own.and_then(|part| part.name_of_write())
             }
             Body::Schema(change) => Some(change.tag().to_owned()),
-            Body::Copy(_) if self.rests_on.iter().any(|it| is_temporary(&it.schema)) => None,
+            Body::Copy(_) if self.view_dependencies.iter().any(|it| is_temporary(&it.schema)) => {
+                None
+            }
             Body::Copy(_) => self.is_write().then(|| "COPY FROM".to_owned()),
             Body::Declare(declare) => declare.query.name_of_write(),
         }

@@ -147,23 +147,23 @@ impl<C: Deref<Target = CatalogSnapshot> + Send + Sync> Relations for SystemCatal
         super::comment(&self.0, class, oid, column)
     }
 
-    fn enumeration(&self, schema: &str, name: &str) -> Option<u32> {
-        self.0.enumeration(schema, name).map(|of| of.oid)
+    fn user_type(&self, schema: &str, name: &str) -> Option<u32> {
+        self.0.user_type(schema, name).map(|of| of.oid)
     }
 
-    fn enumeration_name(&self, oid: u32) -> Option<(String, String)> {
-        self.0.enumeration_by_oid(oid).map(|of| (of.schema.clone(), of.name.clone()))
+    fn user_type_name(&self, oid: u32) -> Option<(String, String)> {
+        self.0.user_type_by_oid(oid).map(|of| (of.schema.clone(), of.name.clone()))
     }
 
     fn attributes(&self, oid: u32) -> Option<Vec<Attribute>> {
-        let columns = self.0.enumeration_by_oid(oid)?.columns.iter();
+        let columns = self.0.user_type_by_oid(oid)?.columns.iter();
         let attribute =
             |it: &Column| Attribute { name: it.name.clone(), ty: it.ty, typmod: it.typmod };
         Some(columns.map(attribute).collect())
     }
 
     fn labels(&self, oid: u32) -> Option<Arc<[Label]>> {
-        self.0.enumeration_by_oid(oid).map(|of| Arc::clone(&of.labels))
+        self.0.user_type_by_oid(oid).map(|of| Arc::clone(&of.labels))
     }
 
     fn brief(&self, table: u32, text: &str) -> Option<String> {

@@ -296,7 +296,7 @@ pub fn foreign_key_definition(
         Deferral::Possible => " DEFERRABLE",
         Deferral::Initial => " DEFERRABLE INITIALLY DEFERRED",
     };
-    text += if key.is_unproven { " NOT VALID" } else { "" };
+    text += if key.is_not_valid { " NOT VALID" } else { "" };
     text
 }
 
@@ -511,7 +511,7 @@ pub(super) fn checks<'c>(catalog: &Selection<'c>) -> impl Iterator<Item = (&'c T
 pub fn check_definition(catalog: &CatalogSnapshot, oid: u32, brief: bool) -> Option<String> {
     let table = catalog.table_by_oid(catalog.container_of(oid))?;
     let check = table.checks.iter().find(|check| check.oid == oid)?;
-    let unproven = if check.is_unproven { " NOT VALID" } else { "" };
+    let unproven = if check.is_not_valid { " NOT VALID" } else { "" };
     Some(format!("CHECK ({}){unproven}", check.text(table, brief)))
 }
 

@@ -28,7 +28,7 @@ pub fn pg_description(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
         .schemas()
         .filter_map(|(oid, name)| Some(((NAMESPACES, oid), 0, comment_of_schema(catalog, name)?)));
     let types =
-        catalog.enumerations().filter_map(|of| Some(((TYPES, of.oid), 0, of.comment.as_deref()?)));
+        catalog.user_types().filter_map(|of| Some(((TYPES, of.oid), 0, of.comment.as_deref()?)));
     let routines = catalog
         .all_routines()
         .filter_map(|it| Some(((ROUTINES, it.oid), 0, it.comment.as_deref()?)));

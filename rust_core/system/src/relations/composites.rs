@@ -1,15 +1,15 @@
 //! The relations that describe the attributes of composite types. Each has the OID of its type.
 
 use phantom_base::Result;
-use phantom_query::catalog::Enumeration;
+use phantom_query::catalog::UserType;
 use phantom_query::catalog::system::numbers::{CLASSES, TYPES};
 use phantom_query::catalog::system::rows::Rows;
 
 use super::classes;
 use super::selection::Selection;
 
-fn all<'c>(catalog: &Selection<'c>) -> impl Iterator<Item = &'c Enumeration> {
-    catalog.enumerations().map(|it| &**it).filter(|it| it.ty().is_composite())
+fn all<'c>(catalog: &Selection<'c>) -> impl Iterator<Item = &'c UserType> {
+    catalog.user_types().map(|it| &**it).filter(|it| it.ty().is_composite())
 }
 
 pub fn pg_class(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
@@ -41,7 +41,7 @@ pub fn pg_attribute(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
 
 /// Adds the dependencies of users' types to `pg_depend`.
 pub(super) fn add_dependencies(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
-    for of in catalog.enumerations() {
+    for of in catalog.user_types() {
         let relation = of.ty().is_composite().then_some((CLASSES, (TYPES, of.oid), "i"));
         let parts = of.dependencies().into_iter().map(|oid| (TYPES, (TYPES, oid), "n"));
         for (class, on, kind) in relation.into_iter().chain(parts) {

@@ -2,22 +2,22 @@
 
 use phantom_base::Result;
 use phantom_query::catalog::system::rows::{Cell, Rows};
-use phantom_query::catalog::{CatalogSnapshot, Check, Column, Enumeration};
+use phantom_query::catalog::{CatalogSnapshot, Check, Column, UserType};
 
 use super::constraints;
 use super::selection::Selection;
 
-fn all<'c>(catalog: &Selection<'c>) -> impl Iterator<Item = (&'c Enumeration, &'c Column)> {
-    catalog.enumerations().filter_map(|of| Some((&**of, of.base()?)))
+fn all<'c>(catalog: &Selection<'c>) -> impl Iterator<Item = (&'c UserType, &'c Column)> {
+    catalog.user_types().filter_map(|of| Some((&**of, of.base()?)))
 }
 
-fn checks<'c>(catalog: &Selection<'c>) -> impl Iterator<Item = (&'c Enumeration, &'c Check)> {
+fn checks<'c>(catalog: &Selection<'c>) -> impl Iterator<Item = (&'c UserType, &'c Check)> {
     all(catalog).flat_map(|(of, _)| of.checks.iter().map(move |check| (of, check)))
 }
 
 /// The columns of `pg_type` in which a domain differs from its base type. `default` is that of `base`.
 pub(super) fn of_type<'a>(
-    domain: &Enumeration,
+    domain: &UserType,
     base: &Column,
     default: Option<&'a String>,
 ) -> [(&'static str, Cell<'a>); 13] {
@@ -46,7 +46,7 @@ pub fn pg_constraint(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
             ("conname", (&check.name).into()),
             ("connamespace", catalog.schema_oid(&of.schema).unwrap_or_default().into()),
             ("contype", "c".into()),
-            ("convalidated", (!check.is_unproven).into()),
+            ("convalidated", (!check.is_not_valid).into()),
             ("conrelid", 0.into()),
             ("contypid", of.oid.into()),
             ("conindid", 0.into()),
@@ -58,8 +58,8 @@ pub fn pg_constraint(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
 
 /// The definition of a domain's constraint, as `pg_get_constraintdef` returns it.
 pub(super) fn check_definition(catalog: &CatalogSnapshot, oid: u32, brief: bool) -> Option<String> {
-    let domain = catalog.enumeration_by_oid(catalog.container_of(oid))?;
+    let domain = catalog.user_type_by_oid(catalog.container_of(oid))?;
     let check = domain.checks.iter().find(|check| check.oid == oid)?;
-    let unproven = if check.is_unproven { " NOT VALID" } else { "" };
+    let unproven = if check.is_not_valid { " NOT VALID" } else { "" };
     Some(format!("CHECK ({}){unproven}", check.text_over("VALUE", brief)))
 }

@@ -179,7 +179,7 @@ pub fn comment(
         return catalog.role_by_oid(oid)?.comment.clone();
     }
     let is_meant = |of: u32| class.is_none_or(|class| class == of);
-    if let Some(of) = catalog.enumeration_by_oid(oid).filter(|_| is_meant(numbers::TYPES)) {
+    if let Some(of) = catalog.user_type_by_oid(oid).filter(|_| is_meant(numbers::TYPES)) {
         return of.comment.clone().filter(|_| column == 0);
     }
     if let Some(routine) = catalog.routine(oid).filter(|_| is_meant(numbers::ROUTINES)) {

@@ -58,7 +58,7 @@ pub fn pg_shdepend(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
             add(POLICIES, policy.oid, policy.roles.iter().map(|role| (*role, "r")).collect())?;
         }
     }
-    for ty in catalog.enumerations() {
+    for ty in catalog.user_types() {
         add(TYPES, ty.oid, roles_of(&ty.access))?;
     }
     catalog.all_routines().try_for_each(|it| add(ROUTINES, it.oid, roles_of(&it.access)))

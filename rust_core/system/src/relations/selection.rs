@@ -8,7 +8,7 @@ use phantom_base::Set;
 use phantom_base::sync::Arc;
 use phantom_query::catalog::system::{self, Lookup, Relation, numbers};
 use phantom_query::catalog::{
-    CatalogSnapshot, Enumeration, FIRST_USER_OID, Routine, Table, Term, counted,
+    CatalogSnapshot, FIRST_USER_OID, Routine, Table, Term, UserType, counted,
 };
 use phantom_types::{CatalogKey, ColumnFilter, SCHEMAS, TypeId};
 
@@ -74,8 +74,8 @@ impl<'c> Selection<'c> {
         self.list(self.catalog.tables(), of_users)
     }
 
-    pub fn enumerations(&self) -> impl Iterator<Item = &'c Arc<Enumeration>> {
-        self.list(self.catalog.enumerations(), |oid| self.catalog.enumeration_by_oid(oid))
+    pub fn user_types(&self) -> impl Iterator<Item = &'c Arc<UserType>> {
+        self.list(self.catalog.user_types(), |oid| self.catalog.user_type_by_oid(oid))
     }
 
     pub fn all_routines(&self) -> impl Iterator<Item = &'c Arc<Routine>> {
@@ -120,7 +120,7 @@ fn find(
 /// The descriptors that an OID may belong to.
 fn containers(catalog: &CatalogSnapshot, oid: u32) -> Vec<u32> {
     let mut oids = vec![oid, catalog.container_of(oid)];
-    let element_type = TypeId(oid).enumeration().and_then(|ty| catalog.enumeration_by_oid(ty.0));
+    let element_type = TypeId(oid).user_type().and_then(|ty| catalog.user_type_by_oid(ty.0));
     oids.extend(element_type.map(|ty| ty.oid));
     oids.extend(catalog.find(Term::DefaultsFrom(numbers::first_default(oid))));
     oids

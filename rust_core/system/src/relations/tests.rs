@@ -3,7 +3,7 @@
 
 use phantom_query::catalog::{Column, FIRST_USER_OID, system};
 use phantom_types::{
-    CatalogKey, CatalogView, ColumnFilter, Datum, Draws, Meter, QueryMemory, Relations,
+    CatalogKey, CatalogView, ColumnFilter, Datum, Meter, QueryMemory, Relations, VolatileState,
 };
 
 use super::*;
@@ -34,7 +34,7 @@ fn rows_of(catalog: &CatalogSnapshot, relation: u32, filters: &[ColumnFilter]) -
         database: "postgres".into(),
         server_version: "".into(),
         meter: Meter::folding(),
-        draws: Draws::default(),
+        draws: VolatileState::default(),
     };
     rows(
         catalog,

@@ -41,7 +41,7 @@ pub fn pg_type(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
     let systems = systems.filter(|ty| !Extension::is_missing(catalog, *ty));
     let systems =
         systems.map(|ty| (ty, ty.name().to_owned(), schema_of_type(catalog, ty), POSTGRES));
-    let users = catalog.enumerations().flat_map(|of| {
+    let users = catalog.user_types().flat_map(|of| {
         let (schema, owner) = (catalog.schema_oid(&of.schema).unwrap_or_default(), of.access.owner);
         let array = TypeId(of.oid + 1);
         [(of.ty(), of.name.clone()), (array, format!("_{}", of.name))]
@@ -49,7 +49,7 @@ pub fn pg_type(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
     });
     for (ty, name, schema, owner) in systems.chain(users) {
         // A domain is shown like its base type, and has no array type.
-        let domain = catalog.enumeration_by_oid(ty.0).and_then(|of| Some((of, of.base()?)));
+        let domain = catalog.user_type_by_oid(ty.0).and_then(|of| Some((of, of.base()?)));
         let ty = match domain {
             Some((_, base)) => base.ty,
             None if ty.is_domain() => continue,
@@ -115,7 +115,7 @@ pub fn pg_range(_: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
 }
 
 pub fn pg_enum(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
-    for of in catalog.enumerations() {
+    for of in catalog.user_types() {
         for (order, label) in (1_i16..).zip(&*of.labels) {
             rows.add(&[
                 ("oid", label.oid.into()),

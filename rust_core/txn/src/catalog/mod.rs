@@ -201,12 +201,12 @@ impl Relations for Catalog {
         self.relations().comment(class, oid, column)
     }
 
-    fn enumeration(&self, schema: &str, name: &str) -> Option<u32> {
-        self.relations().enumeration(schema, name)
+    fn user_type(&self, schema: &str, name: &str) -> Option<u32> {
+        self.relations().user_type(schema, name)
     }
 
-    fn enumeration_name(&self, oid: u32) -> Option<(String, String)> {
-        self.relations().enumeration_name(oid)
+    fn user_type_name(&self, oid: u32) -> Option<(String, String)> {
+        self.relations().user_type_name(oid)
     }
 
     fn attributes(&self, oid: u32) -> Option<Vec<phantom_types::record::Attribute>> {

@@ -22,7 +22,7 @@ use phantom_mvcc::key::set_of_group;
 use phantom_mvcc::{Horizon, Overlay, Reader, Row};
 use phantom_query::catalog::Table;
 use phantom_sql::statement::Planned;
-use phantom_types::{Batch, Datum, Draws, EvalContext, Meter};
+use phantom_types::{Batch, Datum, EvalContext, Meter, VolatileState};
 
 use super::rows::HERE_BYTES_MAX;
 use super::storage::whole_key_of;
@@ -167,7 +167,8 @@ impl LeaseReads {
             return None;
         }
         let eval = &mut query.eval;
-        eval.draws = Draws::of(&mut self.random).at(now.ms()).with_clock(self.clock.clone());
+        eval.draws =
+            VolatileState::of(&mut self.random).at(now.ms()).with_clock(self.clock.clone());
         let meter = std::mem::replace(&mut eval.meter, Meter::brief());
         let answer = self.evaluate((fragment.group, (hlc, now)), planned, parameters, eval);
         let is_whole = !eval.meter.ran_out() && eval.draws.side_effects().is_empty();

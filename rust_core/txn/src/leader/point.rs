@@ -14,7 +14,7 @@ use phantom_query::bound::{Command, Insert, RowLock};
 use phantom_query::catalog::Table;
 use phantom_sql::statement::Planned;
 use phantom_system::catalog_view;
-use phantom_types::{Datum, Draws, EvalContext, Meter, NO_TYPMOD, SideEffects, format};
+use phantom_types::{Datum, EvalContext, Meter, NO_TYPMOD, SideEffects, VolatileState, format};
 
 use super::active::{Answer, Blocker, Job, Stage, Task};
 use super::rows::Checks;
@@ -111,7 +111,7 @@ impl PointJob {
     }
 
     /// The state that the statement's functions read.
-    pub fn draws_mut(&mut self) -> &mut Draws {
+    pub fn draws_mut(&mut self) -> &mut VolatileState {
         &mut self.eval.draws
     }
 
@@ -240,7 +240,7 @@ pub(super) fn query_job(
     is_point &= call.size_bytes() <= ENTRY_BYTES_MAX / 8 * 7;
 
     // Give the statement this node's randomness, clock and names.
-    let draws = Draws::of(&mut context.shared.random).at(context.replica.clock_ms());
+    let draws = VolatileState::of(&mut context.shared.random).at(context.replica.clock_ms());
     let draws = draws.with_clock(context.shared.clock.clone());
     let mut eval = EvalContext { draws, ..eval };
     let database = eval.format.names.database();

@@ -134,7 +134,7 @@ fn eval() -> EvalContext {
         database: Arc::from("postgres"),
         server_version: Arc::from("x"),
         meter: Meter::default(),
-        draws: phantom_types::Draws::default(),
+        draws: phantom_types::VolatileState::default(),
     }
 }
 

@@ -24,7 +24,7 @@ use phantom_mvcc::Mode;
 use phantom_query::bound::Command;
 use phantom_query::catalog::NO_COLOCATION;
 use phantom_replication::features::TABLE_QUEUES;
-use phantom_types::{Draws, EvalContext, Meter, SequenceValues, Share, has_used_up_values};
+use phantom_types::{EvalContext, Meter, SequenceValues, Share, VolatileState, has_used_up_values};
 
 use super::fragments::{Gather, TaskEvent};
 use super::parents::lock_proxies;
@@ -233,8 +233,9 @@ impl Statement {
         let (storage, check) = fences.open(&self.query, snapshot, flows.context)?;
         let clock_ms = flows.context.cluster.clock_now().ms();
         let node = &mut *flows.context.node;
-        let draws =
-            Draws::of(&mut node.random).at(clock_ms).with_clock(Some(Arc::clone(&node.clock)));
+        let draws = VolatileState::of(&mut node.random)
+            .at(clock_ms)
+            .with_clock(Some(Arc::clone(&node.clock)));
         draws.add(self.values.clone());
         let memory = node.memory.for_fragments();
         let meter = Meter::of_query(&memory, Arc::clone(&self.is_cancelled));

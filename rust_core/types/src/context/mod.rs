@@ -28,17 +28,17 @@ pub struct EvalContext {
     /// The evaluation's budget of work and memory.
     pub meter: Meter,
     /// The state that volatile functions use.
-    pub draws: Draws,
+    pub draws: VolatileState,
 }
 
 /// The random numbers of one evaluation, and the sequence values reserved for it. A clone yields
 /// the same ones again.
 #[derive(Clone, Debug)]
-pub struct Draws {
+pub struct VolatileState {
     random: RefCell<SecureRandom>,
     pub(crate) sequences: Sequences,
     /// The sessions that can be signalled; `None` if signalling is unavailable.
-    sessions: Option<Arc<Reach>>,
+    sessions: Option<Arc<SignalTargets>>,
     /// `phantom.clock()`: the cluster's time in Unix milliseconds.
     pub(crate) clock_ms: Option<i64>,
     /// `phantom.row_version()`: set while a point plan returns a stored row.
@@ -60,7 +60,7 @@ impl std::fmt::Debug for WallClock {
 
 /// The sessions that an evaluation can signal.
 #[derive(Debug, Default)]
-pub struct Reach {
+pub struct SignalTargets {
     /// The pids that sessions of this node can have.
     pub own: std::ops::Range<u32>,
     /// The pids in `own` that are in use. Sessions on other nodes are not known here.
@@ -71,14 +71,14 @@ pub struct Reach {
     pub permitted: Option<Set<u32>>,
 }
 
-impl Reach {
+impl SignalTargets {
     /// Whether there is such a session, as far as this node knows.
     pub fn has(&self, pid: u32) -> bool {
         self.live.contains(&pid) || pid >= self.own.end - self.own.start && !self.own.contains(&pid)
     }
 }
 
-impl Draws {
+impl VolatileState {
     /// Seeds an evaluation's own generator, whose output reveals nothing about `source`.
     pub fn of(source: &mut SecureRandom) -> Self {
         Self { random: RefCell::new(SecureRandom::drawn(source)), ..Self::default() }
@@ -114,13 +114,14 @@ impl Draws {
 
     /// Sets the sessions that the evaluation can signal.
     #[must_use]
-    pub fn reaching(self, sessions: Option<Arc<Reach>>) -> Self {
+    pub fn reaching(self, sessions: Option<Arc<SignalTargets>>) -> Self {
         Self { sessions, ..self }
     }
 
     /// Whether the session exists and the current role may not signal it.
     pub(crate) fn is_barred_from(&self, pid: u32) -> bool {
-        let permits = |reach: &Reach| reach.permitted.as_ref().is_none_or(|all| all.contains(&pid));
+        let permits =
+            |reach: &SignalTargets| reach.permitted.as_ref().is_none_or(|all| all.contains(&pid));
         self.sessions.as_ref().is_some_and(|reach| reach.has(pid) && !permits(reach))
     }
 
@@ -172,7 +173,7 @@ impl Draws {
     }
 }
 
-impl Default for Draws {
+impl Default for VolatileState {
     /// Uses a fixed seed, for evaluations that need no random numbers.
     fn default() -> Self {
         let random = RefCell::new(SecureRandom::new([0; 32]));

@@ -48,7 +48,7 @@ pub fn receive(ty: TypeId, bytes: &[u8], parameter: usize, cx: &EvalContext) -> 
     if ty.is_row() {
         return crate::record::forms::receive(ty, bytes, parameter, cx);
     }
-    if ty.enumeration().is_none() && !ty.has_rows() {
+    if ty.user_type().is_none() && !ty.has_rows() {
         return read_binary(ty, NO_TYPMOD, bytes, parameter);
     }
     let mut reader = Reader::new(bytes);

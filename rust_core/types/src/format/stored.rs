@@ -10,7 +10,7 @@ use phantom_base::Result;
 use super::{read_literal, write_text};
 use crate::context::catalog_view;
 use crate::{
-    Category, DateOrder, Datum, Draws, EvalContext, Meter, NO_TYPMOD, SessionFormat, TypeId,
+    Category, DateOrder, Datum, EvalContext, Meter, NO_TYPMOD, SessionFormat, TypeId, VolatileState,
 };
 
 /// The start of a partition's bound, whose constants are shown without their types.
@@ -82,7 +82,7 @@ fn show_constant(text: &str, type_name: &str, format: &SessionFormat) -> Option<
             database: Arc::default(),
             server_version: Arc::default(),
             meter: Meter::folding(),
-            draws: Draws::default(),
+            draws: VolatileState::default(),
         };
         let mut shown = String::new();
         write_text(&read_stored(ty, NO_TYPMOD, text, &cx).ok()?.0, format, &mut shown);

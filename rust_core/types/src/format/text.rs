@@ -81,7 +81,7 @@ pub fn read_literal(
     let read_part = |ty, typmod, text: &str| {
         let (value, is_single_use) = read_literal(ty, typmod, text, cx)?;
         // A label inside a row is not among the statement's dependencies.
-        asked.set(asked.get() || is_single_use || TypeId::enumeration(ty).is_some());
+        asked.set(asked.get() || is_single_use || TypeId::user_type(ty).is_some());
         Ok(value)
     };
     let value = match ty {

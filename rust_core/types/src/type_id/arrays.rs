@@ -8,13 +8,13 @@ use crate::TypeId;
 impl TypeId {
     /// Whether this is the array type of a user-defined type. Its OID follows that type's.
     pub(super) const fn is_users_array(self) -> bool {
-        self.enumeration().is_some() && self.0 & 1 == 1
+        self.user_type().is_some() && self.0 & 1 == 1
     }
 
     /// The element type; `None` if this is not an array type.
     pub const fn element(self) -> Option<Self> {
         match self.record() {
-            _ if self.is_users_array() => self.enumeration(),
+            _ if self.is_users_array() => self.user_type(),
             Some(record) => record.element,
             None => None,
         }
@@ -22,7 +22,7 @@ impl TypeId {
 
     /// The array type with this element type, if one exists.
     pub fn array(self) -> Option<Self> {
-        if self.enumeration() == Some(self) {
+        if self.user_type() == Some(self) {
             return Some(Self(self.0 + 1));
         }
         if self == Self::RECORD {

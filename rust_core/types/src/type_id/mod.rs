@@ -242,7 +242,7 @@ impl TypeId {
     }
 
     /// The user-defined type itself, or the element type of its array.
-    pub const fn enumeration(self) -> Option<Self> {
+    pub const fn user_type(self) -> Option<Self> {
         if self.0 < FIRST_USER_OID { None } else { Some(Self(self.0 & !1)) }
     }
 
@@ -279,7 +279,7 @@ impl TypeId {
     /// The name with its modifier: `format_type(oid, typmod)`. A user-defined type is named by OID,
     /// as in stored expressions (`CatalogView::named`).
     pub fn format(self, typmod: i32) -> String {
-        if let Some(of) = self.enumeration() {
+        if let Some(of) = self.user_type() {
             let array = if self.is_array() { "[]" } else { "" };
             return format!("{KEPT_SCHEMA}.\"{}\"{array}", of.0);
         }
@@ -486,8 +486,8 @@ mod tests {
         let (ty, array) = (TypeId(FIRST_USER_OID), TypeId(FIRST_USER_OID + 1));
         assert!(ty.is_enum() && !ty.is_array() && array.is_array() && !array.is_enum());
         assert_eq!((ty.array(), array.element()), (Some(array), Some(ty)));
-        assert_eq!((ty.enumeration(), array.enumeration()), (Some(ty), Some(ty)));
+        assert_eq!((ty.user_type(), array.user_type()), (Some(ty), Some(ty)));
         assert_eq!(array.format(NO_TYPMOD), "pg_type.\"16384\"[]");
-        assert_eq!(TypeId::ANYENUM.enumeration(), None);
+        assert_eq!(TypeId::ANYENUM.user_type(), None);
     }
 }

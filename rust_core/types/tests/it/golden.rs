@@ -23,7 +23,7 @@ pub(crate) fn context() -> EvalContext {
         database: Arc::from("postgres"),
         server_version: Arc::from("PostgreSQL 15"),
         meter: phantom_types::Meter::default(),
-        draws: phantom_types::Draws::default(),
+        draws: phantom_types::VolatileState::default(),
     }
 }
 

@@ -257,7 +257,7 @@ impl PgSession {
             database: Arc::clone(self.settings.database()),
             server_version: phantom_sql::settings::version_text(),
             meter: phantom_types::Meter::default(),
-            draws: phantom_types::Draws::default(),
+            draws: phantom_types::VolatileState::default(),
         }
     }
 

@@ -4,7 +4,7 @@ use minicbor::Encoder;
 use phantom_base::sync::Arc;
 use phantom_base::{Map, Result, Set};
 use phantom_query::catalog::{
-    CatalogSnapshot, Database, Enumeration, Namespace, Object, PartitionBound, Role, Routine, Table,
+    CatalogSnapshot, Database, Namespace, Object, PartitionBound, Role, Routine, Table, UserType,
 };
 use phantom_sql::schema::SchemaChange;
 use phantom_sql::schema::foreign_keys::ResolvedKey;
@@ -38,8 +38,8 @@ pub(super) fn encode(change: &SchemaChange, catalog: &CatalogSnapshot) -> Result
     for (schema, name) in &names {
         let namespace = catalog.namespace(name).filter(|_| schema.is_empty());
         let namespace = namespace.map(|it| Object::from(Namespace::clone(it)).encode());
-        let of_types = || catalog.enumeration_named(schema, name);
-        let of_types = || of_types().map(|it| Object::from(Enumeration::clone(it)).encode());
+        let of_types = || catalog.user_type_named(schema, name);
+        let of_types = || of_types().map(|it| Object::from(UserType::clone(it)).encode());
         let there = namespace.or_else(|| catalog.holder(schema, name).map(|it| it.encode()));
         let routine = || catalog.routine_named(schema, name);
         let routine = || routine().map(|it| Object::from(Routine::clone(it)).encode());

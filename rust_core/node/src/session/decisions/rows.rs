@@ -123,7 +123,7 @@ fn set_owners(catalog: &CatalogSnapshot, objects: &mut OwnObjects, role: u32) {
                     *own = access("n", own.owner);
                 }
             }
-            Object::Enumeration(it) => it.access.owner = owner,
+            Object::UserType(it) => it.access.owner = owner,
             Object::Routine(it) => it.access = access("f", owner),
             Object::Namespace(_) | Object::Role(_) | Object::Database(_) => {}
         }
@@ -185,9 +185,9 @@ fn held(catalog: &CatalogSnapshot, objects: &OwnObjects) -> Result<Vec<RowPut>> 
 /// The OIDs of the types, row types and routines that an object uses.
 fn dependencies(object: &Object) -> Set<u32> {
     match object {
-        Object::Table(table) => table.enumerations().into_iter().chain(table.routines()).collect(),
+        Object::Table(table) => table.user_types().into_iter().chain(table.routines()).collect(),
         Object::Routine(routine) => routine.dependencies(),
-        Object::Enumeration(of) => of.dependencies(),
+        Object::UserType(of) => of.dependencies(),
         _ => Set::new(),
     }
 }

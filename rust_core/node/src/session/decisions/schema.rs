@@ -397,7 +397,7 @@ fn has_other_partitions(
         catalog.holder(schema, name).is_some_and(|it| it.is_in_partition_tree())
     };
     match statement.partition_steps {
-        Some(_) => statement.rests_on.iter().any(|it| !catalog.holds(it)),
+        Some(_) => statement.view_dependencies.iter().any(|it| !catalog.holds(it)),
         None => {
             !matches!(change, SchemaChange::Distribution(_) | SchemaChange::Truncate(_))
                 && change.names().iter().any(is_in_tree)
@@ -419,7 +419,7 @@ fn needs(objects: &OwnObjects) -> u64 {
     let needs = |object: &Object| match object {
         Object::Table(table) => {
             let is_plain = table.foreign_keys.iter().all(ForeignKey::is_plain)
-                && table.checks.iter().all(|check| !check.is_unproven);
+                && table.checks.iter().all(|check| !check.is_not_valid);
             let of_indexes = if table.has_formulas() { FORMULAS } else { 0 };
             let is_lsn = |ty| [TypeId::PG_LSN, TypeId::PG_LSN_ARRAY].contains(&ty);
             let of_types = if table.columns.iter().any(|it| is_lsn(it.ty)) { LSNS } else { 0 };
@@ -446,8 +446,8 @@ fn needs(objects: &OwnObjects) -> u64 {
                 | if is_plain { 0 } else { CONSTRAINTS }
         }
         // A column of an enum type implies that the type exists, so tables need no such check.
-        Object::Enumeration(of) if of.ty().is_enum() => ENUMERATIONS,
-        Object::Enumeration(of) => of
+        Object::UserType(of) if of.ty().is_enum() => ENUMERATIONS,
+        Object::UserType(of) => of
             .columns
             .iter()
             .filter_map(|it| it.ty.addition())
@@ -501,9 +501,9 @@ fn new_rules(
             .filter(is_new)
             .map(|index| index.oid);
         let held = |key: &ForeignKey| {
-            old.foreign_keys.iter().any(|old| old.oid == key.oid && !old.is_unproven)
+            old.foreign_keys.iter().any(|old| old.oid == key.oid && !old.is_not_valid)
         };
-        let is_new = |key: &&ForeignKey| !key.is_unproven && !held(key);
+        let is_new = |key: &&ForeignKey| !key.is_not_valid && !held(key);
         let keys = new.foreign_keys.iter().filter(is_new).map(|key| key.oid);
         let rules: Vec<u32> = indexes.chain(keys).collect();
         (!rules.is_empty()).then_some((*oid, rules))
@@ -513,7 +513,7 @@ fn new_rules(
 
 #[cfg(test)]
 mod tests {
-    use phantom_query::catalog::{Deferral, Enumeration, Formula, Referential};
+    use phantom_query::catalog::{Deferral, Formula, Referential, UserType};
 
     use super::*;
 
@@ -523,14 +523,14 @@ mod tests {
         let partial = Index { condition, ..Index::default() };
         let table = |index| Table { indexes: vec![index], ..Table::default() }.into();
         let (plain, partial): (Object, Object) = (table(Index::default()), table(partial));
-        let mood = Enumeration {
+        let mood = UserType {
             oid: 20_002,
             version: 1,
             schema: "public".to_owned(),
             name: "mood".to_owned(),
             labels: Arc::default(),
             comment: None,
-            ..Enumeration::default()
+            ..UserType::default()
         };
         assert_eq!(needs(&vec![(1, None), (2, Some(plain.clone()))]), 0);
         assert_eq!(needs(&vec![(1, Some(partial)), (2, Some(plain))]), FORMULAS);
@@ -544,7 +544,7 @@ mod tests {
             (ForeignKey { set_columns: vec![1], ..key.clone() }, CONSTRAINTS),
             (ForeignKey { deferral: Deferral::Possible, ..key.clone() }, CONSTRAINTS),
             (ForeignKey { is_full: true, ..key.clone() }, CONSTRAINTS),
-            (ForeignKey { is_unproven: true, ..key }, CONSTRAINTS),
+            (ForeignKey { is_not_valid: true, ..key }, CONSTRAINTS),
         ] {
             let child = Table { foreign_keys: vec![key], ..Table::default() };
             assert_eq!(needs(&vec![(3, Some(child.into()))]), needed);

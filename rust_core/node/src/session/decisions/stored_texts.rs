@@ -11,7 +11,7 @@ pub(super) fn needs(catalog: &CatalogSnapshot, objects: &OwnObjects) -> u64 {
     let is_new = |text: &str| text.contains(KEPT_ZONE) || has_row_with_labels(catalog, text);
     let is_needed = objects.iter().any(|(_, object)| match object {
         Some(Object::Table(table)) => table.stored_expressions().any(is_new),
-        Some(Object::Enumeration(domain)) => domain.stored_expressions().any(is_new),
+        Some(Object::UserType(domain)) => domain.stored_expressions().any(is_new),
         Some(Object::Routine(routine)) => {
             routine.parameters.iter().filter_map(|it| it.default.as_deref()).any(is_new)
         }
@@ -27,7 +27,7 @@ fn has_row_with_labels(catalog: &CatalogSnapshot, text: &str) -> bool {
 }
 
 fn has_labels(catalog: &CatalogSnapshot, ty: TypeId) -> bool {
-    let user_type = ty.enumeration().and_then(|it| catalog.enumeration_by_oid(it.0));
+    let user_type = ty.user_type().and_then(|it| catalog.user_type_by_oid(it.0));
     user_type.is_some_and(|it| {
         it.ty().is_enum() || it.columns.iter().any(|field| has_labels(catalog, field.ty))
     })

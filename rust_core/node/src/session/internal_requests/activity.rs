@@ -14,7 +14,7 @@ use phantom_sql::statement::{Fact, Planned};
 use phantom_system::{self as system, LockedBy, ShownLock};
 use phantom_txn::catalog::number_key;
 use phantom_txn::leader::work::Shown;
-use phantom_types::{Draws, EvalContext, Reach};
+use phantom_types::{EvalContext, SignalTargets, VolatileState};
 
 use crate::health::time_of;
 use crate::session::census::Census;
@@ -101,9 +101,9 @@ impl Sessions {
             let open = listed.iter().filter(|(_, session)| is_open(&session.role));
             let permitted =
                 (!catalog.is_superuser(asks())).then(|| open.map(|(pid, _)| *pid).collect());
-            Arc::new(Reach { own, live, blocking: blocking(locks), permitted })
+            Arc::new(SignalTargets { own, live, blocking: blocking(locks), permitted })
         });
-        let draws = Draws::of(&mut self.random).at(self.clock_ms);
+        let draws = VolatileState::of(&mut self.random).at(self.clock_ms);
         eval.draws = draws.with_clock(self.clock.clone()).reaching(reach);
         Ok(eval)
     }

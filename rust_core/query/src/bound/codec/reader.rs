@@ -135,9 +135,9 @@ impl Reader<'_> {
         let fields = self.count()?;
         Ok(match (self.input.u8()?, fields) {
             (0, 1) => FrameEnd::First,
-            (1, 2) => FrameEnd::Before(self.expr()?),
+            (1, 2) => FrameEnd::Preceding(self.expr()?),
             (2, 1) => FrameEnd::Current,
-            (3, 2) => FrameEnd::Behind(self.expr()?),
+            (3, 2) => FrameEnd::Following(self.expr()?),
             (4, 1) => FrameEnd::Last,
             (end, _) => return Err(wrong(format!("unknown frame end {end} with {fields} fields"))),
         })

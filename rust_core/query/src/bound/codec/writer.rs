@@ -165,9 +165,9 @@ impl Writer {
     fn frame_end(&mut self, end: &FrameEnd) -> Written {
         let (number, offset) = match end {
             FrameEnd::First => (0, None),
-            FrameEnd::Before(offset) => (1, Some(offset)),
+            FrameEnd::Preceding(offset) => (1, Some(offset)),
             FrameEnd::Current => (2, None),
-            FrameEnd::Behind(offset) => (3, Some(offset)),
+            FrameEnd::Following(offset) => (3, Some(offset)),
             FrameEnd::Last => (4, None),
         };
         self.out.array(1 + u64::from(offset.is_some()))?.u8(number)?;

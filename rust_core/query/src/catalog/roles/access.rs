@@ -140,7 +140,7 @@ impl CatalogSnapshot {
             let name = &table.name;
             Some((table.oid, format!("{} {kind} {schema}{dot}{name}", how(&table.access)?)))
         });
-        let types = self.enumerations().filter_map(|of| {
+        let types = self.user_types().filter_map(|of| {
             let schema = if of.schema == "public" { "" } else { &*of.schema };
             let dot = if schema.is_empty() { "" } else { "." };
             Some((of.oid, format!("{} type {schema}{dot}{}", how(&of.access)?, of.name)))

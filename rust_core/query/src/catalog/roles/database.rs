@@ -211,7 +211,7 @@ impl Object {
     fn place_mut(&mut self) -> Option<&mut String> {
         match self {
             Self::Table(table) => Some(&mut table.schema),
-            Self::Enumeration(of) => Some(&mut of.schema),
+            Self::UserType(of) => Some(&mut of.schema),
             Self::Routine(routine) => Some(&mut routine.schema),
             Self::Namespace(namespace) => Some(&mut namespace.name),
             Self::Role(_) | Self::Database(_) => None,

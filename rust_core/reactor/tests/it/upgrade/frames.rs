@@ -88,7 +88,7 @@ fn query(is_point: bool, tree: Option<&[u8]>) -> ToLeader {
         database: Arc::from("postgres"),
         server_version: phantom_sql::settings::version_text(),
         meter: phantom_types::Meter::default(),
-        draws: phantom_types::Draws::default(),
+        draws: phantom_types::VolatileState::default(),
     };
     let parameters = wire::encode_values(&[Datum::Int4(5), Datum::Null, Datum::text("five")]);
     let call = Call::Remote { hash: 0xABCD << 64, tree: tree.map(Arc::from), parameters };

@@ -14,7 +14,7 @@ use crate::bind::expr::coerce::{Context, casts_without_function};
 use crate::bind::expr::operator::{Unresolved, choose};
 use crate::bind::expr::percentile::is_percentile;
 use crate::bind::expr::polymorphic;
-use crate::bind::{Binder, foreign};
+use crate::bind::{Binder, unsupported};
 
 /// An overload that has a parameter for each argument of a call.
 pub(in crate::bind) struct Overload {
@@ -84,9 +84,9 @@ impl Overload {
             return Ok(ours.swap_remove(exact));
         }
 
-        let all = overloads(site, given, foreign::overloads(site.name()));
+        let all = overloads(site, given, unsupported::overloads(site.name()));
         let wanted = |overloads: &[Self]| overloads.iter().map(|it| it.wanted.clone()).collect();
-        let signatures = foreign::beside(wanted(&ours), wanted(&all));
+        let signatures = unsupported::beside(wanted(&ours), wanted(&all));
         match choose(given, &signatures) {
             Some(at) if at < ours.len() => Ok(ours.swap_remove(at)),
             Some(_) if site.name() == "substring" => {
@@ -223,7 +223,7 @@ fn cast_target(site: &CallSite<'_>, arguments: &[Expr]) -> Option<TypeId> {
     let ([argument], []) = (arguments, site.names.as_slice()) else { return None };
     let name = site.name();
     let ty = TypeId::from_name(name).filter(|ty| *ty != TypeId::UNKNOWN && !ty.is_pseudo())?;
-    let mut functions = catalog::procedures_named(name).chain(foreign::overloads(name));
+    let mut functions = catalog::procedures_named(name).chain(unsupported::overloads(name));
     if functions.any(|it| it.args == [argument.ty]) {
         return None;
     }
@@ -246,13 +246,14 @@ pub(in crate::bind) fn no_function(
         || is_percentile(name)
         || name == "pg_typeof";
     let is_in_catalog = matches!(site.words[..], [_] | [.., "pg_catalog", _]);
-    if !has_overloads && is_in_catalog && foreign::is_foreign_function(name)
+    if !has_overloads && is_in_catalog && unsupported::is_foreign_function(name)
         || extension::is_absent_function(name)
     {
         return binder.unsupported(site.location, format!("function {name}"));
     }
 
-    let shown = |types: &[TypeId]| site.shown(types.iter().map(|ty| binder.called(*ty)).collect());
+    let shown =
+        |types: &[TypeId]| site.shown(types.iter().map(|ty| binder.type_name(*ty)).collect());
     let error = match why {
         Unresolved::Foreign(types) => Error::unsupported(format!("function {}", shown(types))),
         _ => no_overload("function", &shown(given), why == Unresolved::Ambiguous),

@@ -16,7 +16,7 @@ use super::column::Constraints;
 use super::{hints, table_options};
 use crate::bind::{Binder, inner, names, words};
 use crate::schema::{
-    Action, AlterTable, EnumerationAction, Hinted, Kind, SchemaChange, TableName, Truncate,
+    Action, AlterTable, Hinted, Kind, SchemaChange, TableName, Truncate, UserTypeAction,
 };
 use crate::statement::{Body, Utility};
 
@@ -81,7 +81,7 @@ impl Binder<'_> {
             (ObjectType::ObjectSchema, _) => return Self::rename_schema(rename),
             (ObjectType::ObjectRole, _) => return Ok(self.rename_role(rename)),
             (ObjectType::ObjectType, _) => {
-                let action = EnumerationAction::Rename(rename.newname.clone());
+                let action = UserTypeAction::Rename(rename.newname.clone());
                 return self.change_type(rename.object.as_deref(), action);
             }
             (ObjectType::ObjectIndex, Some(range)) => {

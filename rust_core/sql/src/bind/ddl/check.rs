@@ -37,8 +37,8 @@ impl Binder<'_> {
             }
             let node = inner(constraint.raw_expr.as_deref()).expect("CHECK has a condition");
             let (condition, shown) = self.kept_condition(table, node)?;
-            let (name, is_unproven) = (constraint.conname.clone(), constraint.skip_validation);
-            let mut check = Check { oid: 0, name, condition, shown, is_unproven };
+            let (name, is_not_valid) = (constraint.conname.clone(), constraint.skip_validation);
+            let mut check = Check { oid: 0, name, condition, shown, is_not_valid };
             let is_taken = |name: &str| checks.iter().any(|other| other.name == name);
             if check.name.is_empty() {
                 let names = check.columns();
@@ -94,7 +94,7 @@ impl Binder<'_> {
             name: String::new(),
             condition: shown(&bound, false, &names),
             shown: shown(&bound, true, &names),
-            is_unproven: false,
+            is_not_valid: false,
         };
         if self.bound_check(&table, &check).is_err() {
             return Err(self.unsupported(
@@ -214,7 +214,7 @@ impl Binder<'_> {
             if is_affected {
                 self.bound_check(table, check)?;
             }
-            let is_due = if check.is_unproven {
+            let is_due = if check.is_not_valid {
                 validated.contains(&&check.name)
             } else {
                 is_affected || check.oid == 0

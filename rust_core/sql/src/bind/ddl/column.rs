@@ -100,7 +100,8 @@ impl Binder<'_> {
         if let Some(collate) = &definition.coll_clause {
             defined.column.collation = self.collation_named(collate)?;
             if !is_collatable(ty) {
-                let message = format!("collations are not supported by type {}", self.called(ty));
+                let message =
+                    format!("collations are not supported by type {}", self.type_name(ty));
                 return Err(self.error(sqlstate::DATATYPE_MISMATCH, collate.location, message));
             }
         }

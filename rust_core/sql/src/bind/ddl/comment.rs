@@ -9,7 +9,7 @@ use phantom_query::catalog::{Comment, Table, Term};
 
 use crate::bind::names::refuse_system_catalog;
 use crate::bind::{Binder, inner, strings_of, words};
-use crate::schema::{Action, AlterTable, EnumerationAction, SchemaChange};
+use crate::schema::{Action, AlterTable, SchemaChange, UserTypeAction};
 use crate::statement::Body;
 
 /// Checks that a relation is of the kind that the statement names.
@@ -33,7 +33,7 @@ impl Binder<'_> {
         let absent = || Error::unsupported(format!("COMMENT ON {}", words::object(kind)));
         let remark = Some(comment.comment.clone()).filter(|text| !text.is_empty());
         if kind == ObjectType::ObjectType {
-            let action = EnumerationAction::Comment(remark);
+            let action = UserTypeAction::Comment(remark);
             return self.change_type(comment.object.as_deref(), action);
         }
         let list = match inner(comment.object.as_deref()) {

@@ -9,14 +9,14 @@ use phantom_types::codec::row::COLUMNS_MAX;
 use phantom_types::record::DEPTH_MAX;
 
 use super::column::Constraints;
-use super::enumeration::change;
+use super::user_type::change;
 use crate::bind::{Binder, inner};
-use crate::schema::EnumerationAction;
+use crate::schema::UserTypeAction;
 use crate::statement::Body;
 
 /// The levels of rows and arrays in the values of a type.
 fn depth(ty: TypeId, catalog: &CatalogSnapshot) -> u8 {
-    let of = ty.enumeration().and_then(|of| catalog.enumeration_by_oid(of.0));
+    let of = ty.user_type().and_then(|of| catalog.user_type_by_oid(of.0));
     let mut types: Vec<TypeId> = of.iter().flat_map(|it| &it.columns).map(|it| it.ty).collect();
     types.sort_unstable();
     types.dedup();
@@ -43,13 +43,13 @@ impl Binder<'_> {
             }
             columns.push(column);
         }
-        Ok(change(vec![(name, words.join("."))], EnumerationAction::CreateComposite(columns)))
+        Ok(change(vec![(name, words.join("."))], UserTypeAction::CreateComposite(columns)))
     }
 
     fn attribute(&mut self, definition: &protobuf::ColumnDef, of: &str) -> Result<Column> {
         // Unlike a column, an attribute cannot be `serial`.
         let ty = definition.type_name.as_ref().expect("an attribute has a type");
-        self.type_name(ty).map_err(|error| error.with_position(0))?;
+        self.resolve_type(ty).map_err(|error| error.with_position(0))?;
         let column = self.column_definition(definition, of, &mut Constraints::default())?.column;
         if column.collation != Collation::Default {
             return Err(Error::unsupported("COLLATE in a composite type"));
@@ -70,8 +70,7 @@ impl Binder<'_> {
             (alter.relation.as_ref().expect("ALTER TYPE names one"), self.context.catalog);
         let name =
             self.changed_type(&words_of(range), |it| format!("\"{it}\" is not a composite type"))?;
-        let Some(old) =
-            catalog.enumeration(&name.0.0, &name.0.1).filter(|it| it.ty().is_composite())
+        let Some(old) = catalog.user_type(&name.0.0, &name.0.1).filter(|it| it.ty().is_composite())
         else {
             return Err(Error::new(
                 sqlstate::UNDEFINED_TABLE,
@@ -80,8 +79,8 @@ impl Binder<'_> {
         };
         self.rest_on(old.ty());
         let (mut columns, is_own) =
-            (old.columns.clone(), |it: &Column| it.ty.enumeration() == Some(old.ty()));
-        if let Some(user) = catalog.enumerations().find(|it| it.columns.iter().any(is_own)) {
+            (old.columns.clone(), |it: &Column| it.ty.user_type() == Some(old.ty()));
+        if let Some(user) = catalog.user_types().find(|it| it.columns.iter().any(is_own)) {
             return Err(Error::unsupported(format!(
                 "altering a type that type \"{}\" uses",
                 user.name
@@ -117,7 +116,7 @@ impl Binder<'_> {
             return Err(Error::new(sqlstate::INVALID_TABLE_DEFINITION, message));
         }
         check_count(columns.len())?;
-        Ok(change(vec![name], EnumerationAction::SetAttributes([old.columns.clone(), columns])))
+        Ok(change(vec![name], UserTypeAction::SetAttributes([old.columns.clone(), columns])))
     }
 }
 

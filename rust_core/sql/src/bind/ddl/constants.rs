@@ -240,7 +240,7 @@ pub(super) fn stored_default<'a>(
 /// Whether an expression has types or labels that can be renamed. Only its printed text has their numbers.
 pub(super) fn has_user_types(expr: &Expr) -> bool {
     expr.any(&mut |it| {
-        it.ty.enumeration().is_some() || matches!(it.kind, ExprKind::Call(DOMAIN_CAST, _))
+        it.ty.user_type().is_some() || matches!(it.kind, ExprKind::Call(DOMAIN_CAST, _))
     })
 }
 

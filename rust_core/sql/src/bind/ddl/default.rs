@@ -103,8 +103,8 @@ impl Binder<'_> {
         let message = format!(
             "column \"{}\" is of type {} but default expression is of type {}",
             column.name,
-            self.called(column.ty),
-            self.called(ty)
+            self.type_name(column.ty),
+            self.type_name(ty)
         );
         Error::new(sqlstate::DATATYPE_MISMATCH, message)
             .with_hint("You will need to rewrite or cast the expression.")

@@ -9,22 +9,22 @@ use pg_query::protobuf::{self, ConstrType, ObjectType};
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
 use phantom_query::bound::{Checked, Expr, ExprKind};
-use phantom_query::catalog::{Check, Column, ColumnDefault, Enumeration, Table};
+use phantom_query::catalog::{Check, Column, ColumnDefault, Table, UserType};
 use phantom_types::catalog::{DOMAIN_CAST, DOMAIN_TEST};
 use phantom_types::{Datum, NO_TYPMOD, TypeId, quoted};
 
 use super::check::WHERE;
 use super::column::Constraints;
 use super::constants::bind_stored;
-use super::enumeration::change;
 use super::rewrite::{is_null, null_values};
+use super::user_type::change;
 use crate::bind::expr::coerce::Context;
 use crate::bind::names::qualified;
 use crate::bind::query::rows::rewrite;
 use crate::bind::scope::Range;
 use crate::bind::{Binder, inner, strings_of};
 use crate::schema::{
-    Action, AlterDomain, DomainAction, EnumerationAction, SchemaChange, Step, object_name,
+    Action, AlterDomain, DomainAction, SchemaChange, Step, UserTypeAction, object_name,
 };
 use crate::statement::Body;
 
@@ -91,9 +91,9 @@ pub(super) fn checking(table: &Table, actions: &[Action]) -> Vec<Step> {
 }
 
 /// The steps that look for values which violate a domain's new rule.
-fn validating(domain: &Enumeration, action: &DomainAction, table: &Table) -> Vec<Step> {
+fn validating(domain: &UserType, action: &DomainAction, table: &Table) -> Vec<Step> {
     let check = match action {
-        DomainAction::AddCheck(check) if !check.is_unproven => Some(check),
+        DomainAction::AddCheck(check) if !check.is_not_valid => Some(check),
         DomainAction::Validate(name) => domain.checks.iter().find(|it| it.name == *name),
         _ => None,
     };
@@ -125,7 +125,7 @@ impl Binder<'_> {
     pub(in crate::bind) fn domain_named(
         &mut self,
         name: &protobuf::TypeName,
-    ) -> Option<Arc<Enumeration>> {
+    ) -> Option<Arc<UserType>> {
         let words = strings_of(&name.names);
         let (schema, word) = qualified(&words, self.database()).ok()?;
         let is_built_in =
@@ -135,7 +135,7 @@ impl Binder<'_> {
         }
         let ty = self.type_of_user(schema, word, name.location).filter(|ty| ty.is_domain())?;
         self.rest_on(ty);
-        self.context.catalog.enumeration_by_oid(ty.0).cloned()
+        self.context.catalog.user_type_by_oid(ty.0).cloned()
     }
 
     /// A column without a name or constraints, of a type that may be a domain.
@@ -149,27 +149,27 @@ impl Binder<'_> {
                 ..base.clone()
             });
         }
-        let (ty, typmod) = self.type_name(name)?;
+        let (ty, typmod) = self.resolve_type(name)?;
         Ok(Column { typmod, ..Column::new("", ty) })
     }
 
     /// A column with its domain's default, if it has none of its own.
     pub(super) fn with_domain_default(&mut self, column: &Column) -> Column {
-        let domain = column.domain.and_then(|oid| self.context.catalog.enumeration_by_oid(oid));
+        let domain = column.domain.and_then(|oid| self.context.catalog.user_type_by_oid(oid));
         column.domain.into_iter().for_each(|oid| self.rest_on(TypeId(oid)));
         let default = column.default.clone().or_else(|| domain?.base()?.default.clone());
         Column { default, ..column.clone() }
     }
 
     /// The arguments of the procedures that check a value against a domain.
-    fn domain_arguments(&mut self, value: Expr, domain: &Enumeration) -> Result<Vec<Expr>> {
+    fn domain_arguments(&mut self, value: Expr, domain: &UserType) -> Result<Vec<Expr>> {
         let base = domain.base().expect("the caller found a domain");
         let text = |text: &str| Expr::constant(Datum::text(text), TypeId::TEXT);
         let mut checks: Vec<&Check> = domain.checks.iter().collect();
         checks.sort_by_key(|check| &check.name);
         let mut arguments = vec![
             Expr::constant(Datum::Oid(domain.oid), TypeId::OID),
-            text(&self.called(domain.ty())),
+            text(&self.type_name(domain.ty())),
             text(&domain.schema),
             text(&domain.name),
             Expr::constant(Datum::Bool(base.not_null), TypeId::BOOL),
@@ -219,7 +219,7 @@ impl Binder<'_> {
     /// The cast of the first parameter from a domain's base type to the domain, ready to run.
     pub(in crate::bind) fn parameter_as_domain(&mut self, oid: u32) -> Result<Expr> {
         let found =
-            self.context.catalog.enumeration_by_oid(oid).and_then(|it| Some((it, it.base()?)));
+            self.context.catalog.user_type_by_oid(oid).and_then(|it| Some((it, it.base()?)));
         let (domain, &Column { ty, typmod, .. }) =
             found.ok_or_else(|| Error::internal(format!("domain {oid} does not exist")))?;
         let value = Expr { kind: ExprKind::Param(0), ty, typmod: NO_TYPMOD };
@@ -239,7 +239,7 @@ impl Binder<'_> {
     pub(super) fn domain_checks(&mut self, table: &Arc<Table>) -> Result<Vec<Checked>> {
         let mut checks = Vec::new();
         for (attnum, column) in (1..).zip(&table.columns).filter(|(_, it)| !it.is_dropped) {
-            let domain = column.domain.and_then(|oid| self.context.catalog.enumeration_by_oid(oid));
+            let domain = column.domain.and_then(|oid| self.context.catalog.user_type_by_oid(oid));
             let Some(domain) = domain else { continue };
             self.rest_on(domain.ty());
             if !domain.checks.is_empty() || domain.base().is_some_and(|it| it.not_null) {
@@ -261,16 +261,16 @@ impl Binder<'_> {
             _ => return Ok(None),
         }
         .map_err(|error| error.with_position(0))?;
-        let Body::Schema(SchemaChange::Enumeration(change)) = &mut body else {
+        let Body::Schema(SchemaChange::UserType(change)) = &mut body else {
             return Ok(Some(body));
         };
         change.says_domain = true;
         for ((schema, name), written) in change.names.iter().zip(&change.specified) {
-            let found = self.context.catalog.enumeration(schema, name);
+            let found = self.context.catalog.user_type(schema, name);
             let name = match &change.action {
-                EnumerationAction::CreateDomain(..) => continue,
+                UserTypeAction::CreateDomain(..) => continue,
                 _ if found.is_none_or(|it| it.ty().is_domain()) => continue,
-                EnumerationAction::Drop { .. } | EnumerationAction::Comment(_) => {
+                UserTypeAction::Drop { .. } | UserTypeAction::Comment(_) => {
                     format!("\"{written}\"")
                 }
                 _ => written.clone(),
@@ -284,7 +284,7 @@ impl Binder<'_> {
         let words = strings_of(&create.domainname);
         let name = self.new_type_name(&words)?;
         let type_name = create.type_name.as_ref().expect("a domain has a base type");
-        if self.type_name(type_name)?.0 == TypeId::VOID {
+        if self.resolve_type(type_name)?.0 == TypeId::VOID {
             let message = "\"void\" is not a valid base type for a domain";
             return Err(Error::new(sqlstate::DATATYPE_MISMATCH, message));
         }
@@ -322,7 +322,7 @@ impl Binder<'_> {
             }
             seen.push(kind);
         }
-        let action = EnumerationAction::CreateDomain(Box::new(base), checks);
+        let action = UserTypeAction::CreateDomain(Box::new(base), checks);
         Ok(change(vec![(name, words.join("."))], action))
     }
 
@@ -358,18 +358,18 @@ impl Binder<'_> {
         let generated = labels.map(|label| object_name(&base.name, "", &label));
         let mut names = [constraint.conname.clone()].into_iter().chain(generated);
         let name = names.find(|it| !it.is_empty() && !is_taken(it)).expect("some number is free");
-        Ok(Check { oid: 0, name, condition, shown, is_unproven: constraint.skip_validation })
+        Ok(Check { oid: 0, name, condition, shown, is_not_valid: constraint.skip_validation })
     }
 
     fn alter_domain(&mut self, alter: &protobuf::AlterDomainStmt) -> Result<Body> {
         let words = strings_of(&alter.type_name);
         let name = self.changed_type(&words, |it| format!("{it} is not a domain"))?;
-        let Some(bound) = self.context.catalog.enumeration(&name.0.0, &name.0.1).cloned() else {
+        let Some(bound) = self.context.catalog.user_type(&name.0.0, &name.0.1).cloned() else {
             let message = format!("type \"{}\" does not exist", name.1);
             return Err(Error::new(sqlstate::UNDEFINED_OBJECT, message));
         };
         let Some(base) = bound.base() else {
-            let message = format!("{} is not a domain", self.called(bound.ty()));
+            let message = format!("{} is not a domain", self.type_name(bound.ty()));
             return Err(Error::new(sqlstate::WRONG_OBJECT_TYPE, message));
         };
         let base = Column { name: bound.name.clone(), ..base.clone() };
@@ -387,7 +387,7 @@ impl Binder<'_> {
             AlterDomain::users_of(bound.oid, self.context.catalog).cloned().collect();
         let steps = users.iter().flat_map(|table| validating(&bound, &action, table)).collect();
         let alter = Box::new(AlterDomain { bound, users, action, steps });
-        Ok(change(vec![name], EnumerationAction::AlterDomain(alter)))
+        Ok(change(vec![name], UserTypeAction::AlterDomain(alter)))
     }
 }
 

@@ -116,7 +116,7 @@ impl Binder<'_> {
                 let message = format!(
                     "generation expression for column \"{}\" cannot be cast automatically to type {}",
                     column.name,
-                    binder.called(column.ty)
+                    binder.type_name(column.ty)
                 );
                 return Err(Error::new(sqlstate::DATATYPE_MISMATCH, message));
             }

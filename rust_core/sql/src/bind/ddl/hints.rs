@@ -218,7 +218,7 @@ impl Binder<'_> {
     pub(super) fn column_hint(&self, command: &AlterTableCmd, table: &Table) -> Result<Action> {
         let ty =
             table.attnum(&command.name).and_then(|attnum| table.column(attnum)).map(|it| it.ty);
-        let plain = ty.filter(|ty| ty.length() != -1).map(|ty| self.called(ty));
+        let plain = ty.filter(|ty| ty.length() != -1).map(|ty| self.type_name(ty));
         let refuse = |message: String| Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
         let (name, value) = match (command.subtype(), inner(command.def.as_deref())) {
             (AlterTableType::AtSetStorage, Some(Node::String(word))) => {

@@ -132,7 +132,7 @@ pub(in crate::bind) fn steps(
         else {
             continue;
         };
-        binder.rests_on.extend(catalog.partition_tree(table).into_iter().cloned());
+        binder.view_dependencies.extend(catalog.partition_tree(table).into_iter().cloned());
         binder.is_single_use = true;
         let guarded_by =
             catalog.parent_of(table).map(|it| &**it).filter(|_| !binder.is_maintained(0));

@@ -78,8 +78,7 @@ impl Binder<'_> {
                 return Err(Error::new(sqlstate::INVALID_TABLE_DEFINITION, message));
             }
             let RangeColumn { mut typmod, collation, domain, .. } = *column;
-            if let Some(domain) = domain.and_then(|it| self.context.catalog.enumeration_by_oid(it))
-            {
+            if let Some(domain) = domain.and_then(|it| self.context.catalog.user_type_by_oid(it)) {
                 typmod = domain.base().map_or(typmod, |base| base.typmod);
                 self.rest_on(domain.ty());
             }

@@ -23,7 +23,7 @@ impl Binder<'_> {
             return Err(Error::unsupported("SECURITY LABEL"));
         };
         let table = self.commented(&strings_of(&names.items))?;
-        self.rests_on.push(table.clone());
+        self.view_dependencies.push(table.clone());
         self.is_single_use = true;
         let invalid = || {
             let message = format!("invalid security label \"{}\"", statement.label);

@@ -62,7 +62,7 @@ impl Binder<'_> {
                 .error(sqlstate::WRONG_OBJECT_TYPE, range.location, message)
                 .with_detail("This operation is not supported for sequences."));
         }
-        self.rests_on.push(Arc::clone(&source));
+        self.view_dependencies.push(Arc::clone(&source));
         table.like.push((source.schema.clone(), source.name.clone()));
         let like = Like { source, options: clause.options, offset: table.columns.len() };
         for (attnum, column) in (1..).zip(&like.source.columns).filter(|(_, it)| !it.is_dropped) {

@@ -10,7 +10,7 @@ use phantom_types::is_temporary;
 use super::alter::altered_kind;
 use crate::bind::temporary::refuse_moves;
 use crate::bind::{Binder, inner, string_of, words};
-use crate::schema::{Action, AlterTable, EnumerationAction, NamespaceChange, SchemaChange};
+use crate::schema::{Action, AlterTable, NamespaceChange, SchemaChange, UserTypeAction};
 use crate::statement::Body;
 
 /// The system schemas.
@@ -52,7 +52,7 @@ impl Binder<'_> {
         let kind = alter.object_type();
         if let (ObjectType::ObjectType, Some(owner)) = (kind, &alter.newowner) {
             self.known_role(Some(owner))?;
-            let action = EnumerationAction::SetOwner(self.role_name(owner)?);
+            let action = UserTypeAction::SetOwner(self.role_name(owner)?);
             return self.change_type(alter.object.as_deref(), action);
         }
         let (Some(Node::String(name)), Some(owner), ObjectType::ObjectSchema) =
@@ -71,7 +71,7 @@ impl Binder<'_> {
     ) -> Result<Body> {
         let kind = alter.object_type();
         if kind == ObjectType::ObjectType {
-            let action = EnumerationAction::SetSchema(alter.newschema.clone());
+            let action = UserTypeAction::SetSchema(alter.newschema.clone());
             return self.change_type(alter.object.as_deref(), action);
         }
         let (Some(range), Some(specified)) = (&alter.relation, altered_kind(kind)) else {

@@ -108,8 +108,10 @@ impl Binder<'_> {
             }
             check_order(ty)?;
             if strategy == Strategy::Hash && !is_hashable(ty) {
-                return Err(self
-                    .unsupported(at, format!("a hash partition key of type {}", self.called(ty))));
+                return Err(self.unsupported(
+                    at,
+                    format!("a hash partition key of type {}", self.type_name(ty)),
+                ));
             }
             // Replacing the function would leave rows in the wrong partitions.
             if !phantom_types::kept_calls(&over.formula.text).is_empty() {
@@ -250,7 +252,7 @@ impl Binder<'_> {
             ));
         }
         if !can_coerce(value.ty, key.ty, Context::Assignment) {
-            let (ty, column) = (self.called(key.ty), key.formula.text(table, false));
+            let (ty, column) = (self.type_name(key.ty), key.formula.text(table, false));
             let message =
                 format!("specified value cannot be cast to type {ty} for column \"{column}\"");
             return Err(self.error(sqlstate::DATATYPE_MISMATCH, at, message));
@@ -281,7 +283,7 @@ impl Binder<'_> {
             return Err(invalid(format!("table \"{of}\" is not partitioned")));
         }
         let child = self.triggered(command.name.as_ref())?;
-        self.rests_on.extend(catalog.partition_tree(&child).into_iter().cloned());
+        self.view_dependencies.extend(catalog.partition_tree(&child).into_iter().cloned());
         let name = &child.name;
         let Some(spec) = &command.bound else {
             if child.partition.as_ref().is_some_and(|it| it.parent == parent.oid) {
@@ -452,7 +454,7 @@ fn check_definition(child: &Table, parent: &Table) -> Result<()> {
             Some(it) if it.text(child, false) != wanted.text(parent, false) => mismatch(format!(
                 "child table \"{table}\" has different definition for check constraint \"{name}\""
             )),
-            Some(it) if it.is_unproven && !wanted.is_unproven => invalid(format!(
+            Some(it) if it.is_not_valid && !wanted.is_not_valid => invalid(format!(
                 "constraint \"{name}\" conflicts with NOT VALID constraint on child table \"{table}\""
             )),
             Some(_) => continue,

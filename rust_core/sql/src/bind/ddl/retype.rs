@@ -38,7 +38,8 @@ impl Binder<'_> {
             None => of_type.collation,
             Some(collate) if is_collatable(ty) => self.collation_named(collate)?,
             Some(_) => {
-                let message = format!("collations are not supported by type {}", self.called(ty));
+                let message =
+                    format!("collations are not supported by type {}", self.type_name(ty));
                 return Err(Error::new(sqlstate::DATATYPE_MISMATCH, message));
             }
         };
@@ -50,7 +51,7 @@ impl Binder<'_> {
         let Some(known) = known else { return Ok(new) };
         let name = &new.column;
         if new.using.is_none() && !can_coerce(known.ty, ty, Context::Assignment) {
-            let to = self.called(ty);
+            let to = self.type_name(ty);
             let message = format!("column \"{name}\" cannot be cast automatically to type {to}");
             let to = self.called_with(ty, typmod);
             let hint = format!("You might need to specify \"USING {}::{to}\".", quoted(name));
@@ -83,7 +84,7 @@ impl Binder<'_> {
         if can_coerce(bound.ty, new.ty, Context::Assignment) {
             return Ok(());
         }
-        let (name, to) = (&new.column, self.called(new.ty));
+        let (name, to) = (&new.column, self.type_name(new.ty));
         let message = format!(
             "result of USING clause for column \"{name}\" cannot be cast automatically to type {to}"
         );
@@ -113,7 +114,7 @@ impl Binder<'_> {
                 let (schema, sequence) = (quoted(&sequence.schema), quoted(&sequence.name));
                 steps.push(Step::of(format!(
                     "ALTER SEQUENCE {schema}.{sequence} AS {}",
-                    self.called(new.ty)
+                    self.type_name(new.ty)
                 )));
             }
         }
@@ -124,7 +125,7 @@ impl Binder<'_> {
     fn check_default(&mut self, column: &Column, new: &NewType) -> Result<()> {
         let Some(ColumnDefault::Expression(text)) = &column.default else { return Ok(()) };
         if !can_coerce(column.ty, new.ty, Context::Assignment) {
-            let (name, to) = (&new.column, self.called(new.ty));
+            let (name, to) = (&new.column, self.type_name(new.ty));
             let message =
                 format!("default for column \"{name}\" cannot be cast automatically to type {to}");
             return Err(Error::new(sqlstate::DATATYPE_MISMATCH, message));
@@ -178,7 +179,7 @@ impl Binder<'_> {
                         check_types(&key.name, column, referenced, catalog)?;
                     }
                 }
-                if !key.is_unproven && used.iter().any(|it| changed.contains(it)) {
+                if !key.is_not_valid && used.iter().any(|it| changed.contains(it)) {
                     let (schema, name, constraint) =
                         (quoted(&child.schema), quoted(&child.name), quoted(&key.name));
                     let text =

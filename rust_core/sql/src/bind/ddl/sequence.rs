@@ -337,7 +337,7 @@ impl Binder<'_> {
         Ok(match option.defname.as_str() {
             "as" => match value {
                 Some(Node::TypeName(name)) => {
-                    specified.ty.replace(self.type_name(name)?.0).is_none()
+                    specified.ty.replace(self.resolve_type(name)?.0).is_none()
                 }
                 _ => false,
             },

@@ -4,7 +4,7 @@ use phantom_base::Result;
 use phantom_base::sync::Arc;
 use phantom_query::bound::{IndexFormulas, Relation};
 use phantom_query::catalog::{CatalogSnapshot, Table};
-use phantom_types::{Draws, EvalContext, Meter};
+use phantom_types::{EvalContext, Meter, VolatileState};
 
 use crate::bind::{Binder, Context};
 use crate::parse;
@@ -23,7 +23,7 @@ pub(in crate::bind) fn with_binder<T>(
         database: Arc::clone(settings.database()),
         server_version: version_text(),
         meter: Meter::folding(),
-        draws: Draws::default(),
+        draws: VolatileState::default(),
     };
     body(&mut Binder::new(
         "",

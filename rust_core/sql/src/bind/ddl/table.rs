@@ -143,7 +143,7 @@ impl Binder<'_> {
         }
         let (primary, unique) = found.keys.into_iter().partition(|key| key.is_primary);
         table.foreign_keys = found.foreign_keys;
-        table.foreign_keys.iter_mut().for_each(|key| key.is_unproven = false);
+        table.foreign_keys.iter_mut().for_each(|key| key.is_not_valid = false);
         self.primary_key(table, primary)?;
         self.unique_keys(table, unique)?;
         table.checks = self.new_checks(&described, &found.checks)?;
@@ -224,7 +224,7 @@ impl Binder<'_> {
             on_update: action(&constraint.fk_upd_action),
             set_columns: names(&constraint.fk_del_set_cols),
             is_full: constraint.fk_matchtype == "f",
-            is_unproven: constraint.skip_validation,
+            is_not_valid: constraint.skip_validation,
             deferral: Deferral::of(constraint.deferrable, constraint.initdeferred),
         })
     }

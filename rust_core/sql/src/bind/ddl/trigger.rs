@@ -16,7 +16,7 @@ use super::routine::Consulted;
 use crate::bind::expr::location_of;
 use crate::bind::names::qualified;
 use crate::bind::scope::{Range, Scope};
-use crate::bind::{Binder, foreign, inner, strings_of};
+use crate::bind::{Binder, inner, strings_of, unsupported};
 use crate::schema::{Action, SchemaChange, TriggerAction, TriggerChange};
 use crate::statement::Body;
 
@@ -244,7 +244,7 @@ impl Binder<'_> {
         match overloads.iter().find(|it| !it.is_procedure && it.inputs().next().is_none()) {
             Some(function) if function.result == Declared::Trigger => Ok(function.oid),
             Some(_) => Err(invalid(format!("function {name} must return type trigger"))),
-            None if words.last().is_some_and(|it| foreign::is_foreign_function(it)) => {
+            None if words.last().is_some_and(|it| unsupported::is_foreign_function(it)) => {
                 Err(Error::unsupported(format!("the built-in function {name} in a trigger")))
             }
             None => {

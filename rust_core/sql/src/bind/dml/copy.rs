@@ -97,7 +97,7 @@ impl Binder<'_> {
             (Some(range), _) => {
                 let table = self.look_up(range)?;
                 // Recreating or altering the table changes the columns that the same text means.
-                self.rests_on.push(table.clone());
+                self.view_dependencies.push(table.clone());
                 self.check_copied(&table, copy.is_from)?;
                 let mut columns = Vec::with_capacity(table.columns.len());
                 for name in &copy.attlist {

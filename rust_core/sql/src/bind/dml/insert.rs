@@ -348,8 +348,8 @@ impl Binder<'_> {
             let message = format!(
                 "column \"{}\" is of type {} but expression is of type {}",
                 column.name,
-                self.called(column.ty),
-                self.called(bound.ty)
+                self.type_name(column.ty),
+                self.type_name(bound.ty)
             );
             let error = self
                 .error(sqlstate::DATATYPE_MISMATCH, location, message)

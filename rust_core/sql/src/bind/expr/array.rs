@@ -134,7 +134,7 @@ impl Binder<'_> {
         let Some(element) = ty.element() else {
             let message = format!(
                 "cannot subscript type {} because it does not support subscripting",
-                self.called(ty)
+                self.type_name(ty)
             );
             return Err(self.error(sqlstate::DATATYPE_MISMATCH, location, message));
         };

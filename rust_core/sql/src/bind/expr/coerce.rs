@@ -13,10 +13,10 @@ use phantom_types::{Datum, NO_TYPMOD, TypeId, format};
 use super::collation::is_collatable;
 use crate::bind::access::{check_literal, check_usage};
 use crate::bind::ddl::constants;
-use crate::bind::ddl::enumeration::is_kept;
+use crate::bind::ddl::user_type::is_kept;
 use crate::bind::names::qualified;
 use crate::bind::view::{self, row_labels};
-use crate::bind::{Binder, foreign, inner, strings_of};
+use crate::bind::{Binder, inner, strings_of, unsupported};
 pub(in crate::bind) use phantom_types::catalog::CastContext as Context;
 
 /// The OIDs of the procedures that cast each array element, and that apply a modifier to each.
@@ -35,7 +35,7 @@ enum Method {
 
 /// Whether `from` can be coerced to `to` in this context.
 pub(in crate::bind) fn can_coerce(from: TypeId, to: TypeId, context: Context) -> bool {
-    if let Some(takes) = foreign::takes(to, from) {
+    if let Some(takes) = unsupported::takes(to, from) {
         return takes;
     }
     from == to
@@ -154,7 +154,7 @@ impl Binder<'_> {
             }
             (_, from) => {
                 let Some(method) = method(from, ty, context) else {
-                    let (from, to) = (self.called(from), self.called(ty));
+                    let (from, to) = (self.type_name(from), self.type_name(ty));
                     let message = format!("cannot cast type {from} to {to}");
                     return Err(self.error(sqlstate::CANNOT_COERCE, location, message));
                 };
@@ -199,7 +199,7 @@ impl Binder<'_> {
         if ty == TypeId::TEXT {
             return Ok(Expr::constant(Datum::Text(text), ty)); // It is one already.
         }
-        if ty.enumeration().is_some_and(TypeId::is_enum) {
+        if ty.user_type().is_some_and(TypeId::is_enum) {
             let label = self.label(ty, &text, false);
             return self
                 .at(location, label)
@@ -245,8 +245,8 @@ impl Binder<'_> {
                 )
                 .with_detail(format!(
                     "{} versus {}",
-                    self.called(known),
-                    self.called(ty)
+                    self.type_name(known),
+                    self.type_name(ty)
                 ));
                 Err(self.located(location, error))
             }
@@ -262,7 +262,7 @@ impl Binder<'_> {
         if !can_coerce(value.ty, TypeId::BOOL, Context::Implicit) {
             let message = format!(
                 "argument of {clause} must be type boolean, not type {}",
-                self.called(value.ty)
+                self.type_name(value.ty)
             );
             return Err(self.error(sqlstate::DATATYPE_MISMATCH, location, message));
         }
@@ -279,7 +279,7 @@ impl Binder<'_> {
         if !can_coerce(value.ty, TypeId::INT8, Context::Assignment) {
             let message = format!(
                 "argument of {clause} must be type bigint, not type {}",
-                self.called(value.ty)
+                self.type_name(value.ty)
             );
             return Err(self.error(sqlstate::DATATYPE_MISMATCH, location, message));
         }
@@ -299,15 +299,15 @@ impl Binder<'_> {
         common_of(types).map_err(|(chosen, ty, location)| {
             let message = format!(
                 "{context} types {} and {} cannot be matched",
-                self.called(chosen),
-                self.called(ty)
+                self.type_name(chosen),
+                self.type_name(ty)
             );
             self.error(sqlstate::DATATYPE_MISMATCH, location, message)
         })
     }
 
     /// Resolves a type name to a type and modifier.
-    pub(in crate::bind) fn type_name(
+    pub(in crate::bind) fn resolve_type(
         &mut self,
         name: &protobuf::TypeName,
     ) -> Result<(TypeId, i32)> {
@@ -324,7 +324,7 @@ impl Binder<'_> {
             .filter(|ty| *ty != TypeId::UNKNOWN && !ty.is_pseudo() && !ty.is_of_extension());
         let mut found = found.or_else(|| self.type_of_user(schema, word, name.location));
         if let Some(domain) = found.filter(|ty| ty.is_domain()) {
-            let what = format!("domain {} in this place", self.called(domain));
+            let what = format!("domain {} in this place", self.type_name(domain));
             let hint =
                 "Columns, casts and routines can use a domain. Elsewhere, use its base type.";
             return Err(self.unsupported(name.location, what).with_hint(hint));
@@ -334,8 +334,8 @@ impl Binder<'_> {
             found = TypeId::of_extension(word)
                 .filter(|ty| !crate::schema::Extension::is_missing(self.context.catalog, *ty));
         }
-        let is_foreign = in_catalog && foreign::is_foreign_type(word)
-            || foreign::is_system_relation(schema.unwrap_or("pg_catalog"), word)
+        let is_foreign = in_catalog && unsupported::is_foreign_type(word)
+            || unsupported::is_system_relation(schema.unwrap_or("pg_catalog"), word)
 // A table's row type.
 || found.is_none() && self.relation(schema.unwrap_or_default(), word).is_some_and(|it| it.sequence.is_none());
         let is_array = !name.array_bounds.is_empty() && !name.pct_type && !name.setof;
@@ -346,8 +346,8 @@ impl Binder<'_> {
             return Ok((array, self.type_modifier(element, name)?));
         }
         let shown = match found {
-            Some(ty) => self.called(ty),
-            None => foreign::shown_name(word).to_owned(),
+            Some(ty) => self.type_name(ty),
+            None => unsupported::shown_name(word).to_owned(),
         };
         let (before, behind) = match name {
             _ if name.pct_type => ("", "%TYPE"),

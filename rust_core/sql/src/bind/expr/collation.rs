@@ -62,7 +62,7 @@ impl Binder<'_> {
     pub(in crate::bind) fn collate(&mut self, clause: &protobuf::CollateClause) -> Result<Expr> {
         let of = self.child(clause.arg.as_deref())?;
         if !is_collatable(of.ty) {
-            let message = format!("collations are not supported by type {}", self.called(of.ty));
+            let message = format!("collations are not supported by type {}", self.type_name(of.ty));
             return Err(self.error(sqlstate::DATATYPE_MISMATCH, clause.location, message));
         }
         let collation = self.collation_named(clause)?;

@@ -8,7 +8,7 @@ use pg_query::protobuf::{self, AIndirection};
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
 use phantom_query::bound::{Expr, ExprKind};
-use phantom_query::catalog::Enumeration;
+use phantom_query::catalog::UserType;
 use phantom_types::catalog::{MAKE_ROW, ROW_FIELD, ROW_NULL_TEST, ROW_TO_RECORD};
 use phantom_types::{Array, Datum, NO_TYPMOD, TypeId};
 
@@ -49,7 +49,7 @@ pub(in crate::bind) fn row_is_null(row: Expr, is_null: bool) -> Expr {
 }
 
 /// The field with index `at` of a composite value.
-fn field_at(row: Expr, of: &Enumeration, at: usize) -> Visible {
+fn field_at(row: Expr, of: &UserType, at: usize) -> Visible {
     let column = of.columns.get(at).expect("the field exists");
     let index = Datum::Int4(i32::try_from(at).expect("a type has few attributes"));
     let name = Expr::constant(Datum::text(&column.name), TypeId::TEXT);
@@ -74,9 +74,9 @@ fn source_of(fields: &[Visible], count: impl Fn(TypeId) -> usize) -> Option<&Exp
 
 impl Binder<'_> {
     /// The definition of a composite type, on which the statement then depends.
-    fn composite(&mut self, ty: TypeId) -> Option<Arc<Enumeration>> {
+    fn composite(&mut self, ty: TypeId) -> Option<Arc<UserType>> {
         self.rest_on(ty);
-        self.context.catalog.enumeration_by_oid(ty.0).filter(|_| ty.is_composite()).cloned()
+        self.context.catalog.user_type_by_oid(ty.0).filter(|_| ty.is_composite()).cloned()
     }
 
     /// Binds `ROW(..)`. Untyped fields stay so, until a cast gives them types.
@@ -106,7 +106,7 @@ impl Binder<'_> {
         let item = self.whole_row(Some(node)).filter(|_| !self.is_kept()).cloned().ok_or(error)?;
         let fields = self.columns_of_row(&item, column.location)?;
         let catalog = self.context.catalog;
-        let count = |ty: TypeId| catalog.enumeration_by_oid(ty.0).map_or(0, |it| it.columns.len());
+        let count = |ty: TypeId| catalog.user_type_by_oid(ty.0).map_or(0, |it| it.columns.len());
         if let Some(value) = source_of(&fields, count) {
             return Ok(value.clone());
         }
@@ -138,7 +138,8 @@ impl Binder<'_> {
             let kind = ExprKind::Call(ROW_TO_RECORD, vec![value, names]);
             return Ok(Expr { kind, ty, typmod: NO_TYPMOD });
         }
-        let message = format!("cannot cast type {} to {}", self.called(value.ty), self.called(ty));
+        let message =
+            format!("cannot cast type {} to {}", self.type_name(value.ty), self.type_name(ty));
         let refusal = self.error(sqlstate::CANNOT_COERCE, location, message);
         let of = self.composite(ty).filter(|_| value.ty == TypeId::RECORD);
         let Some(of) = of else { return Err(refusal) };
@@ -154,7 +155,7 @@ impl Binder<'_> {
                 return Err(refusal.with_detail("Input has too few columns."));
             };
             if !can_coerce(field.ty, column.ty, context) {
-                let (from, to) = (self.called(field.ty), self.called(column.ty));
+                let (from, to) = (self.type_name(field.ty), self.type_name(column.ty));
                 let detail = format!("Cannot cast type {from} to {to} in column {number}.");
                 return Err(refusal.with_detail(detail));
             }
@@ -182,7 +183,7 @@ impl Binder<'_> {
     ) -> Result<Expr> {
         if let Some(of) = self.composite(row.ty) {
             let Some(at) = of.columns.iter().position(|column| column.name == name) else {
-                let ty = self.called(row.ty);
+                let ty = self.type_name(row.ty);
                 let message = format!("column \"{name}\" not found in data type {ty}");
                 return Err(self.error(sqlstate::UNDEFINED_COLUMN, location, message));
             };
@@ -193,7 +194,7 @@ impl Binder<'_> {
                 .unsupported(location, "selecting a field of an anonymous record")
                 .with_hint("Cast the row to a composite type where it is made."));
         }
-        let ty = self.called(row.ty);
+        let ty = self.type_name(row.ty);
         let message =
             format!("column notation .{name} applied to type {ty}, which is not a composite type");
         Err(self.error(sqlstate::WRONG_OBJECT_TYPE, location, message))
@@ -243,7 +244,7 @@ impl Binder<'_> {
                 Err(Error::unsupported("expanding an anonymous record"))
             }
             None => {
-                let message = format!("type {} is not composite", self.called(row.ty));
+                let message = format!("type {} is not composite", self.type_name(row.ty));
                 Err(Error::new(sqlstate::WRONG_OBJECT_TYPE, message))
             }
         }

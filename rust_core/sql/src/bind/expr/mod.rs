@@ -30,7 +30,7 @@ use phantom_base::{Result, sqlstate};
 use phantom_query::bound::{Expr, ExprKind, Test};
 use phantom_types::{Array, Column, Datum, NO_TYPMOD, Numeric, TypeId};
 
-use super::ddl::enumeration::is_kept;
+use super::ddl::user_type::is_kept;
 use super::ddl::{check, index};
 use super::expr::coerce::Context;
 use super::view::row_labels;
@@ -286,7 +286,7 @@ impl Binder<'_> {
             return Ok(checked);
         }
         let name = cast.type_name.as_ref().expect("the grammar gives a cast its type");
-        let (ty, typmod) = self.type_name(name)?;
+        let (ty, typmod) = self.resolve_type(name)?;
         let mut value = match inner(cast.arg.as_deref()) {
             Some(Node::AArrayExpr(array)) if ty.is_array() && !ty.is_vector() => {
                 return self.array(array, Some((ty, typmod)));

@@ -8,7 +8,7 @@ use phantom_types::{NO_TYPMOD, TypeId, catalog};
 
 use super::coerce::{Context, can_coerce};
 use super::polymorphic::{fits, resolve};
-use crate::bind::{Binder, foreign};
+use crate::bind::{Binder, unsupported};
 
 /// A resolved binary operator with its coerced operands.
 pub(in crate::bind) struct Resolved {
@@ -64,7 +64,7 @@ impl Binder<'_> {
         let candidates: Vec<_> =
             catalog::operators_named(name).filter(|row| row.left.is_none()).collect();
         let ours = candidates.iter().map(|row| vec![row.right]).collect();
-        let signatures = foreign::beside(ours, foreign::prefix(name));
+        let signatures = unsupported::beside(ours, unsupported::prefix(name));
         let chosen = choose(&[operand.ty], &signatures);
         let Some(row) = chosen.and_then(|at| candidates.get(at)) else {
             let why = Unresolved::of(chosen, &[operand.ty], &signatures);
@@ -103,7 +103,7 @@ impl Binder<'_> {
         let mut signatures: Vec<Vec<TypeId>> =
             candidates.iter().map(|row| vec![row.left.unwrap_or(row.right), row.right]).collect();
         if chosen.is_none() {
-            signatures = foreign::beside(signatures, foreign::infix(name));
+            signatures = unsupported::beside(signatures, unsupported::infix(name));
             // varchar has no operators of its own, so PostgreSQL tries those of text first. The
             // operators of name behave like those of text under name's collation.
             let is_text = |ty| [TypeId::VARCHAR, TypeId::NAME].contains(&ty);
@@ -147,8 +147,8 @@ impl Binder<'_> {
         location: i32,
     ) -> Error {
         let with = |types: &[TypeId]| match types {
-            [left, right] => format!("{} {name} {}", self.called(*left), self.called(*right)),
-            [right, ..] => format!("{name} {}", self.called(*right)),
+            [left, right] => format!("{} {name} {}", self.type_name(*left), self.type_name(*right)),
+            [right, ..] => format!("{name} {}", self.type_name(*right)),
             [] => name.to_owned(),
         };
         let shown = with(given);
@@ -235,7 +235,7 @@ pub(in crate::bind) fn choose(given: &[TypeId], signatures: &[Vec<TypeId>]) -> O
         keep_best(&mut left, |at| {
             let fits = |(g, w): &(&TypeId, &TypeId)| {
                 let (given, (category, preferred)) =
-                    (foreign::category(**g).0, foreign::category(**w));
+                    (unsupported::category(**g).0, unsupported::category(**w));
                 **g != TypeId::UNKNOWN && (g == w || (preferred && category == given))
             };
             given.iter().zip(wanted(at)).filter(fits).count()
@@ -279,7 +279,7 @@ fn by_unknown_categories(
         let categories: Vec<(char, bool)> = candidates
             .iter()
             .filter_map(|at| signatures.get(*at)?.get(position))
-            .map(|ty| foreign::category(*ty))
+            .map(|ty| unsupported::category(*ty))
             .collect();
         let Some((first, _)) = categories.first() else { return candidates };
         let category = if categories.iter().any(|(category, _)| *category == STRING) {
@@ -295,7 +295,7 @@ fn by_unknown_categories(
         let signature = signatures.get(*at).expect("an index of signatures");
         signature.iter().zip(&wanted).all(|(ty, wanted)| {
             wanted.is_none_or(|(wanted, preferred)| {
-                let (category, is_preferred) = foreign::category(*ty);
+                let (category, is_preferred) = unsupported::category(*ty);
                 category == wanted && (!preferred || is_preferred)
             })
         })

@@ -14,7 +14,7 @@ use super::{location_of, not};
 use crate::bind::calls::CallSite;
 use crate::bind::calls::builtin::{self, Overload};
 use crate::bind::query::select::order_of;
-use crate::bind::{Binder, foreign, inner};
+use crate::bind::{Binder, inner, unsupported};
 
 /// The OID of `array_agg(anynonarray)`.
 const ARRAY_AGG: u32 = 2335;
@@ -62,7 +62,7 @@ impl Binder<'_> {
                 format!("WITHIN GROUP specified, but {name} is not an aggregate function");
             return wrong(self, sqlstate::WRONG_OBJECT_TYPE, message);
         }
-        let wanted = Overload::choose(self, &site, &types, foreign::overloads(name))?.wanted;
+        let wanted = Overload::choose(self, &site, &types, unsupported::overloads(name))?.wanted;
         let (Some(value), [by]) = (arguments.pop(), order.as_slice()) else {
             let message = format!("WITHIN GROUP is required for ordered-set aggregate {name}");
             return wrong(self, sqlstate::WRONG_OBJECT_TYPE, message);
@@ -95,7 +95,7 @@ impl Binder<'_> {
         let location = inner(by.node.as_deref()).map_or(-1, location_of);
         self.comparable(value.ty, "ordering", location)?;
         let Some(ty) = value.ty.array().filter(|_| !value.ty.is_array()) else {
-            let what = format!("a percentile of type {}", self.called(value.ty));
+            let what = format!("a percentile of type {}", self.type_name(value.ty));
             return Err(self.unsupported(location, what));
         };
         let is_null = Expr::condition(ExprKind::Is(Test::Null, Box::new(self.copy(&value)?)));

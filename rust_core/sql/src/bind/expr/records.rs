@@ -158,9 +158,9 @@ impl Binder<'_> {
             let Some(Node::ColumnDef(definition)) = inner(Some(definition)) else { continue };
             let (name, location) = (&definition.colname, definition.location);
             let (ty, typmod) =
-                self.type_name(definition.type_name.as_ref().expect("a column has a type"))?;
+                self.resolve_type(definition.type_name.as_ref().expect("a column has a type"))?;
             if ty.is_pseudo() || matches!(ty, TypeId::VOID | TypeId::UNKNOWN) {
-                let message = format!("column \"{name}\" has pseudo-type {}", self.called(ty));
+                let message = format!("column \"{name}\" has pseudo-type {}", self.type_name(ty));
                 return Err(Error::new(sqlstate::INVALID_TABLE_DEFINITION, message));
             }
             if definition.coll_clause.is_some() {

@@ -160,7 +160,7 @@ impl Binder<'_> {
         };
         if condition.ty != TypeId::BOOL {
             let message = "row comparison operator must yield type boolean, not type";
-            let message = format!("{message} {}", self.called(condition.ty));
+            let message = format!("{message} {}", self.type_name(condition.ty));
             return Err(self.error(sqlstate::DATATYPE_MISMATCH, link.location, message));
         }
         let mut target =

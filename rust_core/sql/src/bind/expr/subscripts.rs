@@ -50,7 +50,8 @@ impl Binder<'_> {
             let step = self.expr(node)?;
             let fits = |ty: &TypeId| can_coerce(step.ty, *ty, Context::Implicit);
             let Some(ty) = [TypeId::TEXT, TypeId::INT4].into_iter().find(fits) else {
-                let message = format!("subscript type {} is not supported", self.called(step.ty));
+                let message =
+                    format!("subscript type {} is not supported", self.type_name(step.ty));
                 let error = self.error(sqlstate::DATATYPE_MISMATCH, location, message);
                 return Err(
                     error.with_hint("jsonb subscript must be coercible to either integer or text.")
@@ -129,7 +130,8 @@ impl Binder<'_> {
             }
         };
         if !can_coerce(value.ty, part, Context::Assignment) {
-            let (name, wanted, found) = (&target.name, self.called(part), self.called(value.ty));
+            let (name, wanted, found) =
+                (&target.name, self.type_name(part), self.type_name(value.ty));
             let message = format!(
                 "subscripted assignment to \"{name}\" requires type {wanted} but expression is of type {found}"
             );

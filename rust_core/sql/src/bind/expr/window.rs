@@ -270,18 +270,18 @@ impl Binder<'_> {
             return Err(self.unsupported(written.location, absent));
         }
         let start = if has(option::START_BEFORE) {
-            FrameEnd::Before(self.frame_offset(written.start_offset.as_deref())?)
+            FrameEnd::Preceding(self.frame_offset(written.start_offset.as_deref())?)
         } else if has(option::START_BEHIND) {
-            FrameEnd::Behind(self.frame_offset(written.start_offset.as_deref())?)
+            FrameEnd::Following(self.frame_offset(written.start_offset.as_deref())?)
         } else if has(option::START_FIRST) {
             FrameEnd::First
         } else {
             FrameEnd::Current
         };
         let end = if has(option::END_BEFORE) {
-            FrameEnd::Before(self.frame_offset(written.end_offset.as_deref())?)
+            FrameEnd::Preceding(self.frame_offset(written.end_offset.as_deref())?)
         } else if has(option::END_BEHIND) {
-            FrameEnd::Behind(self.frame_offset(written.end_offset.as_deref())?)
+            FrameEnd::Following(self.frame_offset(written.end_offset.as_deref())?)
         } else if has(option::END_LAST) {
             FrameEnd::Last
         } else {

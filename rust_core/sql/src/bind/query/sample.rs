@@ -92,7 +92,7 @@ impl Binder<'_> {
         self.no_aggregates_in = around;
         let value = value?;
         if !can_coerce(value.ty, ty, Context::Assignment) {
-            let (wanted, found) = (self.called(ty), self.called(value.ty));
+            let (wanted, found) = (self.type_name(ty), self.type_name(value.ty));
             let message = format!("argument of {clause} must be type {wanted}, not type {found}");
             return Err(self.error(sqlstate::DATATYPE_MISMATCH, location, message));
         }

@@ -197,7 +197,7 @@ impl Binder<'_> {
     /// The type that a declaration names: that of a value, or the row type of a table.
     fn shape_named(&mut self, text: &str) -> Result<Shape> {
         let name = type_name_of(text)?;
-        match (self.type_name(&name), self.table_named(&name)) {
+        match (self.resolve_type(&name), self.table_named(&name)) {
             (Ok((ty, _)), _) if ty.is_pseudo() || ty == TypeId::UNKNOWN => {
                 Err(Error::unsupported(format!("a variable of type {}", ty.name())))
             }

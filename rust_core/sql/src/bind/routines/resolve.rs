@@ -149,7 +149,7 @@ fn is_replaced(procedure: &catalog::Signature, routines: &[Arc<Routine>]) -> boo
 /// A call with the types of its arguments, for errors.
 fn shown_call(binder: &Binder<'_>, site: &CallSite<'_>, arguments: &[Argument]) -> String {
     let type_name = |argument: &Argument| match &argument.value {
-        Given::Value(value) => binder.called(value.ty),
+        Given::Value(value) => binder.type_name(value.ty),
         Given::Row(_) => "record".to_owned(),
     };
     site.shown(arguments.iter().map(type_name).collect())

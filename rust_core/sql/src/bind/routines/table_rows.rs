@@ -43,7 +43,9 @@ impl TableRows {
             return;
         }
         let at = binder.read.iter().position(|it| self.is_recorded_by(it)).unwrap_or_else(|| {
-            binder.rests_on.extend(binder.context.catalog.table_by_oid(self.table).cloned());
+            binder
+                .view_dependencies
+                .extend(binder.context.catalog.table_by_oid(self.table).cloned());
             binder.read.push(ViewTable {
                 schema: RETURNED.to_owned(),
                 name: String::new(),

@@ -188,7 +188,7 @@ impl<'a> Printer<'a> {
     /// Rewrites the names of types, and the literals that name labels and relations.
     fn print_catalog_names(&mut self) {
         for (location, ty) in &self.notes.types {
-            let found = self.catalog.enumeration_by_oid(ty.0);
+            let found = self.catalog.user_type_by_oid(ty.0);
             if let Some((tokens, ty)) = self.editor.name_at(*location, 2).zip(found) {
                 self.editor.replace(tokens, format!("{}.{}", quoted(&ty.schema), quoted(&ty.name)));
             }
@@ -231,7 +231,7 @@ impl<'a> Printer<'a> {
     fn labels(&self, value: &Datum) -> Option<String> {
         match value {
             Datum::Registered(ty, position) => {
-                let labels = &self.catalog.enumeration_by_oid(ty.0)?.labels;
+                let labels = &self.catalog.user_type_by_oid(ty.0)?.labels;
                 labels.iter().find(|it| it.position == *position).map(|it| it.text.clone())
             }
             Datum::Array(array) => {

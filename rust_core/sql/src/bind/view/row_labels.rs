@@ -33,7 +33,7 @@ pub(in crate::bind) fn current_text(
 /// Makes the statement depend on the types of all fields, so that a new view records their labels.
 fn rest_on_fields(binder: &mut Binder<'_>, ty: TypeId) {
     let catalog = binder.context.catalog;
-    let Some(of) = ty.enumeration().and_then(|it| catalog.enumeration_by_oid(it.0)) else { return };
+    let Some(of) = ty.user_type().and_then(|it| catalog.user_type_by_oid(it.0)) else { return };
     for column in &of.columns {
         binder.rest_on(column.ty);
         rest_on_fields(binder, column.ty);
@@ -61,10 +61,10 @@ pub(in crate::bind) fn of_positions(
 }
 
 fn label_at(catalog: &CatalogSnapshot, ty: TypeId, position: u32) -> Option<String> {
-    let labels = &catalog.enumeration_by_oid(ty.0)?.labels;
+    let labels = &catalog.user_type_by_oid(ty.0)?.labels;
     labels.iter().find(|it| it.position == position).map(|it| it.text.clone())
 }
 
 fn field_types(catalog: &CatalogSnapshot, ty: TypeId) -> Option<Vec<TypeId>> {
-    Some(catalog.enumeration_by_oid(ty.0)?.columns.iter().map(|it| it.ty).collect())
+    Some(catalog.user_type_by_oid(ty.0)?.columns.iter().map(|it| it.ty).collect())
 }

@@ -20,7 +20,7 @@ fn run() -> ToLeader {
         database: Arc::from("postgres"),
         server_version: Arc::from("x"),
         meter: phantom_types::Meter::default(),
-        draws: phantom_types::Draws::default(),
+        draws: phantom_types::VolatileState::default(),
     };
     let call = Call::Remote {
         hash: 1 << 100,

@@ -172,7 +172,7 @@ pub fn read_eval(input: &mut Decoder<'_>) -> Read<EvalContext> {
         database: Database::first_name(),
         server_version: phantom_sql::settings::version_text(),
         meter: phantom_types::Meter::default(),
-        draws: phantom_types::Draws::default(),
+        draws: phantom_types::VolatileState::default(),
     })
 }
 

@@ -16,7 +16,7 @@ mod aside;
 use phantom_base::{Error, Map};
 use phantom_mvcc::Overlay;
 use phantom_query::catalog::Table;
-use phantom_types::{Draws, SequenceValues};
+use phantom_types::{SequenceValues, VolatileState};
 
 use super::active::Blocker;
 use super::shared::{Shared, stale_schema};
@@ -127,7 +127,7 @@ impl Sequences {
 
     /// Adds values to `draws`, and returns whether they cover all calls. Returns `None` if a reservation is
     /// needed first.
-    pub fn draw(&mut self, calls: &Calls, draws: &Draws) -> Option<bool> {
+    pub fn draw(&mut self, calls: &Calls, draws: &VolatileState) -> Option<bool> {
         let values = self.take(calls).ok()?;
         let mut all = values.iter().zip(calls);
         let is_enough = all.all(|(it, (_, count))| it.left >= *count || it.end.is_some());

@@ -6,7 +6,7 @@ use phantom_base::panics::contain;
 use phantom_base::sync::{Arc, AtomicBool, Ordering};
 use phantom_base::{Map, Result};
 use phantom_exec::{Chunk, FragmentInput};
-use phantom_types::{Draws, EvalContext, Meter, QueryMemory, SequenceValues};
+use phantom_types::{EvalContext, Meter, QueryMemory, SequenceValues, VolatileState};
 
 use super::encode::{Encoded, Encoder, LoadStorage};
 use super::merge::Merger;
@@ -92,7 +92,7 @@ impl Parsing {
         let clock_ms = flows.context.cluster.clock_now().ms();
         let node = &mut *flows.context.node;
         let clock = Some(Arc::clone(&node.clock));
-        let draws = Draws::of(&mut node.random).at(clock_ms).with_clock(clock.clone());
+        let draws = VolatileState::of(&mut node.random).at(clock_ms).with_clock(clock.clone());
         let ranges = self.values.iter_mut().zip(&query.planned.sequences);
         let take =
             |(range, (_, calls)): (_, &(u32, u32))| split_off(range, rows * u64::from(*calls));

@@ -42,8 +42,8 @@ impl CatalogView {
     fn type_of_user(&self, schema: Option<&str>, name: &str) -> Option<TypeId> {
         let relations = self.relations.as_ref()?;
         let find = |schema: &str| {
-            let array = || relations.enumeration(schema, name.strip_prefix('_')?).map(|of| of + 1);
-            relations.enumeration(schema, name).or_else(array).map(TypeId)
+            let array = || relations.user_type(schema, name.strip_prefix('_')?).map(|of| of + 1);
+            relations.user_type(schema, name).or_else(array).map(TypeId)
         };
         match (schema, &self.path) {
             (Some(schema), _) => find(schema),
@@ -54,7 +54,7 @@ impl CatalogView {
 
     /// Whether the enum type's unqualified name resolves to it; `None` if it does not exist.
     pub(crate) fn is_visible_type(&self, ty: TypeId) -> Option<bool> {
-        let (_, name) = self.relations.as_ref()?.enumeration_name(ty.0)?;
+        let (_, name) = self.relations.as_ref()?.user_type_name(ty.0)?;
         Some(self.type_of_user(None, &name) == Some(ty))
     }
 
@@ -74,8 +74,8 @@ impl CatalogView {
         if super::extensions::marker_of_type(ty).is_some_and(|marker| self.hides(marker)) {
             return Some(format!("public.{}", ty.format(typmod)));
         }
-        let Some(of) = ty.enumeration() else { return Some(ty.format(typmod)) };
-        let (schema, name) = self.relations.as_ref()?.enumeration_name(of.0)?;
+        let Some(of) = ty.user_type() else { return Some(ty.format(typmod)) };
+        let (schema, name) = self.relations.as_ref()?.user_type_name(of.0)?;
         let is_visible = self.type_of_user(None, &name) == Some(of);
         let schema = if is_visible { String::new() } else { quoted(&schema) + "." };
         let array = if ty.is_array() { "[]" } else { "" };
@@ -147,7 +147,7 @@ pub fn with_type_names(
     let mut rest = text;
     while let Some((before, after)) = rest.split_once(&cast) {
         let (number, after) = after.split_once('"').unwrap_or((after, ""));
-        let ty = number.parse().ok().map(TypeId).filter(|ty| ty.enumeration() == Some(*ty));
+        let ty = number.parse().ok().map(TypeId).filter(|ty| ty.user_type() == Some(*ty));
         let called = ty.and_then(|ty| Some((ty, name(ty)?)));
         let Some((ty, called)) = called else {
             shown.extend([before, &cast, number, "\""]);

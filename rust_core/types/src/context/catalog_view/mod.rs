@@ -174,10 +174,10 @@ pub trait Relations: Send + Sync {
     fn comment(&self, class: Option<&str>, oid: u32, column: i32) -> Option<String>;
 
     /// The OID of an enumerated type.
-    fn enumeration(&self, schema: &str, name: &str) -> Option<u32>;
+    fn user_type(&self, schema: &str, name: &str) -> Option<u32>;
 
     /// The schema and the name of an enumerated type.
-    fn enumeration_name(&self, oid: u32) -> Option<(String, String)>;
+    fn user_type_name(&self, oid: u32) -> Option<(String, String)>;
 
     /// The attributes of a composite type.
     fn attributes(&self, oid: u32) -> Option<Vec<Attribute>>;

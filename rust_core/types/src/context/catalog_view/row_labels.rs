@@ -12,7 +12,7 @@ pub fn replace_labels(
     field_types: &dyn Fn(TypeId) -> Option<Vec<TypeId>>,
     replace: &dyn Fn(TypeId, &str) -> Option<String>,
 ) -> Option<String> {
-    let user_type = ty.enumeration()?;
+    let user_type = ty.user_type()?;
     if ty.is_enum() {
         return replace(ty, text);
     }

@@ -149,7 +149,7 @@ pub(crate) fn receive(
     for (number, attribute) in (1..).zip(&attributes) {
         let (given, bytes) = read_field(&mut reader).ok_or_else(too_short)?;
         // The OIDs of users' types differ between servers, so a copied value may have others.
-        if given != attribute.ty && given.enumeration().or(attribute.ty.enumeration()).is_none() {
+        if given != attribute.ty && given.user_type().or(attribute.ty.user_type()).is_none() {
             let (given, expected) = (given.0, attribute.ty.0);
             return Err(mismatch(format!(
                 "binary data has type {given} instead of expected {expected} in record column {number}"

@@ -41,7 +41,7 @@ fn has_none(ty: TypeId, cx: &EvalContext) -> Error {
 const ENUM_RANGE: Kernel = Kernel::typed(|ty, arguments, cx| Ok(range(ty, arguments, cx)));
 
 fn range(ty: TypeId, arguments: &[Datum], cx: &EvalContext) -> Datum {
-    let mut found = labels(ty.enumeration().unwrap_or(ty), cx);
+    let mut found = labels(ty.user_type().unwrap_or(ty), cx);
     if let [first, last] = arguments {
         let bound = |of: &Datum, unbound| if of.is_null() { unbound } else { Oid::of(of) };
         let within = bound(first, 0)..=bound(last, u32::MAX);

@@ -23,7 +23,7 @@ const TABLE_IS_VISIBLE: Kernel = Kernel::scalar(|arguments, cx| {
 /// `pg_type_is_visible(oid)`. Built-in types are in `pg_catalog`, which is always visible.
 const TYPE_IS_VISIBLE: Kernel = Kernel::scalar(|arguments, cx| {
     let ty = TypeId(oid_of(&arguments[0])?);
-    Ok(match ty.enumeration() {
+    Ok(match ty.user_type() {
         Some(of) => cx.format.names.is_visible_type(of).map_or(Datum::Null, Datum::Bool),
         None => known(TypeId::from_oid(ty.0).is_some()),
     })

@@ -526,7 +526,7 @@ fn self_references(insert: &Prepared, constraints: &Constraints) -> Vec<u32> {
         return Vec::new();
     };
     let keys = table.foreign_keys.iter().filter(|key| key.parent == table.oid);
-    keys.filter(|key| !key.is_unproven && !constraints.defers(key)).map(|key| key.oid).collect()
+    keys.filter(|key| !key.is_not_valid && !constraints.defers(key)).map(|key| key.oid).collect()
 }
 
 #[cfg(test)]

@@ -95,7 +95,7 @@ impl References {
         let (rows, parents) = (cx.storage.written(&table), cx.storage.written(&place.relation));
         let (Some(rows), Some(parents)) = (rows, parents) else {
             let key = foreign_key_of(&table, foreign_key)?;
-            if key.is_unproven {
+            if key.is_not_valid {
                 // A full scan could not tell new violations from old ones.
                 let what = format!(
                     "deferring \"{}\", which is NOT VALID, in so large a transaction",

@@ -11,7 +11,7 @@ use phantom_types::{TEMPORARY, is_temporary};
 use super::signature::written_type;
 use crate::bind::access::check_usage;
 use crate::bind::names::qualified;
-use crate::bind::{Binder, foreign, inner, strings_of};
+use crate::bind::{Binder, inner, strings_of, unsupported};
 use crate::schema::TableName;
 
 /// The qualified names that a statement has looked up, each with its overloads.
@@ -181,7 +181,7 @@ impl Binder<'_> {
         }
         let words = strings_of(&name.objname);
         if let [name] | ["pg_catalog", name] = *words
-            && foreign::is_foreign_function(name)
+            && unsupported::is_foreign_function(name)
         {
             return Err(Error::unsupported(format!("changing the built-in function {name}")));
         }

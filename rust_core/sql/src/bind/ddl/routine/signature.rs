@@ -127,7 +127,7 @@ impl Binder<'_> {
         if let Some(domain) = self.domain_named(name) {
             return Ok(Declared::Domain(domain.oid));
         }
-        let error = match self.type_name(name) {
+        let error = match self.resolve_type(name) {
             Ok((ty, _)) => return Ok(Declared::Scalar(ty)),
             Err(error) => error.with_position(0),
         };
@@ -155,7 +155,7 @@ impl Binder<'_> {
     /// A declared type's name in messages.
     pub(super) fn declared_name(&self, declared: Declared) -> String {
         match declared {
-            Declared::Scalar(ty) => self.called(ty),
+            Declared::Scalar(ty) => self.type_name(ty),
             other => other.name(self.context.catalog),
         }
     }
@@ -212,7 +212,7 @@ impl Binder<'_> {
             return written_text(self, node, |binder, node| binder.over_row(node, DEFAULTS));
         };
         if !can_coerce(value.ty, ty, Context::Assignment) {
-            let (wanted, found) = (self.called(ty), self.called(value.ty));
+            let (wanted, found) = (self.type_name(ty), self.type_name(value.ty));
             let message = format!("argument of DEFAULT must be type {wanted}, not type {found}");
             return Err(self.error(sqlstate::DATATYPE_MISMATCH, location, message));
         }

@@ -2,27 +2,27 @@
 //! tables.
 
 use phantom_base::{Error, Result, Set, sqlstate};
-use phantom_query::catalog::{CatalogSnapshot, Check, Column, Enumeration, Object, Table, Term};
+use phantom_query::catalog::{CatalogSnapshot, Check, Column, Object, Table, Term, UserType};
 
 use super::write::Out;
 use super::{Action, AlterDomain, SchemaChange, TableName, Written};
 
 /// A change of enumerated types.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct EnumerationChange {
+pub struct UserTypeChange {
     /// The qualified names of the types.
     pub names: Vec<TableName>,
     /// The names as written in the statement, for errors.
     pub specified: Vec<String>,
     /// The action.
-    pub action: EnumerationAction,
+    pub action: UserTypeAction,
     /// Whether the statement says DOMAIN instead of TYPE.
     pub says_domain: bool,
 }
 
 /// An action on enum types.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum EnumerationAction {
+pub enum UserTypeAction {
     /// CREATE, with the labels in their order.
     Create(Vec<String>),
     /// CREATE TYPE .. AS (..), with the attributes.
@@ -61,14 +61,14 @@ pub enum EnumerationAction {
     },
 }
 
-impl EnumerationChange {
+impl UserTypeChange {
     pub(super) fn tag(&self) -> &'static str {
         match &self.action {
-            EnumerationAction::Create(_) | EnumerationAction::CreateComposite(_) => "CREATE TYPE",
-            EnumerationAction::Comment(_) => "COMMENT",
-            EnumerationAction::CreateDomain(..) => "CREATE DOMAIN",
-            EnumerationAction::Drop { .. } if self.says_domain => "DROP DOMAIN",
-            EnumerationAction::Drop { .. } => "DROP TYPE",
+            UserTypeAction::Create(_) | UserTypeAction::CreateComposite(_) => "CREATE TYPE",
+            UserTypeAction::Comment(_) => "COMMENT",
+            UserTypeAction::CreateDomain(..) => "CREATE DOMAIN",
+            UserTypeAction::Drop { .. } if self.says_domain => "DROP DOMAIN",
+            UserTypeAction::Drop { .. } => "DROP TYPE",
             _ if self.says_domain => "ALTER DOMAIN",
             _ => "ALTER TYPE",
         }
@@ -77,7 +77,7 @@ impl EnumerationChange {
     /// The change of a domain's default or constraints, if it is one.
     pub(super) fn of_domain(&self) -> Option<&AlterDomain> {
         match &self.action {
-            EnumerationAction::AlterDomain(alter) => Some(alter),
+            UserTypeAction::AlterDomain(alter) => Some(alter),
             _ => None,
         }
     }
@@ -86,9 +86,9 @@ impl EnumerationChange {
     fn reaches_columns(&self) -> bool {
         matches!(
             self.action,
-            EnumerationAction::Drop { .. }
-                | EnumerationAction::AlterDomain(_)
-                | EnumerationAction::SetAttributes(..)
+            UserTypeAction::Drop { .. }
+                | UserTypeAction::AlterDomain(_)
+                | UserTypeAction::SetAttributes(..)
         )
     }
 
@@ -96,18 +96,18 @@ impl EnumerationChange {
     pub(super) fn new_name(&self) -> Option<TableName> {
         let (schema, name) = self.names.first()?;
         match &self.action {
-            EnumerationAction::Create(_)
-            | EnumerationAction::CreateComposite(_)
-            | EnumerationAction::CreateDomain(..) => Some((schema.clone(), name.clone())),
-            EnumerationAction::Rename(new) => Some((schema.clone(), new.clone())),
-            EnumerationAction::SetSchema(new) if new != schema => Some((new.clone(), name.clone())),
+            UserTypeAction::Create(_)
+            | UserTypeAction::CreateComposite(_)
+            | UserTypeAction::CreateDomain(..) => Some((schema.clone(), name.clone())),
+            UserTypeAction::Rename(new) => Some((schema.clone(), new.clone())),
+            UserTypeAction::SetSchema(new) if new != schema => Some((new.clone(), name.clone())),
             _ => None,
         }
     }
 
     /// The names to look up: the types, then the new name both as a type and as a relation.
     pub(super) fn names(&self) -> Vec<TableName> {
-        let of_type = |(schema, name): &TableName| (Enumeration::names_of(schema), name.clone());
+        let of_type = |(schema, name): &TableName| (UserType::names_of(schema), name.clone());
         let mut names: Vec<TableName> = self.names.iter().map(of_type).collect();
         if let Some(new) = self.new_name() {
             names.push(of_type(&new));
@@ -120,42 +120,41 @@ impl EnumerationChange {
     pub(super) fn locked<'c>(
         &self,
         catalog: &'c CatalogSnapshot,
-    ) -> impl Iterator<Item = &'c Enumeration> {
+    ) -> impl Iterator<Item = &'c UserType> {
         let reaches = self.reaches_columns();
-        let found =
-            self.names.iter().filter_map(|(schema, name)| catalog.enumeration(schema, name));
+        let found = self.names.iter().filter_map(|(schema, name)| catalog.user_type(schema, name));
         found.filter(move |_| reaches).map(|it| &**it)
     }
 
     pub(super) fn write(&self, catalog: &CatalogSnapshot, out: &mut Out<'_>) -> Written {
         let specified = self.specified.first().map_or("", String::as_str);
         match &self.action {
-            EnumerationAction::Create(labels) => {
+            UserTypeAction::Create(labels) => {
                 let (schema, name) = self.names.first().expect("CREATE TYPE has a name");
                 out.array(4)?.str("create_type")?.str(schema)?.str(name)?;
                 write_texts(labels, out)?;
             }
-            EnumerationAction::CreateComposite(columns) => {
+            UserTypeAction::CreateComposite(columns) => {
                 let (schema, name) = self.names.first().expect("CREATE TYPE has a name");
                 out.array(4)?.str("create_composite")?.str(schema)?.str(name)?;
                 out.array(columns.len() as u64)?;
                 columns.iter().try_for_each(|column| column.write(out))?;
             }
-            EnumerationAction::SetAttributes(both) => {
+            UserTypeAction::SetAttributes(both) => {
                 out.array(3)?.str("set_attributes")?;
                 for columns in both {
                     out.array(columns.len() as u64)?;
                     columns.iter().try_for_each(|column| column.write(out))?;
                 }
             }
-            EnumerationAction::CreateDomain(base, checks) => {
+            UserTypeAction::CreateDomain(base, checks) => {
                 let (schema, name) = self.names.first().expect("CREATE DOMAIN has a name");
                 base.write(out.array(5)?.str("create_domain")?.str(schema)?.str(name)?)?;
                 out.array(checks.len() as u64)?;
                 checks.iter().try_for_each(|check| check.write(out))?;
             }
-            EnumerationAction::AlterDomain(alter) => alter.write(specified, out)?,
-            EnumerationAction::AddLabel { label, beside, if_not_exists } => {
+            UserTypeAction::AlterDomain(alter) => alter.write(specified, out)?,
+            UserTypeAction::AddLabel { label, beside, if_not_exists } => {
                 out.array(6)?.str("add_label")?.str(specified)?.str(label)?;
                 match beside {
                     Some((other, is_after)) => out.str(other)?.bool(*is_after)?,
@@ -163,27 +162,27 @@ impl EnumerationChange {
                 };
                 out.bool(*if_not_exists)?;
             }
-            EnumerationAction::RenameLabel([label, new]) => {
+            UserTypeAction::RenameLabel([label, new]) => {
                 out.array(4)?.str("rename_label")?.str(specified)?.str(label)?.str(new)?;
             }
-            EnumerationAction::Rename(new) => {
+            UserTypeAction::Rename(new) => {
                 out.array(3)?.str("rename_type")?.str(specified)?.str(new)?;
             }
-            EnumerationAction::SetSchema(schema) => {
+            UserTypeAction::SetSchema(schema) => {
                 out.array(3)?.str("move_type")?.str(specified)?.str(schema)?;
             }
-            EnumerationAction::SetOwner(owner) => {
+            UserTypeAction::SetOwner(owner) => {
                 let owner = catalog.role(owner).map_or(0, |role| role.oid);
                 out.array(3)?.str("own_type")?.str(specified)?.u32(owner)?;
             }
-            EnumerationAction::Comment(text) => {
+            UserTypeAction::Comment(text) => {
                 out.array(3)?.str("comment_type")?.str(specified)?;
                 match text {
                     Some(text) => out.str(text)?,
                     None => out.null()?,
                 };
             }
-            EnumerationAction::Drop { if_exists, cascades } => {
+            UserTypeAction::Drop { if_exists, cascades } => {
                 out.array(4)?.str("drop_types")?;
                 write_texts(&self.specified, out)?;
                 out.bool(*if_exists)?.bool(*cascades)?;
@@ -207,8 +206,8 @@ impl SchemaChange {
     pub fn taken(&self, catalog: &CatalogSnapshot) -> Vec<Object> {
         let schemas = self.moved_schemas().iter().filter_map(|name| catalog.namespace(name));
         let schemas = schemas.map(|it| (**it).clone().into());
-        let types: Vec<&Enumeration> = match self {
-            Self::Enumeration(change) => change.locked(catalog).collect(),
+        let types: Vec<&UserType> = match self {
+            Self::UserType(change) => change.locked(catalog).collect(),
             _ => Vec::new(),
         };
         let routines = self.named_routines(catalog).into_iter().filter(|_| self.takes_first());
@@ -218,32 +217,28 @@ impl SchemaChange {
 
     /// Whether `taken` can return any object.
     pub fn takes_first(&self) -> bool {
-        let has_types = matches!(self, Self::Enumeration(change) if change.reaches_columns());
+        let has_types = matches!(self, Self::UserType(change) if change.reaches_columns());
         let has_routines = matches!(self, Self::Routine(change) if !change.targets.is_empty());
         has_types || has_routines || !self.moved_schemas().is_empty()
     }
 
     /// The types in the schemas that it moves or drops.
-    pub fn types_inside<'c>(&self, catalog: &'c CatalogSnapshot) -> Vec<&'c Enumeration> {
+    pub fn types_inside<'c>(&self, catalog: &'c CatalogSnapshot) -> Vec<&'c UserType> {
         let inside = catalog.find_any(self.moved_schemas().iter().cloned().map(Term::Schema));
-        inside
-            .into_iter()
-            .filter_map(|oid| catalog.enumeration_by_oid(oid))
-            .map(|it| &**it)
-            .collect()
+        inside.into_iter().filter_map(|oid| catalog.user_type_by_oid(oid)).map(|it| &**it).collect()
     }
 
     /// The types in the schemas that it moves or drops, and those that are made of a type that it may drop.
-    pub fn types_concerned<'c>(&self, catalog: &'c CatalogSnapshot) -> Vec<&'c Enumeration> {
+    pub fn types_concerned<'c>(&self, catalog: &'c CatalogSnapshot) -> Vec<&'c UserType> {
         let inside: Set<u32> = self.types_inside(catalog).iter().map(|it| it.oid).collect();
         let mut gone = inside.clone();
-        if let Self::Enumeration(change) = self {
+        if let Self::UserType(change) = self {
             gone.extend(change.locked(catalog).map(|it| it.oid));
         }
         let dependents = catalog.find_any(gone.into_iter().map(Term::DependsOn));
         inside
             .union(&dependents)
-            .filter_map(|oid| catalog.enumeration_by_oid(*oid))
+            .filter_map(|oid| catalog.user_type_by_oid(*oid))
             .map(|it| &**it)
             .collect()
     }
@@ -251,7 +246,7 @@ impl SchemaChange {
     /// The tables that depend on types which the change may drop.
     pub(super) fn resting_on_types<'c>(&self, catalog: &'c CatalogSnapshot) -> Vec<&'c Table> {
         let mut gone = self.types_inside(catalog);
-        if let Self::Enumeration(change) = self {
+        if let Self::UserType(change) = self {
             gone.extend(change.locked(catalog));
         }
         let tables = catalog.dependent_tables(gone.into_iter().map(|it| it.oid));
@@ -268,8 +263,7 @@ impl SchemaChange {
             Self::CreateView(create) => &create.columns,
             _ => &[],
         };
-        if let Some(it) =
-            columns.iter().find(|it| it.ty.has_rows() && it.ty.enumeration().is_none())
+        if let Some(it) = columns.iter().find(|it| it.ty.has_rows() && it.ty.user_type().is_none())
         {
             let message = format!("column \"{}\" has pseudo-type {}", it.name, it.ty.sql_name());
             return Err(Error::new(sqlstate::INVALID_TABLE_DEFINITION, message));
@@ -285,7 +279,7 @@ impl SchemaChange {
             _ => None,
         };
         let Some((schema, name)) = name else { return Ok(()) };
-        if catalog.table(schema, name).is_some() || catalog.enumeration(schema, name).is_none() {
+        if catalog.table(schema, name).is_some() || catalog.user_type(schema, name).is_none() {
             return Ok(());
         }
         let message = format!("type \"{name}\" already exists");

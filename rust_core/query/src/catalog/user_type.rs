@@ -16,7 +16,7 @@ use super::{Access, Check, Column, ColumnDefault};
 
 /// A user-defined type. Its OID tells its kind.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Enumeration {
+pub struct UserType {
     /// Its OID; never reused.
     pub oid: u32,
     /// Incremented by each change.
@@ -37,7 +37,7 @@ pub struct Enumeration {
     pub checks: Vec<Check>,
 }
 
-impl Enumeration {
+impl UserType {
     /// The number of CBOR fields after those that all objects have.
     const OWN_FIELDS: u64 = 3;
 
@@ -57,7 +57,7 @@ impl Enumeration {
 
     /// The OIDs of the user-defined types that it is made of.
     pub fn dependencies(&self) -> phantom_base::Set<u32> {
-        let of_columns = self.columns.iter().filter_map(|column| Some(column.ty.enumeration()?.0));
+        let of_columns = self.columns.iter().filter_map(|column| Some(column.ty.user_type()?.0));
         of_columns.chain(self.stored_expressions().flat_map(types_in)).collect()
     }
 
@@ -129,7 +129,7 @@ impl Enumeration {
             comment = Some(input.str()?.to_owned());
         }
         let access = input.decode()?;
-        if TypeId(oid).enumeration() != Some(TypeId(oid)) {
+        if TypeId(oid).user_type() != Some(TypeId(oid)) {
             return Err(DecodeError::message(format!("invalid user type OID {oid}")));
         }
         let (mut columns, mut checks, is_enum) = (Vec::new(), Vec::new(), TypeId(oid).is_enum());
@@ -152,7 +152,7 @@ mod tests {
     #[test]
     fn the_bytes_are_those_of_the_python_half() {
         let label = |oid, position, text: &str| Label { oid, position, text: text.to_owned() };
-        let mood = Enumeration {
+        let mood = UserType {
             oid: 20_002,
             version: 3,
             schema: "public".to_owned(),
@@ -160,15 +160,15 @@ mod tests {
             labels: vec![label(20_004, 1 << 19, "sad"), label(20_005, 1 << 20, "happy")].into(),
             comment: Some("how".to_owned()),
             access: Access::of(20_001),
-            ..Enumeration::default()
+            ..UserType::default()
         };
         let bytes = Object::from(mood.clone()).encode();
         let hex = bytes.iter().fold(String::new(), |hex, byte| hex + &format!("{byte:02x}"));
         assert_eq!(hex, include_str!("../../../../tests/unit/catalog/mood.hex").trim());
         for wrong in [
-            Enumeration { oid: 20_003, ..mood.clone() },
-            Enumeration { labels: vec![label(1, 0, "")].into(), ..mood.clone() },
-            Enumeration { labels: vec![label(1, 7, "a"), label(2, 7, "b")].into(), ..mood },
+            UserType { oid: 20_003, ..mood.clone() },
+            UserType { labels: vec![label(1, 0, "")].into(), ..mood.clone() },
+            UserType { labels: vec![label(1, 7, "a"), label(2, 7, "b")].into(), ..mood },
         ] {
             assert!(Object::decode(&Object::from(wrong).encode()).is_err());
         }

@@ -9,7 +9,7 @@ use pg_query::protobuf::{self, DropBehavior};
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
 use phantom_query::bound::Expr;
-use phantom_query::catalog::{Enumeration, ViewType};
+use phantom_query::catalog::{UserType, ViewType};
 use phantom_types::{
     Array, Column, Datum, ENUM_IN, FIRST_USER_OID, KEPT_SCHEMA, Label, NO_TYPMOD, TypeId, format,
     is_temporary, quoted,
@@ -19,8 +19,8 @@ use super::constants::is_stored;
 use crate::bind::access::may_use;
 use crate::bind::names::qualified;
 use crate::bind::temporary::refuse_moves;
-use crate::bind::{Binder, foreign, inner, strings_of};
-use crate::schema::{EnumerationAction, EnumerationChange, SchemaChange, TableName};
+use crate::bind::{Binder, inner, strings_of, unsupported};
+use crate::schema::{SchemaChange, TableName, UserTypeAction, UserTypeChange};
 use crate::statement::Body;
 
 /// PostgreSQL's limit on the length of a label, in bytes.
@@ -47,30 +47,29 @@ impl Binder<'_> {
             }
         }
         let found = match schema {
-            Some(schema) => self.enumeration_in(schema, name)?,
+            Some(schema) => self.user_type_in(schema, name)?,
             None if is_stored(self) && TypeId::of_extension(name).is_some() => return None,
-            None => self.enumeration_on_path(name)?,
+            None => self.user_type_on_path(name)?,
         };
         if let (None, true, Ok(at)) = (schema, self.views.is_empty(), usize::try_from(location)) {
-            let of = self.context.catalog.enumeration_by_oid(found.enumeration()?.0)?;
+            let of = self.context.catalog.user_type_by_oid(found.user_type()?.0)?;
             self.unqualified.push((at, of.schema.clone()));
         }
         self.rest_on(found);
         Some(found)
     }
 
-    fn enumeration_in(&self, schema: &str, name: &str) -> Option<TypeId> {
-        let find = |name: &str| self.context.catalog.enumeration(schema, name).map(|it| it.ty());
+    fn user_type_in(&self, schema: &str, name: &str) -> Option<TypeId> {
+        let find = |name: &str| self.context.catalog.user_type(schema, name).map(|it| it.ty());
         find(name).or_else(|| find(name.strip_prefix('_')?)?.array())
     }
 
-    fn enumeration_on_path(&self, name: &str) -> Option<TypeId> {
+    fn user_type_on_path(&self, name: &str) -> Option<TypeId> {
         for schema in self.context.settings.path().iter() {
-            if let Some(found) = self.enumeration_in(schema, name).filter(|_| may_use(self, schema))
-            {
+            if let Some(found) = self.user_type_in(schema, name).filter(|_| may_use(self, schema)) {
                 return Some(found);
             }
-            self.looked_for((Enumeration::names_of(schema), name.to_owned()));
+            self.looked_for((UserType::names_of(schema), name.to_owned()));
         }
         None
     }
@@ -78,25 +77,25 @@ impl Binder<'_> {
     /// Records that the statement depends on an enum type, so that changing the type invalidates
     /// it.
     pub(in crate::bind) fn rest_on(&mut self, ty: TypeId) {
-        let found = ty.enumeration().and_then(|of| self.context.catalog.enumeration_by_oid(of.0));
+        let found = ty.user_type().and_then(|of| self.context.catalog.user_type_by_oid(of.0));
         if let Some(found) = found.filter(|found| !self.types.contains(found)) {
             self.types.push(Arc::clone(found));
         }
     }
 
     /// A type's name in messages.
-    pub(in crate::bind) fn called(&self, ty: TypeId) -> String {
+    pub(in crate::bind) fn type_name(&self, ty: TypeId) -> String {
         self.called_with(ty, NO_TYPMOD)
     }
 
     /// A type's name in messages, with its modifier.
     pub(in crate::bind) fn called_with(&self, ty: TypeId, typmod: i32) -> String {
-        let found = ty.enumeration().and_then(|of| self.context.catalog.enumeration_by_oid(of.0));
+        let found = ty.user_type().and_then(|of| self.context.catalog.user_type_by_oid(of.0));
         let Some(of) = found else {
-            let is_plain = typmod == NO_TYPMOD || ty.enumeration().is_some();
-            return if is_plain { foreign::shown(ty).to_owned() } else { ty.format(typmod) };
+            let is_plain = typmod == NO_TYPMOD || ty.user_type().is_some();
+            return if is_plain { unsupported::shown(ty).to_owned() } else { ty.format(typmod) };
         };
-        let is_visible = self.enumeration_on_path(&of.name) == Some(of.ty());
+        let is_visible = self.user_type_on_path(&of.name) == Some(of.ty());
         let schema = if is_visible { String::new() } else { quoted(&of.schema) + "." };
         let array = if ty.is_array() { "[]" } else { "" };
         format!("{schema}{}{array}", quoted(&of.name))
@@ -114,7 +113,7 @@ impl Binder<'_> {
             return seen.labels.iter().map(label).collect();
         }
         self.rest_on(ty);
-        let found = self.context.catalog.enumeration_by_oid(ty.0);
+        let found = self.context.catalog.user_type_by_oid(ty.0);
         found.map(|it| Arc::clone(&it.labels)).unwrap_or_default()
     }
 
@@ -124,7 +123,7 @@ impl Binder<'_> {
     /// # Errors
     /// `22P02` for an unknown label.
     pub(in crate::bind) fn label(&mut self, ty: TypeId, text: &str, is_kept: bool) -> Result<Expr> {
-        let of = ty.enumeration().expect("the type is an enum");
+        let of = ty.user_type().expect("the type is an enum");
         let labels = self.labels(of);
         let find = |text: &str| {
             let by_position = |label: &Label| text.parse() == Ok(label.position);
@@ -135,7 +134,7 @@ impl Binder<'_> {
         let found = |text: &str| {
             find(text).ok_or_else(|| {
                 let message =
-                    format!("invalid input value for enum {}: \"{text}\"", self.called(of));
+                    format!("invalid input value for enum {}: \"{text}\"", self.type_name(of));
                 Error::new(sqlstate::INVALID_TEXT_REPRESENTATION, message).with_routine(ENUM_IN)
             })
         };
@@ -157,7 +156,7 @@ impl Binder<'_> {
 
     /// The current state of the enum types that a new view uses.
     pub(super) fn seen_types(&self) -> Vec<ViewType> {
-        let seen = |of: &Arc<Enumeration>| ViewType {
+        let seen = |of: &Arc<UserType>| ViewType {
             schema: of.schema.clone(),
             name: of.name.clone(),
             oid: of.oid,
@@ -188,7 +187,7 @@ impl Binder<'_> {
         let name = self.new_type_name(&words)?;
         let labels: Vec<String> = strings_of(&create.vals).into_iter().map(str::to_owned).collect();
         labels.iter().try_for_each(|label| check_label(label))?;
-        Ok(change(vec![(name, words.join("."))], EnumerationAction::Create(labels)))
+        Ok(change(vec![(name, words.join("."))], UserTypeAction::Create(labels)))
     }
 
     /// The schema and name of a new type.
@@ -210,9 +209,9 @@ impl Binder<'_> {
     fn alter_labels(&self, alter: &protobuf::AlterEnumStmt) -> Result<Body> {
         let words = strings_of(&alter.type_name);
         let name = self.changed_type(&words, |it| format!("{it} is not an enum"))?;
-        let found = self.context.catalog.enumeration(&name.0.0, &name.0.1);
+        let found = self.context.catalog.user_type(&name.0.0, &name.0.1);
         if let Some(other) = found.filter(|it| !it.ty().is_enum()) {
-            let message = format!("{} is not an enum", self.called(other.ty()));
+            let message = format!("{} is not an enum", self.type_name(other.ty()));
             return Err(Error::new(sqlstate::WRONG_OBJECT_TYPE, message));
         }
         check_label(&alter.new_val)?;
@@ -221,9 +220,9 @@ impl Binder<'_> {
             let beside = alter.new_val_neighbor.clone();
             let beside = (!beside.is_empty()).then_some((beside, alter.new_val_is_after));
             let if_not_exists = alter.skip_if_new_val_exists;
-            EnumerationAction::AddLabel { label, beside, if_not_exists }
+            UserTypeAction::AddLabel { label, beside, if_not_exists }
         } else {
-            EnumerationAction::RenameLabel([old, label])
+            UserTypeAction::RenameLabel([old, label])
         };
         Ok(change(vec![name], action))
     }
@@ -233,14 +232,14 @@ impl Binder<'_> {
     pub(super) fn change_type(
         &self,
         object: Option<&protobuf::Node>,
-        action: EnumerationAction,
+        action: UserTypeAction,
     ) -> Result<Body> {
         let words = match inner(object) {
             Some(Node::List(list)) => strings_of(&list.items),
             Some(Node::TypeName(name)) => strings_of(&name.names),
             _ => return Err(Error::unsupported("ALTER TYPE without a type name")),
         };
-        if let EnumerationAction::SetSchema(schema) = &action {
+        if let UserTypeAction::SetSchema(schema) = &action {
             refuse_moves(schema)?;
             self.check_schema(schema)?;
         }
@@ -286,7 +285,7 @@ impl Binder<'_> {
         }
         let cascades = drop.behavior() == DropBehavior::DropCascade;
         let if_exists = drop.missing_ok;
-        Ok(change(names, EnumerationAction::Drop { if_exists, cascades }))
+        Ok(change(names, UserTypeAction::Drop { if_exists, cascades }))
     }
 
     /// The type that ALTER or COMMENT names, which need not exist.
@@ -329,13 +328,13 @@ impl Binder<'_> {
         }
         let catalog = self.context.catalog;
         let found = match schema {
-            Some(schema) => self.enumeration_in(schema, name),
-            None => self.enumeration_on_path(name),
+            Some(schema) => self.user_type_in(schema, name),
+            None => self.user_type_on_path(name),
         };
-        let of = found.and_then(|ty| catalog.enumeration_by_oid(ty.enumeration()?.0));
+        let of = found.and_then(|ty| catalog.user_type_by_oid(ty.user_type()?.0));
         if let (Some(of), Some(ty)) = (of, found) {
             if ty.is_array() {
-                return Ok(Found::Array(self.called(of.ty())));
+                return Ok(Found::Array(self.type_name(of.ty())));
             }
             return Ok(Found::Named(((of.schema.clone(), of.name.clone()), words.join("."))));
         }
@@ -361,10 +360,10 @@ enum Found {
     Array(String),
 }
 
-pub(super) fn change(names: Vec<(TableName, String)>, action: EnumerationAction) -> Body {
+pub(super) fn change(names: Vec<(TableName, String)>, action: UserTypeAction) -> Body {
     let (names, specified) = names.into_iter().unzip();
-    let change = EnumerationChange { names, specified, action, says_domain: false };
-    Body::Schema(SchemaChange::Enumeration(Box::new(change)))
+    let change = UserTypeChange { names, specified, action, says_domain: false };
+    Body::Schema(SchemaChange::UserType(Box::new(change)))
 }
 
 /// # Errors
