@@ -7,7 +7,7 @@ use phantom_base::{Error, Map, Result, Set, sqlstate};
 use phantom_types::is_temporary;
 
 use super::Binder;
-use super::ddl::constants::is_stored;
+use super::stored::constants::is_stored;
 use crate::needs::{self, Need, SchemaUsage};
 use crate::schema::{Action, SchemaChange};
 use crate::statement::{Body, Utility};

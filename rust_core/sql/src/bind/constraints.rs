@@ -13,105 +13,102 @@ use super::{Binder, Bound, BoundStatement, inner};
 use crate::schema::foreign_keys::BY_OID;
 use crate::statement::{Body, Utility};
 
-impl Binder<'_> {
-    pub(super) fn set_constraints(
-        &mut self,
-        set: &protobuf::ConstraintsSetStmt,
-    ) -> Result<BoundStatement> {
-        let mut named = Vec::new();
-        for range in &set.constraints {
-            let Some(Node::RangeVar(range)) = inner(Some(range)) else { continue };
-            if range.schemaname == BY_OID {
-                return Ok(self.due_constraints(&set.constraints));
-            }
-            self.named_constraints(range, set.deferred, &mut named)?;
+pub(super) fn set_constraints(
+    binder: &mut Binder<'_>,
+    set: &protobuf::ConstraintsSetStmt,
+) -> Result<BoundStatement> {
+    let mut named = Vec::new();
+    for range in &set.constraints {
+        let Some(Node::RangeVar(range)) = inner(Some(range)) else { continue };
+        if range.schemaname == BY_OID {
+            return Ok(due_constraints(binder, &set.constraints));
         }
-        let named = (!set.constraints.is_empty()).then_some(named);
-        let utility = Utility::Constraints { named, deferred: set.deferred };
-        Ok((Bound::Other(Box::new(Body::Utility(utility))), Vec::new()))
+        named_constraints(binder, range, set.deferred, &mut named)?;
     }
+    let named = (!set.constraints.is_empty()).then_some(named);
+    let utility = Utility::Constraints { named, deferred: set.deferred };
+    Ok((Bound::Other(Box::new(Body::Utility(utility))), Vec::new()))
+}
 
-    /// Finds the constraints with this name, in the first schema that has any.
-    ///
-    /// # Errors
-    /// `42704` if none exists, `42809` for deferring a constraint that is not deferrable.
-    fn named_constraints(
-        &mut self,
-        range: &protobuf::RangeVar,
-        deferred: bool,
-        named: &mut Vec<u32>,
-    ) -> Result<()> {
-        let protobuf::RangeVar { catalogname: database, schemaname: schema, relname: name, .. } =
-            range;
-        if !database.is_empty() && database != self.database() {
-            let shown = format!("{database}.{schema}.{name}");
-            let message = format!("cross-database references are not implemented: \"{shown}\"");
-            return Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
-        }
-        let schemas = if schema.is_empty() {
-            self.context.settings.path().to_vec()
-        } else {
-            self.check_schema(schema)?;
-            vec![schema.clone()]
-        };
-        let catalog = self.context.catalog;
-        let has_it = |schema: &String| {
-            let mut tables = catalog.tables_with(Term::name(schema, name));
-            tables.any(|table| table.has_constraint(name))
-        };
-        let Some(schema) = schemas.iter().find(|schema| has_it(schema)) else {
-            let message = format!("constraint \"{name}\" does not exist");
-            return Err(Error::new(sqlstate::UNDEFINED_OBJECT, message));
-        };
-        let of_schema = catalog.tables_with(Term::name(schema, name));
-        for table in of_schema.filter(|table| table.has_constraint(name)) {
-            let is_it = |key: &&ForeignKey| key.name == *name && key.deferral != Deferral::Never;
-            match table.foreign_keys.iter().find(is_it) {
-                Some(key) => named.push(key.oid),
-                None if deferred => {
-                    let message = format!("constraint \"{name}\" is not deferrable");
-                    return Err(Error::new(sqlstate::WRONG_OBJECT_TYPE, message));
-                }
-                None => {}
-            }
-            // Recreating the constraints changes their OIDs, so depend on the table.
-            self.view_dependencies.push(table.clone());
-        }
-        Ok(())
+/// Finds the constraints with this name, in the first schema that has any.
+///
+/// # Errors
+/// `42704` if none exists, `42809` for deferring a constraint that is not deferrable.
+fn named_constraints(
+    binder: &mut Binder<'_>,
+    range: &protobuf::RangeVar,
+    deferred: bool,
+    named: &mut Vec<u32>,
+) -> Result<()> {
+    let protobuf::RangeVar { catalogname: database, schemaname: schema, relname: name, .. } = range;
+    if !database.is_empty() && database != binder.database() {
+        let shown = format!("{database}.{schema}.{name}");
+        let message = format!("cross-database references are not implemented: \"{shown}\"");
+        return Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
     }
-
-    /// Binds the statement that checks deferred foreign keys. Keys that were dropped are skipped.
-    fn due_constraints(&mut self, constraints: &[protobuf::Node]) -> BoundStatement {
-        let catalog = self.context.catalog;
-        let mut keys = Vec::with_capacity(constraints.len());
-        for range in constraints {
-            let Some(Node::RangeVar(range)) = inner(Some(range)) else { continue };
-            let found = range.relname.parse().ok().and_then(|oid| catalog.foreign_key_by_oid(oid));
-            let Some((table, key)) = found else {
-                // The transaction that dropped the key may roll back, so this plan must not be
-                // cached.
-                self.is_single_use = true;
-                continue;
-            };
-            keys.push(key.oid);
-            let parent = catalog.table_by_oid(key.parent);
-            for table in [Some(table), parent].into_iter().flatten() {
-                self.connect_table(table);
+    let schemas = if schema.is_empty() {
+        binder.context.settings.path().to_vec()
+    } else {
+        binder.check_schema(schema)?;
+        vec![schema.clone()]
+    };
+    let catalog = binder.context.catalog;
+    let has_it = |schema: &String| {
+        let mut tables = catalog.tables_with(Term::name(schema, name));
+        tables.any(|table| table.has_constraint(name))
+    };
+    let Some(schema) = schemas.iter().find(|schema| has_it(schema)) else {
+        let message = format!("constraint \"{name}\" does not exist");
+        return Err(Error::new(sqlstate::UNDEFINED_OBJECT, message));
+    };
+    let of_schema = catalog.tables_with(Term::name(schema, name));
+    for table in of_schema.filter(|table| table.has_constraint(name)) {
+        let is_it = |key: &&ForeignKey| key.name == *name && key.deferral != Deferral::Never;
+        match table.foreign_keys.iter().find(is_it) {
+            Some(key) => named.push(key.oid),
+            None if deferred => {
+                let message = format!("constraint \"{name}\" is not deferrable");
+                return Err(Error::new(sqlstate::WRONG_OBJECT_TYPE, message));
             }
+            None => {}
         }
-        if keys.is_empty() {
-            return (Bound::Other(Box::new(Body::Empty)), Vec::new());
-        }
-        let relations = std::mem::take(&mut self.relations);
-        let command = Command::Settle(keys);
-        let query = Query { command, relations, ..Query::select(Vec::new(), Vec::new()) };
-        (Bound::Query(Box::new(query)), Vec::new())
+        // Recreating the constraints changes their OIDs, so depend on the table.
+        binder.dependencies.relations.push(table.clone());
     }
+    Ok(())
+}
 
-    /// Adds a table to the statement's relations, unless it is already there.
-    pub(super) fn connect_table(&mut self, table: &Table) {
-        if self.relations.iter().all(|relation| relation.table != table.oid) {
-            self.relations.push(Relation { table: table.oid, version: table.version });
+/// Binds the statement that checks deferred foreign keys. Keys that were dropped are skipped.
+fn due_constraints(binder: &mut Binder<'_>, constraints: &[protobuf::Node]) -> BoundStatement {
+    let catalog = binder.context.catalog;
+    let mut keys = Vec::with_capacity(constraints.len());
+    for range in constraints {
+        let Some(Node::RangeVar(range)) = inner(Some(range)) else { continue };
+        let found = range.relname.parse().ok().and_then(|oid| catalog.foreign_key_by_oid(oid));
+        let Some((table, key)) = found else {
+            // The transaction that dropped the key may roll back, so this plan must not be
+            // cached.
+            binder.dependencies.is_single_use = true;
+            continue;
+        };
+        keys.push(key.oid);
+        let parent = catalog.table_by_oid(key.parent);
+        for table in [Some(table), parent].into_iter().flatten() {
+            connect_table(binder, table);
         }
+    }
+    if keys.is_empty() {
+        return (Bound::Other(Box::new(Body::Empty)), Vec::new());
+    }
+    let relations = std::mem::take(&mut binder.relations);
+    let command = Command::Settle(keys);
+    let query = Query { command, relations, ..Query::select(Vec::new(), Vec::new()) };
+    (Bound::Query(Box::new(query)), Vec::new())
+}
+
+/// Adds a table to the statement's relations, unless it is already there.
+pub(super) fn connect_table(binder: &mut Binder<'_>, table: &Table) {
+    if binder.relations.iter().all(|relation| relation.table != table.oid) {
+        binder.relations.push(Relation { table: table.oid, version: table.version });
     }
 }

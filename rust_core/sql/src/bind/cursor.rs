@@ -20,98 +20,100 @@ const HOLD: i32 = 0x20;
 /// The row count that the grammar produces for ALL.
 const ALL: i64 = i64::MAX;
 
-impl Binder<'_> {
-    /// Binds DECLARE as its query, and keeps the cursor's options separately.
-    pub(super) fn declare_cursor(
-        &mut self,
-        declare: &protobuf::DeclareCursorStmt,
-    ) -> Result<BoundStatement> {
-        if declare.options & SCROLL != 0 {
-            return Err(Error::unsupported("DECLARE .. SCROLL CURSOR"));
+/// Binds DECLARE as its query, and keeps the cursor's options separately.
+pub(super) fn declare_cursor(
+    binder: &mut Binder<'_>,
+    declare: &protobuf::DeclareCursorStmt,
+) -> Result<BoundStatement> {
+    if declare.options & SCROLL != 0 {
+        return Err(Error::unsupported("DECLARE .. SCROLL CURSOR"));
+    }
+    let query = inner(declare.query.as_deref());
+    let Some(Node::SelectStmt(select)) = query else {
+        return Err(Error::unsupported(format!("a cursor for {}", words::of(query))));
+    };
+    let bound = binder.select_statement(select)?;
+    let locking = match &bound.0 {
+        Bound::Query(query) if declare.options & HOLD == 0 && !binder.routines.has_variables() => {
+            binder.locking_cursor(select, query)
         }
-        let query = inner(declare.query.as_deref());
-        let Some(Node::SelectStmt(select)) = query else {
-            return Err(Error::unsupported(format!("a cursor for {}", words::of(query))));
+        _ => None,
+    };
+    binder.declared = Some(Declared {
+        locking: locking.map(Arc::new),
+        name: declare.portalname.clone(),
+        is_binary: declare.options & BINARY != 0,
+        outlives: declare.options & HOLD != 0,
+        query: text_of(query.expect("DECLARE has a query"))?,
+    });
+    Ok(bound)
+}
+
+/// Binds PREPARE. The prepared statement itself is bound when it runs.
+pub(super) fn prepare_statement(
+    binder: &mut Binder<'_>,
+    prepare: &protobuf::PrepareStmt,
+) -> Result<Utility> {
+    let mut types = Vec::with_capacity(prepare.argtypes.len());
+    for argument in &prepare.argtypes {
+        let Some(Node::TypeName(name)) = inner(Some(argument)) else {
+            return Err(Error::internal("a type has no name"));
         };
-        let bound = self.select_statement(select)?;
-        let locking = match &bound.0 {
-            Bound::Query(query)
-                if declare.options & HOLD == 0 && !self.routines.has_variables() =>
-            {
-                self.locking_cursor(select, query)
-            }
-            _ => None,
-        };
-        self.declared = Some(Declared {
-            locking: locking.map(Arc::new),
-            name: declare.portalname.clone(),
-            is_binary: declare.options & BINARY != 0,
-            outlives: declare.options & HOLD != 0,
-            query: text_of(query.expect("DECLARE has a query"))?,
+        types.push(binder.resolve_type(name)?.0.0);
+    }
+    let statement = inner(prepare.query.as_deref());
+    let Some(
+        statement @ (Node::SelectStmt(_)
+        | Node::InsertStmt(_)
+        | Node::UpdateStmt(_)
+        | Node::MergeStmt(_)
+        | Node::DeleteStmt(_)),
+    ) = statement
+    else {
+        return Err(Error::unsupported(format!("PREPARE of {}", words::of(statement))));
+    };
+    let text = text_of(statement)?;
+    Ok(Utility::Prepare { name: prepare.name.clone(), text, types })
+}
+
+/// Binds EXECUTE. Its values are evaluated now, and get their types from the prepared
+/// statement.
+pub(super) fn execute_statement(
+    binder: &mut Binder<'_>,
+    execute: &protobuf::ExecuteStmt,
+) -> Result<Utility> {
+    let mut values = Vec::with_capacity(execute.params.len());
+    for param in &execute.params {
+        let param = inner(Some(param)).ok_or_else(|| Error::internal("a value is missing"))?;
+        let clause = binder.level.no_aggregates_in.replace("EXECUTE parameters");
+        let sets = binder.level.no_sets_in.replace("EXECUTE parameters");
+        let value = binder.expr(param)?;
+        (binder.level.no_aggregates_in, binder.level.no_sets_in) = (clause, sets);
+        if value.has_subquery() {
+            let error = Error::unsupported("a subquery in EXECUTE");
+            return Err(binder.located(location_of(param), error));
+        }
+        if super::routines::stage::has_call(&value) {
+            let error = Error::unsupported("a call of a routine in EXECUTE");
+            return Err(binder.located(location_of(param), error));
+        }
+        let value = Scope::new(&[], binder.context.eval).value(&value, &NoColumns);
+        let value = value.map_err(|error| {
+            // Evaluation here cannot be cancelled, and has no access to sequences.
+            let is_refused = error.sqlstate.as_str().starts_with("53");
+            let absent =
+                Error::unsupported("EXECUTE with a large computed value or a sequence call");
+            if is_refused { binder.located(location_of(param), absent) } else { error }
+        })?;
+        let text = (!matches!(value, Datum::Null)).then(|| {
+            let mut text = String::new();
+            format::write_text(&value, &binder.context.eval.format, &mut text);
+            text
         });
-        Ok(bound)
+        values.push((text, parse::position_of(binder.text, location_of(param))));
     }
-
-    /// Binds PREPARE. The prepared statement itself is bound when it runs.
-    pub(super) fn prepare_statement(&mut self, prepare: &protobuf::PrepareStmt) -> Result<Utility> {
-        let mut types = Vec::with_capacity(prepare.argtypes.len());
-        for argument in &prepare.argtypes {
-            let Some(Node::TypeName(name)) = inner(Some(argument)) else {
-                return Err(Error::internal("a type has no name"));
-            };
-            types.push(self.resolve_type(name)?.0.0);
-        }
-        let statement = inner(prepare.query.as_deref());
-        let Some(
-            statement @ (Node::SelectStmt(_)
-            | Node::InsertStmt(_)
-            | Node::UpdateStmt(_)
-            | Node::MergeStmt(_)
-            | Node::DeleteStmt(_)),
-        ) = statement
-        else {
-            return Err(Error::unsupported(format!("PREPARE of {}", words::of(statement))));
-        };
-        let text = text_of(statement)?;
-        Ok(Utility::Prepare { name: prepare.name.clone(), text, types })
-    }
-
-    /// Binds EXECUTE. Its values are evaluated now, and get their types from the prepared
-    /// statement.
-    pub(super) fn execute_statement(&mut self, execute: &protobuf::ExecuteStmt) -> Result<Utility> {
-        let mut values = Vec::with_capacity(execute.params.len());
-        for param in &execute.params {
-            let param = inner(Some(param)).ok_or_else(|| Error::internal("a value is missing"))?;
-            let clause = self.no_aggregates_in.replace("EXECUTE parameters");
-            let sets = self.no_sets_in.replace("EXECUTE parameters");
-            let value = self.expr(param)?;
-            (self.no_aggregates_in, self.no_sets_in) = (clause, sets);
-            if value.has_subquery() {
-                let error = Error::unsupported("a subquery in EXECUTE");
-                return Err(self.located(location_of(param), error));
-            }
-            if super::routines::stage::has_call(&value) {
-                let error = Error::unsupported("a call of a routine in EXECUTE");
-                return Err(self.located(location_of(param), error));
-            }
-            let value = Scope::new(&[], self.context.eval).value(&value, &NoColumns);
-            let value = value.map_err(|error| {
-                // Evaluation here cannot be cancelled, and has no access to sequences.
-                let is_refused = error.sqlstate.as_str().starts_with("53");
-                let absent =
-                    Error::unsupported("EXECUTE with a large computed value or a sequence call");
-                if is_refused { self.located(location_of(param), absent) } else { error }
-            })?;
-            let text = (!matches!(value, Datum::Null)).then(|| {
-                let mut text = String::new();
-                format::write_text(&value, &self.context.eval.format, &mut text);
-                text
-            });
-            values.push((text, parse::position_of(self.text, location_of(param))));
-        }
-        self.is_single_use = true;
-        Ok(Utility::Execute { name: execute.name.clone(), values })
-    }
+    binder.dependencies.is_single_use = true;
+    Ok(Utility::Execute { name: execute.name.clone(), values })
 }
 
 /// Binds FETCH and MOVE. Only forward movement is supported.

@@ -8,6 +8,7 @@ use super::expr::{collation, fold};
 use super::rewrite::{partitions, policies};
 use super::scope::Range;
 use super::{Binder, Bound, BoundStatement, access, names, temporary};
+use crate::bind::stored::formulas;
 use crate::needs;
 use crate::schema::SchemaChange;
 use crate::simplify::{forget_unnamed, simplify};
@@ -50,35 +51,31 @@ impl Binder<'_> {
         }
         names::refuse_system_writes(&body)?;
         temporary::refuse_others(&body, context)?;
-        temporary::refuse_defaults(&body, &self.named, context)?;
+        temporary::refuse_defaults(&body, &self.dependencies.named, context)?;
         let own = context.settings.temporary_schema();
         let is_own = |change: &SchemaChange| change.names().iter().any(|(it, _)| **it == **own);
-        let of_session = matches!(&body, Body::Schema(change) if is_own(change));
+        self.dependencies.is_single_use |= matches!(&body, Body::Schema(change) if is_own(change));
         if matches!(body, Body::Schema(_)) {
             // The new relation's columns derive from the tables that were read, so it depends on them.
             let read = self.relations.iter().map(|relation| relation.table);
-            self.view_dependencies
+            self.dependencies
+                .relations
                 .extend(read.filter_map(|oid| context.catalog.table_by_oid(oid).cloned()));
         }
         let is_query = matches!(body, Body::Query(_) | Body::Staged(_));
-        let follows_catalog = self.follows_catalog || self.routines.is_used && is_query;
+        self.dependencies.follows_catalog |= self.routines.is_used && is_query;
         let prepared = Prepared {
-            is_single_use: self.is_single_use || of_session,
             search_path: Arc::clone(context.settings.names_rest_on()),
-            looked_for: self.looked_for.take(),
             schema_usage: self.lookups.schemas.take(),
-            named: self.named,
             absent_routines: self.routines.absent.into_iter().collect(),
-            view_dependencies: self.view_dependencies,
-            types: self.types,
             needs: self.lookups.applied_to(needs),
             plan_error,
             cluster_call: self.cluster_call,
             partition_steps: self.partition_steps,
             exemptions: self.exemptions,
-            catalog_version: follows_catalog.then(|| context.catalog.version()),
             ..Prepared::new(self.text, body, parameters, columns)
         };
+        let prepared = self.dependencies.record_in(prepared, context.catalog);
         let prepared = match self.declared {
             Some(declared) => prepared.declared(declared),
             None => prepared,
@@ -94,7 +91,7 @@ impl Binder<'_> {
         simplify(&mut query);
         partitions::expand(self, &mut query)?;
         depth::bound(&mut query)?;
-        query.indexes = self.index_formulas(&query.relations)?;
+        query.indexes = formulas::index_formulas(self, &query.relations)?;
         query.dependents = self.dependents(&query)?;
         let tables = query.relations.iter().map(|relation| {
             let table = self.context.catalog.table_by_oid(relation.table);

@@ -11,8 +11,8 @@ use phantom_query::bound::{JoinKind, JoinTree, Query};
 use phantom_types::{TypeId, quoted};
 
 use super::cursor::text_of;
-use super::ddl::check::parsed;
 use super::{Binder, prepare};
+use crate::bind::stored::parsed;
 use crate::statement::LockingCursor;
 
 fn node(node: Node) -> protobuf::Node {

@@ -13,6 +13,7 @@ mod calls;
 mod constraints;
 mod cursor;
 mod ddl;
+mod dependencies;
 mod dml;
 mod explain;
 mod expr;
@@ -28,10 +29,12 @@ mod routines;
 mod scope;
 mod shape;
 mod split;
+mod stored;
 mod temporary;
 #[cfg(test)]
 mod tests;
 mod unsupported;
+mod user_types;
 mod utility;
 mod vacuum;
 mod view;
@@ -40,29 +43,28 @@ mod words;
 use std::cell::RefCell;
 
 use pg_query::protobuf::node::Node;
-use pg_query::protobuf::{self, DiscardMode, ObjectType};
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Result, Set, sqlstate};
-use phantom_query::bound::{Aggregate, Expr, ExprKind, Query, Relation, Window};
-use phantom_query::catalog::{CatalogSnapshot, Table, UserType, ViewTable};
+use phantom_query::bound::{Expr, ExprKind, Query, Relation};
+use phantom_query::catalog::{CatalogSnapshot, Table, ViewTable};
 use phantom_types::{EvalContext, Meter, TypeId};
 
-use crate::schema::{Exemptions, NamespaceChange, SchemaChange, TableName};
+use crate::schema::{Exemptions, TableName};
 use crate::settings::Settings;
 use crate::statement::cluster_calls::ClusterCall;
 use crate::statement::{Body, Declared, Prepared, ResultColumn};
 use crate::{needs, parse};
-use ddl::constants::Origin;
-use ddl::extension;
-pub use ddl::stored::index_formulas;
+use dependencies::Dependencies;
+use dml::copy;
 use query::cluster_calls;
-use query::nested::Level;
-use query::rows::Listed;
+use query::level::QueryLevel;
 use query::with::{self, Named};
 pub use routines::nested::bind_nested;
-use scope::{Range, Scope};
+use scope::Range;
 pub use shape::prepare_shape;
 pub use split::{Piece, Splitter, split};
+use stored::constants::Origin;
+pub use stored::index_formulas;
 pub use view::{grouping_keys, system_query, used_columns, view_definition};
 
 /// The maximum number of expression nodes that one statement may copy. IN, BETWEEN and CASE repeat
@@ -128,7 +130,7 @@ pub fn prepare_step(
     let eval = EvalContext { meter: Meter::folding(), ..context.eval.clone() };
     let mut binder = Binder::new(text, &[], Context { eval: &eval, ..context })?;
     binder.exemptions = Some(exemptions);
-    binder.is_single_use = true;
+    binder.dependencies.is_single_use = true;
     let bound = binder.statement(&ddl::inherit::statement_of(text)?)?;
     Ok(binder.finish(bound)?.0)
 }
@@ -158,7 +160,6 @@ enum Bound {
 type BoundStatement = (Bound, Vec<ResultColumn>);
 
 /// The state of binding one statement.
-#[expect(clippy::struct_excessive_bools, reason = "independent findings about one statement")]
 struct Binder<'a> {
     text: &'a str,
     context: Context<'a>,
@@ -182,25 +183,9 @@ struct Binder<'a> {
     /// The working tables of recursive queries, as referenced inside them.
     working: Set<u16>,
     /// The enclosing query levels, innermost last.
-    outer: Vec<Level>,
-    scope: Scope,
-    /// The distinct aggregates of the current query, in order of appearance.
-    aggregates: Vec<Aggregate>,
-    /// The current clause's name if it forbids aggregates.
-    no_aggregates_in: Option<&'static str>,
-    /// The windows with their calls, and the named windows.
-    windows: Vec<Window>,
-    named_windows: Vec<protobuf::WindowDef>,
-    /// The current clause's name if it forbids window functions, in addition to `no_aggregates_in`.
-    no_windows_in: Option<&'static str>,
-    /// Whether an aggregate's argument is being bound: they do not nest.
-    inside_aggregate: bool,
-    /// The current clause's name if it forbids set-returning functions; `None` in a select list.
-    no_sets_in: Option<&'static str>,
-    /// The set-returning functions of the select list.
-    listed: Option<Listed>,
-    /// The scopes of the preceding FROM items, if a lateral item may read them.
-    siblings: Option<Vec<Scope>>,
+    outer: Vec<QueryLevel>,
+    /// The query that is being bound.
+    level: QueryLevel,
     /// The byte offset of each column's first reference, inside and outside aggregates, for errors
     /// that are found later.
     first_use: Map<(bool, u16, u16), i32>,
@@ -208,25 +193,15 @@ struct Binder<'a> {
     beside: Vec<String>,
     /// The names of WITH queries that are defined later in their list.
     later: Vec<String>,
-    /// True if the plan must not be cached, for example because a literal such as 'now' was bound.
-    is_single_use: bool,
-    /// True if the statement reads a per-session value, such as the role or the current schema.
-    asks_session: bool,
-    /// The qualified names that were looked up, and whether each existed.
-    looked_for: RefCell<Vec<(TableName, bool)>>,
-    /// The OIDs that literals name, as `'t'::regclass` does.
-    named: Vec<u32>,
     /// The source of the text that is being bound.
     origin: Origin,
-    /// The enum types that the statement uses.
-    types: Vec<Arc<UserType>>,
     /// For CREATE VIEW: the tables that the statement names directly, and the byte offsets and
     /// schemas of its unqualified table names.
     read: Vec<ViewTable>,
     unqualified: Vec<(usize, String)>,
-    /// The views being expanded, innermost last, and all views met so far.
+    /// The views being expanded, innermost last.
     views: Vec<Arc<Table>>,
-    view_dependencies: Vec<Arc<Table>>,
+    dependencies: Dependencies,
     /// The cursor that is declared for the query, if one is.
     declared: Option<Declared>,
     /// The statement's call of a function that the control plane runs.
@@ -244,8 +219,6 @@ struct Binder<'a> {
     outer_aggregates: Map<u16, (usize, Expr)>,
     /// The depths of the outer queries that are binding a subquery in an expression.
     sublink_depths: Vec<usize>,
-    /// Whether any change of the catalog may change the statement.
-    follows_catalog: bool,
     lookups: access::Lookups,
     /// The partitioned tables that are named with ONLY.
     without_partitions: Set<u16>,
@@ -280,29 +253,15 @@ impl<'a> Binder<'a> {
             grouping_arguments: Vec::new(),
             working: Set::new(),
             outer: Vec::new(),
-            scope: Scope::default(),
-            aggregates: Vec::new(),
-            no_aggregates_in: None,
-            windows: Vec::new(),
-            named_windows: Vec::new(),
-            no_windows_in: None,
-            inside_aggregate: false,
-            no_sets_in: Some("this clause"),
-            listed: None,
-            siblings: None,
+            level: QueryLevel::default(),
             first_use: Map::new(),
             beside: Vec::new(),
             later: Vec::new(),
-            is_single_use: false,
-            asks_session: false,
-            looked_for: RefCell::default(),
-            named: Vec::new(),
             origin: Origin::Session,
-            types: Vec::new(),
             read: Vec::new(),
             unqualified: Vec::new(),
             views: Vec::new(),
-            view_dependencies: Vec::new(),
+            dependencies: Dependencies::default(),
             declared: None,
             cluster_call: None,
             copied: 0,
@@ -311,7 +270,6 @@ impl<'a> Binder<'a> {
             creating: None,
             outer_aggregates: Map::new(),
             sublink_depths: Vec::new(),
-            follows_catalog: false,
             lookups: access::Lookups::default(),
             without_partitions: Set::new(),
             partition_steps: None,
@@ -368,7 +326,7 @@ impl<'a> Binder<'a> {
         self.no_writes_in_with = with::refusal_of_writes(node);
         let body = match node {
             Node::SelectStmt(select) if select.into_clause.is_none() => {
-                let call = self.distribution_statement(select)?;
+                let call = ddl::citus::distribution_statement(self, select)?;
                 let moved = cluster_calls::moved_to_from(select);
                 let select = moved.as_ref().unwrap_or(select);
                 return call.map_or_else(|| self.select_statement(select), Ok);
@@ -381,90 +339,19 @@ impl<'a> Binder<'a> {
             Node::MergeStmt(merge) => return self.merge_statement(merge),
             Node::CallStmt(call) => return self.call_statement(call),
             Node::DoStmt(block) => return Self::do_statement(block),
-            Node::DeclareCursorStmt(declare) => return self.declare_cursor(declare),
-            Node::PrepareStmt(prepare) => Body::Utility(self.prepare_statement(prepare)?),
-            Node::ExecuteStmt(execute) => Body::Utility(self.execute_statement(execute)?),
-            Node::ConstraintsSetStmt(set) => return self.set_constraints(set),
-            Node::VacuumStmt(vacuum) => return self.vacuum(vacuum),
-            Node::LockStmt(lock) => Body::Lock(self.lock_tables(lock)?),
-            Node::CopyStmt(copy) => self.copy_statement(copy)?,
-            Node::SecLabelStmt(label) => self.security_label(label)?,
-            Node::AlterTableStmt(alter) if self.switches_only_keys(alter) => {
-                self.switch_triggers(alter)?
-            }
-            other => match self.schema_statement(other)? {
-                Some(body) => {
-                    self.partition_steps = ddl::inherit::steps(self, other, &body)?;
-                    body
-                }
-                None => return self.utility_statement(other),
+            Node::DeclareCursorStmt(declare) => return cursor::declare_cursor(self, declare),
+            Node::PrepareStmt(prepare) => Body::Utility(cursor::prepare_statement(self, prepare)?),
+            Node::ExecuteStmt(execute) => Body::Utility(cursor::execute_statement(self, execute)?),
+            Node::ConstraintsSetStmt(set) => return constraints::set_constraints(self, set),
+            Node::VacuumStmt(vacuum) => return vacuum::vacuum(self, vacuum),
+            Node::LockStmt(lock) => Body::Lock(utility::lock_tables(self, lock)?),
+            Node::CopyStmt(copy) => copy::copy_statement(self, copy)?,
+            other => match ddl::statement(self, other)? {
+                Some(body) => body,
+                None => return utility::utility_statement(self, other),
             },
         };
         Ok((Bound::Other(Box::new(body)), Vec::new()))
-    }
-
-    /// Binds a statement if it is a schema change.
-    fn schema_statement(&mut self, node: &Node) -> Result<Option<Body>> {
-        if let Some(of_database) = self.database_statement(node)? {
-            return Ok(Some(of_database));
-        }
-        if let Some(of_routines) = self.routine_statement(node)? {
-            return Ok(Some(of_routines));
-        }
-        if let Some(of_trigger) = self.trigger_statement(node)? {
-            return Ok(Some(of_trigger));
-        }
-        if let Some(of_domains) = self.domain_statement(node)? {
-            return Ok(Some(of_domains));
-        }
-        if let Some(of_policy) = self.policy_statement(node)? {
-            return Ok(Some(of_policy));
-        }
-        let change = match node {
-            Node::RefreshMatViewStmt(refresh) => self.refresh(refresh),
-            Node::SelectStmt(select) => self.select_into(select),
-            Node::CreateStmt(create) => self.create_table(create),
-            Node::IndexStmt(create) => self.create_index(create),
-            Node::CreateTableAsStmt(create) => self.create_table_as(create),
-            Node::CreateSeqStmt(create) => self.create_sequence(create),
-            Node::ViewStmt(create) => self.create_view(create),
-            Node::CreateSchemaStmt(create) => self.create_schema(create),
-            Node::AlterSeqStmt(alter) => self.alter_sequence(alter),
-            Node::AlterTableStmt(alter)
-                if alter.objtype() == pg_query::protobuf::ObjectType::ObjectType =>
-            {
-                self.alter_composite(alter)
-            }
-            Node::AlterTableStmt(alter) => self.alter_table(alter),
-            Node::AlterObjectSchemaStmt(alter) => self.set_schema(alter),
-            Node::AlterOwnerStmt(alter) => self.set_owner(alter),
-            Node::CommentStmt(comment) => self.comment(comment),
-            Node::RenameStmt(rename) => self.rename(rename),
-            Node::TruncateStmt(truncate) => self.truncate(truncate),
-            Node::DropStmt(drop) if drop.remove_type() == ObjectType::ObjectSchema => {
-                Self::drop_schemas(drop)
-            }
-            Node::DropStmt(drop) if drop.remove_type() == ObjectType::ObjectType => {
-                self.drop_types(drop)
-            }
-            Node::DropStmt(drop) if drop.remove_type() == ObjectType::ObjectExtension => {
-                extension::drop(drop)
-            }
-            Node::DropStmt(drop) => self.drop_table(drop),
-            Node::CreateExtensionStmt(create) => extension::create(create),
-            Node::DiscardStmt(discard)
-                if discard.target() == DiscardMode::DiscardTemp
-                    && self.context.settings.uses_temporary() =>
-            {
-                let schema = self.context.settings.temporary_schema().to_string();
-                Ok(Body::Schema(SchemaChange::Namespace(NamespaceChange::Clear(schema))))
-            }
-            other => {
-                let of_types = self.type_statement(other)?;
-                return if of_types.is_some() { Ok(of_types) } else { self.role_statement(other) };
-            }
-        };
-        change.map(Some)
     }
 
     /// Checks that no use of a parameter is still untyped. A later use can infer the type after an

@@ -131,7 +131,7 @@ impl Binder<'_> {
     /// Records the position of a column's first reference.
     pub(super) fn note_use(&mut self, expr: &Expr, location: i32) {
         if let ExprKind::Column { relation, attnum } = expr.kind {
-            let place = (self.inside_aggregate, relation, attnum);
+            let place = (self.level.inside_aggregate, relation, attnum);
             self.first_use.entry(place).or_insert(location);
         }
     }
@@ -145,7 +145,7 @@ impl Binder<'_> {
     /// The scopes that names are looked up in, the nearest first.
     pub(super) fn scopes(&self) -> impl Iterator<Item = &Scope> {
         let outer = self.outer.iter().rev().map(|level| &level.scope);
-        std::iter::once(&self.scope).chain(outer).chain(self.variables().map(|it| &it.scope))
+        std::iter::once(&self.level.scope).chain(outer).chain(self.variables().map(|it| &it.scope))
     }
 
     fn bare_column(&self, name: &str) -> Result<Expr> {
@@ -159,7 +159,7 @@ impl Binder<'_> {
                 return Ok(oid);
             }
         }
-        if SYSTEM_COLUMNS.contains(&name) && !self.scope.items.is_empty() {
+        if SYSTEM_COLUMNS.contains(&name) && !self.level.scope.items.is_empty() {
             return Err(Error::unsupported(format!("system column \"{name}\"")));
         }
         if let Some(item) = self.scopes().find_map(|scope| scope.item(name)) {

@@ -55,7 +55,7 @@ impl Binder<'_> {
     pub(super) fn looked_for(&self, name: TableName) {
         // The name may be held by another kind of object than the one looked for.
         let is_there = self.context.catalog.has_name(&name);
-        let mut looked_for = self.looked_for.borrow_mut();
+        let mut looked_for = self.dependencies.looked_for.borrow_mut();
         if !looked_for.iter().any(|(known, _)| *known == name) {
             looked_for.push((name, is_there));
         }

@@ -26,112 +26,110 @@ const LOCK_MODES: [TableLockMode; 8] = [
     TableLockMode::AccessExclusive,
 ];
 
-impl Binder<'_> {
-    /// Binds LOCK TABLE.
-    pub(super) fn lock_tables(&mut self, lock: &protobuf::LockStmt) -> Result<LockTables> {
-        let mode = usize::try_from(lock.mode - 1).ok().and_then(|at| LOCK_MODES.get(at));
-        let mode = *mode.ok_or_else(|| Error::internal("LOCK TABLE has an unknown mode"))?;
-        let mut tables = Vec::with_capacity(lock.relations.len());
-        for relation in &lock.relations {
-            let Some(Node::RangeVar(range)) = inner(Some(relation)) else { continue };
-            let table = self.look_up(range).map_err(|error| error.with_position(0))?;
-            let all = self.context.catalog.partition_tree(&table).into_iter();
-            tables.extend(all.filter(|it| range.inh || it.oid == table.oid).cloned());
-        }
-        self.view_dependencies.extend(tables.iter().cloned());
-        Ok(LockTables { tables, mode, waits: !lock.nowait })
+/// Binds LOCK TABLE.
+pub(super) fn lock_tables(
+    binder: &mut Binder<'_>,
+    lock: &protobuf::LockStmt,
+) -> Result<LockTables> {
+    let mode = usize::try_from(lock.mode - 1).ok().and_then(|at| LOCK_MODES.get(at));
+    let mode = *mode.ok_or_else(|| Error::internal("LOCK TABLE has an unknown mode"))?;
+    let mut tables = Vec::with_capacity(lock.relations.len());
+    for relation in &lock.relations {
+        let Some(Node::RangeVar(range)) = inner(Some(relation)) else { continue };
+        let table = binder.look_up(range).map_err(|error| error.with_position(0))?;
+        let all = binder.context.catalog.partition_tree(&table).into_iter();
+        tables.extend(all.filter(|it| range.inh || it.oid == table.oid).cloned());
     }
-
-    pub(super) fn utility_statement(&mut self, node: &Node) -> Result<BoundStatement> {
-        let utility = match node {
-            Node::ReindexStmt(reindex) => self.reindex(reindex)?,
-            Node::CheckPointStmt(_) => {
-                check_checkpoint(self).map(|()| Utility::Maintain("CHECKPOINT"))?
-            }
-            Node::ListenStmt(listen) => Utility::Listen(listen.conditionname.clone()),
-            Node::UnlistenStmt(it) => {
-                Utility::Unlisten(Some(it.conditionname.clone()).filter(|name| !name.is_empty()))
-            }
-            Node::NotifyStmt(it) => Utility::Notify(it.conditionname.clone(), it.payload.clone()),
-            Node::VariableSetStmt(set) => bind_set(set)?,
-            Node::VariableShowStmt(show) => {
-                let name = setting_name(&show.name);
-                Utility::Show((name != "all").then_some(name))
-            }
-            Node::DiscardStmt(discard) => Utility::Discard(match discard.target() {
-                DiscardMode::DiscardPlans => Discard::Plans,
-                DiscardMode::DiscardSequences => Discard::Sequences,
-                DiscardMode::DiscardTemp => Discard::Temp,
-                _ => Discard::All,
-            }),
-            Node::DeallocateStmt(stmt) => Utility::Deallocate(
-                (!stmt.isall && !stmt.name.is_empty()).then(|| stmt.name.clone()),
-            ),
-            Node::FetchStmt(fetch) => super::cursor::fetch(fetch)?,
-            Node::ClosePortalStmt(close) => {
-                Utility::Close((!close.portalname.is_empty()).then(|| close.portalname.clone()))
-            }
-            Node::TransactionStmt(stmt) => Utility::Transaction(transaction_verb(stmt)?),
-            other => return Err(Error::unsupported(words::statement(other))),
-        };
-        // Its privileges are checked only here.
-        self.is_single_use |= matches!(utility, Utility::Maintain(_));
-        let columns = match &utility {
-            Utility::Show(Some(name)) => vec![text_column(name)],
-            Utility::Show(None) => ["name", "setting", "description"].map(text_column).into(),
-            _ => Vec::new(),
-        };
-        Ok((Bound::Other(Box::new(Body::Utility(utility))), columns))
-    }
+    binder.dependencies.relations.extend(tables.iter().cloned());
+    Ok(LockTables { tables, mode, waits: !lock.nowait })
 }
 
-impl Binder<'_> {
-    /// Binds REINDEX, which only checks its target: index entries are rows, and need no rebuild.
-    fn reindex(&self, reindex: &protobuf::ReindexStmt) -> Result<Utility> {
-        let name = &reindex.name;
-        match (reindex.kind(), &reindex.relation) {
-            (ReindexObjectType::ReindexObjectIndex, Some(range)) => {
-                if self.look_up(range).is_ok() {
-                    let message = format!("\"{}\" is not an index", range.relname);
-                    return Err(Error::new(sqlstate::WRONG_OBJECT_TYPE, message));
-                }
-                let names = [range.schemaname.as_str(), range.relname.as_str()];
-                let (table, _) = self.commented_index(
-                    names.get(usize::from(names[0].is_empty())..).unwrap_or(&names),
-                )?;
-                check_owner(self, table.access.owner, "index", &range.relname)?;
-            }
-            (_, Some(range)) => {
-                let table = self.look_up(range).map_err(|error| error.with_position(0))?;
-                check_owner(self, table.access.owner, table.kind(), &table.name)?;
-            }
-            (ReindexObjectType::ReindexObjectSchema, None) => {
-                if !self.context.catalog.has_schema(name) {
-                    let message = format!("schema \"{name}\" does not exist");
-                    return Err(Error::new(sqlstate::INVALID_SCHEMA_NAME, message));
-                }
-                check_owner(
-                    self,
-                    self.context.catalog.access_of_schema(name).owner,
-                    "schema",
-                    name,
-                )?;
-            }
-            _ if name.is_empty() || name == self.database() => {
-                check_owner(
-                    self,
-                    self.context.catalog.database().access.owner,
-                    "database",
-                    self.database(),
-                )?;
-            }
-            _ => {
-                let message = "can only reindex the currently open database";
-                return Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
-            }
+pub(super) fn utility_statement(binder: &mut Binder<'_>, node: &Node) -> Result<BoundStatement> {
+    let utility = match node {
+        Node::ReindexStmt(reindex) => reindex_statement(binder, reindex)?,
+        Node::CheckPointStmt(_) => {
+            check_checkpoint(binder).map(|()| Utility::Maintain("CHECKPOINT"))?
         }
-        Ok(Utility::Maintain("REINDEX"))
+        Node::ListenStmt(listen) => Utility::Listen(listen.conditionname.clone()),
+        Node::UnlistenStmt(it) => {
+            Utility::Unlisten(Some(it.conditionname.clone()).filter(|name| !name.is_empty()))
+        }
+        Node::NotifyStmt(it) => Utility::Notify(it.conditionname.clone(), it.payload.clone()),
+        Node::VariableSetStmt(set) => bind_set(set)?,
+        Node::VariableShowStmt(show) => {
+            let name = setting_name(&show.name);
+            Utility::Show((name != "all").then_some(name))
+        }
+        Node::DiscardStmt(discard) => Utility::Discard(match discard.target() {
+            DiscardMode::DiscardPlans => Discard::Plans,
+            DiscardMode::DiscardSequences => Discard::Sequences,
+            DiscardMode::DiscardTemp => Discard::Temp,
+            _ => Discard::All,
+        }),
+        Node::DeallocateStmt(stmt) => {
+            Utility::Deallocate((!stmt.isall && !stmt.name.is_empty()).then(|| stmt.name.clone()))
+        }
+        Node::FetchStmt(fetch) => super::cursor::fetch(fetch)?,
+        Node::ClosePortalStmt(close) => {
+            Utility::Close((!close.portalname.is_empty()).then(|| close.portalname.clone()))
+        }
+        Node::TransactionStmt(stmt) => Utility::Transaction(transaction_verb(stmt)?),
+        other => return Err(Error::unsupported(words::statement(other))),
+    };
+    // Its privileges are checked only here.
+    binder.dependencies.is_single_use |= matches!(utility, Utility::Maintain(_));
+    let columns = match &utility {
+        Utility::Show(Some(name)) => vec![text_column(name)],
+        Utility::Show(None) => ["name", "setting", "description"].map(text_column).into(),
+        _ => Vec::new(),
+    };
+    Ok((Bound::Other(Box::new(Body::Utility(utility))), columns))
+}
+
+/// Binds REINDEX, which only checks its target: index entries are rows, and need no rebuild.
+fn reindex_statement(binder: &Binder<'_>, reindex: &protobuf::ReindexStmt) -> Result<Utility> {
+    let name = &reindex.name;
+    match (reindex.kind(), &reindex.relation) {
+        (ReindexObjectType::ReindexObjectIndex, Some(range)) => {
+            if binder.look_up(range).is_ok() {
+                let message = format!("\"{}\" is not an index", range.relname);
+                return Err(Error::new(sqlstate::WRONG_OBJECT_TYPE, message));
+            }
+            let names = [range.schemaname.as_str(), range.relname.as_str()];
+            let (table, _) = binder
+                .commented_index(names.get(usize::from(names[0].is_empty())..).unwrap_or(&names))?;
+            check_owner(binder, table.access.owner, "index", &range.relname)?;
+        }
+        (_, Some(range)) => {
+            let table = binder.look_up(range).map_err(|error| error.with_position(0))?;
+            check_owner(binder, table.access.owner, table.kind(), &table.name)?;
+        }
+        (ReindexObjectType::ReindexObjectSchema, None) => {
+            if !binder.context.catalog.has_schema(name) {
+                let message = format!("schema \"{name}\" does not exist");
+                return Err(Error::new(sqlstate::INVALID_SCHEMA_NAME, message));
+            }
+            check_owner(
+                binder,
+                binder.context.catalog.access_of_schema(name).owner,
+                "schema",
+                name,
+            )?;
+        }
+        _ if name.is_empty() || name == binder.database() => {
+            check_owner(
+                binder,
+                binder.context.catalog.database().access.owner,
+                "database",
+                binder.database(),
+            )?;
+        }
+        _ => {
+            let message = "can only reindex the currently open database";
+            return Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
+        }
     }
+    Ok(Utility::Maintain("REINDEX"))
 }
 
 pub(super) fn bind_set(set: &protobuf::VariableSetStmt) -> Result<Utility> {

@@ -11,7 +11,7 @@ use phantom_query::bound::{Command, Query};
 use phantom_query::catalog::{BY_OID, NO_COLOCATION, Table};
 use phantom_types::is_temporary;
 
-use super::{Binder, Bound, BoundStatement, inner, strings_of};
+use super::{Binder, Bound, BoundStatement, constraints, inner, strings_of};
 use crate::schema::Step;
 use crate::statement::{Body, Utility};
 
@@ -39,183 +39,177 @@ struct Meant {
     steps: Vec<Step>,
 }
 
-impl Binder<'_> {
-    /// Binds VACUUM or ANALYZE.
-    pub(super) fn vacuum(&mut self, vacuum: &VacuumStmt) -> Result<BoundStatement> {
-        let options = self.vacuum_options(vacuum)?;
-        let mut meant = Meant::default();
-        for relation in &vacuum.rels {
-            let Some(Node::VacuumRelation(relation)) = inner(Some(relation)) else { continue };
-            let columns = strings_of(&relation.va_cols);
-            if !columns.is_empty() && !options.analyzes {
-                let message = "ANALYZE option must be specified when a column list is provided";
-                return Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
-            }
-            let Some(range) = &relation.relation else { continue };
-            if range.schemaname == BY_OID {
-                return Ok(self.analyze(range, &columns));
-            }
-            self.maintain_named(range, &columns, &options, &mut meant)?;
+/// Binds VACUUM or ANALYZE.
+pub(super) fn vacuum(binder: &mut Binder<'_>, vacuum: &VacuumStmt) -> Result<BoundStatement> {
+    let options = vacuum_options(binder, vacuum)?;
+    let mut meant = Meant::default();
+    for relation in &vacuum.rels {
+        let Some(Node::VacuumRelation(relation)) = inner(Some(relation)) else { continue };
+        let columns = strings_of(&relation.va_cols);
+        if !columns.is_empty() && !options.analyzes {
+            let message = "ANALYZE option must be specified when a column list is provided";
+            return Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
         }
-        if vacuum.rels.is_empty() {
-            for table in self.context.catalog.tables() {
-                let has_rows = table.sequence.is_none() && !table.is_view();
-                if has_rows && self.may_maintain(table, &options, &mut meant) {
-                    meant.maintain(table, &[], &options);
-                }
-            }
+        let Some(range) = &relation.relation else { continue };
+        if range.schemaname == BY_OID {
+            return Ok(analyze(binder, range, &columns));
         }
-        // The tables and their owners can change, so the plan must not be cached.
-        self.is_single_use = true;
-        let Meant { notices, steps } = meant;
-        let tag = if vacuum.is_vacuumcmd { "VACUUM" } else { "ANALYZE" };
-        let utility = Utility::Vacuum { tag, notices, steps };
-        Ok((Bound::Other(Box::new(Body::Utility(utility))), Vec::new()))
+        maintain_named(binder, range, &columns, &options, &mut meant)?;
     }
-
-    fn maintain_named(
-        &self,
-        range: &protobuf::RangeVar,
-        columns: &[&str],
-        options: &Options,
-        meant: &mut Meant,
-    ) -> Result<()> {
-        if !range.schemaname.is_empty() && self.schema_meant(&range.schemaname) == range.schemaname
-        {
-            self.check_schema(&range.schemaname)?;
-        }
-        let (schema, name) = self.whole_name(&range.schemaname, &range.relname);
-        let Some(table) = self.context.catalog.holder(&schema, &name).cloned() else {
-            // The look-up reports why there is no such table.
-            self.look_up(range).map_err(|error| error.with_position(0))?;
-            return Ok(());
-        };
-        if !self.may_maintain(&table, options, meant) {
-            return Ok(());
-        }
-        let is_table = table.name == name
-            && table.sequence.is_none()
-            && !table.is_view()
-            && !phantom_query::catalog::system::relation(table.oid)
-                .is_some_and(|relation| relation.is_view);
-        if !is_table {
-            let verb = options.verb();
-            meant.skip(&name, &format!("cannot {verb} non-tables or special system tables"));
-            return Ok(());
-        }
-        let mut numbers: Vec<u16> = Vec::with_capacity(columns.len());
-        for column in columns {
-            let of = format!("column \"{column}\" of relation \"{name}\"");
-            let Some(number) = table.attnum(column) else {
-                let message = format!("{of} does not exist");
-                return Err(Error::new(sqlstate::UNDEFINED_COLUMN, message));
-            };
-            if numbers.contains(&number) {
-                let message = format!("{of} appears more than once");
-                return Err(Error::new(sqlstate::DUPLICATE_COLUMN, message));
+    if vacuum.rels.is_empty() {
+        for table in binder.context.catalog.tables() {
+            let has_rows = table.sequence.is_none() && !table.is_view();
+            if has_rows && may_maintain(binder, table, &options, &mut meant) {
+                meant.maintain(table, &[], &options);
             }
-            numbers.push(number);
         }
-        for member in self.context.catalog.partition_tree(&table) {
-            let numbers: Vec<u16> =
-                numbers.iter().filter_map(|it| member.column_like(&table, *it)).collect();
-            meant.maintain(member, &numbers, options);
-        }
-        Ok(())
     }
+    // The tables and their owners can change, so the plan must not be cached.
+    binder.dependencies.is_single_use = true;
+    let Meant { notices, steps } = meant;
+    let tag = if vacuum.is_vacuumcmd { "VACUUM" } else { "ANALYZE" };
+    let utility = Utility::Vacuum { tag, notices, steps };
+    Ok((Bound::Other(Box::new(Body::Utility(utility))), Vec::new()))
+}
 
-    /// Whether the role owns the table or its database. If not, adds a warning.
-    fn may_maintain(&self, table: &Table, options: &Options, meant: &mut Meant) -> bool {
-        let catalog = self.context.catalog;
-        if is_temporary(&table.schema)
-            && *table.schema != **self.context.settings.temporary_schema()
-        {
-            return false; // Those of other sessions are skipped silently.
-        }
-        let role = catalog.role(self.context.role).map_or(0, |role| role.oid);
-        let mut owners = [table.access.owner, catalog.database().access.owner].into_iter();
-        if owners.any(|owner| catalog.acts_for(role, owner)) {
-            return true;
-        }
+fn maintain_named(
+    binder: &Binder<'_>,
+    range: &protobuf::RangeVar,
+    columns: &[&str],
+    options: &Options,
+    meant: &mut Meant,
+) -> Result<()> {
+    if !range.schemaname.is_empty() && binder.schema_meant(&range.schemaname) == range.schemaname {
+        binder.check_schema(&range.schemaname)?;
+    }
+    let (schema, name) = binder.whole_name(&range.schemaname, &range.relname);
+    let Some(table) = binder.context.catalog.holder(&schema, &name).cloned() else {
+        // The look-up reports why there is no such table.
+        binder.look_up(range).map_err(|error| error.with_position(0))?;
+        return Ok(());
+    };
+    if !may_maintain(binder, &table, options, meant) {
+        return Ok(());
+    }
+    let is_table = table.name == name
+        && table.sequence.is_none()
+        && !table.is_view()
+        && !phantom_query::catalog::system::relation(table.oid)
+            .is_some_and(|relation| relation.is_view);
+    if !is_table {
         let verb = options.verb();
-        let who = if table.colocation == NO_COLOCATION { "superuser" } else { "table" };
-        meant.skip(&table.name, &format!("only {who} or database owner can {verb} it"));
-        false
+        meant.skip(&name, &format!("cannot {verb} non-tables or special system tables"));
+        return Ok(());
     }
-
-    /// Binds the ANALYZE of one table, named by OID. A table that was dropped is skipped.
-    fn analyze(&mut self, range: &protobuf::RangeVar, columns: &[&str]) -> BoundStatement {
-        let catalog = self.context.catalog;
-        let table = range.relname.parse().ok().and_then(|oid| catalog.table_by_oid(oid)).cloned();
-        let (options, mut unreported) = (Options::default(), Meant::default());
-        let table: Option<Arc<Table>> =
-            table.filter(|table| self.may_maintain(table, &options, &mut unreported));
-        let Some(table) = table else {
-            self.is_single_use = true;
-            return (Bound::Other(Box::new(Body::Empty)), Vec::new());
+    let mut numbers: Vec<u16> = Vec::with_capacity(columns.len());
+    for column in columns {
+        let of = format!("column \"{column}\" of relation \"{name}\"");
+        let Some(number) = table.attnum(column) else {
+            let message = format!("{of} does not exist");
+            return Err(Error::new(sqlstate::UNDEFINED_COLUMN, message));
         };
-        self.connect_table(&table);
-        let relations = std::mem::take(&mut self.relations);
-        let columns = columns.iter().filter_map(|column| column.parse().ok()).collect();
-        let command = Command::Analyze(columns);
-        let query = Query { command, relations, ..Query::select(Vec::new(), Vec::new()) };
-        (Bound::Query(Box::new(query)), Vec::new())
-    }
-
-    /// # Errors
-    /// PostgreSQL's errors for unknown or conflicting options.
-    fn vacuum_options(&self, vacuum: &VacuumStmt) -> Result<Options> {
-        let mut options = Options { vacuums: vacuum.is_vacuumcmd, ..Options::default() };
-        options.analyzes = !options.vacuums;
-        let (mut is_full, mut reads_all, mut no_toast) = (false, false, false);
-        let mut workers = 0;
-        for option in &vacuum.options {
-            let Some(Node::DefElem(option)) = inner(Some(option)) else { continue };
-            let name = option.defname.as_str();
-            if !options.vacuums && !matches!(name, "verbose" | "skip_locked") {
-                return Err(self.unrecognized("ANALYZE", option));
-            }
-            match name {
-                "verbose" => options.is_verbose = switch(option)?,
-                "analyze" => options.analyzes = switch(option)?,
-                "full" => is_full = switch(option)?,
-                "disable_page_skipping" => reads_all = switch(option)?,
-                "process_toast" => no_toast = !switch(option)?,
-                "index_cleanup" if word(option).as_deref() == Some("auto") => {}
-                "skip_locked" | "freeze" | "truncate" | "index_cleanup" => drop(switch(option)?),
-                "parallel" => workers = self.workers(option)?,
-                _ => return Err(self.unrecognized("VACUUM", option)),
-            }
+        if numbers.contains(&number) {
+            let message = format!("{of} appears more than once");
+            return Err(Error::new(sqlstate::DUPLICATE_COLUMN, message));
         }
-        let refused = match () {
-            () if is_full && workers > 0 => "VACUUM FULL cannot be performed in parallel",
-            () if is_full && reads_all => {
-                "VACUUM option DISABLE_PAGE_SKIPPING cannot be used with FULL"
-            }
-            () if is_full && no_toast => "PROCESS_TOAST required with VACUUM FULL",
-            () => return Ok(options),
-        };
-        Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, refused))
+        numbers.push(number);
     }
-
-    fn unrecognized(&self, verb: &str, option: &protobuf::DefElem) -> Error {
-        let message = format!("unrecognized {verb} option \"{}\"", option.defname);
-        self.error(sqlstate::SYNTAX_ERROR, option.location, message)
+    for member in binder.context.catalog.partition_tree(&table) {
+        let numbers: Vec<u16> =
+            numbers.iter().filter_map(|it| member.column_like(&table, *it)).collect();
+        meant.maintain(member, &numbers, options);
     }
+    Ok(())
+}
 
-    fn workers(&self, option: &protobuf::DefElem) -> Result<i32> {
-        let wrong = |message: String| self.error(sqlstate::SYNTAX_ERROR, option.location, message);
-        match inner(option.arg.as_deref()) {
-            Some(Node::Integer(number)) if (0..=WORKERS_MAX).contains(&number.ival) => {
-                Ok(number.ival)
-            }
-            None => {
-                Err(wrong(format!("parallel option requires a value between 0 and {WORKERS_MAX}")))
-            }
-            _ => Err(wrong(format!(
-                "parallel workers for vacuum must be between 0 and {WORKERS_MAX}"
-            ))),
+/// Whether the role owns the table or its database. If not, adds a warning.
+fn may_maintain(binder: &Binder<'_>, table: &Table, options: &Options, meant: &mut Meant) -> bool {
+    let catalog = binder.context.catalog;
+    if is_temporary(&table.schema) && *table.schema != **binder.context.settings.temporary_schema()
+    {
+        return false; // Those of other sessions are skipped silently.
+    }
+    let role = catalog.role(binder.context.role).map_or(0, |role| role.oid);
+    let mut owners = [table.access.owner, catalog.database().access.owner].into_iter();
+    if owners.any(|owner| catalog.acts_for(role, owner)) {
+        return true;
+    }
+    let verb = options.verb();
+    let who = if table.colocation == NO_COLOCATION { "superuser" } else { "table" };
+    meant.skip(&table.name, &format!("only {who} or database owner can {verb} it"));
+    false
+}
+
+/// Binds the ANALYZE of one table, named by OID. A table that was dropped is skipped.
+fn analyze(
+    binder: &mut Binder<'_>,
+    range: &protobuf::RangeVar,
+    columns: &[&str],
+) -> BoundStatement {
+    let catalog = binder.context.catalog;
+    let table = range.relname.parse().ok().and_then(|oid| catalog.table_by_oid(oid)).cloned();
+    let (options, mut unreported) = (Options::default(), Meant::default());
+    let table: Option<Arc<Table>> =
+        table.filter(|table| may_maintain(binder, table, &options, &mut unreported));
+    let Some(table) = table else {
+        binder.dependencies.is_single_use = true;
+        return (Bound::Other(Box::new(Body::Empty)), Vec::new());
+    };
+    constraints::connect_table(binder, &table);
+    let relations = std::mem::take(&mut binder.relations);
+    let columns = columns.iter().filter_map(|column| column.parse().ok()).collect();
+    let command = Command::Analyze(columns);
+    let query = Query { command, relations, ..Query::select(Vec::new(), Vec::new()) };
+    (Bound::Query(Box::new(query)), Vec::new())
+}
+
+/// # Errors
+/// PostgreSQL's errors for unknown or conflicting options.
+fn vacuum_options(binder: &Binder<'_>, vacuum: &VacuumStmt) -> Result<Options> {
+    let mut options = Options { vacuums: vacuum.is_vacuumcmd, ..Options::default() };
+    options.analyzes = !options.vacuums;
+    let (mut is_full, mut reads_all, mut no_toast) = (false, false, false);
+    let mut workers = 0;
+    for option in &vacuum.options {
+        let Some(Node::DefElem(option)) = inner(Some(option)) else { continue };
+        let name = option.defname.as_str();
+        if !options.vacuums && !matches!(name, "verbose" | "skip_locked") {
+            return Err(unrecognized(binder, "ANALYZE", option));
         }
+        match name {
+            "verbose" => options.is_verbose = switch(option)?,
+            "analyze" => options.analyzes = switch(option)?,
+            "full" => is_full = switch(option)?,
+            "disable_page_skipping" => reads_all = switch(option)?,
+            "process_toast" => no_toast = !switch(option)?,
+            "index_cleanup" if word(option).as_deref() == Some("auto") => {}
+            "skip_locked" | "freeze" | "truncate" | "index_cleanup" => drop(switch(option)?),
+            "parallel" => workers = worker_count(binder, option)?,
+            _ => return Err(unrecognized(binder, "VACUUM", option)),
+        }
+    }
+    let refused = match () {
+        () if is_full && workers > 0 => "VACUUM FULL cannot be performed in parallel",
+        () if is_full && reads_all => {
+            "VACUUM option DISABLE_PAGE_SKIPPING cannot be used with FULL"
+        }
+        () if is_full && no_toast => "PROCESS_TOAST required with VACUUM FULL",
+        () => return Ok(options),
+    };
+    Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, refused))
+}
+
+fn unrecognized(binder: &Binder<'_>, verb: &str, option: &protobuf::DefElem) -> Error {
+    let message = format!("unrecognized {verb} option \"{}\"", option.defname);
+    binder.error(sqlstate::SYNTAX_ERROR, option.location, message)
+}
+
+fn worker_count(binder: &Binder<'_>, option: &protobuf::DefElem) -> Result<i32> {
+    let wrong = |message: String| binder.error(sqlstate::SYNTAX_ERROR, option.location, message);
+    match inner(option.arg.as_deref()) {
+        Some(Node::Integer(number)) if (0..=WORKERS_MAX).contains(&number.ival) => Ok(number.ival),
+        None => Err(wrong(format!("parallel option requires a value between 0 and {WORKERS_MAX}"))),
+        _ => Err(wrong(format!("parallel workers for vacuum must be between 0 and {WORKERS_MAX}"))),
     }
 }
 

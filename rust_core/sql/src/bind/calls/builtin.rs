@@ -7,8 +7,7 @@ use phantom_types::catalog::{self, Signature, Volatility};
 use phantom_types::{Datum, NO_TYPMOD, TypeId};
 
 use super::matching::Matching;
-use super::{CallSite, no_overload, sql_body};
-use crate::bind::ddl::extension;
+use super::{CallSite, extensions, no_overload, sql_body};
 use crate::bind::expr::array::of_elements;
 use crate::bind::expr::coerce::{Context, casts_without_function};
 use crate::bind::expr::operator::{Unresolved, choose};
@@ -247,7 +246,7 @@ pub(in crate::bind) fn no_function(
         || name == "pg_typeof";
     let is_in_catalog = matches!(site.words[..], [_] | [.., "pg_catalog", _]);
     if !has_overloads && is_in_catalog && unsupported::is_foreign_function(name)
-        || extension::is_absent_function(name)
+        || extensions::is_absent_function(name)
     {
         return binder.unsupported(site.location, format!("function {name}"));
     }

@@ -7,6 +7,7 @@
 //! ```
 
 pub(super) mod builtin;
+pub(super) mod extensions;
 pub(super) mod matching;
 mod sql_body;
 

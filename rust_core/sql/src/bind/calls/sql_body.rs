@@ -10,10 +10,10 @@ use phantom_query::catalog::CatalogSnapshot;
 use phantom_types::catalog::Signature;
 use phantom_types::{NO_TYPMOD, TypeId};
 
-use crate::bind::ddl::stored::with_binder;
 use crate::bind::expr::coerce::Context;
 use crate::bind::expr::collation;
 use crate::bind::routines::expression_of;
+use crate::bind::stored::with_binder;
 
 /// A call of the function with this body, whose result has type `ty`.
 pub(super) fn call(

@@ -12,8 +12,11 @@ use phantom_query::catalog::{Column, ColumnDefault, Deferral, Hint, Table};
 use phantom_query::scalar::{NoColumns, Scope};
 use phantom_types::format;
 
-use super::column::Constraints;
-use super::{hints, table_options};
+use super::column::{self, Constraints};
+use super::{
+    check, generated, hints, key, partition, retype, table, table_options, trigger, user_type,
+};
+use crate::bind::stored::{defaults, domain_rules};
 use crate::bind::{Binder, inner, names, words};
 use crate::schema::{
     Action, AlterTable, Hinted, Kind, SchemaChange, TableName, Truncate, UserTypeAction,
@@ -41,329 +44,337 @@ fn is_of_triggers(alter: &protobuf::AlterTableStmt) -> bool {
     })
 }
 
-impl Binder<'_> {
-    /// Whether a statement only switches triggers, and its table has none but those of foreign keys.
-    pub(in crate::bind) fn switches_only_keys(&self, alter: &protobuf::AlterTableStmt) -> bool {
-        let table = || self.look_up(alter.relation.as_ref()?).ok();
-        is_of_triggers(alter) && table().is_none_or(|table| table.triggers.is_empty())
-    }
+/// Whether a statement only switches triggers, and its table has none but those of foreign keys.
+pub(in crate::bind) fn switches_only_keys(
+    binder: &Binder<'_>,
+    alter: &protobuf::AlterTableStmt,
+) -> bool {
+    let table = || binder.look_up(alter.relation.as_ref()?).ok();
+    is_of_triggers(alter) && table().is_none_or(|table| table.triggers.is_empty())
+}
 
-    /// ENABLE and DISABLE TRIGGER of such a table, which changes only the session.
-    pub(in crate::bind) fn switch_triggers(
-        &mut self,
-        alter: &protobuf::AlterTableStmt,
-    ) -> Result<Body> {
-        let range = alter.relation.as_ref().expect("ALTER TABLE names a table");
-        let nothing = Body::Utility(Utility::Maintain("ALTER TABLE"));
-        self.is_single_use = true;
-        let table = match self.look_up(range) {
-            Err(error) if alter.missing_ok && error.sqlstate == sqlstate::UNDEFINED_TABLE => {
-                return Ok(nothing);
-            }
-            found => found.map_err(|error| error.with_position(0))?,
-        };
-        let are_enabled = alter.cmds.iter().rev().find_map(|command| match inner(Some(command))? {
-            Node::AlterTableCmd(it) if it.subtype() == AlterTableType::AtEnableTrigAll => {
-                Some(true)
-            }
-            Node::AlterTableCmd(it) if it.subtype() == AlterTableType::AtDisableTrigAll => {
-                Some(false)
-            }
-            _ => None,
-        });
-        Ok(are_enabled.map_or(nothing, |are_enabled| {
-            Body::Utility(Utility::Triggers { table: table.oid, are_enabled })
-        }))
-    }
-
-    pub(in crate::bind) fn rename(&mut self, rename: &protobuf::RenameStmt) -> Result<Body> {
-        match (rename.rename_type(), &rename.relation) {
-            (ObjectType::ObjectSchema, _) => return Self::rename_schema(rename),
-            (ObjectType::ObjectRole, _) => return Ok(self.rename_role(rename)),
-            (ObjectType::ObjectType, _) => {
-                let action = UserTypeAction::Rename(rename.newname.clone());
-                return self.change_type(rename.object.as_deref(), action);
-            }
-            (ObjectType::ObjectIndex, Some(range)) => {
-                let name = self.changed_name(range)?;
-                let names = [name.clone(), (name.0, rename.newname.clone())];
-                let if_exists = rename.missing_ok;
-                return Ok(Body::Schema(SchemaChange::RenameIndex { names, if_exists }));
-            }
-            (ObjectType::ObjectTabconstraint, Some(range)) => {
-                let name = self.changed_name(range)?;
-                let new = (name.0.clone(), rename.newname.clone());
-                let action =
-                    Action::RenameConstraint(rename.subname.clone(), rename.newname.clone());
-                let names = vec![name, new];
-                let (bound, if_exists) = (self.bound_to(&names), rename.missing_ok);
-                let alter = AlterTable { if_exists, ..AlterTable::only(names, bound, action) };
-                return Ok(Body::Schema(SchemaChange::AlterTable(alter)));
-            }
-            _ => {}
+/// ENABLE and DISABLE TRIGGER of such a table, which changes only the session.
+pub(in crate::bind) fn switch_triggers(
+    binder: &mut Binder<'_>,
+    alter: &protobuf::AlterTableStmt,
+) -> Result<Body> {
+    let range = alter.relation.as_ref().expect("ALTER TABLE names a table");
+    let nothing = Body::Utility(Utility::Maintain("ALTER TABLE"));
+    binder.dependencies.is_single_use = true;
+    let table = match binder.look_up(range) {
+        Err(error) if alter.missing_ok && error.sqlstate == sqlstate::UNDEFINED_TABLE => {
+            return Ok(nothing);
         }
-        let is_column = rename.rename_type() == ObjectType::ObjectColumn;
-        let of = if is_column { rename.relation_type() } else { rename.rename_type() };
-        let specified = altered_kind(of);
-        let (Some(range), Some(specified)) = (&rename.relation, specified) else {
-            let kind = words::object(rename.rename_type());
-            return Err(Error::unsupported(format!("ALTER {kind} .. RENAME")));
-        };
-        let name = self.changed_name(range)?;
-        self.check_kind(&name, specified)?;
-        let mut names = vec![name.clone()];
-        let action = if is_column {
-            Action::RenameColumn(rename.subname.clone(), rename.newname.clone())
-        } else {
-            names.push((name.0, rename.newname.clone()));
-            Action::Rename(rename.newname.clone())
-        };
-        let (bound, if_exists) = (self.bound_to(&names), rename.missing_ok);
-        let alter = AlterTable { specified, if_exists, ..AlterTable::only(names, bound, action) };
-        Ok(Body::Schema(SchemaChange::AlterTable(alter)))
-    }
+        found => found.map_err(|error| error.with_position(0))?,
+    };
+    let are_enabled = alter.cmds.iter().rev().find_map(|command| match inner(Some(command))? {
+        Node::AlterTableCmd(it) if it.subtype() == AlterTableType::AtEnableTrigAll => Some(true),
+        Node::AlterTableCmd(it) if it.subtype() == AlterTableType::AtDisableTrigAll => Some(false),
+        _ => None,
+    });
+    Ok(are_enabled.map_or(nothing, |are_enabled| {
+        Body::Utility(Utility::Triggers { table: table.oid, are_enabled })
+    }))
+}
 
-    /// Checks the relation's kind: ALTER TABLE also accepts views and sequences, ALTER VIEW only
-    /// views.
-    ///
-    /// # Errors
-    /// `42809` for the wrong kind of relation.
-    pub(super) fn check_kind(&self, (schema, name): &TableName, specified: Kind) -> Result<()> {
-        match self.context.catalog.table(schema, name) {
-            Some(table) if specified != Kind::Table && table.kind() != specified.name() => {
-                let message = format!("\"{name}\" is not a {}", specified.name());
-                Err(Error::new(sqlstate::WRONG_OBJECT_TYPE, message))
-            }
-            _ => Ok(()),
+pub(in crate::bind) fn rename(
+    binder: &mut Binder<'_>,
+    rename: &protobuf::RenameStmt,
+) -> Result<Body> {
+    match (rename.rename_type(), &rename.relation) {
+        (ObjectType::ObjectSchema, _) => return Binder::rename_schema(rename),
+        (ObjectType::ObjectRole, _) => return Ok(binder.rename_role(rename)),
+        (ObjectType::ObjectType, _) => {
+            let action = UserTypeAction::Rename(rename.newname.clone());
+            return user_type::change_type(binder, rename.object.as_deref(), action);
         }
-    }
-
-    /// The table with the first of these names, if it exists.
-    fn bound_to(&self, names: &[TableName]) -> Option<Arc<Table>> {
-        let (schema, name) = names.first()?;
-        self.context.catalog.table(schema, name).cloned()
-    }
-
-    pub(in crate::bind) fn truncate(&mut self, truncate: &protobuf::TruncateStmt) -> Result<Body> {
-        let mut names = Vec::with_capacity(truncate.relations.len());
-        for relation in &truncate.relations {
-            match inner(Some(relation)) {
-                Some(Node::RangeVar(range))
-                    if !range.inh
-                        && self.look_up(range).is_ok_and(|it| it.partitioning.is_some()) =>
-                {
-                    return Err(Error::new(sqlstate::WRONG_OBJECT_TYPE, "cannot truncate only a partitioned table").with_hint("Do not specify the ONLY keyword, or use TRUNCATE ONLY on the partitions directly."));
-                }
-                Some(Node::RangeVar(range)) => names.push(self.changed_name(range)?),
-                other => return Err(Error::unsupported(words::of(other))),
-            }
+        (ObjectType::ObjectIndex, Some(range)) => {
+            let name = changed_name(binder, range)?;
+            let names = [name.clone(), (name.0, rename.newname.clone())];
+            let if_exists = rename.missing_ok;
+            return Ok(Body::Schema(SchemaChange::RenameIndex { names, if_exists }));
         }
-        let restarts = truncate.restart_seqs;
-        let cascades = truncate.behavior() == DropBehavior::DropCascade;
-        Ok(Body::Schema(SchemaChange::Truncate(Truncate { names, restarts, cascades })))
-    }
-
-    /// The schema and name of a table to change, which need not exist.
-    pub(super) fn changed_name(&self, range: &protobuf::RangeVar) -> Result<TableName> {
-        let absent = names::refuse_system_catalog(&range.schemaname, &range.relname);
-        self.at(range.location, absent)?;
-        Ok(self.whole_name(&range.schemaname, &range.relname))
-    }
-
-    /// The actions of one command. `table` is the draft after the commands of earlier passes. CHECK constraints
-    /// are collected in `checks`, and bound once all columns are known.
-    pub(super) fn actions(
-        &mut self,
-        command: &protobuf::AlterTableCmd,
-        table: &Table,
-        checks: &mut Vec<protobuf::Constraint>,
-    ) -> Result<Vec<Action>> {
-        use AlterTableType as At;
-        if let Some(firing) = super::trigger::firing_of(command.subtype()) {
-            return Ok(vec![self.set_firing(command, firing, table)?]);
+        (ObjectType::ObjectTabconstraint, Some(range)) => {
+            let name = changed_name(binder, range)?;
+            let new = (name.0.clone(), rename.newname.clone());
+            let action = Action::RenameConstraint(rename.subname.clone(), rename.newname.clone());
+            let names = vec![name, new];
+            let (bound, if_exists) = (bound_to(binder, &names), rename.missing_ok);
+            let alter = AlterTable { if_exists, ..AlterTable::only(names, bound, action) };
+            return Ok(Body::Schema(SchemaChange::AlterTable(alter)));
         }
-        match (command.subtype(), inner(command.def.as_deref())) {
-            (At::AtAddColumn, Some(Node::ColumnDef(definition))) => {
-                self.add_column(definition, command.missing_ok, table, checks)
-            }
-            (At::AtAddConstraint, Some(Node::Constraint(constraint))) => match constraint.contype()
+        _ => {}
+    }
+    let is_column = rename.rename_type() == ObjectType::ObjectColumn;
+    let of = if is_column { rename.relation_type() } else { rename.rename_type() };
+    let specified = altered_kind(of);
+    let (Some(range), Some(specified)) = (&rename.relation, specified) else {
+        let kind = words::object(rename.rename_type());
+        return Err(Error::unsupported(format!("ALTER {kind} .. RENAME")));
+    };
+    let name = changed_name(binder, range)?;
+    check_kind(binder, &name, specified)?;
+    let mut names = vec![name.clone()];
+    let action = if is_column {
+        Action::RenameColumn(rename.subname.clone(), rename.newname.clone())
+    } else {
+        names.push((name.0, rename.newname.clone()));
+        Action::Rename(rename.newname.clone())
+    };
+    let (bound, if_exists) = (bound_to(binder, &names), rename.missing_ok);
+    let alter = AlterTable { specified, if_exists, ..AlterTable::only(names, bound, action) };
+    Ok(Body::Schema(SchemaChange::AlterTable(alter)))
+}
+
+/// Checks the relation's kind: ALTER TABLE also accepts views and sequences, ALTER VIEW only
+/// views.
+///
+/// # Errors
+/// `42809` for the wrong kind of relation.
+pub(super) fn check_kind(
+    binder: &Binder<'_>,
+    (schema, name): &TableName,
+    specified: Kind,
+) -> Result<()> {
+    match binder.context.catalog.table(schema, name) {
+        Some(table) if specified != Kind::Table && table.kind() != specified.name() => {
+            let message = format!("\"{name}\" is not a {}", specified.name());
+            Err(Error::new(sqlstate::WRONG_OBJECT_TYPE, message))
+        }
+        _ => Ok(()),
+    }
+}
+
+/// The table with the first of these names, if it exists.
+fn bound_to(binder: &Binder<'_>, names: &[TableName]) -> Option<Arc<Table>> {
+    let (schema, name) = names.first()?;
+    binder.context.catalog.table(schema, name).cloned()
+}
+
+pub(in crate::bind) fn truncate(
+    binder: &mut Binder<'_>,
+    truncate: &protobuf::TruncateStmt,
+) -> Result<Body> {
+    let mut names = Vec::with_capacity(truncate.relations.len());
+    for relation in &truncate.relations {
+        match inner(Some(relation)) {
+            Some(Node::RangeVar(range))
+                if !range.inh
+                    && binder.look_up(range).is_ok_and(|it| it.partitioning.is_some()) =>
             {
-                _ if !constraint.indexname.is_empty() => self.key_using_index(constraint, table),
-                ConstrType::ConstrUnique
-                | ConstrType::ConstrForeign
-                | ConstrType::ConstrPrimary => {
-                    let mut found = Constraints::default();
-                    self.table_constraint(constraint, &mut found)?;
-                    for key in found.keys.iter().filter(|key| !key.is_primary) {
-                        self.key_columns(&table.columns, key).map_err(without_place)?;
-                    }
-                    Ok(self.key_actions(found, table))
-                }
-                _ => {
-                    checks.push(self.added_constraint(constraint)?);
-                    Ok(Vec::new())
-                }
-            },
-            (At::AtAddIdentity, Some(Node::Constraint(constraint))) => {
-                Ok(vec![self.added_identity(constraint, table, command.name.clone())?])
+                return Err(Error::new(sqlstate::WRONG_OBJECT_TYPE, "cannot truncate only a partitioned table").with_hint("Do not specify the ONLY keyword, or use TRUNCATE ONLY on the partitions directly."));
             }
-            (At::AtChangeOwner, _) => {
-                self.known_role(command.newowner.as_ref())?;
-                let owner = command.newowner.as_ref().map(|role| self.role_name(role));
-                Ok(owner.transpose()?.map(Action::SetOwner).into_iter().collect())
-            }
-            (At::AtAlterColumnType, Some(Node::ColumnDef(definition))) => {
-                let of = (table.schema.clone(), table.name.clone());
-                Ok(vec![Action::SetType(self.new_type(definition, &command.name, &of)?)])
-            }
-            (At::AtSetRelOptions | At::AtResetRelOptions, Some(Node::List(list)))
-                if table.is_view() =>
-            {
-                let has_values = command.subtype() == At::AtSetRelOptions;
-                let action = |(name, value)| {
-                    Action::SetHint(Hinted::Table, name, has_values.then_some(value))
-                };
-                Ok(hints::of_view(&list.items, has_values)?.into_iter().map(action).collect())
-            }
-            (kind @ (At::AtSetRelOptions | At::AtResetRelOptions), Some(Node::List(list))) => {
-                let has_values = kind == At::AtSetRelOptions;
-                let own = table_options::actions(&list.items, has_values)?;
-                Ok([own, hints::actions(&Hinted::Table, &list.items, has_values)?].concat())
-            }
-            (kind @ (At::AtSetOptions | At::AtResetOptions), Some(Node::List(list))) => {
-                hints::actions(
-                    &Hinted::Column(command.name.clone()),
-                    &list.items,
-                    kind == At::AtSetOptions,
-                )
-            }
-            (At::AtSetLogged | At::AtSetUnLogged | At::AtDropOids, _) => Ok(Vec::new()),
-            (At::AtAddInherit, _) if self.is_maintained(0) => Ok(Vec::new()),
-            (At::AtSetTableSpace, _) if command.name == "pg_default" => Ok(Vec::new()),
-            _ => Ok(vec![self.action(command, table)?]),
+            Some(Node::RangeVar(range)) => names.push(changed_name(binder, range)?),
+            other => return Err(Error::unsupported(words::of(other))),
         }
     }
+    let restarts = truncate.restart_seqs;
+    let cascades = truncate.behavior() == DropBehavior::DropCascade;
+    Ok(Body::Schema(SchemaChange::Truncate(Truncate { names, restarts, cascades })))
+}
 
-    fn action(&mut self, command: &protobuf::AlterTableCmd, table: &Table) -> Result<Action> {
-        use AlterTableType as At;
-        let name = || command.name.clone();
-        let (if_exists, cascades) =
-            (command.missing_ok, command.behavior() == DropBehavior::DropCascade);
-        Ok(match command.subtype() {
-            At::AtDropColumn => Action::DropColumn { name: name(), if_exists, cascades },
-            At::AtColumnDefault => {
-                let column = table.attnum(&command.name).and_then(|attnum| table.column(attnum));
-                // The catalog reports a missing column when the change runs.
-                let Some((value, column)) = inner(command.def.as_deref()).zip(column) else {
-                    return Ok(Action::SetDefault(name(), None));
-                };
-                let of = (table.schema.clone(), table.name.clone());
-                if let Some(sequence) = self.own_sequence(value, column, &of)? {
-                    return Ok(Action::SetSequence(name(), sequence));
+/// The schema and name of a table to change, which need not exist.
+pub(super) fn changed_name(binder: &Binder<'_>, range: &protobuf::RangeVar) -> Result<TableName> {
+    let absent = names::refuse_system_catalog(&range.schemaname, &range.relname);
+    binder.at(range.location, absent)?;
+    Ok(binder.whole_name(&range.schemaname, &range.relname))
+}
+
+/// The actions of one command. `table` is the draft after the commands of earlier passes. CHECK constraints
+/// are collected in `checks`, and bound once all columns are known.
+pub(super) fn actions(
+    binder: &mut Binder<'_>,
+    command: &protobuf::AlterTableCmd,
+    table: &Table,
+    checks: &mut Vec<protobuf::Constraint>,
+) -> Result<Vec<Action>> {
+    use AlterTableType as At;
+    if let Some(firing) = super::trigger::firing_of(command.subtype()) {
+        return Ok(vec![trigger::set_firing(binder, command, firing, table)?]);
+    }
+    match (command.subtype(), inner(command.def.as_deref())) {
+        (At::AtAddColumn, Some(Node::ColumnDef(definition))) => {
+            add_column(binder, definition, command.missing_ok, table, checks)
+        }
+        (At::AtAddConstraint, Some(Node::Constraint(constraint))) => match constraint.contype() {
+            _ if !constraint.indexname.is_empty() => {
+                key::key_using_index(binder, constraint, table)
+            }
+            ConstrType::ConstrUnique | ConstrType::ConstrForeign | ConstrType::ConstrPrimary => {
+                let mut found = Constraints::default();
+                table::table_constraint(binder, constraint, &mut found)?;
+                for key in found.keys.iter().filter(|key| !key.is_primary) {
+                    table::key_columns(binder, &table.columns, key).map_err(without_place)?;
                 }
-                let default = self.default_text(value, column).map_err(|it| it.with_position(0))?;
-                Action::SetDefault(name(), default)
+                Ok(key_actions(binder, found, table))
             }
-            At::AtDropIdentity => Action::DropIdentity { column: name(), if_exists },
-            At::AtDropExpression => Action::DropExpression { column: name(), if_exists },
-            how @ (At::AtEnableRowSecurity | At::AtDisableRowSecurity) => {
-                Action::EnableSecurity(how == At::AtEnableRowSecurity)
+            _ => {
+                checks.push(check::added_constraint(binder, constraint)?);
+                Ok(Vec::new())
             }
-            how @ (At::AtForceRowSecurity | At::AtNoForceRowSecurity) => {
-                Action::ForceSecurity(how == At::AtForceRowSecurity)
-            }
-            At::AtAttachPartition | At::AtDetachPartition => self.set_partition(command, table)?,
-            At::AtDropNotNull => Action::DropNotNull(name()),
-            At::AtSetNotNull => Action::SetNotNull(name()),
-            At::AtAlterConstraint => match inner(command.def.as_deref()) {
-                Some(Node::AtalterConstraint(alter)) if alter.alter_deferrability => {
-                    let deferral = Deferral::of(alter.deferrable, alter.initdeferred);
-                    Action::AlterConstraint(alter.conname.clone(), deferral)
-                }
-                _ => return Err(Error::unsupported("ALTER CONSTRAINT of this form")),
-            },
-            At::AtValidateConstraint => Action::ValidateConstraint(name()),
-            At::AtDropConstraint => Action::DropConstraint { name: name(), if_exists, cascades },
-            At::AtSetStatistics | At::AtSetStorage | At::AtSetCompression => {
-                self.column_hint(command, table)?
-            }
-            At::AtClusterOn => Action::SetHint(
-                Hinted::Index(name()),
-                Hint::CLUSTER.to_owned(),
-                Some("t".to_owned()),
-            ),
-            At::AtDropCluster => Action::SetHint(Hinted::Table, Hint::CLUSTER.to_owned(), None),
-            other => return Err(absent_command("TABLE", other)),
-        })
-    }
-
-    /// Binds ADD COLUMN with its constraints.
-    fn add_column(
-        &mut self,
-        definition: &protobuf::ColumnDef,
-        if_not_exists: bool,
-        table: &Table,
-        checks: &mut Vec<protobuf::Constraint>,
-    ) -> Result<Vec<Action>> {
-        let mut found = Constraints::default();
-        let defined = self.column_definition(definition, &table.name, &mut found)?;
-        let mut column = defined.column;
-        if table.attnum(&column.name).is_some() {
-            // The column is refused or skipped, and adds no constraints.
-            let column = Column::new(&column.name, column.ty);
-            return Ok(vec![Action::AddColumn { column, missing: None, if_not_exists }]);
+        },
+        (At::AtAddIdentity, Some(Node::Constraint(constraint))) => {
+            Ok(vec![key::added_identity(binder, constraint, table, command.name.clone())?])
         }
-        if let Some(node) = defined.generation.as_ref() {
-            let mut new = table.clone();
-            new.columns.push(column.clone());
-            let formula = self.generation(&Arc::new(new), &column, node);
-            column.generated = Some(formula.map_err(|error| error.with_position(0))?);
+        (At::AtChangeOwner, _) => {
+            key::known_role(binder, command.newowner.as_ref())?;
+            let owner = command.newowner.as_ref().map(|role| binder.role_name(role));
+            Ok(owner.transpose()?.map(Action::SetOwner).into_iter().collect())
         }
-        checks.append(&mut found.checks);
-        let drawn = defined.sequence.map(|(identity, sequence)| {
-            let (column, name) = (column.name.clone(), self.free_name(table, &column.name, "seq"));
-            Action::AddIdentity { column, identity, name, sequence, fills_rows: true }
-        });
-        let inheriting = self.with_domain_default(&column);
-        let missing = self.missing_value(&inheriting)?;
-        let add = Action::AddColumn { column, missing, if_not_exists };
-        Ok([add].into_iter().chain(drawn).chain(self.key_actions(found, table)).collect())
-    }
-
-    /// An added column's value in existing rows; `None` if it is NULL, or differs by row.
-    fn missing_value(&mut self, column: &Column) -> Result<Option<Vec<u8>>> {
-        let Some(ColumnDefault::Expression(text)) = &column.default else { return Ok(None) };
-        let value = self.default_of_text(text, column)?;
-        if value.draws() {
-            return Ok(None);
+        (At::AtAlterColumnType, Some(Node::ColumnDef(definition))) => {
+            let of = (table.schema.clone(), table.name.clone());
+            Ok(vec![Action::SetType(retype::new_type(binder, definition, &command.name, &of)?)])
         }
-        let value = Scope::new(&[], &self.context.eval_now()).value(&value, &NoColumns)?;
-        Ok((!value.is_null()).then(|| {
-            let mut missing = Vec::new();
-            format::write_binary(&value, &mut missing);
-            missing
-        }))
+        (At::AtSetRelOptions | At::AtResetRelOptions, Some(Node::List(list)))
+            if table.is_view() =>
+        {
+            let has_values = command.subtype() == At::AtSetRelOptions;
+            let action =
+                |(name, value)| Action::SetHint(Hinted::Table, name, has_values.then_some(value));
+            Ok(hints::of_view(&list.items, has_values)?.into_iter().map(action).collect())
+        }
+        (kind @ (At::AtSetRelOptions | At::AtResetRelOptions), Some(Node::List(list))) => {
+            let has_values = kind == At::AtSetRelOptions;
+            let own = table_options::actions(&list.items, has_values)?;
+            Ok([own, hints::actions(&Hinted::Table, &list.items, has_values)?].concat())
+        }
+        (kind @ (At::AtSetOptions | At::AtResetOptions), Some(Node::List(list))) => hints::actions(
+            &Hinted::Column(command.name.clone()),
+            &list.items,
+            kind == At::AtSetOptions,
+        ),
+        (At::AtSetLogged | At::AtSetUnLogged | At::AtDropOids, _) => Ok(Vec::new()),
+        (At::AtAddInherit, _) if binder.is_maintained(0) => Ok(Vec::new()),
+        (At::AtSetTableSpace, _) if command.name == "pg_default" => Ok(Vec::new()),
+        _ => Ok(vec![action(binder, command, table)?]),
     }
+}
 
-    /// The actions that add keys and foreign keys.
-    fn key_actions(&mut self, found: Constraints, table: &Table) -> Vec<Action> {
-        let mut actions = Vec::new();
-        for key in found.keys {
-            if !key.is_primary {
-                actions.push(Action::AddIndex(key.into_index()));
-                continue;
-            }
-            let name =
-                if key.name.is_empty() { self.free_name(table, "", "pkey") } else { key.name };
-            actions.push(Action::AddKey { name: name.clone(), columns: key.columns });
-            let hint = |(parameter, value)| {
-                Action::SetHint(Hinted::Index(name.clone()), parameter, Some(value))
+fn action(
+    binder: &mut Binder<'_>,
+    command: &protobuf::AlterTableCmd,
+    table: &Table,
+) -> Result<Action> {
+    use AlterTableType as At;
+    let name = || command.name.clone();
+    let (if_exists, cascades) =
+        (command.missing_ok, command.behavior() == DropBehavior::DropCascade);
+    Ok(match command.subtype() {
+        At::AtDropColumn => Action::DropColumn { name: name(), if_exists, cascades },
+        At::AtColumnDefault => {
+            let column = table.attnum(&command.name).and_then(|attnum| table.column(attnum));
+            // The catalog reports a missing column when the change runs.
+            let Some((value, column)) = inner(command.def.as_deref()).zip(column) else {
+                return Ok(Action::SetDefault(name(), None));
             };
-            actions.extend(key.parameters.into_iter().map(hint));
+            let of = (table.schema.clone(), table.name.clone());
+            if let Some(sequence) = key::own_sequence(binder, value, column, &of)? {
+                return Ok(Action::SetSequence(name(), sequence));
+            }
+            let default =
+                defaults::default_text(binder, value, column).map_err(|it| it.with_position(0))?;
+            Action::SetDefault(name(), default)
         }
-        actions.extend(found.foreign_keys.into_iter().map(Action::AddForeignKey));
-        actions
+        At::AtDropIdentity => Action::DropIdentity { column: name(), if_exists },
+        At::AtDropExpression => Action::DropExpression { column: name(), if_exists },
+        how @ (At::AtEnableRowSecurity | At::AtDisableRowSecurity) => {
+            Action::EnableSecurity(how == At::AtEnableRowSecurity)
+        }
+        how @ (At::AtForceRowSecurity | At::AtNoForceRowSecurity) => {
+            Action::ForceSecurity(how == At::AtForceRowSecurity)
+        }
+        At::AtAttachPartition | At::AtDetachPartition => {
+            partition::set_partition(binder, command, table)?
+        }
+        At::AtDropNotNull => Action::DropNotNull(name()),
+        At::AtSetNotNull => Action::SetNotNull(name()),
+        At::AtAlterConstraint => match inner(command.def.as_deref()) {
+            Some(Node::AtalterConstraint(alter)) if alter.alter_deferrability => {
+                let deferral = Deferral::of(alter.deferrable, alter.initdeferred);
+                Action::AlterConstraint(alter.conname.clone(), deferral)
+            }
+            _ => return Err(Error::unsupported("ALTER CONSTRAINT of this form")),
+        },
+        At::AtValidateConstraint => Action::ValidateConstraint(name()),
+        At::AtDropConstraint => Action::DropConstraint { name: name(), if_exists, cascades },
+        At::AtSetStatistics | At::AtSetStorage | At::AtSetCompression => {
+            binder.column_hint(command, table)?
+        }
+        At::AtClusterOn => {
+            Action::SetHint(Hinted::Index(name()), Hint::CLUSTER.to_owned(), Some("t".to_owned()))
+        }
+        At::AtDropCluster => Action::SetHint(Hinted::Table, Hint::CLUSTER.to_owned(), None),
+        other => return Err(absent_command("TABLE", other)),
+    })
+}
+
+/// Binds ADD COLUMN with its constraints.
+fn add_column(
+    binder: &mut Binder<'_>,
+    definition: &protobuf::ColumnDef,
+    if_not_exists: bool,
+    table: &Table,
+    checks: &mut Vec<protobuf::Constraint>,
+) -> Result<Vec<Action>> {
+    let mut found = Constraints::default();
+    let defined = column::column_definition(binder, definition, &table.name, &mut found)?;
+    let mut column = defined.column;
+    if table.attnum(&column.name).is_some() {
+        // The column is refused or skipped, and adds no constraints.
+        let column = Column::new(&column.name, column.ty);
+        return Ok(vec![Action::AddColumn { column, missing: None, if_not_exists }]);
     }
+    if let Some(node) = defined.generation.as_ref() {
+        let mut new = table.clone();
+        new.columns.push(column.clone());
+        let formula = generated::generation(binder, &Arc::new(new), &column, node);
+        column.generated = Some(formula.map_err(|error| error.with_position(0))?);
+    }
+    checks.append(&mut found.checks);
+    let drawn = defined.sequence.map(|(identity, sequence)| {
+        let (column, name) =
+            (column.name.clone(), key::free_name(binder, table, &column.name, "seq"));
+        Action::AddIdentity { column, identity, name, sequence, fills_rows: true }
+    });
+    let inheriting = domain_rules::with_domain_default(binder, &column);
+    let missing = missing_value(binder, &inheriting)?;
+    let add = Action::AddColumn { column, missing, if_not_exists };
+    Ok([add].into_iter().chain(drawn).chain(key_actions(binder, found, table)).collect())
+}
+
+/// An added column's value in existing rows; `None` if it is NULL, or differs by row.
+fn missing_value(binder: &mut Binder<'_>, column: &Column) -> Result<Option<Vec<u8>>> {
+    let Some(ColumnDefault::Expression(text)) = &column.default else { return Ok(None) };
+    let value = defaults::default_of_text(binder, text, column)?;
+    if value.draws() {
+        return Ok(None);
+    }
+    let value = Scope::new(&[], &binder.context.eval_now()).value(&value, &NoColumns)?;
+    Ok((!value.is_null()).then(|| {
+        let mut missing = Vec::new();
+        format::write_binary(&value, &mut missing);
+        missing
+    }))
+}
+
+/// The actions that add keys and foreign keys.
+fn key_actions(binder: &mut Binder<'_>, found: Constraints, table: &Table) -> Vec<Action> {
+    let mut actions = Vec::new();
+    for key in found.keys {
+        if !key.is_primary {
+            actions.push(Action::AddIndex(key.into_index()));
+            continue;
+        }
+        let name =
+            if key.name.is_empty() { key::free_name(binder, table, "", "pkey") } else { key.name };
+        actions.push(Action::AddKey { name: name.clone(), columns: key.columns });
+        let hint = |(parameter, value)| {
+            Action::SetHint(Hinted::Index(name.clone()), parameter, Some(value))
+        };
+        actions.extend(key.parameters.into_iter().map(hint));
+    }
+    actions.extend(found.foreign_keys.into_iter().map(Action::AddForeignKey));
+    actions
 }
 
 /// The error for an unsupported command of ALTER TABLE or ALTER INDEX.

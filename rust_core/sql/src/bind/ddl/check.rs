@@ -7,238 +7,150 @@ use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, ConstrType};
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
-use phantom_query::bound::{Checked, Expr, ExprKind, shown};
+use phantom_query::bound::{Expr, ExprKind, shown};
 use phantom_query::catalog::{Check, Table, Term};
 use phantom_types::quoted;
 
-use super::constants::{bind_stored, keyword, with_keywords};
 use crate::bind::expr::location_of;
-use crate::bind::scope::{Range, Scope};
+use crate::bind::stored::checks;
+use crate::bind::stored::constants::{keyword, with_keywords};
 use crate::bind::{Binder, inner, words};
-use crate::parse;
-use crate::schema::{Action, Step, StepKind, object_name};
+use crate::schema::{Action, Step, object_name};
 
-pub(in crate::bind) const WHERE: &str = "check constraints";
-
-impl Binder<'_> {
-    /// Binds new CHECK constraints of a table whose columns are all known. They have no OIDs yet.
-    ///
-    /// # Errors
-    /// `42710` for a duplicate name, `0A000` for a condition that depends on more than the row.
-    pub(super) fn new_checks(
-        &mut self,
-        table: &Table,
-        constraints: &[protobuf::Constraint],
-    ) -> Result<Vec<Check>> {
-        let mut checks: Vec<Check> = Vec::with_capacity(constraints.len());
-        for constraint in constraints {
-            if constraint.is_no_inherit {
-                return Err(self.unsupported(constraint.location, "NO INHERIT"));
-            }
-            let node = inner(constraint.raw_expr.as_deref()).expect("CHECK has a condition");
-            let (condition, shown) = self.kept_condition(table, node)?;
-            let (name, is_not_valid) = (constraint.conname.clone(), constraint.skip_validation);
-            let mut check = Check { oid: 0, name, condition, shown, is_not_valid };
-            let is_taken = |name: &str| checks.iter().any(|other| other.name == name);
-            if check.name.is_empty() {
-                let names = check.columns();
-                let column = match names.as_slice() {
-                    [only] => table.column(*only).map_or("", |column| &column.name),
-                    _ => "",
-                };
-                let is_taken_in_schema = |name: &str| {
-                    let mut others =
-                        self.context.catalog.tables_with(Term::name(&table.schema, name));
-                    others.any(|other| other.oid != table.oid && other.has_constraint(name))
-                };
-                let names = (0..).map(|n| match n {
-                    0 => object_name(&table.name, column, "check"),
-                    n => object_name(&table.name, column, &format!("check{n}")),
-                });
-                let mut free = names.filter(|name| {
-                    !is_taken(name) && !table.has_constraint(name) && !is_taken_in_schema(name)
-                });
-                check.name = free.next().expect("some number is free");
-            } else if is_taken(&check.name) {
-                let message = format!("check constraint \"{}\" already exists", check.name);
-                return Err(Error::new(sqlstate::DUPLICATE_OBJECT, message));
-            }
-            checks.push(check);
-        }
-        Ok(checks)
-    }
-
-    /// The two stored forms of a condition over a table's columns.
-    pub(super) fn kept_condition(
-        &mut self,
-        table: &Table,
-        node: &Node,
-    ) -> Result<(String, String)> {
-        let table = Arc::new(table.clone());
-        let asked = std::mem::take(&mut self.asks_session);
-        self.check_condition(&table, node)?;
-        if std::mem::replace(&mut self.asks_session, asked) {
-            let what = "the role or the schema of a session in a CHECK constraint";
-            return Err(self.unsupported(location_of(node), what));
-        }
-        if !self.parameters.is_empty() {
-            return Err(self.unsupported(location_of(node), "a parameter in a CHECK constraint"));
-        }
-        let bound = with_keywords(self, |binder| binder.check_condition(&table, node))?;
-        let names = |expr: &Expr| match expr.kind {
-            ExprKind::Column { attnum, .. } => format!("${attnum}"),
-            _ => keyword(expr),
-        };
-        let check = Check {
-            oid: 0,
-            name: String::new(),
-            condition: shown(&bound, false, &names),
-            shown: shown(&bound, true, &names),
-            is_not_valid: false,
-        };
-        if self.bound_check(&table, &check).is_err() {
-            return Err(self.unsupported(
-                location_of(node),
-                "a condition that cannot be read again in a CHECK constraint",
-            ));
-        }
-        Ok((check.condition, check.shown))
-    }
-
-    fn check_condition(&mut self, table: &Arc<Table>, node: &Node) -> Result<Expr> {
-        self.over_table(table, |binder| {
-            let bound = binder.condition(node, "CHECK", WHERE)?;
-            binder.assign_each([&mut bound.clone()])?;
-            Ok(bound)
-        })
-    }
-
-    /// Runs `bind` with only the table's columns in scope, as relation 0.
-    pub(in crate::bind) fn over_table<T>(
-        &mut self,
-        table: &Arc<Table>,
-        bind: impl FnOnce(&mut Self) -> Result<T>,
-    ) -> Result<T> {
-        self.over_range(Range::of_table(&table.name, Arc::clone(table)), bind)
-    }
-
-    /// Like `over_table`, for a table under a statement's alias.
-    pub(in crate::bind) fn over_range<T>(
-        &mut self,
-        range: Range,
-        bind: impl FnOnce(&mut Self) -> Result<T>,
-    ) -> Result<T> {
-        let scope = std::mem::replace(&mut self.scope, Scope::of(0, &range, false));
-        let range = self.ranges.insert(0, range);
-        let outer = std::mem::take(&mut self.outer);
-        let bound = bind(self);
-        (self.scope, self.outer) = (scope, outer);
-        match range {
-            Some(range) => drop(self.ranges.insert(0, range)),
-            None => drop(self.ranges.remove(&0)),
-        }
-        bound
-    }
-
-    /// Binds the stored condition of a table's constraint.
-    fn bound_check(&mut self, table: &Arc<Table>, check: &Check) -> Result<Expr> {
-        bind_stored(self, &check.text(table, false), |binder, node| {
-            binder.check_condition(table, node)
-        })
-    }
-
-    /// Binds a table's CHECK constraints, in the order in which PostgreSQL evaluates them.
-    pub(in crate::bind) fn checks_of(&mut self, table: &Arc<Table>) -> Result<Vec<Checked>> {
-        if self.step_kind() == Some(StepKind::Copy) {
-            return Ok(Vec::new());
-        }
-        let mut checks: Vec<&Check> = table.checks.iter().collect();
-        checks.sort_by(|one, other| one.name.cmp(&other.name));
-        let mut conditions = self.domain_checks(table)?;
-        for check in checks {
-            let condition = self.bound_check(table, check)?;
-            conditions.push(Checked { name: check.name.clone(), condition });
-        }
-        if !conditions.is_empty() {
-            let exprs = conditions.iter_mut().map(|check| &mut check.condition);
-            self.over_table(table, |binder| binder.assign_each(exprs))?;
-        }
-        conditions.extend(
-            self.partition_bound(table)?
-                .map(|condition| Checked { name: String::new(), condition }),
-        );
-        Ok(conditions)
-    }
-}
-
-impl Binder<'_> {
-    /// A CHECK constraint that ALTER TABLE adds.
-    ///
-    /// # Errors
-    /// `0A000` for constraints of other kinds.
-    pub(super) fn added_constraint(
-        &self,
-        constraint: &protobuf::Constraint,
-    ) -> Result<protobuf::Constraint> {
-        let kind = constraint.contype();
-        if kind == ConstrType::ConstrCheck {
-            return Ok(constraint.clone());
-        }
-        let absent = words::constraint(kind);
-        Err(self.unsupported(constraint.location, format!("ALTER TABLE .. ADD {absent}")))
-    }
-
-    /// The steps that look for rows violating the CHECK constraints of an altered table: those that are new,
-    /// validated, or read a column whose type changes.
-    ///
-    /// # Errors
-    /// For a condition that does not fit the new types.
-    pub(super) fn validating(
-        &mut self,
-        table: &Arc<Table>,
-        actions: &[Action],
-    ) -> Result<Vec<Step>> {
-        let (mut retyped, mut validated) = (Vec::new(), Vec::new());
-        for action in actions {
-            match action {
-                Action::SetType(new) if !new.keeps_rows => {
-                    retyped.extend(table.attnum(&new.column));
-                }
-                Action::ValidateConstraint(name) => validated.push(name),
-                _ => {}
-            }
-        }
-        let mut steps = Vec::new();
-        for check in &table.checks {
-            let is_affected = check.columns().iter().any(|column| retyped.contains(column));
-            if is_affected {
-                self.bound_check(table, check)?;
-            }
-            let is_due = if check.is_not_valid {
-                validated.contains(&&check.name)
-            } else {
-                is_affected || check.oid == 0
-            };
-            steps.extend(is_due.then(|| probe(table, check)));
-        }
-        Ok(steps)
-    }
-}
-
-/// Parses a stored expression.
+/// Binds new CHECK constraints of a table whose columns are all known. They have no OIDs yet.
 ///
 /// # Errors
-/// `XX000` if the text is not an expression.
-pub(in crate::bind) fn parsed(text: &str) -> Result<Node> {
-    let parsed = parse::parse(&format!("SELECT {text}"))?;
-    let value = match parsed.first().map(|statement| &statement.node) {
-        Some(Node::SelectStmt(select)) => match inner(select.target_list.first()) {
-            Some(Node::ResTarget(target)) => inner(target.val.as_deref()),
-            _ => None,
-        },
-        _ => None,
+/// `42710` for a duplicate name, `0A000` for a condition that depends on more than the row.
+pub(super) fn new_checks(
+    binder: &mut Binder<'_>,
+    table: &Table,
+    constraints: &[protobuf::Constraint],
+) -> Result<Vec<Check>> {
+    let mut checks: Vec<Check> = Vec::with_capacity(constraints.len());
+    for constraint in constraints {
+        if constraint.is_no_inherit {
+            return Err(binder.unsupported(constraint.location, "NO INHERIT"));
+        }
+        let node = inner(constraint.raw_expr.as_deref()).expect("CHECK has a condition");
+        let (condition, shown) = kept_condition(binder, table, node)?;
+        let (name, is_not_valid) = (constraint.conname.clone(), constraint.skip_validation);
+        let mut check = Check { oid: 0, name, condition, shown, is_not_valid };
+        let is_taken = |name: &str| checks.iter().any(|other| other.name == name);
+        if check.name.is_empty() {
+            let names = check.columns();
+            let column = match names.as_slice() {
+                [only] => table.column(*only).map_or("", |column| &column.name),
+                _ => "",
+            };
+            let is_taken_in_schema = |name: &str| {
+                let mut others =
+                    binder.context.catalog.tables_with(Term::name(&table.schema, name));
+                others.any(|other| other.oid != table.oid && other.has_constraint(name))
+            };
+            let names = (0..).map(|n| match n {
+                0 => object_name(&table.name, column, "check"),
+                n => object_name(&table.name, column, &format!("check{n}")),
+            });
+            let mut free = names.filter(|name| {
+                !is_taken(name) && !table.has_constraint(name) && !is_taken_in_schema(name)
+            });
+            check.name = free.next().expect("some number is free");
+        } else if is_taken(&check.name) {
+            let message = format!("check constraint \"{}\" already exists", check.name);
+            return Err(Error::new(sqlstate::DUPLICATE_OBJECT, message));
+        }
+        checks.push(check);
+    }
+    Ok(checks)
+}
+
+/// The two stored forms of a condition over a table's columns.
+pub(super) fn kept_condition(
+    binder: &mut Binder<'_>,
+    table: &Table,
+    node: &Node,
+) -> Result<(String, String)> {
+    let table = Arc::new(table.clone());
+    let asked = std::mem::take(&mut binder.dependencies.asks_session);
+    checks::check_condition(binder, &table, node)?;
+    if std::mem::replace(&mut binder.dependencies.asks_session, asked) {
+        let what = "the role or the schema of a session in a CHECK constraint";
+        return Err(binder.unsupported(location_of(node), what));
+    }
+    if !binder.parameters.is_empty() {
+        return Err(binder.unsupported(location_of(node), "a parameter in a CHECK constraint"));
+    }
+    let bound = with_keywords(binder, |binder| checks::check_condition(binder, &table, node))?;
+    let names = |expr: &Expr| match expr.kind {
+        ExprKind::Column { attnum, .. } => format!("${attnum}"),
+        _ => keyword(expr),
     };
-    value.cloned().ok_or_else(|| Error::internal(format!("{text} is not an expression")))
+    let check = Check {
+        oid: 0,
+        name: String::new(),
+        condition: shown(&bound, false, &names),
+        shown: shown(&bound, true, &names),
+        is_not_valid: false,
+    };
+    if checks::bound_check(binder, &table, &check).is_err() {
+        return Err(binder.unsupported(
+            location_of(node),
+            "a condition that cannot be read again in a CHECK constraint",
+        ));
+    }
+    Ok((check.condition, check.shown))
+}
+
+/// A CHECK constraint that ALTER TABLE adds.
+///
+/// # Errors
+/// `0A000` for constraints of other kinds.
+pub(super) fn added_constraint(
+    binder: &Binder<'_>,
+    constraint: &protobuf::Constraint,
+) -> Result<protobuf::Constraint> {
+    let kind = constraint.contype();
+    if kind == ConstrType::ConstrCheck {
+        return Ok(constraint.clone());
+    }
+    let absent = words::constraint(kind);
+    Err(binder.unsupported(constraint.location, format!("ALTER TABLE .. ADD {absent}")))
+}
+
+/// The steps that look for rows violating the CHECK constraints of an altered table: those that are new,
+/// validated, or read a column whose type changes.
+///
+/// # Errors
+/// For a condition that does not fit the new types.
+pub(super) fn validating(
+    binder: &mut Binder<'_>,
+    table: &Arc<Table>,
+    actions: &[Action],
+) -> Result<Vec<Step>> {
+    let (mut retyped, mut validated) = (Vec::new(), Vec::new());
+    for action in actions {
+        match action {
+            Action::SetType(new) if !new.keeps_rows => {
+                retyped.extend(table.attnum(&new.column));
+            }
+            Action::ValidateConstraint(name) => validated.push(name),
+            _ => {}
+        }
+    }
+    let mut steps = Vec::new();
+    for check in &table.checks {
+        let is_affected = check.columns().iter().any(|column| retyped.contains(column));
+        if is_affected {
+            checks::bound_check(binder, table, check)?;
+        }
+        let is_due = if check.is_not_valid {
+            validated.contains(&&check.name)
+        } else {
+            is_affected || check.oid == 0
+        };
+        steps.extend(is_due.then(|| probe(table, check)));
+    }
+    Ok(steps)
 }
 
 /// The step that looks for a row violating a new constraint.

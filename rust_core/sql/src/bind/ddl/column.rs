@@ -6,10 +6,11 @@ use phantom_base::{Error, Result, sqlstate};
 use phantom_query::catalog::{Column, ColumnDefault, Deferral, Identity, Sequence};
 use phantom_types::TypeId;
 
-use super::generated;
 use super::table::refuse_key_options;
+use super::{domain, generated, sequence, table};
 use crate::bind::expr::collation::is_collatable;
 use crate::bind::names::SYSTEM_COLUMNS;
+use crate::bind::stored::defaults;
 use crate::bind::{Binder, inner, strings_of, words};
 use crate::schema::foreign_keys::NewForeignKey;
 
@@ -67,207 +68,205 @@ pub(in crate::bind) struct Defined {
     takes_null: bool,
 }
 
-impl Binder<'_> {
-    pub(super) fn column_definition(
-        &mut self,
-        definition: &protobuf::ColumnDef,
-        table: &str,
-        found: &mut Constraints,
-    ) -> Result<Defined> {
-        let name = &definition.colname;
-        if SYSTEM_COLUMNS.contains(&name.as_str()) {
-            let message = format!("column name \"{name}\" conflicts with a system column name");
-            return Err(Error::new(sqlstate::DUPLICATE_COLUMN, message));
-        }
-        let type_name = definition.type_name.as_ref().expect("a column has a type");
-        let serial = serial_type(type_name);
-        let of_type = match serial {
-            Some(ty) => Column::new("", ty),
-            None => self.column_of_type(type_name)?,
-        };
-        let ty = of_type.ty;
-        if ty == TypeId::VOID {
-            let message = format!("column \"{name}\" has pseudo-type void");
-            return Err(Error::new(sqlstate::INVALID_TABLE_DEFINITION, message));
-        }
-        let not_null = definition.is_not_null || serial.is_some();
-        let mut defined = Defined {
-            column: Column { name: name.clone(), not_null, ..of_type },
-            sequence: serial.map(|ty| (Identity::Serial, Sequence::of(ty))),
-            generation: None,
-            takes_null: false,
-        };
-        if let Some(collate) = &definition.coll_clause {
-            defined.column.collation = self.collation_named(collate)?;
-            if !is_collatable(ty) {
-                let message =
-                    format!("collations are not supported by type {}", self.type_name(ty));
-                return Err(self.error(sqlstate::DATATYPE_MISMATCH, collate.location, message));
-            }
-        }
-        let absent = match definition {
-            _ if !definition.compression.is_empty() => "COMPRESSION",
-            _ if !definition.storage_name.is_empty() => "STORAGE",
-            _ if !definition.fdwoptions.is_empty() => "OPTIONS of a column",
-            _ => "",
-        };
-        if !absent.is_empty() {
-            return Err(self.unsupported(definition.location, absent));
-        }
-        self.with_constraints(defined, definition, table, found)
+pub(super) fn column_definition(
+    binder: &mut Binder<'_>,
+    definition: &protobuf::ColumnDef,
+    table: &str,
+    found: &mut Constraints,
+) -> Result<Defined> {
+    let name = &definition.colname;
+    if SYSTEM_COLUMNS.contains(&name.as_str()) {
+        let message = format!("column name \"{name}\" conflicts with a system column name");
+        return Err(Error::new(sqlstate::DUPLICATE_COLUMN, message));
     }
+    let type_name = definition.type_name.as_ref().expect("a column has a type");
+    let serial = serial_type(type_name);
+    let of_type = match serial {
+        Some(ty) => Column::new("", ty),
+        None => domain::column_of_type(binder, type_name)?,
+    };
+    let ty = of_type.ty;
+    if ty == TypeId::VOID {
+        let message = format!("column \"{name}\" has pseudo-type void");
+        return Err(Error::new(sqlstate::INVALID_TABLE_DEFINITION, message));
+    }
+    let not_null = definition.is_not_null || serial.is_some();
+    let mut defined = Defined {
+        column: Column { name: name.clone(), not_null, ..of_type },
+        sequence: serial.map(|ty| (Identity::Serial, Sequence::of(ty))),
+        generation: None,
+        takes_null: false,
+    };
+    if let Some(collate) = &definition.coll_clause {
+        defined.column.collation = binder.collation_named(collate)?;
+        if !is_collatable(ty) {
+            let message = format!("collations are not supported by type {}", binder.type_name(ty));
+            return Err(binder.error(sqlstate::DATATYPE_MISMATCH, collate.location, message));
+        }
+    }
+    let absent = match definition {
+        _ if !definition.compression.is_empty() => "COMPRESSION",
+        _ if !definition.storage_name.is_empty() => "STORAGE",
+        _ if !definition.fdwoptions.is_empty() => "OPTIONS of a column",
+        _ => "",
+    };
+    if !absent.is_empty() {
+        return Err(binder.unsupported(definition.location, absent));
+    }
+    with_constraints(binder, defined, definition, table, found)
+}
 
-    /// A column of a new partition, with the constraints that its definition adds to those of the parent.
-    pub(super) fn inherited_column(
-        &mut self,
-        column: Column,
-        definition: &protobuf::ColumnDef,
-        table: &str,
-        found: &mut Constraints,
-    ) -> Result<Column> {
-        let defined = Defined {
-            column: Column { default: None, ..column.clone() },
-            sequence: None,
-            generation: None,
-            takes_null: false,
-        };
-        let Defined { column: own, sequence: None, generation: None, .. } =
-            self.with_constraints(defined, definition, table, found)?
-        else {
-            return Err(Error::unsupported("an identity or a generated column in PARTITION OF"));
-        };
-        Ok(Column { default: own.default.or(column.default), ..own })
-    }
+/// A column of a new partition, with the constraints that its definition adds to those of the parent.
+pub(super) fn inherited_column(
+    binder: &mut Binder<'_>,
+    column: Column,
+    definition: &protobuf::ColumnDef,
+    table: &str,
+    found: &mut Constraints,
+) -> Result<Column> {
+    let defined = Defined {
+        column: Column { default: None, ..column.clone() },
+        sequence: None,
+        generation: None,
+        takes_null: false,
+    };
+    let Defined { column: own, sequence: None, generation: None, .. } =
+        with_constraints(binder, defined, definition, table, found)?
+    else {
+        return Err(Error::unsupported("an identity or a generated column in PARTITION OF"));
+    };
+    Ok(Column { default: own.default.or(column.default), ..own })
+}
 
-    fn with_constraints(
-        &mut self,
-        mut defined: Defined,
-        definition: &protobuf::ColumnDef,
-        table: &str,
-        found: &mut Constraints,
-    ) -> Result<Defined> {
-        let (mut before, mut when) = (ConstrType::Undefined, Timing::default());
-        for constraint in &definition.constraints {
-            let Some(Node::Constraint(constraint)) = inner(Some(constraint)) else { continue };
-            let key = found.foreign_keys.last_mut();
-            match (constraint.contype(), key.filter(|_| before == ConstrType::ConstrForeign)) {
-                (
-                    kind @ (ConstrType::ConstrAttrDeferrable
-                    | ConstrType::ConstrAttrNotDeferrable
-                    | ConstrType::ConstrAttrDeferred
-                    | ConstrType::ConstrAttrImmediate),
-                    Some(key),
-                ) => {
-                    let specified = when.say(kind).map_err(|message| {
-                        self.error(sqlstate::SYNTAX_ERROR, constraint.location, message)
-                    });
-                    key.deferral = specified?;
-                }
-                (kind, _) => {
-                    self.column_constraint(constraint, &mut defined, table, found)?;
-                    (before, when) = (kind, Timing::default());
-                }
+fn with_constraints(
+    binder: &mut Binder<'_>,
+    mut defined: Defined,
+    definition: &protobuf::ColumnDef,
+    table: &str,
+    found: &mut Constraints,
+) -> Result<Defined> {
+    let (mut before, mut when) = (ConstrType::Undefined, Timing::default());
+    for constraint in &definition.constraints {
+        let Some(Node::Constraint(constraint)) = inner(Some(constraint)) else { continue };
+        let key = found.foreign_keys.last_mut();
+        match (constraint.contype(), key.filter(|_| before == ConstrType::ConstrForeign)) {
+            (
+                kind @ (ConstrType::ConstrAttrDeferrable
+                | ConstrType::ConstrAttrNotDeferrable
+                | ConstrType::ConstrAttrDeferred
+                | ConstrType::ConstrAttrImmediate),
+                Some(key),
+            ) => {
+                let specified = when.say(kind).map_err(|message| {
+                    binder.error(sqlstate::SYNTAX_ERROR, constraint.location, message)
+                });
+                key.deferral = specified?;
+            }
+            (kind, _) => {
+                column_constraint(binder, constraint, &mut defined, table, found)?;
+                (before, when) = (kind, Timing::default());
             }
         }
-        Ok(defined)
     }
+    Ok(defined)
+}
 
-    fn column_constraint(
-        &mut self,
-        constraint: &protobuf::Constraint,
-        defined: &mut Defined,
-        table: &str,
-        found: &mut Constraints,
-    ) -> Result<()> {
-        self.refuse_second_source(constraint, defined, table)?;
-        let column = &mut defined.column;
-        let location = constraint.location;
-        match constraint.contype() {
-            ConstrType::ConstrNotnull if constraint.is_no_inherit => {
-                return Err(self.unsupported(location, "NO INHERIT"));
-            }
-            ConstrType::ConstrNotnull if !defined.takes_null => column.not_null = true,
-            ConstrType::ConstrNull if !column.not_null => defined.takes_null = true,
-            ConstrType::ConstrNotnull | ConstrType::ConstrNull => {
-                let message = format!(
-                    "conflicting NULL/NOT NULL declarations for column \"{}\" of table \"{table}\"",
-                    column.name
-                );
-                // The implicit constraints of a serial column have no position in the text.
-                let is_serial = matches!(defined.sequence, Some((Identity::Serial, _)));
-                let location = if is_serial { -1 } else { location };
-                return Err(self.error(sqlstate::SYNTAX_ERROR, location, message));
-            }
-            ConstrType::ConstrCheck => found.checks.push(constraint.clone()),
-            ConstrType::ConstrPrimary | ConstrType::ConstrUnique => {
-                found.keys.push(Key::of(constraint, vec![column.name.clone()])?);
-            }
-            ConstrType::ConstrForeign => {
-                let columns = vec![column.name.clone()];
-                found.foreign_keys.push(self.foreign_key(constraint, columns)?);
-            }
-            ConstrType::ConstrGenerated if constraint.generated_kind == "s" => {
-                defined.generation = inner(constraint.raw_expr.as_deref()).cloned();
-                column.generated = Some(generated::UNBOUND);
-            }
-            ConstrType::ConstrGenerated => {
-                return Err(self
-                    .unsupported(location, "a virtual generated column")
-                    .with_hint("Add STORED."));
-            }
-            ConstrType::ConstrDefault => {
-                let value = inner(constraint.raw_expr.as_deref()).expect("DEFAULT has a value");
-                let text = self.default_text(value, column)?;
-                column.default = text.map(ColumnDefault::Expression);
-            }
-            ConstrType::ConstrIdentity => {
-                let identity = match constraint.generated_when.as_str() {
-                    "a" => Identity::Always,
-                    _ => Identity::ByDefault,
-                };
-                if !Sequence::TYPES.contains(&column.ty) {
-                    let message = "identity column type must be smallint, integer, or bigint";
-                    return Err(Error::new(sqlstate::INVALID_PARAMETER_VALUE, message));
-                }
-                let sequence = self.sequence_options(&constraint.options, Some(column.ty))?;
-                defined.sequence = Some((identity, sequence));
-                column.not_null = true;
-            }
-            other => return Err(self.unsupported(location, words::constraint(other))),
+fn column_constraint(
+    binder: &mut Binder<'_>,
+    constraint: &protobuf::Constraint,
+    defined: &mut Defined,
+    table: &str,
+    found: &mut Constraints,
+) -> Result<()> {
+    refuse_second_source(binder, constraint, defined, table)?;
+    let column = &mut defined.column;
+    let location = constraint.location;
+    match constraint.contype() {
+        ConstrType::ConstrNotnull if constraint.is_no_inherit => {
+            return Err(binder.unsupported(location, "NO INHERIT"));
         }
-        Ok(())
+        ConstrType::ConstrNotnull if !defined.takes_null => column.not_null = true,
+        ConstrType::ConstrNull if !column.not_null => defined.takes_null = true,
+        ConstrType::ConstrNotnull | ConstrType::ConstrNull => {
+            let message = format!(
+                "conflicting NULL/NOT NULL declarations for column \"{}\" of table \"{table}\"",
+                column.name
+            );
+            // The implicit constraints of a serial column have no position in the text.
+            let is_serial = matches!(defined.sequence, Some((Identity::Serial, _)));
+            let location = if is_serial { -1 } else { location };
+            return Err(binder.error(sqlstate::SYNTAX_ERROR, location, message));
+        }
+        ConstrType::ConstrCheck => found.checks.push(constraint.clone()),
+        ConstrType::ConstrPrimary | ConstrType::ConstrUnique => {
+            found.keys.push(Key::of(constraint, vec![column.name.clone()])?);
+        }
+        ConstrType::ConstrForeign => {
+            let columns = vec![column.name.clone()];
+            found.foreign_keys.push(table::foreign_key(binder, constraint, columns)?);
+        }
+        ConstrType::ConstrGenerated if constraint.generated_kind == "s" => {
+            defined.generation = inner(constraint.raw_expr.as_deref()).cloned();
+            column.generated = Some(generated::UNBOUND);
+        }
+        ConstrType::ConstrGenerated => {
+            return Err(binder
+                .unsupported(location, "a virtual generated column")
+                .with_hint("Add STORED."));
+        }
+        ConstrType::ConstrDefault => {
+            let value = inner(constraint.raw_expr.as_deref()).expect("DEFAULT has a value");
+            let text = defaults::default_text(binder, value, column)?;
+            column.default = text.map(ColumnDefault::Expression);
+        }
+        ConstrType::ConstrIdentity => {
+            let identity = match constraint.generated_when.as_str() {
+                "a" => Identity::Always,
+                _ => Identity::ByDefault,
+            };
+            if !Sequence::TYPES.contains(&column.ty) {
+                let message = "identity column type must be smallint, integer, or bigint";
+                return Err(Error::new(sqlstate::INVALID_PARAMETER_VALUE, message));
+            }
+            let sequence =
+                sequence::sequence_options(binder, &constraint.options, Some(column.ty))?;
+            defined.sequence = Some((identity, sequence));
+            column.not_null = true;
+        }
+        other => return Err(binder.unsupported(location, words::constraint(other))),
     }
+    Ok(())
+}
 
-    /// A column has at most one of a default, an identity and a generation expression.
-    fn refuse_second_source(
-        &self,
-        constraint: &protobuf::Constraint,
-        defined: &Defined,
-        table: &str,
-    ) -> Result<()> {
-        use ConstrType::{ConstrDefault, ConstrGenerated, ConstrIdentity};
-        let first = match defined.sequence {
-            Some((Identity::ByDefault | Identity::Always, _)) => ConstrIdentity,
-            Some(_) => ConstrDefault,
-            None if defined.column.default.is_some() => ConstrDefault,
-            None if defined.generation.is_some() => ConstrGenerated,
-            None => return Ok(()),
-        };
-        let what = match (first, constraint.contype()) {
-            (ConstrGenerated, ConstrGenerated) => "multiple generation clauses",
-            (ConstrGenerated, ConstrDefault) | (ConstrDefault, ConstrGenerated) => {
-                "both default and generation expression"
-            }
-            (ConstrGenerated, ConstrIdentity) | (ConstrIdentity, ConstrGenerated) => {
-                "both identity and generation expression"
-            }
-            (_, ConstrDefault | ConstrIdentity) => "multiple default values",
-            _ => return Ok(()),
-        };
-        let name = &defined.column.name;
-        let message = format!("{what} specified for column \"{name}\" of table \"{table}\"");
-        Err(self.error(sqlstate::SYNTAX_ERROR, constraint.location, message))
-    }
+/// A column has at most one of a default, an identity and a generation expression.
+fn refuse_second_source(
+    binder: &Binder<'_>,
+    constraint: &protobuf::Constraint,
+    defined: &Defined,
+    table: &str,
+) -> Result<()> {
+    use ConstrType::{ConstrDefault, ConstrGenerated, ConstrIdentity};
+    let first = match defined.sequence {
+        Some((Identity::ByDefault | Identity::Always, _)) => ConstrIdentity,
+        Some(_) => ConstrDefault,
+        None if defined.column.default.is_some() => ConstrDefault,
+        None if defined.generation.is_some() => ConstrGenerated,
+        None => return Ok(()),
+    };
+    let what = match (first, constraint.contype()) {
+        (ConstrGenerated, ConstrGenerated) => "multiple generation clauses",
+        (ConstrGenerated, ConstrDefault) | (ConstrDefault, ConstrGenerated) => {
+            "both default and generation expression"
+        }
+        (ConstrGenerated, ConstrIdentity) | (ConstrIdentity, ConstrGenerated) => {
+            "both identity and generation expression"
+        }
+        (_, ConstrDefault | ConstrIdentity) => "multiple default values",
+        _ => return Ok(()),
+    };
+    let name = &defined.column.name;
+    let message = format!("{what} specified for column \"{name}\" of table \"{table}\"");
+    Err(binder.error(sqlstate::SYNTAX_ERROR, constraint.location, message))
 }
 
 /// The DEFERRABLE and INITIALLY clauses of a constraint.

@@ -7,6 +7,7 @@ use phantom_base::{Error, Result, SqlState, sqlstate};
 use phantom_query::catalog::system::numbers::{CLASSES, CONSTRAINTS, constraint_of, index_of};
 use phantom_query::catalog::{Comment, Table, Term};
 
+use super::user_type;
 use crate::bind::names::refuse_system_catalog;
 use crate::bind::{Binder, inner, strings_of, words};
 use crate::schema::{Action, AlterTable, SchemaChange, UserTypeAction};
@@ -34,7 +35,7 @@ impl Binder<'_> {
         let remark = Some(comment.comment.clone()).filter(|text| !text.is_empty());
         if kind == ObjectType::ObjectType {
             let action = UserTypeAction::Comment(remark);
-            return self.change_type(comment.object.as_deref(), action);
+            return user_type::change_type(self, comment.object.as_deref(), action);
         }
         let list = match inner(comment.object.as_deref()) {
             Some(Node::List(list)) => list,

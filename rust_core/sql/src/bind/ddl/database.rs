@@ -4,6 +4,7 @@ use pg_query::protobuf::{self, DefElem, ObjectType};
 use phantom_base::{Error, Result, sqlstate};
 use phantom_query::catalog::PLACE_MARK;
 
+use super::key;
 use crate::bind::{Binder, Node, inner, strings_of, words};
 use crate::schema::{DatabaseAction, DatabaseChange, DefaultGrant, Granted, SchemaChange};
 use crate::statement::Body;
@@ -31,7 +32,7 @@ impl Binder<'_> {
                 else {
                     return Ok(None);
                 };
-                self.known_role(Some(owner))?;
+                key::known_role(self, Some(owner))?;
                 change(&name.sval, DatabaseAction::SetOwner(self.role_name(owner)?))
             }
             Node::RenameStmt(rename) if rename.rename_type() == ObjectType::ObjectDatabase => {
@@ -90,7 +91,7 @@ impl Binder<'_> {
             for item in &list.items {
                 match &item.node {
                     Some(Node::RoleSpec(role)) => {
-                        self.known_role(Some(role))?;
+                        key::known_role(self, Some(role))?;
                         owners.push(self.role_name(role)?);
                     }
                     Some(Node::String(name)) => {
@@ -119,7 +120,7 @@ impl Binder<'_> {
         }
         owners.extend(owners.is_empty().then(|| self.context.role.to_owned()));
         schemas.extend(schemas.is_empty().then_some(0));
-        self.is_single_use = true;
+        self.dependencies.is_single_use = true;
         Ok(change(
             self.database(),
             DatabaseAction::DefaultGrant(DefaultGrant { owners, schemas, grant: *grant }),

@@ -6,7 +6,8 @@ use phantom_base::{Error, Result, sqlstate};
 use phantom_query::catalog::{Database, Routine};
 use phantom_types::Right;
 
-use super::routine::{Consulted, RoutineKind};
+use super::key;
+use super::routine::{Consulted, RoutineKind, lookup};
 use crate::bind::{Binder, Node, inner, string_of, words};
 use crate::schema::{GrantChange, Granted, SchemaChange, TableName};
 use crate::statement::Body;
@@ -38,7 +39,8 @@ impl Binder<'_> {
             for object in &grant.objects {
                 names.push(match (inner(Some(object)), RoutineKind::of(grant.objtype())) {
                     (Some(Node::ObjectWithArgs(name)), Some(kind)) => {
-                        let routine = self.existing_routine(name, kind, &mut Consulted::new())?;
+                        let routine =
+                            lookup::existing_routine(self, name, kind, &mut Consulted::new())?;
                         (Routine::names_of(&routine.schema), routine.unique_name())
                     }
                     _ => self.granted_name(object, to)?,
@@ -52,7 +54,7 @@ impl Binder<'_> {
             if role.roletype() == RoleSpecType::RolespecPublic {
                 grantees.push(String::new());
             } else {
-                self.known_role(Some(role))?;
+                key::known_role(self, Some(role))?;
                 grantees.push(self.role_name(role)?);
             }
         }

@@ -8,7 +8,9 @@ use phantom_base::{Error, Result, sqlstate};
 use phantom_query::bound::{ExprKind, converted_vector};
 use phantom_query::catalog::{Hnsw, Method};
 
-use super::index::{EXPRESSIONS, known};
+use super::alter;
+use super::index::{self, known};
+use crate::bind::stored::formulas::EXPRESSIONS;
 use crate::bind::{Binder, inner, strings_of};
 use crate::schema::{CreateIndex, NewIndex, NewIndexKey, SchemaChange, TableName};
 use crate::statement::Body;
@@ -113,51 +115,49 @@ fn options_of(mut hnsw: Hnsw, options: &[protobuf::Node]) -> Result<Hnsw> {
     Ok(hnsw)
 }
 
-impl Binder<'_> {
-    /// The column of a key that is an expression, and whether the expression converts it.
-    fn converted_column(
-        &mut self,
-        name: &TableName,
-        node: &Node,
-        hnsw: Hnsw,
-    ) -> Result<(String, bool)> {
-        let table = self.context.catalog.table(&name.0, &name.1).cloned();
-        let table = known(table.as_ref(), name)?;
-        self.is_single_use = true;
-        let expr = self.index_formula(table, node, EXPRESSIONS)?.expr;
-        let converted = converted_vector(&expr, hnsw.ty);
-        let column = match converted.map_or(&expr, |(of, _)| of).kind {
-            ExprKind::Column { attnum, .. } => table.column(attnum),
-            _ => None,
-        };
-        let column = column.filter(|it| converted.is_none_or(|(_, length)| length == it.typmod));
-        let column = column.ok_or_else(|| {
-            let hint = "Index a column of type vector(n), its cast to halfvec(n), or \
-                        binary_quantize(column)::bit(n).";
-            Error::unsupported(format!("an index USING {} over this expression", hnsw.method()))
-                .with_hint(hint)
-        })?;
-        Ok((column.name.clone(), converted.is_some()))
-    }
+/// The column of a key that is an expression, and whether the expression converts it.
+fn converted_column(
+    binder: &mut Binder<'_>,
+    name: &TableName,
+    node: &Node,
+    hnsw: Hnsw,
+) -> Result<(String, bool)> {
+    let table = binder.context.catalog.table(&name.0, &name.1).cloned();
+    let table = known(table.as_ref(), name)?;
+    binder.dependencies.is_single_use = true;
+    let expr = index::index_formula(binder, table, node, EXPRESSIONS)?.expr;
+    let converted = converted_vector(&expr, hnsw.ty);
+    let column = match converted.map_or(&expr, |(of, _)| of).kind {
+        ExprKind::Column { attnum, .. } => table.column(attnum),
+        _ => None,
+    };
+    let column = column.filter(|it| converted.is_none_or(|(_, length)| length == it.typmod));
+    let column = column.ok_or_else(|| {
+        let hint = "Index a column of type vector(n), its cast to halfvec(n), or \
+                    binary_quantize(column)::bit(n).";
+        Error::unsupported(format!("an index USING {} over this expression", hnsw.method()))
+            .with_hint(hint)
+    })?;
+    Ok((column.name.clone(), converted.is_some()))
+}
 
-    /// The column's type is checked with the new descriptor (`Table::check_methods`).
-    pub(super) fn create_hnsw(&mut self, create: &protobuf::IndexStmt) -> Result<Body> {
-        let table =
-            self.changed_name(create.relation.as_ref().expect("CREATE INDEX names a table"))?;
-        let key = key_of(create)?;
-        let hnsw = options_of(class_of(key, &create.access_method)?, &create.options)?;
-        let (column, is_converted) = match inner(key.expr.as_deref()) {
-            Some(node) => self.converted_column(&table, node, hnsw)?,
-            None => (key.name.clone(), false),
-        };
-        let index = NewIndex {
-            name: create.idxname.clone(),
-            keys: vec![NewIndexKey { column, descending: false, nulls_first: false }],
-            method: Method::Hnsw(Hnsw { is_converted, ..hnsw }),
-            ..NewIndex::default()
-        };
-        let (if_not_exists, is_alone) = (create.if_not_exists, create.concurrent);
-        let create = CreateIndex { table, index, over: None, if_not_exists, is_alone };
-        Ok(Body::Schema(SchemaChange::CreateIndex(create)))
-    }
+/// The column's type is checked with the new descriptor (`Table::check_methods`).
+pub(super) fn create_hnsw(binder: &mut Binder<'_>, create: &protobuf::IndexStmt) -> Result<Body> {
+    let table =
+        alter::changed_name(binder, create.relation.as_ref().expect("CREATE INDEX names a table"))?;
+    let key = key_of(create)?;
+    let hnsw = options_of(class_of(key, &create.access_method)?, &create.options)?;
+    let (column, is_converted) = match inner(key.expr.as_deref()) {
+        Some(node) => converted_column(binder, &table, node, hnsw)?,
+        None => (key.name.clone(), false),
+    };
+    let index = NewIndex {
+        name: create.idxname.clone(),
+        keys: vec![NewIndexKey { column, descending: false, nulls_first: false }],
+        method: Method::Hnsw(Hnsw { is_converted, ..hnsw }),
+        ..NewIndex::default()
+    };
+    let (if_not_exists, is_alone) = (create.if_not_exists, create.concurrent);
+    let create = CreateIndex { table, index, over: None, if_not_exists, is_alone };
+    Ok(Body::Schema(SchemaChange::CreateIndex(create)))
 }

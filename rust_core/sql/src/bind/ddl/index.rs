@@ -8,25 +8,22 @@ use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, SortByDir, SortByNulls};
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
-use phantom_exec::bare;
-use phantom_query::bound::{Expr, ExprKind, IndexFormulas, Relation, depth, is_call, shown};
+use phantom_query::bound::{Expr, ExprKind, IndexFormulas, is_call, shown};
 use phantom_query::catalog::{
-    Collation, Formula, Index, Inverted, InvertedKind, KeyExpression, Method, Table,
+    Collation, Formula, Inverted, InvertedKind, KeyExpression, Method, Table,
 };
 use phantom_types::{Datum, TypeId};
 
 use super::column::Key;
-use super::constants::bind_stored;
 use super::table::{check_order, check_width};
-use crate::bind::expr::{fold, location_of};
+use super::{alter, hnsw, inverted};
+use crate::bind::expr::location_of;
 use crate::bind::names::key_name;
+use crate::bind::stored::formulas::{self, EXPRESSIONS, PREDICATES};
+use crate::bind::stored::row_scope;
 use crate::bind::{Binder, inner, strings_of, words};
 use crate::schema::{CreateIndex, NewIndex, NewIndexKey, SchemaChange, TableName};
 use crate::statement::Body;
-
-/// The clause names that PostgreSQL uses in errors, for index expressions and predicates.
-pub(in crate::bind) const EXPRESSIONS: &str = "index expressions";
-pub(in crate::bind) const PREDICATES: &str = "index predicates";
 
 /// Operator classes that order texts by their bytes, as all indexes do.
 pub(super) const OF_BYTES: [&str; 3] =
@@ -59,239 +56,171 @@ pub(super) struct Over {
     pub formula: Formula,
 }
 
-impl Binder<'_> {
-    pub(in crate::bind) fn create_index(&mut self, create: &protobuf::IndexStmt) -> Result<Body> {
-        let kind = InvertedKind::ALL.into_iter().find(|it| it.name() == create.access_method);
-        let absent = match create {
-            _ if matches!(create.access_method.as_str(), "hnsw" | "ivfflat") => {
-                return self.create_hnsw(create);
-            }
-            _ if kind.is_none() && !matches!(create.access_method.as_str(), "" | "btree") => {
-                return Err(self.absent_method(&create.access_method));
-            }
-            _ if !create.table_space.is_empty() => "TABLESPACE",
-            _ => "",
-        };
-        if !absent.is_empty() {
-            return Err(Error::unsupported(absent));
+pub(in crate::bind) fn create_index(
+    binder: &mut Binder<'_>,
+    create: &protobuf::IndexStmt,
+) -> Result<Body> {
+    let kind = InvertedKind::ALL.into_iter().find(|it| it.name() == create.access_method);
+    let absent = match create {
+        _ if matches!(create.access_method.as_str(), "hnsw" | "ivfflat") => {
+            return hnsw::create_hnsw(binder, create);
         }
-        let range = create.relation.as_ref().expect("CREATE INDEX names a table");
-        let name = self.changed_name(range)?;
-        let table = self.context.catalog.table(&name.0, &name.1).cloned();
-        kind.map_or(Ok(()), |kind| super::inverted::check_form(kind, create))?;
-        let inverted = kind.map(|kind| Inverted { kind, classes: Vec::new() });
-        let mut index = NewIndex {
-            name: create.idxname.clone(),
-            method: inverted.map_or(Method::BTree, Method::Inverted),
-            is_unique: create.unique,
-            nulls_are_equal: create.nulls_not_distinct,
-            parameters: super::hints::of_new_index(&create.options, kind)?,
-            ..NewIndex::default()
-        };
-        // The operator classes depend on the table's columns, and on the extensions.
-        self.is_single_use |= kind.is_some();
-        let mut formulas = IndexFormulas::default();
-        if let Some(condition) = inner(create.where_clause.as_deref()) {
-            let over = self.index_formula(known(table.as_ref(), &name)?, condition, PREDICATES)?;
-            // A predicate that is always true is dropped.
-            if over.expr.kind != ExprKind::Const(Datum::Bool(true)) {
-                (index.condition, formulas.condition) = (Some(over.formula), Some(over.expr));
-            }
+        _ if kind.is_none() && !matches!(create.access_method.as_str(), "" | "btree") => {
+            return Err(absent_method(binder, &create.access_method));
         }
-        for element in &create.index_params {
-            let Some(Node::IndexElem(element)) = inner(Some(element)) else {
-                return Err(Error::unsupported(words::of(inner(Some(element)))));
-            };
-            self.add_key(element, (&name, table.as_ref()), (&mut index, &mut formulas))?;
-        }
-        index.included =
-            create.index_including_params.iter().map(included).collect::<Result<_>>()?;
-        check_width(index.keys.len() + index.included.len())?;
-        index.name_expressions();
-        let over = table.filter(|_| !index.is_plain()).map(|table| (table, formulas));
-        let (if_not_exists, is_alone) = (create.if_not_exists, create.concurrent);
-        let create = CreateIndex { table: name, index, over, if_not_exists, is_alone };
-        Ok(Body::Schema(SchemaChange::CreateIndex(create)))
+        _ if !create.table_space.is_empty() => "TABLESPACE",
+        _ => "",
+    };
+    if !absent.is_empty() {
+        return Err(Error::unsupported(absent));
     }
-
-    fn absent_method(&self, name: &str) -> Error {
-        if name == "spgist" {
-            return Error::unsupported(format!("an index USING {name}"));
+    let range = create.relation.as_ref().expect("CREATE INDEX names a table");
+    let name = alter::changed_name(binder, range)?;
+    let table = binder.context.catalog.table(&name.0, &name.1).cloned();
+    kind.map_or(Ok(()), |kind| super::inverted::check_form(kind, create))?;
+    let inverted = kind.map(|kind| Inverted { kind, classes: Vec::new() });
+    let mut index = NewIndex {
+        name: create.idxname.clone(),
+        method: inverted.map_or(Method::BTree, Method::Inverted),
+        is_unique: create.unique,
+        nulls_are_equal: create.nulls_not_distinct,
+        parameters: super::hints::of_new_index(&create.options, kind)?,
+        ..NewIndex::default()
+    };
+    // The operator classes depend on the table's columns, and on the extensions.
+    binder.dependencies.is_single_use |= kind.is_some();
+    let mut formulas = IndexFormulas::default();
+    if let Some(condition) = inner(create.where_clause.as_deref()) {
+        let over = index_formula(binder, known(table.as_ref(), &name)?, condition, PREDICATES)?;
+        // A predicate that is always true is dropped.
+        if over.expr.kind != ExprKind::Const(Datum::Bool(true)) {
+            (index.condition, formulas.condition) = (Some(over.formula), Some(over.expr));
         }
-        let message = format!("access method \"{name}\" does not exist");
-        self.error(sqlstate::UNDEFINED_OBJECT, -1, message)
     }
-
-    /// Adds a column or an expression to the keys of an index.
-    fn add_key(
-        &mut self,
-        element: &protobuf::IndexElem,
-        (name, table): (&TableName, Option<&Arc<Table>>),
-        (index, formulas): (&mut NewIndex, &mut IndexFormulas),
-    ) -> Result<()> {
-        let mut column = element.name.clone();
-        let mut of = None;
-        if let Some(node) = inner(element.expr.as_deref()) {
-            let table = known(table, name)?;
-            let over = self.index_formula(table, node, EXPRESSIONS)?;
-            let own = match over.expr.kind {
-                ExprKind::Column { attnum, .. } => table.column(attnum),
-                _ => None,
-            };
-            of = Some((over.expr.ty, over.collation));
-            if let Some(own) = own {
-                // A column in parentheses is still a plain column.
-                column.clone_from(&own.name);
-                check_collation(own.collation, over.collation)?;
-            } else {
-                let (formula, is_call) = (over.formula, over.is_call);
-                let (name, ty, collation) = (key_name(node), over.expr.ty, over.collation);
-                index.expressions.push(KeyExpression { name, ty, collation, formula, is_call });
-                formulas.expressions.push(over.expr);
-            }
-        } else if let Some(table) = table {
-            let own = table.attnum(&column).and_then(|attnum| table.column(attnum));
-            let own = own.ok_or_else(|| {
-                let message = format!("column \"{column}\" does not exist");
-                Error::new(sqlstate::UNDEFINED_COLUMN, message)
-            })?;
-            of = Some((own.ty, own.collation));
-        }
-        match (&mut index.method, of) {
-            (Method::Inverted(Inverted { kind, classes }), Some((ty, _))) => {
-                classes.push(self.inverted_class(*kind, element, ty)?);
-            }
-            (_, Some((ty, _))) => check_order(ty)?,
-            (_, None) => {}
-        }
-        if !element.collation.is_empty() {
-            let wanted = Collation::named(&strings_of(&element.collation), self.database())?;
-            of.map_or(Ok(()), |(_, collation)| check_collation(collation, wanted))?;
-        }
-        if !element.opclass.is_empty() && index.method.is_ordered() {
-            let name = strings_of(&element.opclass).join(".");
-            if !OF_BYTES.contains(&name.as_str())
-                && name.trim_start_matches("public.") != "citext_pattern_ops"
-            {
-                return Err(Error::unsupported(format!("operator class {name}")));
-            }
-        }
-        let descending = element.ordering() == SortByDir::SortbyDesc;
-        let nulls_first = match element.nulls_ordering() {
-            SortByNulls::SortbyNullsFirst => true,
-            SortByNulls::SortbyNullsLast => false,
-            _ => descending,
+    for element in &create.index_params {
+        let Some(Node::IndexElem(element)) = inner(Some(element)) else {
+            return Err(Error::unsupported(words::of(inner(Some(element)))));
         };
-        index.keys.push(NewIndexKey { column, descending, nulls_first });
-        Ok(())
+        add_key(binder, element, (&name, table.as_ref()), (&mut index, &mut formulas))?;
     }
+    index.included = create.index_including_params.iter().map(included).collect::<Result<_>>()?;
+    check_width(index.keys.len() + index.included.len())?;
+    index.name_expressions();
+    let over = table.filter(|_| !index.is_plain()).map(|table| (table, formulas));
+    let (if_not_exists, is_alone) = (create.if_not_exists, create.concurrent);
+    let create = CreateIndex { table: name, index, over, if_not_exists, is_alone };
+    Ok(Body::Schema(SchemaChange::CreateIndex(create)))
+}
 
-    /// Binds an index expression or predicate.
-    ///
-    /// # Errors
-    /// `42P17` if it is not immutable.
-    pub(super) fn index_formula(
-        &mut self,
-        table: &Arc<Table>,
-        node: &Node,
-        clause: &'static str,
-    ) -> Result<Over> {
-        let asked = std::mem::take(&mut self.asks_session);
-        let (bound, (settled, collation)) = self.over_table(table, |binder| {
-            let bound = binder.over_row(node, clause)?;
-            Ok((bound.clone(), binder.settled(bound)?))
+fn absent_method(binder: &Binder<'_>, name: &str) -> Error {
+    if name == "spgist" {
+        return Error::unsupported(format!("an index USING {name}"));
+    }
+    let message = format!("access method \"{name}\" does not exist");
+    binder.error(sqlstate::UNDEFINED_OBJECT, -1, message)
+}
+
+/// Adds a column or an expression to the keys of an index.
+fn add_key(
+    binder: &mut Binder<'_>,
+    element: &protobuf::IndexElem,
+    (name, table): (&TableName, Option<&Arc<Table>>),
+    (index, formulas): (&mut NewIndex, &mut IndexFormulas),
+) -> Result<()> {
+    let mut column = element.name.clone();
+    let mut of = None;
+    if let Some(node) = inner(element.expr.as_deref()) {
+        let table = known(table, name)?;
+        let over = index_formula(binder, table, node, EXPRESSIONS)?;
+        let own = match over.expr.kind {
+            ExprKind::Column { attnum, .. } => table.column(attnum),
+            _ => None,
+        };
+        of = Some((over.expr.ty, over.collation));
+        if let Some(own) = own {
+            // A column in parentheses is still a plain column.
+            column.clone_from(&own.name);
+            check_collation(own.collation, over.collation)?;
+        } else {
+            let (formula, is_call) = (over.formula, over.is_call);
+            let (name, ty, collation) = (key_name(node), over.expr.ty, over.collation);
+            index.expressions.push(KeyExpression { name, ty, collation, formula, is_call });
+            formulas.expressions.push(over.expr);
+        }
+    } else if let Some(table) = table {
+        let own = table.attnum(&column).and_then(|attnum| table.column(attnum));
+        let own = own.ok_or_else(|| {
+            let message = format!("column \"{column}\" does not exist");
+            Error::new(sqlstate::UNDEFINED_COLUMN, message)
         })?;
-        let asks = std::mem::replace(&mut self.asks_session, asked);
-        let one = clause.trim_end_matches('s');
-        if asks || !settled.is_immutable() {
-            let message = format!("functions in {one} must be marked IMMUTABLE");
-            return Err(Error::new(sqlstate::INVALID_OBJECT_DEFINITION, message));
+        of = Some((own.ty, own.collation));
+    }
+    match (&mut index.method, of) {
+        (Method::Inverted(Inverted { kind, classes }), Some((ty, _))) => {
+            classes.push(inverted::inverted_class(binder, *kind, element, ty)?);
         }
-        if let Some(ty) = shown_by_settings(&settled) {
-            let what = format!("the text of type {} in an {one}", ty.sql_name());
-            return Err(self.unsupported(location_of(node), what));
+        (_, Some((ty, _))) => check_order(ty)?,
+        (_, None) => {}
+    }
+    if !element.collation.is_empty() {
+        let wanted = Collation::named(&strings_of(&element.collation), binder.database())?;
+        of.map_or(Ok(()), |(_, collation)| check_collation(collation, wanted))?;
+    }
+    if !element.opclass.is_empty() && index.method.is_ordered() {
+        let name = strings_of(&element.opclass).join(".");
+        if !OF_BYTES.contains(&name.as_str())
+            && name.trim_start_matches("public.") != "citext_pattern_ops"
+        {
+            return Err(Error::unsupported(format!("operator class {name}")));
         }
-        let names = |expr: &Expr| match expr.kind {
-            ExprKind::Column { attnum, .. } => format!("${attnum}"),
-            _ => String::new(),
-        };
-        let formula =
-            Formula { text: shown(&bound, false, &names), shown: shown(&bound, true, &names) };
-        // Bind the stored text again, since later writes will evaluate that.
-        let Ok(expr) = self.bound_formula(table, &formula, clause) else {
-            let what = format!("an expression that cannot be read again in an {one}");
-            return Err(self.unsupported(location_of(node), what));
-        };
-        Ok(Over { expr, collation, is_call: is_call(&bound), formula })
     }
+    let descending = element.ordering() == SortByDir::SortbyDesc;
+    let nulls_first = match element.nulls_ordering() {
+        SortByNulls::SortbyNullsFirst => true,
+        SortByNulls::SortbyNullsLast => false,
+        _ => descending,
+    };
+    index.keys.push(NewIndexKey { column, descending, nulls_first });
+    Ok(())
+}
 
-    /// Binds an index expression or predicate, with only the current columns in scope.
-    pub(in crate::bind) fn over_row(&mut self, node: &Node, clause: &'static str) -> Result<Expr> {
-        if clause == PREDICATES {
-            return self.condition(node, "WHERE", clause);
-        }
-        let around = (self.no_aggregates_in.replace(clause), self.no_windows_in.replace(clause));
-        let bound = self.without_sets(clause, |binder| binder.expr(node));
-        (self.no_aggregates_in, self.no_windows_in) = around;
-        bound
+/// Binds an index expression or predicate.
+///
+/// # Errors
+/// `42P17` if it is not immutable.
+pub(super) fn index_formula(
+    binder: &mut Binder<'_>,
+    table: &Arc<Table>,
+    node: &Node,
+    clause: &'static str,
+) -> Result<Over> {
+    let asked = std::mem::take(&mut binder.dependencies.asks_session);
+    let (bound, (settled, collation)) = row_scope::over_table(binder, table, |binder| {
+        let bound = formulas::over_row(binder, node, clause)?;
+        Ok((bound.clone(), formulas::settled(binder, bound)?))
+    })?;
+    let asks = std::mem::replace(&mut binder.dependencies.asks_session, asked);
+    let one = clause.trim_end_matches('s');
+    if asks || !settled.is_immutable() {
+        let message = format!("functions in {one} must be marked IMMUTABLE");
+        return Err(Error::new(sqlstate::INVALID_OBJECT_DEFINITION, message));
     }
-
-    /// Normalizes an expression over relation 0 for comparison with others, and returns it with its
-    /// collation.
-    pub(in crate::bind) fn settled(&mut self, mut expr: Expr) -> Result<(Expr, Collation)> {
-        let collation = self.settle_collations(&mut expr)?;
-        fold::fold(&mut expr, self.context.eval)?;
-        depth::bound_alone(&mut expr)?;
-        Ok((bare(&expr, 0), collation))
+    if let Some(ty) = shown_by_settings(&settled) {
+        let what = format!("the text of type {} in an {one}", ty.sql_name());
+        return Err(binder.unsupported(location_of(node), what));
     }
-
-    pub(in crate::bind) fn bound_formula(
-        &mut self,
-        table: &Arc<Table>,
-        formula: &Formula,
-        clause: &'static str,
-    ) -> Result<Expr> {
-        let text = formula.text(table, false);
-        let bound = self.over_table(table, |binder| {
-            let bound = bind_stored(binder, &text, |binder, node| binder.over_row(node, clause))?;
-            binder.settled(bound)
-        });
-        // Positions in the stored text mean nothing in this statement.
-        bound.map(|(expr, _)| expr).map_err(|error| error.with_position(0))
-    }
-
-    /// Binds the stored expressions and predicate of an index.
-    pub(in crate::bind) fn formulas_of(
-        &mut self,
-        table: &Arc<Table>,
-        index: &Index,
-    ) -> Result<IndexFormulas> {
-        let mut expressions = Vec::with_capacity(index.expressions.len());
-        for expression in &index.expressions {
-            expressions.push(self.bound_formula(table, &expression.formula, EXPRESSIONS)?);
-        }
-        let condition = index.condition.as_ref();
-        let condition = condition.map(|formula| self.bound_formula(table, formula, PREDICATES));
-        Ok(IndexFormulas { index: index.oid, expressions, condition: condition.transpose()? })
-    }
-
-    /// Binds the expressions and predicates of all indexes of these relations.
-    pub(in crate::bind) fn index_formulas(
-        &mut self,
-        relations: &[Relation],
-    ) -> Result<Vec<IndexFormulas>> {
-        let mut all: Vec<IndexFormulas> = Vec::new();
-        for relation in relations {
-            let table = self.context.catalog.table_by_oid(relation.table);
-            let Some(table) = table.filter(|table| table.has_formulas()).cloned() else { continue };
-            for index in table.indexes.iter().filter(|index| !index.is_plain()) {
-                if all.iter().all(|known| known.index != index.oid) {
-                    all.push(self.formulas_of(&table, index)?);
-                }
-            }
-        }
-        Ok(all)
-    }
+    let names = |expr: &Expr| match expr.kind {
+        ExprKind::Column { attnum, .. } => format!("${attnum}"),
+        _ => String::new(),
+    };
+    let formula =
+        Formula { text: shown(&bound, false, &names), shown: shown(&bound, true, &names) };
+    // Bind the stored text again, since later writes will evaluate that.
+    let Ok(expr) = formulas::bound_formula(binder, table, &formula, clause) else {
+        let what = format!("an expression that cannot be read again in an {one}");
+        return Err(binder.unsupported(location_of(node), what));
+    };
+    Ok(Over { expr, collation, is_call: is_call(&bound), formula })
 }
 
 /// The name of a column of INCLUDE.

@@ -123,7 +123,7 @@ pub(in crate::bind) fn steps(
             behavior,
             ..Default::default()
         };
-        binder.is_single_use = true;
+        binder.dependencies.is_single_use = true;
         return Ok(Some(vec![altering(&*binder.look_up(parent)?, vec![command])?]));
     }
     let mut found: Option<Vec<Step>> = None;
@@ -132,8 +132,8 @@ pub(in crate::bind) fn steps(
         else {
             continue;
         };
-        binder.view_dependencies.extend(catalog.partition_tree(table).into_iter().cloned());
-        binder.is_single_use = true;
+        binder.dependencies.relations.extend(catalog.partition_tree(table).into_iter().cloned());
+        binder.dependencies.is_single_use = true;
         let guarded_by =
             catalog.parent_of(table).map(|it| &**it).filter(|_| !binder.is_maintained(0));
         let family =

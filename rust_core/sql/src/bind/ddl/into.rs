@@ -8,7 +8,9 @@ use phantom_base::{Error, Result, sqlstate};
 use phantom_query::catalog::Column;
 use phantom_types::{TypeId, quoted};
 
-use super::table::refuse_absent_options;
+use super::table::{self, refuse_absent_options};
+use super::view;
+use crate::bind::ddl::view::materialized;
 use crate::bind::query::nested::Selected;
 use crate::bind::scope::RangeColumn;
 use crate::bind::temporary::on_commit;
@@ -16,116 +18,117 @@ use crate::bind::{Binder, inner, strings_of};
 use crate::schema::{CreateTable, SchemaChange, Step};
 use crate::statement::Body;
 
-impl Binder<'_> {
-    /// CREATE TABLE .. AS.
-    pub(in crate::bind) fn create_table_as(
-        &mut self,
-        create: &protobuf::CreateTableAsStmt,
-    ) -> Result<Body> {
-        if create.objtype() != ObjectType::ObjectTable {
-            return self.create_materialized(create);
-        }
-        let into = create.into.as_ref().expect("the statement has INTO");
-        let query = inner(create.query.as_deref()).expect("the grammar gives a query");
-        self.table_of_query(query, into, create.if_not_exists)
+/// CREATE TABLE .. AS.
+pub(in crate::bind) fn create_table_as(
+    binder: &mut Binder<'_>,
+    create: &protobuf::CreateTableAsStmt,
+) -> Result<Body> {
+    if create.objtype() != ObjectType::ObjectTable {
+        return materialized::create_materialized(binder, create);
     }
+    let into = create.into.as_ref().expect("the statement has INTO");
+    let query = inner(create.query.as_deref()).expect("the grammar gives a query");
+    table_of_query(binder, query, into, create.if_not_exists)
+}
 
-    /// SELECT .. INTO.
-    pub(in crate::bind) fn select_into(&mut self, select: &protobuf::SelectStmt) -> Result<Body> {
-        let into = select.into_clause.as_ref().expect("SELECT has INTO");
-        let query = protobuf::SelectStmt { into_clause: None, ..select.clone() };
-        self.table_of_query(&Node::SelectStmt(Box::new(query)), into, false)
-    }
+/// SELECT .. INTO.
+pub(in crate::bind) fn select_into(
+    binder: &mut Binder<'_>,
+    select: &protobuf::SelectStmt,
+) -> Result<Body> {
+    let into = select.into_clause.as_ref().expect("SELECT has INTO");
+    let query = protobuf::SelectStmt { into_clause: None, ..select.clone() };
+    table_of_query(binder, &Node::SelectStmt(Box::new(query)), into, false)
+}
 
-    fn table_of_query(
-        &mut self,
-        query: &Node,
-        into: &protobuf::IntoClause,
-        if_not_exists: bool,
-    ) -> Result<Body> {
-        let range = into.rel.as_ref().expect("INTO names a table");
-        let like = protobuf::CreateStmt {
-            options: into.options.clone(),
-            tablespacename: into.table_space_name.clone(),
-            access_method: into.access_method.clone(),
-            ..protobuf::CreateStmt::default()
-        };
-        refuse_absent_options(&like)?;
-        self.tracks_domains = true;
-        let Selected { columns, .. } = self.inner_select(query, true)?;
-        if !self.parameters.is_empty() && !self.routines.has_variables() {
-            return Err(Error::unsupported("a parameter in CREATE TABLE AS"));
-        }
-        let name = (self.creation_schema(range)?, range.relname.clone());
-        let on_commit = on_commit(into.on_commit(), &name.0)?;
-        let is_there = self.context.catalog.table(&name.0, &name.1).is_some();
-        let is_passed_over = is_there && if_not_exists;
-        let renamed = strings_of(&into.col_names);
-        if renamed.len() > columns.len() {
-            let message = "too many column names were specified";
-            return Err(Error::new(sqlstate::SYNTAX_ERROR, message));
-        }
-        let mut made: Vec<Column> = Vec::with_capacity(columns.len());
-        for (at, column) in columns.iter().enumerate() {
-            let name = renamed.get(at).copied().unwrap_or(&column.name);
-            if !is_passed_over && made.iter().any(|known| known.name == name) {
-                let message = format!("column \"{name}\" specified more than once");
-                return Err(Error::new(sqlstate::DUPLICATE_COLUMN, message));
-            }
-            let ty = if column.ty == TypeId::UNKNOWN { TypeId::TEXT } else { column.ty };
-            if ty == TypeId::VOID {
-                let message = format!("column \"{name}\" has pseudo-type void");
-                return Err(Error::new(sqlstate::INVALID_TABLE_DEFINITION, message));
-            }
-            let RangeColumn { mut typmod, collation, domain, .. } = *column;
-            if let Some(domain) = domain.and_then(|it| self.context.catalog.user_type_by_oid(it)) {
-                typmod = domain.base().map_or(typmod, |base| base.typmod);
-                self.rest_on(domain.ty());
-            }
-            made.push(Column { typmod, collation, domain, ..Column::new(name, ty) });
-        }
-        let mut steps = Vec::new();
-        if !into.skip_data && !is_passed_over {
-            let text = self.query_text()?;
-            let text = format!("INSERT INTO {}.{} {text}", quoted(&name.0), quoted(&name.1));
-            steps.push(Step::of(text));
-        }
-        Ok(Body::Schema(SchemaChange::CreateTable(CreateTable {
-            prefixes: phantom_query::catalog::KeyPrefixes::default(),
-            search_mapping: None,
-            like: Vec::new(),
-            comments: Vec::new(),
-            hints: super::hints::of_new_table(&like.options)?,
-            is_invalid: false,
-            partitioning: None,
-            name,
-            columns: made,
-            primary_key: Vec::new(),
-            primary_key_name: String::new(),
-            sequences: Vec::new(),
-            indexes: Vec::new(),
-            checks: Vec::new(),
-            foreign_keys: Vec::new(),
-            of_query: Some(steps),
-            if_not_exists,
-            on_commit,
-            position: 0,
-        })))
+fn table_of_query(
+    binder: &mut Binder<'_>,
+    query: &Node,
+    into: &protobuf::IntoClause,
+    if_not_exists: bool,
+) -> Result<Body> {
+    let range = into.rel.as_ref().expect("INTO names a table");
+    let like = protobuf::CreateStmt {
+        options: into.options.clone(),
+        tablespacename: into.table_space_name.clone(),
+        access_method: into.access_method.clone(),
+        ..protobuf::CreateStmt::default()
+    };
+    refuse_absent_options(&like)?;
+    binder.tracks_domains = true;
+    let Selected { columns, .. } = binder.inner_select(query, true)?;
+    if !binder.parameters.is_empty() && !binder.routines.has_variables() {
+        return Err(Error::unsupported("a parameter in CREATE TABLE AS"));
     }
+    let name = (table::creation_schema(binder, range)?, range.relname.clone());
+    let on_commit = on_commit(into.on_commit(), &name.0)?;
+    let is_there = binder.context.catalog.table(&name.0, &name.1).is_some();
+    let is_passed_over = is_there && if_not_exists;
+    let renamed = strings_of(&into.col_names);
+    if renamed.len() > columns.len() {
+        let message = "too many column names were specified";
+        return Err(Error::new(sqlstate::SYNTAX_ERROR, message));
+    }
+    let mut made: Vec<Column> = Vec::with_capacity(columns.len());
+    for (at, column) in columns.iter().enumerate() {
+        let name = renamed.get(at).copied().unwrap_or(&column.name);
+        if !is_passed_over && made.iter().any(|known| known.name == name) {
+            let message = format!("column \"{name}\" specified more than once");
+            return Err(Error::new(sqlstate::DUPLICATE_COLUMN, message));
+        }
+        let ty = if column.ty == TypeId::UNKNOWN { TypeId::TEXT } else { column.ty };
+        if ty == TypeId::VOID {
+            let message = format!("column \"{name}\" has pseudo-type void");
+            return Err(Error::new(sqlstate::INVALID_TABLE_DEFINITION, message));
+        }
+        let RangeColumn { mut typmod, collation, domain, .. } = *column;
+        if let Some(domain) = domain.and_then(|it| binder.context.catalog.user_type_by_oid(it)) {
+            typmod = domain.base().map_or(typmod, |base| base.typmod);
+            binder.rest_on(domain.ty());
+        }
+        made.push(Column { typmod, collation, domain, ..Column::new(name, ty) });
+    }
+    let mut steps = Vec::new();
+    if !into.skip_data && !is_passed_over {
+        let text = query_text(binder)?;
+        let text = format!("INSERT INTO {}.{} {text}", quoted(&name.0), quoted(&name.1));
+        steps.push(Step::of(text));
+    }
+    Ok(Body::Schema(SchemaChange::CreateTable(CreateTable {
+        prefixes: phantom_query::catalog::KeyPrefixes::default(),
+        search_mapping: None,
+        like: Vec::new(),
+        comments: Vec::new(),
+        hints: super::hints::of_new_table(&like.options)?,
+        is_invalid: false,
+        partitioning: None,
+        name,
+        columns: made,
+        primary_key: Vec::new(),
+        primary_key_name: String::new(),
+        sequences: Vec::new(),
+        indexes: Vec::new(),
+        checks: Vec::new(),
+        foreign_keys: Vec::new(),
+        of_query: Some(steps),
+        if_not_exists,
+        on_commit,
+        position: 0,
+    })))
+}
 
-    /// The text of the bound query, with qualified table names. It runs after the new table exists,
-    /// which could otherwise hide a table that the query reads.
-    fn query_text(&mut self) -> Result<String> {
-        let query = match self.with_schemas()? {
-            Node::CreateTableAsStmt(create) => create.query.and_then(|query| query.node),
-            Node::SelectStmt(select) => {
-                let query = protobuf::SelectStmt { into_clause: None, ..*select };
-                Some(Node::SelectStmt(Box::new(query)))
-            }
-            _ => None,
-        };
-        let query = query.ok_or_else(|| Error::internal("CREATE TABLE AS has no query"))?;
-        let text = query.deparse(DeparseOptions::default());
-        text.map_err(|error| Error::internal(format!("a query: {error}")))
-    }
+/// The text of the bound query, with qualified table names. It runs after the new table exists,
+/// which could otherwise hide a table that the query reads.
+fn query_text(binder: &mut Binder<'_>) -> Result<String> {
+    let query = match view::with_schemas(binder)? {
+        Node::CreateTableAsStmt(create) => create.query.and_then(|query| query.node),
+        Node::SelectStmt(select) => {
+            let query = protobuf::SelectStmt { into_clause: None, ..*select };
+            Some(Node::SelectStmt(Box::new(query)))
+        }
+        _ => None,
+    };
+    let query = query.ok_or_else(|| Error::internal("CREATE TABLE AS has no query"))?;
+    let text = query.deparse(DeparseOptions::default());
+    text.map_err(|error| Error::internal(format!("a query: {error}")))
 }

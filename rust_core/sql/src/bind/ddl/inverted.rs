@@ -28,57 +28,60 @@ pub(super) fn check_form(kind: Kind, create: &protobuf::IndexStmt) -> Result<()>
     }
 }
 
-impl Binder<'_> {
-    /// The operator class that a key names; `None` is the default one of its type.
-    pub(super) fn inverted_class(
-        &self,
-        kind: Kind,
-        key: &protobuf::IndexElem,
-        ty: TypeId,
-    ) -> Result<Option<NamedClass>> {
-        let named = match strings_of(&key.opclass)[..] {
-            [] => None,
-            [name] | ["public" | "pg_catalog", name] => self.class_named(kind, name, ty)?,
-            ref words => return Err(no_class(kind, &words.join("."))),
-        };
-        let needs_btree_gin = kind.class(named, ty)? == Class::Value && kind == Kind::Gin;
-        if needs_btree_gin && !self.context.catalog.has_schema(BTREE_GIN_MARKER) {
-            return Err(kind.lacks_default_class(ty));
-        }
-        // `siglen` sizes the signatures of GiST, which do not exist here.
-        if !key.opclassopts.is_empty() && kind != Kind::Gist {
-            let name = strings_of(&key.opclass).pop().unwrap_or_default();
-            let message = format!("operator class {name} has no options");
-            return Err(Error::new(sqlstate::INVALID_PARAMETER_VALUE, message));
-        }
-        if key.ordering() != SortByDir::SortbyDefault {
-            lacks(kind, "ASC/DESC options")?;
-        }
-        if key.nulls_ordering() != SortByNulls::SortbyNullsDefault {
-            lacks(kind, "NULLS FIRST/LAST options")?;
-        }
-        Ok(named)
+/// The operator class that a key names; `None` is the default one of its type.
+pub(super) fn inverted_class(
+    binder: &Binder<'_>,
+    kind: Kind,
+    key: &protobuf::IndexElem,
+    ty: TypeId,
+) -> Result<Option<NamedClass>> {
+    let named = match strings_of(&key.opclass)[..] {
+        [] => None,
+        [name] | ["public" | "pg_catalog", name] => class_named(binder, kind, name, ty)?,
+        ref words => return Err(no_class(kind, &words.join("."))),
+    };
+    let needs_btree_gin = kind.class(named, ty)? == Class::Value && kind == Kind::Gin;
+    if needs_btree_gin && !binder.context.catalog.has_schema(BTREE_GIN_MARKER) {
+        return Err(kind.lacks_default_class(ty));
     }
+    // `siglen` sizes the signatures of GiST, which do not exist here.
+    if !key.opclassopts.is_empty() && kind != Kind::Gist {
+        let name = strings_of(&key.opclass).pop().unwrap_or_default();
+        let message = format!("operator class {name} has no options");
+        return Err(Error::new(sqlstate::INVALID_PARAMETER_VALUE, message));
+    }
+    if key.ordering() != SortByDir::SortbyDefault {
+        lacks(kind, "ASC/DESC options")?;
+    }
+    if key.nulls_ordering() != SortByNulls::SortbyNullsDefault {
+        lacks(kind, "NULLS FIRST/LAST options")?;
+    }
+    Ok(named)
+}
 
-    fn class_named(&self, kind: Kind, name: &str, ty: TypeId) -> Result<Option<NamedClass>> {
-        if let Some(class) = NamedClass::ALL.into_iter().find(|it| it.name(kind) == Some(name)) {
-            let is_there =
-                class != NamedClass::Trigram || self.context.catalog.has_schema(PG_TRGM_MARKER);
-            let absent = || no_class(kind, name).with_hint("CREATE EXTENSION pg_trgm adds it.");
-            return if is_there { Ok(Some(class)) } else { Err(absent()) };
-        }
-        let is_default_of = |ty| default_class_name(kind, ty).is_some_and(|it| it == name);
-        let is_of_bytes = OF_BYTES.contains(&name) && kind == Kind::Hash || name == "varchar_ops";
-        if is_default_of(ty) || is_of_bytes && (ty.is_text() || ty == TypeId::BPCHAR) {
-            return Ok(None);
-        }
-        if kind == Kind::Brin && ["_bloom_ops", "_multi_ops"].iter().any(|it| name.ends_with(it)) {
-            let hint = "Use the default class: an index USING brin has an entry for each row.";
-            return Err(Error::unsupported(format!("operator class {name}")).with_hint(hint));
-        }
-        let is_known = TypeId::ALL.into_iter().any(is_default_of);
-        Err(if is_known { class_refuses(name, ty) } else { no_class(kind, name) })
+fn class_named(
+    binder: &Binder<'_>,
+    kind: Kind,
+    name: &str,
+    ty: TypeId,
+) -> Result<Option<NamedClass>> {
+    if let Some(class) = NamedClass::ALL.into_iter().find(|it| it.name(kind) == Some(name)) {
+        let is_there =
+            class != NamedClass::Trigram || binder.context.catalog.has_schema(PG_TRGM_MARKER);
+        let absent = || no_class(kind, name).with_hint("CREATE EXTENSION pg_trgm adds it.");
+        return if is_there { Ok(Some(class)) } else { Err(absent()) };
     }
+    let is_default_of = |ty| default_class_name(kind, ty).is_some_and(|it| it == name);
+    let is_of_bytes = OF_BYTES.contains(&name) && kind == Kind::Hash || name == "varchar_ops";
+    if is_default_of(ty) || is_of_bytes && (ty.is_text() || ty == TypeId::BPCHAR) {
+        return Ok(None);
+    }
+    if kind == Kind::Brin && ["_bloom_ops", "_multi_ops"].iter().any(|it| name.ends_with(it)) {
+        let hint = "Use the default class: an index USING brin has an entry for each row.";
+        return Err(Error::unsupported(format!("operator class {name}")).with_hint(hint));
+    }
+    let is_known = TypeId::ALL.into_iter().any(is_default_of);
+    Err(if is_known { class_refuses(name, ty) } else { no_class(kind, name) })
 }
 
 fn no_class(kind: Kind, name: &str) -> Error {

@@ -9,159 +9,163 @@ use phantom_query::bound::{Expr, ExprKind};
 use phantom_query::catalog::{Column, Identity, NEXTVAL, Table};
 use phantom_types::{Datum, TEMPORARY, is_temporary};
 
+use super::{alter, sequence};
 use crate::bind::Binder;
+use crate::bind::stored::defaults;
 use crate::schema::{Action, TableName, object_name};
 
-impl Binder<'_> {
-    /// A name for the primary key or a sequence of a table, which no relation has once `draft` has replaced it.
-    pub(super) fn free_name(&mut self, draft: &Table, column: &str, label: &str) -> String {
-        self.is_single_use = true;
-        let is_taken = |name: &String| match self.context.catalog.holder(&draft.schema, name) {
-            Some(holder) if holder.oid == draft.oid => {
-                draft.primary_key_name == *name || draft.indexes.iter().any(|it| it.name == *name)
+/// A name for the primary key or a sequence of a table, which no relation has once `draft` has replaced it.
+pub(super) fn free_name(
+    binder: &mut Binder<'_>,
+    draft: &Table,
+    column: &str,
+    label: &str,
+) -> String {
+    binder.dependencies.is_single_use = true;
+    let is_taken = |name: &String| match binder.context.catalog.holder(&draft.schema, name) {
+        Some(holder) if holder.oid == draft.oid => {
+            draft.primary_key_name == *name || draft.indexes.iter().any(|it| it.name == *name)
+        }
+        holder => holder.is_some(),
+    };
+    let labels = [label.to_owned()].into_iter().chain((1..).map(|n| format!("{label}{n}")));
+    let mut names = labels.map(|label| object_name(&draft.name, column, &label));
+    names.find(|name| !is_taken(name)).expect("some number is free")
+}
+
+/// The table that a foreign key refers to. A bare name may mean the table that is being created.
+pub(super) fn parent_name(binder: &Binder<'_>, range: &protobuf::RangeVar) -> Result<TableName> {
+    let found = alter::changed_name(binder, range)?;
+    let is_meant = |(schema, name): &&TableName| {
+        let place = |schema: &str| binder.path().iter().position(|it| *it == schema);
+        let is_there = binder.context.catalog.has_name(&found);
+        let comes_first = is_temporary(schema)
+            || place(schema)
+                .is_some_and(|own| !is_there || place(&found.0).is_some_and(|other| own < other));
+        let may_be_it =
+            range.schemaname.is_empty() || range.schemaname == TEMPORARY && is_temporary(schema);
+        *name == range.relname && may_be_it && comes_first
+    };
+    Ok(binder.creating.as_ref().filter(is_meant).cloned().unwrap_or(found))
+}
+
+/// ADD PRIMARY KEY or UNIQUE .. USING INDEX.
+pub(super) fn key_using_index(
+    binder: &Binder<'_>,
+    constraint: &protobuf::Constraint,
+    table: &Table,
+) -> Result<Vec<Action>> {
+    super::table::refuse_key_options(constraint)?;
+    let (wanted, location) = (&constraint.indexname, constraint.location);
+    let refuse = |code, message: String| Err(binder.error(code, location, message));
+    let found = table.indexes.iter().find(|index| index.name == *wanted);
+    let Some(index) = found.filter(|index| !index.is_constraint) else {
+        let holder = binder.context.catalog.holder(&table.schema, wanted);
+        let (code, why) = match holder {
+            _ if found.is_some() || *wanted == table.primary_key_name => (
+                sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE,
+                "is already associated with a constraint".to_owned(),
+            ),
+            Some(other) if other.name == *wanted => {
+                return refuse(
+                    sqlstate::WRONG_OBJECT_TYPE,
+                    format!("\"{wanted}\" is not an index"),
+                );
             }
-            holder => holder.is_some(),
+            Some(other) if other.oid != table.oid => (
+                sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE,
+                format!("does not belong to table \"{}\"", table.name),
+            ),
+            _ => (sqlstate::UNDEFINED_OBJECT, "does not exist".to_owned()),
         };
-        let labels = [label.to_owned()].into_iter().chain((1..).map(|n| format!("{label}{n}")));
-        let mut names = labels.map(|label| object_name(&draft.name, column, &label));
-        names.find(|name| !is_taken(name)).expect("some number is free")
-    }
-
-    /// The table that a foreign key refers to. A bare name may mean the table that is being created.
-    pub(super) fn parent_name(&self, range: &protobuf::RangeVar) -> Result<TableName> {
-        let found = self.changed_name(range)?;
-        let is_meant = |(schema, name): &&TableName| {
-            let place = |schema: &str| self.path().iter().position(|it| *it == schema);
-            let is_there = self.context.catalog.has_name(&found);
-            let comes_first = is_temporary(schema)
-                || place(schema).is_some_and(|own| {
-                    !is_there || place(&found.0).is_some_and(|other| own < other)
-                });
-            let may_be_it = range.schemaname.is_empty()
-                || range.schemaname == TEMPORARY && is_temporary(schema);
-            *name == range.relname && may_be_it && comes_first
-        };
-        Ok(self.creating.as_ref().filter(is_meant).cloned().unwrap_or(found))
-    }
-
-    /// ADD PRIMARY KEY or UNIQUE .. USING INDEX.
-    pub(super) fn key_using_index(
-        &self,
-        constraint: &protobuf::Constraint,
-        table: &Table,
-    ) -> Result<Vec<Action>> {
-        super::table::refuse_key_options(constraint)?;
-        let (wanted, location) = (&constraint.indexname, constraint.location);
-        let refuse = |code, message: String| Err(self.error(code, location, message));
-        let found = table.indexes.iter().find(|index| index.name == *wanted);
-        let Some(index) = found.filter(|index| !index.is_constraint) else {
-            let holder = self.context.catalog.holder(&table.schema, wanted);
-            let (code, why) = match holder {
-                _ if found.is_some() || *wanted == table.primary_key_name => (
-                    sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE,
-                    "is already associated with a constraint".to_owned(),
-                ),
-                Some(other) if other.name == *wanted => {
-                    return refuse(
-                        sqlstate::WRONG_OBJECT_TYPE,
-                        format!("\"{wanted}\" is not an index"),
-                    );
-                }
-                Some(other) if other.oid != table.oid => (
-                    sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE,
-                    format!("does not belong to table \"{}\"", table.name),
-                ),
-                _ => (sqlstate::UNDEFINED_OBJECT, "does not exist".to_owned()),
-            };
-            return refuse(code, format!("index \"{wanted}\" {why}"));
-        };
-        let unsorted = index.keys.iter().position(|key| key.descending || key.nulls_first);
-        let flaw = match unsorted {
-            _ if !index.is_unique => Some(format!("\"{wanted}\" is not a unique index")),
-            _ if !index.expressions.is_empty() => {
-                Some(format!("index \"{wanted}\" contains expressions"))
-            }
-            _ if index.condition.is_some() => Some(format!("\"{wanted}\" is a partial index")),
-            Some(at) => Some(format!(
-                "index \"{wanted}\" column number {} does not have default sorting behavior",
-                at + 1
-            )),
-            None => None,
-        };
-        if let Some(message) = flaw {
-            let detail = "Cannot create a primary key or unique constraint using such an index.";
-            return Err(self
-                .error(sqlstate::WRONG_OBJECT_TYPE, location, message)
-                .with_detail(detail));
+        return refuse(code, format!("index \"{wanted}\" {why}"));
+    };
+    let unsorted = index.keys.iter().position(|key| key.descending || key.nulls_first);
+    let flaw = match unsorted {
+        _ if !index.is_unique => Some(format!("\"{wanted}\" is not a unique index")),
+        _ if !index.expressions.is_empty() => {
+            Some(format!("index \"{wanted}\" contains expressions"))
         }
-        let name = if constraint.conname.is_empty() { wanted } else { &constraint.conname };
-        let is_primary = constraint.contype() == protobuf::ConstrType::ConstrPrimary;
-        if is_primary && !index.included.is_empty() {
-            return Err(self.unsupported(location, "INCLUDE of a primary key"));
-        }
-        let columns = index.columns().filter_map(|it| Some(table.column(it)?.name.clone()));
-        let key =
-            is_primary.then(|| Action::AddKey { name: name.clone(), columns: columns.collect() });
-        let uses = Action::UseIndex { index: wanted.clone(), name: name.clone(), is_primary };
-        Ok([uses].into_iter().chain(key).collect())
+        _ if index.condition.is_some() => Some(format!("\"{wanted}\" is a partial index")),
+        Some(at) => Some(format!(
+            "index \"{wanted}\" column number {} does not have default sorting behavior",
+            at + 1
+        )),
+        None => None,
+    };
+    if let Some(message) = flaw {
+        let detail = "Cannot create a primary key or unique constraint using such an index.";
+        return Err(binder
+            .error(sqlstate::WRONG_OBJECT_TYPE, location, message)
+            .with_detail(detail));
     }
+    let name = if constraint.conname.is_empty() { wanted } else { &constraint.conname };
+    let is_primary = constraint.contype() == protobuf::ConstrType::ConstrPrimary;
+    if is_primary && !index.included.is_empty() {
+        return Err(binder.unsupported(location, "INCLUDE of a primary key"));
+    }
+    let columns = index.columns().filter_map(|it| Some(table.column(it)?.name.clone()));
+    let key = is_primary.then(|| Action::AddKey { name: name.clone(), columns: columns.collect() });
+    let uses = Action::UseIndex { index: wanted.clone(), name: name.clone(), is_primary };
+    Ok([uses].into_iter().chain(key).collect())
+}
 
-    /// ADD GENERATED .. AS IDENTITY.
-    pub(super) fn added_identity(
-        &mut self,
-        constraint: &protobuf::Constraint,
-        draft: &Table,
-        column: String,
-    ) -> Result<Action> {
-        let known = draft.attnum(&column).and_then(|it| draft.column(it));
-        let identity = match constraint.generated_when.as_str() {
-            "a" => Identity::Always,
-            _ => Identity::ByDefault,
-        };
-        let ty = known.map(|known| known.ty);
-        let (sequence, name) = self.identity_options(&constraint.options, ty)?;
-        let name = name.unwrap_or_else(|| self.free_name(draft, &column, "seq"));
-        Ok(Action::AddIdentity { column, identity, name, sequence, fills_rows: false })
-    }
+/// ADD GENERATED .. AS IDENTITY.
+pub(super) fn added_identity(
+    binder: &mut Binder<'_>,
+    constraint: &protobuf::Constraint,
+    draft: &Table,
+    column: String,
+) -> Result<Action> {
+    let known = draft.attnum(&column).and_then(|it| draft.column(it));
+    let identity = match constraint.generated_when.as_str() {
+        "a" => Identity::Always,
+        _ => Identity::ByDefault,
+    };
+    let ty = known.map(|known| known.ty);
+    let (sequence, name) = sequence::identity_options(binder, &constraint.options, ty)?;
+    let name = name.unwrap_or_else(|| free_name(binder, draft, &column, "seq"));
+    Ok(Action::AddIdentity { column, identity, name, sequence, fills_rows: false })
+}
 
-    /// The sequence that a DEFAULT calls `nextval` on, if the column owns it.
-    pub(super) fn own_sequence(
-        &mut self,
-        value: &Node,
-        column: &Column,
-        (schema, table): &TableName,
-    ) -> Result<Option<u32>> {
-        let bound = self.default_value(value, column).map_err(|error| error.with_position(0))?;
-        let mut drawn = &bound;
-        // Its value may be cast to the column's type.
-        while let ExprKind::Call(oid, of) = &drawn.kind
-            && *oid != NEXTVAL
-            && let [only] = of.as_slice()
-        {
-            drawn = only;
-        }
-        let ExprKind::Call(NEXTVAL, of) = &drawn.kind else { return Ok(None) };
-        let Some(Expr { kind: ExprKind::Const(Datum::Registered(_, oid)), .. }) = of.first() else {
-            return Ok(None);
-        };
-        let catalog = self.context.catalog;
-        let table = catalog.table(schema, table);
-        let place = table.and_then(|table| Some((table.oid, table.attnum(&column.name)?)));
-        let owner = catalog.table_by_oid(*oid).and_then(|table| table.sequence?.owner);
-        Ok((owner.is_some() && owner == place).then_some(*oid))
+/// The sequence that a DEFAULT calls `nextval` on, if the column owns it.
+pub(super) fn own_sequence(
+    binder: &mut Binder<'_>,
+    value: &Node,
+    column: &Column,
+    (schema, table): &TableName,
+) -> Result<Option<u32>> {
+    let bound =
+        defaults::default_value(binder, value, column).map_err(|error| error.with_position(0))?;
+    let mut drawn = &bound;
+    // Its value may be cast to the column's type.
+    while let ExprKind::Call(oid, of) = &drawn.kind
+        && *oid != NEXTVAL
+        && let [only] = of.as_slice()
+    {
+        drawn = only;
     }
+    let ExprKind::Call(NEXTVAL, of) = &drawn.kind else { return Ok(None) };
+    let Some(Expr { kind: ExprKind::Const(Datum::Registered(_, oid)), .. }) = of.first() else {
+        return Ok(None);
+    };
+    let catalog = binder.context.catalog;
+    let table = catalog.table(schema, table);
+    let place = table.and_then(|table| Some((table.oid, table.attnum(&column.name)?)));
+    let owner = catalog.table_by_oid(*oid).and_then(|table| table.sequence?.owner);
+    Ok((owner.is_some() && owner == place).then_some(*oid))
+}
 
-    /// Refuses a role that does not exist.
-    ///
-    /// # Errors
-    /// `42704`
-    pub(super) fn known_role(&self, role: Option<&protobuf::RoleSpec>) -> Result<()> {
-        let Some(role) = role else { return Ok(()) };
-        let name = self.role_name(role)?;
-        if self.context.catalog.role(&name).is_some() {
-            return Ok(());
-        }
-        let message = format!("role \"{name}\" does not exist");
-        Err(Error::new(sqlstate::UNDEFINED_OBJECT, message))
+/// Refuses a role that does not exist.
+///
+/// # Errors
+/// `42704`
+pub(super) fn known_role(binder: &Binder<'_>, role: Option<&protobuf::RoleSpec>) -> Result<()> {
+    let Some(role) = role else { return Ok(()) };
+    let name = binder.role_name(role)?;
+    if binder.context.catalog.role(&name).is_some() {
+        return Ok(());
     }
+    let message = format!("role \"{name}\" does not exist");
+    Err(Error::new(sqlstate::UNDEFINED_OBJECT, message))
 }

@@ -12,62 +12,64 @@ use crate::schema::labels::{Label, PROVIDER, colocations};
 use crate::schema::{DistributionChange, DistributionFunction, SchemaChange};
 use crate::statement::Body;
 
-impl Binder<'_> {
-    pub(in crate::bind) fn security_label(
-        &mut self,
-        statement: &protobuf::SecLabelStmt,
-    ) -> Result<Body> {
-        let is_ours =
-            statement.provider == PROVIDER && statement.objtype() == ObjectType::ObjectTable;
-        let (true, Some(Node::List(names))) = (is_ours, inner(statement.object.as_deref())) else {
-            return Err(Error::unsupported("SECURITY LABEL"));
-        };
-        let table = self.commented(&strings_of(&names.items))?;
-        self.view_dependencies.push(table.clone());
-        self.is_single_use = true;
-        let invalid = || {
-            let message = format!("invalid security label \"{}\"", statement.label);
-            Error::new(sqlstate::INVALID_PARAMETER_VALUE, message).with_hint(
-                "Use 'reference', or 'shard_count=32, colocation=1, distribution_column=id'.",
-            )
-        };
-        let mut values = vec![Datum::Registered(TypeId::REGCLASS, table.oid)];
-        let function = match statement.label.as_str() {
-            "" => DistributionFunction::Undistribute,
-            text => match Label::read(text).ok_or_else(invalid)? {
-                Label::Reference => DistributionFunction::Reference,
-                Label::Hash { count, colocation, column } => {
-                    let peer = self.colocate_with(&table, column, (count, colocation));
-                    // A table to be colocated with decides the count.
-                    let count =
-                        if peer.contains('.') { Datum::Null } else { Datum::Int4(count.into()) };
-                    values.extend([Datum::text(column), Datum::Null, Datum::text(&peer), count]);
-                    DistributionFunction::Distribute
-                }
-            },
-        };
-        let values = values.into_iter().chain(std::iter::repeat(Datum::Null));
-        let arguments =
-            values.zip(function.parameters()).map(|(value, (_, ty))| Expr::constant(value, *ty));
-        let change = DistributionChange::new(function, arguments.collect());
-        Ok(Body::Schema(SchemaChange::Distribution(Box::new(change))))
-    }
+pub(in crate::bind) fn security_label(
+    binder: &mut Binder<'_>,
+    statement: &protobuf::SecLabelStmt,
+) -> Result<Body> {
+    let is_ours = statement.provider == PROVIDER && statement.objtype() == ObjectType::ObjectTable;
+    let (true, Some(Node::List(names))) = (is_ours, inner(statement.object.as_deref())) else {
+        return Err(Error::unsupported("SECURITY LABEL"));
+    };
+    let table = binder.commented(&strings_of(&names.items))?;
+    binder.dependencies.relations.push(table.clone());
+    binder.dependencies.is_single_use = true;
+    let invalid = || {
+        let message = format!("invalid security label \"{}\"", statement.label);
+        Error::new(sqlstate::INVALID_PARAMETER_VALUE, message).with_hint(
+            "Use 'reference', or 'shard_count=32, colocation=1, distribution_column=id'.",
+        )
+    };
+    let mut values = vec![Datum::Registered(TypeId::REGCLASS, table.oid)];
+    let function = match statement.label.as_str() {
+        "" => DistributionFunction::Undistribute,
+        text => match Label::read(text).ok_or_else(invalid)? {
+            Label::Reference => DistributionFunction::Reference,
+            Label::Hash { count, colocation, column } => {
+                let peer = colocate_with(binder, &table, column, (count, colocation));
+                // A table to be colocated with decides the count.
+                let count =
+                    if peer.contains('.') { Datum::Null } else { Datum::Int4(count.into()) };
+                values.extend([Datum::text(column), Datum::Null, Datum::text(&peer), count]);
+                DistributionFunction::Distribute
+            }
+        },
+    };
+    let values = values.into_iter().chain(std::iter::repeat(Datum::Null));
+    let arguments =
+        values.zip(function.parameters()).map(|(value, (_, ty))| Expr::constant(value, *ty));
+    let change = DistributionChange::new(function, arguments.collect());
+    Ok(Body::Schema(SchemaChange::Distribution(Box::new(change))))
+}
 
-    /// The `colocate_with` argument that adds a table to the colocation group with this number, or
-    /// starts that group.
-    fn colocate_with(&self, table: &Table, column: &str, (count, number): (u16, usize)) -> String {
-        let Some(own) = table.attnum(column).and_then(|attnum| table.column(attnum)) else {
-            return "default".to_owned();
-        };
-        let fits = |other: &&Table| {
-            let column = other.sharding().and_then(|sharding| other.column(sharding.column));
-            column.is_some_and(|it| it.ty == own.ty)
-        };
-        let known = colocations(self.context.catalog, count.into());
-        match known.get(number - 1).copied().filter(fits) {
-            Some(peer) => format!("{}.{}", quoted(&peer.schema), quoted(&peer.name)),
-            None if known.iter().any(fits) => "none".to_owned(),
-            None => "default".to_owned(),
-        }
+/// The `colocate_with` argument that adds a table to the colocation group with this number, or
+/// starts that group.
+fn colocate_with(
+    binder: &Binder<'_>,
+    table: &Table,
+    column: &str,
+    (count, number): (u16, usize),
+) -> String {
+    let Some(own) = table.attnum(column).and_then(|attnum| table.column(attnum)) else {
+        return "default".to_owned();
+    };
+    let fits = |other: &&Table| {
+        let column = other.sharding().and_then(|sharding| other.column(sharding.column));
+        column.is_some_and(|it| it.ty == own.ty)
+    };
+    let known = colocations(binder.context.catalog, count.into());
+    match known.get(number - 1).copied().filter(fits) {
+        Some(peer) => format!("{}.{}", quoted(&peer.schema), quoted(&peer.name)),
+        None if known.iter().any(fits) => "none".to_owned(),
+        None => "default".to_owned(),
     }
 }

@@ -42,48 +42,46 @@ pub(in crate::bind) struct Like {
     offset: usize,
 }
 
-impl Binder<'_> {
-    /// Copies the columns and the primary key. The rest follows the table's own constraints (`Like::add_rules`).
-    pub(in crate::bind) fn like(
-        &mut self,
-        clause: &protobuf::TableLikeClause,
-        table: &mut CreateTable,
-        found: &mut Constraints,
-    ) -> Result<Like> {
-        let range = clause.relation.as_ref().expect("LIKE names a table");
-        let source = match self.relation(&range.schemaname, &range.relname) {
-            Some(other) if other.kind() != "table" => other,
-            _ => self.look_up(range)?,
-        };
-        self.at(range.location, check_usage(self, &source.schema))?;
-        if source.sequence.is_some() {
-            let message = format!("relation \"{}\" is invalid in LIKE clause", source.name);
-            return Err(self
-                .error(sqlstate::WRONG_OBJECT_TYPE, range.location, message)
-                .with_detail("This operation is not supported for sequences."));
-        }
-        self.view_dependencies.push(Arc::clone(&source));
-        table.like.push((source.schema.clone(), source.name.clone()));
-        let like = Like { source, options: clause.options, offset: table.columns.len() };
-        for (attnum, column) in (1..).zip(&like.source.columns).filter(|(_, it)| !it.is_dropped) {
-            let identity = self.identity_of(column).filter(|_| like.has(Including::Identity));
-            add_column(table, like.column(column), identity)?;
-            table.comments.extend(like.comment((CLASSES, like.source.oid, attnum), 0));
-        }
-        if like.has(Including::Indexes) && !like.source.primary_key.is_empty() {
-            let columns = like.source.primary_key.iter().map(|at| like.name(*at)).collect();
-            found.keys.push(Key { columns, location: -1, is_primary: true, ..Key::default() });
-        }
-        Ok(like)
+/// Copies the columns and the primary key. The rest follows the table's own constraints (`Like::add_rules`).
+pub(in crate::bind) fn like(
+    binder: &mut Binder<'_>,
+    clause: &protobuf::TableLikeClause,
+    table: &mut CreateTable,
+    found: &mut Constraints,
+) -> Result<Like> {
+    let range = clause.relation.as_ref().expect("LIKE names a table");
+    let source = match binder.relation(&range.schemaname, &range.relname) {
+        Some(other) if other.kind() != "table" => other,
+        _ => binder.look_up(range)?,
+    };
+    binder.at(range.location, check_usage(binder, &source.schema))?;
+    if source.sequence.is_some() {
+        let message = format!("relation \"{}\" is invalid in LIKE clause", source.name);
+        return Err(binder
+            .error(sqlstate::WRONG_OBJECT_TYPE, range.location, message)
+            .with_detail("This operation is not supported for sequences."));
     }
+    binder.dependencies.relations.push(Arc::clone(&source));
+    table.like.push((source.schema.clone(), source.name.clone()));
+    let like = Like { source, options: clause.options, offset: table.columns.len() };
+    for (attnum, column) in (1..).zip(&like.source.columns).filter(|(_, it)| !it.is_dropped) {
+        let identity = identity_of(binder, column).filter(|_| like.has(Including::Identity));
+        add_column(table, like.column(column), identity)?;
+        table.comments.extend(like.comment((CLASSES, like.source.oid, attnum), 0));
+    }
+    if like.has(Including::Indexes) && !like.source.primary_key.is_empty() {
+        let columns = like.source.primary_key.iter().map(|at| like.name(*at)).collect();
+        found.keys.push(Key { columns, location: -1, is_primary: true, ..Key::default() });
+    }
+    Ok(like)
+}
 
-    /// A new sequence with the options of an identity column's.
-    fn identity_of(&self, column: &Column) -> Option<(Identity, Sequence)> {
-        let Some(ColumnDefault::Sequence(oid, identity)) = column.default else { return None };
-        let sequence = self.context.catalog.table_by_oid(oid)?.sequence?;
-        (identity != Identity::Serial)
-            .then_some((identity, Sequence { restart: None, owner: None, ..sequence }))
-    }
+/// A new sequence with the options of an identity column's.
+fn identity_of(binder: &Binder<'_>, column: &Column) -> Option<(Identity, Sequence)> {
+    let Some(ColumnDefault::Sequence(oid, identity)) = column.default else { return None };
+    let sequence = binder.context.catalog.table_by_oid(oid)?.sequence?;
+    (identity != Identity::Serial)
+        .then_some((identity, Sequence { restart: None, owner: None, ..sequence }))
 }
 
 impl Like {

@@ -7,7 +7,8 @@ use phantom_base::{Error, Result, sqlstate};
 use phantom_query::catalog::PLACE_MARK;
 use phantom_types::is_temporary;
 
-use super::alter::altered_kind;
+use super::alter::{self, altered_kind};
+use super::{key, user_type};
 use crate::bind::temporary::refuse_moves;
 use crate::bind::{Binder, inner, string_of, words};
 use crate::schema::{Action, AlterTable, NamespaceChange, SchemaChange, UserTypeAction};
@@ -21,7 +22,7 @@ impl Binder<'_> {
         &self,
         create: &protobuf::CreateSchemaStmt,
     ) -> Result<Body> {
-        self.known_role(create.authrole.as_ref())?;
+        key::known_role(self, create.authrole.as_ref())?;
         let owner = create.authrole.as_ref().map(|role| self.role_name(role)).transpose()?;
         if !create.schema_elts.is_empty() {
             return Err(Error::unsupported("CREATE SCHEMA with schema elements")
@@ -51,16 +52,16 @@ impl Binder<'_> {
     pub(in crate::bind) fn set_owner(&self, alter: &protobuf::AlterOwnerStmt) -> Result<Body> {
         let kind = alter.object_type();
         if let (ObjectType::ObjectType, Some(owner)) = (kind, &alter.newowner) {
-            self.known_role(Some(owner))?;
+            key::known_role(self, Some(owner))?;
             let action = UserTypeAction::SetOwner(self.role_name(owner)?);
-            return self.change_type(alter.object.as_deref(), action);
+            return user_type::change_type(self, alter.object.as_deref(), action);
         }
         let (Some(Node::String(name)), Some(owner), ObjectType::ObjectSchema) =
             (inner(alter.object.as_deref()), alter.newowner.as_ref(), kind)
         else {
             return Err(Error::unsupported(format!("ALTER {} .. OWNER TO", words::object(kind))));
         };
-        self.known_role(Some(owner))?;
+        key::known_role(self, Some(owner))?;
         Ok(change(NamespaceChange::SetOwner(name.sval.clone(), self.role_name(owner)?)))
     }
 
@@ -72,13 +73,13 @@ impl Binder<'_> {
         let kind = alter.object_type();
         if kind == ObjectType::ObjectType {
             let action = UserTypeAction::SetSchema(alter.newschema.clone());
-            return self.change_type(alter.object.as_deref(), action);
+            return user_type::change_type(self, alter.object.as_deref(), action);
         }
         let (Some(range), Some(specified)) = (&alter.relation, altered_kind(kind)) else {
             return Err(Error::unsupported(format!("ALTER {} .. SET SCHEMA", words::object(kind))));
         };
-        let name = self.changed_name(range)?;
-        self.check_kind(&name, specified)?;
+        let name = alter::changed_name(self, range)?;
+        alter::check_kind(self, &name, specified)?;
         let schema = alter.newschema.clone();
         refuse_moves(&name.0)?;
         refuse_moves(&schema)?;

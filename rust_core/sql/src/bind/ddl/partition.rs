@@ -13,15 +13,15 @@ use phantom_query::partition_map::PartitionMap;
 use phantom_query::scalar::{NoColumns, Scope};
 use phantom_types::{NO_TYPMOD, TypeId, format, is_temporary, quoted};
 
-use super::check::parsed;
 use super::table::{check_order, check_width};
+use super::{alter, index, trigger};
 use crate::bind::expr::coerce::{Context, can_coerce};
 use crate::bind::expr::location_of;
+use crate::bind::rewrite::bounds::KEY_CLAUSE;
+use crate::bind::stored::{formulas, parsed};
 use crate::bind::{Binder, inner, strings_of};
 use crate::schema::Action;
 
-/// The name of a partition key in errors.
-pub(in crate::bind) const KEY_CLAUSE: &str = "partition key expressions";
 /// The greatest modulus of a hash partition. A statement lists the partition of every remainder.
 const MODULUS_MAX: u32 = 16_384;
 /// The most levels of partitions, which are expanded recursively.
@@ -53,297 +53,286 @@ fn is_hashable(ty: TypeId) -> bool {
     ty.is_integer() || ty.is_float() || ty.is_text() || others.contains(&ty)
 }
 
-impl Binder<'_> {
-    /// PARTITION BY.
-    pub(super) fn partitioning(
-        &mut self,
-        spec: &protobuf::PartitionSpec,
-        table: Table,
-    ) -> Result<Partitioning> {
-        let strategy = match spec.strategy() {
-            PartitionStrategy::List if spec.part_params.len() > 1 => {
-                return Err(invalid(
-                    "cannot use \"list\" partition strategy with more than one column",
-                ));
-            }
-            PartitionStrategy::List => Strategy::List,
-            PartitionStrategy::Hash => Strategy::Hash,
-            _ => Strategy::Range,
-        };
-        check_width(spec.part_params.len())?;
-        let (table, mut keys) = (Arc::new(table), Vec::new());
-        for element in &spec.part_params {
-            let Some(Node::PartitionElem(element)) = inner(Some(element)) else { continue };
-            let (name, at) = (&element.name, element.location);
-            if !element.collation.is_empty() || !element.opclass.is_empty() {
-                return Err(
-                    self.unsupported(at, "a collation or an operator class in a partition key")
-                );
-            }
-            let node = match inner(element.expr.as_deref()) {
-                Some(node) => node.clone(),
-                None if table.attnum(name).is_some() => parsed(&quoted(name))?,
-                None => {
-                    return Err(self.error(
-                        sqlstate::UNDEFINED_COLUMN,
-                        at,
-                        format!("column \"{name}\" named in partition key does not exist"),
-                    ));
-                }
-            };
-            let over =
-                self.index_formula(&table, &node, KEY_CLAUSE).map_err(|it| it.with_position(0))?;
-            let (ty, read) = (over.expr.ty, over.formula.columns());
-            if read.is_empty() {
-                return Err(invalid("cannot use constant expression as partition key"));
-            }
-            if let Some(column) =
-                read.iter().filter_map(|it| table.column(*it)).find(|it| it.generated.is_some())
-            {
-                let detail = format!("Column \"{}\" is a generated column.", column.name);
-                return Err(self.located(
-                    at,
-                    invalid("cannot use generated column in partition key").with_detail(detail),
-                ));
-            }
-            check_order(ty)?;
-            if strategy == Strategy::Hash && !is_hashable(ty) {
-                return Err(self.unsupported(
-                    at,
-                    format!("a hash partition key of type {}", self.type_name(ty)),
-                ));
-            }
-            // Replacing the function would leave rows in the wrong partitions.
-            if !phantom_types::kept_calls(&over.formula.text).is_empty() {
-                return Err(self.unsupported(at, "a user-defined function in a partition key"));
-            }
-            keys.push(KeyExpression {
-                name: String::new(),
-                ty,
-                collation: over.collation,
-                formula: over.formula,
-                is_call: over.is_call,
-            });
-        }
-        Ok(Partitioning { strategy, keys, partitions: Vec::new() })
-    }
-
-    /// FOR VALUES of a partition `name`, which must not overlap the others of `parent`.
-    pub(super) fn new_bound(
-        &mut self,
-        spec: &PartitionBoundSpec,
-        parent: &Table,
-        name: &str,
-    ) -> Result<PartitionBound> {
-        let catalog = self.context.catalog;
-        let Some((map, by)) = PartitionMap::of(catalog, parent).zip(parent.partitioning.as_ref())
-        else {
-            return Err(invalid(format!("\"{}\" is not partitioned", parent.name)));
-        };
-        let name_of = |oid| catalog.table_by_oid(oid).map_or("", |it| &it.name);
-        let bound = match by.strategy {
-            Strategy::Hash if spec.is_default => {
-                return Err(invalid_bound(
-                    "a hash-partitioned table may not have a default partition",
-                ));
-            }
-            _ if spec.is_default && map.rest == parent.oid => return Ok(PartitionBound::Default),
-            _ if spec.is_default => {
-                let message = format!(
-                    "partition \"{name}\" conflicts with existing default partition \"{}\"",
-                    name_of(map.rest)
-                );
-                return Err(self.located(spec.location, invalid(message)));
-            }
-            other if !other.name().starts_with(&spec.strategy) => {
-                let message =
-                    format!("invalid bound specification for a {} partition", other.name());
-                return Err(self.located(spec.location, invalid_bound(message)));
-            }
-            Strategy::Hash => hash_bound(spec, &catalog.partitions(parent))?,
-            Strategy::List => {
-                let values =
-                    spec.listdatums.iter().map(|it| self.bound_value(it, &by.keys[0], parent));
-                let (mut values, mut seen) = (values.collect::<Result<Vec<_>>>()?, Set::new());
-                values.retain(|it| seen.insert(it.clone()));
-                PartitionBound::List(values)
-            }
-            Strategy::Range => PartitionBound::Range(
-                self.range_end(("FROM", &spec.lowerdatums), &by.keys, parent)?,
-                self.range_end(("TO", &spec.upperdatums), &by.keys, parent)?,
-            ),
-        };
-        for (at, span) in map.spans(&bound).iter().enumerate() {
-            let location = inner(spec.listdatums.get(at).or(spec.lowerdatums.first()))
-                .map_or(spec.location, location_of);
-            if span.0 >= span.1 {
-                return Err(self.located(
-                    location,
-                    invalid(format!("empty range bound specified for partition \"{name}\"")),
-                ));
-            }
-            if let Some(other) = map.overlapping(span).map(name_of) {
-                return Err(self.located(
-                    location,
-                    invalid(format!("partition \"{name}\" would overlap partition \"{other}\"")),
-                ));
-            }
-        }
-        Ok(bound)
-    }
-
-    fn range_end(
-        &mut self,
-        (clause, nodes): (&str, &[protobuf::Node]),
-        keys: &[KeyExpression],
-        table: &Table,
-    ) -> Result<Vec<BoundValue>> {
-        if nodes.len() != keys.len() {
-            return Err(invalid_bound(format!(
-                "{clause} must specify exactly one value per partitioning column"
-            )));
-        }
-        let mut values: Vec<BoundValue> = Vec::new();
-        for (node, key) in nodes.iter().zip(keys) {
-            let value = match &node.node {
-                Some(Node::ColumnRef(it)) if strings_of(&it.fields) == ["minvalue"] => {
-                    BoundValue::Min
-                }
-                Some(Node::ColumnRef(it)) if strings_of(&it.fields) == ["maxvalue"] => {
-                    BoundValue::Max
-                }
-                _ => self.bound_value(node, key, table)?,
-            };
-            if value == BoundValue::Null {
-                return Err(invalid("cannot specify NULL in range bound"));
-            }
-            if let Some(last @ (BoundValue::Min | BoundValue::Max)) = values.last()
-                && *last != value
-            {
-                let word = if *last == BoundValue::Min { "MINVALUE" } else { "MAXVALUE" };
-                let message = format!("every bound following {word} must also be {word}");
-                return Err(self.error(
-                    sqlstate::DATATYPE_MISMATCH,
-                    inner(Some(node)).map_or(-1, location_of),
-                    message,
-                ));
-            }
-            values.push(value);
-        }
-        Ok(values)
-    }
-
-    fn bound_value(
-        &mut self,
-        node: &protobuf::Node,
-        key: &KeyExpression,
-        table: &Table,
-    ) -> Result<BoundValue> {
-        let node = inner(Some(node)).expect("the grammar gives a value");
-        let (value, at) = (self.over_row(node, "partition bound")?, location_of(node));
-        let mut is_open = |it: &Expr| {
-            matches!(it.kind, ExprKind::Subquery(_) | ExprKind::Param(_))
-                || crate::statement::is_asked(it)
-        };
-        if value.any(&mut is_open) || value.draws() {
-            return Err(self.unsupported(
-                at,
-                "a subquery, a parameter or a volatile call in a partition bound",
+/// PARTITION BY.
+pub(super) fn partitioning(
+    binder: &mut Binder<'_>,
+    spec: &protobuf::PartitionSpec,
+    table: Table,
+) -> Result<Partitioning> {
+    let strategy = match spec.strategy() {
+        PartitionStrategy::List if spec.part_params.len() > 1 => {
+            return Err(invalid(
+                "cannot use \"list\" partition strategy with more than one column",
             ));
         }
-        if !can_coerce(value.ty, key.ty, Context::Assignment) {
-            let (ty, column) = (self.type_name(key.ty), key.formula.text(table, false));
-            let message =
-                format!("specified value cannot be cast to type {ty} for column \"{column}\"");
-            return Err(self.error(sqlstate::DATATYPE_MISMATCH, at, message));
-        }
-        let typmod = key.column().and_then(|it| table.column(it)).map_or(NO_TYPMOD, |it| it.typmod);
-        let value = self.coerce(value, key.ty, typmod, Context::Assignment, at)?;
-        let value =
-            Scope::new(&[], &self.context.eval_now()).value(&self.settled(value)?.0, &NoColumns)?;
-        if value.is_null() {
-            return Ok(BoundValue::Null);
-        }
-        let mut bytes = Vec::new();
-        format::write_binary(&value, &mut bytes);
-        Ok(BoundValue::Binary(bytes))
-    }
-
-    /// ATTACH PARTITION or DETACH PARTITION.
-    pub(super) fn set_partition(
-        &mut self,
-        command: &protobuf::AlterTableCmd,
-        parent: &Table,
-    ) -> Result<Action> {
-        let Some(Node::PartitionCmd(command)) = inner(command.def.as_deref()) else {
-            unreachable!("the grammar gives one")
-        };
-        let (catalog, of) = (self.context.catalog, &parent.name);
-        if parent.partitioning.is_none() {
-            return Err(invalid(format!("table \"{of}\" is not partitioned")));
-        }
-        let child = self.triggered(command.name.as_ref())?;
-        self.view_dependencies.extend(catalog.partition_tree(&child).into_iter().cloned());
-        let name = &child.name;
-        let Some(spec) = &command.bound else {
-            if child.partition.as_ref().is_some_and(|it| it.parent == parent.oid) {
-                return Ok(Action::SetPartition(child.oid, None));
-            }
-            return Err(Error::new(
-                sqlstate::UNDEFINED_TABLE,
-                format!("relation \"{name}\" is not a partition of relation \"{of}\""),
-            ));
-        };
-        check_attachable(&child, parent)?;
-        let below = catalog.partition_tree(&child);
-        if below.iter().any(|it| it.oid == parent.oid) {
-            return Err(Error::new(sqlstate::DUPLICATE_TABLE, "circular inheritance not allowed")
-                .with_detail(format!("\"{of}\" is already a child of \"{name}\".")));
-        }
-        if below
-            .iter()
-            .any(|it| catalog.ancestors(it).chain(catalog.ancestors(parent)).count() >= LEVELS_MAX)
-        {
-            return Err(Error::new(
-                sqlstate::PROGRAM_LIMIT_EXCEEDED,
-                format!("partitions can have at most {LEVELS_MAX} levels"),
-            ));
-        }
-        let bound = self.new_bound(spec, parent, name)?;
-        check_definition(&child, parent)?;
-        Ok(Action::SetPartition(child.oid, Some(Partition { parent: parent.oid, bound })))
-    }
-
-    /// ALTER INDEX .. ATTACH PARTITION. Indexes with equal definitions belong together, so this only checks.
-    pub(super) fn check_attached_index(
-        &self,
-        command: &protobuf::PartitionCmd,
-        parent: &Table,
-        index: &str,
-    ) -> Result<()> {
-        let (schema, name) =
-            self.changed_name(command.name.as_ref().expect("the grammar names an index"))?;
-        let (child, _) = self.commented_index(&[&schema, &name])?;
-        let message = format!("cannot attach index \"{name}\" as a partition of index \"{index}\"");
-        if child.partition.as_ref().is_none_or(|it| it.parent != parent.oid) {
-            let detail = format!(
-                "Index \"{name}\" is not an index on any partition of table \"{}\".",
-                parent.name
-            );
+        PartitionStrategy::List => Strategy::List,
+        PartitionStrategy::Hash => Strategy::Hash,
+        _ => Strategy::Range,
+    };
+    check_width(spec.part_params.len())?;
+    let (table, mut keys) = (Arc::new(table), Vec::new());
+    for element in &spec.part_params {
+        let Some(Node::PartitionElem(element)) = inner(Some(element)) else { continue };
+        let (name, at) = (&element.name, element.location);
+        if !element.collation.is_empty() || !element.opclass.is_empty() {
             return Err(
-                Error::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message).with_detail(detail)
+                binder.unsupported(at, "a collation or an operator class in a partition key")
             );
         }
-        // Of several equal indexes, any may be named.
-        let mut alone = Table::clone(&child);
-        alone.indexes.retain(|it| it.name == name);
-        let mut wanted = parent.clone();
-        wanted.indexes.retain(|it| it.name == index);
-        if alone.name_like(&wanted, index) == Some(&name) {
-            Ok(())
-        } else {
-            Err(invalid(message).with_detail("The index definitions do not match."))
+        let node = match inner(element.expr.as_deref()) {
+            Some(node) => node.clone(),
+            None if table.attnum(name).is_some() => parsed(&quoted(name))?,
+            None => {
+                return Err(binder.error(
+                    sqlstate::UNDEFINED_COLUMN,
+                    at,
+                    format!("column \"{name}\" named in partition key does not exist"),
+                ));
+            }
+        };
+        let over = index::index_formula(binder, &table, &node, KEY_CLAUSE)
+            .map_err(|it| it.with_position(0))?;
+        let (ty, read) = (over.expr.ty, over.formula.columns());
+        if read.is_empty() {
+            return Err(invalid("cannot use constant expression as partition key"));
         }
+        if let Some(column) =
+            read.iter().filter_map(|it| table.column(*it)).find(|it| it.generated.is_some())
+        {
+            let detail = format!("Column \"{}\" is a generated column.", column.name);
+            return Err(binder.located(
+                at,
+                invalid("cannot use generated column in partition key").with_detail(detail),
+            ));
+        }
+        check_order(ty)?;
+        if strategy == Strategy::Hash && !is_hashable(ty) {
+            return Err(binder.unsupported(
+                at,
+                format!("a hash partition key of type {}", binder.type_name(ty)),
+            ));
+        }
+        // Replacing the function would leave rows in the wrong partitions.
+        if !phantom_types::kept_calls(&over.formula.text).is_empty() {
+            return Err(binder.unsupported(at, "a user-defined function in a partition key"));
+        }
+        keys.push(KeyExpression {
+            name: String::new(),
+            ty,
+            collation: over.collation,
+            formula: over.formula,
+            is_call: over.is_call,
+        });
+    }
+    Ok(Partitioning { strategy, keys, partitions: Vec::new() })
+}
+
+/// FOR VALUES of a partition `name`, which must not overlap the others of `parent`.
+pub(super) fn new_bound(
+    binder: &mut Binder<'_>,
+    spec: &PartitionBoundSpec,
+    parent: &Table,
+    name: &str,
+) -> Result<PartitionBound> {
+    let catalog = binder.context.catalog;
+    let Some((map, by)) = PartitionMap::of(catalog, parent).zip(parent.partitioning.as_ref())
+    else {
+        return Err(invalid(format!("\"{}\" is not partitioned", parent.name)));
+    };
+    let name_of = |oid| catalog.table_by_oid(oid).map_or("", |it| &it.name);
+    let bound = match by.strategy {
+        Strategy::Hash if spec.is_default => {
+            return Err(invalid_bound("a hash-partitioned table may not have a default partition"));
+        }
+        _ if spec.is_default && map.rest == parent.oid => return Ok(PartitionBound::Default),
+        _ if spec.is_default => {
+            let message = format!(
+                "partition \"{name}\" conflicts with existing default partition \"{}\"",
+                name_of(map.rest)
+            );
+            return Err(binder.located(spec.location, invalid(message)));
+        }
+        other if !other.name().starts_with(&spec.strategy) => {
+            let message = format!("invalid bound specification for a {} partition", other.name());
+            return Err(binder.located(spec.location, invalid_bound(message)));
+        }
+        Strategy::Hash => hash_bound(spec, &catalog.partitions(parent))?,
+        Strategy::List => {
+            let values =
+                spec.listdatums.iter().map(|it| bound_value(binder, it, &by.keys[0], parent));
+            let (mut values, mut seen) = (values.collect::<Result<Vec<_>>>()?, Set::new());
+            values.retain(|it| seen.insert(it.clone()));
+            PartitionBound::List(values)
+        }
+        Strategy::Range => PartitionBound::Range(
+            range_end(binder, ("FROM", &spec.lowerdatums), &by.keys, parent)?,
+            range_end(binder, ("TO", &spec.upperdatums), &by.keys, parent)?,
+        ),
+    };
+    for (at, span) in map.spans(&bound).iter().enumerate() {
+        let location = inner(spec.listdatums.get(at).or(spec.lowerdatums.first()))
+            .map_or(spec.location, location_of);
+        if span.0 >= span.1 {
+            return Err(binder.located(
+                location,
+                invalid(format!("empty range bound specified for partition \"{name}\"")),
+            ));
+        }
+        if let Some(other) = map.overlapping(span).map(name_of) {
+            return Err(binder.located(
+                location,
+                invalid(format!("partition \"{name}\" would overlap partition \"{other}\"")),
+            ));
+        }
+    }
+    Ok(bound)
+}
+
+fn range_end(
+    binder: &mut Binder<'_>,
+    (clause, nodes): (&str, &[protobuf::Node]),
+    keys: &[KeyExpression],
+    table: &Table,
+) -> Result<Vec<BoundValue>> {
+    if nodes.len() != keys.len() {
+        return Err(invalid_bound(format!(
+            "{clause} must specify exactly one value per partitioning column"
+        )));
+    }
+    let mut values: Vec<BoundValue> = Vec::new();
+    for (node, key) in nodes.iter().zip(keys) {
+        let value = match &node.node {
+            Some(Node::ColumnRef(it)) if strings_of(&it.fields) == ["minvalue"] => BoundValue::Min,
+            Some(Node::ColumnRef(it)) if strings_of(&it.fields) == ["maxvalue"] => BoundValue::Max,
+            _ => bound_value(binder, node, key, table)?,
+        };
+        if value == BoundValue::Null {
+            return Err(invalid("cannot specify NULL in range bound"));
+        }
+        if let Some(last @ (BoundValue::Min | BoundValue::Max)) = values.last()
+            && *last != value
+        {
+            let word = if *last == BoundValue::Min { "MINVALUE" } else { "MAXVALUE" };
+            let message = format!("every bound following {word} must also be {word}");
+            return Err(binder.error(
+                sqlstate::DATATYPE_MISMATCH,
+                inner(Some(node)).map_or(-1, location_of),
+                message,
+            ));
+        }
+        values.push(value);
+    }
+    Ok(values)
+}
+
+fn bound_value(
+    binder: &mut Binder<'_>,
+    node: &protobuf::Node,
+    key: &KeyExpression,
+    table: &Table,
+) -> Result<BoundValue> {
+    let node = inner(Some(node)).expect("the grammar gives a value");
+    let (value, at) = (formulas::over_row(binder, node, "partition bound")?, location_of(node));
+    let mut is_open = |it: &Expr| {
+        matches!(it.kind, ExprKind::Subquery(_) | ExprKind::Param(_))
+            || crate::statement::is_asked(it)
+    };
+    if value.any(&mut is_open) || value.draws() {
+        return Err(binder
+            .unsupported(at, "a subquery, a parameter or a volatile call in a partition bound"));
+    }
+    if !can_coerce(value.ty, key.ty, Context::Assignment) {
+        let (ty, column) = (binder.type_name(key.ty), key.formula.text(table, false));
+        let message =
+            format!("specified value cannot be cast to type {ty} for column \"{column}\"");
+        return Err(binder.error(sqlstate::DATATYPE_MISMATCH, at, message));
+    }
+    let typmod = key.column().and_then(|it| table.column(it)).map_or(NO_TYPMOD, |it| it.typmod);
+    let value = binder.coerce(value, key.ty, typmod, Context::Assignment, at)?;
+    let value = Scope::new(&[], &binder.context.eval_now())
+        .value(&formulas::settled(binder, value)?.0, &NoColumns)?;
+    if value.is_null() {
+        return Ok(BoundValue::Null);
+    }
+    let mut bytes = Vec::new();
+    format::write_binary(&value, &mut bytes);
+    Ok(BoundValue::Binary(bytes))
+}
+
+/// ATTACH PARTITION or DETACH PARTITION.
+pub(super) fn set_partition(
+    binder: &mut Binder<'_>,
+    command: &protobuf::AlterTableCmd,
+    parent: &Table,
+) -> Result<Action> {
+    let Some(Node::PartitionCmd(command)) = inner(command.def.as_deref()) else {
+        unreachable!("the grammar gives one")
+    };
+    let (catalog, of) = (binder.context.catalog, &parent.name);
+    if parent.partitioning.is_none() {
+        return Err(invalid(format!("table \"{of}\" is not partitioned")));
+    }
+    let child = trigger::triggered(binder, command.name.as_ref())?;
+    binder.dependencies.relations.extend(catalog.partition_tree(&child).into_iter().cloned());
+    let name = &child.name;
+    let Some(spec) = &command.bound else {
+        if child.partition.as_ref().is_some_and(|it| it.parent == parent.oid) {
+            return Ok(Action::SetPartition(child.oid, None));
+        }
+        return Err(Error::new(
+            sqlstate::UNDEFINED_TABLE,
+            format!("relation \"{name}\" is not a partition of relation \"{of}\""),
+        ));
+    };
+    check_attachable(&child, parent)?;
+    let below = catalog.partition_tree(&child);
+    if below.iter().any(|it| it.oid == parent.oid) {
+        return Err(Error::new(sqlstate::DUPLICATE_TABLE, "circular inheritance not allowed")
+            .with_detail(format!("\"{of}\" is already a child of \"{name}\".")));
+    }
+    if below
+        .iter()
+        .any(|it| catalog.ancestors(it).chain(catalog.ancestors(parent)).count() >= LEVELS_MAX)
+    {
+        return Err(Error::new(
+            sqlstate::PROGRAM_LIMIT_EXCEEDED,
+            format!("partitions can have at most {LEVELS_MAX} levels"),
+        ));
+    }
+    let bound = new_bound(binder, spec, parent, name)?;
+    check_definition(&child, parent)?;
+    Ok(Action::SetPartition(child.oid, Some(Partition { parent: parent.oid, bound })))
+}
+
+/// ALTER INDEX .. ATTACH PARTITION. Indexes with equal definitions belong together, so this only checks.
+pub(super) fn check_attached_index(
+    binder: &Binder<'_>,
+    command: &protobuf::PartitionCmd,
+    parent: &Table,
+    index: &str,
+) -> Result<()> {
+    let (schema, name) =
+        alter::changed_name(binder, command.name.as_ref().expect("the grammar names an index"))?;
+    let (child, _) = binder.commented_index(&[&schema, &name])?;
+    let message = format!("cannot attach index \"{name}\" as a partition of index \"{index}\"");
+    if child.partition.as_ref().is_none_or(|it| it.parent != parent.oid) {
+        let detail = format!(
+            "Index \"{name}\" is not an index on any partition of table \"{}\".",
+            parent.name
+        );
+        return Err(
+            Error::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message).with_detail(detail)
+        );
+    }
+    // Of several equal indexes, any may be named.
+    let mut alone = Table::clone(&child);
+    alone.indexes.retain(|it| it.name == name);
+    let mut wanted = parent.clone();
+    wanted.indexes.retain(|it| it.name == index);
+    if alone.name_like(&wanted, index) == Some(&name) {
+        Ok(())
+    } else {
+        Err(invalid(message).with_detail("The index definitions do not match."))
     }
 }
 

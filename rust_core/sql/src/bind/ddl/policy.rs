@@ -8,11 +8,12 @@ use phantom_query::bound::{Expr, ExprKind, shown};
 use phantom_query::catalog::system::numbers::POLICIES;
 use phantom_query::catalog::{Comment, Formula, PUBLIC_ROLE, Policy, PolicyCondition, Table};
 
-use super::constants::{keyword, with_keywords};
-use super::default::text_of;
 use super::inherit::{name_of, statement_of};
-use super::trigger::trigger_name;
-use crate::bind::{Binder, inner};
+use super::key;
+use super::trigger::{self, trigger_name};
+use crate::bind::stored::constants::{keyword, with_keywords};
+use crate::bind::stored::defaults::text_of;
+use crate::bind::{Binder, inner, stored};
 use crate::schema::{Action, AlterTable, PolicyAction, SchemaChange};
 use crate::statement::Body;
 
@@ -29,141 +30,141 @@ fn existing(table: &Table, name: &str) -> Result<Policy> {
     })
 }
 
-impl Binder<'_> {
-    /// Binds a statement if it is about a policy.
-    pub(in crate::bind) fn policy_statement(&mut self, node: &Node) -> Result<Option<Body>> {
-        let (table, action) = match node {
-            Node::CreatePolicyStmt(it) => {
-                let table = self.triggered(it.table.as_ref())?;
-                let command = Policy::COMMANDS
-                    .iter()
-                    .find(|(_, word)| word.eq_ignore_ascii_case(&it.cmd_name));
-                let (name, command) = (
-                    it.policy_name.clone(),
-                    command.expect("the grammar has no other").0.to_owned(),
-                );
-                let policy =
-                    Policy { name, command, is_permissive: it.permissive, ..Policy::default() };
-                let clauses =
-                    (it.table.as_ref(), &*it.roles, [it.qual.as_deref(), it.with_check.as_deref()]);
-                let policy = self.policy(policy, &table, clauses)?;
-                (table, Action::Policy(PolicyAction::Create(policy)))
-            }
-            Node::AlterPolicyStmt(it) => {
-                let table = self.triggered(it.table.as_ref())?;
-                let clauses =
-                    (it.table.as_ref(), &*it.roles, [it.qual.as_deref(), it.with_check.as_deref()]);
-                let policy = self.policy(existing(&table, &it.policy_name)?, &table, clauses)?;
-                (table, Action::Policy(PolicyAction::Alter(policy)))
-            }
-            Node::RenameStmt(it) if it.rename_type() == ObjectType::ObjectPolicy => {
-                let table = self.triggered(it.relation.as_ref())?;
-                let policy = Policy { name: it.newname.clone(), ..existing(&table, &it.subname)? };
-                (table, Action::Policy(PolicyAction::Alter(Box::new(policy))))
-            }
-            Node::CommentStmt(it) if it.objtype() == ObjectType::ObjectPolicy => {
-                let (words, name) = trigger_name(it.object.as_deref());
-                let table = self.commented(&words)?;
-                let oid = existing(&table, name)?.oid;
-                (
-                    table,
-                    Action::Comment(Comment {
-                        class: POLICIES,
-                        oid,
-                        column: 0,
-                        text: it.comment.clone(),
-                    }),
-                )
-            }
-            Node::DropStmt(it) if it.remove_type() == ObjectType::ObjectPolicy => {
-                let (mut words, name) = trigger_name(it.objects.first());
-                let table = words.pop().unwrap_or_default();
-                let table = self.whole_name(words.pop().unwrap_or_default(), table);
-                let bound = self.context.catalog.table(&table.0, &table.1).cloned();
-                let action = Action::Policy(PolicyAction::Drop(name.to_owned(), it.missing_ok));
-                let alter = AlterTable {
-                    if_exists: it.missing_ok,
-                    ..AlterTable::only(vec![table], bound, action)
-                };
-                return Ok(Some(Body::Schema(SchemaChange::AlterTable(alter))));
-            }
-            _ => return Ok(None),
-        };
-        self.is_single_use = true;
-        let names = vec![(table.schema.clone(), table.name.clone())];
-        Ok(Some(Body::Schema(SchemaChange::AlterTable(AlterTable::only(
-            names,
-            Some(table),
-            action,
-        )))))
-    }
+/// Binds a statement if it is about a policy.
+pub(in crate::bind) fn policy_statement(
+    binder: &mut Binder<'_>,
+    node: &Node,
+) -> Result<Option<Body>> {
+    let (table, action) = match node {
+        Node::CreatePolicyStmt(it) => {
+            let table = trigger::triggered(binder, it.table.as_ref())?;
+            let command =
+                Policy::COMMANDS.iter().find(|(_, word)| word.eq_ignore_ascii_case(&it.cmd_name));
+            let (name, command) =
+                (it.policy_name.clone(), command.expect("the grammar has no other").0.to_owned());
+            let policy =
+                Policy { name, command, is_permissive: it.permissive, ..Policy::default() };
+            let clauses =
+                (it.table.as_ref(), &*it.roles, [it.qual.as_deref(), it.with_check.as_deref()]);
+            let policy = bound_policy(binder, policy, &table, clauses)?;
+            (table, Action::Policy(PolicyAction::Create(policy)))
+        }
+        Node::AlterPolicyStmt(it) => {
+            let table = trigger::triggered(binder, it.table.as_ref())?;
+            let clauses =
+                (it.table.as_ref(), &*it.roles, [it.qual.as_deref(), it.with_check.as_deref()]);
+            let policy = bound_policy(binder, existing(&table, &it.policy_name)?, &table, clauses)?;
+            (table, Action::Policy(PolicyAction::Alter(policy)))
+        }
+        Node::RenameStmt(it) if it.rename_type() == ObjectType::ObjectPolicy => {
+            let table = trigger::triggered(binder, it.relation.as_ref())?;
+            let policy = Policy { name: it.newname.clone(), ..existing(&table, &it.subname)? };
+            (table, Action::Policy(PolicyAction::Alter(Box::new(policy))))
+        }
+        Node::CommentStmt(it) if it.objtype() == ObjectType::ObjectPolicy => {
+            let (words, name) = trigger_name(it.object.as_deref());
+            let table = binder.commented(&words)?;
+            let oid = existing(&table, name)?.oid;
+            (
+                table,
+                Action::Comment(Comment {
+                    class: POLICIES,
+                    oid,
+                    column: 0,
+                    text: it.comment.clone(),
+                }),
+            )
+        }
+        Node::DropStmt(it) if it.remove_type() == ObjectType::ObjectPolicy => {
+            let (mut words, name) = trigger_name(it.objects.first());
+            let table = words.pop().unwrap_or_default();
+            let table = binder.whole_name(words.pop().unwrap_or_default(), table);
+            let bound = binder.context.catalog.table(&table.0, &table.1).cloned();
+            let action = Action::Policy(PolicyAction::Drop(name.to_owned(), it.missing_ok));
+            let alter = AlterTable {
+                if_exists: it.missing_ok,
+                ..AlterTable::only(vec![table], bound, action)
+            };
+            return Ok(Some(Body::Schema(SchemaChange::AlterTable(alter))));
+        }
+        _ => return Ok(None),
+    };
+    binder.dependencies.is_single_use = true;
+    let names = vec![(table.schema.clone(), table.name.clone())];
+    Ok(Some(Body::Schema(SchemaChange::AlterTable(AlterTable::only(names, Some(table), action)))))
+}
 
-    /// A policy with the clauses that are given.
-    fn policy(
-        &mut self,
-        mut policy: Policy,
-        table: &Arc<Table>,
-        (range, roles, [using, check]): Clauses<'_>,
-    ) -> Result<Box<Policy>> {
-        let refusal = match (&*policy.command, using, check) {
-            (Policy::INSERT, Some(_), _) => "only WITH CHECK expression allowed for INSERT",
-            (Policy::SELECT | Policy::DELETE, _, Some(_)) if policy.oid == 0 => {
-                "WITH CHECK cannot be applied to SELECT or DELETE"
-            }
-            (Policy::SELECT | Policy::DELETE, _, Some(_)) => {
-                "only USING expression allowed for SELECT, DELETE"
-            }
-            _ => "",
-        };
-        if !refusal.is_empty() {
-            return Err(Error::new(sqlstate::SYNTAX_ERROR, refusal));
+/// A policy with the clauses that are given.
+fn bound_policy(
+    binder: &mut Binder<'_>,
+    mut policy: Policy,
+    table: &Arc<Table>,
+    (range, roles, [using, check]): Clauses<'_>,
+) -> Result<Box<Policy>> {
+    let refusal = match (&*policy.command, using, check) {
+        (Policy::INSERT, Some(_), _) => "only WITH CHECK expression allowed for INSERT",
+        (Policy::SELECT | Policy::DELETE, _, Some(_)) if policy.oid == 0 => {
+            "WITH CHECK cannot be applied to SELECT or DELETE"
         }
-        if table.kind() != "table" {
-            return Err(Error::new(
-                sqlstate::WRONG_OBJECT_TYPE,
-                format!("\"{}\" is not a table", table.name),
-            ));
+        (Policy::SELECT | Policy::DELETE, _, Some(_)) => {
+            "only USING expression allowed for SELECT, DELETE"
         }
-        policy.roles.retain(|_| roles.is_empty());
-        for role in roles {
-            let Some(Node::RoleSpec(role)) = inner(Some(role)) else { continue };
-            if role.roletype() == RoleSpecType::RolespecPublic {
-                policy.roles = vec![PUBLIC_ROLE];
-                break;
-            }
-            self.known_role(Some(role))?;
-            policy.roles.extend(self.context.catalog.role(&self.role_name(role)?).map(|it| it.oid));
-        }
-        self.add_relation(table)?;
-        self.scope = self.table_scope(table, range.expect("the grammar gives a table"))?.1;
-        for (stored, node) in [(&mut policy.using, using), (&mut policy.check, check)] {
-            if let Some(node) = inner(node) {
-                *stored =
-                    Some(self.policy_condition(table, node).map_err(|it| it.with_position(0))?);
-            }
-        }
-        Ok(Box::new(policy))
+        _ => "",
+    };
+    if !refusal.is_empty() {
+        return Err(Error::new(sqlstate::SYNTAX_ERROR, refusal));
     }
+    if table.kind() != "table" {
+        return Err(Error::new(
+            sqlstate::WRONG_OBJECT_TYPE,
+            format!("\"{}\" is not a table", table.name),
+        ));
+    }
+    policy.roles.retain(|_| roles.is_empty());
+    for role in roles {
+        let Some(Node::RoleSpec(role)) = inner(Some(role)) else { continue };
+        if role.roletype() == RoleSpecType::RolespecPublic {
+            policy.roles = vec![PUBLIC_ROLE];
+            break;
+        }
+        key::known_role(binder, Some(role))?;
+        policy.roles.extend(binder.context.catalog.role(&binder.role_name(role)?).map(|it| it.oid));
+    }
+    binder.add_relation(table)?;
+    binder.level.scope = binder.table_scope(table, range.expect("the grammar gives a table"))?.1;
+    for (stored, node) in [(&mut policy.using, using), (&mut policy.check, check)] {
+        if let Some(node) = inner(node) {
+            *stored =
+                Some(policy_condition(binder, table, node).map_err(|it| it.with_position(0))?);
+        }
+    }
+    Ok(Box::new(policy))
+}
 
-    fn policy_condition(&mut self, table: &Table, node: &Node) -> Result<PolicyCondition> {
-        let bound =
-            with_keywords(self, |binder| binder.condition(node, "POLICY", "policy expressions"))?;
-        if !self.parameters.is_empty() {
-            return Err(Error::unsupported("a parameter in a policy"));
-        }
-        let names = |expr: &Expr| match expr.kind {
-            ExprKind::Column { attnum, .. } => format!("${attnum}"),
-            _ => keyword(expr),
-        };
-        let formula =
-            Formula { text: shown(&bound, false, &names), shown: shown(&bound, true, &names) };
-        let reread = super::check::parsed(&formula.text(table, false)).and_then(|it| {
-            with_keywords(self, |binder| binder.condition(&it, "POLICY", "policy expressions"))
-        });
-        let is_exact = reread.is_ok() && !bound.has_subquery() && !self.asks_session;
-        let text = format!("SELECT FROM {} WHERE {}", name_of(table), text_of(node)?);
-        let (query, _) =
-            Binder::new(&text, &[], self.context)?.stored_query(&statement_of(&text)?)?;
-        Ok(PolicyCondition { query, shown: is_exact.then_some(formula) })
+fn policy_condition(
+    binder: &mut Binder<'_>,
+    table: &Table,
+    node: &Node,
+) -> Result<PolicyCondition> {
+    let bound =
+        with_keywords(binder, |binder| binder.condition(node, "POLICY", "policy expressions"))?;
+    if !binder.parameters.is_empty() {
+        return Err(Error::unsupported("a parameter in a policy"));
     }
+    let names = |expr: &Expr| match expr.kind {
+        ExprKind::Column { attnum, .. } => format!("${attnum}"),
+        _ => keyword(expr),
+    };
+    let formula =
+        Formula { text: shown(&bound, false, &names), shown: shown(&bound, true, &names) };
+    let reread = stored::parsed(&formula.text(table, false)).and_then(|it| {
+        with_keywords(binder, |binder| binder.condition(&it, "POLICY", "policy expressions"))
+    });
+    let is_exact = reread.is_ok() && !bound.has_subquery() && !binder.dependencies.asks_session;
+    let text = format!("SELECT FROM {} WHERE {}", name_of(table), text_of(node)?);
+    let (query, _) = super::view::stored_query(
+        &mut Binder::new(&text, &[], binder.context)?,
+        &statement_of(&text)?,
+    )?;
+    Ok(PolicyCondition { query, shown: is_exact.then_some(formula) })
 }

@@ -10,186 +10,191 @@ use phantom_base::{Error, Result, Set, sqlstate};
 use phantom_query::catalog::{Column, ColumnDefault, Table};
 use phantom_types::{NO_TYPMOD, TypeId, quoted};
 
-use super::default::text_of;
 use super::rewrite::{is_null, null_values};
+use super::{domain, generated, identity};
 use crate::bind::expr::coerce::{Context, can_coerce};
 use crate::bind::expr::collation::is_collatable;
 use crate::bind::expr::location_of;
+use crate::bind::stored::defaults::{self, text_of};
+use crate::bind::stored::row_scope;
 use crate::bind::{Binder, inner};
 use crate::schema::foreign_keys::check_types;
 use crate::schema::{Action, NewType, Step, TableName};
 
-impl Binder<'_> {
-    /// SET DATA TYPE.
-    ///
-    /// # Errors
-    /// `42804` if the column's values cannot be cast automatically.
-    pub(super) fn new_type(
-        &mut self,
-        definition: &protobuf::ColumnDef,
-        column: &str,
-        (schema, table): &TableName,
-    ) -> Result<NewType> {
-        let specified = definition.type_name.as_ref().expect("SET DATA TYPE names one");
-        // PostgreSQL reports a position only for errors in USING.
-        let of_type = self.column_of_type(specified).map_err(|error| error.with_position(0))?;
-        let Column { ty, typmod, domain, .. } = of_type;
-        let collation = match &definition.coll_clause {
-            None => of_type.collation,
-            Some(collate) if is_collatable(ty) => self.collation_named(collate)?,
-            Some(_) => {
-                let message =
-                    format!("collations are not supported by type {}", self.type_name(ty));
-                return Err(Error::new(sqlstate::DATATYPE_MISMATCH, message));
-            }
-        };
-        let using = inner(definition.raw_default.as_deref()).map(text_of).transpose()?;
-        let column = column.to_owned();
-        let new = NewType { column, ty, typmod, collation, domain, using, keeps_rows: false };
-        let known = self.context.catalog.table(schema, table);
-        let known = known.and_then(|table| table.column(table.attnum(&new.column)?));
-        let Some(known) = known else { return Ok(new) };
-        let name = &new.column;
-        if new.using.is_none() && !can_coerce(known.ty, ty, Context::Assignment) {
-            let to = self.type_name(ty);
-            let message = format!("column \"{name}\" cannot be cast automatically to type {to}");
-            let to = self.called_with(ty, typmod);
-            let hint = format!("You might need to specify \"USING {}::{to}\".", quoted(name));
-            return Err(Error::new(sqlstate::DATATYPE_MISMATCH, message).with_hint(hint));
-        }
-        if let Some(using) = inner(definition.raw_default.as_deref()) {
-            let table =
-                self.context.catalog.table(schema, table).cloned().expect("the table exists");
-            self.check_using(using, &new, &table)?;
-        }
-        let keeps_rows = new.using.is_none() && is_wider(known, &new);
-        Ok(NewType { keeps_rows, ..new })
-    }
-
-    /// Checks that USING yields one value of the new type per row.
-    fn check_using(&mut self, using: &Node, new: &NewType, table: &Arc<Table>) -> Result<()> {
-        const WHERE: &str = "transform expressions";
-        let around = self.no_aggregates_in.replace(WHERE);
-        // Calls stay calls: the body of an inlined function would look like a subquery.
-        let bound = self.for_printing(|binder| {
-            binder
-                .over_table(table, |binder| binder.without_sets(WHERE, |binder| binder.expr(using)))
-        });
-        self.no_aggregates_in = around;
-        let bound = bound?;
-        if bound.has_subquery() {
-            let message = "cannot use subquery in transform expression";
-            return Err(self.error(sqlstate::FEATURE_NOT_SUPPORTED, location_of(using), message));
-        }
-        if can_coerce(bound.ty, new.ty, Context::Assignment) {
-            return Ok(());
-        }
-        let (name, to) = (&new.column, self.type_name(new.ty));
-        let message = format!(
-            "result of USING clause for column \"{name}\" cannot be cast automatically to type {to}"
-        );
-        let hint = "You might need to add an explicit cast.";
-        Err(Error::new(sqlstate::DATATYPE_MISMATCH, message).with_hint(hint))
-    }
-
-    /// Checks the defaults of columns that get other types. Returns the steps that give identity sequences those types.
-    ///
-    /// # Errors
-    /// `42804` for a DEFAULT that cannot be cast to the new type.
-    pub(super) fn retyping(&mut self, table: &Arc<Table>, actions: &[Action]) -> Result<Vec<Step>> {
-        let (mut steps, mut changed) = (Vec::new(), Vec::new());
-        for action in actions {
-            let Action::SetType(new) = action else { continue };
-            let Some(old) = table.attnum(&new.column).and_then(|it| table.column(it)) else {
-                continue;
-            };
-            if changed.contains(&&new.column) {
-                let message = format!("cannot alter type of column \"{}\" twice", new.column);
-                return Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
-            }
-            changed.extend(((old.ty, old.typmod) != (new.ty, new.typmod)).then_some(&new.column));
-            self.check_default(old, new)?;
-            self.check_generated_type(table, new)?;
-            if let Some(sequence) = self.identity_sequence(table, &new.column) {
-                let (schema, sequence) = (quoted(&sequence.schema), quoted(&sequence.name));
-                steps.push(Step::of(format!(
-                    "ALTER SEQUENCE {schema}.{sequence} AS {}",
-                    self.type_name(new.ty)
-                )));
-            }
-        }
-        Ok(steps)
-    }
-
-    /// Checks that a column's DEFAULT, which has the old type, can be cast to the new one.
-    fn check_default(&mut self, column: &Column, new: &NewType) -> Result<()> {
-        let Some(ColumnDefault::Expression(text)) = &column.default else { return Ok(()) };
-        if !can_coerce(column.ty, new.ty, Context::Assignment) {
-            let (name, to) = (&new.column, self.type_name(new.ty));
-            let message =
-                format!("default for column \"{name}\" cannot be cast automatically to type {to}");
+/// SET DATA TYPE.
+///
+/// # Errors
+/// `42804` if the column's values cannot be cast automatically.
+pub(super) fn new_type(
+    binder: &mut Binder<'_>,
+    definition: &protobuf::ColumnDef,
+    column: &str,
+    (schema, table): &TableName,
+) -> Result<NewType> {
+    let specified = definition.type_name.as_ref().expect("SET DATA TYPE names one");
+    // PostgreSQL reports a position only for errors in USING.
+    let of_type =
+        domain::column_of_type(binder, specified).map_err(|error| error.with_position(0))?;
+    let Column { ty, typmod, domain, .. } = of_type;
+    let collation = match &definition.coll_clause {
+        None => of_type.collation,
+        Some(collate) if is_collatable(ty) => binder.collation_named(collate)?,
+        Some(_) => {
+            let message = format!("collations are not supported by type {}", binder.type_name(ty));
             return Err(Error::new(sqlstate::DATATYPE_MISMATCH, message));
         }
-        let column = Column { ty: new.ty, typmod: new.typmod, ..column.clone() };
-        self.default_of_text(text, &column).map(drop)
+    };
+    let using = inner(definition.raw_default.as_deref()).map(text_of).transpose()?;
+    let column = column.to_owned();
+    let new = NewType { column, ty, typmod, collation, domain, using, keeps_rows: false };
+    let known = binder.context.catalog.table(schema, table);
+    let known = known.and_then(|table| table.column(table.attnum(&new.column)?));
+    let Some(known) = known else { return Ok(new) };
+    let name = &new.column;
+    if new.using.is_none() && !can_coerce(known.ty, ty, Context::Assignment) {
+        let to = binder.type_name(ty);
+        let message = format!("column \"{name}\" cannot be cast automatically to type {to}");
+        let to = binder.called_with(ty, typmod);
+        let hint = format!("You might need to specify \"USING {}::{to}\".", quoted(name));
+        return Err(Error::new(sqlstate::DATATYPE_MISMATCH, message).with_hint(hint));
     }
+    if let Some(using) = inner(definition.raw_default.as_deref()) {
+        let table = binder.context.catalog.table(schema, table).cloned().expect("the table exists");
+        check_using(binder, using, &new, &table)?;
+    }
+    let keeps_rows = new.using.is_none() && is_wider(known, &new);
+    Ok(NewType { keeps_rows, ..new })
+}
 
-    /// Checks the foreign keys on columns whose types change. Returns the actions and steps that validate those
-    /// keys again whose values may change. `kept` is the table after the statement's drops.
-    ///
-    /// # Errors
-    /// `42804` for types that a foreign key cannot compare.
-    pub(super) fn retyped_keys(
-        &mut self,
-        (kept, after): (&Table, &Table),
-        actions: &[Action],
-    ) -> Result<Vec<(Action, Step)>> {
-        let (mut retyped, mut changed) = (Vec::new(), Vec::new());
-        for action in actions {
-            let Action::SetType(new) = action else { continue };
-            let Some(attnum) = kept.attnum(&new.column) else { continue };
-            let is_integer =
-                new.ty.is_integer() && kept.column(attnum).is_some_and(|it| it.ty.is_integer());
-            retyped.push(attnum);
-            changed.extend(
-                (!new.keeps_rows && (!is_integer || new.using.is_some())).then_some(attnum),
-            );
-        }
-        let catalog = self.context.catalog;
-        let table = |oid| {
-            if oid == kept.oid { Some(after) } else { catalog.table_by_oid(oid).map(|it| &**it) }
+/// Checks that USING yields one value of the new type per row.
+fn check_using(
+    binder: &mut Binder<'_>,
+    using: &Node,
+    new: &NewType,
+    table: &Arc<Table>,
+) -> Result<()> {
+    const WHERE: &str = "transform expressions";
+    let around = binder.level.no_aggregates_in.replace(WHERE);
+    // Calls stay calls: the body of an inlined function would look like a subquery.
+    let bound = binder.for_printing(|binder| {
+        row_scope::over_table(binder, table, |binder| {
+            binder.without_sets(WHERE, |binder| binder.expr(using))
+        })
+    });
+    binder.level.no_aggregates_in = around;
+    let bound = bound?;
+    if bound.has_subquery() {
+        let message = "cannot use subquery in transform expression";
+        return Err(binder.error(sqlstate::FEATURE_NOT_SUPPORTED, location_of(using), message));
+    }
+    if can_coerce(bound.ty, new.ty, Context::Assignment) {
+        return Ok(());
+    }
+    let (name, to) = (&new.column, binder.type_name(new.ty));
+    let message = format!(
+        "result of USING clause for column \"{name}\" cannot be cast automatically to type {to}"
+    );
+    let hint = "You might need to add an explicit cast.";
+    Err(Error::new(sqlstate::DATATYPE_MISMATCH, message).with_hint(hint))
+}
+
+/// Checks the defaults of columns that get other types. Returns the steps that give identity sequences those types.
+///
+/// # Errors
+/// `42804` for a DEFAULT that cannot be cast to the new type.
+pub(super) fn retyping(
+    binder: &mut Binder<'_>,
+    table: &Arc<Table>,
+    actions: &[Action],
+) -> Result<Vec<Step>> {
+    let (mut steps, mut changed) = (Vec::new(), Vec::new());
+    for action in actions {
+        let Action::SetType(new) = action else { continue };
+        let Some(old) = table.attnum(&new.column).and_then(|it| table.column(it)) else {
+            continue;
         };
-        let children =
-            kept.referenced_by.iter().filter(|oid| **oid != kept.oid).filter_map(|oid| table(*oid));
-        let mut again = Vec::new();
-        for child in [after].into_iter().chain(children) {
-            for key in &child.foreign_keys {
-                let own = key.columns.iter().filter(|_| child.oid == kept.oid);
-                let referenced = key.parent_columns.iter().filter(|_| key.parent == kept.oid);
-                let used: Vec<u16> = own.chain(referenced).copied().collect();
-                let is_dropped = key.parent == kept.oid && !is_unique(kept, &key.parent_columns);
-                let parent =
-                    table(key.parent).filter(|_| used.iter().any(|it| retyped.contains(it)));
-                let Some(parent) = parent.filter(|_| !is_dropped) else { continue };
-                self.is_single_use = true;
-                for (column, referenced) in key.columns.iter().zip(&key.parent_columns) {
-                    if let Some((column, referenced)) =
-                        child.column(*column).zip(parent.column(*referenced))
-                    {
-                        check_types(&key.name, column, referenced, catalog)?;
-                    }
-                }
-                if !key.is_not_valid && used.iter().any(|it| changed.contains(it)) {
-                    let (schema, name, constraint) =
-                        (quoted(&child.schema), quoted(&child.name), quoted(&key.name));
-                    let text =
-                        format!("ALTER TABLE {schema}.{name} VALIDATE CONSTRAINT {constraint}");
-                    again.push((Action::Invalidate(child.oid, key.oid), Step::of(text)));
+        if changed.contains(&&new.column) {
+            let message = format!("cannot alter type of column \"{}\" twice", new.column);
+            return Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
+        }
+        changed.extend(((old.ty, old.typmod) != (new.ty, new.typmod)).then_some(&new.column));
+        check_default(binder, old, new)?;
+        generated::check_generated_type(binder, table, new)?;
+        if let Some(sequence) = identity::identity_sequence(binder, table, &new.column) {
+            let (schema, sequence) = (quoted(&sequence.schema), quoted(&sequence.name));
+            steps.push(Step::of(format!(
+                "ALTER SEQUENCE {schema}.{sequence} AS {}",
+                binder.type_name(new.ty)
+            )));
+        }
+    }
+    Ok(steps)
+}
+
+/// Checks that a column's DEFAULT, which has the old type, can be cast to the new one.
+fn check_default(binder: &mut Binder<'_>, column: &Column, new: &NewType) -> Result<()> {
+    let Some(ColumnDefault::Expression(text)) = &column.default else { return Ok(()) };
+    if !can_coerce(column.ty, new.ty, Context::Assignment) {
+        let (name, to) = (&new.column, binder.type_name(new.ty));
+        let message =
+            format!("default for column \"{name}\" cannot be cast automatically to type {to}");
+        return Err(Error::new(sqlstate::DATATYPE_MISMATCH, message));
+    }
+    let column = Column { ty: new.ty, typmod: new.typmod, ..column.clone() };
+    defaults::default_of_text(binder, text, &column).map(drop)
+}
+
+/// Checks the foreign keys on columns whose types change. Returns the actions and steps that validate those
+/// keys again whose values may change. `kept` is the table after the statement's drops.
+///
+/// # Errors
+/// `42804` for types that a foreign key cannot compare.
+pub(super) fn retyped_keys(
+    binder: &mut Binder<'_>,
+    (kept, after): (&Table, &Table),
+    actions: &[Action],
+) -> Result<Vec<(Action, Step)>> {
+    let (mut retyped, mut changed) = (Vec::new(), Vec::new());
+    for action in actions {
+        let Action::SetType(new) = action else { continue };
+        let Some(attnum) = kept.attnum(&new.column) else { continue };
+        let is_integer =
+            new.ty.is_integer() && kept.column(attnum).is_some_and(|it| it.ty.is_integer());
+        retyped.push(attnum);
+        changed.extend((!new.keeps_rows && (!is_integer || new.using.is_some())).then_some(attnum));
+    }
+    let catalog = binder.context.catalog;
+    let table = |oid| {
+        if oid == kept.oid { Some(after) } else { catalog.table_by_oid(oid).map(|it| &**it) }
+    };
+    let children =
+        kept.referenced_by.iter().filter(|oid| **oid != kept.oid).filter_map(|oid| table(*oid));
+    let mut again = Vec::new();
+    for child in [after].into_iter().chain(children) {
+        for key in &child.foreign_keys {
+            let own = key.columns.iter().filter(|_| child.oid == kept.oid);
+            let referenced = key.parent_columns.iter().filter(|_| key.parent == kept.oid);
+            let used: Vec<u16> = own.chain(referenced).copied().collect();
+            let is_dropped = key.parent == kept.oid && !is_unique(kept, &key.parent_columns);
+            let parent = table(key.parent).filter(|_| used.iter().any(|it| retyped.contains(it)));
+            let Some(parent) = parent.filter(|_| !is_dropped) else { continue };
+            binder.dependencies.is_single_use = true;
+            for (column, referenced) in key.columns.iter().zip(&key.parent_columns) {
+                if let Some((column, referenced)) =
+                    child.column(*column).zip(parent.column(*referenced))
+                {
+                    check_types(&key.name, column, referenced, catalog)?;
                 }
             }
+            if !key.is_not_valid && used.iter().any(|it| changed.contains(it)) {
+                let (schema, name, constraint) =
+                    (quoted(&child.schema), quoted(&child.name), quoted(&key.name));
+                let text = format!("ALTER TABLE {schema}.{name} VALIDATE CONSTRAINT {constraint}");
+                again.push((Action::Invalidate(child.oid, key.oid), Step::of(text)));
+            }
         }
-        Ok(again)
     }
+    Ok(again)
 }
 
 /// Whether the primary key or a unique index has exactly these columns.

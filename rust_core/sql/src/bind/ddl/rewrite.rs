@@ -9,6 +9,7 @@ use phantom_query::catalog::system::numbers::{CLASSES, CONSTRAINTS, constraint_o
 use phantom_query::catalog::{Column, ColumnDefault, Comment, Table, Term};
 use phantom_types::quoted;
 
+use crate::bind::stored::{defaults, domain_rules};
 use crate::bind::{Binder, grouping_keys};
 use crate::schema::{Action, Step, object_name};
 
@@ -17,83 +18,80 @@ pub(super) fn name_of_rows(table: &str) -> String {
     object_name(table, "", "........pg.rows........")
 }
 
-impl Binder<'_> {
-    /// Adds what a rewrite needs to `actions`, if they need one, and returns its steps.
-    pub(super) fn rewriting(
-        &mut self,
-        (table, after): (&Table, &Table),
-        actions: &mut Vec<Action>,
-    ) -> Result<Vec<Step>> {
-        let drops_key = self.note_dropped_key(table, actions);
-        let moves = |action: &Action| match action {
-            Action::AddKey { .. } => true,
-            Action::SetType(new) => !new.keeps_rows,
-            _ => false,
-        };
-        if !drops_key && !actions.iter().any(moves) && !self.draws_for_rows(actions)? {
-            return Ok(Vec::new());
-        }
-        let old = name_of_rows(&table.name);
-        let rows = format!("{}.{}", quoted(&table.schema), quoted(&old));
-        let columns = after.columns.iter().map(|it| self.with_domain_default(it)).collect();
-        let after = Table { columns, ..after.clone() };
-        let values = new_values(table, &after, actions);
-        let mut steps = null_probes(table, &rows, &values, actions);
-        steps.push(copy(table, &rows, &values, actions));
-        for step in &mut steps {
-            step.emptied = Some(table.oid);
-        }
-        steps.push(Step::of(format!("DROP TABLE {rows}")));
-        actions.insert(0, Action::MoveRows(old));
-        Ok(steps)
+/// Adds what a rewrite needs to `actions`, if they need one, and returns its steps.
+pub(super) fn rewriting(
+    binder: &mut Binder<'_>,
+    (table, after): (&Table, &Table),
+    actions: &mut Vec<Action>,
+) -> Result<Vec<Step>> {
+    let drops_key = note_dropped_key(binder, table, actions);
+    let moves = |action: &Action| match action {
+        Action::AddKey { .. } => true,
+        Action::SetType(new) => !new.keeps_rows,
+        _ => false,
+    };
+    if !drops_key && !actions.iter().any(moves) && !draws_for_rows(binder, actions)? {
+        return Ok(Vec::new());
     }
-
-    /// Whether the actions drop the primary key. If so, adds actions that drop its comments and
-    /// list the views that rely on it.
-    fn note_dropped_key(&self, table: &Table, actions: &mut Vec<Action>) -> bool {
-        let drops = |action: &Action| match action {
-            Action::DropConstraint { name, .. } => *name == table.primary_key_name,
-            Action::DropColumn { name, .. } => {
-                table.attnum(name).is_some_and(|it| table.primary_key.contains(&it))
-            }
-            _ => false,
-        };
-        if table.primary_key.is_empty() || !actions.iter().any(drops) {
-            return false;
-        }
-        let catalog = self.context.catalog;
-        let readers = catalog.tables_with(Term::DependsOn(table.oid)).filter(|it| {
-            it.view.iter().flat_map(|view| &view.tables).any(|read| read.oid == table.oid)
-        });
-        let views = readers.filter(|view| grouping_keys(catalog, view).contains(&table.oid));
-        actions.insert(0, Action::KeyIsUsedBy(views.map(|view| view.oid).collect()));
-        for (class, oid) in
-            [(CONSTRAINTS, constraint_of(table.oid)), (CLASSES, index_of(table.oid))]
-        {
-            actions.push(Action::Comment(Comment { class, oid, column: 0, text: String::new() }));
-        }
-        true
+    let old = name_of_rows(&table.name);
+    let rows = format!("{}.{}", quoted(&table.schema), quoted(&old));
+    let columns =
+        after.columns.iter().map(|it| domain_rules::with_domain_default(binder, it)).collect();
+    let after = Table { columns, ..after.clone() };
+    let values = new_values(table, &after, actions);
+    let mut steps = null_probes(table, &rows, &values, actions);
+    steps.push(copy(table, &rows, &values, actions));
+    for step in &mut steps {
+        step.emptied = Some(table.oid);
     }
+    steps.push(Step::of(format!("DROP TABLE {rows}")));
+    actions.insert(0, Action::MoveRows(old));
+    Ok(steps)
+}
 
-    /// Whether the actions add a column whose value must be computed for each row.
-    fn draws_for_rows(&mut self, actions: &[Action]) -> Result<bool> {
-        for action in actions {
-            match action {
-                Action::AddIdentity { fills_rows: true, .. } => return Ok(true),
-                Action::AddColumn { column, .. } if column.generated.is_some() => return Ok(true),
-                Action::AddColumn { column, missing: None, .. } => {
-                    let column = &self.with_domain_default(column);
-                    if let Some(ColumnDefault::Expression(text)) = &column.default
-                        && self.default_of_text(text, column)?.draws()
-                    {
-                        return Ok(true);
-                    }
+/// Whether the actions drop the primary key. If so, adds actions that drop its comments and
+/// list the views that rely on it.
+fn note_dropped_key(binder: &Binder<'_>, table: &Table, actions: &mut Vec<Action>) -> bool {
+    let drops = |action: &Action| match action {
+        Action::DropConstraint { name, .. } => *name == table.primary_key_name,
+        Action::DropColumn { name, .. } => {
+            table.attnum(name).is_some_and(|it| table.primary_key.contains(&it))
+        }
+        _ => false,
+    };
+    if table.primary_key.is_empty() || !actions.iter().any(drops) {
+        return false;
+    }
+    let catalog = binder.context.catalog;
+    let readers = catalog.tables_with(Term::DependsOn(table.oid)).filter(|it| {
+        it.view.iter().flat_map(|view| &view.tables).any(|read| read.oid == table.oid)
+    });
+    let views = readers.filter(|view| grouping_keys(catalog, view).contains(&table.oid));
+    actions.insert(0, Action::KeyIsUsedBy(views.map(|view| view.oid).collect()));
+    for (class, oid) in [(CONSTRAINTS, constraint_of(table.oid)), (CLASSES, index_of(table.oid))] {
+        actions.push(Action::Comment(Comment { class, oid, column: 0, text: String::new() }));
+    }
+    true
+}
+
+/// Whether the actions add a column whose value must be computed for each row.
+fn draws_for_rows(binder: &mut Binder<'_>, actions: &[Action]) -> Result<bool> {
+    for action in actions {
+        match action {
+            Action::AddIdentity { fills_rows: true, .. } => return Ok(true),
+            Action::AddColumn { column, .. } if column.generated.is_some() => return Ok(true),
+            Action::AddColumn { column, missing: None, .. } => {
+                let column = &domain_rules::with_domain_default(binder, column);
+                if let Some(ColumnDefault::Expression(text)) = &column.default
+                    && defaults::default_of_text(binder, text, column)?.draws()
+                {
+                    return Ok(true);
                 }
-                _ => {}
             }
+            _ => {}
         }
-        Ok(false)
     }
+    Ok(false)
 }
 
 /// The columns that the copy writes, each with the expression that computes its value from an old row.

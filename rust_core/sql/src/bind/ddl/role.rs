@@ -6,6 +6,7 @@ use phantom_base::{Error, Result, sqlstate};
 use phantom_query::catalog::Attribute;
 use phantom_types::{Datum, NO_TYPMOD, TypeId, format};
 
+use super::key;
 use crate::bind::utility::setting_words;
 use crate::bind::{Binder, Node, inner};
 use crate::schema::{Password, RoleAction, RoleChange, RoleOptions, SchemaChange};
@@ -106,7 +107,7 @@ impl Binder<'_> {
         let name = alter.role.as_ref().map(|role| self.role_name(role)).transpose()?;
         name.iter().try_for_each(|it| check_systems(it))?;
         if !alter.database.is_empty() {
-            self.known_role(alter.role.as_ref())?;
+            key::known_role(self, alter.role.as_ref())?;
             return self.set_in_database(&alter.database, name, alter.setstmt.as_ref());
         }
         let name = name.ok_or_else(|| Error::unsupported("ALTER ROLE ALL"))?;
@@ -155,7 +156,7 @@ impl Binder<'_> {
 
     fn grant_roles(&self, grant: &protobuf::GrantRoleStmt) -> Result<Body> {
         // GRANTED BY is only checked, since `pg_dumpall` writes it. The caller is the grantor.
-        self.known_role(grant.grantor.as_ref())?;
+        key::known_role(self, grant.grantor.as_ref())?;
         let mut is_admin = false;
         for option in &grant.opt {
             let Some(Node::DefElem(option)) = inner(Some(option)) else { continue };
@@ -227,7 +228,7 @@ impl Binder<'_> {
             "password" => {
                 // The statement contains a password, so neither its plan nor its text may be
                 // cached.
-                self.is_single_use = true;
+                self.dependencies.is_single_use = true;
                 specified.options.password = Some(match text_of(option) {
                     None => Password::None,
                     // An empty password also clears it, with a notice.

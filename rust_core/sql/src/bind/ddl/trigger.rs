@@ -10,12 +10,12 @@ use phantom_query::bound::{Expr, ExprKind, shown};
 use phantom_query::catalog::{Declared, FIRST_DATABASE, Firing, Formula, Table, Timing, Trigger};
 use phantom_types::quoted;
 
-use super::check::parsed;
-use super::constants::{keyword, with_keywords, written_text};
-use super::routine::Consulted;
+use super::routine::{Consulted, lookup, options};
 use crate::bind::expr::location_of;
 use crate::bind::names::qualified;
 use crate::bind::scope::{Range, Scope};
+use crate::bind::stored::constants::{keyword, with_keywords, written_text};
+use crate::bind::stored::parsed;
 use crate::bind::{Binder, inner, strings_of, unsupported};
 use crate::schema::{Action, SchemaChange, TriggerAction, TriggerChange};
 use crate::statement::Body;
@@ -158,207 +158,209 @@ pub(super) fn firing_of(command: At) -> Option<Firing> {
     }
 }
 
-impl Binder<'_> {
-    /// Binds a statement if it is about a trigger.
-    pub(in crate::bind) fn trigger_statement(&mut self, node: &Node) -> Result<Option<Body>> {
-        let change = match node {
-            Node::CreateTrigStmt(create) => self.create_trigger(create)?,
-            Node::RenameStmt(it) if it.rename_type() == ObjectType::ObjectTrigger => {
-                let table = self.triggered(it.relation.as_ref())?;
-                of_table(table, &it.subname, TriggerAction::Rename(it.newname.clone()))
+/// Binds a statement if it is about a trigger.
+pub(in crate::bind) fn trigger_statement(
+    binder: &mut Binder<'_>,
+    node: &Node,
+) -> Result<Option<Body>> {
+    let change = match node {
+        Node::CreateTrigStmt(create) => create_trigger(binder, create)?,
+        Node::RenameStmt(it) if it.rename_type() == ObjectType::ObjectTrigger => {
+            let table = triggered(binder, it.relation.as_ref())?;
+            of_table(table, &it.subname, TriggerAction::Rename(it.newname.clone()))
+        }
+        Node::CommentStmt(it) if it.objtype() == ObjectType::ObjectTrigger => {
+            let (table, name) = trigger_name(it.object.as_deref());
+            let text = Some(it.comment.clone()).filter(|text| !text.is_empty());
+            of_table(binder.commented(&table)?, name, TriggerAction::Comment(text))
+        }
+        Node::DropStmt(it) if it.remove_type() == ObjectType::ObjectTrigger => {
+            drop_trigger(binder, it)?
+        }
+        _ => return Ok(None),
+    };
+    Ok(Some(Body::Schema(SchemaChange::Trigger(Box::new(change)))))
+}
+
+pub(super) fn triggered(
+    binder: &Binder<'_>,
+    range: Option<&protobuf::RangeVar>,
+) -> Result<Arc<Table>> {
+    let range = range.expect("the grammar gives a table");
+    let found = binder.relation(&range.schemaname, &range.relname);
+    found.map_or_else(|| binder.look_up(range), Ok).map_err(|error| error.with_position(0))
+}
+
+fn drop_trigger(binder: &Binder<'_>, drop: &protobuf::DropStmt) -> Result<TriggerChange> {
+    let (words, name) = trigger_name(drop.objects.first());
+    let (schema, table) = qualified(&words, binder.database())?;
+    let of_schema = schema.map_or(Ok(()), |it| binder.check_schema(binder.schema_meant(it)));
+    match of_schema.and_then(|()| binder.commented(&words)) {
+        Ok(table) => {
+            let of = words.join(".");
+            let notice = format!("trigger \"{name}\" for relation \"{of}\" does not exist");
+            Ok(of_table(table, name, TriggerAction::Drop(drop.missing_ok.then_some(notice))))
+        }
+        Err(error) if drop.missing_ok && error.sqlstate != sqlstate::FEATURE_NOT_SUPPORTED => {
+            let table = binder.whole_name(schema.unwrap_or_default(), table);
+            let action = TriggerAction::Drop(Some(error.message.clone()));
+            Ok(TriggerChange { table, bound: None, name: name.to_owned(), action })
+        }
+        Err(error) => Err(error),
+    }
+}
+
+fn create_trigger(binder: &mut Binder<'_>, create: &CreateTrigStmt) -> Result<TriggerChange> {
+    if create.isconstraint {
+        return Err(Error::unsupported("CREATE CONSTRAINT TRIGGER"));
+    }
+    let table = triggered(binder, create.relation.as_ref())?;
+    let bits = create.events | create.timing | i32::from(create.row);
+    let mut trigger = Trigger::of_type_bits(u8::try_from(bits).expect("tgtype has seven bits"));
+    check_relation(&table, create, &trigger)?;
+    let catalog = binder.context.catalog;
+    if table.schema == CACHE_SCHEMA
+        && catalog.database().oid == FIRST_DATABASE
+        && catalog.table(CACHE_SCHEMA, "settings").is_some()
+    {
+        return Err(Error::unsupported("a trigger on a table of the Redis cache")
+            .with_hint("Bind keys to a table of your own with phantom.key_prefix."));
+    }
+    name_transitions(create, &mut trigger)?;
+    if let Some(condition) = inner(create.when_clause.as_deref()) {
+        trigger.when = Some(trigger_condition(binder, condition, &table, &trigger)?);
+    }
+    trigger.function = trigger_function(binder, &strings_of(&create.funcname))?;
+    trigger.columns = updated_columns(create, &table)?;
+    trigger.arguments = strings_of(&create.args).into_iter().map(str::to_owned).collect();
+    if trigger.arguments.len() > usize::from(i16::MAX.unsigned_abs()) {
+        let message = format!("triggers cannot have more than {} arguments", i16::MAX);
+        return Err(Error::new(sqlstate::TOO_MANY_ARGUMENTS, message));
+    }
+    trigger.name.clone_from(&create.trigname);
+    let action = TriggerAction::Create { trigger, replaces: create.replace };
+    Ok(of_table(table, &create.trigname, action))
+}
+
+/// The OID of the function that a trigger calls.
+fn trigger_function(binder: &Binder<'_>, words: &[&str]) -> Result<u32> {
+    let overloads = lookup::overloads_named(binder, words, &mut Consulted::new())?;
+    let name = words.join(".");
+    match overloads.iter().find(|it| !it.is_procedure && it.inputs().next().is_none()) {
+        Some(function) if function.result == Declared::Trigger => Ok(function.oid),
+        Some(_) => Err(invalid(format!("function {name} must return type trigger"))),
+        None if words.last().is_some_and(|it| unsupported::is_foreign_function(it)) => {
+            Err(Error::unsupported(format!("the built-in function {name} in a trigger")))
+        }
+        None => {
+            let message = format!("function {name}() does not exist");
+            Err(Error::new(sqlstate::UNDEFINED_FUNCTION, message))
+        }
+    }
+}
+
+/// Binds WHEN with the old row as relation 0 and the new row as relation 1.
+fn over_old_and_new(binder: &mut Binder<'_>, node: &Node, table: &Arc<Table>) -> Result<Expr> {
+    let [old, new] = ROWS.map(|name| Range::of_table(name, Arc::clone(table)));
+    binder.level.scope = Scope::of(0, &old, true).beside(Scope::of(1, &new, true))?;
+    binder.ranges.extend([(0, old), (1, new)]);
+    let bound = binder.condition(node, "WHEN", "trigger WHEN conditions")?;
+    binder.assign_each([&mut bound.clone()])?;
+    Ok(bound)
+}
+
+/// The stored form of WHEN.
+fn trigger_condition(
+    binder: &mut Binder<'_>,
+    node: &Node,
+    table: &Arc<Table>,
+    trigger: &Trigger,
+) -> Result<Formula> {
+    let (bound, location) =
+        (binder.for_printing(|binder| over_old_and_new(binder, node, table))?, location_of(node));
+    if bound.has_subquery() {
+        return Err(
+            binder.located(location, refused("cannot use subquery in trigger WHEN condition"))
+        );
+    }
+    check_condition_rows(binder, table, trigger)?;
+    let names = |expr: &Expr| match expr.kind {
+        ExprKind::Column { relation: 0, attnum } => format!("old.${attnum}"),
+        ExprKind::Column { attnum, .. } => format!("new.${attnum}"),
+        _ => keyword(expr),
+    };
+    if !binder.parameters.is_empty() {
+        return Err(binder.unsupported(location, "a parameter in a trigger's WHEN"));
+    }
+    let written = written_text(binder, node, |binder, node| over_old_and_new(binder, node, table))?;
+    let formula = match with_whole_rows(&written, table)? {
+        Some(_) if !binder.routines.called.is_empty() => {
+            let what = "a trigger's WHEN with both a whole row and a user-defined function";
+            return Err(binder.unsupported(location, what));
+        }
+        Some(formula) => formula,
+        None if binder.dependencies.asks_session => {
+            let what = "the role or the schema of a session in a trigger's WHEN";
+            return Err(binder.unsupported(location, what).with_hint("Test it in the function."));
+        }
+        None => {
+            let bound = with_keywords(binder, |binder| over_old_and_new(binder, node, table))?;
+            Formula { text: shown(&bound, false, &names), shown: shown(&bound, true, &names) }
+        }
+    };
+    if parsed(&formula.text(table, false))
+        .and_then(|it| over_old_and_new(binder, &it, table))
+        .is_err()
+    {
+        let what = "a condition that cannot be read again in a trigger's WHEN";
+        return Err(binder.unsupported(location, what));
+    }
+    Ok(formula)
+}
+
+/// Checks that the condition that was just bound reads only values that the trigger has.
+fn check_condition_rows(binder: &Binder<'_>, table: &Table, trigger: &Trigger) -> Result<()> {
+    let mut uses: Vec<_> = binder.first_use.iter().collect();
+    uses.sort_by_key(|(_, location)| **location);
+    for (&(_, relation, attnum), location) in uses {
+        let column = table.column(attnum).filter(|it| it.generated.is_some());
+        let error = match (relation, column) {
+            _ if !trigger.is_for_each_row => {
+                invalid("statement trigger's WHEN condition cannot reference column values")
             }
-            Node::CommentStmt(it) if it.objtype() == ObjectType::ObjectTrigger => {
-                let (table, name) = trigger_name(it.object.as_deref());
-                let text = Some(it.comment.clone()).filter(|text| !text.is_empty());
-                of_table(self.commented(&table)?, name, TriggerAction::Comment(text))
+            (0, _) if trigger.on_insert => {
+                invalid("INSERT trigger's WHEN condition cannot reference OLD values")
             }
-            Node::DropStmt(it) if it.remove_type() == ObjectType::ObjectTrigger => {
-                self.drop_trigger(it)?
+            (1, _) if trigger.on_delete => {
+                invalid("DELETE trigger's WHEN condition cannot reference NEW values")
             }
-            _ => return Ok(None),
+            (1, Some(column)) if trigger.timing == Timing::Before => {
+                invalid("BEFORE trigger's WHEN condition cannot reference NEW generated columns")
+                    .with_detail(format!("Column \"{}\" is a generated column.", column.name))
+            }
+            _ => continue,
         };
-        Ok(Some(Body::Schema(SchemaChange::Trigger(Box::new(change)))))
+        return Err(binder.located(*location, error));
     }
+    Ok(())
+}
 
-    pub(super) fn triggered(&self, range: Option<&protobuf::RangeVar>) -> Result<Arc<Table>> {
-        let range = range.expect("the grammar gives a table");
-        let found = self.relation(&range.schemaname, &range.relname);
-        found.map_or_else(|| self.look_up(range), Ok).map_err(|error| error.with_position(0))
+/// ENABLE or DISABLE TRIGGER. ALL includes the foreign keys, which only superusers may switch.
+pub(super) fn set_firing(
+    binder: &Binder<'_>,
+    command: &protobuf::AlterTableCmd,
+    firing: Firing,
+    table: &Table,
+) -> Result<Action> {
+    let is_all = matches!(command.subtype(), At::AtEnableTrigAll | At::AtDisableTrigAll);
+    let has_keys = !table.foreign_keys.is_empty() || !table.referenced_by.is_empty();
+    let is_superuser = options::is_bound_by_superuser(binder);
+    if is_all && has_keys && !is_superuser {
+        let message = "permission denied: only superusers can switch the triggers of foreign keys";
+        return Err(Error::new(sqlstate::INSUFFICIENT_PRIVILEGE, message));
     }
-
-    fn drop_trigger(&self, drop: &protobuf::DropStmt) -> Result<TriggerChange> {
-        let (words, name) = trigger_name(drop.objects.first());
-        let (schema, table) = qualified(&words, self.database())?;
-        let of_schema = schema.map_or(Ok(()), |it| self.check_schema(self.schema_meant(it)));
-        match of_schema.and_then(|()| self.commented(&words)) {
-            Ok(table) => {
-                let of = words.join(".");
-                let notice = format!("trigger \"{name}\" for relation \"{of}\" does not exist");
-                Ok(of_table(table, name, TriggerAction::Drop(drop.missing_ok.then_some(notice))))
-            }
-            Err(error) if drop.missing_ok && error.sqlstate != sqlstate::FEATURE_NOT_SUPPORTED => {
-                let table = self.whole_name(schema.unwrap_or_default(), table);
-                let action = TriggerAction::Drop(Some(error.message.clone()));
-                Ok(TriggerChange { table, bound: None, name: name.to_owned(), action })
-            }
-            Err(error) => Err(error),
-        }
-    }
-
-    fn create_trigger(&mut self, create: &CreateTrigStmt) -> Result<TriggerChange> {
-        if create.isconstraint {
-            return Err(Error::unsupported("CREATE CONSTRAINT TRIGGER"));
-        }
-        let table = self.triggered(create.relation.as_ref())?;
-        let bits = create.events | create.timing | i32::from(create.row);
-        let mut trigger = Trigger::of_type_bits(u8::try_from(bits).expect("tgtype has seven bits"));
-        check_relation(&table, create, &trigger)?;
-        let catalog = self.context.catalog;
-        if table.schema == CACHE_SCHEMA
-            && catalog.database().oid == FIRST_DATABASE
-            && catalog.table(CACHE_SCHEMA, "settings").is_some()
-        {
-            return Err(Error::unsupported("a trigger on a table of the Redis cache")
-                .with_hint("Bind keys to a table of your own with phantom.key_prefix."));
-        }
-        name_transitions(create, &mut trigger)?;
-        if let Some(condition) = inner(create.when_clause.as_deref()) {
-            trigger.when = Some(self.trigger_condition(condition, &table, &trigger)?);
-        }
-        trigger.function = self.trigger_function(&strings_of(&create.funcname))?;
-        trigger.columns = updated_columns(create, &table)?;
-        trigger.arguments = strings_of(&create.args).into_iter().map(str::to_owned).collect();
-        if trigger.arguments.len() > usize::from(i16::MAX.unsigned_abs()) {
-            let message = format!("triggers cannot have more than {} arguments", i16::MAX);
-            return Err(Error::new(sqlstate::TOO_MANY_ARGUMENTS, message));
-        }
-        trigger.name.clone_from(&create.trigname);
-        let action = TriggerAction::Create { trigger, replaces: create.replace };
-        Ok(of_table(table, &create.trigname, action))
-    }
-
-    /// The OID of the function that a trigger calls.
-    fn trigger_function(&self, words: &[&str]) -> Result<u32> {
-        let overloads = self.overloads_named(words, &mut Consulted::new())?;
-        let name = words.join(".");
-        match overloads.iter().find(|it| !it.is_procedure && it.inputs().next().is_none()) {
-            Some(function) if function.result == Declared::Trigger => Ok(function.oid),
-            Some(_) => Err(invalid(format!("function {name} must return type trigger"))),
-            None if words.last().is_some_and(|it| unsupported::is_foreign_function(it)) => {
-                Err(Error::unsupported(format!("the built-in function {name} in a trigger")))
-            }
-            None => {
-                let message = format!("function {name}() does not exist");
-                Err(Error::new(sqlstate::UNDEFINED_FUNCTION, message))
-            }
-        }
-    }
-
-    /// Binds WHEN with the old row as relation 0 and the new row as relation 1.
-    fn over_old_and_new(&mut self, node: &Node, table: &Arc<Table>) -> Result<Expr> {
-        let [old, new] = ROWS.map(|name| Range::of_table(name, Arc::clone(table)));
-        self.scope = Scope::of(0, &old, true).beside(Scope::of(1, &new, true))?;
-        self.ranges.extend([(0, old), (1, new)]);
-        let bound = self.condition(node, "WHEN", "trigger WHEN conditions")?;
-        self.assign_each([&mut bound.clone()])?;
-        Ok(bound)
-    }
-
-    /// The stored form of WHEN.
-    fn trigger_condition(
-        &mut self,
-        node: &Node,
-        table: &Arc<Table>,
-        trigger: &Trigger,
-    ) -> Result<Formula> {
-        let (bound, location) =
-            (self.for_printing(|binder| binder.over_old_and_new(node, table))?, location_of(node));
-        if bound.has_subquery() {
-            return Err(
-                self.located(location, refused("cannot use subquery in trigger WHEN condition"))
-            );
-        }
-        self.check_condition_rows(table, trigger)?;
-        let names = |expr: &Expr| match expr.kind {
-            ExprKind::Column { relation: 0, attnum } => format!("old.${attnum}"),
-            ExprKind::Column { attnum, .. } => format!("new.${attnum}"),
-            _ => keyword(expr),
-        };
-        if !self.parameters.is_empty() {
-            return Err(self.unsupported(location, "a parameter in a trigger's WHEN"));
-        }
-        let written =
-            written_text(self, node, |binder, node| binder.over_old_and_new(node, table))?;
-        let formula = match with_whole_rows(&written, table)? {
-            Some(_) if !self.routines.called.is_empty() => {
-                let what = "a trigger's WHEN with both a whole row and a user-defined function";
-                return Err(self.unsupported(location, what));
-            }
-            Some(formula) => formula,
-            None if self.asks_session => {
-                let what = "the role or the schema of a session in a trigger's WHEN";
-                return Err(self.unsupported(location, what).with_hint("Test it in the function."));
-            }
-            None => {
-                let bound = with_keywords(self, |binder| binder.over_old_and_new(node, table))?;
-                Formula { text: shown(&bound, false, &names), shown: shown(&bound, true, &names) }
-            }
-        };
-        if parsed(&formula.text(table, false))
-            .and_then(|it| self.over_old_and_new(&it, table))
-            .is_err()
-        {
-            let what = "a condition that cannot be read again in a trigger's WHEN";
-            return Err(self.unsupported(location, what));
-        }
-        Ok(formula)
-    }
-
-    /// Checks that the condition that was just bound reads only values that the trigger has.
-    fn check_condition_rows(&self, table: &Table, trigger: &Trigger) -> Result<()> {
-        let mut uses: Vec<_> = self.first_use.iter().collect();
-        uses.sort_by_key(|(_, location)| **location);
-        for (&(_, relation, attnum), location) in uses {
-            let column = table.column(attnum).filter(|it| it.generated.is_some());
-            let error = match (relation, column) {
-                _ if !trigger.is_for_each_row => {
-                    invalid("statement trigger's WHEN condition cannot reference column values")
-                }
-                (0, _) if trigger.on_insert => {
-                    invalid("INSERT trigger's WHEN condition cannot reference OLD values")
-                }
-                (1, _) if trigger.on_delete => {
-                    invalid("DELETE trigger's WHEN condition cannot reference NEW values")
-                }
-                (1, Some(column)) if trigger.timing == Timing::Before => invalid(
-                    "BEFORE trigger's WHEN condition cannot reference NEW generated columns",
-                )
-                .with_detail(format!("Column \"{}\" is a generated column.", column.name)),
-                _ => continue,
-            };
-            return Err(self.located(*location, error));
-        }
-        Ok(())
-    }
-
-    /// ENABLE or DISABLE TRIGGER. ALL includes the foreign keys, which only superusers may switch.
-    pub(super) fn set_firing(
-        &self,
-        command: &protobuf::AlterTableCmd,
-        firing: Firing,
-        table: &Table,
-    ) -> Result<Action> {
-        let is_all = matches!(command.subtype(), At::AtEnableTrigAll | At::AtDisableTrigAll);
-        let has_keys = !table.foreign_keys.is_empty() || !table.referenced_by.is_empty();
-        let is_superuser = self.is_bound_by_superuser();
-        if is_all && has_keys && !is_superuser {
-            let message =
-                "permission denied: only superusers can switch the triggers of foreign keys";
-            return Err(Error::new(sqlstate::INSUFFICIENT_PRIVILEGE, message));
-        }
-        let name = Some(command.name.clone()).filter(|name| !name.is_empty());
-        Ok(Action::SetFiring { name, firing, switches_keys: is_all && is_superuser })
-    }
+    let name = Some(command.name.clone()).filter(|name| !name.is_empty());
+    Ok(Action::SetFiring { name, firing, switches_keys: is_all && is_superuser })
 }
 
 /// Splits `schema.table.trigger` into the table's words and the trigger's name.

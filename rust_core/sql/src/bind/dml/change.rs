@@ -8,11 +8,11 @@ use phantom_exec::Concerns;
 use phantom_query::bound::{Command, Dependent, Expr, JoinTree, Query, Relation, Target};
 use phantom_query::catalog::{ColumnDefault, Identity, Referential, Table};
 
-use crate::bind::ddl::generated;
 use crate::bind::expr::domains::trust_domain_values;
 use crate::bind::expr::location_of;
 use crate::bind::query::nested::Selected;
-use crate::bind::{Binder, inner, words};
+use crate::bind::stored::{checks, defaults, formulas, generation};
+use crate::bind::{Binder, constraints, inner, words};
 
 impl Binder<'_> {
     /// Binds an INSERT, UPDATE or DELETE, which may stand in WITH.
@@ -32,7 +32,7 @@ impl Binder<'_> {
         let with = self.with_clause(update.with_clause.as_ref())?;
         let mut from = vec![JoinTree::Relation(target)];
         from.extend(self.bind_from(&update.from_clause)?);
-        self.scope = scope.beside(std::mem::take(&mut self.scope))?;
+        self.level.scope = scope.beside(std::mem::take(&mut self.level.scope))?;
         // PostgreSQL binds SET last, and binds all its values before coercing any to its column.
         let filter = self.write_filter(update.where_clause.as_deref())?;
         let targets = self.returning(update.returning_clause.as_ref())?;
@@ -59,9 +59,9 @@ impl Binder<'_> {
                 && link.sub_link_type() == protobuf::SubLinkType::ExprSublink
             {
                 if part.colno == 1 {
-                    self.no_aggregates_in = Some("UPDATE");
+                    self.level.no_aggregates_in = Some("UPDATE");
                     row = self.row_of_query(link, part.ncolumns)?.into_iter();
-                    self.no_aggregates_in = None;
+                    self.level.no_aggregates_in = None;
                 }
                 values.push((target, row.next()));
                 continue;
@@ -84,7 +84,7 @@ impl Binder<'_> {
             let column = table.column(attnum).expect("the column exists");
             if column.generated.is_some() && value.is_some() {
                 let message = format!("column \"{}\" can only be updated to DEFAULT", column.name);
-                return Err(generated::not_writable(message, column));
+                return Err(generation::not_writable(message, column));
             }
             if let Some(ColumnDefault::Sequence(_, Identity::Always)) = column.default
                 && value.is_some()
@@ -101,7 +101,7 @@ impl Binder<'_> {
             }
             assignments.push((attnum, self.assignment(value, table, attnum)?));
         }
-        generated::add_affected(&mut assignments, table);
+        generation::add_affected(&mut assignments, table);
         Ok(assignments)
     }
 
@@ -137,7 +137,7 @@ impl Binder<'_> {
         let with = self.with_clause(delete.with_clause.as_ref())?;
         let mut from = vec![JoinTree::Relation(target)];
         from.extend(self.bind_from(&delete.using_clause)?);
-        self.scope = scope.beside(std::mem::take(&mut self.scope))?;
+        self.level.scope = scope.beside(std::mem::take(&mut self.level.scope))?;
         let filter = self.write_filter(delete.where_clause.as_deref())?;
         let targets = self.returning(delete.returning_clause.as_ref())?;
         let command = Command::Delete;
@@ -163,9 +163,9 @@ impl Binder<'_> {
         if !clause.options.is_empty() {
             return Err(Error::unsupported("RETURNING WITH"));
         }
-        self.no_aggregates_in = Some("RETURNING");
+        self.level.no_aggregates_in = Some("RETURNING");
         let targets = self.target_list(&clause.exprs);
-        self.no_aggregates_in = None;
+        self.level.no_aggregates_in = None;
         let mut targets = targets?;
         self.settle_targets(&mut targets)?;
         Ok(targets)
@@ -195,7 +195,7 @@ impl Binder<'_> {
             next.extend(table.referenced_by.iter().filter(|child| seen.insert(**child)));
         }
         for table in found.into_iter().filter_map(|oid| catalog.table_by_oid(oid)) {
-            self.connect_table(table);
+            constraints::connect_table(self, table);
         }
     }
 
@@ -231,18 +231,19 @@ impl Binder<'_> {
             }
             let mut dependent = Dependent { table: table.oid, ..Dependent::default() };
             if is_changed {
-                dependent.checks = self.checks_of(table)?;
-                dependent.generated = self.generated_of(table)?;
+                dependent.checks = checks::checks_of(self, table)?;
+                dependent.generated = generation::generated_of(self, table)?;
             }
             for column in columns {
-                let value = self.column_default(table, column).map_err(|it| it.with_position(0))?;
+                let value = defaults::column_default(self, table, column)
+                    .map_err(|it| it.with_position(0))?;
                 dependent.defaults.push((column, value));
             }
             for check in &mut dependent.checks {
-                check.condition = self.settled(check.condition.clone())?.0;
+                check.condition = formulas::settled(self, check.condition.clone())?.0;
             }
             for (_, value) in dependent.defaults.iter_mut().chain(&mut dependent.generated) {
-                *value = self.settled(value.clone())?.0;
+                *value = formulas::settled(self, value.clone())?.0;
             }
             if dependent != (Dependent { table: table.oid, ..Dependent::default() }) {
                 dependents.push(dependent);
@@ -271,9 +272,9 @@ impl Binder<'_> {
             }
         }
         if matches!(query.command, Command::Insert(_) | Command::Update { .. }) {
-            query.checks = self.checks_of(table)?;
+            query.checks = checks::checks_of(self, table)?;
             trust_domain_values(self, table, &mut query);
-            query.generated = self.generated_of(table)?;
+            query.generated = generation::generated_of(self, table)?;
         }
         self.assign_joins(&mut query.from)?;
         self.assign_each(&mut query.filter)?;

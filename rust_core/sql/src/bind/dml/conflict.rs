@@ -8,9 +8,10 @@ use phantom_exec::Premises;
 use phantom_query::bound::{DERIVED, Expr, ExprKind, IndexFormulas, Upsert};
 use phantom_query::catalog::{Collation, Table};
 
-use crate::bind::ddl::index::{EXPRESSIONS, PREDICATES};
 use crate::bind::routines::zones::erase_zones;
 use crate::bind::scope::{Range, Scope};
+use crate::bind::stored::formulas::{self, EXPRESSIONS, PREDICATES};
+use crate::bind::stored::row_scope;
 use crate::bind::{Binder, inner, strings_of};
 
 /// A bound ON CONFLICT clause.
@@ -43,7 +44,7 @@ impl Binder<'_> {
         let arbiters = match self.ranges.get(&target).cloned() {
             // Index expressions are compared as expressions over relation 0.
             Some(range) if target != 0 => {
-                self.over_range(range, |it| it.arbiters(clause, table))?
+                row_scope::over_range(self, range, |it| it.arbiters(clause, table))?
             }
             _ => self.arbiters(clause, table)?,
         };
@@ -55,11 +56,11 @@ impl Binder<'_> {
         let range = Range { table: None, ..Range::of_table("excluded", table.clone()) };
         let shown = Scope::of(excluded, &range, true);
         self.ranges.insert(excluded, range);
-        let of_table = self.scope.clone();
-        self.scope = of_table.clone().beside(shown)?;
+        let of_table = self.level.scope.clone();
+        self.level.scope = of_table.clone().beside(shown)?;
         let filter = self.write_filter(clause.where_clause.as_deref())?;
         let assignments = self.set_clause(&clause.target_list, table)?;
-        self.scope = of_table;
+        self.level.scope = of_table;
         let update = Some(Upsert { excluded, assignments, filter });
         Ok(Conflicts { is_skipped: false, arbiters, update })
     }
@@ -91,8 +92,8 @@ impl Binder<'_> {
             self.add_wanted(element, (infer, table), &mut wanted)?;
         }
         if let Some(condition) = inner(infer.where_clause.as_deref()) {
-            let bound = self.over_row(condition, PREDICATES)?;
-            wanted.condition = Some(self.settled(bound)?.0);
+            let bound = formulas::over_row(self, condition, PREDICATES)?;
+            wanted.condition = Some(formulas::settled(self, bound)?.0);
         }
         let is_key = !table.primary_key.is_empty()
             && wanted.expressions.is_empty()
@@ -100,7 +101,9 @@ impl Binder<'_> {
         let mut arbiters: Vec<u32> = is_key.then_some(0).into_iter().collect();
         for index in table.indexes.iter().filter(|index| index.is_unique) {
             let columns: Set<u16> = index.columns().filter(|column| *column != 0).collect();
-            if columns == wanted.columns && wanted.is_met_by(&self.formulas_of(table, index)?) {
+            if columns == wanted.columns
+                && wanted.is_met_by(&formulas::formulas_of(self, table, index)?)
+            {
                 arbiters.push(index.oid);
             }
         }
@@ -128,8 +131,8 @@ impl Binder<'_> {
             return Err(self.error(sqlstate::INVALID_COLUMN_REFERENCE, infer.location, message));
         }
         let own = if let Some(node) = inner(element.expr.as_deref()) {
-            let bound = self.over_row(node, EXPRESSIONS)?;
-            let (expr, collation) = self.settled(bound)?;
+            let bound = formulas::over_row(self, node, EXPRESSIONS)?;
+            let (expr, collation) = formulas::settled(self, bound)?;
             match expr.kind {
                 ExprKind::Column { attnum, .. } => drop(wanted.columns.insert(attnum)),
                 _ => wanted.expressions.push(expr),

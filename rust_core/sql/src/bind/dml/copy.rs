@@ -8,9 +8,10 @@ use phantom_query::bound::ExprKind;
 use phantom_query::catalog::Table;
 use phantom_types::{Right, TypeId, always_quoted};
 
-use crate::bind::ddl::citus;
-use crate::bind::ddl::default::text_of;
 use crate::bind::expr::location_of;
+use crate::bind::query::citus_calls;
+use crate::bind::stored::defaults::text_of;
+use crate::bind::stored::row_scope;
 use crate::bind::{Binder, inner, string_of, strings_of, words};
 use crate::copy::{Copy, CopyForm, CopyFormat, CopyWith, Forced, Header};
 use crate::needs::Need;
@@ -88,250 +89,249 @@ fn refuse_server_files(copy: &protobuf::CopyStmt) -> Result<()> {
     Ok(())
 }
 
-impl Binder<'_> {
-    pub(in crate::bind) fn copy_statement(&mut self, copy: &protobuf::CopyStmt) -> Result<Body> {
-        refuse_server_files(copy)?;
-        let form = self.copy_form(&copy.options)?;
-        check_direction(&form, copy.is_from)?;
-        let with = match (&copy.relation, inner(copy.query.as_deref())) {
-            (Some(range), _) => {
-                let table = self.look_up(range)?;
-                // Recreating or altering the table changes the columns that the same text means.
-                self.view_dependencies.push(table.clone());
-                self.check_copied(&table, copy.is_from)?;
-                let mut columns = Vec::with_capacity(table.columns.len());
-                for name in &copy.attlist {
-                    let name = string_of(name).unwrap_or_default();
-                    let attnum = table.attnum(name).ok_or_else(|| {
-                        let message = format!(
-                            "column \"{name}\" of relation \"{}\" does not exist",
-                            table.name
-                        );
-                        Error::new(sqlstate::UNDEFINED_COLUMN, message)
-                    })?;
-                    let ty = copied_type(table.column(attnum).expect("the column exists"))?;
-                    if columns.iter().any(|(known, _)| known == name) {
-                        let message = format!("column \"{name}\" specified more than once");
-                        return Err(Error::new(sqlstate::DUPLICATE_COLUMN, message));
-                    }
-                    columns.push((name.to_owned(), ty));
-                }
-                if copy.attlist.is_empty() {
-                    let there = table.columns.iter().filter(|column| column.is_writable());
-                    columns.extend(there.map(|column| (column.name.clone(), column.ty)));
-                }
-                check_forced(&form.forced, &table, &columns)?;
-                let name = (table.schema.clone(), table.name.clone());
-                if copy.is_from {
-                    let filter = inner(copy.where_clause.as_deref());
-                    let filter =
-                        filter.map(|it| self.copy_filter(it, &table, &columns)).transpose()?;
-                    let need = Need {
-                        of: table.oid,
-                        rights: Right::Insert as u16,
-                        any: false,
-                        by: None,
-                        is_named: true,
-                    };
-                    CopyWith::Table { name, columns, need, filter }
-                } else {
-                    let columns: Vec<_> =
-                        columns.iter().map(|(name, _)| always_quoted(name)).collect();
-                    let (columns, from) =
-                        (columns.join(","), (always_quoted(&name.0), always_quoted(&name.1)));
-                    CopyWith::Query(format!("SELECT {columns} FROM {}.{}", from.0, from.1))
-                }
-            }
-            (None, Some(query @ Node::SelectStmt(select))) => {
-                if let Some((function, ..)) = citus::distribution_call(select) {
-                    return Err(Error::unsupported(format!("COPY of {}", function.tag())));
-                }
-                let text = query.deparse(DeparseOptions::default());
-                let text = text.map_err(|error| Error::internal(format!("a query: {error}")))?;
-                CopyWith::Query(text)
-            }
-            (None, query) => {
-                let what = format!("COPY of {}", words::of(query));
-                return Err(Error::unsupported(what));
-            }
-        };
-        Ok(Body::Copy(Arc::new(Copy { form, with })))
-    }
-
-    /// Refuses the relations that PostgreSQL does not copy.
-    fn check_copied(&mut self, table: &Table, is_from: bool) -> Result<()> {
-        let (catalog, name) = (self.context.catalog, &table.name);
-        let is_restricted =
-            catalog.role(self.context.role).is_some_and(|it| catalog.is_restricted(table, it.oid));
-        self.follows_catalog |= table.security.is_enabled;
-        let wrong = |what| {
-            Error::new(sqlstate::WRONG_OBJECT_TYPE, format!("cannot copy {what} \"{name}\""))
-        };
-        let hint = "Try the COPY (SELECT ...) TO variant.";
-        Err(match is_from {
-            true if table.is_materialized() => wrong("to materialized view"),
-            true if is_restricted => Error::new(
-                sqlstate::FEATURE_NOT_SUPPORTED,
-                "COPY FROM not supported with row-level security",
-            )
-            .with_hint("Use INSERT statements instead."),
-            false if table.is_materialized() => wrong("from materialized view").with_hint(hint),
-            false if table.partitioning.is_some() => {
-                wrong("from partitioned table").with_hint(hint)
-            }
-            _ => return Ok(()),
-        })
-    }
-
-    /// The text of the WHERE of COPY FROM, which filters the rows before they get their defaults.
-    fn copy_filter(
-        &mut self,
-        node: &Node,
-        table: &Arc<Table>,
-        copied: &[(String, TypeId)],
-    ) -> Result<String> {
-        let bound = self.over_table(table, |binder| {
-            binder.condition(node, "WHERE", "COPY FROM WHERE conditions")
-        })?;
-        if bound.has_subquery() {
-            let message = "cannot use subquery in COPY FROM WHERE condition";
-            return Err(self.error(sqlstate::FEATURE_NOT_SUPPORTED, location_of(node), message));
-        }
-        let is_copied = |attnum| copied.iter().any(|(name, _)| table.attnum(name) == Some(attnum));
-        if bound
-            .any(&mut |it| matches!(it.kind, ExprKind::Column { attnum, .. } if !is_copied(attnum)))
-        {
-            return Err(
-                self.unsupported(location_of(node), "COPY .. WHERE on a column that is not copied")
-            );
-        }
-        text_of(node)
-    }
-
-    fn copy_form(&self, options: &[protobuf::Node]) -> Result<CopyForm> {
-        let mut specified = Options::default();
-        for option in options {
-            let Some(Node::DefElem(option)) = inner(Some(option)) else { continue };
-            if !self.copy_option(option, &mut specified)? {
-                let message = "conflicting or redundant options";
-                return Err(self.error(sqlstate::SYNTAX_ERROR, option.location, message));
-            }
-        }
-        let format = specified.format.unwrap_or(CopyFormat::Text);
-        let is_csv = format == CopyFormat::Csv;
-        if format == CopyFormat::Binary {
-            let absent = match &specified {
-                Options { delimiter: Some(_), .. } => "DELIMITER",
-                Options { null: Some(_), .. } => "NULL",
-                Options { header: Some(Header::Present | Header::Match), .. } => "HEADER",
-                _ => "",
-            };
-            if !absent.is_empty() {
-                let message = format!("cannot specify {absent} in BINARY mode");
-                return Err(Error::new(sqlstate::SYNTAX_ERROR, message));
-            }
-        }
-        let one = |text: Option<String>, default: u8, what: &str| match text.as_deref() {
-            None => Ok(default),
-            Some(text) => match text.as_bytes() {
-                [byte] => Ok(*byte),
-                _ => Err(Error::new(
-                    sqlstate::FEATURE_NOT_SUPPORTED,
-                    format!("COPY {what} must be a single one-byte character"),
-                )),
-            },
-        };
-        if !is_csv && (specified.quote.is_some() || specified.escape.is_some()) {
-            let what = if specified.quote.is_some() { "quote" } else { "escape" };
-            let message = format!("COPY {what} available only in CSV mode");
-            return Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
-        }
-        let delimiter = one(specified.delimiter, if is_csv { b',' } else { b'\t' }, "delimiter")?;
-        let quote = one(specified.quote, b'"', "quote")?;
-        let escape = one(specified.escape, quote, "escape")?;
-        let null = specified.null.unwrap_or_else(|| if is_csv { "" } else { "\\N" }.to_owned());
-        if matches!(delimiter, b'\n' | b'\r') {
-            return Err(invalid("COPY delimiter cannot be newline or carriage return"));
-        }
-        if null.contains(['\n', '\r']) {
-            return Err(invalid("COPY null representation cannot use newline or carriage return"));
-        }
-        if is_csv && delimiter == quote {
-            return Err(invalid("COPY delimiter and quote must be different"));
-        }
-        let (header, encoding, forced) =
-            (specified.header.unwrap_or(Header::Absent), specified.encoding, specified.forced);
-        Ok(CopyForm { format, delimiter, null, header, quote, escape, encoding, forced })
-    }
-
-    /// Records an option. Returns false if it is a duplicate.
-    fn copy_option(&self, option: &protobuf::DefElem, specified: &mut Options) -> Result<bool> {
-        if let Some(forced) = specified.forced.option_mut(&option.defname) {
-            let names = match inner(option.arg.as_deref()) {
-                Some(Node::List(list)) => {
-                    strings_of(&list.items).into_iter().map(str::to_owned).collect()
-                }
-                Some(Node::AStar(_)) => Vec::new(),
-                _ => {
-                    let message = format!(
-                        "argument to option \"{}\" must be a list of column names",
-                        option.defname
-                    );
-                    return Err(self.located(option.location, invalid(&message)));
-                }
-            };
-            return Ok(forced.replace(names).is_none());
-        }
-        let text = match inner(option.arg.as_deref()) {
-            None => None,
-            Some(Node::String(text)) => Some(text.sval.clone()),
-            Some(Node::Boolean(value)) => Some(value.boolval.to_string()),
-            Some(Node::Integer(value)) => Some(value.ival.to_string()),
-            Some(other) => return Err(Error::unsupported(words::of(Some(other)))),
-        };
-        let given = text.clone().unwrap_or_default();
-        Ok(match option.defname.as_str() {
-            "format" => {
-                let format = match given.as_str() {
-                    "text" => CopyFormat::Text,
-                    "csv" => CopyFormat::Csv,
-                    "binary" => CopyFormat::Binary,
-                    other => {
-                        let message = format!("COPY format \"{other}\" not recognized");
-                        let code = sqlstate::INVALID_PARAMETER_VALUE;
-                        return Err(self.error(code, option.location, message));
-                    }
-                };
-                specified.format.replace(format).is_none()
-            }
-            "delimiter" => specified.delimiter.replace(given).is_none(),
-            "null" => specified.null.replace(given).is_none(),
-            "quote" => specified.quote.replace(given).is_none(),
-            "escape" => specified.escape.replace(given).is_none(),
-            "header" => {
-                let header = match text.map(|text| text.to_lowercase()).as_deref() {
-                    None | Some("true" | "on" | "1") => Header::Present,
-                    Some("false" | "off" | "0") => Header::Absent,
-                    Some("match") => Header::Match,
-                    Some(_) => return Err(invalid("header requires a Boolean value or \"match\"")),
-                };
-                specified.header.replace(header).is_none()
-            }
-            // FREEZE is accepted and ignored, since it has no visible effect here.
-            "freeze" => true,
-            "encoding" => {
-                let encoding = Encoding::named(&given).ok_or_else(|| {
-                    self.unsupported(option.location, format!("COPY .. ENCODING '{given}'"))
-                        .with_hint("Available encodings: UTF8, SQL_ASCII, LATIN1, WIN1252.")
+pub(in crate::bind) fn copy_statement(
+    binder: &mut Binder<'_>,
+    copy: &protobuf::CopyStmt,
+) -> Result<Body> {
+    refuse_server_files(copy)?;
+    let form = copy_form(binder, &copy.options)?;
+    check_direction(&form, copy.is_from)?;
+    let with = match (&copy.relation, inner(copy.query.as_deref())) {
+        (Some(range), _) => {
+            let table = binder.look_up(range)?;
+            // Recreating or altering the table changes the columns that the same text means.
+            binder.dependencies.relations.push(table.clone());
+            check_copied(binder, &table, copy.is_from)?;
+            let mut columns = Vec::with_capacity(table.columns.len());
+            for name in &copy.attlist {
+                let name = string_of(name).unwrap_or_default();
+                let attnum = table.attnum(name).ok_or_else(|| {
+                    let message =
+                        format!("column \"{name}\" of relation \"{}\" does not exist", table.name);
+                    Error::new(sqlstate::UNDEFINED_COLUMN, message)
                 })?;
-                specified.encoding.replace(encoding).is_none()
+                let ty = copied_type(table.column(attnum).expect("the column exists"))?;
+                if columns.iter().any(|(known, _)| known == name) {
+                    let message = format!("column \"{name}\" specified more than once");
+                    return Err(Error::new(sqlstate::DUPLICATE_COLUMN, message));
+                }
+                columns.push((name.to_owned(), ty));
             }
-            other => {
-                let what = format!("COPY .. {}", other.to_uppercase());
-                return Err(self.unsupported(option.location, what));
+            if copy.attlist.is_empty() {
+                let there = table.columns.iter().filter(|column| column.is_writable());
+                columns.extend(there.map(|column| (column.name.clone(), column.ty)));
             }
-        })
+            check_forced(&form.forced, &table, &columns)?;
+            let name = (table.schema.clone(), table.name.clone());
+            if copy.is_from {
+                let filter = inner(copy.where_clause.as_deref());
+                let filter =
+                    filter.map(|it| copy_filter(binder, it, &table, &columns)).transpose()?;
+                let need = Need {
+                    of: table.oid,
+                    rights: Right::Insert as u16,
+                    any: false,
+                    by: None,
+                    is_named: true,
+                };
+                CopyWith::Table { name, columns, need, filter }
+            } else {
+                let columns: Vec<_> = columns.iter().map(|(name, _)| always_quoted(name)).collect();
+                let (columns, from) =
+                    (columns.join(","), (always_quoted(&name.0), always_quoted(&name.1)));
+                CopyWith::Query(format!("SELECT {columns} FROM {}.{}", from.0, from.1))
+            }
+        }
+        (None, Some(query @ Node::SelectStmt(select))) => {
+            if let Some((function, ..)) = citus_calls::distribution_call(select) {
+                return Err(Error::unsupported(format!("COPY of {}", function.tag())));
+            }
+            let text = query.deparse(DeparseOptions::default());
+            let text = text.map_err(|error| Error::internal(format!("a query: {error}")))?;
+            CopyWith::Query(text)
+        }
+        (None, query) => {
+            let what = format!("COPY of {}", words::of(query));
+            return Err(Error::unsupported(what));
+        }
+    };
+    Ok(Body::Copy(Arc::new(Copy { form, with })))
+}
+
+/// Refuses the relations that PostgreSQL does not copy.
+fn check_copied(binder: &mut Binder<'_>, table: &Table, is_from: bool) -> Result<()> {
+    let (catalog, name) = (binder.context.catalog, &table.name);
+    let is_restricted =
+        catalog.role(binder.context.role).is_some_and(|it| catalog.is_restricted(table, it.oid));
+    binder.dependencies.follows_catalog |= table.security.is_enabled;
+    let wrong =
+        |what| Error::new(sqlstate::WRONG_OBJECT_TYPE, format!("cannot copy {what} \"{name}\""));
+    let hint = "Try the COPY (SELECT ...) TO variant.";
+    Err(match is_from {
+        true if table.is_materialized() => wrong("to materialized view"),
+        true if is_restricted => Error::new(
+            sqlstate::FEATURE_NOT_SUPPORTED,
+            "COPY FROM not supported with row-level security",
+        )
+        .with_hint("Use INSERT statements instead."),
+        false if table.is_materialized() => wrong("from materialized view").with_hint(hint),
+        false if table.partitioning.is_some() => wrong("from partitioned table").with_hint(hint),
+        _ => return Ok(()),
+    })
+}
+
+/// The text of the WHERE of COPY FROM, which filters the rows before they get their defaults.
+fn copy_filter(
+    binder: &mut Binder<'_>,
+    node: &Node,
+    table: &Arc<Table>,
+    copied: &[(String, TypeId)],
+) -> Result<String> {
+    let bound = row_scope::over_table(binder, table, |binder| {
+        binder.condition(node, "WHERE", "COPY FROM WHERE conditions")
+    })?;
+    if bound.has_subquery() {
+        let message = "cannot use subquery in COPY FROM WHERE condition";
+        return Err(binder.error(sqlstate::FEATURE_NOT_SUPPORTED, location_of(node), message));
     }
+    let is_copied = |attnum| copied.iter().any(|(name, _)| table.attnum(name) == Some(attnum));
+    if bound.any(&mut |it| matches!(it.kind, ExprKind::Column { attnum, .. } if !is_copied(attnum)))
+    {
+        return Err(
+            binder.unsupported(location_of(node), "COPY .. WHERE on a column that is not copied")
+        );
+    }
+    text_of(node)
+}
+
+fn copy_form(binder: &Binder<'_>, options: &[protobuf::Node]) -> Result<CopyForm> {
+    let mut specified = Options::default();
+    for option in options {
+        let Some(Node::DefElem(option)) = inner(Some(option)) else { continue };
+        if !copy_option(binder, option, &mut specified)? {
+            let message = "conflicting or redundant options";
+            return Err(binder.error(sqlstate::SYNTAX_ERROR, option.location, message));
+        }
+    }
+    let format = specified.format.unwrap_or(CopyFormat::Text);
+    let is_csv = format == CopyFormat::Csv;
+    if format == CopyFormat::Binary {
+        let absent = match &specified {
+            Options { delimiter: Some(_), .. } => "DELIMITER",
+            Options { null: Some(_), .. } => "NULL",
+            Options { header: Some(Header::Present | Header::Match), .. } => "HEADER",
+            _ => "",
+        };
+        if !absent.is_empty() {
+            let message = format!("cannot specify {absent} in BINARY mode");
+            return Err(Error::new(sqlstate::SYNTAX_ERROR, message));
+        }
+    }
+    let one = |text: Option<String>, default: u8, what: &str| match text.as_deref() {
+        None => Ok(default),
+        Some(text) => match text.as_bytes() {
+            [byte] => Ok(*byte),
+            _ => Err(Error::new(
+                sqlstate::FEATURE_NOT_SUPPORTED,
+                format!("COPY {what} must be a single one-byte character"),
+            )),
+        },
+    };
+    if !is_csv && (specified.quote.is_some() || specified.escape.is_some()) {
+        let what = if specified.quote.is_some() { "quote" } else { "escape" };
+        let message = format!("COPY {what} available only in CSV mode");
+        return Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
+    }
+    let delimiter = one(specified.delimiter, if is_csv { b',' } else { b'\t' }, "delimiter")?;
+    let quote = one(specified.quote, b'"', "quote")?;
+    let escape = one(specified.escape, quote, "escape")?;
+    let null = specified.null.unwrap_or_else(|| if is_csv { "" } else { "\\N" }.to_owned());
+    if matches!(delimiter, b'\n' | b'\r') {
+        return Err(invalid("COPY delimiter cannot be newline or carriage return"));
+    }
+    if null.contains(['\n', '\r']) {
+        return Err(invalid("COPY null representation cannot use newline or carriage return"));
+    }
+    if is_csv && delimiter == quote {
+        return Err(invalid("COPY delimiter and quote must be different"));
+    }
+    let (header, encoding, forced) =
+        (specified.header.unwrap_or(Header::Absent), specified.encoding, specified.forced);
+    Ok(CopyForm { format, delimiter, null, header, quote, escape, encoding, forced })
+}
+
+/// Records an option. Returns false if it is a duplicate.
+fn copy_option(
+    binder: &Binder<'_>,
+    option: &protobuf::DefElem,
+    specified: &mut Options,
+) -> Result<bool> {
+    if let Some(forced) = specified.forced.option_mut(&option.defname) {
+        let names = match inner(option.arg.as_deref()) {
+            Some(Node::List(list)) => {
+                strings_of(&list.items).into_iter().map(str::to_owned).collect()
+            }
+            Some(Node::AStar(_)) => Vec::new(),
+            _ => {
+                let message = format!(
+                    "argument to option \"{}\" must be a list of column names",
+                    option.defname
+                );
+                return Err(binder.located(option.location, invalid(&message)));
+            }
+        };
+        return Ok(forced.replace(names).is_none());
+    }
+    let text = match inner(option.arg.as_deref()) {
+        None => None,
+        Some(Node::String(text)) => Some(text.sval.clone()),
+        Some(Node::Boolean(value)) => Some(value.boolval.to_string()),
+        Some(Node::Integer(value)) => Some(value.ival.to_string()),
+        Some(other) => return Err(Error::unsupported(words::of(Some(other)))),
+    };
+    let given = text.clone().unwrap_or_default();
+    Ok(match option.defname.as_str() {
+        "format" => {
+            let format = match given.as_str() {
+                "text" => CopyFormat::Text,
+                "csv" => CopyFormat::Csv,
+                "binary" => CopyFormat::Binary,
+                other => {
+                    let message = format!("COPY format \"{other}\" not recognized");
+                    let code = sqlstate::INVALID_PARAMETER_VALUE;
+                    return Err(binder.error(code, option.location, message));
+                }
+            };
+            specified.format.replace(format).is_none()
+        }
+        "delimiter" => specified.delimiter.replace(given).is_none(),
+        "null" => specified.null.replace(given).is_none(),
+        "quote" => specified.quote.replace(given).is_none(),
+        "escape" => specified.escape.replace(given).is_none(),
+        "header" => {
+            let header = match text.map(|text| text.to_lowercase()).as_deref() {
+                None | Some("true" | "on" | "1") => Header::Present,
+                Some("false" | "off" | "0") => Header::Absent,
+                Some("match") => Header::Match,
+                Some(_) => return Err(invalid("header requires a Boolean value or \"match\"")),
+            };
+            specified.header.replace(header).is_none()
+        }
+        // FREEZE is accepted and ignored, since it has no visible effect here.
+        "freeze" => true,
+        "encoding" => {
+            let encoding = Encoding::named(&given).ok_or_else(|| {
+                binder
+                    .unsupported(option.location, format!("COPY .. ENCODING '{given}'"))
+                    .with_hint("Available encodings: UTF8, SQL_ASCII, LATIN1, WIN1252.")
+            })?;
+            specified.encoding.replace(encoding).is_none()
+        }
+        other => {
+            let what = format!("COPY .. {}", other.to_uppercase());
+            return Err(binder.unsupported(option.location, what));
+        }
+    })
 }
 
 /// The type of a column that COPY names.

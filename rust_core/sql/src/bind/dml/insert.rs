@@ -12,13 +12,13 @@ use phantom_query::catalog::{ColumnDefault, Identity, Table};
 use phantom_types::{NO_TYPMOD, TypeId};
 
 use super::conflict::Conflicts;
-use crate::bind::ddl::generated;
 use crate::bind::expr::coerce::{Context, can_coerce};
 use crate::bind::expr::location_of;
 use crate::bind::query::nested::Selected;
 use crate::bind::query::rows::set_named;
 use crate::bind::query::set;
 use crate::bind::scope::RangeColumn;
+use crate::bind::stored::{defaults, generation};
 use crate::bind::{Binder, inner, words};
 
 /// The rows that INSERT writes, and the FROM items that they read if they come from a query.
@@ -63,7 +63,7 @@ impl Binder<'_> {
                 self.insert_found(node, &wanted, &table, insert)?
             }
         };
-        self.scope = scope;
+        self.level.scope = scope;
         let Conflicts { is_skipped, arbiters, update } = match &insert.on_conflict_clause {
             None => Conflicts::default(),
             Some(clause) => self.on_conflict(clause, (target, &table))?,
@@ -118,7 +118,7 @@ impl Binder<'_> {
             row.push(if is_given {
                 Expr::null(column.ty)
             } else {
-                self.column_default(table, attnum)?
+                defaults::column_default(self, table, attnum)?
             });
         }
         Ok(row)
@@ -137,14 +137,14 @@ impl Binder<'_> {
         if column.generated.is_some() && value.is_some() {
             let message =
                 format!("cannot insert a non-DEFAULT value into column \"{}\"", column.name);
-            return Err(generated::not_writable(message, column));
+            return Err(generation::not_writable(message, column));
         }
         let Some(ColumnDefault::Sequence(_, identity)) = column.default else {
             return self.assignment(value, table, attnum);
         };
         match insert.r#override() {
             OverridingKind::OverridingUserValue if identity != Identity::Serial => {
-                self.column_default(table, attnum)
+                defaults::column_default(self, table, attnum)
             }
             OverridingKind::OverridingSystemValue => self.assignment(value, table, attnum),
             _ if identity == Identity::Always && value.is_some() => {
@@ -327,9 +327,9 @@ impl Binder<'_> {
         if matches!(node, Node::SetToDefault(_)) {
             return Ok(None);
         }
-        self.no_aggregates_in = Some(clause);
+        self.level.no_aggregates_in = Some(clause);
         let bound = self.expr(node);
-        self.no_aggregates_in = None;
+        self.level.no_aggregates_in = None;
         Ok(Some((bound?, location_of(node))))
     }
 
@@ -342,7 +342,7 @@ impl Binder<'_> {
     ) -> Result<Expr> {
         let column = table.column(attnum).expect("the column exists");
         let Some((bound, location)) = value else {
-            return self.column_default(table, attnum);
+            return defaults::column_default(self, table, attnum);
         };
         if !can_coerce(bound.ty, column.ty, Context::Assignment) {
             let message = format!(

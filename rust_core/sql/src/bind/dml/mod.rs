@@ -2,6 +2,6 @@
 
 mod change;
 mod conflict;
-mod copy;
+pub(super) mod copy;
 pub(super) mod insert;
 mod merge;

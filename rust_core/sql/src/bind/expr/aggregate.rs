@@ -21,13 +21,13 @@ const OPERANDS_MAX: usize = 1_664;
 impl Binder<'_> {
     /// Binds a call of an aggregate.
     pub(super) fn aggregate_call(&mut self, call: &protobuf::FuncCall) -> Result<Expr> {
-        if self.outer.is_empty() || self.inside_aggregate {
+        if self.outer.is_empty() || self.level.inside_aggregate {
             self.check_aggregate_place(call.location)?;
         }
         // In a subquery, the operands determine which query level the aggregate belongs to.
-        let clause = self.no_aggregates_in.take();
+        let clause = self.level.no_aggregates_in.take();
         let aggregate = self.aggregate_of(call);
-        self.no_aggregates_in = clause;
+        self.level.no_aggregates_in = clause;
         let aggregate = aggregate?;
         if let Some(depth) = self.depth_of(&aggregate) {
             return self.outer_aggregate(aggregate, depth, call.location);
@@ -73,15 +73,15 @@ impl Binder<'_> {
 
     /// Refuses an aggregate in a clause that does not allow one.
     pub(super) fn check_aggregate_place(&self, location: i32) -> Result<()> {
-        if let Some(clause) = self.no_aggregates_in {
+        if let Some(clause) = self.level.no_aggregates_in {
             let message = format!("aggregate functions are not allowed in {clause}");
             return Err(self.error(sqlstate::GROUPING_ERROR, location, message));
         }
-        if self.inside_aggregate {
+        if self.level.inside_aggregate {
             let message = "aggregate function calls cannot be nested";
             return Err(self.error(sqlstate::GROUPING_ERROR, location, message));
         }
-        if self.scope.relations.iter().any(|relation| self.working.contains(relation)) {
+        if self.level.scope.relations.iter().any(|relation| self.working.contains(relation)) {
             let message =
                 "aggregate functions are not allowed in a recursive query's recursive term";
             return Err(self.error(INVALID_RECURSION, location, message));
@@ -95,10 +95,10 @@ impl Binder<'_> {
         location: i32,
     ) -> Result<Expr> {
         let ty = aggregate.ty;
-        let at = self.aggregates.iter().position(|known| *known == aggregate);
+        let at = self.level.aggregates.iter().position(|known| *known == aggregate);
         let at = at.unwrap_or_else(|| {
-            self.aggregates.push(aggregate);
-            self.aggregates.len() - 1
+            self.level.aggregates.push(aggregate);
+            self.level.aggregates.len() - 1
         });
         let at = u16::try_from(at).map_err(|_| {
             self.error(sqlstate::PROGRAM_LIMIT_EXCEEDED, location, "too many aggregates")
@@ -111,9 +111,9 @@ impl Binder<'_> {
         &mut self,
         bind: impl FnOnce(&mut Self) -> Result<T>,
     ) -> Result<T> {
-        self.inside_aggregate = true;
+        self.level.inside_aggregate = true;
         let bound = bind(self);
-        self.inside_aggregate = false;
+        self.level.inside_aggregate = false;
         bound
     }
 
@@ -187,7 +187,10 @@ impl Binder<'_> {
     pub(super) fn depth_of(&self, aggregate: &Aggregate) -> Option<usize> {
         let reads =
             |scope: &Scope| reads_any(aggregate, |relation| scope.relations.contains(&relation));
-        self.outer.iter().rposition(|level| reads(&level.scope)).filter(|_| !reads(&self.scope))
+        self.outer
+            .iter()
+            .rposition(|level| reads(&level.scope))
+            .filter(|_| !reads(&self.level.scope))
     }
 
     /// Moves an aggregate to an outer query. A placeholder column stands for it until binding

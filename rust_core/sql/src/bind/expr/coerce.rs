@@ -12,9 +12,9 @@ use phantom_types::{Datum, NO_TYPMOD, TypeId, format};
 
 use super::collation::is_collatable;
 use crate::bind::access::{check_literal, check_usage};
-use crate::bind::ddl::constants;
-use crate::bind::ddl::user_type::is_kept;
 use crate::bind::names::qualified;
+use crate::bind::stored::constants;
+use crate::bind::user_types::is_kept;
 use crate::bind::view::{self, row_labels};
 use crate::bind::{Binder, inner, strings_of, unsupported};
 pub(in crate::bind) use phantom_types::catalog::CastContext as Context;
@@ -217,12 +217,12 @@ impl Binder<'_> {
         );
         let (datum, is_single_use) = self.at(location, parsed)?;
         // Plans do not track the names of roles.
-        self.is_single_use |= is_single_use || ty == TypeId::REGROLE;
+        self.dependencies.is_single_use |= is_single_use || ty == TypeId::REGROLE;
         if let Datum::Registered(_, oid) = datum
             && oid >= FIRST_USER_OID
             && self.context.catalog.has_object(oid)
         {
-            self.named.push(oid);
+            self.dependencies.named.push(oid);
             if ty == TypeId::REGCLASS && self.views.is_empty() {
                 let checked = check_literal(self, &text, oid);
                 self.at(location, checked)?;

@@ -236,11 +236,11 @@ impl Binder<'_> {
     /// The combined derivation of an aggregate's arguments. Its FILTER and extra sort keys are
     /// independent.
     fn assign_aggregate(&mut self, at: usize) -> Result<Derivation> {
-        let known = self.aggregates.get(at).expect("the aggregate exists");
+        let known = self.level.aggregates.get(at).expect("the aggregate exists");
         let mut aggregate = known.clone();
         let inputs = self.assign_parts(&mut aggregate);
         let procedure = aggregate.procedure;
-        *self.aggregates.get_mut(at).expect("the aggregate exists") = aggregate;
+        *self.level.aggregates.get_mut(at).expect("the aggregate exists") = aggregate;
         match inputs? {
             Derivation::Conflict(..) if is_extreme(procedure) => {
                 Err(indeterminate("string comparison"))

@@ -109,7 +109,7 @@ impl Binder<'_> {
         expr.any(&mut |expr| match expr.kind {
             ExprKind::Column { .. } => true,
             ExprKind::AggregateRef(at) => {
-                let aggregate = self.aggregates.get(usize::from(at));
+                let aggregate = self.level.aggregates.get(usize::from(at));
                 aggregate.is_some_and(|aggregate| {
                     let mut read = aggregate.arguments.iter().chain(&aggregate.filter);
                     read.any(Expr::reads_columns)

@@ -8,9 +8,9 @@ use phantom_types::{Datum, TypeId, catalog};
 
 use super::operator::Unresolved;
 use super::percentile::is_percentile;
-use crate::bind::calls::{CallSite, builtin, value_of};
-use crate::bind::ddl::{citus, extension};
+use crate::bind::calls::{CallSite, builtin, extensions, value_of};
 use crate::bind::names::qualified;
+use crate::bind::query::citus_calls;
 use crate::bind::query::rows::set_named;
 use crate::bind::{Binder, strings_of};
 
@@ -38,7 +38,7 @@ impl Binder<'_> {
         let words = strings_of(&call.funcname);
         let name = match self.at(call.location, qualified(&words, self.database()))? {
             (None | Some("pg_catalog"), name) => name.to_owned(),
-            (Some("public"), name) if extension::has_function(name) => name.to_owned(),
+            (Some("public"), name) if extensions::has_function(name) => name.to_owned(),
             (_, name) if set_named(call).is_some() => name.to_owned(),
             (Some("phantom"), name) if is_own(name) && is_plain(call) => {
                 let arguments = self.arguments(name, call)?;
@@ -49,7 +49,7 @@ impl Binder<'_> {
                 return Err(no_function_in(self, schema, call)?);
             }
         };
-        self.at(call.location, citus::refuse_misplaced(&name))?;
+        self.at(call.location, citus_calls::refuse_misplaced(&name))?;
         if call.agg_within_group || is_percentile(&name) {
             return self.ordered_set_call(&name, call);
         }

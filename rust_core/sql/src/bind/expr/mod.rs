@@ -30,12 +30,14 @@ use phantom_base::{Result, sqlstate};
 use phantom_query::bound::{Expr, ExprKind, Test};
 use phantom_types::{Array, Column, Datum, NO_TYPMOD, Numeric, TypeId};
 
-use super::ddl::user_type::is_kept;
-use super::ddl::{check, index};
 use super::expr::coerce::Context;
 use super::view::row_labels;
 use super::{Binder, inner, names, strings_of, words};
 use crate::bind::calls::builtin::call_by_name;
+use crate::bind::calls::extensions;
+use crate::bind::rewrite::bounds;
+use crate::bind::stored::{checks, domain_rules, formulas, generation};
+use crate::bind::user_types::is_kept;
 
 impl Binder<'_> {
     /// Binds an expression. Untyped literals and parameters get type `unknown`, and hold their
@@ -71,15 +73,15 @@ impl Binder<'_> {
                 Ok(Expr { kind: ExprKind::Extreme { greatest, of }, ty, typmod })
             }
             Node::SqlvalueFunction(function) if self.keeps_keywords => {
-                let asked = self.asks_session;
+                let asked = self.dependencies.asks_session;
                 let value = self.sql_value_function(function)?;
-                self.asks_session = asked;
+                self.dependencies.asks_session = asked;
                 Ok(Expr { kind: ExprKind::Param(function.op() as u16), ..value })
             }
             Node::SqlvalueFunction(function) => self.sql_value_function(function),
             Node::CollateClause(collate) => self.collate(collate),
             Node::SubLink(link) if self.is_kept() => {
-                let clause = self.no_aggregates_in.unwrap_or_default().trim_end_matches('s');
+                let clause = self.level.no_aggregates_in.unwrap_or_default().trim_end_matches('s');
                 let message = format!("cannot use subquery in {clause}");
                 Err(self.error(sqlstate::FEATURE_NOT_SUPPORTED, link.location, message))
             }
@@ -104,14 +106,14 @@ impl Binder<'_> {
 
     /// Whether the expression being bound is stored with a table and may read only one of its rows.
     pub(super) fn is_kept(&self) -> bool {
-        let clause = self.no_aggregates_in;
+        let clause = self.level.no_aggregates_in;
         clause.is_some_and(|it| {
             [
-                super::ddl::partition::KEY_CLAUSE,
-                check::WHERE,
-                index::EXPRESSIONS,
-                index::PREDICATES,
-                super::ddl::generated::CLAUSE,
+                bounds::KEY_CLAUSE,
+                checks::WHERE,
+                formulas::EXPRESSIONS,
+                formulas::PREDICATES,
+                generation::CLAUSE,
             ]
             .contains(&it)
         })
@@ -119,7 +121,7 @@ impl Binder<'_> {
 
     /// Whether the expression being bound is the default of a column.
     pub(super) fn is_default(&self) -> bool {
-        self.no_aggregates_in == Some("DEFAULT expressions")
+        self.level.no_aggregates_in == Some("DEFAULT expressions")
     }
 
     /// Binds an operand that the grammar always supplies.
@@ -135,16 +137,16 @@ impl Binder<'_> {
         clause: &'static str,
         no_aggregates: &'static str,
     ) -> Result<Expr> {
-        let outer = self.no_aggregates_in;
+        let outer = self.level.no_aggregates_in;
         if !no_aggregates.is_empty() {
-            self.no_aggregates_in = Some(no_aggregates);
+            self.level.no_aggregates_in = Some(no_aggregates);
         }
         let place = if no_aggregates.is_empty() { clause } else { no_aggregates };
-        let around = self.no_windows_in.replace(place);
+        let around = self.level.no_windows_in.replace(place);
         let bound = self.without_sets(place, |binder| binder.expr(node));
-        self.no_windows_in = around;
+        self.level.no_windows_in = around;
         let bound = bound.and_then(|bound| self.boolean(bound, clause, location_of(node)));
-        self.no_aggregates_in = outer;
+        self.level.no_aggregates_in = outer;
         bound
     }
 
@@ -209,7 +211,7 @@ impl Binder<'_> {
         match names::qualified(&words, self.database())? {
             (None | Some("pg_catalog"), name) => return self.named_operator(name, expr),
             // The only operators in `public` are those of extensions.
-            (Some("public"), name) if super::ddl::extension::has_operator(name) => {
+            (Some("public"), name) if extensions::has_operator(name) => {
                 let bound = self.named_operator(name, expr)?;
                 let is_own = |it: &Expr| match it.kind {
                     ExprKind::Call(procedure, _) | ExprKind::AnyOf { procedure, .. } => {
@@ -282,7 +284,7 @@ impl Binder<'_> {
     }
 
     fn type_cast(&mut self, cast: &protobuf::TypeCast) -> Result<Expr> {
-        if let Some(checked) = self.domain_cast(cast)? {
+        if let Some(checked) = domain_rules::domain_cast(self, cast)? {
             return Ok(checked);
         }
         let name = cast.type_name.as_ref().expect("the grammar gives a cast its type");
@@ -452,11 +454,11 @@ impl Binder<'_> {
                 )?
             }
             Op::SvfopCurrentRole | Op::SvfopCurrentUser | Op::SvfopUser => {
-                self.asks_session = true;
+                self.dependencies.asks_session = true;
                 Expr::constant(Datum::text(self.context.role), TypeId::NAME)
             }
             Op::SvfopSessionUser => {
-                self.asks_session = true;
+                self.dependencies.asks_session = true;
                 Expr::constant(Datum::text(self.context.settings.session_role()), TypeId::NAME)
             }
             Op::SvfopCurrentCatalog => Expr::constant(self.database().into(), TypeId::NAME),
@@ -470,7 +472,7 @@ impl Binder<'_> {
 
     /// `current_schemas()`: the effective search path.
     pub(super) fn current_schemas(&mut self, with_system: bool) -> Expr {
-        self.asks_session = true;
+        self.dependencies.asks_session = true;
         let mut names = self.path();
         if with_system && !names.contains(&"pg_catalog") {
             names.insert(0, "pg_catalog");
@@ -487,7 +489,7 @@ impl Binder<'_> {
 
     /// `current_schema()`: the schema for new tables; NULL if no schema in the path exists.
     pub(super) fn current_schema(&mut self) -> Expr {
-        self.asks_session = true;
+        self.dependencies.asks_session = true;
         let first = self.path().first().map_or(Datum::Null, |name| Datum::text(name));
         Expr::constant(first, TypeId::NAME)
     }

@@ -13,7 +13,7 @@ use phantom_types::{Datum, NO_TYPMOD, TypeId, catalog};
 use super::coerce::Context;
 use super::location_of;
 use crate::bind::calls::builtin::any_argument;
-use crate::bind::ddl::citus::name_of;
+use crate::bind::query::citus_calls::name_of;
 use crate::bind::query::rows::{column, set_named};
 use crate::bind::routines::Resolved;
 use crate::bind::scope::RangeColumn;

@@ -85,6 +85,7 @@ impl Binder<'_> {
         } else {
             // The written table is the first in the scope.
             let old = self
+                .level
                 .scope
                 .items
                 .first()
@@ -93,9 +94,9 @@ impl Binder<'_> {
                 .flatten();
             old.ok_or_else(|| Error::internal("an assigned column is out of scope"))?
         };
-        let clause = self.no_aggregates_in.replace("UPDATE");
+        let clause = self.level.no_aggregates_in.replace("UPDATE");
         let new = self.with_part(old, target, value);
-        self.no_aggregates_in = clause;
+        self.level.no_aggregates_in = clause;
         assignments.push((attnum, new?));
         Ok(())
     }

@@ -46,9 +46,9 @@ impl Binder<'_> {
         over: &protobuf::WindowDef,
     ) -> Result<Expr> {
         self.check_window_place(call.location)?;
-        let around = self.no_windows_in.replace(ANOTHER);
+        let around = self.level.no_windows_in.replace(ANOTHER);
         let operands = self.aggregate_operands(call);
-        self.no_windows_in = around;
+        self.level.no_windows_in = around;
         let (arguments, filter) = operands?;
         let (procedure, arguments, ty) = self.window_function(name, arguments, call)?;
         let window = self.window(over)?;
@@ -62,11 +62,11 @@ impl Binder<'_> {
     }
 
     fn check_window_place(&self, location: i32) -> Result<()> {
-        if self.inside_aggregate {
+        if self.level.inside_aggregate {
             let message = "aggregate function calls cannot contain window function calls";
             return Err(self.error(sqlstate::GROUPING_ERROR, location, message));
         }
-        let message = match self.no_aggregates_in.or(self.no_windows_in) {
+        let message = match self.level.no_aggregates_in.or(self.level.no_windows_in) {
             None => return Ok(()),
             Some(ANOTHER) => "window function calls cannot be nested".to_owned(),
             Some(clause) => format!("window functions are not allowed in {clause}"),
@@ -125,15 +125,15 @@ impl Binder<'_> {
             (&known.partition, &known.order, &known.sort, &known.frame)
                 == (&window.partition, &window.order, &window.sort, &window.frame)
         };
-        let at = self.windows.iter().position(is_same).unwrap_or_else(|| {
+        let at = self.level.windows.iter().position(is_same).unwrap_or_else(|| {
             let relation = DERIVED + self.next_derived;
             self.next_derived += 1;
             let range = Range { name: String::new(), table: None, columns: Vec::new() };
             self.ranges.insert(relation, range);
-            self.windows.push(Window { relation, ..window });
-            self.windows.len() - 1
+            self.level.windows.push(Window { relation, ..window });
+            self.level.windows.len() - 1
         });
-        let window = self.windows.get_mut(at)?;
+        let window = self.level.windows.get_mut(at)?;
         let known = window.calls.iter().position(|known| *known == call);
         if known.is_none() {
             self.ranges.get_mut(&window.relation)?.columns.push(RangeColumn {
@@ -159,12 +159,12 @@ impl Binder<'_> {
             let Some(Node::WindowDef(named)) = inner(Some(node)) else {
                 return Err(Error::unsupported(words::of(inner(Some(node)))));
             };
-            if self.named_windows.iter().any(|known| known.name == named.name) {
+            if self.level.named_windows.iter().any(|known| known.name == named.name) {
                 let message = format!("window \"{}\" is already defined", named.name);
                 return Err(self.error(sqlstate::WINDOWING_ERROR, named.location, message));
             }
             self.definition(named)?;
-            self.named_windows.push(named.as_ref().clone());
+            self.level.named_windows.push(named.as_ref().clone());
         }
         Ok(())
     }
@@ -179,7 +179,7 @@ impl Binder<'_> {
     }
 
     fn window_named(&self, name: &str, location: i32) -> Result<protobuf::WindowDef> {
-        let named = self.named_windows.iter().find(|known| known.name == name);
+        let named = self.level.named_windows.iter().find(|known| known.name == name);
         named.cloned().ok_or_else(|| {
             let message = format!("window \"{name}\" does not exist");
             self.error(sqlstate::UNDEFINED_OBJECT, location, message)
@@ -187,9 +187,9 @@ impl Binder<'_> {
     }
 
     fn definition(&mut self, written: &protobuf::WindowDef) -> Result<Window> {
-        let around = self.no_windows_in.replace("window definitions");
+        let around = self.level.no_windows_in.replace("window definitions");
         let bound = self.definition_of(written);
-        self.no_windows_in = around;
+        self.level.no_windows_in = around;
         bound
     }
 

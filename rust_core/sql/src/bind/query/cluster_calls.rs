@@ -8,7 +8,7 @@ use phantom_query::bound::{Expr, Query};
 use phantom_query::catalog::Table;
 use phantom_types::{Datum, TypeId};
 
-use crate::bind::ddl::citus::{arguments_by_position, lone_call, name_of};
+use crate::bind::query::citus_calls::{self, arguments_by_position, lone_call, name_of};
 use crate::bind::utility::bind_set;
 use crate::bind::{Binder, Bound, BoundStatement};
 use crate::statement::Utility;
@@ -57,9 +57,9 @@ impl Binder<'_> {
             ))
         };
         let Some((function, given)) = functions_named(name).find_map(fitting) else {
-            return Err(self.wrong_arguments(call, first.parameters, first.required));
+            return Err(citus_calls::wrong_arguments(self, call, first.parameters, first.required));
         };
-        let arguments = self.call_arguments(call, function.parameters, &given)?;
+        let arguments = citus_calls::call_arguments(self, call, function.parameters, &given)?;
         self.cluster_call = Some(Arc::new(ClusterCall { function, arguments }));
         Ok(true)
     }

@@ -10,6 +10,7 @@ use phantom_types::{NO_TYPMOD, TypeId};
 
 use super::nested::rename;
 use super::rows::looks_back;
+use super::{citus_calls, sequences};
 use crate::bind::expr::coerce::Context;
 use crate::bind::scope::{Item, Range, RangeColumn, Scope, Visible};
 use crate::bind::{Binder, inner, names, string_of, view, words};
@@ -25,16 +26,16 @@ impl Binder<'_> {
         let mut scope = Scope::default();
         let before = self.beside.len();
         let looks_back = items.iter().any(looks_back);
-        let around = std::mem::replace(&mut self.siblings, looks_back.then(Vec::new));
+        let around = std::mem::replace(&mut self.level.siblings, looks_back.then(Vec::new));
         for item in items {
             let (tree, part) = self.bind_from_item(inner(Some(item)))?;
-            self.siblings.iter_mut().for_each(|siblings| siblings.push(part.clone()));
+            self.level.siblings.iter_mut().for_each(|siblings| siblings.push(part.clone()));
             scope = scope.beside(part)?;
             trees.push(tree);
         }
-        self.siblings = around;
+        self.level.siblings = around;
         self.beside.truncate(before);
-        self.scope = scope;
+        self.level.scope = scope;
         Ok(trees)
     }
 
@@ -47,7 +48,7 @@ impl Binder<'_> {
                     changed
                 } else if let Some(shown) = self.range_settings(range)? {
                     shown
-                } else if let Some(sequence) = self.range_sequence(range)? {
+                } else if let Some(sequence) = sequences::range_sequence(self, range)? {
                     sequence
                 } else if let Some(view) = view::expand(self, range)? {
                     view
@@ -58,7 +59,7 @@ impl Binder<'_> {
                 }
             }
             Some(Node::RangeSubselect(range)) => self.range_subquery(range)?,
-            Some(Node::RangeFunction(range)) => match self.range_citus(range)? {
+            Some(Node::RangeFunction(range)) => match citus_calls::range_citus(self, range)? {
                 Some(relation) => relation,
                 None => self.range_function(range)?,
             },
@@ -87,7 +88,7 @@ impl Binder<'_> {
         scope: &mut Scope,
     ) -> Result<()> {
         if let JoinTree::Relation(_) = tree {
-            return self.show_last_values(scope);
+            return sequences::show_last_values(self, scope);
         }
         let is_common =
             range.schemaname.is_empty() && self.common.iter().any(|it| it.name == range.relname);
@@ -228,11 +229,11 @@ impl Binder<'_> {
         let is_right = join.jointype() == JoinType::JoinRight;
         let (left, left_scope) =
             self.join_side(join.larg.as_deref(), is_right || kind == JoinKind::Full)?;
-        let before = self.siblings.as_ref().map_or(0, Vec::len);
-        self.siblings.iter_mut().for_each(|siblings| siblings.push(left_scope.clone()));
+        let before = self.level.siblings.as_ref().map_or(0, Vec::len);
+        self.level.siblings.iter_mut().for_each(|siblings| siblings.push(left_scope.clone()));
         let (right, right_scope) =
             self.join_side(join.rarg.as_deref(), !is_right && kind != JoinKind::Inner)?;
-        self.siblings.iter_mut().for_each(|siblings| siblings.truncate(before));
+        self.level.siblings.iter_mut().for_each(|siblings| siblings.truncate(before));
         if kind != JoinKind::Inner {
             self.check_looking_back(join.jointype(), &left, &right)?;
         }
@@ -325,9 +326,9 @@ impl Binder<'_> {
     /// Binds ON in the join's scope, and returns the scope. Copying it for each join would take
     /// quadratic time.
     fn on_clause(&mut self, quals: &Node, scope: Scope) -> Result<(Option<Expr>, Scope)> {
-        let outer = std::mem::replace(&mut self.scope, scope);
+        let outer = std::mem::replace(&mut self.level.scope, scope);
         let bound = self.condition(quals, "JOIN/ON", "JOIN conditions");
-        let scope = std::mem::replace(&mut self.scope, outer);
+        let scope = std::mem::replace(&mut self.level.scope, outer);
         Ok((Some(bound?), scope))
     }
 

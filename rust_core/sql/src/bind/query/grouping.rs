@@ -35,7 +35,7 @@ impl Binder<'_> {
                 !key.is_empty() && key.iter().all(|attnum| columns.contains(&(**relation, *attnum)))
             })
         };
-        let determined = self.scope.relations.iter().filter(is_determined).copied().collect();
+        let determined = self.level.scope.relations.iter().filter(is_determined).copied().collect();
         Keys { exprs: group.keys.clone(), determined, is_inside: false }
     }
 
@@ -60,7 +60,7 @@ impl Binder<'_> {
         let kind = match kind {
             // A column of an enclosing query is constant across all groups.
             kind @ ExprKind::Column { relation, .. }
-                if !self.scope.relations.contains(&relation) =>
+                if !self.level.scope.relations.contains(&relation) =>
             {
                 kind
             }

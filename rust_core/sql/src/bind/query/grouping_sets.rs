@@ -178,11 +178,12 @@ impl Binder<'_> {
             let message = "GROUPING must have fewer than 32 arguments";
             return Err(self.error(sqlstate::TOO_MANY_ARGUMENTS, call.location, message));
         }
-        let refusal = match self.no_aggregates_in {
+        let refusal = match self.level.no_aggregates_in {
             Some(clause) => Some(format!("grouping operations are not allowed in {clause}")),
-            None => {
-                self.inside_aggregate.then(|| "aggregate function calls cannot be nested".into())
-            }
+            None => self
+                .level
+                .inside_aggregate
+                .then(|| "aggregate function calls cannot be nested".into()),
         };
         if let Some(message) = refusal {
             return Err(self.error(sqlstate::GROUPING_ERROR, call.location, message));
@@ -191,7 +192,7 @@ impl Binder<'_> {
         for node in call.args.iter().filter_map(|node| inner(Some(node))) {
             let argument = self.expr(node)?;
             let argument = self.settle(argument, location_of(node))?;
-            let own = &self.scope.relations;
+            let own = &self.level.scope.relations;
             let is_own = |it: &Expr| matches!(it.kind, ExprKind::Column { relation, .. } if own.contains(&relation));
             if !self.outer.is_empty()
                 && argument.reads_columns()
@@ -222,11 +223,11 @@ impl Binder<'_> {
         if self.grouping_arguments.is_empty() {
             return Ok(());
         }
-        let mut windows = std::mem::take(&mut self.windows);
+        let mut windows = std::mem::take(&mut self.level.windows);
         for expr in windows.iter_mut().flat_map(Window::operands_mut) {
             self.resolve_calls(expr, group)?;
         }
-        self.windows = windows;
+        self.level.windows = windows;
         exprs.into_iter().try_for_each(|expr| self.resolve_calls(expr, group))
     }
 

@@ -1,10 +1,12 @@
 //! Binds SELECT and its clauses.
 
+pub(super) mod citus_calls;
 pub(super) mod cluster_calls;
 mod distinct;
 mod from;
 mod grouping;
 mod grouping_sets;
+pub(super) mod level;
 mod locking;
 pub(super) mod nested;
 mod postponed;
@@ -12,6 +14,7 @@ pub(super) mod recursive;
 pub(super) mod rows;
 mod sample;
 pub(super) mod select;
+mod sequences;
 pub(super) mod set;
 mod shown;
 pub(super) mod with;

@@ -3,11 +3,8 @@
 use pg_query::protobuf;
 use pg_query::protobuf::node::Node;
 use phantom_base::{Error, Result, sqlstate};
-use phantom_query::bound::{
-    Aggregate, DERIVED, Derived, JoinTree, Nested, Query, Rows, Target, Window,
-};
+use phantom_query::bound::{DERIVED, Derived, JoinTree, Nested, Query, Rows, Target};
 
-use super::rows::Listed;
 use crate::bind::expr::fields::with_fields;
 use crate::bind::scope::{Range, RangeColumn, Scope};
 use crate::bind::{Binder, strings_of, words};
@@ -20,54 +17,17 @@ pub(in crate::bind) struct Selected {
     pub columns: Vec<RangeColumn>,
 }
 
-/// The state of a query while one inside it is bound.
-#[derive(Default)]
-pub(in crate::bind) struct Level {
-    /// The names that are visible at that level.
-    pub scope: Scope,
-    aggregates: Vec<Aggregate>,
-    no_aggregates_in: Option<&'static str>,
-    windows: Vec<Window>,
-    named_windows: Vec<protobuf::WindowDef>,
-    no_windows_in: Option<&'static str>,
-    inside_aggregate: bool,
-    no_sets_in: Option<&'static str>,
-    listed: Option<Listed>,
-    siblings: Option<Vec<Scope>>,
-}
-
 impl Binder<'_> {
     /// Runs `bind` as a subquery of the current query, whose scope stays visible.
     pub(in crate::bind) fn inside<T>(
         &mut self,
         bind: impl FnOnce(&mut Self) -> Result<T>,
     ) -> Result<T> {
-        self.outer.push(Level {
-            scope: std::mem::take(&mut self.scope),
-            aggregates: std::mem::take(&mut self.aggregates),
-            no_aggregates_in: self.no_aggregates_in.take(),
-            windows: std::mem::take(&mut self.windows),
-            named_windows: std::mem::take(&mut self.named_windows),
-            no_windows_in: self.no_windows_in.take(),
-            inside_aggregate: std::mem::take(&mut self.inside_aggregate),
-            no_sets_in: self.no_sets_in.replace("this clause"),
-            listed: self.listed.take(),
-            siblings: self.siblings.take(),
-        });
+        self.outer.push(std::mem::take(&mut self.level));
         let common = self.common.len();
         let bound = bind(self);
         self.common.truncate(common);
-        let level = self.outer.pop().expect("the level was pushed");
-        self.scope = level.scope;
-        self.aggregates = level.aggregates;
-        self.no_aggregates_in = level.no_aggregates_in;
-        self.windows = level.windows;
-        self.named_windows = level.named_windows;
-        self.no_windows_in = level.no_windows_in;
-        self.inside_aggregate = level.inside_aggregate;
-        self.no_sets_in = level.no_sets_in;
-        self.listed = level.listed;
-        self.siblings = level.siblings;
+        self.level = self.outer.pop().expect("the level was pushed");
         bound
     }
 
@@ -79,10 +39,10 @@ impl Binder<'_> {
     ) -> T {
         let swap = |binder: &mut Self| {
             let level = binder.outer.get_mut(depth).expect("the outer level exists");
-            std::mem::swap(&mut binder.scope, &mut level.scope);
-            std::mem::swap(&mut binder.aggregates, &mut level.aggregates);
-            std::mem::swap(&mut binder.no_aggregates_in, &mut level.no_aggregates_in);
-            std::mem::swap(&mut binder.inside_aggregate, &mut level.inside_aggregate);
+            std::mem::swap(&mut binder.level.scope, &mut level.scope);
+            std::mem::swap(&mut binder.level.aggregates, &mut level.aggregates);
+            std::mem::swap(&mut binder.level.no_aggregates_in, &mut level.no_aggregates_in);
+            std::mem::swap(&mut binder.level.inside_aggregate, &mut level.inside_aggregate);
         };
         swap(self);
         let bound = bind(self);
@@ -129,7 +89,7 @@ impl Binder<'_> {
             origin: column.origin,
         });
         let targets = targets.collect();
-        self.scope = Scope::of(relation, range, false);
+        self.level.scope = Scope::of(relation, range, false);
         let query = Query::select(vec![JoinTree::Derived(Box::new(derived))], targets);
         Selected { query, columns }
     }

@@ -93,12 +93,12 @@ impl Binder<'_> {
         bind: impl FnOnce(&mut Self) -> Result<T>,
     ) -> Result<T> {
         let mut scope = Scope::default();
-        for sibling in self.siblings.iter().flatten() {
+        for sibling in self.level.siblings.iter().flatten() {
             scope = scope.beside(sibling.clone())?;
         }
-        let around = std::mem::replace(&mut self.scope, scope);
+        let around = std::mem::replace(&mut self.level.scope, scope);
         let bound = bind(self);
-        self.scope = around;
+        self.level.scope = around;
         bound
     }
 
@@ -110,7 +110,7 @@ impl Binder<'_> {
         left: &JoinTree,
         right: &JoinTree,
     ) -> Result<()> {
-        let Some(siblings) = &self.siblings else { return Ok(()) };
+        let Some(siblings) = &self.level.siblings else { return Ok(()) };
         let siblings: Set<u16> =
             siblings.iter().flat_map(|scope| scope.relations.iter().copied()).collect();
         let ((left_own, left_read), (right_own, right_read)) =
@@ -156,14 +156,14 @@ impl Binder<'_> {
                 "a list of column definitions with ROWS FROM or ORDINALITY",
             ));
         }
-        let around = self.no_aggregates_in.replace("functions in FROM");
+        let around = self.level.no_aggregates_in.replace("functions in FROM");
         let functions: Vec<&Node> = functions.iter().map(|node| &**node).collect();
         let bound =
             self.looking_back(|binder| match (functions.first(), range.coldeflist.as_slice()) {
                 (Some(function), defined @ [_, ..]) => binder.defined_rows(function, defined),
                 _ => binder.rows_of(&functions, range.ordinality),
             });
-        self.no_aggregates_in = around;
+        self.level.no_aggregates_in = around;
         let (rows, mut columns) = bound?;
         let first = functions.first().map_or_else(String::new, |node| column_name(node));
         let alias = range
@@ -299,11 +299,11 @@ impl Binder<'_> {
 
     /// Refuses a set-returning function outside a select list.
     pub(in crate::bind) fn check_set_allowed(&self, call: &protobuf::FuncCall) -> Result<()> {
-        if self.inside_aggregate {
+        if self.level.inside_aggregate {
             let message = "aggregate function calls cannot contain set-returning function calls";
             return Err(self.error(sqlstate::FEATURE_NOT_SUPPORTED, call.location, message));
         }
-        if let Some(clause) = self.no_aggregates_in.or(self.no_sets_in) {
+        if let Some(clause) = self.level.no_aggregates_in.or(self.level.no_sets_in) {
             let message = format!("set-returning functions are not allowed in {clause}");
             return Err(self.error(sqlstate::FEATURE_NOT_SUPPORTED, call.location, message));
         }
@@ -318,14 +318,14 @@ impl Binder<'_> {
         field: usize,
     ) -> Result<Expr> {
         let ty = *call_of.types.get(field).expect("overloads have the same columns");
-        if self.listed.is_none() {
+        if self.level.listed.is_none() {
             let relation = DERIVED + self.next_derived;
             self.next_derived += 1;
             let range = Range { name: String::new(), table: None, columns: Vec::new() };
             self.ranges.insert(relation, range);
-            self.listed = Some(Listed { relation, calls: Vec::new() });
+            self.level.listed = Some(Listed { relation, calls: Vec::new() });
         }
-        let listed = self.listed.as_mut().expect("the list exists");
+        let listed = self.level.listed.as_mut().expect("the list exists");
         let relation = listed.relation;
         let known = listed.calls.iter().position(|known| *known == call_of);
         let before = listed.calls.iter().take(known.unwrap_or(usize::MAX));
@@ -354,15 +354,15 @@ impl Binder<'_> {
         clause: &'static str,
         bind: impl FnOnce(&mut Self) -> Result<T>,
     ) -> Result<T> {
-        let around = self.no_sets_in.replace(clause);
+        let around = self.level.no_sets_in.replace(clause);
         let bound = bind(self);
-        self.no_sets_in = around;
+        self.level.no_sets_in = around;
         bound
     }
 
     /// Takes the select list's set-returning functions, as a relation to join with FROM.
     pub(super) fn take_listed(&mut self) -> Option<Derived> {
-        let Listed { relation, calls } = self.listed.take()?;
+        let Listed { relation, calls } = self.level.listed.take()?;
         let types = calls.iter().flat_map(|call| call.types.iter().copied()).collect();
         let rows = Rows::Calls { of: calls, counted: false };
         Some(Derived { relation, types, rows })
@@ -370,7 +370,7 @@ impl Binder<'_> {
 
     /// Whether an expression has an aggregate, itself or in an argument of a set-returning function.
     pub(super) fn has_aggregate(&self, expr: &Expr) -> bool {
-        expr.any(&mut |expr| match (&expr.kind, &self.listed) {
+        expr.any(&mut |expr| match (&expr.kind, &self.level.listed) {
             (ExprKind::AggregateRef(_), _) => true,
             (ExprKind::Column { relation, attnum }, Some(listed))
                 if *relation == listed.relation =>

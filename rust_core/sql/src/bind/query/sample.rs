@@ -87,9 +87,9 @@ impl Binder<'_> {
 
     fn sample_argument(&mut self, node: &protobuf::Node, ty: TypeId, clause: &str) -> Result<Expr> {
         let location = inner(Some(node)).map_or(-1, location_of);
-        let around = self.no_aggregates_in.replace("functions in FROM");
+        let around = self.level.no_aggregates_in.replace("functions in FROM");
         let value = self.child(Some(node));
-        self.no_aggregates_in = around;
+        self.level.no_aggregates_in = around;
         let value = value?;
         if !can_coerce(value.ty, ty, Context::Assignment) {
             let (wanted, found) = (self.type_name(ty), self.type_name(value.ty));

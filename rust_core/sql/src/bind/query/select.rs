@@ -110,7 +110,7 @@ impl Binder<'_> {
 
     fn plain_select(&mut self, select: &protobuf::SelectStmt, settles: bool) -> Result<Selected> {
         let mut from = self.bind_from(&select.from_clause)?;
-        self.no_sets_in = None;
+        self.level.no_sets_in = None;
         self.window_clause(&select.window_clause)?;
         let mut targets = self.target_list(&select.target_list)?;
         let filter = inner(select.where_clause.as_deref());
@@ -123,9 +123,9 @@ impl Binder<'_> {
         self.sort_clause(&select.sort_clause, distinct && !is_on, &mut targets, &mut sort)?;
         let mut group = self.group_clause(select, &mut targets)?;
         let distinct_on = self.distinct_clause(select, &sort, &mut targets)?;
-        self.no_sets_in = Some("this clause");
+        self.level.no_sets_in = Some("this clause");
         let mut listed = self.take_listed();
-        if listed.is_some() && !self.windows.is_empty() {
+        if listed.is_some() && !self.level.windows.is_empty() {
             return Err(Error::unsupported("a set-returning function beside a window function"));
         }
         let mut offset = self.limit(select.limit_offset.as_deref(), "OFFSET")?;
@@ -141,7 +141,7 @@ impl Binder<'_> {
         let collations =
             self.assign_targets(&mut targets, (&compared, distinct && !is_on), &mut group.keys)?;
         self.assign_joins(&mut from)?;
-        let mut windows = std::mem::take(&mut self.windows);
+        let mut windows = std::mem::take(&mut self.level.windows);
         self.assign_each(windows.iter_mut().flat_map(Window::operands_mut))?;
         let conditions = filter.iter_mut().chain(&mut having);
         self.assign_each(conditions.chain(&mut offset).chain(&mut limit))?;
@@ -157,7 +157,7 @@ impl Binder<'_> {
             with_ties,
             ..Query::select(from, targets)
         };
-        let calls = if !group.is_present && self.aggregates.is_empty() && having.is_none() {
+        let calls = if !group.is_present && self.level.aggregates.is_empty() && having.is_none() {
             let calls = listed.as_ref().map(|it| it.relation);
             query.from.extend(listed.map(|listed| JoinTree::Derived(Box::new(listed))));
             self.locking_clauses(&select.locking_clause, &mut query)?;
@@ -250,11 +250,11 @@ impl Binder<'_> {
     fn star(&mut self, column: &protobuf::ColumnRef, targets: &mut Vec<Target>) -> Result<()> {
         let qualifier = strings_of(&column.fields);
         let columns = if qualifier.is_empty() {
-            if self.scope.items.is_empty() {
+            if self.level.scope.items.is_empty() {
                 let message = "SELECT * with no tables specified is not valid";
                 return Err(self.error(sqlstate::SYNTAX_ERROR, column.location, message));
             }
-            self.scope.visible.clone()
+            self.level.scope.visible.clone()
         } else {
             let item = qualified(&qualifier, self.database())
                 .and_then(|(schema, table)| self.qualified_item(schema, table));
@@ -405,7 +405,7 @@ impl Binder<'_> {
         self.comparable(key.ty, "equality", location_of(node))?;
         let mut is_window = |expr: &Expr| match expr.kind {
             ExprKind::Column { relation, .. } => {
-                self.windows.iter().any(|window| window.relation == relation)
+                self.level.windows.iter().any(|window| window.relation == relation)
             }
             _ => false,
         };
@@ -426,7 +426,7 @@ impl Binder<'_> {
     fn group_key(&mut self, node: &Node, targets: &mut [Target]) -> Result<Expr> {
         let is_input = match node {
             Node::ColumnRef(column) => match strings_of(&column.fields).as_slice() {
-                [name] => self.scope.bare(name)?.is_some(),
+                [name] => self.level.scope.bare(name)?.is_some(),
                 _ => true,
             },
             _ => false,
@@ -495,7 +495,7 @@ impl Binder<'_> {
         let per_row = listed.and_then(|all| self.used_calls(all, keys.exprs.iter_mut()));
         refuse_repeated_subqueries(per_row.as_ref(), per_group.as_ref())?;
         query.from.extend(per_row.map(|calls| JoinTree::Derived(Box::new(calls))));
-        let aggregates = std::mem::take(&mut self.aggregates);
+        let aggregates = std::mem::take(&mut self.level.aggregates);
         query.grouping = Some(Grouping { keys: keys.exprs, aggregates, having });
         Ok(per_group)
     }
@@ -520,15 +520,15 @@ impl Binder<'_> {
         if matches!(node, Node::AConst(constant) if constant.isnull) {
             return Ok(None);
         }
-        self.no_aggregates_in = Some(clause);
+        self.level.no_aggregates_in = Some(clause);
         let bound = self.expr(node);
-        self.no_aggregates_in = None;
+        self.level.no_aggregates_in = None;
         let bound = bound?;
         if bound.has_subquery() {
             return Err(self.unsupported(location_of(node), format!("a subquery in {clause}")));
         }
         let mut is_own = |it: &Expr| match it.kind {
-            ExprKind::Column { relation, .. } => self.scope.relations.contains(&relation),
+            ExprKind::Column { relation, .. } => self.level.scope.relations.contains(&relation),
             _ => false,
         };
         if bound.any(&mut is_own) {

@@ -128,9 +128,9 @@ impl Binder<'_> {
             && select.with_clause.is_none();
         if is_plain && words::set_operation(select.op()).is_some() {
             // The result columns of this side are not in scope for the next one.
-            let scope = self.scope.clone();
+            let scope = self.level.scope.clone();
             let arm = self.set_operation(select);
-            self.scope = scope;
+            self.level.scope = scope;
             return arm;
         }
         let selected = self.inside(|binder| binder.select(select, false))?;
@@ -180,12 +180,12 @@ impl Binder<'_> {
                 return Err(self.unsupported(-1, words::of(inner(Some(list)))));
             };
             let mut row = Vec::with_capacity(list.items.len());
-            self.no_aggregates_in = Some("VALUES");
+            self.level.no_aggregates_in = Some("VALUES");
             for item in &list.items {
                 let node = inner(Some(item)).expect("a list of values has values");
                 row.push((self.expr(node)?, location_of(node)));
             }
-            self.no_aggregates_in = None;
+            self.level.no_aggregates_in = None;
             if rows.first().is_some_and(|first| first.len() != row.len()) {
                 let location = row.first().map_or(-1, |(_, location)| *location);
                 let message = "VALUES lists must all be the same length";

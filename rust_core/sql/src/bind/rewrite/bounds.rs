@@ -9,7 +9,7 @@ use phantom_types::{Datum, NO_TYPMOD, TypeId};
 
 use super::substituted;
 use crate::bind::Binder;
-use crate::bind::ddl::partition::KEY_CLAUSE;
+use crate::bind::stored::formulas;
 use crate::simplify::Values;
 
 /// The function of `=` over `oid`.
@@ -49,7 +49,10 @@ impl Binder<'_> {
             (columns_as((table, 0), row), table.partitioning.iter().flat_map(|it| &it.keys));
         let keys = keys.map(|key| match key.column().and_then(|it| values.get(&(0, it))) {
             Some(column) => Ok(column.clone()),
-            None => Ok(substituted(self.bound_formula(table, &key.formula, KEY_CLAUSE)?, &values)),
+            None => Ok(substituted(
+                formulas::bound_formula(self, table, &key.formula, KEY_CLAUSE)?,
+                &values,
+            )),
         });
         keys.collect()
     }
@@ -91,3 +94,6 @@ impl Binder<'_> {
         })
     }
 }
+
+/// The name of a partition key in errors.
+pub(in crate::bind) const KEY_CLAUSE: &str = "partition key expressions";

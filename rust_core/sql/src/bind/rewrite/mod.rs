@@ -3,7 +3,7 @@
 //! Both run after the statement's privileges are known, so neither policies nor partitions add to those on its
 //! own tables.
 
-mod bounds;
+pub(super) mod bounds;
 pub(super) mod partitions;
 pub(super) mod policies;
 mod shared;

@@ -21,12 +21,12 @@ use super::shared::share_subqueries;
 use super::{
     conditions_on, derive_item, replace_item, select, substituted, tables_in_from, try_inside,
 };
-use crate::bind::Binder;
-use crate::bind::ddl::generated;
 use crate::bind::expr::{collation, fold};
 use crate::bind::routines::for_all_queries;
 use crate::bind::routines::stage::for_all_nodes;
 use crate::bind::scope::Range;
+use crate::bind::stored::{checks, generation};
+use crate::bind::{Binder, constraints};
 use crate::simplify::{Values, conjuncts, narrow};
 
 /// A partition that has rows, and its gates.
@@ -135,7 +135,7 @@ impl Expander<'_, '_> {
         if conditions.contains(&Expr::truth(false)) {
             return Ok(Vec::new());
         }
-        self.binder.connect_table(table);
+        constraints::connect_table(self.binder, table);
         let (key, mut found) = (self.binder.partition_key(table, row)?.remove(0), Vec::new());
         for (oid, edges) in map.edges() {
             let Some(child) = catalog.table_by_oid(oid).filter(|_| oid != table.oid) else {
@@ -273,7 +273,7 @@ impl Expander<'_, '_> {
             assignments.retain_mut(|(attnum, _)| {
                 leaf.column_like(table, *attnum).map(|it| *attnum = it).is_some()
             });
-            generated::add_affected(assignments, leaf);
+            generation::add_affected(assignments, leaf);
         };
         match &mut write.command {
             Command::Update { assignments } => renumber(assignments),
@@ -302,11 +302,11 @@ impl Expander<'_, '_> {
             crate::simplify::replace(&mut check.condition, &columns_as((table, 0), (leaf, 0)));
         }
         if write.command != Command::Delete {
-            for mut check in self.binder.checks_of(leaf)? {
+            for mut check in checks::checks_of(self.binder, leaf)? {
                 fold::fold(&mut check.condition, self.binder.context.eval)?;
                 write.checks.push(check);
             }
-            write.generated = self.binder.generated_of(leaf)?;
+            write.generated = generation::generated_of(self.binder, leaf)?;
         }
         Ok(())
     }

@@ -121,7 +121,7 @@ impl Applier<'_, '_> {
     fn restricted(&mut self, relation: u16) -> Result<Option<Restricted>> {
         let (table, context) = (self.table(relation), self.binder.context);
         // Memberships and BYPASSRLS decide the plan, even that of an exempt role.
-        self.binder.follows_catalog |= table.security.is_enabled;
+        self.binder.dependencies.follows_catalog |= table.security.is_enabled;
         let current = || context.catalog.role(context.role).map_or(u32::MAX, |it| it.oid);
         let role = self.owners.get(&relation).copied().unwrap_or_else(current);
         let is_owner = || context.catalog.acts_for(role, table.access.owner);
@@ -384,7 +384,8 @@ impl Applier<'_, '_> {
             binder.views.push(Arc::new(stored.as_view(&of.table, of.role)));
             let table = view::table_at_creation(binder, &named.schema, &named.name)
                 .expect("the query reads the policy's table");
-            binder.scope = Scope::of(of.relation, &Range::of_table(&named.name, table), false);
+            binder.level.scope =
+                Scope::of(of.relation, &Range::of_table(&named.name, table), false);
             let mut bound = binder.condition(node, "POLICY", "policy expressions")?;
             binder.assign_each([&mut bound]).map(|()| bound)
         })?;

@@ -18,10 +18,10 @@ use super::nested::only_value;
 use super::rows::RowValue;
 use super::stage::has_call;
 use super::variables::{Held, Variables, is_true};
-use crate::bind::ddl::constants::Origin;
 use crate::bind::expr::coerce::Context;
 use crate::bind::expr::{fold, is_null_test};
 use crate::bind::query::rows::rewrite;
+use crate::bind::stored::constants::Origin;
 use crate::bind::{Binder, inner};
 use crate::parse;
 use crate::routine::program::{Op, Query, Sql, Target};
@@ -93,7 +93,7 @@ impl Binder<'_> {
         let is_restricted = self.step_kind().is_some_and(StepKind::covers_all_rows)
             || self.is_kept()
             || self.is_default()
-            || matches!(self.no_aggregates_in, Some("LIMIT" | "OFFSET" | "CALL arguments"));
+            || matches!(self.level.no_aggregates_in, Some("LIMIT" | "OFFSET" | "CALL arguments"));
         let may_read =
             routine.volatility != Volatility::Volatile && !is_aggregated && !is_restricted;
 
@@ -150,7 +150,12 @@ impl Binder<'_> {
         }
         routines.inlining.push(routine.oid);
         routines.inlined += 1;
-        let before = (self.relations.len(), self.seen.views.len(), self.copied, self.is_single_use);
+        let before = (
+            self.relations.len(),
+            self.seen.views.len(),
+            self.copied,
+            self.dependencies.is_single_use,
+        );
         let needed = self.seen.routines.clone();
         let inlined = self
             .load(callee, None)
@@ -163,7 +168,7 @@ impl Binder<'_> {
             self.seen.owners.retain(|relation, _| usize::from(*relation) < before.0);
             self.seen.views.truncate(before.1);
             self.seen.routines = needed;
-            (self.copied, self.is_single_use) = (before.2, before.3);
+            (self.copied, self.dependencies.is_single_use) = (before.2, before.3);
         }
         inlined
     }

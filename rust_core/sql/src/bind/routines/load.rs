@@ -8,8 +8,8 @@ use phantom_query::bound::Expr;
 use phantom_query::catalog::{Declared, Language, Mode, Routine, Table};
 use phantom_types::TypeId;
 
-use crate::bind::ddl::check::parsed;
 use crate::bind::names::qualified;
+use crate::bind::stored::{domain_rules, parsed};
 use crate::bind::{Binder, strings_of};
 use crate::parse;
 use crate::routine::program::{Conflict, Instruction, Kind, Op, Program, Query, Variable};
@@ -134,7 +134,9 @@ impl Binder<'_> {
     /// The casts to those of some types that are domains, by position.
     fn domain_casts(&mut self, types: impl Iterator<Item = Declared>) -> Result<Map<usize, Expr>> {
         let domains = types.enumerate().filter(|(_, it)| matches!(it, Declared::Domain(_)));
-        domains.map(|(at, it)| Ok((at, self.parameter_as_domain(it.oid())?))).collect()
+        domains
+            .map(|(at, it)| Ok((at, domain_rules::parameter_as_domain(self, it.oid())?)))
+            .collect()
     }
 
     /// The cast to a variable's type, if that is a domain. `declared_shape` reports unknown types.
@@ -144,9 +146,9 @@ impl Binder<'_> {
         earlier: &Map<usize, Expr>,
     ) -> Result<Option<Expr>> {
         let oid = match &variable.kind {
-            Kind::Type { text } => {
-                type_name_of(text).ok().and_then(|name| Some(self.domain_named(&name)?.oid))
-            }
+            Kind::Type { text } => type_name_of(text)
+                .ok()
+                .and_then(|name| Some(domain_rules::domain_named(self, &name)?.oid)),
             Kind::ColumnType { names } => names.split_last().and_then(|(name, table)| {
                 let table = self.declared_table(table).ok()?;
                 table.column(table.attnum(name)?)?.domain
@@ -154,7 +156,7 @@ impl Binder<'_> {
             Kind::VariableType { slot, field: None } => return Ok(earlier.get(slot).cloned()),
             _ => None,
         };
-        oid.map(|oid| self.parameter_as_domain(oid)).transpose()
+        oid.map(|oid| domain_rules::parameter_as_domain(self, oid)).transpose()
     }
 
     /// The declared type of a variable; `None` if it takes the type of each value.

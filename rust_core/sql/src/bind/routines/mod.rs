@@ -127,7 +127,7 @@ impl Binder<'_> {
     /// Binds CALL as a query of the procedure's outputs.
     pub(super) fn call_statement(&mut self, call: &protobuf::CallStmt) -> Result<BoundStatement> {
         let call = call.funccall.as_deref().expect("CALL has a call");
-        self.no_aggregates_in = Some("CALL arguments");
+        self.level.no_aggregates_in = Some("CALL arguments");
         let (rows, columns, outputs) = self.procedure_call(call)?;
         if rows.arguments.iter().any(Expr::has_subquery) {
             let message = "cannot use subquery in CALL argument";

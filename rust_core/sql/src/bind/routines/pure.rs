@@ -147,9 +147,11 @@ impl Binder<'_> {
             (self.routines.inlining.clone(), self.routines.inlined + 1);
         let call = inner.whole_body(callee, routine, arguments);
         self.routines.inlined = inner.routines.inlined;
-        let call = call.ok().filter(|_| !inner.asks_session && !inner.is_single_use)?;
+        let call = call
+            .ok()
+            .filter(|_| !inner.dependencies.asks_session && !inner.dependencies.is_single_use)?;
         // No dependency is recorded on the routines and types that a stored call names in its body.
-        let is_closed = inner.routines.called.is_empty() && inner.named.is_empty();
+        let is_closed = inner.routines.called.is_empty() && inner.dependencies.named.is_empty();
         if is_stored && !is_closed {
             return None;
         }

@@ -12,7 +12,6 @@ use super::rows::RowValue;
 use crate::bind::access::{check_usage, may_use};
 use crate::bind::calls::matching::Matching;
 use crate::bind::calls::{CallSite, builtin, no_overload, value_of};
-use crate::bind::ddl::constants;
 use crate::bind::expr::coerce::Context;
 use crate::bind::expr::domains::result_domain;
 use crate::bind::expr::operator::{Unresolved, choose};
@@ -20,6 +19,7 @@ use crate::bind::expr::{location_of, polymorphic};
 use crate::bind::names::qualified;
 use crate::bind::query::rows::{column, set_named};
 use crate::bind::scope::RangeColumn;
+use crate::bind::stored::{checks, constants};
 use crate::bind::{Binder, inner, strings_of};
 use crate::routine::{Callee, Code, Fields, Shape, field, fields_of};
 use crate::statement::ResultColumn;
@@ -311,8 +311,8 @@ impl Binder<'_> {
             return Ok(Some(Expr { kind, ty: callee.columns[0].ty, typmod: NO_TYPMOD }));
         }
         let is_immutable = routine.volatility == Volatility::Immutable;
-        let clause = self.no_aggregates_in.filter(|_| self.is_kept());
-        let is_stored = clause.is_some_and(|it| it != crate::bind::ddl::check::WHERE);
+        let clause = self.level.no_aggregates_in.filter(|_| self.is_kept());
+        let is_stored = clause.is_some_and(|it| it != checks::WHERE);
         if is_stored && !is_immutable {
             // The caller refuses it, in the words of its clause.
             return Ok(None);

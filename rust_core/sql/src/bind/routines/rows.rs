@@ -157,7 +157,7 @@ impl Binder<'_> {
                         self.unsupported(cast.location, "a cast to a table's row type in a view")
                     );
                 }
-                self.view_dependencies.extend(table.clone());
+                self.dependencies.relations.extend(table.clone());
                 let fields = crate::routine::fields_of(&table.expect("`yields_row` has found it"));
                 let operand = inner(cast.arg.as_deref()).filter(|it| !is_null(it));
                 let row = operand.map(|it| self.row(it)).transpose()?;

@@ -44,7 +44,8 @@ impl TableRows {
         }
         let at = binder.read.iter().position(|it| self.is_recorded_by(it)).unwrap_or_else(|| {
             binder
-                .view_dependencies
+                .dependencies
+                .relations
                 .extend(binder.context.catalog.table_by_oid(self.table).cloned());
             binder.read.push(ViewTable {
                 schema: RETURNED.to_owned(),

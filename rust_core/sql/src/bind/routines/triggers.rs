@@ -14,8 +14,9 @@ use super::inline::{Symbolic, either, is_repeatable};
 use super::rows::RowValue;
 use super::variables::{Held, Variables};
 use crate::bind::Binder;
-use crate::bind::ddl::{constants::bind_stored, generated};
 use crate::bind::rewrite::REFERENCING;
+use crate::bind::stored::constants::bind_stored;
+use crate::bind::stored::generation;
 use crate::routine::program::Conflict;
 use crate::routine::staged::{Event, Firing, KeyAction, Watched};
 use crate::routine::{Callee, Code, field, fields_of};
@@ -407,7 +408,7 @@ fn apply(watched: &Watched, changed: &[(u16, Expr)], write: &mut Query) -> bool 
     let Some(values) = with(&given) else { return false };
     assignments.retain(|(attnum, _)| values.iter().all(|(other, _)| other != attnum));
     assignments.extend(values);
-    generated::add_affected(assignments, table);
+    generation::add_affected(assignments, table);
     true
 }
 

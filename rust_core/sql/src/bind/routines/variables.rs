@@ -205,17 +205,17 @@ impl<'a> Binder<'a> {
         let around =
             (take(&mut self.common), take(&mut self.views), take(&mut self.sublink_depths));
         let (outer, scope, notes) =
-            (take(&mut self.outer), take(&mut self.scope), self.notes.take());
+            (take(&mut self.outer), take(&mut self.level.scope), self.notes.take());
         let of_view = (self.read.len(), self.unqualified.len(), take(&mut self.origin));
         let written = take(&mut self.routines.written);
         let bound = self.inside(|binder| {
-            binder.no_aggregates_in = Some("a routine's body");
+            binder.level.no_aggregates_in = Some("a routine's body");
             bind(binder)
         });
         self.routines.written = written;
         self.read.truncate(of_view.0);
         self.unqualified.truncate(of_view.1);
-        (self.outer, self.scope, self.notes, self.origin) = (outer, scope, notes, of_view.2);
+        (self.outer, self.level.scope, self.notes, self.origin) = (outer, scope, notes, of_view.2);
         (self.common, self.views, self.sublink_depths) = around;
         self.routines.variables = variables;
         bound

@@ -15,8 +15,8 @@ use phantom_types::{quoted, with_routine_names};
 
 use super::notes::Notes;
 use super::print::Printer;
-use crate::bind::ddl::stored::with_binder;
 use crate::bind::prepare;
+use crate::bind::stored::with_binder;
 use crate::parse;
 use crate::statement::{Body, Planned};
 

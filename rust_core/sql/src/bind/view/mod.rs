@@ -200,7 +200,8 @@ pub(super) fn expand(
         colnames: Vec::new(),
     });
     binder
-        .view_dependencies
+        .dependencies
+        .relations
         .push(binder.context.catalog.table_by_oid(table.oid).cloned().expect("found"));
     if !is_system {
         // Execution checks that the view is unchanged, as it does for tables.
@@ -226,11 +227,11 @@ fn check_limits(binder: &Binder<'_>, table: &Table) -> Result<()> {
     let views = binder.views.iter().map(|it| &**it).chain([table]);
     let texts = views.filter_map(|it| it.view.as_ref()).map(|view| view.text.as_str());
     parse::check_depth_of([binder.text].into_iter().chain(texts))?;
-    if binder.view_dependencies.len() >= VIEWS_MAX {
+    if binder.dependencies.relations.len() >= VIEWS_MAX {
         let message = format!("a query can use at most {VIEWS_MAX} views");
         return Err(Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message));
     }
-    let all = binder.view_dependencies.iter().map(|it| &**it).chain([table]);
+    let all = binder.dependencies.relations.iter().map(|it| &**it).chain([table]);
     let bytes: usize = all.filter_map(|it| it.view.as_ref()).map(|it| it.text.len()).sum();
     if bytes > VIEW_BYTES_MAX {
         let message = format!("the views of a query can have at most {VIEW_BYTES_MAX} bytes");

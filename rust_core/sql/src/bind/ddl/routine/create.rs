@@ -10,11 +10,12 @@ use phantom_query::catalog::{
 };
 use phantom_types::{Definition, quoted};
 
-use super::options::{elements, value_of};
+use super::options::{self, elements, value_of};
 use super::standard::{Calls, bound_text};
-use super::{Consulted, change, invalid};
-use crate::bind::ddl::default::text_of;
+use super::{Consulted, change, invalid, signature};
+use crate::bind::ddl::table;
 use crate::bind::names::qualified;
+use crate::bind::stored::defaults::text_of;
 use crate::bind::{Binder, Context, inner, strings_of};
 use crate::parse;
 use crate::routine::BOUND_BODY;
@@ -161,122 +162,110 @@ fn check_pseudo_types(routine: &Routine) -> Result<()> {
     Ok(())
 }
 
-impl Binder<'_> {
-    /// The schema and name of a routine that is created or moved.
-    pub(super) fn new_routine_name(&self, words: &[&str]) -> Result<TableName> {
-        let (schema, name) = qualified(words, self.database())?;
-        let range = protobuf::RangeVar {
-            schemaname: schema.unwrap_or_default().to_owned(),
-            relname: name.to_owned(),
-            location: -1,
-            ..protobuf::RangeVar::default()
-        };
-        Ok((self.creation_schema(&range)?, range.relname))
-    }
+/// The schema and name of a routine that is created or moved.
+pub(super) fn new_routine_name(binder: &Binder<'_>, words: &[&str]) -> Result<TableName> {
+    let (schema, name) = qualified(words, binder.database())?;
+    let range = protobuf::RangeVar {
+        schemaname: schema.unwrap_or_default().to_owned(),
+        relname: name.to_owned(),
+        location: -1,
+        ..protobuf::RangeVar::default()
+    };
+    Ok((table::creation_schema(binder, &range)?, range.relname))
+}
 
-    pub(super) fn create_routine(&mut self, create: &CreateFunctionStmt) -> Result<Body> {
-        let (schema, name) = self.new_routine_name(&strings_of(&create.funcname))?;
-        let options = self.routine_options(&create.options, create.is_procedure)?;
-        let (language, mut notices) = (language_of(create)?, Vec::new());
-        let parameters = self.routine_parameters(create, &mut notices)?;
-        let result = self.routine_result(create, &parameters, &mut notices)?;
-        let (source, standard_body) = body_of(create, language)?;
-        let mut routine = Box::new(Routine {
-            oid: 0,
-            version: 1,
-            schema,
-            name,
-            is_procedure: create.is_procedure,
-            language,
-            parameters,
-            result,
-            returns_set: create.return_type.as_ref().is_some_and(|it| it.setof),
-            volatility: Volatility::Volatile,
-            is_strict: false,
-            is_security_definer: false,
-            settings: Vec::new(),
-            source,
-            program: None,
-            access: Access::default(),
-            comment: None,
-            hints: RoutineHints::default(),
-            standard_body,
-        });
-        check_pseudo_types(&routine)?;
-        let checks_body = self.context.settings.show("check_function_bodies")? == "on";
-        let position = self.check_body(&routine, checks_body)?;
-        if let Some(body) = inner(create.sql_body.as_deref()) {
-            bind_standard_body(&mut routine, body, checks_body, self.context)?;
-            self.is_single_use = true;
-        }
-        let overloads = self.context.catalog.routines(&routine.schema, &routine.name);
-        let overloads: Vec<_> = overloads.cloned().collect();
-        let same = overloads.iter().filter(|it| it.unique_name() == routine.unique_name());
-        let targets: Vec<_> = same.cloned().collect();
-        let changed = targets.first().filter(|it| create.replace && it.source != routine.source);
-        let rebuilt = changed.map(|old| self.rebuilding(old.oid)).transpose()?;
-        let consulted: Consulted =
-            vec![((routine.schema.clone(), routine.name.clone()), overloads)];
-        let tag = if create.is_procedure { "CREATE PROCEDURE" } else { "CREATE FUNCTION" };
-        let replaces = create.replace;
-        let action =
-            RoutineAction::Create { routine, options, replaces, checks_body, position, rebuilt };
-        Ok(change(RoutineChange {
-            tag,
-            targets,
-            consulted,
-            qualified: Vec::new(),
-            notices,
-            action,
-        }))
+pub(super) fn create_routine(binder: &mut Binder<'_>, create: &CreateFunctionStmt) -> Result<Body> {
+    let (schema, name) = new_routine_name(binder, &strings_of(&create.funcname))?;
+    let options = options::routine_options(binder, &create.options, create.is_procedure)?;
+    let (language, mut notices) = (language_of(create)?, Vec::new());
+    let parameters = signature::routine_parameters(binder, create, &mut notices)?;
+    let result = signature::routine_result(binder, create, &parameters, &mut notices)?;
+    let (source, standard_body) = body_of(create, language)?;
+    let mut routine = Box::new(Routine {
+        oid: 0,
+        version: 1,
+        schema,
+        name,
+        is_procedure: create.is_procedure,
+        language,
+        parameters,
+        result,
+        returns_set: create.return_type.as_ref().is_some_and(|it| it.setof),
+        volatility: Volatility::Volatile,
+        is_strict: false,
+        is_security_definer: false,
+        settings: Vec::new(),
+        source,
+        program: None,
+        access: Access::default(),
+        comment: None,
+        hints: RoutineHints::default(),
+        standard_body,
+    });
+    check_pseudo_types(&routine)?;
+    let checks_body = binder.context.settings.show("check_function_bodies")? == "on";
+    let position = check_body(binder, &routine, checks_body)?;
+    if let Some(body) = inner(create.sql_body.as_deref()) {
+        bind_standard_body(&mut routine, body, checks_body, binder.context)?;
+        binder.dependencies.is_single_use = true;
     }
+    let overloads = binder.context.catalog.routines(&routine.schema, &routine.name);
+    let overloads: Vec<_> = overloads.cloned().collect();
+    let same = overloads.iter().filter(|it| it.unique_name() == routine.unique_name());
+    let targets: Vec<_> = same.cloned().collect();
+    let changed = targets.first().filter(|it| create.replace && it.source != routine.source);
+    let rebuilt = changed.map(|old| rebuilding(binder, old.oid)).transpose()?;
+    let consulted: Consulted = vec![((routine.schema.clone(), routine.name.clone()), overloads)];
+    let tag = if create.is_procedure { "CREATE PROCEDURE" } else { "CREATE FUNCTION" };
+    let replaces = create.replace;
+    let action =
+        RoutineAction::Create { routine, options, replaces, checks_body, position, rebuilt };
+    Ok(change(RoutineChange { tag, targets, consulted, qualified: Vec::new(), notices, action }))
+}
 
-    /// The tables whose indexes call a routine, and the steps that build those indexes again.
-    fn rebuilding(&mut self, routine: u32) -> Result<(Vec<Arc<Table>>, Vec<Step>)> {
-        let tables: Vec<_> = indexed_by(self.context.catalog, routine).cloned().collect();
-        let (names, mut drops, mut creates) =
-            (&self.context.eval.format.names, Vec::new(), Vec::new());
-        for table in &tables {
-            for index in table.indexes.iter().filter(|it| index_calls(it, routine)) {
-                let name = format!("{}.{}", quoted(&table.schema), quoted(&index.name));
-                let create = names.definition(Definition::Index { oid: index.oid, brief: false });
-                drops.push(format!("DROP INDEX {name}"));
-                creates.push(
-                    create.ok_or_else(|| {
-                        Error::internal(format!("index {name} has no definition"))
-                    })?,
-                );
-                for comment in table.comments.iter().filter(|it| it.oid == index.oid) {
-                    let text = comment.text.replace('\'', "''");
-                    creates.push(format!("COMMENT ON INDEX {name} IS '{text}'"));
-                }
+/// The tables whose indexes call a routine, and the steps that build those indexes again.
+fn rebuilding(binder: &mut Binder<'_>, routine: u32) -> Result<(Vec<Arc<Table>>, Vec<Step>)> {
+    let tables: Vec<_> = indexed_by(binder.context.catalog, routine).cloned().collect();
+    let (names, mut drops, mut creates) =
+        (&binder.context.eval.format.names, Vec::new(), Vec::new());
+    for table in &tables {
+        for index in table.indexes.iter().filter(|it| index_calls(it, routine)) {
+            let name = format!("{}.{}", quoted(&table.schema), quoted(&index.name));
+            let create = names.definition(Definition::Index { oid: index.oid, brief: false });
+            drops.push(format!("DROP INDEX {name}"));
+            creates.push(
+                create.ok_or_else(|| Error::internal(format!("index {name} has no definition")))?,
+            );
+            for comment in table.comments.iter().filter(|it| it.oid == index.oid) {
+                let text = comment.text.replace('\'', "''");
+                creates.push(format!("COMMENT ON INDEX {name} IS '{text}'"));
             }
         }
-        self.is_single_use = true;
-        Ok((tables, drops.into_iter().chain(creates).map(Step::of).collect()))
     }
+    binder.dependencies.is_single_use = true;
+    Ok((tables, drops.into_iter().chain(creates).map(Step::of).collect()))
+}
 
-    /// Checks a body's size and, in SQL, its syntax. Returns its position in the statement, or 0 if escapes
-    /// have changed its text.
-    fn check_body(&self, routine: &Routine, checks_syntax: bool) -> Result<u32> {
-        let source = &routine.source;
-        if source.len() > BODY_BYTES_MAX {
-            let message = format!("the body of a routine can have at most {BODY_BYTES_MAX} bytes");
-            return Err(Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message));
-        }
-        let is_quoted = |(at, _): &(usize, &str)| {
-            self.text.get(..*at).is_some_and(|before| before.ends_with(['$', '\'']))
-        };
-        let start = self.text.match_indices(source.as_str()).find(is_quoted);
-        let start = start.and_then(|(at, _)| i32::try_from(at).ok());
-        let position = parse::position_of(self.text, start.unwrap_or(-1));
-        if checks_syntax && routine.language == Language::Sql {
-            parse::parse(source).map_err(|error| {
-                let is_known = position != 0 && error.position != 0;
-                let outer = if is_known { position + error.position - 1 } else { 0 };
-                error.with_position(outer)
-            })?;
-        }
-        Ok(position)
+/// Checks a body's size and, in SQL, its syntax. Returns its position in the statement, or 0 if escapes
+/// have changed its text.
+fn check_body(binder: &Binder<'_>, routine: &Routine, checks_syntax: bool) -> Result<u32> {
+    let source = &routine.source;
+    if source.len() > BODY_BYTES_MAX {
+        let message = format!("the body of a routine can have at most {BODY_BYTES_MAX} bytes");
+        return Err(Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message));
     }
+    let is_quoted = |(at, _): &(usize, &str)| {
+        binder.text.get(..*at).is_some_and(|before| before.ends_with(['$', '\'']))
+    };
+    let start = binder.text.match_indices(source.as_str()).find(is_quoted);
+    let start = start.and_then(|(at, _)| i32::try_from(at).ok());
+    let position = parse::position_of(binder.text, start.unwrap_or(-1));
+    if checks_syntax && routine.language == Language::Sql {
+        parse::parse(source).map_err(|error| {
+            let is_known = position != 0 && error.position != 0;
+            let outer = if is_known { position + error.position - 1 } else { 0 };
+            error.with_position(outer)
+        })?;
+    }
+    Ok(position)
 }

@@ -8,7 +8,7 @@ use phantom_base::{Error, Result, sqlstate};
 use phantom_query::catalog::{Declared, Routine};
 use phantom_types::{TEMPORARY, is_temporary};
 
-use super::signature::written_type;
+use super::signature::{self, written_type};
 use crate::bind::access::check_usage;
 use crate::bind::names::qualified;
 use crate::bind::{Binder, inner, strings_of, unsupported};
@@ -85,112 +85,111 @@ fn input_types(routine: &Routine) -> impl Iterator<Item = Declared> {
     routine.inputs().map(|it| it.declared)
 }
 
-impl Binder<'_> {
-    /// The routines of a possibly qualified name. An earlier schema of the search path hides those with
-    /// the same input types in later ones.
-    pub(in crate::bind::ddl) fn overloads_named(
-        &self,
-        words: &[&str],
-        consulted: &mut Consulted,
-    ) -> Result<Vec<Arc<Routine>>> {
-        let (schema, name) = qualified(words, self.database())?;
-        let schemas = match schema {
-            Some(TEMPORARY) => vec![&**self.context.settings.temporary_schema()],
-            Some(schema) => {
-                self.check_schema(schema)?;
-                check_usage(self, schema)?;
-                vec![schema]
+/// The routines of a possibly qualified name. An earlier schema of the search path hides those with
+/// the same input types in later ones.
+pub(in crate::bind::ddl) fn overloads_named(
+    binder: &Binder<'_>,
+    words: &[&str],
+    consulted: &mut Consulted,
+) -> Result<Vec<Arc<Routine>>> {
+    let (schema, name) = qualified(words, binder.database())?;
+    let schemas = match schema {
+        Some(TEMPORARY) => vec![&**binder.context.settings.temporary_schema()],
+        Some(schema) => {
+            binder.check_schema(schema)?;
+            check_usage(binder, schema)?;
+            vec![schema]
+        }
+        None => binder.path().into_iter().filter(|it| !is_temporary(it)).collect(),
+    };
+    let mut found: Vec<Arc<Routine>> = Vec::new();
+    for schema in schemas {
+        let all: Vec<_> = binder.context.catalog.routines(schema, name).cloned().collect();
+        for routine in &all {
+            if !found.iter().any(|earlier| input_types(earlier).eq(input_types(routine))) {
+                found.push(Arc::clone(routine));
             }
-            None => self.path().into_iter().filter(|it| !is_temporary(it)).collect(),
-        };
-        let mut found: Vec<Arc<Routine>> = Vec::new();
-        for schema in schemas {
-            let all: Vec<_> = self.context.catalog.routines(schema, name).cloned().collect();
-            for routine in &all {
-                if !found.iter().any(|earlier| input_types(earlier).eq(input_types(routine))) {
-                    found.push(Arc::clone(routine));
-                }
-            }
-            consulted.push(((schema.to_owned(), name.to_owned()), all));
         }
-        Ok(found)
+        consulted.push(((schema.to_owned(), name.to_owned()), all));
     }
+    Ok(found)
+}
 
-    fn argument_types(&mut self, name: &ObjectWithArgs) -> Result<Vec<Declared>> {
-        let mut types = Vec::with_capacity(name.objargs.len());
-        for argument in &name.objargs {
-            let Some(Node::TypeName(argument)) = inner(Some(argument)) else { continue };
-            types.push(self.declared_type(argument, &mut Vec::new())?);
-        }
-        Ok(types)
+fn argument_types(binder: &mut Binder<'_>, name: &ObjectWithArgs) -> Result<Vec<Declared>> {
+    let mut types = Vec::with_capacity(name.objargs.len());
+    for argument in &name.objargs {
+        let Some(Node::TypeName(argument)) = inner(Some(argument)) else { continue };
+        types.push(signature::declared_type(binder, argument, &mut Vec::new())?);
     }
+    Ok(types)
+}
 
-    /// A name with its argument types, as in messages.
-    fn shown_signature(&mut self, name: &ObjectWithArgs) -> Result<String> {
-        let types = self.argument_types(name)?;
-        let types: Vec<String> = types.into_iter().map(|it| self.declared_name(it)).collect();
-        Ok(format!("{}({})", strings_of(&name.objname).join("."), types.join(", ")))
-    }
+/// A name with its argument types, as in messages.
+fn shown_signature(binder: &mut Binder<'_>, name: &ObjectWithArgs) -> Result<String> {
+    let types = argument_types(binder, name)?;
+    let types: Vec<String> =
+        types.into_iter().map(|it| signature::declared_name(binder, it)).collect();
+    Ok(format!("{}({})", strings_of(&name.objname).join("."), types.join(", ")))
+}
 
-    /// The routine that a name means, if there is one.
-    ///
-    /// # Errors
-    /// `42725` if there are several, `42809` for the wrong kind.
-    pub(super) fn find_routine(
-        &mut self,
-        name: &ObjectWithArgs,
-        kind: RoutineKind,
-        consulted: &mut Consulted,
-    ) -> Result<Option<Arc<Routine>>> {
-        let (words, types) = (strings_of(&name.objname), self.argument_types(name)?);
-        let mut found = self.overloads_named(&words, consulted)?;
-        let with_outputs = kind != RoutineKind::Function && has_no_modes(name);
-        found.retain(|routine| {
-            if name.args_unspecified {
-                return kind.admits(routine);
-            }
-            let all = routine.parameters.iter().map(|it| it.declared);
-            input_types(routine).eq(types.iter().copied())
-                || with_outputs && kind.admits(routine) && all.eq(types.iter().copied())
-        });
-        if found.len() > 1 {
-            let (kind, name) = (kind.word(), words.join("."));
-            let message = format!("{kind} name \"{name}\" is not unique");
-            let hint = format!("Specify the argument list to select the {kind} unambiguously.");
-            return Err(Error::new(sqlstate::AMBIGUOUS_FUNCTION, message).with_hint(hint));
+/// The routine that a name means, if there is one.
+///
+/// # Errors
+/// `42725` if there are several, `42809` for the wrong kind.
+pub(super) fn find_routine(
+    binder: &mut Binder<'_>,
+    name: &ObjectWithArgs,
+    kind: RoutineKind,
+    consulted: &mut Consulted,
+) -> Result<Option<Arc<Routine>>> {
+    let (words, types) = (strings_of(&name.objname), argument_types(binder, name)?);
+    let mut found = overloads_named(binder, &words, consulted)?;
+    let with_outputs = kind != RoutineKind::Function && has_no_modes(name);
+    found.retain(|routine| {
+        if name.args_unspecified {
+            return kind.admits(routine);
         }
-        if found.iter().any(|routine| !kind.admits(routine)) {
-            let message = format!("{} is not a {}", self.shown_signature(name)?, kind.word());
-            return Err(Error::new(sqlstate::WRONG_OBJECT_TYPE, message));
-        }
-        Ok(found.pop())
+        let all = routine.parameters.iter().map(|it| it.declared);
+        input_types(routine).eq(types.iter().copied())
+            || with_outputs && kind.admits(routine) && all.eq(types.iter().copied())
+    });
+    if found.len() > 1 {
+        let (kind, name) = (kind.word(), words.join("."));
+        let message = format!("{kind} name \"{name}\" is not unique");
+        let hint = format!("Specify the argument list to select the {kind} unambiguously.");
+        return Err(Error::new(sqlstate::AMBIGUOUS_FUNCTION, message).with_hint(hint));
     }
+    if found.iter().any(|routine| !kind.admits(routine)) {
+        let message = format!("{} is not a {}", shown_signature(binder, name)?, kind.word());
+        return Err(Error::new(sqlstate::WRONG_OBJECT_TYPE, message));
+    }
+    Ok(found.pop())
+}
 
-    /// The routine that a name means.
-    ///
-    /// # Errors
-    /// `42883` if there is none; otherwise as `find_routine`.
-    pub(in crate::bind::ddl) fn existing_routine(
-        &mut self,
-        name: &ObjectWithArgs,
-        kind: RoutineKind,
-        consulted: &mut Consulted,
-    ) -> Result<Arc<Routine>> {
-        if let Some(routine) = self.find_routine(name, kind, consulted)? {
-            return Ok(routine);
-        }
-        let words = strings_of(&name.objname);
-        if let [name] | ["pg_catalog", name] = *words
-            && unsupported::is_foreign_function(name)
-        {
-            return Err(Error::unsupported(format!("changing the built-in function {name}")));
-        }
-        let kind = if kind == RoutineKind::Procedure { "procedure" } else { "function" };
-        let message = if name.args_unspecified {
-            format!("could not find a {kind} named \"{}\"", words.join("."))
-        } else {
-            format!("{kind} {} does not exist", self.shown_signature(name)?)
-        };
-        Err(Error::new(sqlstate::UNDEFINED_FUNCTION, message))
+/// The routine that a name means.
+///
+/// # Errors
+/// `42883` if there is none; otherwise as `find_routine`.
+pub(in crate::bind::ddl) fn existing_routine(
+    binder: &mut Binder<'_>,
+    name: &ObjectWithArgs,
+    kind: RoutineKind,
+    consulted: &mut Consulted,
+) -> Result<Arc<Routine>> {
+    if let Some(routine) = find_routine(binder, name, kind, consulted)? {
+        return Ok(routine);
     }
+    let words = strings_of(&name.objname);
+    if let [name] | ["pg_catalog", name] = *words
+        && unsupported::is_foreign_function(name)
+    {
+        return Err(Error::unsupported(format!("changing the built-in function {name}")));
+    }
+    let kind = if kind == RoutineKind::Procedure { "procedure" } else { "function" };
+    let message = if name.args_unspecified {
+        format!("could not find a {kind} named \"{}\"", words.join("."))
+    } else {
+        format!("{kind} {} does not exist", shown_signature(binder, name)?)
+    };
+    Err(Error::new(sqlstate::UNDEFINED_FUNCTION, message))
 }

@@ -4,9 +4,9 @@
 //! and decides about replacement and dependents.
 
 mod create;
-mod lookup;
-mod options;
-mod signature;
+pub(super) mod lookup;
+pub(super) mod options;
+pub(super) mod signature;
 mod standard;
 
 use pg_query::protobuf::node::Node;
@@ -15,104 +15,113 @@ use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
 use phantom_query::catalog::Routine;
 
+use super::key;
 use crate::bind::temporary::refuse_moves;
 use crate::bind::{Binder, inner, strings_of};
 use crate::schema::{RoutineAction, RoutineChange, SchemaChange};
 use crate::statement::Body;
 pub(super) use lookup::{Consulted, RoutineKind};
 
-impl Binder<'_> {
-    /// Binds a statement if it is about functions or procedures.
-    pub(in crate::bind) fn routine_statement(&mut self, node: &Node) -> Result<Option<Body>> {
-        let kind = match node {
-            Node::CreateFunctionStmt(create) => return self.create_routine(create).map(Some),
-            Node::AlterFunctionStmt(it) => it.objtype(),
-            Node::RenameStmt(it) => it.rename_type(),
-            Node::AlterObjectSchemaStmt(it) => it.object_type(),
-            Node::AlterOwnerStmt(it) => it.object_type(),
-            Node::CommentStmt(it) => it.objtype(),
-            Node::DropStmt(it) => it.remove_type(),
-            _ => ObjectType::Undefined,
-        };
-        let Some(kind) = RoutineKind::of(kind) else { return Ok(None) };
-        let name = match node {
-            Node::DropStmt(drop) => return self.drop_routines(drop, kind).map(Some),
-            Node::AlterFunctionStmt(it) => it.func.as_ref(),
-            Node::RenameStmt(it) => with_arguments(it.object.as_deref()),
-            Node::AlterObjectSchemaStmt(it) => with_arguments(it.object.as_deref()),
-            Node::AlterOwnerStmt(it) => with_arguments(it.object.as_deref()),
-            Node::CommentStmt(it) => with_arguments(it.object.as_deref()),
-            _ => None,
-        };
-        let mut consulted = Consulted::new();
-        let name = name.expect("the grammar gives a name");
-        let routine = self.existing_routine(name, kind, &mut consulted)?;
-        let action = self.routine_action(node, &routine)?;
-        let tag =
-            if matches!(action, RoutineAction::Comment(_)) { "COMMENT" } else { kind.tags().0 };
-        let (targets, notices) = (vec![routine], Vec::new());
-        let qualified = vec![strings_of(&name.objname).join(".")];
-        Ok(Some(change(RoutineChange { tag, targets, consulted, qualified, notices, action })))
-    }
-
-    fn routine_action(&mut self, node: &Node, routine: &Routine) -> Result<RoutineAction> {
-        Ok(match node {
-            Node::AlterFunctionStmt(alter) => {
-                RoutineAction::Alter(self.routine_options(&alter.actions, routine.is_procedure)?)
-            }
-            Node::RenameStmt(rename) => {
-                RoutineAction::Move((routine.schema.clone(), rename.newname.clone()))
-            }
-            Node::AlterObjectSchemaStmt(alter) => {
-                refuse_moves(&routine.schema)?;
-                refuse_moves(&alter.newschema)?;
-                RoutineAction::Move(self.new_routine_name(&[&alter.newschema, &routine.name])?)
-            }
-            Node::AlterOwnerStmt(alter) => {
-                let owner = alter.newowner.as_ref().expect("OWNER TO names one");
-                self.known_role(Some(owner))?;
-                RoutineAction::SetOwner(self.role_name(owner)?)
-            }
-            Node::CommentStmt(it) => {
-                RoutineAction::Comment(Some(it.comment.clone()).filter(|text| !text.is_empty()))
-            }
-            _ => unreachable!("the caller matched it"),
-        })
-    }
-
-    fn drop_routines(&mut self, drop: &protobuf::DropStmt, kind: RoutineKind) -> Result<Body> {
-        let (mut consulted, mut notices) = (Consulted::new(), Vec::new());
-        let mut targets: Vec<Arc<Routine>> = Vec::new();
-        for name in drop.objects.iter().filter_map(|it| with_arguments(Some(it))) {
-            let found = if drop.missing_ok {
-                self.find_routine(name, kind, &mut consulted)
-            } else {
-                self.existing_routine(name, kind, &mut consulted).map(Some)
-            };
-            let absent = [sqlstate::INVALID_SCHEMA_NAME, sqlstate::UNDEFINED_OBJECT];
-            match found {
-                Ok(Some(routine)) if targets.contains(&routine) => {}
-                Ok(Some(routine)) => targets.push(routine),
-                Ok(None) => notices.push(lookup::skipped(name, kind)),
-                Err(error) if drop.missing_ok && absent.contains(&error.sqlstate) => {
-                    notices.push(format!("{}, skipping", error.message));
-                }
-                Err(error) => return Err(error),
-            }
+/// Binds a statement if it is about functions or procedures.
+pub(in crate::bind) fn routine_statement(
+    binder: &mut Binder<'_>,
+    node: &Node,
+) -> Result<Option<Body>> {
+    let kind = match node {
+        Node::CreateFunctionStmt(create) => {
+            return create::create_routine(binder, create).map(Some);
         }
-        let cascades = drop.behavior() == DropBehavior::DropCascade;
-        let action = RoutineAction::Drop { cascades };
-        let names = drop.objects.iter().filter_map(|it| with_arguments(Some(it)));
-        let qualified = names.map(|name| strings_of(&name.objname).join(".")).collect();
-        Ok(change(RoutineChange {
-            tag: kind.tags().1,
-            targets,
-            consulted,
-            qualified,
-            notices,
-            action,
-        }))
+        Node::AlterFunctionStmt(it) => it.objtype(),
+        Node::RenameStmt(it) => it.rename_type(),
+        Node::AlterObjectSchemaStmt(it) => it.object_type(),
+        Node::AlterOwnerStmt(it) => it.object_type(),
+        Node::CommentStmt(it) => it.objtype(),
+        Node::DropStmt(it) => it.remove_type(),
+        _ => ObjectType::Undefined,
+    };
+    let Some(kind) = RoutineKind::of(kind) else { return Ok(None) };
+    let name = match node {
+        Node::DropStmt(drop) => return drop_routines(binder, drop, kind).map(Some),
+        Node::AlterFunctionStmt(it) => it.func.as_ref(),
+        Node::RenameStmt(it) => with_arguments(it.object.as_deref()),
+        Node::AlterObjectSchemaStmt(it) => with_arguments(it.object.as_deref()),
+        Node::AlterOwnerStmt(it) => with_arguments(it.object.as_deref()),
+        Node::CommentStmt(it) => with_arguments(it.object.as_deref()),
+        _ => None,
+    };
+    let mut consulted = Consulted::new();
+    let name = name.expect("the grammar gives a name");
+    let routine = lookup::existing_routine(binder, name, kind, &mut consulted)?;
+    let action = routine_action(binder, node, &routine)?;
+    let tag = if matches!(action, RoutineAction::Comment(_)) { "COMMENT" } else { kind.tags().0 };
+    let (targets, notices) = (vec![routine], Vec::new());
+    let qualified = vec![strings_of(&name.objname).join(".")];
+    Ok(Some(change(RoutineChange { tag, targets, consulted, qualified, notices, action })))
+}
+
+fn routine_action(
+    binder: &mut Binder<'_>,
+    node: &Node,
+    routine: &Routine,
+) -> Result<RoutineAction> {
+    Ok(match node {
+        Node::AlterFunctionStmt(alter) => RoutineAction::Alter(options::routine_options(
+            binder,
+            &alter.actions,
+            routine.is_procedure,
+        )?),
+        Node::RenameStmt(rename) => {
+            RoutineAction::Move((routine.schema.clone(), rename.newname.clone()))
+        }
+        Node::AlterObjectSchemaStmt(alter) => {
+            refuse_moves(&routine.schema)?;
+            refuse_moves(&alter.newschema)?;
+            RoutineAction::Move(create::new_routine_name(
+                binder,
+                &[&alter.newschema, &routine.name],
+            )?)
+        }
+        Node::AlterOwnerStmt(alter) => {
+            let owner = alter.newowner.as_ref().expect("OWNER TO names one");
+            key::known_role(binder, Some(owner))?;
+            RoutineAction::SetOwner(binder.role_name(owner)?)
+        }
+        Node::CommentStmt(it) => {
+            RoutineAction::Comment(Some(it.comment.clone()).filter(|text| !text.is_empty()))
+        }
+        _ => unreachable!("the caller matched it"),
+    })
+}
+
+fn drop_routines(
+    binder: &mut Binder<'_>,
+    drop: &protobuf::DropStmt,
+    kind: RoutineKind,
+) -> Result<Body> {
+    let (mut consulted, mut notices) = (Consulted::new(), Vec::new());
+    let mut targets: Vec<Arc<Routine>> = Vec::new();
+    for name in drop.objects.iter().filter_map(|it| with_arguments(Some(it))) {
+        let found = if drop.missing_ok {
+            lookup::find_routine(binder, name, kind, &mut consulted)
+        } else {
+            lookup::existing_routine(binder, name, kind, &mut consulted).map(Some)
+        };
+        let absent = [sqlstate::INVALID_SCHEMA_NAME, sqlstate::UNDEFINED_OBJECT];
+        match found {
+            Ok(Some(routine)) if targets.contains(&routine) => {}
+            Ok(Some(routine)) => targets.push(routine),
+            Ok(None) => notices.push(lookup::skipped(name, kind)),
+            Err(error) if drop.missing_ok && absent.contains(&error.sqlstate) => {
+                notices.push(format!("{}, skipping", error.message));
+            }
+            Err(error) => return Err(error),
+        }
     }
+    let cascades = drop.behavior() == DropBehavior::DropCascade;
+    let action = RoutineAction::Drop { cascades };
+    let names = drop.objects.iter().filter_map(|it| with_arguments(Some(it)));
+    let qualified = names.map(|name| strings_of(&name.objname).join(".")).collect();
+    Ok(change(RoutineChange { tag: kind.tags().1, targets, consulted, qualified, notices, action }))
 }
 
 /// The routine's name in a statement.

@@ -31,76 +31,73 @@ pub(super) fn value_of(option: &DefElem) -> String {
     }
 }
 
-impl Binder<'_> {
-    /// Checks all options, and returns those other than the language and the body.
-    pub(super) fn routine_options(
-        &self,
-        options: &[protobuf::Node],
-        is_procedure: bool,
-    ) -> Result<Vec<RoutineOption>> {
-        let (mut seen, mut bound) = (Vec::new(), Vec::new());
-        for option in elements(options) {
-            let name = option.defname.as_str();
-            if is_procedure && !OF_PROCEDURES.contains(&name) {
-                let message = "invalid attribute in procedure definition";
-                let code = sqlstate::INVALID_FUNCTION_DEFINITION;
-                return Err(self.error(code, option.location, message));
-            }
-            if name != "set" && seen.contains(&name) {
-                let message = "conflicting or redundant options";
-                return Err(self.error(sqlstate::SYNTAX_ERROR, option.location, message));
-            }
-            seen.push(name);
-            match (name, inner(option.arg.as_deref())) {
-                ("as" | "language", _) => {}
-                (_, Some(Node::VariableSetStmt(set))) => bound.push(self.routine_setting(set)?),
-                ("window" | "transform" | "support", _) => {
-                    let what = format!("a routine with {}", name.to_uppercase());
-                    return Err(self.unsupported(option.location, what));
-                }
-                _ => bound.push(self.routine_attribute(name, value_of(option))?),
-            }
+/// Checks all options, and returns those other than the language and the body.
+pub(super) fn routine_options(
+    binder: &Binder<'_>,
+    options: &[protobuf::Node],
+    is_procedure: bool,
+) -> Result<Vec<RoutineOption>> {
+    let (mut seen, mut bound) = (Vec::new(), Vec::new());
+    for option in elements(options) {
+        let name = option.defname.as_str();
+        if is_procedure && !OF_PROCEDURES.contains(&name) {
+            let message = "invalid attribute in procedure definition";
+            let code = sqlstate::INVALID_FUNCTION_DEFINITION;
+            return Err(binder.error(code, option.location, message));
         }
-        Ok(bound)
-    }
-
-    fn routine_attribute(&self, name: &str, value: String) -> Result<RoutineOption> {
-        let is_positive =
-            |value: &str| value.parse().is_ok_and(|it: f32| it.is_normal() && it > 0.0);
-        let (code, message) = match (name, value.as_str()) {
-            ("cost" | "rows", value) if !is_positive(value) => {
-                let message = format!("{} must be positive", name.to_uppercase());
-                (sqlstate::INVALID_PARAMETER_VALUE, message)
+        if name != "set" && seen.contains(&name) {
+            let message = "conflicting or redundant options";
+            return Err(binder.error(sqlstate::SYNTAX_ERROR, option.location, message));
+        }
+        seen.push(name);
+        match (name, inner(option.arg.as_deref())) {
+            ("as" | "language", _) => {}
+            (_, Some(Node::VariableSetStmt(set))) => bound.push(routine_setting(binder, set)?),
+            ("window" | "transform" | "support", _) => {
+                let what = format!("a routine with {}", name.to_uppercase());
+                return Err(binder.unsupported(option.location, what));
             }
-            ("parallel", value) if !matches!(value, "safe" | "restricted" | "unsafe") => {
-                let message = "parameter \"parallel\" must be SAFE, RESTRICTED, or UNSAFE";
-                (sqlstate::SYNTAX_ERROR, message.to_owned())
-            }
-            ("leakproof", "true") if !self.is_bound_by_superuser() => {
-                let message = "only superuser can define a leakproof function";
-                (sqlstate::INSUFFICIENT_PRIVILEGE, message.to_owned())
-            }
-            _ => return Ok(RoutineOption::Attribute(name.to_owned(), value)),
-        };
-        Err(Error::new(code, message))
+            _ => bound.push(routine_attribute(binder, name, value_of(option))?),
+        }
     }
+    Ok(bound)
+}
 
-    /// Whether the session's role is a superuser.
-    pub(in crate::bind::ddl) fn is_bound_by_superuser(&self) -> bool {
-        let catalog = self.context.catalog;
-        catalog.role(self.context.role).is_some_and(|role| catalog.is_superuser(role.oid))
-    }
+fn routine_attribute(binder: &Binder<'_>, name: &str, value: String) -> Result<RoutineOption> {
+    let is_positive = |value: &str| value.parse().is_ok_and(|it: f32| it.is_normal() && it > 0.0);
+    let (code, message) = match (name, value.as_str()) {
+        ("cost" | "rows", value) if !is_positive(value) => {
+            let message = format!("{} must be positive", name.to_uppercase());
+            (sqlstate::INVALID_PARAMETER_VALUE, message)
+        }
+        ("parallel", value) if !matches!(value, "safe" | "restricted" | "unsafe") => {
+            let message = "parameter \"parallel\" must be SAFE, RESTRICTED, or UNSAFE";
+            (sqlstate::SYNTAX_ERROR, message.to_owned())
+        }
+        ("leakproof", "true") if !is_bound_by_superuser(binder) => {
+            let message = "only superuser can define a leakproof function";
+            (sqlstate::INSUFFICIENT_PRIVILEGE, message.to_owned())
+        }
+        _ => return Ok(RoutineOption::Attribute(name.to_owned(), value)),
+    };
+    Err(Error::new(code, message))
+}
 
-    fn routine_setting(&self, set: &protobuf::VariableSetStmt) -> Result<RoutineOption> {
-        let (name, settings) = (set.name.to_ascii_lowercase(), self.context.settings);
-        let value = match set.kind() {
-            VariableSetKind::VarResetAll => return Ok(RoutineOption::ResetAll),
-            VariableSetKind::VarReset | VariableSetKind::VarSetDefault => None,
-            VariableSetKind::VarSetValue => Some(setting_words(set, &name)?.join(", ")),
-            VariableSetKind::VarSetCurrent => Some(settings.show(&name)?),
-            _ => return Err(Error::unsupported(format!("SET {} in a routine", set.name))),
-        };
-        settings.check_for_role(&name, value.as_deref())?;
-        Ok(RoutineOption::Set(shown_name(&name).to_owned(), value))
-    }
+/// Whether the session's role is a superuser.
+pub(in crate::bind::ddl) fn is_bound_by_superuser(binder: &Binder<'_>) -> bool {
+    let catalog = binder.context.catalog;
+    catalog.role(binder.context.role).is_some_and(|role| catalog.is_superuser(role.oid))
+}
+
+fn routine_setting(binder: &Binder<'_>, set: &protobuf::VariableSetStmt) -> Result<RoutineOption> {
+    let (name, settings) = (set.name.to_ascii_lowercase(), binder.context.settings);
+    let value = match set.kind() {
+        VariableSetKind::VarResetAll => return Ok(RoutineOption::ResetAll),
+        VariableSetKind::VarReset | VariableSetKind::VarSetDefault => None,
+        VariableSetKind::VarSetValue => Some(setting_words(set, &name)?.join(", ")),
+        VariableSetKind::VarSetCurrent => Some(settings.show(&name)?),
+        _ => return Err(Error::unsupported(format!("SET {} in a routine", set.name))),
+    };
+    settings.check_for_role(&name, value.as_deref())?;
+    Ok(RoutineOption::Set(shown_name(&name).to_owned(), value))
 }

@@ -7,11 +7,13 @@ use phantom_query::catalog::{Declared, FIRST_USER_OID, Mode, Parameter};
 use phantom_types::{NO_TYPMOD, TypeId};
 
 use super::invalid;
-use crate::bind::ddl::constants::{has_user_types, stored_default, written_text};
-use crate::bind::ddl::default::typed_default;
 use crate::bind::expr::coerce::{Context, can_coerce};
 use crate::bind::expr::location_of;
 use crate::bind::names::qualified;
+use crate::bind::stored::constants::{has_user_types, stored_default, written_text};
+use crate::bind::stored::defaults::typed_default;
+use crate::bind::stored::domain_rules;
+use crate::bind::stored::formulas;
 use crate::bind::{Binder, inner, strings_of};
 
 /// PostgreSQL's limit on the input parameters of a routine.
@@ -103,150 +105,147 @@ fn check_determined(parameters: &[Parameter], output: Declared) -> Result<()> {
     Err(invalid("cannot determine result data type").with_detail(detail))
 }
 
-impl Binder<'_> {
-    /// Resolves the type of a parameter or result. `%TYPE` adds a notice.
-    pub(super) fn declared_type(
-        &mut self,
-        name: &TypeName,
-        notices: &mut Vec<String>,
-    ) -> Result<Declared> {
-        let words = strings_of(&name.names);
-        if name.pct_type {
-            let ty = self.type_of_column(&words)?;
-            let (written, ty_name) = (written_type(name), self.declared_name(ty));
-            notices.push(format!("type reference {written} converted to {ty_name}"));
-            return Ok(ty);
-        }
-        let (schema, word) = qualified(&words, self.database())?;
-        let is_plain = name.array_bounds.is_empty();
-        let is_built_in = is_plain && matches!(schema, None | Some("pg_catalog"));
-        if let Some(pseudo) = pseudo_type(word).filter(|_| is_built_in) {
-            return Ok(pseudo);
-        }
-        let name = &TypeName { setof: false, ..name.clone() };
-        if let Some(domain) = self.domain_named(name) {
-            return Ok(Declared::Domain(domain.oid));
-        }
-        let error = match self.resolve_type(name) {
-            Ok((ty, _)) => return Ok(Declared::Scalar(ty)),
-            Err(error) => error.with_position(0),
-        };
-        let table = self.relation(schema.unwrap_or_default(), word);
-        let table =
-            table.filter(|it| is_plain && it.oid >= FIRST_USER_OID && it.sequence.is_none());
-        let table = table.ok_or(error)?;
-        self.named.push(table.oid);
-        Ok(Declared::Row(table.oid))
+/// Resolves the type of a parameter or result. `%TYPE` adds a notice.
+pub(super) fn declared_type(
+    binder: &mut Binder<'_>,
+    name: &TypeName,
+    notices: &mut Vec<String>,
+) -> Result<Declared> {
+    let words = strings_of(&name.names);
+    if name.pct_type {
+        let ty = type_of_column(binder, &words)?;
+        let (written, ty_name) = (written_type(name), declared_name(binder, ty));
+        notices.push(format!("type reference {written} converted to {ty_name}"));
+        return Ok(ty);
     }
+    let (schema, word) = qualified(&words, binder.database())?;
+    let is_plain = name.array_bounds.is_empty();
+    let is_built_in = is_plain && matches!(schema, None | Some("pg_catalog"));
+    if let Some(pseudo) = pseudo_type(word).filter(|_| is_built_in) {
+        return Ok(pseudo);
+    }
+    let name = &TypeName { setof: false, ..name.clone() };
+    if let Some(domain) = domain_rules::domain_named(binder, name) {
+        return Ok(Declared::Domain(domain.oid));
+    }
+    let error = match binder.resolve_type(name) {
+        Ok((ty, _)) => return Ok(Declared::Scalar(ty)),
+        Err(error) => error.with_position(0),
+    };
+    let table = binder.relation(schema.unwrap_or_default(), word);
+    let table = table.filter(|it| is_plain && it.oid >= FIRST_USER_OID && it.sequence.is_none());
+    let table = table.ok_or(error)?;
+    binder.dependencies.named.push(table.oid);
+    Ok(Declared::Row(table.oid))
+}
 
-    fn type_of_column(&self, words: &[&str]) -> Result<Declared> {
-        let (column, table) = words.split_last().expect("the grammar gives two names or more");
-        let table = self.commented(table)?;
-        let found = table.attnum(column).and_then(|attnum| table.column(attnum));
-        found.map(|it| it.domain.map_or(Declared::Scalar(it.ty), Declared::Domain)).ok_or_else(
-            || {
-                let message =
-                    format!("column \"{column}\" of relation \"{}\" does not exist", table.name);
-                Error::new(sqlstate::UNDEFINED_COLUMN, message)
-            },
-        )
-    }
+fn type_of_column(binder: &Binder<'_>, words: &[&str]) -> Result<Declared> {
+    let (column, table) = words.split_last().expect("the grammar gives two names or more");
+    let table = binder.commented(table)?;
+    let found = table.attnum(column).and_then(|attnum| table.column(attnum));
+    found.map(|it| it.domain.map_or(Declared::Scalar(it.ty), Declared::Domain)).ok_or_else(|| {
+        let message = format!("column \"{column}\" of relation \"{}\" does not exist", table.name);
+        Error::new(sqlstate::UNDEFINED_COLUMN, message)
+    })
+}
 
-    /// A declared type's name in messages.
-    pub(super) fn declared_name(&self, declared: Declared) -> String {
-        match declared {
-            Declared::Scalar(ty) => self.type_name(ty),
-            other => other.name(self.context.catalog),
+/// A declared type's name in messages.
+pub(super) fn declared_name(binder: &Binder<'_>, declared: Declared) -> String {
+    match declared {
+        Declared::Scalar(ty) => binder.type_name(ty),
+        other => other.name(binder.context.catalog),
+    }
+}
+
+pub(super) fn routine_parameters(
+    binder: &mut Binder<'_>,
+    create: &protobuf::CreateFunctionStmt,
+    notices: &mut Vec<String>,
+) -> Result<Vec<Parameter>> {
+    let mut all: Vec<Parameter> = Vec::with_capacity(create.parameters.len());
+    for parameter in &create.parameters {
+        let Some(Node::FunctionParameter(parameter)) = inner(Some(parameter)) else { continue };
+        let ty = parameter.arg_type.as_ref().expect("a parameter has a type");
+        let declared = declared_type(binder, ty, notices).map_err(|error| {
+            let message = format!("type {} does not exist", written_type(ty));
+            let code = sqlstate::UNDEFINED_OBJECT;
+            if error.sqlstate == code { Error::new(code, message) } else { error }
+        })?;
+        if ty.setof {
+            let kind = if create.is_procedure { "procedures" } else { "functions" };
+            return Err(invalid(format!("{kind} cannot accept set arguments")));
+        }
+        let default = inner(parameter.defexpr.as_deref());
+        let default = default.map(|it| parameter_default(binder, it, declared)).transpose()?;
+        let name = Some(parameter.name.clone()).filter(|name| !name.is_empty());
+        let new = Parameter { name, mode: mode_of(parameter), declared, default };
+        check_parameter(&all, &new, create.is_procedure)?;
+        all.push(new);
+        let inputs = all.iter().filter(|it| it.mode.is_input()).count();
+        if inputs > INPUTS_MAX {
+            let message = format!("functions cannot have more than {INPUTS_MAX} arguments");
+            return Err(Error::new(sqlstate::TOO_MANY_ARGUMENTS, message));
+        }
+        if all.len() - inputs > phantom_types::codec::row::COLUMNS_MAX {
+            let message = "a routine has more outputs than a row can have columns";
+            return Err(Error::new(sqlstate::TOO_MANY_COLUMNS, message));
         }
     }
+    Ok(all)
+}
 
-    pub(super) fn routine_parameters(
-        &mut self,
-        create: &protobuf::CreateFunctionStmt,
-        notices: &mut Vec<String>,
-    ) -> Result<Vec<Parameter>> {
-        let mut all: Vec<Parameter> = Vec::with_capacity(create.parameters.len());
-        for parameter in &create.parameters {
-            let Some(Node::FunctionParameter(parameter)) = inner(Some(parameter)) else { continue };
-            let ty = parameter.arg_type.as_ref().expect("a parameter has a type");
-            let declared = self.declared_type(ty, notices).map_err(|error| {
-                let message = format!("type {} does not exist", written_type(ty));
-                let code = sqlstate::UNDEFINED_OBJECT;
-                if error.sqlstate == code { Error::new(code, message) } else { error }
-            })?;
-            if ty.setof {
-                let kind = if create.is_procedure { "procedures" } else { "functions" };
-                return Err(invalid(format!("{kind} cannot accept set arguments")));
-            }
-            let default = inner(parameter.defexpr.as_deref());
-            let default = default.map(|it| self.parameter_default(it, declared)).transpose()?;
-            let name = Some(parameter.name.clone()).filter(|name| !name.is_empty());
-            let new = Parameter { name, mode: mode_of(parameter), declared, default };
-            check_parameter(&all, &new, create.is_procedure)?;
-            all.push(new);
-            let inputs = all.iter().filter(|it| it.mode.is_input()).count();
-            if inputs > INPUTS_MAX {
-                let message = format!("functions cannot have more than {INPUTS_MAX} arguments");
-                return Err(Error::new(sqlstate::TOO_MANY_ARGUMENTS, message));
-            }
-            if all.len() - inputs > phantom_types::codec::row::COLUMNS_MAX {
-                let message = "a routine has more outputs than a row can have columns";
-                return Err(Error::new(sqlstate::TOO_MANY_COLUMNS, message));
-            }
-        }
-        Ok(all)
+/// The stored text of a parameter's default.
+fn parameter_default(binder: &mut Binder<'_>, node: &Node, declared: Declared) -> Result<String> {
+    let location = location_of(node);
+    let value = binder.for_printing(|binder| formulas::over_row(binder, node, DEFAULTS))?;
+    if value.has_subquery() {
+        let message = "cannot use subquery in DEFAULT expression";
+        return Err(binder.error(sqlstate::FEATURE_NOT_SUPPORTED, location, message));
     }
+    let Declared::Scalar(ty) = declared.base(binder.context.catalog) else {
+        if has_user_types(&value) {
+            return stored_default(binder, node, |binder, node| {
+                formulas::over_row(binder, node, DEFAULTS)
+            });
+        }
+        return written_text(binder, node, |binder, node| {
+            formulas::over_row(binder, node, DEFAULTS)
+        });
+    };
+    if !can_coerce(value.ty, ty, Context::Assignment) {
+        let (wanted, found) = (binder.type_name(ty), binder.type_name(value.ty));
+        let message = format!("argument of DEFAULT must be type {wanted}, not type {found}");
+        return Err(binder.error(sqlstate::DATATYPE_MISMATCH, location, message));
+    }
+    stored_default(binder, node, |binder, node| {
+        let value = formulas::over_row(binder, node, DEFAULTS)?;
+        typed_default(binder, value, (ty, NO_TYPMOD), location)
+    })
+}
 
-    /// The stored text of a parameter's default.
-    fn parameter_default(&mut self, node: &Node, declared: Declared) -> Result<String> {
-        let location = location_of(node);
-        let value = self.for_printing(|binder| binder.over_row(node, DEFAULTS))?;
-        if value.has_subquery() {
-            let message = "cannot use subquery in DEFAULT expression";
-            return Err(self.error(sqlstate::FEATURE_NOT_SUPPORTED, location, message));
+/// The result type of a new routine.
+pub(super) fn routine_result(
+    binder: &mut Binder<'_>,
+    create: &protobuf::CreateFunctionStmt,
+    parameters: &[Parameter],
+    notices: &mut Vec<String>,
+) -> Result<Declared> {
+    let outputs = parameters.iter().filter(|it| it.mode.is_output()).map(|it| it.declared);
+    let required = match *outputs.clone().collect::<Vec<_>>() {
+        [] => create.is_procedure.then_some(Declared::Void),
+        [only] if !create.is_procedure => Some(only),
+        _ => Some(Declared::Record),
+    };
+    let written = create.return_type.as_ref().map(|it| declared_type(binder, it, notices));
+    let result = match (written.transpose()?, required) {
+        (Some(written), Some(required)) if written != required => {
+            let name = declared_name(binder, required);
+            let message = format!("function result type must be {name} because of OUT parameters");
+            return Err(invalid(message));
         }
-        let Declared::Scalar(ty) = declared.base(self.context.catalog) else {
-            if has_user_types(&value) {
-                return stored_default(self, node, |binder, node| binder.over_row(node, DEFAULTS));
-            }
-            return written_text(self, node, |binder, node| binder.over_row(node, DEFAULTS));
-        };
-        if !can_coerce(value.ty, ty, Context::Assignment) {
-            let (wanted, found) = (self.type_name(ty), self.type_name(value.ty));
-            let message = format!("argument of DEFAULT must be type {wanted}, not type {found}");
-            return Err(self.error(sqlstate::DATATYPE_MISMATCH, location, message));
-        }
-        stored_default(self, node, |binder, node| {
-            let value = binder.over_row(node, DEFAULTS)?;
-            typed_default(binder, value, (ty, NO_TYPMOD), location)
-        })
-    }
-
-    /// The result type of a new routine.
-    pub(super) fn routine_result(
-        &mut self,
-        create: &protobuf::CreateFunctionStmt,
-        parameters: &[Parameter],
-        notices: &mut Vec<String>,
-    ) -> Result<Declared> {
-        let outputs = parameters.iter().filter(|it| it.mode.is_output()).map(|it| it.declared);
-        let required = match *outputs.clone().collect::<Vec<_>>() {
-            [] => create.is_procedure.then_some(Declared::Void),
-            [only] if !create.is_procedure => Some(only),
-            _ => Some(Declared::Record),
-        };
-        let written = create.return_type.as_ref().map(|it| self.declared_type(it, notices));
-        let result = match (written.transpose()?, required) {
-            (Some(written), Some(required)) if written != required => {
-                let name = self.declared_name(required);
-                let message =
-                    format!("function result type must be {name} because of OUT parameters");
-                return Err(invalid(message));
-            }
-            (Some(result), _) | (_, Some(result)) => result,
-            (None, None) => return Err(invalid("function result type must be specified")),
-        };
-        [result].into_iter().chain(outputs).try_for_each(|it| check_determined(parameters, it))?;
-        Ok(result)
-    }
+        (Some(result), _) | (_, Some(result)) => result,
+        (None, None) => return Err(invalid("function result type must be specified")),
+    };
+    [result].into_iter().chain(outputs).try_for_each(|it| check_determined(parameters, it))?;
+    Ok(result)
 }

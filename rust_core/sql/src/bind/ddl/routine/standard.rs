@@ -8,7 +8,7 @@ use phantom_query::catalog::{Declared, Routine};
 use phantom_types::{Datum, KEPT_ROUTINES, SessionFormat, format, quoted};
 
 use crate::bind::access::check_named_tables;
-use crate::bind::ddl::constants::{bind_definition, write_literals};
+use crate::bind::stored::constants::{bind_definition, write_literals};
 use crate::bind::view::tokens::Editor;
 use crate::bind::{Binder, Context};
 use crate::parse;

@@ -7,6 +7,7 @@ use phantom_types::quoted;
 
 use crate::bind::Binder;
 use crate::bind::ddl::inherit::name_of;
+use crate::bind::ddl::{trigger, view};
 use crate::bind::view::REFRESHED;
 use crate::schema::{Action, AlterTable, SchemaChange, Step};
 use crate::statement::Body;
@@ -54,71 +55,66 @@ fn updating(table: &Table, owner: &str) -> Result<Step> {
     Ok(Step { owner: Some(owner.to_owned()), refusal, ..Step::of(text) })
 }
 
-impl Binder<'_> {
-    pub(in crate::bind) fn create_materialized(
-        &mut self,
-        create: &protobuf::CreateTableAsStmt,
-    ) -> Result<Body> {
-        let into = create.into.as_ref().expect("the grammar names the view");
-        if !(into.table_space_name.is_empty() && into.access_method.is_empty()) {
-            return Err(Error::unsupported(
-                "a TABLESPACE or an access method of a materialized view",
-            ));
-        }
-        let (view, aliases, query) =
-            (into.rel.clone(), into.col_names.clone(), create.query.clone());
-        let mut new =
-            self.new_view(&protobuf::ViewStmt { view, aliases, query, ..Default::default() })?;
-        if new.becomes_temporary {
-            return Err(Error::new(
-                sqlstate::FEATURE_NOT_SUPPORTED,
-                "materialized views must not use temporary tables or views",
-            ));
-        }
-        let (schema, name) = &new.name;
-        let fills = !into.skip_data && self.context.catalog.holder(schema, name).is_none();
-        let step = fills
-            .then(|| filling(&format!("{}.{}", quoted(schema), quoted(name)), self.context.role));
-        (new.filling, new.if_not_exists) = (Some(step.into_iter().collect()), create.if_not_exists);
-        new.hints = crate::bind::ddl::hints::of_new_table(&into.options)?;
-        Ok(Body::Schema(SchemaChange::CreateView(Box::new(new))))
+pub(in crate::bind) fn create_materialized(
+    binder: &mut Binder<'_>,
+    create: &protobuf::CreateTableAsStmt,
+) -> Result<Body> {
+    let into = create.into.as_ref().expect("the grammar names the view");
+    if !(into.table_space_name.is_empty() && into.access_method.is_empty()) {
+        return Err(Error::unsupported("a TABLESPACE or an access method of a materialized view"));
     }
+    let (view, aliases, query) = (into.rel.clone(), into.col_names.clone(), create.query.clone());
+    let mut new =
+        view::new_view(binder, &protobuf::ViewStmt { view, aliases, query, ..Default::default() })?;
+    if new.becomes_temporary {
+        return Err(Error::new(
+            sqlstate::FEATURE_NOT_SUPPORTED,
+            "materialized views must not use temporary tables or views",
+        ));
+    }
+    let (schema, name) = &new.name;
+    let fills = !into.skip_data && binder.context.catalog.holder(schema, name).is_none();
+    let step = fills
+        .then(|| filling(&format!("{}.{}", quoted(schema), quoted(name)), binder.context.role));
+    (new.filling, new.if_not_exists) = (Some(step.into_iter().collect()), create.if_not_exists);
+    new.hints = crate::bind::ddl::hints::of_new_table(&into.options)?;
+    Ok(Body::Schema(SchemaChange::CreateView(Box::new(new))))
+}
 
-    pub(in crate::bind) fn refresh(
-        &mut self,
-        refresh: &protobuf::RefreshMatViewStmt,
-    ) -> Result<Body> {
-        let table = self.triggered(refresh.relation.as_ref())?;
-        let owner = self.context.catalog.role_by_oid(table.access.owner).map_or("", |it| &it.name);
-        let refused = |message: &str| Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
-        let steps = match (table.is_populated, refresh.concurrent, refresh.skip_data) {
-            (None, ..) => {
-                return refused(&format!("\"{}\" is not a materialized view", table.name));
-            }
-            (Some(false), true, _) => {
-                return refused(
-                    "CONCURRENTLY cannot be used when the materialized view is not populated",
-                );
-            }
-            (_, true, true) => {
-                return Err(Error::new(
-                    sqlstate::SYNTAX_ERROR,
-                    "CONCURRENTLY and WITH NO DATA options cannot be used together",
-                ));
-            }
-            (_, true, false) => vec![updating(&table, owner)?],
-            (_, false, true) => Vec::new(),
-            (_, false, false) => {
-                vec![Step { emptied: Some(table.oid), ..filling(&name_of(&table), owner) }]
-            }
-        };
-        self.is_single_use = true;
-        let action =
-            Action::Refresh { is_populated: !refresh.skip_data, keeps_rows: refresh.concurrent };
-        let names = vec![(table.schema.clone(), table.name.clone())];
-        Ok(Body::Schema(SchemaChange::AlterTable(AlterTable {
-            steps,
-            ..AlterTable::only(names, Some(table), action)
-        })))
-    }
+pub(in crate::bind) fn refresh(
+    binder: &mut Binder<'_>,
+    refresh: &protobuf::RefreshMatViewStmt,
+) -> Result<Body> {
+    let table = trigger::triggered(binder, refresh.relation.as_ref())?;
+    let owner = binder.context.catalog.role_by_oid(table.access.owner).map_or("", |it| &it.name);
+    let refused = |message: &str| Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
+    let steps = match (table.is_populated, refresh.concurrent, refresh.skip_data) {
+        (None, ..) => {
+            return refused(&format!("\"{}\" is not a materialized view", table.name));
+        }
+        (Some(false), true, _) => {
+            return refused(
+                "CONCURRENTLY cannot be used when the materialized view is not populated",
+            );
+        }
+        (_, true, true) => {
+            return Err(Error::new(
+                sqlstate::SYNTAX_ERROR,
+                "CONCURRENTLY and WITH NO DATA options cannot be used together",
+            ));
+        }
+        (_, true, false) => vec![updating(&table, owner)?],
+        (_, false, true) => Vec::new(),
+        (_, false, false) => {
+            vec![Step { emptied: Some(table.oid), ..filling(&name_of(&table), owner) }]
+        }
+    };
+    binder.dependencies.is_single_use = true;
+    let action =
+        Action::Refresh { is_populated: !refresh.skip_data, keeps_rows: refresh.concurrent };
+    let names = vec![(table.schema.clone(), table.name.clone())];
+    Ok(Body::Schema(SchemaChange::AlterTable(AlterTable {
+        steps,
+        ..AlterTable::only(names, Some(table), action)
+    })))
 }

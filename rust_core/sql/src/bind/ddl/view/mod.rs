@@ -1,6 +1,6 @@
 //! CREATE VIEW, and the stored form of a query.
 
-mod materialized;
+pub(super) mod materialized;
 
 use pg_query::DeparseOptions;
 use pg_query::protobuf::node::Node;
@@ -10,11 +10,11 @@ use phantom_query::bound::Query;
 use phantom_query::catalog::{Column, Hint, View, ViewTable};
 use phantom_types::{KEPT_ROUTINES, TypeId, is_temporary, quoted};
 
-use super::constants::{Literals, bind_definition, write_literals};
-use super::hints;
+use super::{hints, table, user_type};
 use crate::bind::access::check_named_tables;
 use crate::bind::query::nested::Selected;
 use crate::bind::scope::RangeColumn;
+use crate::bind::stored::constants::{Literals, bind_definition, write_literals};
 use crate::bind::view::columns_of;
 use crate::bind::view::tokens::Editor;
 use crate::bind::{Binder, inner, string_of};
@@ -22,172 +22,172 @@ use crate::parse;
 use crate::schema::{CreateView, SchemaChange};
 use crate::statement::Body;
 
-impl Binder<'_> {
-    pub(in crate::bind) fn create_view(&mut self, create: &protobuf::ViewStmt) -> Result<Body> {
-        Ok(Body::Schema(SchemaChange::CreateView(Box::new(self.new_view(create)?))))
+pub(in crate::bind) fn create_view(
+    binder: &mut Binder<'_>,
+    create: &protobuf::ViewStmt,
+) -> Result<Body> {
+    Ok(Body::Schema(SchemaChange::CreateView(Box::new(new_view(binder, create)?))))
+}
+
+fn new_view(binder: &mut Binder<'_>, create: &protobuf::ViewStmt) -> Result<CreateView> {
+    let range = create.view.as_ref().expect("CREATE VIEW names one");
+    if create.with_check_option() > ViewCheckOption::NoCheckOption {
+        return Err(Error::unsupported("WITH CHECK OPTION"));
+    }
+    let node = inner(create.query.as_deref()).expect("the grammar gives a query");
+    if matches!(node, Node::SelectStmt(select) if select.into_clause.is_some()) {
+        return Err(Error::unsupported("SELECT INTO in a view"));
+    }
+    let (view, columns) = stored_query(binder, node)?;
+    if !binder.parameters.is_empty() {
+        return Err(Error::unsupported("a parameter in CREATE VIEW"));
+    }
+    let is_lasting = range.relpersistence == "p";
+    let mut read = view.tables.iter().filter_map(|it| binder.context.catalog.table_by_oid(it.oid));
+    let becomes_temporary = is_lasting && read.any(|it| is_temporary(&it.schema));
+    let mut range = range.clone();
+    if becomes_temporary {
+        "t".clone_into(&mut range.relpersistence);
+    }
+    let name = (table::creation_schema(binder, &range)?, range.relname);
+    let names: Vec<&str> = create.aliases.iter().filter_map(string_of).collect();
+    if names.len() > columns.len() {
+        let message = "CREATE VIEW specifies more column names than columns";
+        return Err(Error::new(sqlstate::SYNTAX_ERROR, message));
+    }
+    let mut made: Vec<Column> = Vec::with_capacity(columns.len());
+    for (at, column) in columns.iter().enumerate() {
+        let name = names.get(at).copied().unwrap_or(&column.name);
+        if made.iter().any(|known| known.name == name) {
+            let message = format!("column \"{name}\" specified more than once");
+            return Err(Error::new(sqlstate::DUPLICATE_COLUMN, message));
+        }
+        let ty = if column.ty == TypeId::UNKNOWN { TypeId::TEXT } else { column.ty };
+        let (typmod, collation) = (column.typmod, column.collation);
+        made.push(Column { typmod, collation, ..Column::new(name, ty) });
     }
 
-    fn new_view(&mut self, create: &protobuf::ViewStmt) -> Result<CreateView> {
-        let range = create.view.as_ref().expect("CREATE VIEW names one");
-        if create.with_check_option() > ViewCheckOption::NoCheckOption {
-            return Err(Error::unsupported("WITH CHECK OPTION"));
-        }
-        let node = inner(create.query.as_deref()).expect("the grammar gives a query");
-        if matches!(node, Node::SelectStmt(select) if select.into_clause.is_some()) {
-            return Err(Error::unsupported("SELECT INTO in a view"));
-        }
-        let (view, columns) = self.stored_query(node)?;
-        if !self.parameters.is_empty() {
-            return Err(Error::unsupported("a parameter in CREATE VIEW"));
-        }
-        let is_lasting = range.relpersistence == "p";
-        let mut read =
-            view.tables.iter().filter_map(|it| self.context.catalog.table_by_oid(it.oid));
-        let becomes_temporary = is_lasting && read.any(|it| is_temporary(&it.schema));
-        let mut range = range.clone();
-        if becomes_temporary {
-            "t".clone_into(&mut range.relpersistence);
-        }
-        let name = (self.creation_schema(&range)?, range.relname);
-        let names: Vec<&str> = create.aliases.iter().filter_map(string_of).collect();
-        if names.len() > columns.len() {
-            let message = "CREATE VIEW specifies more column names than columns";
-            return Err(Error::new(sqlstate::SYNTAX_ERROR, message));
-        }
-        let mut made: Vec<Column> = Vec::with_capacity(columns.len());
-        for (at, column) in columns.iter().enumerate() {
-            let name = names.get(at).copied().unwrap_or(&column.name);
-            if made.iter().any(|known| known.name == name) {
-                let message = format!("column \"{name}\" specified more than once");
-                return Err(Error::new(sqlstate::DUPLICATE_COLUMN, message));
-            }
-            let ty = if column.ty == TypeId::UNKNOWN { TypeId::TEXT } else { column.ty };
-            let (typmod, collation) = (column.typmod, column.collation);
-            made.push(Column { typmod, collation, ..Column::new(name, ty) });
-        }
+    let bound = binder.context.catalog.table(&name.0, &name.1).cloned();
+    if let Some(old) = bound.as_ref().filter(|old| create.replace && old.is_view()) {
+        check_columns(binder, &old.columns, &made)?;
+    }
+    let (columns, replaces) = (made, create.replace);
+    Ok(CreateView {
+        name,
+        columns,
+        view,
+        replaces,
+        becomes_temporary,
+        bound,
+        filling: None,
+        hints: hints::on(Hint::TABLE, hints::of_view(&create.options, true)?).collect(),
+        if_not_exists: false,
+    })
+}
 
-        let bound = self.context.catalog.table(&name.0, &name.1).cloned();
-        if let Some(old) = bound.as_ref().filter(|old| create.replace && old.is_view()) {
-            self.check_columns(&old.columns, &made)?;
+/// Binds the statement's query, and returns its stored form and its columns.
+pub(super) fn stored_query(
+    binder: &mut Binder<'_>,
+    node: &Node,
+) -> Result<(View, Vec<RangeColumn>)> {
+    let (Selected { query, columns }, mut literals) =
+        bind_definition(binder, |binder| binder.inner_select(node, true))?;
+    check_named_tables(binder)?;
+    // The view's list of tables records the relations that literals name.
+    literals.retain(|_, values| values.iter().all(|(ty, _)| *ty != TypeId::REGCLASS));
+    let (tables, types) = (seen_tables(binder, &query), user_type::seen_types(binder));
+    Ok((View { text: view_text(binder, &literals)?, tables, types }, columns))
+}
+
+/// The query of the statement that was bound.
+fn view_text(binder: &mut Binder<'_>, literals: &Literals) -> Result<String> {
+    let calls = std::mem::take(&mut binder.routines.written);
+    let statement = with_schemas_and(binder, &calls, literals)?;
+    let query = match &statement {
+        Node::ViewStmt(create) => inner(create.query.as_deref()),
+        Node::CreateTableAsStmt(create) => inner(create.query.as_deref()),
+        query => Some(query),
+    };
+    let query = query.expect("the grammar gives a query");
+    let text = query.deparse(DeparseOptions::default());
+    text.map_err(|error| Error::internal(format!("a query: {error}")))
+}
+
+/// The bound statement with every table name qualified, because unqualified names could resolve
+/// differently when it is parsed again.
+pub(super) fn with_schemas(binder: &mut Binder<'_>) -> Result<Node> {
+    with_schemas_and(binder, &Map::new(), &Map::new())
+}
+
+/// Also qualifies the names of these calls, by the OIDs of their routines, and writes the values of literals.
+fn with_schemas_and(
+    binder: &mut Binder<'_>,
+    calls: &Map<i32, (usize, u32)>,
+    literals: &Literals,
+) -> Result<Node> {
+    let mut editor = Editor::new(binder.text)?;
+    write_literals(&mut editor, literals, binder.context.eval)?;
+    for (at, schema) in std::mem::take(&mut binder.unqualified) {
+        editor.insert(at, format!("{}.", quoted(&schema)));
+    }
+    for (location, (parts, oid)) in calls {
+        // A call with special syntax has no name in the text.
+        let tokens = editor.name_at(*location, *parts).filter(|it| editor.word(it.end) == "(");
+        if let Some((tokens, routine)) = tokens.zip(binder.context.catalog.routine(*oid)) {
+            editor.replace(tokens, format!(" {KEPT_ROUTINES}.\"{oid}\".{}", quoted(&routine.name)));
         }
-        let (columns, replaces) = (made, create.replace);
-        Ok(CreateView {
-            name,
-            columns,
-            view,
-            replaces,
-            becomes_temporary,
-            bound,
-            filling: None,
-            hints: hints::on(Hint::TABLE, hints::of_view(&create.options, true)?).collect(),
-            if_not_exists: false,
+    }
+    let statement = parse::parse(&editor.finish())?.into_iter().next();
+    statement.map(|it| it.node).ok_or_else(|| Error::internal("rewritten view is empty"))
+}
+
+/// The tables that a query reads, with the columns that it uses.
+fn seen_tables(binder: &mut Binder<'_>, query: &Query) -> Vec<ViewTable> {
+    // The bound query lacks what EXISTS ignores, but the text still names it.
+    let mut used =
+        binder.first_use.keys().map(|(_, relation, attnum)| (*relation, *attnum)).collect();
+    columns_of(query, &mut used);
+    let used: Set<(u32, u16)> = used
+        .into_iter()
+        .filter_map(|(relation, attnum)| {
+            let named = binder.relations.get(usize::from(relation)).map(|it| (it.table, attnum));
+            named.or_else(|| binder.routines.table_columns.get(&(relation, attnum)).copied())
         })
+        .collect();
+    let mut tables = std::mem::take(&mut binder.read);
+    for table in &mut tables {
+        let columns = used.iter().filter(|(oid, _)| *oid == table.oid);
+        table.used.extend(columns.map(|(_, attnum)| *attnum));
+        table.used.sort_unstable();
+        table.used.dedup();
     }
+    tables
+}
 
-    /// Binds the statement's query, and returns its stored form and its columns.
-    pub(super) fn stored_query(&mut self, node: &Node) -> Result<(View, Vec<RangeColumn>)> {
-        let (Selected { query, columns }, mut literals) =
-            bind_definition(self, |binder| binder.inner_select(node, true))?;
-        check_named_tables(self)?;
-        // The view's list of tables records the relations that literals name.
-        literals.retain(|_, values| values.iter().all(|(ty, _)| *ty != TypeId::REGCLASS));
-        let (tables, types) = (self.seen_tables(&query), self.seen_types());
-        Ok((View { text: self.view_text(&literals)?, tables, types }, columns))
+/// Checks that a replaced view keeps its existing columns.
+///
+/// # Errors
+/// `42P16` if it does not.
+fn check_columns(binder: &Binder<'_>, old: &[Column], new: &[Column]) -> Result<()> {
+    let refused = |message: String| Error::new(sqlstate::INVALID_TABLE_DEFINITION, message);
+    if new.len() < old.len() {
+        return Err(refused("cannot drop columns from view".to_owned()));
     }
-
-    /// The query of the statement that was bound.
-    fn view_text(&mut self, literals: &Literals) -> Result<String> {
-        let calls = std::mem::take(&mut self.routines.written);
-        let statement = self.with_schemas_and(&calls, literals)?;
-        let query = match &statement {
-            Node::ViewStmt(create) => inner(create.query.as_deref()),
-            Node::CreateTableAsStmt(create) => inner(create.query.as_deref()),
-            query => Some(query),
-        };
-        let query = query.expect("the grammar gives a query");
-        let text = query.deparse(DeparseOptions::default());
-        text.map_err(|error| Error::internal(format!("a query: {error}")))
-    }
-
-    /// The bound statement with every table name qualified, because unqualified names could resolve
-    /// differently when it is parsed again.
-    pub(super) fn with_schemas(&mut self) -> Result<Node> {
-        self.with_schemas_and(&Map::new(), &Map::new())
-    }
-
-    /// Also qualifies the names of these calls, by the OIDs of their routines, and writes the values of literals.
-    fn with_schemas_and(
-        &mut self,
-        calls: &Map<i32, (usize, u32)>,
-        literals: &Literals,
-    ) -> Result<Node> {
-        let mut editor = Editor::new(self.text)?;
-        write_literals(&mut editor, literals, self.context.eval)?;
-        for (at, schema) in std::mem::take(&mut self.unqualified) {
-            editor.insert(at, format!("{}.", quoted(&schema)));
+    for (old, new) in old.iter().zip(new) {
+        if old.name != new.name {
+            let names = format!("\"{}\" to \"{}\"", old.name, new.name);
+            let hint =
+                "Use ALTER VIEW ... RENAME COLUMN ... to change name of view column instead.";
+            let message = format!("cannot change name of view column {names}");
+            return Err(refused(message).with_hint(hint));
         }
-        for (location, (parts, oid)) in calls {
-            // A call with special syntax has no name in the text.
-            let tokens = editor.name_at(*location, *parts).filter(|it| editor.word(it.end) == "(");
-            if let Some((tokens, routine)) = tokens.zip(self.context.catalog.routine(*oid)) {
-                editor.replace(
-                    tokens,
-                    format!(" {KEPT_ROUTINES}.\"{oid}\".{}", quoted(&routine.name)),
-                );
-            }
+        if (old.ty, old.typmod) != (new.ty, new.typmod) {
+            let shown = |column: &Column| binder.called_with(column.ty, column.typmod);
+            let types = format!("from {} to {}", shown(old), shown(new));
+            let message =
+                format!("cannot change data type of view column \"{}\" {types}", old.name);
+            return Err(refused(message));
         }
-        let statement = parse::parse(&editor.finish())?.into_iter().next();
-        statement.map(|it| it.node).ok_or_else(|| Error::internal("rewritten view is empty"))
     }
-
-    /// The tables that a query reads, with the columns that it uses.
-    fn seen_tables(&mut self, query: &Query) -> Vec<ViewTable> {
-        // The bound query lacks what EXISTS ignores, but the text still names it.
-        let mut used =
-            self.first_use.keys().map(|(_, relation, attnum)| (*relation, *attnum)).collect();
-        columns_of(query, &mut used);
-        let used: Set<(u32, u16)> = used
-            .into_iter()
-            .filter_map(|(relation, attnum)| {
-                let named = self.relations.get(usize::from(relation)).map(|it| (it.table, attnum));
-                named.or_else(|| self.routines.table_columns.get(&(relation, attnum)).copied())
-            })
-            .collect();
-        let mut tables = std::mem::take(&mut self.read);
-        for table in &mut tables {
-            let columns = used.iter().filter(|(oid, _)| *oid == table.oid);
-            table.used.extend(columns.map(|(_, attnum)| *attnum));
-            table.used.sort_unstable();
-            table.used.dedup();
-        }
-        tables
-    }
-
-    /// Checks that a replaced view keeps its existing columns.
-    ///
-    /// # Errors
-    /// `42P16` if it does not.
-    fn check_columns(&self, old: &[Column], new: &[Column]) -> Result<()> {
-        let refused = |message: String| Error::new(sqlstate::INVALID_TABLE_DEFINITION, message);
-        if new.len() < old.len() {
-            return Err(refused("cannot drop columns from view".to_owned()));
-        }
-        for (old, new) in old.iter().zip(new) {
-            if old.name != new.name {
-                let names = format!("\"{}\" to \"{}\"", old.name, new.name);
-                let hint =
-                    "Use ALTER VIEW ... RENAME COLUMN ... to change name of view column instead.";
-                let message = format!("cannot change name of view column {names}");
-                return Err(refused(message).with_hint(hint));
-            }
-            if (old.ty, old.typmod) != (new.ty, new.typmod) {
-                let shown = |column: &Column| self.called_with(column.ty, column.typmod);
-                let types = format!("from {} to {}", shown(old), shown(new));
-                let message =
-                    format!("cannot change data type of view column \"{}\" {types}", old.name);
-                return Err(refused(message));
-            }
-        }
-        Ok(())
-    }
+    Ok(())
 }

@@ -134,7 +134,7 @@ impl Binder<'_> {
             next += 1;
         }
         // A trigger that is created meanwhile must be seen.
-        self.view_dependencies.extend(tables.iter().copied().cloned());
+        self.dependencies.relations.extend(tables.iter().copied().cloned());
         let mut watched: Vec<Watched> =
             tables.into_iter().map(|it| self.truncate_triggers(it)).collect();
         watched.retain(|it| !it.firings.is_empty());

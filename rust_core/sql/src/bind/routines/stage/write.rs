@@ -16,9 +16,9 @@ use super::emitter::{Each, Emitter, Jump, column_at, select, slot_of};
 use super::lift::{self, evaluate, lift};
 use super::rows::{self, Inputs, conjunction, placeholder, row_of};
 use super::{has_call, query_has_call, sources};
-use crate::bind::ddl::generated;
 use crate::bind::rewrite::policies::SESSION_CHECKS;
 use crate::bind::rewrite::substituted;
+use crate::bind::stored::generation;
 use crate::routine::staged::{Buffer, Event, Op, When};
 use crate::simplify::{Values, references, replace_in};
 
@@ -522,7 +522,7 @@ impl RowChange {
             }
             let mut assignments =
                 columns.into_iter().map(|it| (it, new[usize::from(it) - 1].clone())).collect();
-            generated::add_affected(&mut assignments, table);
+            generation::add_affected(&mut assignments, table);
             write.command = Command::Update { assignments };
         }
         let skip = fire(emitter, (&write, *event), old, &new)?;

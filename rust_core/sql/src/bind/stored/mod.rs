@@ -1,14 +1,23 @@
-//! Binds text that the catalog stores, outside any session's statement.
+//! Binds the expressions that the catalog stores as text. Both queries and DDL use them.
 
-use phantom_base::Result;
+pub(super) mod checks;
+pub(super) mod constants;
+pub(super) mod defaults;
+pub(super) mod domain_rules;
+pub(super) mod formulas;
+pub(super) mod generation;
+pub(super) mod row_scope;
+
 use phantom_base::sync::Arc;
+use phantom_base::{Error, Result};
 use phantom_query::bound::{IndexFormulas, Relation};
 use phantom_query::catalog::{CatalogSnapshot, Table};
 use phantom_types::{EvalContext, Meter, VolatileState};
 
-use crate::bind::{Binder, Context};
+use crate::bind::{Binder, Context, inner};
 use crate::parse;
 use crate::settings::{Settings, version_text};
+use pg_query::protobuf::node::Node;
 
 /// Runs `body` with a binder that has the default settings and no role.
 pub(in crate::bind) fn with_binder<T>(
@@ -37,6 +46,22 @@ pub fn index_formulas(catalog: &CatalogSnapshot, table: &Table) -> Result<Vec<In
     let (catalog, relation) =
         (catalog.clone(), Relation { table: table.oid, version: table.version });
     parse::on_parser_thread(move || {
-        with_binder(&catalog, |binder| binder.index_formulas(&[relation]))
+        with_binder(&catalog, |binder| formulas::index_formulas(binder, &[relation]))
     })
+}
+
+/// Parses a stored expression.
+///
+/// # Errors
+/// `XX000` if the text is not an expression.
+pub(in crate::bind) fn parsed(text: &str) -> Result<Node> {
+    let parsed = parse::parse(&format!("SELECT {text}"))?;
+    let value = match parsed.first().map(|statement| &statement.node) {
+        Some(Node::SelectStmt(select)) => match inner(select.target_list.first()) {
+            Some(Node::ResTarget(target)) => inner(target.val.as_deref()),
+            _ => None,
+        },
+        _ => None,
+    };
+    value.cloned().ok_or_else(|| Error::internal(format!("{text} is not an expression")))
 }

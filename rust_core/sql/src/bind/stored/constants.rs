@@ -12,8 +12,8 @@ use phantom_query::catalog::REGCLASS_CAST;
 use phantom_types::catalog::DOMAIN_CAST;
 use phantom_types::{Datum, EvalContext, KEPT_ROUTINES, NO_TYPMOD, SessionFormat, TypeId, format};
 
-use super::check::parsed;
-use super::default::{SELECT, text_of};
+use super::defaults::{SELECT, text_of};
+use super::parsed;
 use crate::bind::expr::location_of;
 use crate::bind::view::tokens::Editor;
 use crate::bind::{Binder, inner};
@@ -74,7 +74,7 @@ pub(in crate::bind) fn hides_overloads(binder: &Binder<'_>) -> bool {
 }
 
 /// Runs `bind` for a definition, and also returns its literals.
-pub(super) fn bind_definition<'a, T>(
+pub(in crate::bind) fn bind_definition<'a, T>(
     binder: &mut Binder<'a>,
     bind: impl FnOnce(&mut Binder<'a>) -> Result<T>,
 ) -> Result<(T, Literals)> {
@@ -131,7 +131,7 @@ fn literal_text(values: &[(TypeId, Datum)], cx: &EvalContext) -> Option<String> 
 }
 
 /// Replaces literals with their values.
-pub(super) fn write_literals(
+pub(in crate::bind) fn write_literals(
     editor: &mut Editor<'_>,
     literals: &Literals,
     cx: &EvalContext,
@@ -153,7 +153,7 @@ pub(super) fn write_literals(
 }
 
 /// An expression as it was written, but with the values of its literals and the OIDs of its routines.
-pub(super) fn written_text<'a>(
+pub(in crate::bind) fn written_text<'a>(
     binder: &mut Binder<'a>,
     node: &Node,
     bind: impl FnOnce(&mut Binder<'a>, &Node) -> Result<Expr>,
@@ -181,7 +181,7 @@ pub(super) fn written_text<'a>(
 }
 
 /// Runs `bind` for an expression that is only printed, with placeholders that `keyword` names.
-pub(super) fn with_keywords<'a, T>(
+pub(in crate::bind) fn with_keywords<'a, T>(
     binder: &mut Binder<'a>,
     bind: impl FnOnce(&mut Binder<'a>) -> T,
 ) -> T {
@@ -192,7 +192,7 @@ pub(super) fn with_keywords<'a, T>(
 }
 
 /// The keyword that a placeholder stands for.
-pub(super) fn keyword(expr: &Expr) -> String {
+pub(in crate::bind) fn keyword(expr: &Expr) -> String {
     let ExprKind::Param(number) = expr.kind else { return String::new() };
     let name = SqlValueFunctionOp::try_from(i32::from(number)).map_or("", |it| it.as_str_name());
     let name = name.trim_start_matches("SVFOP_");
@@ -201,15 +201,15 @@ pub(super) fn keyword(expr: &Expr) -> String {
 
 /// The stored text of a column's or a parameter's default: as PostgreSQL prints it, if that binds to the same
 /// expression.
-pub(super) fn stored_default<'a>(
+pub(in crate::bind) fn stored_default<'a>(
     binder: &mut Binder<'a>,
     node: &Node,
     bind: impl Fn(&mut Binder<'a>, &Node) -> Result<Expr>,
 ) -> Result<String> {
     // The binder replaces `current_schema()` by its present value, which must not be stored.
-    let asked = std::mem::take(&mut binder.asks_session);
+    let asked = std::mem::take(&mut binder.dependencies.asks_session);
     let bound = with_keywords(binder, |binder| bind(binder, node))?;
-    let asks_session = std::mem::replace(&mut binder.asks_session, asked);
+    let asks_session = std::mem::replace(&mut binder.dependencies.asks_session, asked);
     if !binder.parameters.is_empty() {
         return Err(binder.unsupported(location_of(node), "a parameter in a DEFAULT"));
     }
@@ -238,7 +238,7 @@ pub(super) fn stored_default<'a>(
 }
 
 /// Whether an expression has types or labels that can be renamed. Only its printed text has their numbers.
-pub(super) fn has_user_types(expr: &Expr) -> bool {
+pub(in crate::bind) fn has_user_types(expr: &Expr) -> bool {
     expr.any(&mut |it| {
         it.ty.user_type().is_some() || matches!(it.kind, ExprKind::Call(DOMAIN_CAST, _))
     })

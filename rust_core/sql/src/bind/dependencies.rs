@@ -1,0 +1,43 @@
+//! The facts that binding relied on. A kept plan is valid only while they hold.
+
+use std::cell::RefCell;
+
+use phantom_base::sync::Arc;
+use phantom_query::catalog::{CatalogSnapshot, Table, UserType};
+
+use crate::schema::TableName;
+use crate::statement::Prepared;
+
+/// The dependencies of a statement, besides the tables that it reads and writes.
+#[derive(Default)]
+pub(super) struct Dependencies {
+    /// True if the plan must not be cached, for example because a literal such as 'now' was bound.
+    pub is_single_use: bool,
+    /// True if the statement reads a per-session value, such as the role or the current schema.
+    pub asks_session: bool,
+    /// The qualified names that were looked up, and whether each existed.
+    pub looked_for: RefCell<Vec<(TableName, bool)>>,
+    /// The OIDs that literals name, as `'t'::regclass` does.
+    pub named: Vec<u32>,
+    /// The enum types that the statement uses.
+    pub types: Vec<Arc<UserType>>,
+    /// Whether any change of the catalog may change the statement.
+    pub follows_catalog: bool,
+    /// The views that were expanded, and the relations from which a new one derives its columns.
+    pub relations: Vec<Arc<Table>>,
+}
+
+impl Dependencies {
+    /// Records them in a statement that was bound in `catalog`.
+    pub fn record_in(self, prepared: Prepared, catalog: &CatalogSnapshot) -> Prepared {
+        Prepared {
+            is_single_use: self.is_single_use,
+            looked_for: self.looked_for.into_inner(),
+            named: self.named,
+            view_dependencies: self.relations,
+            types: self.types,
+            catalog_version: self.follows_catalog.then(|| catalog.version()),
+            ..prepared
+        }
+    }
+}

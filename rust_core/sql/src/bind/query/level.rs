@@ -1,0 +1,47 @@
+//! The state of one query of a statement. Each subquery is bound at a level of its own.
+
+use pg_query::protobuf;
+use phantom_query::bound::{Aggregate, Window};
+
+use super::rows::Listed;
+use crate::bind::scope::Scope;
+
+/// The names that a query sees, the calls found in it so far, and the restrictions of its current clause.
+pub(in crate::bind) struct QueryLevel {
+    /// The names that are visible.
+    pub scope: Scope,
+    /// The distinct aggregates of the current query, in order of appearance.
+    pub aggregates: Vec<Aggregate>,
+    /// The current clause's name if it forbids aggregates.
+    pub no_aggregates_in: Option<&'static str>,
+    /// The windows with their calls, and the named windows.
+    pub windows: Vec<Window>,
+    pub named_windows: Vec<protobuf::WindowDef>,
+    /// The current clause's name if it forbids window functions, in addition to `no_aggregates_in`.
+    pub no_windows_in: Option<&'static str>,
+    /// Whether an aggregate's argument is being bound: they do not nest.
+    pub inside_aggregate: bool,
+    /// The current clause's name if it forbids set-returning functions; `None` in a select list.
+    pub no_sets_in: Option<&'static str>,
+    /// The set-returning functions of the select list.
+    pub listed: Option<Listed>,
+    /// The scopes of the preceding FROM items, if a lateral item may read them.
+    pub siblings: Option<Vec<Scope>>,
+}
+
+impl Default for QueryLevel {
+    fn default() -> Self {
+        Self {
+            scope: Scope::default(),
+            aggregates: Vec::new(),
+            no_aggregates_in: None,
+            windows: Vec::new(),
+            named_windows: Vec::new(),
+            no_windows_in: None,
+            inside_aggregate: false,
+            no_sets_in: Some("this clause"),
+            listed: None,
+            siblings: None,
+        }
+    }
+}

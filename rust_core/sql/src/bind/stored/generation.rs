@@ -1,0 +1,74 @@
+//! The values of generated columns, as writes compute them.
+
+use phantom_base::sync::Arc;
+use phantom_base::{Error, Result, sqlstate};
+use phantom_query::bound::Expr;
+use phantom_query::catalog::{Column, Formula, Table};
+
+use super::{formulas, row_scope};
+use crate::bind::Binder;
+use crate::bind::expr::coerce::{Context, can_coerce};
+use crate::bind::stored::constants::bind_stored;
+
+/// The clause name that PostgreSQL uses for these expressions in errors.
+pub(in crate::bind) const CLAUSE: &str = "column generation expressions";
+
+/// The error for a statement that gives a generated column a value.
+pub(in crate::bind) fn not_writable(message: String, column: &Column) -> Error {
+    Error::new(sqlstate::GENERATED_ALWAYS, message)
+        .with_detail(format!("Column \"{}\" is a generated column.", column.name))
+}
+
+/// Adds the generated columns that depend on assigned ones, so that their indexes and constraints are maintained.
+pub(in crate::bind) fn add_affected(assignments: &mut Vec<(u16, Expr)>, table: &Table) {
+    for (attnum, column) in (1..).zip(&table.columns) {
+        let is_assigned = |attnum: u16| assignments.iter().any(|(other, _)| *other == attnum);
+        if let Some(formula) = &column.generated
+            && !is_assigned(attnum)
+            && formula.columns().into_iter().any(is_assigned)
+        {
+            assignments.push((attnum, Expr::null(column.ty)));
+        }
+    }
+}
+
+/// A column's value over relation 0, in the column's type.
+pub(in crate::bind) fn generated_value(
+    binder: &mut Binder<'_>,
+    table: &Arc<Table>,
+    column: &Column,
+    formula: &Formula,
+) -> Result<Expr> {
+    let text = formula.text(table, false);
+    let value = row_scope::over_table(binder, table, |binder| {
+        let bound =
+            bind_stored(binder, &text, |binder, node| formulas::over_row(binder, node, CLAUSE))?;
+        if !can_coerce(bound.ty, column.ty, Context::Assignment) {
+            let message = format!(
+                "generation expression for column \"{}\" cannot be cast automatically to type {}",
+                column.name,
+                binder.type_name(column.ty)
+            );
+            return Err(Error::new(sqlstate::DATATYPE_MISMATCH, message));
+        }
+        let mut value = binder.coerce(bound, column.ty, column.typmod, Context::Assignment, -1)?;
+        binder.assign_each([&mut value])?;
+        Ok(value)
+    });
+    // Positions in the stored text mean nothing in this statement.
+    value.map_err(|error| error.with_position(0))
+}
+
+/// The generated columns of a table: number and value.
+pub(in crate::bind) fn generated_of(
+    binder: &mut Binder<'_>,
+    table: &Arc<Table>,
+) -> Result<Vec<(u16, Expr)>> {
+    let mut values = Vec::new();
+    for (attnum, column) in (1..).zip(&table.columns) {
+        if let Some(formula) = &column.generated {
+            values.push((attnum, generated_value(binder, table, column, formula)?));
+        }
+    }
+    Ok(values)
+}
