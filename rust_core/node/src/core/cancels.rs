@@ -45,7 +45,7 @@ impl NodeCore {
     pub(super) fn take_cancel(&mut self, message: &[u8]) -> bool {
         let Some((session, signal)) = decode(message) else { return false };
         match signal {
-            Some(ends) => self.front.sessions.post_signal(session.pid, ends),
+            Some(ends) => self.front.sessions.signals.post_signal(session.pid, ends),
             None => self.front().cancel_by_key(session.pid, session.secret),
         }
         true

@@ -170,7 +170,7 @@ impl NodeCore {
 
     /// The temporary schemas as CBOR: each one's name, its owner, and whether the owner is alive.
     pub fn temporary_schemas(&self) -> Vec<u8> {
-        self.front.sessions.temporary_schemas()
+        self.front.sessions.temporary.list()
     }
 
     /// This node's share of `pg_stat_statements` as CBOR. With `resets`, it is emptied first.

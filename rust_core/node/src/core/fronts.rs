@@ -51,11 +51,16 @@ impl Fronts {
             std::array::from_fn(|_| phantom_base::Random::next_u64(&mut leaders.random) as u8);
         let mut logins = Logins::new(replication.bootstrap_record(), secret);
         let new = |(id, runtime): (FrontId, &Arc<Runtime>)| {
-            let (name, limit) =
-                ((leaders.node().0, id), (Arc::clone(&directory), settings.sessions_max));
-            let mut sessions = Sessions::new(name, limit, catalog.clone(), Arc::clone(runtime));
-            sessions.set_incarnation(replication.incarnation());
-            sessions.set_slow_threshold(settings.slow_statement_ns);
+            let mut sessions = Sessions::new(
+                leaders.node().0,
+                id,
+                Arc::clone(&directory),
+                settings.sessions_max,
+                catalog.clone(),
+                Arc::clone(runtime),
+            );
+            sessions.temporary.set_incarnation(replication.incarnation());
+            sessions.metrics.set_slow_threshold(settings.slow_statement_ns);
             sessions.set_clock(Arc::clone(clock));
             sessions.log_in_with(logins.fork());
             FrontState::new((id, sessions), leaders, runtime, clock)

@@ -71,7 +71,7 @@ impl Front<'_> {
 
     /// Ends the running statement of a session of this node, if the secret is right.
     pub fn cancel_by_key(&mut self, pid: u32, secret: u32) {
-        self.state.sessions.post_cancel(Identity { pid, secret });
+        self.state.sessions.signals.post_cancel(Identity { pid, secret });
     }
 
     /// Closes a session and drops its running work.

@@ -16,7 +16,8 @@ pub struct Counts {
 impl Counts {
     pub fn of(front: &FrontState) -> Self {
         let FrontState { sessions, gateway, spans, commits, .. } = front;
-        let ((statements, slow), tally) = (sessions.counts(), sessions.tally().clone());
+        let ((statements, slow), tally) =
+            (sessions.metrics.counts(), sessions.metrics.tally().clone());
         let (running, retries) = spans.fragment_counts();
         let numbers = [
             ("statement_repeats", front.resources.repeats),

@@ -130,7 +130,8 @@ impl Front<'_> {
         let (sessions, mut services) = self.split(now);
         let moved = sessions.turn(&mut services);
         let FrontState { sessions, outbox, .. } = &mut *self.state;
-        let (cancels, signals) = (sessions.take_cancels(), sessions.take_far_signals());
+        let (cancels, signals) =
+            (sessions.signals.take_cancels(), sessions.signals.take_far_signals());
         outbox.extend(cancels.into_iter().map(|(node, session)| Outbound::Cancel(node, session)));
         outbox
             .extend(signals.into_iter().map(|(node, pid, ends)| Outbound::Signal(node, pid, ends)));
@@ -151,10 +152,10 @@ impl Front<'_> {
         effects.sessions.extend(own.called);
         effects.events.extend(self.state.commits.take_events());
         let sessions = &mut self.state.sessions;
-        if sessions.take_has_left() {
+        if sessions.temporary.take_has_orphans() {
             effects.events.push(control::encode_tables_left());
         }
-        effects.events.extend(sessions.take_slow());
+        effects.events.extend(sessions.metrics.take_slow());
         if sessions.answer_censuses() || own.has_moved {
             (effects.moved, effects.sleep_ns) = (true, 0);
         }

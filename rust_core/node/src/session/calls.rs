@@ -29,7 +29,7 @@ impl Sessions {
         statement: Arc<Prepared>,
         parameters: &[Datum],
     ) {
-        let session = self.live.get_mut(&id).expect("the session is live");
+        let session = &mut self.live[id];
         if let Some(deadline) = session.running.take().and_then(|running| running.deadline) {
             self.deadlines.remove(&(deadline, id));
         }
@@ -44,11 +44,12 @@ impl Sessions {
         id: SessionId,
         may_be_current: bool,
     ) -> bool {
-        let session = self.live.get_mut(&id).expect("the session is live");
-        let Some(again) = session.again.take_if(|again| again.statement.nested.is_some()) else {
+        let session = &mut self.live[id];
+        let Some(again) = session.rebinding.take_if(|again| again.statement.nested.is_some())
+        else {
             return false;
         };
-        if may_be_current && is_current(&again.statement, &self.catalog_of(id)) {
+        if may_be_current && is_current(&again.statement, &self.catalogs.of(session)) {
             self.begin(services, id, again);
         } else {
             self.fail_running(services, id, stale());

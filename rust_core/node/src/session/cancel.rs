@@ -9,9 +9,8 @@ use phantom_base::{Error, Nanos, Severity, sqlstate};
 use phantom_txn::gateway::{Input, Owner};
 use phantom_wire::pg::Identity;
 
-use super::directory::FrontMessage;
 use super::state::Running;
-use super::{SLOT_BITS, SessionId, Sessions, TxnServices};
+use super::{SessionId, Sessions, TxnServices};
 
 /// How long a cancelled write waits for its leader to report the outcome.
 const CANCEL_OUTCOME_WAIT_NS: Nanos = 2_000_000_000;
@@ -19,7 +18,7 @@ const CANCEL_OUTCOME_WAIT_NS: Nanos = 2_000_000_000;
 impl Sessions {
     /// Ends the running statement with an error; a FATAL one ends the session.
     pub fn cancel(&mut self, services: &mut TxnServices<'_>, id: SessionId, error: Error) {
-        let Some(session) = self.live.get_mut(&id) else { return };
+        let Some(session) = self.live.get_mut(id) else { return };
         // A repeated cancel request does not extend the wait.
         let is_asked = session.running.as_ref().is_some_and(|running| running.cancelled.is_some());
         if error.severity != Severity::Fatal
@@ -32,22 +31,28 @@ impl Sessions {
             session.pg.interrupt_routines(&error);
             // It may be too late to cancel, so the leader's reply decides the result.
             running.cancelled.get_or_insert(error);
-            self.await_cancel_outcome(id, services.now, is_asked);
+            if !is_asked {
+                let until = services.now + CANCEL_OUTCOME_WAIT_NS;
+                if let Some(deadline) = running.deadline.replace(until) {
+                    self.deadlines.remove(&(deadline, id));
+                }
+                self.deadlines.insert((until, id));
+            }
             return;
         }
         // A schema change that has committed is reported as committed.
         if error.severity != Severity::Fatal && self.report_commit(services, id) {
-            self.live.get_mut(&id).into_iter().for_each(|it| it.pg.interrupt_routines(&error));
+            self.live.get_mut(id).into_iter().for_each(|it| it.pg.interrupt_routines(&error));
             return;
         }
-        let Some(session) = self.live.get_mut(&id) else { return };
+        let Some(session) = self.live.get_mut(id) else { return };
         session.cancel(error);
         self.advance(services, id);
     }
 
     /// Ends a session with 57P01 if it is in no transaction.
     pub fn end_if_idle(&mut self, services: &mut TxnServices<'_>, id: SessionId) {
-        let Some(session) = self.live.get_mut(&id) else { return };
+        let Some(session) = self.live.get_mut(id) else { return };
         session.is_leaving = true;
         if session.pg.is_idle() && !session.pg.is_in_block() {
             let message = "terminating connection due to administrator command";
@@ -58,45 +63,12 @@ impl Sessions {
 
     /// Ends the running statement of a session of this front, if the secret is right.
     pub(super) fn cancel_by_key(&mut self, services: &mut TxnServices<'_>, wanted: Identity) {
-        let Some(id) = self.by_pid.get(&wanted.pid).copied() else { return };
-        if self.live.get(&id).is_some_and(|session| session.pg.identity() == wanted) {
+        let Some(id) = self.live.id_of_pid(wanted.pid) else { return };
+        if self.live.get(id).is_some_and(|session| session.pg.identity() == wanted) {
             let message = "canceling statement due to user request";
             let error = Error::new(sqlstate::QUERY_CANCELED, message);
             self.cancel(services, id, error.with_routine("ProcessInterrupts"));
         }
-    }
-
-    /// Passes a request to cancel a statement to the front of its session on this node.
-    pub fn post_cancel(&self, session: Identity) {
-        self.post_to_pid(session.pid, FrontMessage::Cancel(session));
-    }
-
-    /// Passes a request to cancel a statement to the node and the front that its pid names.
-    pub(super) fn cancel_anywhere(&mut self, session: Identity) {
-        let node = session.pid >> SLOT_BITS;
-        if node == self.pid_node() {
-            self.post_cancel(session);
-        } else {
-            self.cancels.push((node, session));
-        }
-    }
-
-    /// Takes the cancel requests to forward, each with the part of its pid that names a node.
-    pub fn take_cancels(&mut self) -> Vec<(u32, Identity)> {
-        std::mem::take(&mut self.cancels)
-    }
-
-    /// Sets the deadline for the outcome of a cancelled write, unless the session `waits` already.
-    fn await_cancel_outcome(&mut self, id: SessionId, now: Nanos, waits: bool) {
-        if waits {
-            return;
-        }
-        let Some(session) = self.live.get_mut(&id) else { return };
-        let Some(running) = session.running.as_mut() else { return };
-        if let Some(deadline) = running.deadline.replace(now + CANCEL_OUTCOME_WAIT_NS) {
-            self.deadlines.remove(&(deadline, id));
-        }
-        self.deadlines.insert((now + CANCEL_OUTCOME_WAIT_NS, id));
     }
 
     /// Fails a cancelled write with 40003, because its outcome was not reported in time.
@@ -110,7 +82,7 @@ impl Sessions {
         let message = format!("{}, and its outcome is unknown", why.message);
         let error = Error::new(sqlstate::STATEMENT_COMPLETION_UNKNOWN, message)
             .with_hint("Check whether it took effect before you send it again.");
-        let Some(session) = self.live.get_mut(&id) else { return };
+        let Some(session) = self.live.get_mut(id) else { return };
         session.cancel(error);
         self.advance(services, id);
     }
@@ -119,13 +91,13 @@ impl Sessions {
     pub fn next_deadline(&self) -> Option<Nanos> {
         let deadline = self.deadlines.first().map(|(deadline, _)| *deadline);
         let wakes = self.wakes.first().map(|(at, _)| *at);
-        deadline.into_iter().chain(wakes).chain(self.slow.wakes_at()).min()
+        deadline.into_iter().chain(wakes).chain(self.metrics.slow.wakes_at()).min()
     }
 
     /// Starts the idle timeout of a session that waits for its client: the idle-in-transaction timeout
     /// inside a transaction block, the idle session timeout between transactions.
     pub(super) fn watch_idleness(&mut self, now: Nanos, id: SessionId) {
-        let Some(session) = self.live.get_mut(&id) else { return };
+        let Some(session) = self.live.get_mut(id) else { return };
         let (pg, settings) = (&session.pg, session.pg.settings());
         let timeout = if pg.is_in_block() && pg.is_idle() {
             settings.idle_in_transaction_timeout_ms()
@@ -143,7 +115,7 @@ impl Sessions {
     }
 
     fn end_idle(&mut self, services: &mut TxnServices<'_>, id: SessionId) {
-        let Some(session) = self.live.get_mut(&id) else { return };
+        let Some(session) = self.live.get_mut(id) else { return };
         let (code, what) = if session.pg.is_in_block() {
             (sqlstate::IDLE_IN_TRANSACTION_TIMEOUT, "idle-in-transaction")
         } else {
@@ -156,7 +128,7 @@ impl Sessions {
     }
 
     pub(super) fn pass_deadlines(&mut self, services: &mut TxnServices<'_>) {
-        self.slow.pass(services.now);
+        self.metrics.slow.pass(services.now);
         self.wake(services);
         while let Some((deadline, id)) = self.deadlines.first().copied() {
             if deadline > services.now {
@@ -166,11 +138,11 @@ impl Sessions {
             if self.resume_login(id, deadline) {
                 continue;
             }
-            if self.live.get(&id).is_some_and(|session| session.idle_until == Some(deadline)) {
+            if self.live.get(id).is_some_and(|session| session.idle_until == Some(deadline)) {
                 self.end_idle(services, id);
                 continue;
             }
-            let running = self.live.get(&id).and_then(|session| session.running.as_ref());
+            let running = self.live.running(id);
             if let Some(why) = running.and_then(|running| running.cancelled.clone()) {
                 self.fail_with_unknown_outcome(services, id, &why);
                 continue;
@@ -209,10 +181,10 @@ mod tests {
         let first = sessions.open(Protocol::Pg, "local", 7).expect("there is space");
         sessions.next = first + SLOTS as u64;
         let second = sessions.open(Protocol::Pg, "local", 7).expect("there is space");
-        let pid = |id| sessions.live.get(&id).expect("it is open").pg.identity().pid;
+        let pid = |id| sessions.live.get(id).expect("it is open").pg.identity().pid;
         assert_ne!(pid(first), pid(second));
         for id in [first, second] {
-            assert_eq!(sessions.by_pid.get(&pid(id)), Some(&id));
+            assert_eq!(sessions.live.id_of_pid(pid(id)), Some(id));
         }
     }
 }

@@ -157,7 +157,7 @@ impl Censuses {
 impl Sessions {
     /// The census for a session's statement. If it is `None`, the statement waits, and `then` resumes it.
     pub(super) fn census(&mut self, id: SessionId, then: CensusFollowUp) -> Option<Census> {
-        let running = self.live.get_mut(&id)?.running.as_mut()?;
+        let running = self.live.get_mut(id)?.running.as_mut()?;
         let others = running.census.take().map(|it| *it);
         let (questioner, fronts) = ((id, running.number), self.directory.fronts());
         if others.is_none() && fronts > 1 {
@@ -177,10 +177,7 @@ impl Sessions {
     fn own_census(&self) -> Census {
         let sessions = self.live.values().filter(|it| !it.pg.role().is_empty());
         let closed = self.usage.iter().map(|(database, usage)| (*database, *usage));
-        Census {
-            sessions: sessions.map(|it| CountedSession::of(it)).collect(),
-            closed: closed.collect(),
-        }
+        Census { sessions: sessions.map(CountedSession::of).collect(), closed: closed.collect() }
     }
 
     /// Answers the requests of the turn before. Call once a turn. Returns whether the next turn has some.
@@ -207,7 +204,7 @@ impl Sessions {
             self.censuses.pending.insert(questioner, pending);
             return;
         }
-        let running = self.live.get_mut(&id).and_then(|session| session.running.as_mut());
+        let running = self.live.running_mut(id);
         if let Some(running) = running.filter(|it| it.number == statement) {
             running.census = Some(Box::new(pending.census));
             (pending.then)(self, services, id);

@@ -8,10 +8,9 @@ use phantom_wire::pg::{Admission, Identity};
 
 use super::directory::DirectoryEntry;
 use super::roles::logins::PendingLogin;
+use super::signals::pid_of;
 use super::state::Session;
-use super::{
-    PID_NODES, Protocol, SLOT_BITS, SessionEvent, SessionId, SessionOut, Sessions, TxnServices,
-};
+use super::{Protocol, SessionEvent, SessionId, SessionOut, Sessions, TxnServices};
 
 impl Sessions {
     /// Opens a session for a client at address `from`. `secret` authenticates cancel requests.
@@ -30,47 +29,36 @@ impl Sessions {
                 Error::new(sqlstate::TOO_MANY_CONNECTIONS, message).with_severity(Severity::Fatal)
             );
         }
-        Ok(self.add(|pid| Session::new(protocol, from, Identity { pid, secret })))
+        Ok(self.add(protocol, from, secret))
     }
 
-    /// Allocates an id and a pid, and adds the session that `new` creates with that pid.
-    pub(super) fn add(&mut self, new: impl FnOnce(u32) -> Session) -> SessionId {
+    /// Allocates an id and a pid, and adds a session with them.
+    pub(super) fn add(&mut self, protocol: Protocol, from: &str, secret: u32) -> SessionId {
         // Slots wrap around, so skip pids that long-lived sessions still use.
-        while self.by_pid.contains_key(&self.pid(self.next)) {
+        while self.live.id_of_pid(pid_of(self.node, self.next)).is_some() {
             self.front.take(&mut self.next);
         }
         let id = self.front.take(&mut self.next);
-        let pid = self.pid(id);
-        self.by_pid.insert(pid, id);
+        let pid = pid_of(self.node, id);
         self.directory.listed.lock().insert(pid, DirectoryEntry { id, role: String::new() });
-        let mut session = new(pid);
+        let mut session = Session::new(id, protocol, from, Identity { pid, secret });
         session.pg.see(CatalogView::of(Arc::new(self.catalog.clone())));
-        session.pg.keep_temporary_in(self.temporary_schema(id).into());
+        session.pg.keep_temporary_in(self.temporary.schema_of(id).into());
         session.pg.show_sessions_max(self.limit);
-        self.live.insert(id, Box::new(session));
+        self.live.insert(session);
         id
-    }
-
-    pub(super) fn pid(&self, id: SessionId) -> u32 {
-        let slot = (id & ((1 << SLOT_BITS) - 1)) as u32;
-        self.pid_node() << SLOT_BITS | slot
-    }
-
-    /// The part of a pid that names this node.
-    pub(super) fn pid_node(&self) -> u32 {
-        self.node % PID_NODES
     }
 
     /// Sets the rules under which a session's client is authenticated.
     pub fn admit(&mut self, id: SessionId, admission: Admission) {
-        if let Some(session) = self.live.get_mut(&id) {
+        if let Some(session) = self.live.get_mut(id) {
             session.pg.admit(admission);
         }
     }
 
     /// Processes bytes from a client. Returns how many were consumed.
     pub fn feed(&mut self, services: &mut TxnServices<'_>, id: SessionId, bytes: &[u8]) -> usize {
-        let Some(session) = self.live.get_mut(&id) else { return bytes.len() };
+        let Some(session) = self.live.get_mut(id) else { return bytes.len() };
         if let Some(end) = session.idle_until.take() {
             self.deadlines.remove(&(end, id));
         }
@@ -84,7 +72,7 @@ impl Sessions {
 
     /// Takes up to `max` bytes of output for the client.
     pub fn take_out(&mut self, id: SessionId, max: usize) -> Option<SessionOut> {
-        let session = self.live.get_mut(&id)?;
+        let session = self.live.get_mut(id)?;
         let bytes = session.pg.take_out(max)?;
         let goes_on = std::mem::take(&mut session.is_flooded);
         Some(SessionOut { bytes, goes_on })
@@ -97,30 +85,30 @@ impl Sessions {
 
     /// Whether a connection is to be closed once its output is sent.
     pub fn is_closing(&self, id: SessionId) -> bool {
-        self.live.get(&id).is_none_or(|session| session.closing)
+        self.live.get(id).is_none_or(|session| session.closing)
     }
 
     /// Whether a session's client has yet to authenticate.
     pub fn is_starting(&self, id: SessionId) -> bool {
-        self.live.get(&id).is_some_and(|session| session.pg.is_starting())
+        self.live.get(id).is_some_and(|session| session.pg.is_starting())
     }
 
     /// Takes a session's pending event for the control plane.
     pub fn next_event(&mut self, id: SessionId) -> Option<SessionEvent> {
-        self.live.get_mut(&id)?.event.take()
+        self.live.get_mut(id)?.event.take()
     }
 
     /// Takes the sessions that have advanced since the last call and need their connection's
     /// attention.
     pub fn take_notified(&mut self) -> Vec<SessionId> {
         let mut moved = std::mem::take(&mut self.notify);
-        moved.retain(|id| self.live.get(id).is_some_and(|session| session.needs_attention()));
+        moved.retain(|id| self.live.get(*id).is_some_and(Session::needs_attention));
         moved.into_iter().collect()
     }
 
     /// Closes a client's session: stops its statement, rolls back its transaction and releases its locks.
     pub fn close(&mut self, services: &mut TxnServices<'_>, id: SessionId) {
-        if self.live.contains_key(&id) {
+        if self.live.get(id).is_some() {
             self.directory.client_left();
             self.remove(services, id);
         }
@@ -128,29 +116,28 @@ impl Sessions {
 
     /// Closes a session of any kind.
     pub(super) fn remove(&mut self, services: &mut TxnServices<'_>, id: SessionId) {
-        if let Some(session) = self.live.get_mut(&id) {
+        if let Some(session) = self.live.get_mut(id) {
             session.timing.fail(sqlstate::CONNECTION_FAILURE);
         }
         self.stop(services, id);
-        self.roll_back(services, id);
-        self.leave_locks(services, id);
-        if let Some(session) = self.live.get(&id) {
+        if let Some(mut session) = self.live.remove(id) {
+            session.roll_back(services, &self.catalog);
+            session.leave_locks(services);
             let pending_login = session.pending_login.as_ref().and_then(PendingLogin::waits_until);
             for end in session.idle_until.into_iter().chain(pending_login) {
                 self.deadlines.remove(&(end, id));
             }
-        }
-        if let Some(mut session) = self.live.remove(&id) {
+
+            // Keep its counters, and remove it from the directory.
             session.pg.give_up();
-            self.tally.follow(&mut session.pg, &mut session.counted);
+            self.metrics.tally.follow(&mut session.pg, &mut session.counted);
             if let Some(database) = self.snapshot().database_named(session.pg.database())
                 && !session.pg.role().is_empty()
             {
                 *self.usage.entry(database.oid).or_default() +=
                     Usage { open: 0, ..session.pg.usage() };
             }
-            self.has_left |= session.pg.settings().uses_temporary();
-            self.by_pid.remove(&session.pg.identity().pid);
+            self.temporary.on_session_closed(&session);
             self.directory.listed.lock().remove(&session.pg.identity().pid);
         }
         self.ready.remove(&id);

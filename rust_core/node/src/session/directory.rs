@@ -131,9 +131,4 @@ impl Sessions {
         }
         has_any
     }
-
-    /// Posts a letter to the front of a pid of this node.
-    pub(super) fn post_to_pid(&self, pid: u32, letter: FrontMessage) {
-        self.directory.post(self.front.owner_of(pid.into()), letter);
-    }
 }

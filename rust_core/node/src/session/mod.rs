@@ -8,13 +8,17 @@
 //!
 //! ```text
 //! state              one session and its statement
-//! plans              the plan cache
+//! table              the open sessions, by id and by pid
+//! catalogs           the catalog as each session sees it
+//! plans              preparation of statements
+//! plan_cache         bound statements, by their text
 //! connection         input, output, open and close
 //! texts              parsing and binding on the parse pool
 //! run                execution of statements
 //! decisions          requests to the control plane
 //! calls              the requests of routines
 //! cancel             cancellation and timeouts
+//! signals            routing of cancel requests and signals by pid
 //! slow               statement timing, the slow statement log
 //! progress           `pg_stat_progress_*`
 //! statistics         `pg_stat_statements`
@@ -30,20 +34,24 @@
 
 mod calls;
 mod cancel;
+mod catalogs;
 mod census;
 mod connection;
 mod decisions;
 mod directory;
 mod internal_requests;
 mod own;
+mod plan_cache;
 mod plans;
 mod progress;
 mod roles;
 mod run;
 mod sequences;
+mod signals;
 mod slow;
 mod state;
 mod statistics;
+mod table;
 mod temporary;
 #[cfg(test)]
 mod tests;
@@ -51,7 +59,7 @@ mod texts;
 mod transaction;
 
 use phantom_base::sync::{Arc, Ordering};
-use phantom_base::{Clock, Map, Nanos, NumberIndex, SecureRandom, SeededRandom, Set};
+use phantom_base::{Clock, Map, Nanos, SecureRandom, SeededRandom, Set};
 use phantom_query::catalog::CatalogSnapshot;
 use phantom_runtime::{Mailbox, Runtime};
 use phantom_sql::settings::REPAIR_AFTER;
@@ -64,12 +72,16 @@ use phantom_txn::span::Spans;
 use phantom_types::Sizes;
 use phantom_wire::pg::{Identity, Outcome, Progress, Request};
 
-use crate::health::{Profile, Tally};
+use crate::health::Profile;
+use catalogs::SessionCatalogs;
 use decisions::routes::Routes;
 use internal_requests::notifications::Listeners;
-use plans::PlanCache;
-use slow::{SlowLog, Wait};
-use state::{Again, Session, Stage};
+use plan_cache::PlanCache;
+use signals::Signals;
+use slow::StatementMetrics;
+use state::{PendingStatement, Stage};
+use table::SessionTable;
+use temporary::TemporarySchemas;
 
 /// The low bits of a pid, which identify the session. The rest identifies the node.
 const SLOT_BITS: u32 = 21;
@@ -78,8 +90,6 @@ const SLOT_BITS: u32 = 21;
 pub(crate) const PID_NODES: u32 = 1 << (31 - SLOT_BITS);
 /// The number of distinct pids on one node.
 const SLOTS: usize = 1 << SLOT_BITS;
-/// The first version number of catalogs that are private to a transaction.
-const OWN_CATALOGS: u64 = 1 << 63;
 /// The limit on one session's steps in one turn, for fairness.
 const STEPS_A_TURN: u32 = 256;
 
@@ -141,6 +151,7 @@ pub struct Sessions {
     censuses: census::Censuses,
     limit: usize,
     catalog: Catalog,
+    catalogs: SessionCatalogs,
     runtime: Arc<Runtime>,
     prepared: Mailbox<plans::Prepared>,
     local: Mailbox<run::LocalRun>,
@@ -149,9 +160,7 @@ pub struct Sessions {
     cache: PlanCache,
     routes: Routes,
     draws: run::SharedDraws,
-    live: NumberIndex<Box<Session>>,
-    /// Session ids by pid.
-    by_pid: Map<u32, SessionId>,
+    live: SessionTable,
     next: SessionId,
     next_event: u64,
     next_statement: u64,
@@ -161,26 +170,18 @@ pub struct Sessions {
     deadlines: Set<(Nanos, SessionId)>,
     /// The times at which sleeping sessions wake.
     wakes: Set<(Nanos, SessionId)>,
-    /// Pending signals for other nodes: node, pid, and whether to terminate.
-    far_signals: Vec<(u32, u32, bool)>,
+    pub(crate) signals: Signals,
     listeners: Listeners,
     /// The source of relation sizes.
     sizes: Arc<dyn Sizes>,
     /// The node's start time, in microseconds since 2000-01-01 UTC.
     started: Option<i64>,
-    statements: u64,
-    slow: SlowLog,
-    /// Whether `pg_stat_statements` counts anything.
-    tracks_statements: bool,
+    pub(crate) metrics: StatementMetrics,
     /// The clock for the timings of EXPLAIN ANALYZE.
     clock: Option<Arc<dyn Clock>>,
-    /// Cancel requests to forward to other nodes.
-    cancels: Vec<(u32, Identity)>,
     /// Sessions that wait for a barrier on the catalog's group.
     catalog_waits: Vec<CatalogWait>,
     build_waits: Vec<BuildWait>,
-    /// The next version for a transaction's private catalog. No applied catalog has such a version.
-    own_catalogs: u64,
     /// The source of randomness for volatile functions.
     random: SecureRandom,
     logins: Logins,
@@ -188,35 +189,36 @@ pub struct Sessions {
     own: own::OwnSessions,
     /// The cluster's time in Unix milliseconds, for statements that read no table.
     pub(crate) clock_ms: u64,
-    /// The node's incarnation: the count of its starts.
-    incarnation: u32,
-    /// Whether a session has ended that may have left an orphaned temporary schema.
-    has_left: bool,
+    pub(crate) temporary: TemporarySchemas,
     /// Whether this node is a standby rather than the primary.
     is_standby: bool,
     profile: Arc<Profile>,
     /// Usage counters of closed sessions, by database.
     usage: Map<u32, Usage>,
-    tally: Tally,
 }
 
 impl Sessions {
     /// Creates a front without sessions. The node admits at most `limit` on all its fronts.
     pub fn new(
-        (node, front): (u32, FrontId),
-        (directory, limit): (Arc<Directory>, usize),
+        node: u32,
+        front: FrontId,
+        directory: Arc<Directory>,
+        limit: usize,
         catalog: Catalog,
         runtime: Arc<Runtime>,
     ) -> Self {
         let (prepared, local) = (runtime.mailbox(), runtime.mailbox());
-        let tracks_statements = directory.statistics[front.index()].lock().is_on();
         Self {
             node,
             front,
+            signals: Signals::new(node, front, Arc::clone(&directory)),
+            metrics: StatementMetrics::new(front, Arc::clone(&directory), catalog.clone()),
+            temporary: TemporarySchemas::new(node, Arc::clone(&directory), catalog.clone()),
             directory,
             censuses: census::Censuses::default(),
             limit: limit.min(SLOTS - 1),
             sizes: Arc::new(catalog.clone()),
+            catalogs: SessionCatalogs::new(catalog.clone(), front),
             catalog,
             runtime,
             prepared,
@@ -224,8 +226,7 @@ impl Sessions {
             cache: PlanCache::default(),
             routes: Routes::default(),
             draws: run::SharedDraws::default(),
-            live: NumberIndex::default(),
-            by_pid: Map::new(),
+            live: SessionTable::default(),
             next: front.number(1),
             next_event: 1,
             next_statement: 1,
@@ -233,28 +234,19 @@ impl Sessions {
             notify: Set::new(),
             deadlines: Set::new(),
             wakes: Set::new(),
-            far_signals: Vec::new(),
             listeners: Listeners::default(),
             started: None,
-            statements: 0,
-            slow: SlowLog::new(0),
-            tracks_statements,
             clock: None,
             heavy: None,
-            cancels: Vec::new(),
             catalog_waits: Vec::new(),
             build_waits: Vec::new(),
-            own_catalogs: OWN_CATALOGS + front.number(1),
             random: SecureRandom::drawn(&mut SeededRandom::new(node.into())),
             logins: Logins::new(Vec::new(), [0; 32]),
             own: own::OwnSessions::default(),
             clock_ms: 0,
-            incarnation: 0,
-            has_left: false,
             is_standby: false,
             profile: Arc::default(),
             usage: Map::new(),
-            tally: Tally::default(),
         }
     }
 
@@ -279,29 +271,9 @@ impl Sessions {
         self.random = random;
     }
 
-    /// Sets the threshold of the slow statement log; 0 disables it.
-    pub fn set_slow_threshold(&mut self, limit_ns: Nanos) {
-        self.slow = SlowLog::new(limit_ns);
-    }
-
     /// Sets the clock for the timings of EXPLAIN ANALYZE.
     pub fn set_clock(&mut self, clock: Arc<dyn Clock>) {
         self.clock = Some(clock);
-    }
-
-    /// Takes the pending events of the slow statement log, as CBOR.
-    pub fn take_slow(&mut self) -> Vec<Vec<u8>> {
-        self.slow.take_events()
-    }
-
-    /// How many statements were run, and how many of them were slow.
-    pub fn counts(&self) -> (u64, u64) {
-        (self.statements, self.slow.count())
-    }
-
-    /// The sessions' counters, for metrics.
-    pub fn tally(&self) -> &Tally {
-        &self.tally
     }
 
     /// Runs one turn: handles letters, workers' results and timers, then advances every ready session.
@@ -336,30 +308,29 @@ impl Sessions {
     /// Steps a session until it must wait, or has used up its turn.
     fn advance(&mut self, services: &mut TxnServices<'_>, id: SessionId) {
         for _ in 0..STEPS_A_TURN {
-            let catalog_version = self.catalog_version(id);
-            let Some(session) = self.live.get_mut(&id) else { return };
+            let Some(session) = self.live.get_mut(id) else { return };
+            let catalog_version = self.catalogs.version_of(session);
             session.pg.catalog_is(catalog_version);
             session.pg.stands_by(self.is_standby);
             let progress = session.pg.step(services.wall_us);
-            self.tally.follow(&mut session.pg, &mut session.counted);
+            self.metrics.tally.follow(&mut session.pg, &mut session.counted);
             session.list_role(&self.directory);
             let is_answered =
                 session.timing.stepped(services.now, progress, session.running.is_some());
             if is_answered {
-                self.finish_timing(services, id);
+                self.metrics.finish_timing(services.now, session);
             }
-            let Some(session) = self.live.get_mut(&id) else { return };
             session.arriving.count(session.pg.arriving_bytes().min(session.arriving.held()));
             session.hold_kept(services.gateway.memory());
             session.parsed_round.take_if(|_| !session.pg.is_copying_in());
             let mut asked = false;
             while let Some(request) =
-                self.live.get_mut(&id).and_then(|session| session.pg.next_request())
+                self.live.get_mut(id).and_then(|session| session.pg.next_request())
             {
                 asked = true;
                 self.request(services, id, request);
             }
-            let Some(session) = self.live.get_mut(&id) else { return };
+            let Some(session) = self.live.get_mut(id) else { return };
             session.is_flooded = progress == Progress::Flooded;
             match progress {
                 Progress::More => {}
@@ -386,49 +357,47 @@ impl Sessions {
         if request.has_names() && !self.keeps_tables(id) {
             return; // Its temporary tables are gone, so a name could resolve to a permanent table.
         }
+        let session = &mut self.live[id];
         match request {
             Request::Split(text) => {
-                self.time_text(services.now, id, &text);
+                session.time_text(services.now, &text);
                 self.split(id, text);
             }
             Request::Prepare { text, parameter_types } => {
-                self.time_text(services.now, id, &text);
+                session.time_text(services.now, &text);
                 self.prepare(id, text, parameter_types);
             }
             Request::PrepareStep(text, exemptions) => {
-                self.time_text(services.now, id, &text);
+                session.time_text(services.now, &text);
                 self.submit(id, plans::Wanted::Step(text, exemptions), false);
             }
             Request::Renew(statement) => {
-                self.time_text(services.now, id, &statement.text);
+                session.time_text(services.now, &statement.text);
                 self.renew(id, statement);
             }
             Request::Run { statement, parameters, is_part } => {
-                self.statements += 1;
+                self.metrics.started += 1;
                 let parameters = parameters.into();
                 let values = Vec::new();
                 self.begin(
                     services,
                     id,
-                    Again { statement, parameters, is_part, rebound: 0, values },
+                    PendingStatement { statement, parameters, is_part, rebound: 0, values },
                 );
             }
             Request::Load { insert, chunks, writes } => {
-                self.load(services, id, &insert, (chunks, writes));
+                self.load(services, id, &insert, chunks, writes);
             }
-            Request::Bind(binding) => self.bind_nested(id, binding),
+            Request::Bind(binding) => self.submit(id, plans::Wanted::Nested(binding), false),
             Request::Compile(source) => self.compile(services, id, &source),
             Request::Commit => self.commit(services, id),
-            Request::Rollback => self.roll_back(services, id),
-            Request::Savepoint => self.savepoint(services, id),
-            Request::RollbackTo(savepoint) => self.roll_back_to(services, id, savepoint),
-            Request::Release(savepoint) => self.release_savepoint(id, savepoint),
-            Request::RestartPoint => self.transaction(services, id).mark_restart_point(),
-            Request::CloseViews => {
-                self.live.get_mut(&id).into_iter().for_each(|it| it.close_views());
-            }
+            Request::Rollback => session.roll_back(services, &self.catalog),
+            Request::Savepoint => session.savepoint(services),
+            Request::RollbackTo(savepoint) => session.roll_back_to(services, savepoint),
+            Request::Release(savepoint) => session.release_savepoint(savepoint),
+            Request::RestartPoint => session.transaction(services).mark_restart_point(),
+            Request::CloseViews => session.close_views(),
             Request::More => {
-                let session = self.live.get_mut(&id).expect("the session is live");
                 session.timing.asked_for_more(services.now);
                 if let Some(running) = session.running.as_mut() {
                     running.output.is_wanted = true;
@@ -437,31 +406,25 @@ impl Sessions {
             }
             Request::Listening(listens) => self.listeners.set(id, listens),
             Request::Notify(notified) => self.publish(id, notified),
-            Request::Unlock => self.leave_locks(services, id),
+            Request::Unlock => session.leave_locks(services),
             Request::Login { role, database, by_password } => {
-                self.log_in(services, id, (role, database), by_password);
+                self.log_in(services, id, role, database, by_password);
             }
-            Request::WrongPassword(role) => self.record_wrong_password(services, id, role),
+            Request::WrongPassword(role) => {
+                self.logins.record_wrong_password(&session.from, role, services.now);
+            }
             Request::Stop => self.stop(services, id),
             Request::Cancel { pid, secret } => {
-                self.cancel_anywhere(Identity { pid, secret });
+                self.signals.cancel_anywhere(Identity { pid, secret });
             }
         }
     }
 
-    fn time_text(&mut self, now: Nanos, id: SessionId, text: &Arc<str>) {
-        let session = self.live.get_mut(&id).expect("the session is live");
-        session.timing.begin(now, text);
-        let shown = slow::cut(text);
-        session.text = if shown.len() < text.len() { shown.into() } else { Arc::clone(text) };
-        session.timing.wait(now, Some(Wait::Text));
-    }
-
     /// Abandons a session's current statement.
     fn stop(&mut self, services: &mut TxnServices<'_>, id: SessionId) {
-        self.finish_timing(services, id);
-        let Some(session) = self.live.get_mut(&id) else { return };
-        session.again = None;
+        let Some(session) = self.live.get_mut(id) else { return };
+        self.metrics.finish_timing(services.now, session);
+        session.rebinding = None;
         // Results still to come from the parse pool or a catalog wait belong to the abandoned request.
         session.preparing += 1;
         session.given_up.store(true, Ordering::Relaxed);
@@ -478,7 +441,7 @@ impl Sessions {
             services.send(gateway::Input::Cancel(Owner::Session(id, running.number)));
         }
         if running.may_change_session_locks() {
-            self.discard_unknown_locks(services, id);
+            session.discard_unknown_locks(services);
         }
     }
 
@@ -486,14 +449,14 @@ impl Sessions {
     fn ask(&mut self, id: SessionId, kind: &'static str, body: Vec<u8>) {
         let event = SessionEvent { id: self.next_event, kind, body };
         self.next_event += 1;
-        let session = self.live.get_mut(&id).expect("the session is live");
+        let session = &mut self.live[id];
         session.asked = Some(event.id);
         session.event = Some(event);
         self.notify.insert(id);
     }
 
     fn resume(&mut self, id: SessionId, outcome: Outcome) {
-        if let Some(session) = self.live.get_mut(&id) {
+        if let Some(session) = self.live.get_mut(id) {
             if let Outcome::Failed(error) = &outcome {
                 session.timing.fail(error.sqlstate);
             }

@@ -1,9 +1,6 @@
-//! Preparation of statements: the plan cache, with the parse pool behind it.
+//! Preparation of statements: from the plan cache, or else on the parse pool.
 //!
-//! A cached statement is valid while the descriptors that it was bound to are current, which is checked once
-//! for each catalog version. An unknown name causes one barrier on the catalog's group and a second try,
-//! because the table may be new. Texts that differ only in their literals have the same shape, and share one
-//! statement.
+//! An unknown name causes one barrier on the catalog's group and a second try, because the table may be new.
 //!
 //! Long texts go to one dedicated worker. It splits scripts a chunk at a time, alternating between sessions,
 //! so cancelling a script takes at most one chunk.
@@ -16,44 +13,15 @@ use phantom_sql::parse::{CHUNK_BYTES, Shape};
 use phantom_sql::routine::Binding;
 use phantom_sql::schema::Exemptions;
 use phantom_sql::statement;
-use phantom_txn::cache::{Bounds, Cache};
-use phantom_txn::leader::PLAN_BYTES_MAX;
 use phantom_types::ENUM_IN;
 use phantom_wire::pg::{Outcome, Piece};
 
 use super::decisions::routes::Route;
+use super::plan_cache::refuses_role;
+use super::slow::Timing;
 pub(super) use super::texts::is_current;
 use super::texts::{Bound, Stepped, Task, TextWork, bound_anew, declared_types, is_valid};
 use super::{SessionId, Sessions};
-
-/// Limits of the plan cache. An entry's size is that of its tree and its text.
-const BOUNDS: Bounds = Bounds { count: 8_192, bytes: 8 << 20, largest: PLAN_BYTES_MAX };
-/// The longest text that is cached, in bytes. Bulk statements are not repeated.
-const TEXT_BYTES_MAX: usize = 16 << 10;
-
-/// Everything that binding depends on, apart from the catalog.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-struct PlanKey {
-    text: Arc<str>,
-    /// Whether the text is a shape. A client may send the same text with parameters of its own,
-    /// which is another statement: only shapes are checked to keep the meaning of their literals.
-    is_shape: bool,
-    parameter_types: Vec<u32>,
-    settings: String,
-    /// Its name, which can change while its OID stays.
-    database: Arc<str>,
-}
-
-/// Bound statements by their text.
-pub(super) struct PlanCache {
-    plans: Cache<PlanKey, Arc<statement::Prepared>>,
-}
-
-impl Default for PlanCache {
-    fn default() -> Self {
-        Self { plans: Cache::new(BOUNDS) }
-    }
-}
 
 /// A result from the parse pool.
 pub(super) struct Prepared {
@@ -85,10 +53,10 @@ pub(super) enum Wanted {
 
 impl Sessions {
     pub(super) fn split(&mut self, id: SessionId, text: Arc<str>) {
+        let session = &mut self.live[id];
         let shape = Shape::of(&text);
         let known = shape.as_ref().and_then(|shape| {
-            let prepared = self.look_up(id, &self.shape_key(id, shape))?;
-            let session = self.live.get(&id).expect("it has just asked");
+            let prepared = self.cache.get_shape(session, &mut self.catalogs, shape)?;
             let values = || Ok(shape.values(&prepared.parameters, &session.pg.eval()));
             // After a failure, the whole text is bound, which reports the error.
             Some((contain("input of values", values).ok().flatten(), prepared))
@@ -97,7 +65,10 @@ impl Sessions {
         let shape = shape.filter(|_| known.is_none());
         let found = match known {
             Some((Some(values), prepared)) => Some((prepared, values)),
-            _ => self.cached(id, &text, &[]).map(|prepared| (prepared, Vec::new())),
+            _ => self
+                .cache
+                .get(session, &mut self.catalogs, &text, &[])
+                .map(|prepared| (prepared, Vec::new())),
         };
         let Some((prepared, values)) = found else {
             self.submit(id, Wanted::Split(text, shape.map(Arc::new)), false);
@@ -105,26 +76,19 @@ impl Sessions {
         };
         let is_write = prepared.is_write();
         let pieces = vec![Piece { text, offset: 0, is_write, prepared: Some(prepared), values }];
-        self.keep_text(id, &pieces);
+        keep_text(&mut session.timing, &pieces);
         self.resume(id, Outcome::Text(pieces));
-    }
-
-    /// Logs the client's text for a shared statement, whose own text lacks the literals.
-    fn keep_text(&mut self, id: SessionId, pieces: &[Piece]) {
-        let is_shared = pieces.iter().any(|piece| !piece.values.is_empty());
-        if let Some(session) = self.live.get_mut(&id).filter(|_| is_shared) {
-            session.timing.keep_text();
-        }
     }
 
     /// Revalidates a statement that a session keeps, and binds it again if necessary.
     pub(super) fn renew(&mut self, id: SessionId, old: Arc<statement::Prepared>) {
-        let snapshot = self.catalog_of(id);
-        let session = self.live.get(&id).expect("it has just asked");
+        let session = &mut self.live[id];
+        let snapshot = self.catalogs.of(session);
         if is_valid(&old, &snapshot, session.pg.settings()) {
             self.resume(id, Outcome::Prepared(old, snapshot.version()));
         } else if old.exemptions.is_none()
-            && let Some(renewed) = self.cached(id, &old.text, &declared_types(&old))
+            && let Some(renewed) =
+                self.cache.get(session, &mut self.catalogs, &old.text, &declared_types(&old))
         {
             let outcome = renewed_outcome(&old, renewed, snapshot.version());
             self.resume(id, outcome);
@@ -134,8 +98,9 @@ impl Sessions {
     }
 
     pub(super) fn prepare(&mut self, id: SessionId, text: Arc<str>, types: Vec<u32>) {
-        if let Some(prepared) = self.cached(id, &text, &types) {
-            let version = self.catalog_of(id).version();
+        let session = &mut self.live[id];
+        if let Some(prepared) = self.cache.get(session, &mut self.catalogs, &text, &types) {
+            let version = self.catalogs.of(session).version();
             self.resume(id, Outcome::Prepared(prepared, version));
             return;
         }
@@ -149,65 +114,10 @@ impl Sessions {
         }
     }
 
-    /// Binds a part of a routine. The session caches the result.
-    pub(super) fn bind_nested(&mut self, id: SessionId, binding: Arc<Binding>) {
-        self.submit(id, Wanted::Nested(binding), false);
-    }
-
-    fn key(&self, id: SessionId, text: &Arc<str>, types: &[u32]) -> PlanKey {
-        let session = self.live.get(&id).expect("it has just asked");
-        let settings = session.pg.settings();
-        PlanKey {
-            text: text.clone(),
-            is_shape: false,
-            parameter_types: types.to_vec(),
-            settings: settings.plan_key(),
-            database: Arc::clone(settings.database()),
-        }
-    }
-
-    fn shape_key(&self, id: SessionId, shape: &Shape) -> PlanKey {
-        PlanKey { is_shape: true, ..self.key(id, &shape.text.as_str().into(), &shape.types()) }
-    }
-
-    fn cached(
-        &mut self,
-        id: SessionId,
-        text: &Arc<str>,
-        types: &[u32],
-    ) -> Option<Arc<statement::Prepared>> {
-        self.look_up(id, &self.key(id, text, types))
-    }
-
-    fn look_up(&mut self, id: SessionId, key: &PlanKey) -> Option<Arc<statement::Prepared>> {
-        let found = self.cache.plans.get(key)?.clone();
-        let catalog = self.catalog_of(id);
-        if is_valid(&found, &catalog, self.live.get(&id)?.pg.settings())
-            && !self.refuses_role(id, &found)
-        {
-            return Some(found);
-        }
-        self.cache.plans.remove(key);
-        None
-    }
-
-    /// Whether a statement sets a role that this node's catalog does not allow. A newer one may.
-    fn refuses_role(&self, id: SessionId, statement: &statement::Prepared) -> bool {
-        let statement::Body::Utility(statement::Utility::Set { name, value, .. }) = &statement.body
-        else {
-            return false;
-        };
-        matches!(name.as_str(), "role" | "session_authorization")
-            && self
-                .live
-                .get(&id)
-                .is_some_and(|it| it.pg.settings().clone().set(name, value.as_deref()).is_err())
-    }
-
     pub(super) fn submit(&mut self, id: SessionId, wanted: Wanted, is_second_try: bool) {
-        let catalog = self.catalog_of(id);
+        let session = &mut self.live[id];
+        let catalog = self.catalogs.of(session);
         let prepared = self.prepared.clone();
-        let session = self.live.get_mut(&id).expect("it has just asked");
         session.preparing += 1;
         let preparing = session.preparing;
         let mut eval = session.pg.eval();
@@ -220,7 +130,7 @@ impl Sessions {
             eval,
             source: self.logins.source.fork(),
         };
-        let again = session.again.as_ref().map(|again| again.statement.clone());
+        let again = session.rebinding.as_ref().map(|again| again.statement.clone());
         let (text, text_work): (Arc<str>, _) = match &wanted {
             Wanted::Split(text, shape) => {
                 (text.clone(), TextWork::Split(Splitter::new(text.clone()), shape.clone()))
@@ -240,7 +150,7 @@ impl Sessions {
                 (text, TextWork::Nested(Arc::clone(binding)))
             }
             Wanted::Renewed(old) => bound_anew(old),
-            Wanted::Again => bound_anew(&again.expect("only what runs is bound again")),
+            Wanted::Again => bound_anew(&again.expect("a statement waits to be bound again")),
         };
         let given_up = Arc::new(AtomicBool::new(false));
         session.given_up = Arc::clone(&given_up);
@@ -250,7 +160,7 @@ impl Sessions {
             if given_up.load(Ordering::Relaxed) {
                 return false;
             }
-            let (wanted, text_work) = work.take().expect("it ends once");
+            let (wanted, text_work) = work.take().expect("the job has not ended");
             let result = match contain("binder", || task.step(text_work)) {
                 Ok(Stepped::Done(bound)) => Ok(bound),
                 Ok(Stepped::More(rest)) => {
@@ -279,12 +189,14 @@ impl Sessions {
         prepared: Prepared,
     ) {
         let id = prepared.session;
-        let Some(session) = self.live.get(&id) else { return };
+        let Some(session) = self.live.get_mut(id) else { return };
         if session.preparing != prepared.preparing {
             return; // The session has given it up.
         }
         let unknown = match &prepared.result {
-            Ok(bound) => bound.statement().is_some_and(|it| self.refuses_role(id, it)),
+            Ok(bound) => {
+                bound.statement().is_some_and(|it| refuses_role(session.pg.settings(), it))
+            }
             Err(error) => may_be_new(error),
         };
         if unknown && !prepared.is_second_try {
@@ -298,10 +210,12 @@ impl Sessions {
             (Wanted::Again, Err(error)) => self.fail_running(services, id, error),
             (wanted, Ok(bound)) => {
                 let version = prepared.catalog_version;
-                self.keep(id, &wanted, &bound, version);
+                if version == self.catalog.snapshot().version() {
+                    self.cache.keep(session.pg.settings(), &wanted, &bound);
+                }
                 let outcome = match (bound, &wanted) {
                     (Bound::Pieces(pieces), _) => {
-                        self.keep_text(id, &pieces);
+                        keep_text(&mut session.timing, &pieces);
                         Outcome::Text(pieces)
                     }
                     (Bound::Statement(new), Wanted::Renewed(old)) => {
@@ -316,48 +230,9 @@ impl Sessions {
         }
     }
 
-    fn keep(&mut self, id: SessionId, wanted: &Wanted, bound: &Bound, catalog_version: u64) {
-        let (text, types, statement) = match (wanted, bound) {
-            (Wanted::Split(text, shape), Bound::Pieces(pieces)) => {
-                let [Piece { prepared: Some(statement), offset: 0, values, .. }] =
-                    pieces.as_slice()
-                else {
-                    return;
-                };
-                if let Some(shape) = shape {
-                    self.keep_plan(self.shape_key(id, shape), statement, catalog_version);
-                }
-                if !values.is_empty() {
-                    return;
-                }
-                (text, Vec::new(), statement)
-            }
-            (Wanted::Statement(text, types), Bound::Statement(statement)) => {
-                (text, types.clone(), statement)
-            }
-            (Wanted::Renewed(old), Bound::Statement(statement)) => {
-                (&old.text, declared_types(old), statement)
-            }
-            _ => return,
-        };
-        self.keep_plan(self.key(id, text, &types), statement, catalog_version);
-    }
-
-    fn keep_plan(&mut self, key: PlanKey, statement: &Arc<statement::Prepared>, version: u64) {
-        let is_stale = statement.is_single_use || version != self.snapshot().version();
-        // Binding a schema change evaluates defaults such as `now()` and salts passwords.
-        let is_change = matches!(statement.body, statement::Body::Schema(_));
-        if key.text.len() > TEXT_BYTES_MAX || is_stale || is_change {
-            return;
-        }
-        let tree = statement.query().map_or(0, |planned| planned.encoded.len());
-        let size_bytes = key.text.len() + tree;
-        self.cache.plans.insert(key, statement.clone(), size_bytes);
-    }
-
     /// Makes a session wait until this node has applied everything that the catalog's group has committed.
     pub(super) fn wait_for_catalog(&mut self, id: SessionId, awaited: Awaited) {
-        let preparing = self.live.get(&id).map_or(0, |session| session.preparing);
+        let preparing = self.live.get(id).map_or(0, |session| session.preparing);
         self.catalog_waits.push(CatalogWait { session: id, preparing, awaited });
     }
 
@@ -373,7 +248,7 @@ impl Sessions {
         wait: CatalogWait,
         result: Result<(), Error>,
     ) {
-        let Some(session) = self.live.get(&wait.session) else { return };
+        let Some(session) = self.live.get(wait.session) else { return };
         if session.preparing != wait.preparing {
             return; // The session has given it up.
         }
@@ -461,4 +336,11 @@ pub(super) enum Awaited {
     Commit,
     /// Look up the role that a client logs in as.
     Login,
+}
+
+/// Logs the client's text for a shared statement, whose own text lacks the literals.
+fn keep_text(timing: &mut Timing, pieces: &[Piece]) {
+    if pieces.iter().any(|piece| !piece.values.is_empty()) {
+        timing.keep_text();
+    }
 }

@@ -15,10 +15,10 @@ use super::{SessionId, Sessions, TxnServices};
 impl Sessions {
     /// Writes the positions of the sequences that a session's statement has set.
     pub(super) fn set_sequences(&mut self, services: &mut TxnServices<'_>, id: SessionId) {
-        let catalog = self.catalog_of(id);
         let group = self.catalog.group();
         let catalog_version = self.snapshot().version();
-        let session = self.live.get_mut(&id).expect("the session is live");
+        let session = &mut self.live[id];
+        let catalog = self.catalogs.of(session);
 
         let running = session.running.as_mut().expect("a statement is running");
         let sets = std::mem::take(&mut running.sets);
@@ -38,7 +38,7 @@ impl Sessions {
                 let start = Start {
                     catalog_version,
                     lock_timeout_ms: 0,
-                    ..session.request(id, group, Work::WriteRows(puts))
+                    ..session.request(group, Work::WriteRows(puts))
                 };
                 services.send(Input::Start(start));
             }

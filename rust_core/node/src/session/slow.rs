@@ -13,11 +13,15 @@ use phantom_base::sync::Arc;
 use phantom_base::{Nanos, SqlState};
 use phantom_query::bound::Command;
 use phantom_sql::statement::Prepared;
+use phantom_txn::catalog::Catalog;
 use phantom_txn::cbor::WRITES;
+use phantom_txn::front::FrontId;
 use phantom_wire::pg::{PgSession, Progress};
 
+use super::directory::Directory;
+use super::state::Session;
 use super::statistics::Execution;
-use super::{SessionId, Sessions, TxnServices};
+use crate::health::Tally;
 
 /// The limit on logged statements per second and front. People read the log, and a slow node has other work.
 const REPORTS_PER_SECOND: u32 = 10;
@@ -95,9 +99,12 @@ impl Timing {
     /// Like `track`, for a COMMIT that has something to commit.
     pub fn track_commit(&mut self) {
         if self.since.is_some() && self.execution.is_none() {
-            let (text, reads_by_key) = ("COMMIT".into(), false);
-            self.execution =
-                Some(Execution { text, parameter_count: 0, reads_by_key, rows_read: 0 });
+            self.execution = Some(Execution {
+                text: "COMMIT".into(),
+                parameter_count: 0,
+                reads_by_key: false,
+                rows_read: 0,
+            });
         }
     }
 
@@ -139,7 +146,7 @@ impl Timing {
         self.wait(now, Some(how));
     }
 
-    fn client_came(&mut self, now: Nanos) {
+    fn end_client_wait(&mut self, now: Nanos) {
         if self.waits_for_client() {
             let before = self.before.take();
             self.wait(now, before);
@@ -177,14 +184,14 @@ impl Timing {
             _ if self.is_over => return true,
             Progress::Idle if is_open => self.wait_for_client(now, Wait::Pause),
             Progress::Idle | Progress::Closing => return true,
-            Progress::More | Progress::Meanwhile | Progress::Waiting => self.client_came(now),
+            Progress::More | Progress::Meanwhile | Progress::Waiting => self.end_client_wait(now),
         }
         false
     }
 
     /// Records that the client has requested more rows of a portal.
     pub fn asked_for_more(&mut self, now: Nanos) {
-        self.client_came(now);
+        self.end_client_wait(now);
     }
 
     /// The current wait, as the wait event type and name of `pg_stat_activity`.
@@ -274,18 +281,68 @@ impl SlowLog {
     }
 }
 
-impl Sessions {
+/// A front's measurements of its statements.
+pub struct StatementMetrics {
+    /// The number of statements that have started.
+    pub(super) started: u64,
+    pub(super) slow: SlowLog,
+    pub(super) tally: Tally,
+    /// Whether `pg_stat_statements` counts anything.
+    is_tracking: bool,
+    front: FrontId,
+    directory: Arc<Directory>,
+    catalog: Catalog,
+}
+
+impl StatementMetrics {
+    pub(super) fn new(front: FrontId, directory: Arc<Directory>, catalog: Catalog) -> Self {
+        let is_tracking = directory.statistics[front.index()].lock().is_on();
+        Self {
+            started: 0,
+            slow: SlowLog::new(0),
+            tally: Tally::default(),
+            is_tracking,
+            front,
+            directory,
+            catalog,
+        }
+    }
+
+    /// Whether `pg_stat_statements` counts a session's statements. It omits internal sessions, which have no address.
+    pub(super) fn is_tracked(&self, session: &Session) -> bool {
+        self.is_tracking && !session.from.is_empty()
+    }
+
+    /// Sets the threshold of the slow statement log; 0 disables it.
+    pub fn set_slow_threshold(&mut self, limit_ns: Nanos) {
+        self.slow = SlowLog::new(limit_ns);
+    }
+
+    /// Takes the pending events of the slow statement log, as CBOR.
+    pub fn take_slow(&mut self) -> Vec<Vec<u8>> {
+        self.slow.take_events()
+    }
+
+    /// How many statements were run, and how many of them were slow.
+    pub fn counts(&self) -> (u64, u64) {
+        (self.started, self.slow.count())
+    }
+
+    /// The sessions' counters, for metrics.
+    pub fn tally(&self) -> &Tally {
+        &self.tally
+    }
+
     /// Records the duration of a completed or abandoned statement, and logs it if it was slow.
-    pub(super) fn finish_timing(&mut self, services: &TxnServices<'_>, id: SessionId) {
-        let Some(session) = self.live.get_mut(&id) else { return };
-        let Some((took_ns, timing)) = session.timing.finish(services.now) else { return };
+    pub(super) fn finish_timing(&mut self, now: Nanos, session: &mut Session) {
+        let Some((took_ns, timing)) = session.timing.finish(now) else { return };
         self.tally.statements.add(took_ns);
         if let Some(execution) = &timing.execution {
             let rows = timing.failed.is_none().then_some(timing.rows);
             let mut statistics = self.directory.statistics[self.front.index()].lock();
             statistics.count((&session.pg, &self.catalog), execution, (took_ns, rows));
         }
-        if self.slow.count_if_slow(services.now, took_ns) {
+        if self.slow.count_if_slow(now, took_ns) {
             let event = encode(took_ns, &timing, &session.pg, &session.from);
             self.slow.events.push(event);
         }

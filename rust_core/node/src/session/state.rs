@@ -15,20 +15,21 @@ use phantom_types::{Datum, EncodedRows, QueryMemory, Share};
 use phantom_wire::pg::{Identity, Outcome, PgSession};
 
 use super::census::Census;
-use super::decisions::schema::Change;
+use super::decisions::change::Change;
 use super::directory::Directory;
 use super::internal_requests::InternalRequests;
 use super::internal_requests::locks::Locks;
 use super::internal_requests::tables::PendingLocks;
 use super::roles::logins::PendingLogin;
 use super::roles::rights::SuperuserCache;
-use super::slow::Timing;
+use super::slow::{Timing, Wait, cut};
 use super::transaction::{Snapshot, Transaction, ViewRead, Views};
 use super::{Protocol, SessionEvent, SessionId};
 
 /// One session.
 #[allow(clippy::struct_excessive_bools, reason = "each is a fact of its own, and no state")]
 pub struct Session {
+    pub id: SessionId,
     pub pg: PgSession,
     pub protocol: Protocol,
     /// The part of the session's usage that the node's counters already include.
@@ -48,7 +49,7 @@ pub struct Session {
     /// Signals the parse pool to abandon that request.
     pub given_up: Arc<AtomicBool>,
     /// A statement that is being bound again, with its parameters.
-    pub again: Option<Again>,
+    pub rebinding: Option<PendingStatement>,
     /// The storage ids of the `hnsw` indexes that it has created since its last committed schema change.
     pub new_indexes: Vec<u32>,
     pub event: Option<SessionEvent>,
@@ -194,11 +195,11 @@ pub enum Procedure {
     /// A schema change, or the commit of a transaction that made some.
     SchemaChange(Box<Change>),
     /// The write of an idempotency key, and the statement that begins after it.
-    IdempotencyKey(Box<Again>),
+    IdempotencyKey(Box<PendingStatement>),
     /// The flush of a write buffer: the statement that begins after it, and the rows that stay buffered.
-    Flush(Box<Again>, Arc<phantom_mvcc::Overlay>),
+    Flush(Box<PendingStatement>, Arc<phantom_mvcc::Overlay>),
     /// The request for a view's timestamp: the statement that begins after it, and the catalog from before it.
-    ViewSnapshot(Box<Again>, Arc<CatalogSnapshot>),
+    ViewSnapshot(Box<PendingStatement>, Arc<CatalogSnapshot>),
     /// A LOCK TABLE, and the locks that it still needs.
     LockTables(PendingLocks),
 }
@@ -274,14 +275,20 @@ impl Running {
     }
 
     /// Takes the state with which `statement`, the running one, can begin again.
-    pub fn take_again(&mut self, statement: Arc<Prepared>) -> Again {
+    pub fn take_pending(&mut self, statement: Arc<Prepared>) -> PendingStatement {
         let values = match self.procedure.take() {
             Procedure::InternalRequests(requests) => requests.values,
             _ => Vec::new(),
         };
         let (statement, parameters) =
             self.original.clone().unwrap_or((statement, self.parameters.clone()));
-        Again { statement, parameters, is_part: self.is_part, rebound: self.rebound, values }
+        PendingStatement {
+            statement,
+            parameters,
+            is_part: self.is_part,
+            rebound: self.rebound,
+            values,
+        }
     }
 
     /// The statement's plan, if it is a query.
@@ -292,22 +299,23 @@ impl Running {
 
 impl Session {
     /// A request of the running statement to a group's leader, outside any transaction.
-    pub fn request(&self, id: SessionId, group: GroupId, work: Work) -> Start {
+    pub fn request(&self, group: GroupId, work: Work) -> Start {
         let running = self.running.as_ref().expect("a statement is running");
         Start {
             pid: self.pg.identity().pid,
             held: self.held().filter(|_| group == GroupId::ROWS),
             lock_timeout_ms: self.pg.settings().lock_timeout_ms(),
-            ..Start::new(Owner::Session(id, running.number), group, work)
+            ..Start::new(Owner::Session(self.id, running.number), group, work)
         }
     }
 
     /// Creates a session for a client of the given protocol.
-    pub fn new(protocol: Protocol, from: &str, identity: Identity) -> Self {
+    pub fn new(id: SessionId, protocol: Protocol, from: &str, identity: Identity) -> Self {
         let pg = match protocol {
             Protocol::Pg | Protocol::PgRead => PgSession::new(identity),
         };
         Self {
+            id,
             pg,
             protocol,
             counted: Usage::default(),
@@ -318,7 +326,7 @@ impl Session {
             locks: None,
             preparing: 0,
             given_up: Arc::default(),
-            again: None,
+            rebinding: None,
             new_indexes: Vec::new(),
             event: None,
             superuser_cache: None,
@@ -415,10 +423,18 @@ impl Session {
         }
         self.pg.cancel(error);
     }
+
+    /// Starts timing a text that is about to be parsed, and shows it in `pg_stat_activity`.
+    pub fn time_text(&mut self, now: Nanos, text: &Arc<str>) {
+        self.timing.begin(now, text);
+        let shown = cut(text);
+        self.text = if shown.len() < text.len() { shown.into() } else { Arc::clone(text) };
+        self.timing.wait(now, Some(Wait::Text));
+    }
 }
 
 /// A statement that is to begin, for the first time or again.
-pub struct Again {
+pub struct PendingStatement {
     pub statement: Arc<Prepared>,
     pub parameters: Arc<[Datum]>,
     pub is_part: bool,

@@ -8,10 +8,15 @@
 //!   (`phantomdb/control/cluster/orphaned_schemas.py`).
 
 use minicbor::Encoder;
+use phantom_base::sync::Arc;
 use phantom_base::{Error, Severity, sqlstate};
+use phantom_txn::catalog::Catalog;
 use phantom_types::{TEMPORARY, is_temporary};
 
 use super::decisions::WRITES;
+use super::directory::Directory;
+use super::signals::pid_of;
+use super::state::Session;
 use super::{SessionId, Sessions};
 
 /// The owner of a temporary schema.
@@ -38,21 +43,69 @@ impl Owner {
     }
 }
 
-impl Sessions {
+/// Names the temporary schemas of a front's sessions, and lists those of the cluster.
+pub struct TemporarySchemas {
+    node: u32,
+    /// The node's incarnation: the count of its starts.
+    incarnation: u32,
+    /// Whether a session has ended that may have left an orphaned temporary schema.
+    has_orphans: bool,
+    directory: Arc<Directory>,
+    catalog: Catalog,
+}
+
+impl TemporarySchemas {
+    pub(super) fn new(node: u32, directory: Arc<Directory>, catalog: Catalog) -> Self {
+        Self { node, incarnation: 0, has_orphans: false, directory, catalog }
+    }
+
     /// Sets the node's incarnation: the count of its starts.
     pub fn set_incarnation(&mut self, incarnation: u32) {
         self.incarnation = incarnation;
     }
 
     /// The schema in which a session makes temporary tables.
-    pub(super) fn temporary_schema(&self, session: SessionId) -> String {
+    pub(super) fn schema_of(&self, session: SessionId) -> String {
         Owner { node: self.node, incarnation: self.incarnation, session }.schema()
     }
 
+    pub(super) fn on_session_closed(&mut self, session: &Session) {
+        self.has_orphans |= session.pg.settings().uses_temporary();
+    }
+
+    /// Whether a session that may have left an orphaned temporary schema has ended since the last call.
+    pub fn take_has_orphans(&mut self) -> bool {
+        std::mem::take(&mut self.has_orphans)
+    }
+
+    /// Lists all temporary schemas, as CBOR: [[name, node, incarnation, whether its session is live here]..].
+    pub fn list(&self) -> Vec<u8> {
+        let catalog = self.catalog.snapshot();
+        let names = catalog.schemas().map(|(_, name)| name).filter(|name| is_temporary(name));
+        let schemas: Vec<_> = names.filter_map(|name| Some((name, Owner::of(name)?))).collect();
+        let mut bytes = Vec::new();
+        let mut out = Encoder::new(&mut bytes);
+        out.array(schemas.len() as u64).expect(WRITES);
+        for (name, Owner { node, incarnation, session }) in schemas {
+            let is_own = (node, incarnation) == (self.node, self.incarnation);
+            let listed =
+                self.directory.listed.lock().get(&pid_of(self.node, session)).map(|it| it.id);
+            let lives = is_own && listed == Some(session);
+            let written = out.array(4).and_then(|out| out.str(name)).and_then(|out| out.u32(node));
+            written
+                .and_then(|out| out.u32(incarnation))
+                .and_then(|out| out.bool(lives))
+                .expect(WRITES);
+        }
+        bytes
+    }
+}
+
+impl Sessions {
     /// Checks that a session's database, and its temporary schema if it had one, still exist. Otherwise
     /// terminates the session and returns false.
     pub(super) fn keeps_tables(&mut self, id: SessionId) -> bool {
-        let Some(session) = self.live.get_mut(&id) else { return true };
+        let Some(session) = self.live.get_mut(id) else { return true };
         if let Some(database) = session.pg.settings().other_database()
             && self.catalog.snapshot().database_by_oid(database).is_none()
         {
@@ -76,32 +129,6 @@ impl Sessions {
         session.cancel(error.with_severity(Severity::Fatal));
         self.ready.insert(id);
         false
-    }
-
-    /// Whether a session that may have left an orphaned temporary schema has ended since the last call.
-    pub fn take_has_left(&mut self) -> bool {
-        std::mem::take(&mut self.has_left)
-    }
-
-    /// Lists all temporary schemas, as CBOR: [[name, node, incarnation, whether its session is live here]..].
-    pub fn temporary_schemas(&self) -> Vec<u8> {
-        let catalog = self.snapshot();
-        let names = catalog.schemas().map(|(_, name)| name).filter(|name| is_temporary(name));
-        let schemas: Vec<_> = names.filter_map(|name| Some((name, Owner::of(name)?))).collect();
-        let mut bytes = Vec::new();
-        let mut out = Encoder::new(&mut bytes);
-        out.array(schemas.len() as u64).expect(WRITES);
-        for (name, Owner { node, incarnation, session }) in schemas {
-            let is_own = (node, incarnation) == (self.node, self.incarnation);
-            let listed = self.directory.listed.lock().get(&self.pid(session)).map(|it| it.id);
-            let lives = is_own && listed == Some(session);
-            let written = out.array(4).and_then(|out| out.str(name)).and_then(|out| out.u32(node));
-            written
-                .and_then(|out| out.u32(incarnation))
-                .and_then(|out| out.bool(lives))
-                .expect(WRITES);
-        }
-        bytes
     }
 }
 

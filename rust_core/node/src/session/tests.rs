@@ -17,7 +17,7 @@ use super::{Directory, Protocol, SessionId, Sessions, TxnServices};
 /// The sessions of a node without session threads.
 pub fn only_front(runtime: Arc<Runtime>) -> Sessions {
     let directory = Directory::new(std::slice::from_ref(&runtime), 0);
-    Sessions::new((3, FrontId::default()), (directory, 100), Catalog::default(), runtime)
+    Sessions::new(3, FrontId::default(), directory, 100, Catalog::default(), runtime)
 }
 
 /// A cluster in which no group has a leader.

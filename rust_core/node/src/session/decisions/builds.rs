@@ -33,7 +33,7 @@ pub(super) fn new_indexes(catalog: &CatalogSnapshot, objects: &OwnObjects) -> Ve
 impl Sessions {
     /// Completes a committed schema change that this node has applied, or has it wait for its indexes.
     pub(in crate::session) fn end_commit(&mut self, services: &mut TxnServices<'_>, id: SessionId) {
-        let Some(session) = self.live.get_mut(&id) else { return };
+        let Some(session) = self.live.get_mut(id) else { return };
         let indexes = std::mem::take(&mut session.new_indexes);
         match session.running.as_mut().filter(|_| !indexes.is_empty()) {
             Some(running) => {
@@ -52,7 +52,7 @@ impl Sessions {
 
     /// Answers a session whose indexes are built, unless it has stopped waiting.
     pub fn on_built(&mut self, services: &mut TxnServices<'_>, wait: &BuildWait) {
-        let running = self.live.get(&wait.session).and_then(|session| session.running.as_ref());
+        let running = self.live.running(wait.session);
         if running.is_some_and(|running| running.number == wait.number) {
             self.on_commit_applied(services, wait.session);
         }

@@ -2,7 +2,7 @@
 
 use phantom_base::panics::contain;
 use phantom_base::{Error, Result, sqlstate};
-use phantom_query::catalog::NO_COLOCATION;
+use phantom_query::catalog::{CatalogSnapshot, NO_COLOCATION};
 use phantom_sql::statement::Planned;
 use phantom_sql::statement::cluster_calls::ClusterCall;
 use phantom_wire::pg::Outcome;
@@ -10,10 +10,42 @@ use phantom_wire::pg::Outcome;
 use super::WRITES;
 use crate::session::roles::rights::role_of;
 use crate::session::slow::Wait;
+use crate::session::state::Session;
 use crate::session::{SessionId, Sessions, TxnServices};
 
 /// The result of a call: each value as text, or NULL.
 pub type TextRows = Vec<Vec<Option<String>>>;
+
+impl Session {
+    /// Checks a call, and writes [function, role, database, [[parameter, text]..]].
+    fn encode_call(
+        &self,
+        catalog: &CatalogSnapshot,
+        call: &ClusterCall,
+        planned: &Planned,
+    ) -> Result<Vec<u8>> {
+        let (name, role) = (call.function.shown(), self.pg.settings().role());
+        if planned.tables.iter().any(|table| table.colocation != NO_COLOCATION && !table.is_view())
+        {
+            return Err(Error::unsupported(format!("{name} beside other tables")));
+        }
+        if call.function.is_action && !catalog.is_superuser(role_of(catalog, role)) {
+            let message = format!("must be superuser to execute {name}");
+            return Err(Error::new(sqlstate::INSUFFICIENT_PRIVILEGE, message));
+        }
+        if call.is_alter_system() && self.pg.is_in_block() {
+            let message = format!("{name} cannot run inside a transaction block");
+            return Err(Error::new(sqlstate::ACTIVE_SQL_TRANSACTION, message));
+        }
+        let running = self.running.as_ref().expect("a statement is running");
+        let arguments =
+            contain("executor", || call.evaluate(&running.parameters, &self.pg.eval()))?;
+        let mut bytes = Vec::new();
+        let request = (call.function.name, role, self.pg.database(), arguments);
+        minicbor::encode(request, &mut bytes).expect(WRITES);
+        Ok(bytes)
+    }
+}
 
 impl Sessions {
     /// Starts the running statement's call, unless it has none or has its result. Returns whether the statement
@@ -24,50 +56,19 @@ impl Sessions {
         id: SessionId,
         planned: &Planned,
     ) -> bool {
-        let running = self.live.get(&id).and_then(|session| session.running.as_ref());
-        let waiting = running.filter(|running| running.call_result.is_none());
+        let session = &mut self.live[id];
+        let waiting = session.running.as_ref().filter(|running| running.call_result.is_none());
         let call = waiting.and_then(|running| running.statement.as_ref()?.cluster_call.clone());
         let Some(call) = call else { return false };
-        match self.encode_call(id, &call, planned) {
+        let catalog = self.catalogs.of(session);
+        match session.encode_call(&catalog, &call, planned) {
             Ok(request) => {
-                let session = self.live.get_mut(&id).expect("the session is live");
                 session.timing.wait(services.now, Some(Wait::Decision));
                 self.ask(id, "call", request);
             }
             Err(error) => self.fail_running(services, id, error),
         }
         true
-    }
-
-    /// Checks a call, and writes [function, role, database, [[parameter, text]..]].
-    fn encode_call(
-        &mut self,
-        id: SessionId,
-        call: &ClusterCall,
-        planned: &Planned,
-    ) -> Result<Vec<u8>> {
-        let catalog = self.catalog_of(id);
-        let session = self.live.get(&id).expect("the session is live");
-        let (name, role) = (call.function.shown(), session.pg.settings().role());
-        if planned.tables.iter().any(|table| table.colocation != NO_COLOCATION && !table.is_view())
-        {
-            return Err(Error::unsupported(format!("{name} beside other tables")));
-        }
-        if call.function.is_action && !catalog.is_superuser(role_of(&catalog, role)) {
-            let message = format!("must be superuser to execute {name}");
-            return Err(Error::new(sqlstate::INSUFFICIENT_PRIVILEGE, message));
-        }
-        if call.is_alter_system() && session.pg.is_in_block() {
-            let message = format!("{name} cannot run inside a transaction block");
-            return Err(Error::new(sqlstate::ACTIVE_SQL_TRANSACTION, message));
-        }
-        let running = session.running.as_ref().expect("a statement is running");
-        let arguments =
-            contain("executor", || call.evaluate(&running.parameters, &session.pg.eval()))?;
-        let mut bytes = Vec::new();
-        let request = (call.function.name, role, session.pg.database(), arguments);
-        minicbor::encode(request, &mut bytes).expect(WRITES);
-        Ok(bytes)
     }
 
     /// Resumes a statement with the control plane's answer to its call.
@@ -78,7 +79,7 @@ impl Sessions {
         rows: &TextRows,
         notices: &[Error],
     ) {
-        let session = self.live.get_mut(&id).expect("the session is live");
+        let session = &mut self.live[id];
         let Some(running) = session.running.as_mut() else { return };
         let call = running.statement.as_ref().and_then(|it| it.cluster_call.clone());
         let (Some(call), Some(planned)) = (call, running.query().cloned()) else { return };

@@ -4,19 +4,21 @@
 //! routes  cached routes of queries          schema        schema changes
 //! rows    the catalog rows that they write  distribution  calls that distribute a table
 //! calls   functions that the control plane runs
+//! change  the stages of a schema change
 //! cursors changes that open cursors forbid
 //! ```
 
 mod backfill;
 pub(super) mod builds;
 mod calls;
+pub mod change;
 mod cursors;
 mod distribution;
 mod key_casts;
 mod request;
 pub mod routes;
 mod rows;
-pub mod schema;
+mod schema;
 mod stored_texts;
 
 use minicbor::{Decoder, Encoder};

@@ -1,4 +1,5 @@
 //! Schema changes: the control plane decides them, and the session writes them as rows of its transaction.
+//! `change` has their stages.
 //!
 //! - A change starts with a barrier on the catalog's group, so that it never acts on a stale catalog.
 //! - The control plane receives the named descriptors as the transaction sees them, and returns the new ones.
@@ -13,7 +14,7 @@
 //!   control plane first waits for them too.
 
 use phantom_base::sync::Arc;
-use phantom_base::{Error, Map, Set, sqlstate};
+use phantom_base::{Error, GroupId, Result, Set, sqlstate};
 use phantom_mvcc::key::group_of_set;
 use phantom_query::catalog::{
     CatalogSnapshot, Distribution, ForeignKey, Index, Object, Table, Term,
@@ -24,61 +25,30 @@ use phantom_replication::features::{
 use phantom_replication::require_features;
 use phantom_sql::schema::SchemaChange;
 use phantom_sql::statement::{Body, Planned, Prepared};
-use phantom_txn::catalog::OwnObjects;
+use phantom_txn::catalog::{Catalog, OwnObjects};
 use phantom_txn::leader::work::{Call, Query, RowPut, Work};
 use phantom_txn::span::{Backfill, Request, Switch};
 use phantom_types::TypeId;
 use phantom_wire::pg::Outcome;
 
+use super::super::catalogs::SessionCatalogs;
 use super::super::census::Census;
 use super::super::plans::Awaited;
+use super::super::progress::of_enforcement;
 use super::super::roles::rights::role_of;
 use super::super::slow::Wait;
-use super::super::state::{Again, Procedure, Stage};
+use super::super::state::{PendingStatement, Procedure, Session, Stage};
 use super::super::{SessionId, Sessions, TxnServices};
 use super::backfill::{Filling, changed_tables};
+use super::change::{Change, ChangeStep, Enforcement};
 use super::cursors::check_unused;
 use super::request::encode;
 use super::rows::{emptied, puts, schema_put, shard_puts, table_locking};
 
-/// The state of a running schema change, or of the commit of a transaction that made some.
-#[derive(Default)]
-pub struct Change {
-    /// The catalog that it was decided for, and the database that it is made in.
-    catalog: Arc<CatalogSnapshot>,
-    database: u32,
-    /// Notices to send to the client on success.
-    notices: Vec<Error>,
-    /// Whether the change has committed, and the client has no reply yet.
-    is_committed: bool,
-    /// New indexes and foreign keys to enforce on existing rows, as OIDs by table OID.
-    rules: Vec<(u32, Vec<u32>)>,
-    /// Whether the descriptors are written, and a later phase is running.
-    enforces: bool,
-    /// Whether it waits for locks on the schemas and types whose dependents it changes.
-    takes_schemas: bool,
-    /// The catalog rows to write once its distributed tables are locked.
-    puts: Vec<RowPut>,
-    /// The schema keys to write in shards, by set, once the descriptors are written.
-    shard_puts: Map<u32, Vec<RowPut>>,
-}
-
-impl Change {
-    /// The successful outcome of the change, with its notices.
-    pub fn end(&mut self) -> Outcome {
-        Outcome::Done { rows: 0, notices: std::mem::take(&mut self.notices) }
-    }
-
-    /// Whether the descriptors are written, so that the statement can no longer start again.
-    pub fn enforces(&self) -> bool {
-        self.enforces
-    }
-}
-
 impl Sessions {
     /// Starts a session's schema change by waiting for the newest catalog.
     pub(in crate::session) fn begin_change(&mut self, services: &TxnServices<'_>, id: SessionId) {
-        let session = self.live.get_mut(&id).expect("it has just asked");
+        let session = &mut self.live[id];
         session.timing.wait(services.now, Some(Wait::Decision));
         self.wait_for_catalog(id, Awaited::Decision);
     }
@@ -89,12 +59,19 @@ impl Sessions {
         services: &mut TxnServices<'_>,
         id: SessionId,
     ) {
-        if self.take_schemas(services, id) {
-            return;
-        }
-        let running = self.live.get(&id).and_then(|session| session.running.as_ref());
-        let Some(statement) = running.and_then(|running| running.statement.clone()) else { return };
+        let session = &mut self.live[id];
+        let catalog = self.catalogs.of(session);
+        let Some(running) = session.running.as_mut() else { return };
+        let Some(statement) = running.statement.clone() else { return };
         let Body::Schema(change) = &statement.body else { return };
+
+        // First lock the schemas and types whose dependents it moves or drops. Rewriting a key with its own value
+        // waits for all its holders, and then locks it exclusively.
+        let puts: Vec<RowPut> = change.taken(&catalog).iter().map(schema_put).collect();
+        if !puts.is_empty() && running.procedure.change().is_none() {
+            running.procedure = Procedure::SchemaChange(Box::new(Change::locking_schemas()));
+            return self.send_work(services, id, self.catalog.group(), Work::WriteRows(puts));
+        }
         let census = match change {
             SchemaChange::Database(it) if it.requires_no_sessions() => {
                 self.census(id, Self::decide_change)
@@ -102,20 +79,23 @@ impl Sessions {
             _ => Some(Census::default()),
         };
         let Some(census) = census else { return };
-        let (catalog, database) = self.catalog_for(id, change);
-        let resolved = match self.resolve_call(services, id, change, &catalog) {
+
+        // Bring the change up to date with the catalog.
+        let session = &mut self.live[id];
+        let (catalog, database) = self.catalogs.for_change(session, change);
+        let resolved = match session.resolve_call(services, &self.catalogs, change, &catalog) {
             Ok(resolved) => resolved,
             Err(error) => return self.fail_running(services, id, error),
         };
         let change = resolved.as_ref().unwrap_or(change);
-        let session = self.live.get_mut(&id).expect("the caller looked it up");
         let Some(running) = session.running.as_mut() else { return };
         if !change.is_current(&catalog) || has_other_partitions(&statement, change, &catalog) {
             // Another session has changed the table since it was bound.
             let (parameters, is_part) = (running.parameters.clone(), running.is_part);
             let rebound = running.rebound;
             let values = Vec::new();
-            session.again = Some(Again { statement, parameters, is_part, rebound, values });
+            session.rebinding =
+                Some(PendingStatement { statement, parameters, is_part, rebound, values });
             self.prepare_again(services, id);
             return;
         }
@@ -130,11 +110,11 @@ impl Sessions {
                 Error::new(sqlstate::SERIALIZATION_FAILURE, message),
             );
         }
+
+        // Check privileges, and send the request.
         let role = role_of(&catalog, session.pg.settings().role());
         let may =
             change.check_rights(&catalog, role).and_then(|()| census.check_empty(change, &catalog));
-        let session = self.live.get_mut(&id).expect("the caller looked it up");
-        let Some(running) = session.running.as_mut() else { return };
         let encoded = may.and_then(|()| encode(change, &catalog));
         let body = match encoded {
             Ok(body) => body,
@@ -143,42 +123,8 @@ impl Sessions {
         if change.new_schema(&catalog).is_some() {
             session.pg.use_temporary();
         }
-        running.procedure =
-            Procedure::SchemaChange(Box::new(Change { catalog, database, ..Change::default() }));
+        running.procedure = Procedure::SchemaChange(Box::new(Change::deciding(catalog, database)));
         self.ask(id, "schema", body);
-    }
-
-    /// Locks the schemas and types whose dependents a change moves or drops. Returns whether the session must
-    /// wait for the locks.
-    fn take_schemas(&mut self, services: &mut TxnServices<'_>, id: SessionId) -> bool {
-        let catalog = self.catalog_of(id);
-        let session = self.live.get_mut(&id).expect("the caller looked it up");
-        let Some(running) = session.running.as_mut() else { return false };
-        let Some(Body::Schema(change)) = running.statement.as_ref().map(|it| &it.body) else {
-            return false;
-        };
-        // Rewriting a key with its own value waits for all its holders, and then locks it exclusively.
-        let puts: Vec<RowPut> = change.taken(&catalog).iter().map(schema_put).collect();
-        if puts.is_empty() || running.procedure.change().is_some() {
-            return false;
-        }
-        running.procedure =
-            Procedure::SchemaChange(Box::new(Change { takes_schemas: true, ..Change::default() }));
-        let group = self.catalog.group();
-        self.send_work(services, id, group, Work::WriteRows(puts));
-        true
-    }
-
-    /// Resumes a change that has locked its schemas. Returns whether `end` was the success of that step.
-    pub(in crate::session) fn has_taken_schemas(&mut self, id: SessionId, end: &Outcome) -> bool {
-        let running = self.live.get_mut(&id).and_then(|session| session.running.as_mut());
-        let change = running.and_then(|running| running.procedure.change_mut());
-        let is_first = change.is_some_and(|change| std::mem::take(&mut change.takes_schemas));
-        let is_taken = is_first && matches!(end, Outcome::Done { .. });
-        if is_taken {
-            self.wait_for_catalog(id, Awaited::Decision);
-        }
-        is_taken
     }
 
     /// Writes the descriptors that the control plane has returned.
@@ -187,157 +133,52 @@ impl Sessions {
         services: &mut TxnServices<'_>,
         id: SessionId,
         objects: OwnObjects,
-        notices: Vec<Error>,
+        notices: &[Error],
     ) {
-        let session = self.live.get_mut(&id).expect("the caller looked it up");
-        let filling = Filling::of(&self.catalog, services, session);
-        let Some(running) = session.running.as_mut() else { return };
-        let body = running.statement.as_ref().map(|statement| &statement.body);
-        let empties = matches!(body, Some(Body::Schema(SchemaChange::Truncate(_))));
-        let Some(change) = running.procedure.change_mut() else { return };
-        if let Some(Body::Schema(bound)) = body
-            && let Err(error) = check_unused(&session.pg, bound, &change.catalog, &objects)
-        {
-            return self.fail_running(services, id, error);
-        }
-        let needed = needs(&objects)
-            | super::key_casts::needs(&change.catalog, &objects)
-            | super::stored_texts::needs(&change.catalog, &objects);
-        if let Err(refused) = require_features(needed, services.leaders.common_features()) {
-            return self.fail_running(services, id, refused.to_client_error());
-        }
-        change.notices = notices;
-        session.has_changed_prefixes |= needs_barrier(&change.catalog, &objects);
-        let (fills, is_online) = match body {
-            Some(Body::Schema(bound)) => filling.fills(bound, &change.catalog, &objects),
-            _ => (Vec::new(), false),
-        };
-        let filled = fills.iter().flat_map(|fill| fill.indexes.iter().copied()).collect();
-        change.rules = new_rules(&change.catalog, &objects, &filled);
-        session.new_indexes.extend(super::builds::new_indexes(&change.catalog, &objects));
-        change.shard_puts = shard_puts(&change.catalog, &objects);
-        let has_shards = !change.shard_puts.is_empty();
-        let role = role_of(&change.catalog, session.pg.settings().role());
-        let mut tables = objects.iter().filter_map(|(_, object)| object.as_ref()?.table());
-        let database = change.catalog.database().oid;
-        if let Err(error) = tables.try_for_each(|it| {
-            it.check_methods().and_then(|()| change.catalog.check_prefixes(it, role, database))
-        }) {
-            return self.fail_running(services, id, error);
-        }
-        let known = if empties {
-            emptied(&change.catalog, objects.iter().map(|(oid, _)| oid))
-        } else {
-            Vec::new()
-        };
-        let locking = table_locking(&change.catalog, &objects, services.leaders.common_features());
-        let tables = changed_tables(&change.catalog, &objects);
-        match puts((&change.catalog, change.database), objects, role) {
-            Ok(puts) if puts.is_empty() => {
-                let end = change.end();
-                self.end_running(services, id, end);
-            }
-            Ok(puts) if !fills.is_empty() => {
-                change.puts = puts;
-                let (catalog, eval) = (Arc::clone(&change.catalog), session.pg.eval());
-                let job =
-                    Backfill::new(fills, Switch::new(tables, locking, is_online), catalog, eval);
-                self.begin_implicit_transaction(services, id);
-                let job = Request::Backfill(self.caller(services, id), Box::new(job));
-                self.submit_job(services, id, job, Stage::Submitted);
-            }
-            Ok(puts) => {
-                change.puts = [puts, known].concat();
-                if has_shards {
-                    self.begin_implicit_transaction(services, id);
-                }
-                match locking {
-                    Some(locking) => self.lock_in_all_groups(services, id, locking),
-                    None => self.write_puts(services, id),
-                }
-            }
+        match self.live[id].accept_decision(services, &self.catalog, objects, notices) {
+            Ok(Some(step)) => self.run_change_step(services, id, step),
+            Ok(None) => {}
             Err(error) => self.fail_running(services, id, error),
         }
     }
 
-    /// Sends the catalog rows of a session's change to their leader.
-    fn write_puts(&mut self, services: &mut TxnServices<'_>, id: SessionId) {
-        let running = self.live.get_mut(&id).and_then(|session| session.running.as_mut());
-        let change = running.and_then(|running| running.procedure.change_mut());
-        let puts = std::mem::take(&mut change.expect("the caller looked it up").puts);
-        let group = self.catalog.group();
-        self.send_work(services, id, group, Work::WriteRows(puts));
-    }
-
-    /// Starts the next phase of a schema change: catalog rows, schema keys in shards, then new indexes and foreign keys on
-    /// existing rows. Returns the statement's outcome if no phase is left.
-    pub(in crate::session) fn enforce(
+    /// Ends a statement after one of its requests, unless it is a schema change with further steps.
+    pub(in crate::session) fn part_ended(
         &mut self,
         services: &mut TxnServices<'_>,
         id: SessionId,
         end: Outcome,
-    ) -> Option<Outcome> {
-        let session = self.live.get_mut(&id).expect("the caller looked it up");
-        let running = session.running.as_mut();
-        let statement = running.as_ref().and_then(|running| running.statement.clone());
-        let change = running.and_then(|running| running.procedure.change_mut());
-        let (Some(change), Outcome::Done { notices, .. }) = (change, &end) else {
-            return Some(end);
-        };
-        if !change.puts.is_empty() {
-            change.notices.clone_from(notices);
-            self.write_puts(services, id);
-            return None;
-        }
-        if !change.shard_puts.is_empty() {
-            let puts = std::mem::take(&mut change.shard_puts).into_iter();
-            let requests =
-                puts.map(|(set, puts)| (group_of_set(set), Work::WriteRows(puts))).collect();
-            change.notices.clone_from(notices);
-            change.enforces = true;
-            let caller = self.caller(services, id);
-            self.submit_job(services, id, Request::Each(caller, requests), Stage::Submitted);
-            return None;
-        }
-        let Some((oid, rules)) = change.rules.pop() else { return Some(end) };
-        let formulas = match statement.as_ref().map(|statement| &statement.body) {
-            Some(Body::Schema(change)) => {
-                rules.first().and_then(|rule| change.index_formulas(*rule))
+    ) {
+        match self.live.running_mut(id).and_then(|running| running.procedure.change_mut()) {
+            Some(change) => {
+                let step = change.advance(end);
+                self.run_change_step(services, id, step);
             }
-            _ => None,
-        };
-        change.notices.clone_from(notices);
-        change.enforces = true;
-        let eval = session.pg.eval();
-        let catalog = self.catalog_of(id);
-        let table = catalog.table_by_oid(oid).expect("its transaction has just written it").clone();
-        let group = match self.catalog.group_of(table.colocation) {
-            Ok(group) => group,
-            Err(error) => return Some(Outcome::Failed(error)),
-        };
-        let parents = table.foreign_keys.iter().filter(|key| rules.contains(&key.oid));
-        let parents: Set<u32> = parents.map(|key| key.parent).collect();
-        let parents = parents.into_iter().filter(|oid| *oid != table.oid);
-        let parents = parents.filter_map(|oid| catalog.table_by_oid(oid).cloned());
-        let tables = [Arc::clone(&table)].into_iter().chain(parents).collect();
-        let planned = Arc::new(Planned::enforcing(tables, rules, formulas.into_iter().collect()));
-        let needed = planned.additions;
-        if let Err(refused) = require_features(needed, services.leaders.common_features()) {
-            return Some(Outcome::Failed(refused.to_client_error()));
+            None => self.end_running(services, id, end),
         }
-        self.show_enforcement(id, &planned);
-        let call = Call::Local { planned, parameters: Arc::from([]) };
-        let query = Query::new(call, eval, false);
-        self.send_work(services, id, group, Work::Query(Box::new(query)));
-        None
     }
 
-    /// Marks a schema change as committed, and delays the reply until this node has applied it.
-    pub(in crate::session) fn change_is_committed(&mut self, id: SessionId) {
-        let session = self.live.get_mut(&id).expect("the caller looked it up");
-        let running = session.running.as_mut().expect("the caller looked it up");
-        running.procedure.change_mut().expect("the caller looked it up").is_committed = true;
-        self.wait_for_catalog(id, Awaited::Commit);
+    fn run_change_step(&mut self, services: &mut TxnServices<'_>, id: SessionId, step: ChangeStep) {
+        let session = &mut self.live[id];
+        match step {
+            ChangeStep::Decide => self.wait_for_catalog(id, Awaited::Decision),
+            ChangeStep::WriteDescriptors(puts) => {
+                self.send_work(services, id, self.catalog.group(), Work::WriteRows(puts));
+            }
+            ChangeStep::WriteShardKeys(puts) => {
+                let requests =
+                    puts.into_iter().map(|(set, puts)| (group_of_set(set), Work::WriteRows(puts)));
+                let job = Request::Each(session.caller(services), requests.collect());
+                session.submit_job(services, job, Stage::Submitted);
+            }
+            ChangeStep::Enforce { table, rules } => {
+                match session.enforcing_query(services, &mut self.catalogs, table, rules) {
+                    Ok((group, work)) => self.send_work(services, id, group, work),
+                    Err(error) => self.end_running(services, id, Outcome::Failed(error)),
+                }
+            }
+            ChangeStep::End(end) => self.end_running(services, id, end),
+        }
     }
 
     /// Reports a commit that this node has applied, unless the other nodes must apply it first.
@@ -346,27 +187,12 @@ impl Sessions {
         services: &mut TxnServices<'_>,
         id: SessionId,
     ) {
-        let Some(session) = self.live.get_mut(&id) else { return };
+        let Some(session) = self.live.get_mut(id) else { return };
         if std::mem::take(&mut session.has_changed_prefixes) {
             self.ask(id, "prefixes", Vec::new());
         } else {
             self.report_commit(services, id);
         }
-    }
-
-    /// Reports that commit, with warnings about nodes that have not confirmed it. Returns false if the session
-    /// waits for no such answer.
-    pub(in crate::session) fn on_prefixes_applied(
-        &mut self,
-        services: &mut TxnServices<'_>,
-        id: SessionId,
-        warnings: &[Error],
-    ) -> bool {
-        let running = self.live.get_mut(&id).and_then(|session| session.running.as_mut());
-        let change = running.and_then(|running| running.procedure.change_mut());
-        let Some(change) = change.filter(|change| change.is_committed) else { return false };
-        change.notices.extend_from_slice(warnings);
-        self.report_commit(services, id)
     }
 
     /// Completes a session's schema change if it has committed. Returns whether it had.
@@ -375,15 +201,143 @@ impl Sessions {
         services: &mut TxnServices<'_>,
         id: SessionId,
     ) -> bool {
-        let running = self.live.get_mut(&id).and_then(|session| session.running.as_mut());
-        let change = running.and_then(|running| running.procedure.change_mut());
-        let Some(change) = change.filter(|change| change.is_committed) else { return false };
-        change.is_committed = false;
-        let end = change.end();
-        self.live.get_mut(&id).expect("looked up above").asked = None;
+        let Some(session) = self.live.get_mut(id) else { return false };
+        let Some(end) = session.committed_change().map(Change::end) else { return false };
+        session.asked = None;
         self.keeps_tables(id);
         self.end_running(services, id, end);
         true
+    }
+}
+
+impl Session {
+    /// Checks the descriptors that the control plane has returned, and plans their write. Returns the first step,
+    /// unless a job must lock the tables before it.
+    fn accept_decision(
+        &mut self,
+        services: &mut TxnServices<'_>,
+        applied: &Catalog,
+        objects: OwnObjects,
+        notices: &[Error],
+    ) -> Result<Option<ChangeStep>> {
+        let filling = Filling::of(applied, services, self);
+        let Some(running) = self.running.as_mut() else { return Ok(None) };
+        let body = running.statement.as_ref().map(|statement| &statement.body);
+        let empties = matches!(body, Some(Body::Schema(SchemaChange::Truncate(_))));
+        let Some(change) = running.procedure.change_mut() else { return Ok(None) };
+        let Some((catalog, database)) = change.basis() else { return Ok(None) };
+
+        // Refuse a change that an open cursor or an older member forbids.
+        if let Some(Body::Schema(bound)) = body {
+            check_unused(&self.pg, bound, &catalog, &objects)?;
+        }
+        let needed = needs(&objects)
+            | super::key_casts::needs(&catalog, &objects)
+            | super::stored_texts::needs(&catalog, &objects);
+        if let Err(refused) = require_features(needed, services.leaders.common_features()) {
+            return Err(refused.to_client_error());
+        }
+        change.add_notices(notices);
+
+        // Find the work that precedes and follows the write.
+        self.has_changed_prefixes |= needs_barrier(&catalog, &objects);
+        let (fills, is_online) = match body {
+            Some(Body::Schema(bound)) => filling.fills(bound, &catalog, &objects),
+            _ => (Vec::new(), false),
+        };
+        let filled = fills.iter().flat_map(|fill| fill.indexes.iter().copied()).collect();
+        let rules = new_rules(&catalog, &objects, &filled);
+        self.new_indexes.extend(super::builds::new_indexes(&catalog, &objects));
+        let then = Enforcement { shard_puts: shard_puts(&catalog, &objects), rules };
+        let has_shards = !then.shard_puts.is_empty();
+
+        // Check the new tables, and build the catalog rows.
+        let role = role_of(&catalog, self.pg.settings().role());
+        for table in objects.iter().filter_map(|(_, object)| object.as_ref()?.table()) {
+            table.check_methods()?;
+            catalog.check_prefixes(table, role, catalog.database().oid)?;
+        }
+        let known = if empties {
+            emptied(&catalog, objects.iter().map(|(oid, _)| oid))
+        } else {
+            Vec::new()
+        };
+        let locking = table_locking(&catalog, &objects, services.leaders.common_features());
+        let tables = changed_tables(&catalog, &objects);
+        let puts = puts((&catalog, database), objects, role)?;
+        if puts.is_empty() {
+            return Ok(Some(ChangeStep::End(change.end())));
+        }
+
+        // A backfill takes the locks itself.
+        if !fills.is_empty() {
+            change.await_table_locks(puts, then);
+            let switch = Switch::new(tables, locking, is_online);
+            let job = Backfill::new(fills, switch, catalog, self.pg.eval());
+            self.begin_implicit_transaction(services);
+            let job = Request::Backfill(self.caller(services), Box::new(job));
+            self.submit_job(services, job, Stage::Submitted);
+            return Ok(None);
+        }
+
+        let puts = [puts, known].concat();
+        let step = if locking.is_some() {
+            change.await_table_locks(puts, then);
+            None
+        } else {
+            Some(change.write(puts, then))
+        };
+        if has_shards {
+            self.begin_implicit_transaction(services);
+        }
+        if let Some(locking) = locking {
+            self.lock_in_all_groups(services, locking);
+        }
+        Ok(step)
+    }
+
+    /// Builds the query that enforces new indexes and foreign keys on a table's rows, and shows its progress.
+    fn enforcing_query(
+        &mut self,
+        services: &TxnServices<'_>,
+        catalogs: &mut SessionCatalogs,
+        oid: u32,
+        rules: Vec<u32>,
+    ) -> Result<(GroupId, Work)> {
+        let eval = self.pg.eval();
+        let catalog = catalogs.of(self);
+        let running = self.running.as_mut().expect("a statement is running");
+        let formulas = match running.statement.as_ref().map(|statement| &statement.body) {
+            Some(Body::Schema(change)) => {
+                rules.first().and_then(|rule| change.index_formulas(*rule))
+            }
+            _ => None,
+        };
+
+        // The query reads the table, and the parents of its new foreign keys.
+        let table = catalog.table_by_oid(oid).expect("the table's descriptor is written").clone();
+        let group = catalogs.applied.group_of(table.colocation)?;
+        let parents = table.foreign_keys.iter().filter(|key| rules.contains(&key.oid));
+        let parents: Set<u32> = parents.map(|key| key.parent).collect();
+        let parents = parents.into_iter().filter(|oid| *oid != table.oid);
+        let parents = parents.filter_map(|oid| catalog.table_by_oid(oid).cloned());
+        let tables = [Arc::clone(&table)].into_iter().chain(parents).collect();
+        let planned = Arc::new(Planned::enforcing(tables, rules, formulas.into_iter().collect()));
+        let needed = planned.additions;
+        if let Err(refused) = require_features(needed, services.leaders.common_features()) {
+            return Err(refused.to_client_error());
+        }
+
+        let before = running.progress.as_deref();
+        running.progress = of_enforcement(&planned, before, &catalogs.applied).map(Box::new);
+        let call = Call::Local { planned, parameters: Arc::from([]) };
+        let query = Query::new(call, eval, false);
+        Ok((group, Work::Query(Box::new(query))))
+    }
+
+    /// The running schema change, if it has committed and the client has no reply yet.
+    pub(in crate::session) fn committed_change(&mut self) -> Option<&mut Change> {
+        self.running.as_mut()?.procedure.change_mut().filter(|change| change.is_committed())
     }
 }
 

@@ -7,8 +7,8 @@
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Result, Severity, sqlstate};
 use phantom_mvcc::key::RelationId;
-use phantom_query::catalog::Table;
 use phantom_query::catalog::system::LOCKS;
+use phantom_query::catalog::{CatalogSnapshot, Table};
 use phantom_sql::statement::internal_requests::AdvisoryKey;
 use phantom_sql::statement::{Fact, Planned};
 use phantom_system::{self as system, LockedBy, ShownLock};
@@ -18,9 +18,9 @@ use phantom_types::{EvalContext, SignalTargets, VolatileState};
 
 use crate::health::time_of;
 use crate::session::census::Census;
-use crate::session::directory::FrontMessage;
 use crate::session::roles::rights::role_of;
-use crate::session::{SLOT_BITS, SessionId, Sessions, TxnServices, progress};
+use crate::session::state::Session;
+use crate::session::{SessionId, Sessions, TxnServices, progress};
 
 /// Bits of a transaction number that distinguish one node's transactions within a millisecond.
 const NUMBER_BITS: u32 = 16;
@@ -34,6 +34,28 @@ const RELATION_MODES: [&str; 4] =
 const ROW_MODES: [&str; 4] =
     ["AccessShareLock", "RowShareLock", "ExclusiveLock", "AccessExclusiveLock"];
 
+impl Session {
+    /// A unique number for the statement's transaction, or for the statement itself in autocommit.
+    pub(in crate::session) fn transaction_number(
+        &mut self,
+        services: &mut TxnServices<'_>,
+        is_part: bool,
+    ) -> i64 {
+        let txn = if is_part {
+            self.transaction(services).id()
+        } else {
+            services.gateway.next_txn(services.leaders)
+        };
+        let word = |bytes: &[u8]| bytes.iter().fold(0, |all, byte| all << 8 | u64::from(*byte));
+        let (begin, rest) = txn.split_at(8);
+        let (node, number) = rest.split_at(4);
+        let ms = phantom_base::Timestamp(word(begin)).ms();
+        let node = word(node) & ((1 << NODE_BITS) - 1);
+        let number = word(number) & ((1 << NUMBER_BITS) - 1);
+        (ms << (NODE_BITS + NUMBER_BITS) | node << NUMBER_BITS | number).cast_signed()
+    }
+}
+
 impl Sessions {
     /// The evaluation context of a query that runs on this node, with the rows of the live system views it
     /// reads. `census` has the sessions if the query `reads_sessions`.
@@ -46,8 +68,8 @@ impl Sessions {
         planned: &Planned,
         census: &Census,
     ) -> Result<EvalContext> {
-        let catalog = self.catalog_of(id);
-        let session = self.live.get(&id).expect("the session is live");
+        let session = &mut self.live[id];
+        let catalog = self.catalogs.of(session);
         // A superuser sees and signals all sessions; other roles only those of roles that they may assume.
         let asks = || role_of(&catalog, session.pg.settings().role());
         let is_open = |other: &str| {
@@ -65,7 +87,9 @@ impl Sessions {
             .and_then(|internal_requests| internal_requests.shown.as_deref())
             .unwrap_or_default();
         if planned.tables.iter().any(|table| table.oid == LOCKS) {
-            let shown: Vec<_> = locks.iter().filter_map(|lock| self.shown_lock(lock)).collect();
+            let applied = self.catalog.snapshot();
+            let shown: Vec<_> =
+                locks.iter().filter_map(|lock| shown_lock(&applied, lock)).collect();
             names = names.with_rows(LOCKS, system::locks(&shown)?);
         }
         if planned.tables.iter().any(|table| table.oid == system::ACTIVITY) {
@@ -77,9 +101,11 @@ impl Sessions {
             let rows = match table.oid {
                 system::REPLICATION => system::replication(others)?,
                 system::SLOTS => system::slots(others)?,
-                system::DATABASES => {
-                    system::databases(&catalog, &census.usage(&self.snapshot()), self.started)?
-                }
+                system::DATABASES => system::databases(
+                    &catalog,
+                    &census.usage(&self.catalog.snapshot()),
+                    self.started,
+                )?,
                 system::ARCHIVER | system::BACKGROUND_WRITER => {
                     system::idle_process(table.oid, self.started)?
                 }
@@ -95,7 +121,7 @@ impl Sessions {
 
         // List the sessions that the statement may signal.
         let reach = planned.signals_sessions.then(|| {
-            let own = self.pid_node() << SLOT_BITS..(self.pid_node() + 1) << SLOT_BITS;
+            let own = self.signals.own_pids();
             let listed = self.directory.listed.lock();
             let live = listed.keys().copied().collect();
             let open = listed.iter().filter(|(_, session)| is_open(&session.role));
@@ -108,39 +134,6 @@ impl Sessions {
         Ok(eval)
     }
 
-    /// Shows the progress of the query with which a session's schema change builds indexes or validates foreign keys.
-    pub(in crate::session) fn show_enforcement(&mut self, id: SessionId, planned: &Planned) {
-        if let Some(running) = self.live.get_mut(&id).and_then(|it| it.running.as_mut()) {
-            let before = running.progress.as_deref();
-            running.progress =
-                progress::of_enforcement(planned, before, &self.catalog).map(Box::new);
-        }
-    }
-
-    /// Converts a lock to its `pg_locks` form. Returns `None` if its object no longer exists.
-    fn shown_lock(&self, (key, number): &(Vec<u8>, u64)) -> Option<ShownLock> {
-        let Shown { pid, mode, is_held } = Shown::from(*number);
-        let (relation, columns) = RelationId::parse(key)?;
-        let catalog = self.snapshot();
-        let (on, modes) = if relation == RelationId::ADVISORY {
-            let (class, rest) = columns.split_first_chunk()?;
-            let (object, kind) = rest.split_first_chunk()?;
-            let (class, object) = (u32::from_be_bytes(*class), u32::from_be_bytes(*object));
-            let kind = u16::from_be_bytes(kind.try_into().ok()?);
-            (LockedBy::Advisory(AdvisoryKey { class, object, kind }), ADVISORY_MODES)
-        } else if relation == RelationId::schema(relation.set) {
-            let table = catalog.tables().find(|table| number_key(table.oid) == columns)?;
-            (LockedBy::Relation(table.oid), RELATION_MODES)
-        } else {
-            let is_its = |table: &&Arc<Table>| {
-                (table.colocation, table.storage_id) == (relation.set, relation.number)
-            };
-            (LockedBy::Row(catalog.tables().find(is_its)?.oid), ROW_MODES)
-        };
-        let mode = modes.get(mode as usize).copied()?;
-        Some(ShownLock { on, pid: Some(pid).filter(|pid| *pid > 0), mode, is_held })
-    }
-
     /// The value of a fact about the session or node that a statement requests.
     pub(in crate::session) fn fact(
         &self,
@@ -149,58 +142,17 @@ impl Sessions {
         fact: Fact,
     ) -> i64 {
         match fact {
-            Fact::Pid => self.live.get(&id).map_or(0, |it| it.pg.identity().pid.into()),
+            Fact::Pid => self.live.get(id).map_or(0, |it| it.pg.identity().pid.into()),
             Fact::TriggerDepth => {
-                self.live.get(&id).map_or(0, |it| it.pg.trigger_depth().cast_signed() as i64)
+                self.live.get(id).map_or(0, |it| it.pg.trigger_depth().cast_signed() as i64)
             }
             Fact::Start => self.started.unwrap_or(services.wall_us),
-            Fact::Token => self.live.get(&id).map_or(0, |it| it.seen().0.cast_signed()),
+            Fact::Token => self.live.get(id).map_or(0, |it| it.seen().0.cast_signed()),
             Fact::IsStandby => self.is_standby.into(),
             Fact::Position => services.leaders.position().0.cast_signed(),
             Fact::LastCommit => time_of(services.leaders.position().1).unwrap_or(0),
             Fact::Transaction => unreachable!("the transaction ID is handled earlier"),
         }
-    }
-
-    /// A unique number for the statement's transaction, or for the statement itself in autocommit.
-    pub(in crate::session) fn transaction_number(
-        &mut self,
-        services: &mut TxnServices<'_>,
-        id: SessionId,
-        is_part: bool,
-    ) -> i64 {
-        let txn = if is_part {
-            self.transaction(services, id).id()
-        } else {
-            services.gateway.next_txn(services.leaders)
-        };
-        let word = |bytes: &[u8]| bytes.iter().fold(0, |all, byte| all << 8 | u64::from(*byte));
-        let (begin, rest) = txn.split_at(8);
-        let (node, number) = rest.split_at(4);
-        let ms = phantom_base::Timestamp(word(begin)).ms();
-        let node = word(node) & ((1 << NODE_BITS) - 1);
-        let number = word(number) & ((1 << NUMBER_BITS) - 1);
-        (ms << (NODE_BITS + NUMBER_BITS) | node << NUMBER_BITS | number).cast_signed()
-    }
-
-    /// Queues the signals that a statement has sent, and warns of pids that match no session.
-    pub(in crate::session) fn note_signals(&mut self, id: SessionId, signals: &[(u32, bool)]) {
-        for (pid, ends) in signals {
-            if pid >> SLOT_BITS == self.pid_node() && self.directory.listed.lock().contains_key(pid)
-            {
-                self.post_signal(*pid, *ends);
-            } else if pid >> SLOT_BITS != self.pid_node() && pid >> SLOT_BITS > 0 {
-                self.far_signals.push((pid >> SLOT_BITS, *pid, *ends));
-            } else {
-                let pid = pid.cast_signed();
-                self.warn(id, format!("PID {pid} is not a PostgreSQL backend process"));
-            }
-        }
-    }
-
-    /// Passes a signal to the front of a session on this node.
-    pub fn post_signal(&self, pid: u32, ends: bool) {
-        self.post_to_pid(pid, FrontMessage::Signal(pid, ends));
     }
 
     /// Cancels the statement of this front's session with that pid, or terminates the session if `ends`.
@@ -210,7 +162,7 @@ impl Sessions {
         pid: u32,
         ends: bool,
     ) {
-        let Some(id) = self.by_pid.get(&pid).copied() else { return };
+        let Some(id) = self.live.id_of_pid(pid) else { return };
         let error = if ends {
             let message = "terminating connection due to administrator command";
             Error::new(sqlstate::ADMIN_SHUTDOWN, message).with_severity(Severity::Fatal)
@@ -218,11 +170,6 @@ impl Sessions {
             Error::new(sqlstate::QUERY_CANCELED, "canceling statement due to user request")
         };
         self.cancel(services, id, error.with_routine("ProcessInterrupts"));
-    }
-
-    /// Takes the signals to forward to other nodes: node, pid, and whether to terminate.
-    pub fn take_far_signals(&mut self) -> Vec<(u32, u32, bool)> {
-        std::mem::take(&mut self.far_signals)
     }
 }
 
@@ -252,4 +199,27 @@ pub(in crate::session) fn reads_sessions(planned: &Planned) -> bool {
     let mut views =
         [system::ACTIVITY, system::DATABASES].into_iter().chain(system::progress::VIEWS);
     views.any(|view| planned.tables.iter().any(|table| table.oid == view))
+}
+
+/// Converts a lock to its `pg_locks` form. Returns `None` if its object no longer exists.
+fn shown_lock(catalog: &CatalogSnapshot, (key, number): &(Vec<u8>, u64)) -> Option<ShownLock> {
+    let Shown { pid, mode, is_held } = Shown::from(*number);
+    let (relation, columns) = RelationId::parse(key)?;
+    let (on, modes) = if relation == RelationId::ADVISORY {
+        let (class, rest) = columns.split_first_chunk()?;
+        let (object, kind) = rest.split_first_chunk()?;
+        let (class, object) = (u32::from_be_bytes(*class), u32::from_be_bytes(*object));
+        let kind = u16::from_be_bytes(kind.try_into().ok()?);
+        (LockedBy::Advisory(AdvisoryKey { class, object, kind }), ADVISORY_MODES)
+    } else if relation == RelationId::schema(relation.set) {
+        let table = catalog.tables().find(|table| number_key(table.oid) == columns)?;
+        (LockedBy::Relation(table.oid), RELATION_MODES)
+    } else {
+        let is_its = |table: &&Arc<Table>| {
+            (table.colocation, table.storage_id) == (relation.set, relation.number)
+        };
+        (LockedBy::Row(catalog.tables().find(is_its)?.oid), ROW_MODES)
+    };
+    let mode = modes.get(mode as usize).copied()?;
+    Some(ShownLock { on, pid: Some(pid).filter(|pid| *pid > 0), mode, is_held })
 }

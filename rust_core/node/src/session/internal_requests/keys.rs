@@ -18,7 +18,7 @@ use phantom_txn::leader::work::{Expected, Kept, RowPut, Work};
 use phantom_types::{Datum, codec};
 use phantom_wire::pg::Outcome;
 
-use crate::session::state::{Again, Procedure, Running, Session, Stage};
+use crate::session::state::{PendingStatement, Procedure, Running, Session, Stage};
 use crate::session::{SessionId, Sessions, TxnServices};
 
 /// The encoded key columns of an idempotency key's row.
@@ -30,7 +30,7 @@ fn columns_of(key: &str) -> Vec<u8> {
 
 impl Session {
     /// Whether a statement must wait until its transaction has taken the session's idempotency key.
-    pub(in crate::session) fn lacks_key(&self, begun: &Again) -> bool {
+    pub(in crate::session) fn lacks_key(&self, begun: &PendingStatement) -> bool {
         let settings = self.pg.settings();
         let Some(key) = settings.idempotency_key() else { return false };
         let looks_at_rows = match &begun.statement.body {
@@ -56,9 +56,9 @@ impl Sessions {
         &mut self,
         services: &mut TxnServices<'_>,
         id: SessionId,
-        begun: Again,
+        begun: PendingStatement,
     ) {
-        let session = self.live.get_mut(&id).expect("the session is live");
+        let session = &mut self.live[id];
         session.timing.begin(services.now, &begun.statement.text);
         let key = session.pg.settings().idempotency_key().expect("the key is set");
         let RelationId { set, number } = RelationId::OUTCOMES;
@@ -87,13 +87,13 @@ impl Sessions {
         id: SessionId,
         kept: Kept,
     ) {
-        let session = self.live.get_mut(&id).expect("the session is live");
+        let session = &mut self.live[id];
         let running = session.running.as_mut().expect("a statement is running");
         running.stage = Stage::Local;
         let Procedure::IdempotencyKey(begun) = running.procedure.take() else {
             unreachable!("a key check is pending")
         };
-        match self.keep_writes(id, kept) {
+        match session.keep_writes(kept) {
             Outcome::Failed(error) => self.fail_running(services, id, error),
             _ => self.begin(services, id, *begun),
         }

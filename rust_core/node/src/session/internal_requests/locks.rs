@@ -9,14 +9,15 @@ use phantom_mvcc::Mode;
 use phantom_mvcc::key::RelationId;
 use phantom_replication::entry::TxnId;
 use phantom_sql::statement::internal_requests::{AdvisoryKey, InternalRequest};
+use phantom_txn::catalog::Catalog;
 use phantom_txn::gateway::{Input, Part, Start};
 use phantom_txn::leader::work::{Advisory, AdvisoryAsk, Finish, Grant, Held, Kept, Level, Work};
 use phantom_txn::span::{Caller, Request};
 use phantom_types::Datum;
 
+use crate::session::TxnServices;
 use crate::session::slow::Wait;
 use crate::session::state::{Session, Stage};
-use crate::session::{SessionId, Sessions, TxnServices};
 
 /// The session-level advisory locks of a session.
 pub struct Locks {
@@ -32,17 +33,17 @@ pub struct Locks {
 #[derive(Clone, Copy, Default)]
 struct LockCounts {
     shared: u32,
-    alone: u32,
+    exclusive: u32,
 }
 
 impl LockCounts {
     fn count(&mut self, is_shared: bool) -> &mut u32 {
-        if is_shared { &mut self.shared } else { &mut self.alone }
+        if is_shared { &mut self.shared } else { &mut self.exclusive }
     }
 
     fn mode(self) -> Option<Mode> {
         match self {
-            Self { alone: 1.., .. } => Some(Mode::Update),
+            Self { exclusive: 1.., .. } => Some(Mode::Update),
             Self { shared: 1.., .. } => Some(Mode::Share),
             Self { .. } => None,
         }
@@ -54,9 +55,9 @@ enum Unlock {
     /// The lock was not held.
     Missing,
     /// The lock is still held in the same mode.
-    Kept,
+    Unchanged,
     /// The lock is released or downgraded, so the leader must be notified.
-    Left(Option<Mode>),
+    Lowered(Option<Mode>),
 }
 
 impl Locks {
@@ -70,7 +71,7 @@ impl Locks {
         if mode.is_none() {
             self.taken.remove(&key);
         }
-        if mode == before { Unlock::Kept } else { Unlock::Left(mode) }
+        if mode == before { Unlock::Unchanged } else { Unlock::Lowered(mode) }
     }
 }
 
@@ -119,20 +120,12 @@ impl Session {
         let Locks { txn, grant, .. } = self.locks.as_deref()?;
         grant.map(|grant| Held { txn: *txn, grant })
     }
-}
-
-impl Sessions {
-    /// The group whose leader holds the advisory locks. It is the group of all local tables, so a statement
-    /// on those reaches the leader that can verify its session's locks.
-    fn group_of_locks(&self) -> GroupId {
-        self.catalog.group()
-    }
 
     /// Starts an internal request. Returns its result if no leader is needed.
     pub(super) fn run_internal_request(
         &mut self,
         services: &mut TxnServices<'_>,
-        id: SessionId,
+        catalog: &Catalog,
         internal_request: InternalRequest,
     ) -> Option<Datum> {
         let ask = match internal_request {
@@ -140,20 +133,20 @@ impl Sessions {
                 AdvisoryAsk::Take { key: whole_key(key), mode: mode_of(is_shared), waits }
             }
             InternalRequest::Unlock { key, is_shared } => {
-                let locks = self.live.get_mut(&id).and_then(|session| session.locks.as_mut());
+                let locks = self.locks.as_mut();
                 match locks.map_or(Unlock::Missing, |locks| locks.unlock(key, is_shared)) {
-                    Unlock::Left(mode) => AdvisoryAsk::Leave(vec![(whole_key(key), mode)]),
-                    Unlock::Kept => return Some(internal_request.value(true)),
+                    Unlock::Lowered(mode) => AdvisoryAsk::Leave(vec![(whole_key(key), mode)]),
+                    Unlock::Unchanged => return Some(internal_request.value(true)),
                     Unlock::Missing => {
                         let mode = if is_shared { "ShareLock" } else { "ExclusiveLock" };
-                        self.warn(id, format!("you don't own a lock of type {mode}"));
+                        self.warn(format!("you don't own a lock of type {mode}"));
                         return Some(internal_request.value(false));
                     }
                 }
             }
             InternalRequest::Sleep(_) => return Some(internal_request.value(true)),
             InternalRequest::UnlockAll => {
-                let locks = self.live.get_mut(&id).and_then(|session| session.locks.as_mut());
+                let locks = self.locks.as_mut();
                 let Some(locks) = locks else { return Some(internal_request.value(true)) };
                 let all = std::mem::take(&mut locks.taken).into_keys();
                 AdvisoryAsk::Leave(all.map(|key| (whole_key(key), None)).collect())
@@ -161,21 +154,20 @@ impl Sessions {
         };
         let is_transactions =
             matches!(internal_request, InternalRequest::Lock { is_transactions: true, .. });
-        self.send_advisory(services, id, ask, is_transactions);
+        self.send_advisory(services, catalog, ask, is_transactions);
         None
     }
 
-    /// Asks the leader whether a session still holds its locks.
-    pub(super) fn ask_for_locks(&mut self, services: &mut TxnServices<'_>, id: SessionId) {
-        self.send_advisory(services, id, AdvisoryAsk::Leave(Vec::new()), false);
+    /// Asks the leader whether the session still holds its locks.
+    pub(super) fn ask_for_locks(&mut self, services: &mut TxnServices<'_>, catalog: &Catalog) {
+        self.send_advisory(services, catalog, AdvisoryAsk::Leave(Vec::new()), false);
     }
 
     /// Requests a listing of locks from all leaders.
-    pub(super) fn request_lock_listing(&mut self, services: &mut TxnServices<'_>, id: SessionId) {
+    pub(super) fn request_lock_listing(&mut self, services: &mut TxnServices<'_>) {
         let requests = services.leaders.led_groups().into_iter().map(|group| (group, Work::Locks));
         self.submit_job(
             services,
-            id,
             Request::Each(Caller::default(), requests.collect()),
             Stage::InternalRequest,
         );
@@ -184,35 +176,35 @@ impl Sessions {
     fn send_advisory(
         &mut self,
         services: &mut TxnServices<'_>,
-        id: SessionId,
+        catalog: &Catalog,
         ask: AdvisoryAsk,
         is_transactions: bool,
     ) {
-        let group = self.group_of_locks();
-        let catalog_version = self.snapshot().version();
+        // The group of all local tables holds the locks, so a statement on those tables reaches the leader
+        // that can verify them.
+        let group = catalog.group();
+        let catalog_version = catalog.snapshot().version();
         let part = if is_transactions {
-            self.whole_part(services, id, group)
+            self.whole_part(services, group)
         } else {
-            self.part_of_locks(services, id)
+            self.part_of_locks(services)
         };
-        let session = self.live.get_mut(&id).expect("the session is live");
         let other = if is_transactions {
-            session.locks.as_ref().map(|locks| locks.txn)
+            self.locks.as_ref().map(|locks| locks.txn)
         } else {
-            session.transaction.as_ref().map(|transaction| transaction.id())
+            self.transaction.as_ref().map(|transaction| transaction.id())
         };
-        let running = session.running.as_mut().expect("a statement is running");
+        let running = self.running.as_mut().expect("a statement is running");
         running.stage = Stage::InternalRequest;
-        session.timing.wait(services.now, Some(Wait::Leader));
+        self.timing.wait(services.now, Some(Wait::Leader));
         let work = Work::Advisory(Advisory { beside: other, ask });
-        let start = Start { catalog_version, part: Some(part), ..session.request(id, group, work) };
+        let start = Start { catalog_version, part: Some(part), ..self.request(group, work) };
         services.send(Input::Start(start));
     }
 
     /// The state of the transaction that owns the session-level locks, which is created if necessary.
-    fn part_of_locks(&mut self, services: &mut TxnServices<'_>, id: SessionId) -> Part {
-        let session = self.live.get_mut(&id).expect("the session is live");
-        let locks = session.locks.get_or_insert_with(|| {
+    fn part_of_locks(&mut self, services: &mut TxnServices<'_>) -> Part {
+        let locks = self.locks.get_or_insert_with(|| {
             let txn = services.gateway.next_txn(services.leaders);
             Box::new(Locks { txn, grant: None, taken: Map::new() })
         });
@@ -227,58 +219,47 @@ impl Sessions {
         }
     }
 
-    /// Updates a session's locks from the leader's reply.
+    /// Updates the session's locks from the leader's reply.
     ///
     /// # Errors
     /// `54000` and similar errors, if the transaction cannot continue.
     pub(super) fn note_locks(
         &mut self,
         services: &mut TxnServices<'_>,
-        id: SessionId,
         internal_request: Option<InternalRequest>,
         kept: Kept,
     ) -> Result<(), Error> {
-        let session = self.live.get_mut(&id).expect("the session is live");
         let is_done = kept.count > 0;
         if let Some(InternalRequest::Lock { key, is_shared, is_transactions: true, .. }) =
             internal_request
         {
-            let transaction = session.transaction.as_mut().expect("a transaction is open");
+            let transaction = self.transaction.as_mut().expect("a transaction is open");
             if is_done {
                 transaction.locks.add(key, mode_of(is_shared));
             }
             return transaction.keep(GroupId::ROWS, &[], kept).map(|_| ());
         }
-        let locks = session.locks.as_mut().expect("the session has lock state");
+        let locks = self.locks.as_mut().expect("the session has lock state");
         locks.grant = kept.grant;
         if let Some(InternalRequest::Lock { key, is_shared, .. }) = internal_request
             && is_done
         {
             *locks.taken.entry(key).or_default().count(is_shared) += 1;
         }
-        self.forget_no_locks(services, id);
+        self.forget_no_locks(services);
         Ok(())
     }
 
     /// Ends the transaction that owns the session-level locks, if it holds none.
-    pub(in crate::session) fn forget_no_locks(
-        &mut self,
-        services: &mut TxnServices<'_>,
-        id: SessionId,
-    ) {
-        let session = self.live.get_mut(&id);
-        if session.is_some_and(|it| it.locks.as_ref().is_some_and(|it| it.taken.is_empty())) {
-            self.leave_locks(services, id);
+    pub(in crate::session) fn forget_no_locks(&mut self, services: &mut TxnServices<'_>) {
+        if self.locks.as_ref().is_some_and(|locks| locks.taken.is_empty()) {
+            self.leave_locks(services);
         }
     }
 
     /// Releases all session-level locks.
-    pub(in crate::session) fn leave_locks(
-        &mut self,
-        services: &mut TxnServices<'_>,
-        id: SessionId,
-    ) {
-        let locks = self.live.get_mut(&id).and_then(|session| session.locks.take());
+    pub(in crate::session) fn leave_locks(&mut self, services: &mut TxnServices<'_>) {
+        let locks = self.locks.take();
         if let Some(locks) = locks {
             services.send(Input::End(locks.txn));
         }
@@ -286,15 +267,11 @@ impl Sessions {
 
     /// Releases the session-level locks at the leader, because the outcome of a lock request will never be
     /// known. If the session held any, its next statement terminates it.
-    pub(in crate::session) fn discard_unknown_locks(
-        &mut self,
-        services: &mut TxnServices<'_>,
-        id: SessionId,
-    ) {
-        let locks = self.live.get(&id).and_then(|session| session.locks.as_ref());
+    pub(in crate::session) fn discard_unknown_locks(&mut self, services: &mut TxnServices<'_>) {
+        let locks = self.locks.as_ref();
         if let Some(txn) = locks.map(|locks| locks.txn) {
             services.send(Input::End(txn));
         }
-        self.forget_no_locks(services, id);
+        self.forget_no_locks(services);
     }
 }

@@ -26,7 +26,7 @@ use phantom_sql::statement::{Body, Prepared};
 use phantom_txn::leader::work::Kept;
 use phantom_types::Datum;
 
-use super::state::{Procedure, Running, Stage};
+use super::state::{Procedure, Running, Session, Stage};
 use super::{SessionId, Sessions, TxnServices};
 
 /// The internal requests of a running statement.
@@ -67,10 +67,10 @@ impl Running {
     }
 }
 
-impl Sessions {
+impl Session {
     /// Whether a statement needs internal requests before it runs.
-    pub(super) fn has_internal_requests(&self, id: SessionId, statement: &Prepared) -> bool {
-        let has_locks = self.live.get(&id).is_some_and(|session| session.held().is_some());
+    pub(super) fn has_internal_requests(&self, statement: &Prepared) -> bool {
+        let has_locks = self.held().is_some();
         let is_local = |statement: &Prepared| {
             let tables = statement.query().map(|planned| &planned.tables);
             tables
@@ -79,6 +79,14 @@ impl Sessions {
         statement.has_internal_requests() || has_locks && is_local(statement)
     }
 
+    /// Sends a warning to the session's client. The statement continues.
+    pub(super) fn warn(&mut self, message: String) {
+        let warning = Error::new(sqlstate::WARNING, message).with_severity(Severity::Warning);
+        self.pg.notices(&[warning]);
+    }
+}
+
+impl Sessions {
     /// Starts the internal requests of the running statement. `values` holds the results of those that were
     /// completed before a schema change made it bind again.
     pub(super) fn begin_internal_requests(
@@ -87,7 +95,7 @@ impl Sessions {
         id: SessionId,
         values: Vec<Datum>,
     ) {
-        let session = self.live.get_mut(&id).expect("the session is live");
+        let session = &mut self.live[id];
         let eval = session.pg.eval();
         let running = session.running.as_mut().expect("a statement is running");
         let statement = running.statement.as_ref().expect("a statement is bound");
@@ -108,7 +116,7 @@ impl Sessions {
     /// Completes requests locally until one must wait. Runs the statement when none is left.
     fn go_on_internal_requests(&mut self, services: &mut TxnServices<'_>, id: SessionId) {
         loop {
-            let session = self.live.get_mut(&id).expect("the session is live");
+            let session = &mut self.live[id];
             let has_locks = session.held().is_some();
             let running = session.running.as_mut().expect("a statement is running");
             let internal_requests =
@@ -117,9 +125,9 @@ impl Sessions {
             else {
                 let statement = running.statement.as_ref().expect("a statement is bound");
                 if has_locks && !internal_requests.is_sure {
-                    self.ask_for_locks(services, id);
+                    session.ask_for_locks(services, &self.catalog);
                 } else if internal_requests.shown.is_none() && statement.asks_for_locks() {
-                    self.request_lock_listing(services, id);
+                    session.request_lock_listing(services);
                 } else {
                     self.run_after_internal_requests(services, id);
                 }
@@ -131,9 +139,11 @@ impl Sessions {
                 Some(internal_request @ InternalRequest::Sleep(_)) => {
                     Some(internal_request.value(true))
                 }
-                Some(internal_request) => self.run_internal_request(services, id, internal_request),
+                Some(internal_request) => {
+                    session.run_internal_request(services, &self.catalog, internal_request)
+                }
             };
-            let running = self.live.get_mut(&id).and_then(|session| session.running.as_mut());
+            let running = session.running.as_mut();
             let internal_requests =
                 running.and_then(|running| running.procedure.internal_requests_mut());
             match (value, internal_requests) {
@@ -150,7 +160,7 @@ impl Sessions {
         id: SessionId,
         locks: Vec<(Vec<u8>, u64)>,
     ) {
-        let session = self.live.get_mut(&id).expect("the session is live");
+        let session = &mut self.live[id];
         let running = session.running.as_mut().expect("a statement is running");
         running.stage = Stage::Local;
         let internal_requests =
@@ -162,7 +172,7 @@ impl Sessions {
     /// Suspends a session for `us` microseconds, without blocking others.
     fn sleep(&mut self, services: &TxnServices<'_>, id: SessionId, us: u64) {
         let at = services.now.saturating_add(us.saturating_mul(1_000));
-        let session = self.live.get_mut(&id).expect("the session is live");
+        let session = &mut self.live[id];
         let running = session.running.as_mut().expect("a statement is running");
         running.stage = Stage::Sleeping(at);
         self.wakes.insert((at, id));
@@ -173,7 +183,7 @@ impl Sessions {
         while let Some((at, id)) = self.wakes.first().copied().filter(|(at, _)| *at <= services.now)
         {
             self.wakes.remove(&(at, id));
-            let running = self.live.get_mut(&id).and_then(|session| session.running.as_mut());
+            let running = self.live.running_mut(id);
             // A cancelled session may be running its next statement by now.
             if let Some(running) = running
                 && matches!(running.stage, Stage::Sleeping(until) if until == at)
@@ -195,7 +205,7 @@ impl Sessions {
         kept: Kept,
     ) {
         let is_done = kept.count > 0;
-        let session = self.live.get_mut(&id).expect("the session is live");
+        let session = &mut self.live[id];
         let running = session.running.as_mut().expect("a statement is running");
         running.stage = Stage::Local;
         let internal_requests =
@@ -215,7 +225,7 @@ impl Sessions {
                 self.deadlines.remove(&(deadline, id));
             }
         }
-        match self.note_locks(services, id, internal_request, kept) {
+        match session.note_locks(services, internal_request, kept) {
             Ok(()) => self.go_on_internal_requests(services, id),
             Err(error) => self.fail_running(services, id, error),
         }
@@ -223,7 +233,7 @@ impl Sessions {
 
     /// Runs the statement with the results of its internal requests.
     fn run_after_internal_requests(&mut self, services: &mut TxnServices<'_>, id: SessionId) {
-        let session = self.live.get_mut(&id).expect("the session is live");
+        let session = &mut self.live[id];
         let running = session.running.as_mut().expect("a statement is running");
         let internal_requests =
             running.procedure.internal_requests().expect("requests are pending");
@@ -235,12 +245,5 @@ impl Sessions {
             unreachable!("only queries have internal requests")
         };
         self.begin_query(services, id, planned, &parameters);
-    }
-
-    /// Sends a warning to a session's client. The statement continues.
-    pub(super) fn warn(&mut self, id: SessionId, message: String) {
-        let warning = Error::new(sqlstate::WARNING, message).with_severity(Severity::Warning);
-        let session = self.live.get_mut(&id).expect("the session is live");
-        session.pg.notices(&[warning]);
     }
 }

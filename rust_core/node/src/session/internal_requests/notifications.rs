@@ -52,7 +52,7 @@ impl Sessions {
         from: Option<SessionId>,
     ) {
         for id in self.listeners.sessions.iter().filter(|id| Some(**id) != from) {
-            if self.live.get_mut(id).is_some_and(|session| session.pg.receive(notified)) {
+            if self.live.get_mut(*id).is_some_and(|session| session.pg.receive(notified)) {
                 self.ready.insert(*id);
             }
         }
@@ -68,7 +68,7 @@ impl Sessions {
 
     pub(in crate::session) fn warn_listeners(&mut self) {
         for id in &self.listeners.sessions {
-            if let Some(session) = self.live.get_mut(id) {
+            if let Some(session) = self.live.get_mut(*id) {
                 session.pg.miss_notifications();
                 self.ready.insert(*id);
             }

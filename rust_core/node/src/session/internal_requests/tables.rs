@@ -21,7 +21,7 @@ use phantom_txn::span::{Request, TableLocking};
 use phantom_wire::pg::Outcome;
 
 use crate::session::plans::{Awaited, is_current};
-use crate::session::state::{Again, Procedure, Stage};
+use crate::session::state::{PendingStatement, Procedure, Session, Stage};
 use crate::session::{SessionId, Sessions, TxnServices};
 
 /// The locks that a LOCK TABLE does not hold yet. The last one is requested next.
@@ -46,6 +46,18 @@ fn key_modes(mode: TableLockMode) -> (Mode, Option<Mode>) {
         TableLockMode::Share | TableLockMode::ShareRowExclusive => (Mode::NoKeyUpdate, None),
         TableLockMode::Exclusive => (Mode::NoKeyUpdate, Some(Mode::Update)),
         TableLockMode::AccessExclusive => (Mode::Update, None),
+    }
+}
+
+impl Session {
+    /// Starts the job that locks tables in all their groups, for the session's statement.
+    pub(in crate::session) fn lock_in_all_groups(
+        &mut self,
+        services: &mut TxnServices<'_>,
+        locking: TableLocking,
+    ) {
+        let caller = self.caller(services);
+        self.submit_job(services, Request::Tables(caller, locking), Stage::Submitted);
     }
 }
 
@@ -96,8 +108,9 @@ impl Sessions {
             // The previous holder may have renamed or dropped a table.
             return self.wait_for_catalog(id, Awaited::TableLocks);
         };
-        let running = self.live.get_mut(&id).and_then(|session| session.running.as_mut());
-        running.expect("a statement is running").procedure = Procedure::LockTables(pending);
+        let session = &mut self.live[id];
+        session.running.as_mut().expect("a statement is running").procedure =
+            Procedure::LockTables(pending);
         match lock {
             PendingLock::Key(set, ask) => {
                 let work = Work::Advisory(Advisory { beside: None, ask });
@@ -105,20 +118,9 @@ impl Sessions {
             }
             PendingLock::Everywhere(mode) => {
                 let locking = TableLocking::of([&table].into_iter(), mode);
-                self.lock_in_all_groups(services, id, locking.expect("the table is distributed"));
+                session.lock_in_all_groups(services, locking.expect("the table is distributed"));
             }
         }
-    }
-
-    /// Starts the job that locks tables in all their groups, for a session's statement.
-    pub(in crate::session) fn lock_in_all_groups(
-        &mut self,
-        services: &mut TxnServices<'_>,
-        id: SessionId,
-        locking: TableLocking,
-    ) {
-        let caller = self.caller(services, id);
-        self.submit_job(services, id, Request::Tables(caller, locking), Stage::Submitted);
     }
 
     /// Handles the leaders' answers to a lock request.
@@ -128,14 +130,14 @@ impl Sessions {
         id: SessionId,
         answers: Spanned,
     ) {
-        let session = self.live.get_mut(&id).expect("the session is live");
+        let session = &mut self.live[id];
         let running = session.running.as_mut().expect("a statement is running");
         running.stage = Stage::Local;
         let Procedure::LockTables(mut pending) = running.procedure.take() else {
-            unreachable!("a key check is pending")
+            unreachable!("a table lock is pending")
         };
         let (table, ..) = pending.pop().expect("a lock was requested");
-        match self.keep_spanned(id, answers) {
+        match session.keep_spanned(answers) {
             Outcome::Failed(error) => self.fail_running(services, id, error),
             Outcome::Done { rows: 0, .. } => {
                 let message = format!("could not obtain lock on relation \"{}\"", table.name);
@@ -151,8 +153,8 @@ impl Sessions {
         services: &mut TxnServices<'_>,
         id: SessionId,
     ) {
-        let catalog = self.catalog_of(id);
-        let session = self.live.get_mut(&id).expect("the session is live");
+        let session = &mut self.live[id];
+        let catalog = self.catalogs.of(session);
         let Some(running) = &session.running else { return };
         let statement = running.statement.clone().filter(|it| matches!(it.body, Body::Lock(_)));
         let Some(statement) = statement else { return };
@@ -160,7 +162,8 @@ impl Sessions {
             return self.end_running(services, id, Outcome::Done { rows: 0, notices: Vec::new() });
         }
         let (parameters, rebound, values) = (Arc::from([]), running.rebound, Vec::new());
-        session.again = Some(Again { statement, parameters, is_part: true, rebound, values });
+        session.rebinding =
+            Some(PendingStatement { statement, parameters, is_part: true, rebound, values });
         self.prepare_again(services, id);
     }
 }

@@ -15,9 +15,7 @@ use phantom_base::{Error, Map, NumberIndex, Result, sqlstate};
 use phantom_query::catalog::{FIRST_DATABASE, POSTGRES};
 use phantom_types::CatalogView;
 use phantom_wire::caller::{Called, Caller};
-use phantom_wire::pg::Identity;
 
-use super::state::Session;
 use super::{Protocol, SessionEvent, SessionId, Sessions, TxnServices};
 
 /// The default statement timeout. An endless wait would hold the statement's locks and block its caller.
@@ -77,11 +75,11 @@ pub struct OwnOutput {
 impl Sessions {
     /// Opens an internal session in the first database. An empty `role` is the bootstrap superuser.
     pub fn open_own(&mut self, role: &str, timeout_ms: Option<u64>) -> SessionId {
-        let id = self.add(|pid| Session::new(Protocol::Pg, "", Identity { pid, secret: 0 }));
+        let id = self.add(Protocol::Pg, "", 0);
         let catalog = self.snapshot();
         let first = catalog.role_by_oid(POSTGRES).filter(|_| role.is_empty());
         let role = first.map_or(role, |role| role.name.as_str());
-        let session = self.live.get_mut(&id).expect("the session is live");
+        let session = &mut self.live[id];
         session.pg.serve_as(role, &timeout_ms.unwrap_or(TIMEOUT_MS).to_string());
         session.list_role(&self.directory);
         self.own.open.insert(id, Box::default());
@@ -90,7 +88,7 @@ impl Sessions {
 
     /// Sets the `lock_timeout` of an internal session.
     pub fn limit_lock_waits(&mut self, id: SessionId, timeout: &str) {
-        if let Some(session) = self.live.get_mut(&id) {
+        if let Some(session) = self.live.get_mut(id) {
             session.pg.limit_lock_waits(timeout);
         }
     }
@@ -102,7 +100,7 @@ impl Sessions {
             return Err(Error::new(sqlstate::INVALID_CATALOG_NAME, message));
         };
         let catalog = self.catalog.in_database(Some(oid).filter(|oid| *oid != FIRST_DATABASE));
-        let session = self.live.get_mut(&id).expect("the session is live");
+        let session = &mut self.live[id];
         session.pg.see(CatalogView::of(Arc::new(catalog)));
         session.pg.serve_in(database, oid);
         Ok(())
@@ -149,8 +147,7 @@ impl Sessions {
 
     /// Gives a session as much of its call as it accepts; returns whether that was anything.
     fn feed_own(&mut self, services: &mut TxnServices<'_>, id: SessionId) -> bool {
-        let (Some(own), Some(session)) = (self.own.open.get_mut(&id), self.live.get_mut(&id))
-        else {
+        let (Some(own), Some(session)) = (self.own.open.get_mut(&id), self.live.get_mut(id)) else {
             return false;
         };
         if own.caller.unsent().is_empty() {

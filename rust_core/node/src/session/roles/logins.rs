@@ -15,6 +15,7 @@ use phantom_types::{CatalogView, Right};
 use phantom_wire::pg::{Login, Outcome};
 use phantom_wire::scram::{Source, Verifier};
 
+use super::super::directory::Directory;
 use super::super::plans::Awaited;
 use super::super::{Protocol, SessionId, Sessions, TxnServices};
 use crate::control;
@@ -40,12 +41,12 @@ pub struct Logins {
     /// nodes and never changes.
     cluster: Vec<u8>,
     /// All fronts share this.
-    wrong: Arc<Mutex<Map<(String, String), Wrong>>>,
+    wrong: Arc<Mutex<Map<(String, String), WrongPasswords>>>,
 }
 
 /// The wrong passwords for one role from one host.
 #[derive(Clone, Copy, Debug)]
-struct Wrong {
+struct WrongPasswords {
     count: u32,
     last: Nanos,
     /// The earliest time of the next attempt.
@@ -82,17 +83,23 @@ impl Logins {
         Self { source: self.source.fork(), cluster, wrong }
     }
 
-    fn record_wrong_password(&mut self, place: String, role: String, now: Nanos) {
+    /// Records a wrong password from a client's address, for throttling.
+    pub(in crate::session) fn record_wrong_password(
+        &mut self,
+        from: &str,
+        role: String,
+        now: Nanos,
+    ) {
         let mut all = self.wrong.lock();
         if all.len() >= PLACES_MAX {
             all.retain(|_, wrong| now < wrong.last + REMEMBERED_NS);
         }
-        let key = (place, role);
+        let key = (place_of(from), role);
         if all.len() >= PLACES_MAX && !all.contains_key(&key) {
             // The table is full, as under an attack: evict one entry.
             all.pop_first();
         }
-        let wrong = all.entry(key).or_insert(Wrong { count: 0, last: now, next: now });
+        let wrong = all.entry(key).or_insert(WrongPasswords { count: 0, last: now, next: now });
         if now >= wrong.last + REMEMBERED_NS {
             wrong.count = 0;
         }
@@ -109,6 +116,13 @@ impl Logins {
         wrong.next = (wrong.next.max(now) + APART_NS).min(now + REMEMBERED_NS);
         wrong.next
     }
+
+    /// The password verifier for a role name. A name without a valid password gets one that nothing matches.
+    fn verifier(&self, wall_us: i64, name: &str, role: Option<&Arc<Role>>) -> Verifier {
+        let is_valid = |role: &&Arc<Role>| role.valid_until.is_none_or(|end| wall_us < end);
+        let password = role.filter(is_valid).and_then(|role| role.password.as_deref());
+        password.and_then(Verifier::read).unwrap_or_else(|| Verifier::mock(&self.cluster, name))
+    }
 }
 
 impl Sessions {
@@ -122,17 +136,19 @@ impl Sessions {
         &mut self,
         services: &TxnServices<'_>,
         id: SessionId,
-        (role, database): (String, String),
+        role: String,
+        database: String,
         by_password: bool,
     ) {
         let catalog = self.snapshot();
-        let from = self.live.get(&id).expect("the session is live").from.clone();
+        let session = &mut self.live[id];
         // A login that the local catalog refuses may have been allowed through another node.
         let is_let_in = match (catalog.role(&role), catalog.database_named(&database)) {
-            (Some(role), Some(database)) => refusal_of(database, role, &catalog, &from).is_none(),
+            (Some(role), Some(database)) => {
+                refusal_of(database, role, &catalog, &session.from).is_none()
+            }
             _ => false,
         };
-        let session = self.live.get_mut(&id).expect("the session is live");
         let place = place_of(&session.from);
         let mut until = None;
         if by_password {
@@ -152,7 +168,7 @@ impl Sessions {
     /// Resumes a throttled login if `deadline` is the end of its delay. Returns whether it was.
     pub(in crate::session) fn resume_login(&mut self, id: SessionId, deadline: Nanos) -> bool {
         let pending_login =
-            self.live.get_mut(&id).and_then(|session| session.pending_login.as_mut());
+            self.live.get_mut(id).and_then(|session| session.pending_login.as_mut());
         let Some(pending_login) = pending_login.filter(|it| it.until == Some(deadline)) else {
             return false;
         };
@@ -163,7 +179,7 @@ impl Sessions {
 
     /// Gives a session the verifier and settings of its role, and any reason to refuse the login.
     pub(in crate::session) fn answer_login(&mut self, services: &TxnServices<'_>, id: SessionId) {
-        let Some(session) = self.live.get_mut(&id) else { return };
+        let Some(session) = self.live.get_mut(id) else { return };
         let Some(PendingLogin { role: name, database, .. }) = session.pending_login.take() else {
             return;
         };
@@ -185,34 +201,19 @@ impl Sessions {
                 let message = format!("role \"{name}\" does not exist");
                 Some(Error::new(sqlstate::INVALID_AUTHORIZATION_SPECIFICATION, message))
             }
-            Some(role) => self.refusal(role).or_else(|| {
+            Some(role) => refusal_of_role(&self.directory, role).or_else(|| {
                 let database = catalog.database_by_oid(database.unwrap_or(FIRST_DATABASE))?;
                 refusal_of(database, role, &catalog, &from)
             }),
         };
         let login = Login {
-            verifier: self.verifier(services, &name, role),
+            verifier: self.logins.verifier(services.wall_us, &name, role),
             nonce: self.logins.source.draw(),
             refusal,
             settings,
             database,
         };
         self.resume(id, Outcome::Login(Box::new(login)));
-    }
-
-    /// The password verifier for a role name. A name without a valid password gets one that nothing matches.
-    fn verifier(
-        &self,
-        services: &TxnServices<'_>,
-        name: &str,
-        role: Option<&Arc<Role>>,
-    ) -> Verifier {
-        let is_valid =
-            |role: &&Arc<Role>| role.valid_until.is_none_or(|end| services.wall_us < end);
-        let password = role.filter(is_valid).and_then(|role| role.password.as_deref());
-        password
-            .and_then(Verifier::read)
-            .unwrap_or_else(|| Verifier::mock(&self.logins.cluster, name))
     }
 
     /// Describes a role for the control plane's authentication, as CBOR.
@@ -228,40 +229,13 @@ impl Sessions {
         let inherited = catalog.memberships(oid, |it| it.has(Attribute::Inherit)).into_iter();
         let names: Vec<&str> =
             inherited.filter_map(|it| Some(catalog.role_by_oid(it)?.name.as_str())).collect();
-        let verifier = self.verifier(services, name, role).to_string();
+        let verifier = self.logins.verifier(services.wall_us, name, role).to_string();
         let bypasses =
             catalog.is_superuser(oid) || role.is_some_and(|it| it.has(Attribute::BypassRls));
         let is_restricted = !bypasses && catalog.find(Term::RowSecurity).next().is_some();
         control::encode_ok(|out| {
             out.encode((oid, verifier, catalog.is_superuser(oid), names, is_restricted)).map(drop)
         })
-    }
-
-    /// The error for a role that lacks LOGIN or has reached its connection limit.
-    fn refusal(&self, role: &Role) -> Option<Error> {
-        let name = &role.name;
-        if !role.has(Attribute::Login) {
-            let message = format!("role \"{name}\" is not permitted to log in");
-            return Some(Error::new(sqlstate::INVALID_AUTHORIZATION_SPECIFICATION, message));
-        }
-        let limit = usize::try_from(role.connection_limit).ok()?;
-        let count = || self.directory.listed.lock().values().filter(|it| it.role == *name).count();
-        if role.has(Attribute::Superuser) || count() < limit {
-            return None;
-        }
-        let message = format!("too many connections for role \"{name}\"");
-        Some(Error::new(sqlstate::TOO_MANY_CONNECTIONS, message))
-    }
-
-    /// Records a wrong password for throttling.
-    pub(in crate::session) fn record_wrong_password(
-        &mut self,
-        services: &TxnServices<'_>,
-        id: SessionId,
-        role: String,
-    ) {
-        let session = self.live.get(&id).expect("the session is live");
-        self.logins.record_wrong_password(place_of(&session.from), role, services.now);
     }
 }
 
@@ -310,6 +284,22 @@ fn initial_settings(database: Option<&Database>, role: Option<&Role>) -> Vec<(St
     of(0).chain(role.settings.clone()).chain(of(role.oid)).collect()
 }
 
+/// The error for a role that lacks LOGIN or has reached its connection limit.
+fn refusal_of_role(directory: &Directory, role: &Role) -> Option<Error> {
+    let name = &role.name;
+    if !role.has(Attribute::Login) {
+        let message = format!("role \"{name}\" is not permitted to log in");
+        return Some(Error::new(sqlstate::INVALID_AUTHORIZATION_SPECIFICATION, message));
+    }
+    let limit = usize::try_from(role.connection_limit).ok()?;
+    let count = || directory.listed.lock().values().filter(|it| it.role == *name).count();
+    if role.has(Attribute::Superuser) || count() < limit {
+        return None;
+    }
+    let message = format!("too many connections for role \"{name}\"");
+    Some(Error::new(sqlstate::TOO_MANY_CONNECTIONS, message))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -323,7 +313,7 @@ mod tests {
         let mut now = S;
         for _ in 0..FREE {
             assert_eq!(logins.may_ask_at(key("here").0, key("here").1, now), now);
-            logins.record_wrong_password(key("here").0, key("here").1, now);
+            logins.record_wrong_password("here", key("here").1, now);
             now += S;
         }
         let mut at = |place, now| logins.may_ask_at(key(place).0, key(place).1, now);
@@ -340,7 +330,7 @@ mod tests {
     fn no_flood_of_names_is_remembered() {
         let mut logins = Logins::new(Vec::new(), [0; 32]);
         for number in 0..2 * PLACES_MAX {
-            logins.record_wrong_password("here".to_owned(), number.to_string(), 0);
+            logins.record_wrong_password("here", number.to_string(), 0);
         }
         assert_eq!(logins.wrong.lock().len(), PLACES_MAX);
     }

@@ -11,24 +11,23 @@ use phantom_sql::needs::{self, Need};
 use phantom_system::catalog_view;
 use phantom_types::Right;
 
-use super::super::{SessionId, Sessions};
+use super::super::catalogs::SessionCatalogs;
+use super::super::state::Session;
 
 /// Caches that a session's role is a superuser: the catalog version and the session's identity at the check.
 pub type SuperuserCache = Option<(u64, Arc<str>)>;
 
-impl Sessions {
+impl Session {
     /// Removes a row's values from the violation of a constraint, if the session may not be able to read that row.
     pub(in crate::session) fn without_hidden_values(
         &mut self,
-        id: SessionId,
+        catalogs: &mut SessionCatalogs,
         error: Error,
     ) -> Error {
-        let session = self
-            .live
-            .get(&id)
-            .filter(|_| !error.table.is_empty() && error.sqlstate.0.starts_with(b"23"));
-        let Some(role) = session.map(|it| it.pg.settings().role().to_owned()) else { return error };
-        let catalog = self.catalog_of(id);
+        if error.table.is_empty() || !error.sqlstate.0.starts_with(b"23") {
+            return error;
+        }
+        let catalog = catalogs.of(self);
         let mut table = catalog.table(schema_shown(&error.schema), &error.table);
         let tail = [" is not present in table ", " is still referenced from table "]
             .map(|it| error.detail.rfind(it));
@@ -37,7 +36,7 @@ impl Sessions {
                 .and_then(|it| it.foreign_keys.iter().find(|key| key.name == error.constraint));
             table = key.and_then(|it| catalog.table_by_oid(it.parent)).or(table);
         }
-        let role = role_of(&catalog, &role);
+        let role = role_of(&catalog, self.pg.settings().role());
         let tables = || table.into_iter().flat_map(|it| catalog.ancestors(it).chain([it]));
         let may_read = table.is_none()
             || tables().any(|it| catalog.rights_of(role, &it.access, Right::Select as u16) != 0);
@@ -50,29 +49,32 @@ impl Sessions {
         error.with_detail(detail)
     }
 
-    /// Checks that a session's role has the privileges that a statement needs.
+    /// Checks that the session's role has the privileges that a statement needs.
     ///
     /// # Errors
     /// `42501` if it does not.
-    pub(in crate::session) fn check_needs(&mut self, id: SessionId, needs: &[Need]) -> Result<()> {
+    pub(in crate::session) fn check_needs(
+        &mut self,
+        catalogs: &mut SessionCatalogs,
+        needs: &[Need],
+    ) -> Result<()> {
         if needs.is_empty() {
             return Ok(());
         }
-        let catalog = self.catalog_of(id);
-        let session = self.live.get_mut(&id).expect("the session is live");
-        let who = session.pg.settings().names_rest_on();
-        if let Some((version, superuser_cache)) = &session.superuser_cache
+        let catalog = catalogs.of(self);
+        let who = self.pg.settings().names_rest_on();
+        if let Some((version, superuser_cache)) = &self.superuser_cache
             && *version == catalog.version()
             && Arc::ptr_eq(superuser_cache, who)
             && needs.iter().all(|need| need.by.is_none())
         {
             return Ok(());
         }
-        let role = role_of(&catalog, session.pg.settings().role());
+        let role = role_of(&catalog, self.pg.settings().role());
         if catalog.is_superuser(role) {
-            session.superuser_cache = Some((catalog.version(), Arc::clone(who)));
+            self.superuser_cache = Some((catalog.version(), Arc::clone(who)));
         }
-        let path = Arc::clone(session.pg.settings().path());
+        let path = Arc::clone(self.pg.settings().path());
         needs::check(needs, &catalog_view(catalog).along(Some(path)).asked_by(Some(role)))
     }
 }

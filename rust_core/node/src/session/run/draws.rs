@@ -19,7 +19,7 @@ use phantom_types::SequenceValues;
 use super::pins::draws_exactly;
 use super::placing::is_distributed;
 use crate::session::slow::Wait;
-use crate::session::state::Stage;
+use crate::session::state::{Session, Stage};
 use crate::session::{SessionId, Sessions, TxnServices};
 
 /// The limit on the values of one sequence that a node keeps.
@@ -111,25 +111,21 @@ fn cache_of(catalog: &CatalogSnapshot, sequence: u32) -> u64 {
     sequence.map_or(1, |it| it.cache.unsigned_abs().min(CACHED_MAX))
 }
 
-impl Sessions {
+impl Session {
     /// Whether a query gets its sequence values before it is routed, and has none yet.
-    pub(super) fn lacks_values(
-        &self,
-        services: &TxnServices<'_>,
-        id: SessionId,
-        query: &Query,
-    ) -> bool {
+    pub(super) fn lacks_values(&self, services: &TxnServices<'_>, query: &Query) -> bool {
         let Call::Local { planned, .. } = &query.call else { return false };
         if planned.sequences.is_empty() || !query.values.is_empty() || !is_distributed(planned) {
             return false;
         }
-        let session = self.live.get(&id).expect("the session is live");
         services.leaders.common_features() & PINNED != 0
-            && session.running.as_ref().is_some_and(|running| !running.spans)
-            && session.transaction.as_ref().is_none_or(|it| !it.changes_catalog)
+            && self.running.as_ref().is_some_and(|running| !running.spans)
+            && self.transaction.as_ref().is_none_or(|it| !it.changes_catalog)
             && draws_exactly(planned)
     }
+}
 
+impl Sessions {
     /// Gives a query its values and sends it, at once if this node keeps enough of them.
     pub(super) fn await_values(
         &mut self,
@@ -140,7 +136,7 @@ impl Sessions {
         let Call::Local { planned, .. } = &query.call else { unreachable!("the call is local") };
         let calls = planned.sequences.iter().map(|(of, count)| (*of, u64::from(*count)));
         let (calls, catalog): (Calls, _) = (calls.collect(), self.snapshot());
-        let session = self.live.get_mut(&id).expect("the session is live");
+        let session = &mut self.live[id];
         let running = session.running.as_mut().expect("a statement is running");
         running.stage = Stage::AwaitingValues(query);
         let waiter = Waiter { session: id, statement: running.number, calls };
@@ -192,7 +188,7 @@ impl Sessions {
         waiter: &Waiter,
         values: Result<Vec<SequenceValues>, Error>,
     ) {
-        let running = self.live.get_mut(&waiter.session).and_then(|it| it.running.as_mut());
+        let running = self.live.running_mut(waiter.session);
         let waits = running.filter(|running| {
             running.number == waiter.statement && matches!(running.stage, Stage::AwaitingValues(_))
         });

@@ -64,7 +64,7 @@ impl LocalQuery {
 impl Sessions {
     /// Runs a query that reads no stored row on a worker of this node.
     pub(super) fn run_here(&mut self, services: &mut TxnServices<'_>, id: SessionId) {
-        let running = self.live.get(&id).and_then(|session| session.running.as_ref());
+        let running = self.live.running(id);
         let Some(planned) = running.and_then(Running::query).cloned() else { return };
 
         // A query of sessions first waits for their census.
@@ -82,7 +82,7 @@ impl Sessions {
         };
         let views = self.shard_views(services, id, &planned);
         let memory = services.gateway.memory().for_fragments();
-        let session = self.live.get_mut(&id).expect("the session is live");
+        let session = &mut self.live[id];
         let Some(running) = &mut session.running else { return };
         let is_cancelled = Arc::new(AtomicBool::new(false));
         let meter = Meter::of_query(&memory, is_cancelled.clone());
@@ -118,7 +118,7 @@ impl Sessions {
 
     /// Gives a session's `LocalQuery` to the workers, unless it waits for admission.
     pub(crate) fn resume_here(&mut self, now: Nanos, id: SessionId, statement: u64) {
-        let Some(session) = self.live.get_mut(&id) else { return };
+        let Some(session) = self.live.get_mut(id) else { return };
         let running = session.running.as_mut().filter(|it| it.number == statement);
         let Some(Running { stage, .. }) = running else { return };
         let Stage::Queued(query) = stage else { return };
@@ -152,7 +152,7 @@ impl Sessions {
         local: LocalRun,
     ) {
         let id = local.session;
-        let Some(session) = self.live.get_mut(&id) else { return };
+        let Some(session) = self.live.get_mut(id) else { return };
         let running = session.running.as_mut();
         let Some(running) = running.filter(|running| running.number == local.statement) else {
             return;
@@ -163,8 +163,7 @@ impl Sessions {
         };
         match result {
             Ok(Finished { count, side_effects, .. }) => {
-                self.note_signals(id, &side_effects.signals);
-                let session = self.live.get_mut(&id).expect("the session is live");
+                self.signals.send(session, &side_effects.signals);
                 let running = session.running.as_mut().expect("a statement is running");
                 session.pg.note_sequences(&side_effects);
                 running.sets = side_effects.set;

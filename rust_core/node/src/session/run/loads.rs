@@ -14,7 +14,7 @@ use phantom_types::Datum;
 use phantom_wire::pg::{LoadEnd, Outcome};
 
 use super::pins::draws_exactly;
-use crate::session::state::{Again, Running, Stage};
+use crate::session::state::{PendingStatement, Running, Stage};
 use crate::session::{SessionId, Sessions, TxnServices, plans};
 
 /// Whether an INSERT of one row can be repeated for many rows on any workers, in any order.
@@ -39,23 +39,25 @@ impl Sessions {
         services: &mut TxnServices<'_>,
         id: SessionId,
         statement: &Arc<Prepared>,
-        (chunks, writes): (Vec<Arc<dyn Chunk>>, bool),
+        chunks: Vec<Arc<dyn Chunk>>,
+        writes: bool,
     ) {
-        self.statements += 1;
-        let session = self.live.get_mut(&id).expect("the session is live");
+        self.metrics.started += 1;
+        let session = &mut self.live[id];
         // A COPY that has failed may have left its round.
         let earlier = session.parsed_round.take().filter(|_| writes);
         assert_eq!(earlier.is_some(), writes, "a session keeps a round for its next step");
         session.timing.begin(services.now, &statement.text);
-        if self.tracks_statements && !session.from.is_empty() {
+        if self.metrics.is_tracked(session) {
             session.timing.track(statement);
         }
         let mut parameters: Arc<[Datum]> = vec![Datum::Null; statement.parameters.len()].into();
         let runs = self.statement_to_load(services, id, (statement, &mut parameters));
         let running = Running::new(runs.clone().ok(), Arc::clone(&parameters), true);
         self.run_next(services, id, running);
+        let session = &mut self.live[id];
         let planned = match runs {
-            Ok(_) if self.wants_snapshot(services, id) => Err(LoadEnd::Postponed),
+            Ok(_) if session.wants_snapshot(services) => Err(LoadEnd::Postponed),
             runs => runs.and_then(|runs| runs.query().cloned().ok_or(LoadEnd::Unsupported)),
         };
         let planned = match planned {
@@ -63,10 +65,10 @@ impl Sessions {
             Err(end) => return self.end_running(services, id, Outcome::Loaded { rows: 0, end }),
         };
         let query = span::Query {
-            caller: self.caller(services, id),
+            caller: session.caller(services),
             planned,
             parameters,
-            eval: self.live.get(&id).expect("the session is live").pg.eval(),
+            eval: session.pg.eval(),
             defers: true,
             changed_tables: Vec::new(),
             pushdown: None,
@@ -76,7 +78,7 @@ impl Sessions {
             values: Vec::new(),
         };
         let load = Load::new(query, earlier.map(|round| *round), chunks);
-        self.submit_job(services, id, Request::Load(Box::new(load)), Stage::Submitted);
+        session.submit_job(services, Request::Load(Box::new(load)), Stage::Submitted);
     }
 
     /// The statement with the session's settings and constraint modes, or the reason why it cannot load.
@@ -93,23 +95,23 @@ impl Sessions {
         if statement.plan_error.is_some() || !statement.query().is_some_and(is_supported) {
             return Err(LoadEnd::Unsupported);
         }
-        let begun = Again {
+        let begun = PendingStatement {
             statement: Arc::clone(statement),
             parameters: Arc::clone(parameters),
             is_part: true,
             rebound: 0,
             values: Vec::new(),
         };
-        if !plans::is_current(statement, &self.catalog_of(id))
-            || self.check_needs(id, &statement.needs).is_err()
-            || self.live.get(&id).expect("the session is live").lacks_key(&begun)
+        let session = &mut self.live[id];
+        if !plans::is_current(statement, &self.catalogs.of(session))
+            || session.check_needs(&mut self.catalogs, &statement.needs).is_err()
+            || session.lacks_key(&begun)
         {
             return Err(LoadEnd::Postponed);
         }
         let runs = self.with_settings(services, id, (statement, parameters), true);
         let runs = runs.map_err(|_| LoadEnd::Postponed)?;
-        let constraints =
-            self.live.get(&id).expect("the session is live").pg.settings().constraints();
+        let constraints = self.live[id].pg.settings().constraints();
         Ok(runs.switched(constraints).map_or(runs, Arc::new))
     }
 
@@ -120,11 +122,12 @@ impl Sessions {
         id: SessionId,
         loaded: Loaded,
     ) {
-        let end = match loaded.written.map(|written| self.keep_spanned(id, written)) {
+        let session = &mut self.live[id];
+        let end = match loaded.written.map(|written| session.keep_spanned(written)) {
             None => Outcome::Loaded { rows: 0, end: LoadEnd::Refused },
             Some(Outcome::Done { rows, .. }) => {
                 let (round, next_bytes) = loaded.parsed.unzip();
-                self.live.get_mut(&id).expect("the session is live").parsed_round = round;
+                session.parsed_round = round;
                 Outcome::Loaded { rows, end: next_bytes.map_or(LoadEnd::Unparsed, LoadEnd::Parsed) }
             }
             Some(failed) => failed,

@@ -39,12 +39,13 @@ use phantom_txn::span::Request;
 use phantom_types::{Datum, EvalContext, Meter};
 use phantom_wire::pg::Outcome;
 
+use super::catalogs::SessionCatalogs;
 use super::census::Census;
+use super::decisions::change::Change;
 use super::decisions::routes::Route;
-use super::decisions::schema::Change;
 use super::decisions::{Answer, decode_answer, encode_query};
 use super::slow::Wait;
-use super::state::{Again, Running, Stage};
+use super::state::{PendingStatement, Running, Session, Stage};
 use super::{SessionId, Sessions, TxnServices, plans, progress};
 pub(super) use draws::SharedDraws;
 pub(super) use here::{LocalQuery, LocalRun};
@@ -55,10 +56,15 @@ const REBOUND_MAX: u32 = 8;
 
 impl Sessions {
     /// Starts a statement, for the first time or after it was bound again.
-    pub(super) fn begin(&mut self, services: &mut TxnServices<'_>, id: SessionId, begun: Again) {
+    pub(super) fn begin(
+        &mut self,
+        services: &mut TxnServices<'_>,
+        id: SessionId,
+        begun: PendingStatement,
+    ) {
         let Some(begun) = views::enter(self, services, id, begun) else { return };
-        let is_current = plans::is_current(&begun.statement, &self.catalog_of(id));
-        let session = self.live.get_mut(&id).expect("the session is live");
+        let session = &mut self.live[id];
+        let is_current = plans::is_current(&begun.statement, &self.catalogs.of(session));
         if session.lacks_key(&begun) {
             return self.take_key(services, id, begun);
         }
@@ -67,11 +73,12 @@ impl Sessions {
         {
             return self.flush(services, id, group, begun);
         }
-        let Again { statement, parameters, is_part, rebound, values } = begun;
+
+        // Apply the session's settings, and make it the running statement.
+        let PendingStatement { statement, parameters, is_part, rebound, values } = begun;
         session.timing.begin(services.now, &statement.text);
         session.timing.wait(services.now, None);
-        // Internal sessions have no address.
-        if self.tracks_statements && !session.from.is_empty() {
+        if self.metrics.is_tracked(session) {
             session.timing.track(&statement);
         }
         let mut extended = parameters.clone();
@@ -80,7 +87,7 @@ impl Sessions {
                 Ok(runs) => (runs, None),
                 Err(error) => (statement.clone(), Some(error)),
             };
-        let session = self.live.get_mut(&id).expect("the session is live");
+        let session = &mut self.live[id];
         if let Some(switched) = runs.switched(session.pg.settings().constraints()) {
             runs = Arc::new(switched);
         }
@@ -89,32 +96,35 @@ impl Sessions {
         let running = Running::new(Some(runs.clone()), extended.clone(), is_part);
         let original =
             (extended.len() > parameters.len()).then(|| (statement.clone(), parameters.clone()));
-        let progress = self.first_progress(id, &runs).map(Box::new);
+        let progress = first_progress(session, &mut self.catalogs, &runs).map(Box::new);
         self.run_next(services, id, Running { rebound, original, progress, view, ..running });
+
+        // Check privileges, and bind the statement again if it is out of date.
+        let session = &mut self.live[id];
         let allowed = match failed {
             Some(error) if error.place.routine == Settings::ROLE_CHECK => Err(error),
             Some(error) => return self.fail_running(services, id, error),
-            None => self.check_needs(id, &statement.needs),
+            None => session.check_needs(&mut self.catalogs, &statement.needs),
         };
         if let Err(error) = allowed {
             if rebound > 0 {
                 return self.fail_running(services, id, error);
             }
             // A role or privilege granted through another node may not be applied here yet.
-            let session = self.live.get_mut(&id).expect("the session is live");
-            session.again = Some(Again { statement, parameters, is_part, rebound: 1, values });
+            session.rebinding =
+                Some(PendingStatement { statement, parameters, is_part, rebound: 1, values });
             session.timing.wait(services.now, Some(Wait::Text));
-            self.wait_for_catalog(id, plans::Awaited::Text(plans::Wanted::Again));
-            return;
+            return self.wait_for_catalog(id, plans::Awaited::Text(plans::Wanted::Again));
         }
         if !is_current {
-            let session = self.live.get_mut(&id).expect("the session is live");
-            session.again = Some(Again { statement, parameters, is_part, rebound, values });
+            session.rebinding =
+                Some(PendingStatement { statement, parameters, is_part, rebound, values });
             session.timing.wait(services.now, Some(Wait::Text));
             return self.prepare_again(services, id);
         }
+
         match &runs.body {
-            Body::Query(_) if self.has_internal_requests(id, &runs) => {
+            Body::Query(_) if session.has_internal_requests(&runs) => {
                 self.begin_internal_requests(services, id, values);
             }
 
@@ -132,17 +142,6 @@ impl Sessions {
         }
     }
 
-    /// The progress with which a statement starts, if it is a long operation.
-    fn first_progress(&mut self, id: SessionId, statement: &Prepared) -> Option<Progress> {
-        match &statement.body {
-            Body::Schema(change) => progress::of_change(change, &self.catalog_of(id)),
-            Body::Query(planned) if statement.step_kind() == Some(StepKind::Copy) => {
-                progress::of_copy_step(planned, &self.catalog)
-            }
-            _ => None,
-        }
-    }
-
     /// The statement with the calls that depend on its session replaced by their values.
     fn with_settings(
         &mut self,
@@ -154,16 +153,20 @@ impl Sessions {
         if !statement.asks_settings() {
             return Ok(Arc::clone(statement));
         }
-        let eval = self.live.get(&id).expect("the session is live").pg.eval();
+        let eval = self.live[id].pg.eval();
         let mut transaction = None;
         let mut grant = |request: SessionRequest<'_>| match request {
             SessionRequest::Know(Fact::Transaction) => Ok(transaction
-                .get_or_insert_with(|| self.transaction_number(services, id, is_part))
+                .get_or_insert_with(|| self.live[id].transaction_number(services, is_part))
                 .to_string()),
             SessionRequest::Know(fact) => Ok(self.fact(services, id, fact).to_string()),
-            SessionRequest::ExportSnapshot => self.export_snapshot(services, id),
-            SessionRequest::ImportSnapshot(name) => self.import_snapshot(services, id, name),
-            request => self.live.get_mut(&id).expect("the session is live").pg.grant(request),
+            SessionRequest::ExportSnapshot => {
+                self.live[id].export_snapshot(services, &self.directory.exports)
+            }
+            SessionRequest::ImportSnapshot(name) => {
+                self.live[id].import_snapshot(services, &self.directory.exports, name)
+            }
+            request => self.live[id].pg.grant(request),
         };
         statement.with_settings(parameters, &eval, &mut grant).map(Arc::new)
     }
@@ -175,7 +178,7 @@ impl Sessions {
         id: SessionId,
         running: Running,
     ) -> u64 {
-        let session = self.live.get_mut(&id).expect("the session is live");
+        let session = &mut self.live[id];
         let timeout = session.pg.statement_timeout_ms();
         debug_assert!(
             session.running.as_ref().is_none_or(|running| !running.stage.has_request()),
@@ -226,7 +229,7 @@ impl Sessions {
         let has_key_lists = || services.leaders.common_features() & KEY_LISTS != 0;
         match planned.point.as_ref().filter(|point| !point.is_key_list || has_key_lists()) {
             // Even a query without tables must take the snapshot that it exports.
-            _ if reads_nothing && self.lacks_exported_snapshot(id) => {
+            _ if reads_nothing && self.live[id].lacks_exported_snapshot() => {
                 self.start_at_table(services, id, planned, false);
             }
             _ if planned.asks.catalog && reads_nothing => {
@@ -236,7 +239,7 @@ impl Sessions {
                 self.run_inline(services, id, (planned, point), parameters, &OwnRows::default());
             }
             Some(point) => {
-                let session = self.live.get(&id).expect("the session is live");
+                let session = &self.live[id];
                 match OwnRows::of(session, planned, parameters) {
                     Some(rows) => {
                         self.run_inline(services, id, (planned, point), parameters, &rows);
@@ -268,9 +271,9 @@ impl Sessions {
                 if let Some(route) = self.routes.get(planned, &self.catalog.snapshot()) {
                     self.follow(services, id, route);
                 } else {
-                    let session = self.live.get_mut(&id).expect("the session is live");
+                    let session = &mut self.live[id];
                     session.timing.wait(services.now, Some(Wait::Decision));
-                    let catalog_version = self.catalog_of(id).version();
+                    let catalog_version = self.catalogs.of(session).version();
                     self.ask(id, "plan", encode_query(planned, catalog_version, None));
                 }
             }
@@ -295,10 +298,10 @@ impl Sessions {
             return self.start_at_table(services, id, planned, true);
         }
         let side_effects = eval.draws.side_effects();
+        let session = &mut self.live[id];
         if !eval.meter.ran_out() {
-            self.note_signals(id, &side_effects.signals);
+            self.signals.send(session, &side_effects.signals);
         }
-        let session = self.live.get_mut(&id).expect("the session is live");
         session.pg.note_sequences(&side_effects);
         if eval.meter.ran_out() {
             self.run_here(services, id);
@@ -342,7 +345,7 @@ impl Sessions {
 
     /// Runs a query along its route. A query that reads the catalog first waits for the newest one.
     fn follow(&mut self, services: &mut TxnServices<'_>, id: SessionId, route: Route) {
-        let session = self.live.get_mut(&id).expect("the session is live");
+        let session = &mut self.live[id];
         let Some(running) = &session.running else { return };
         let reads_catalog = running.query().is_some_and(|planned| {
             let has_it = |table: &Arc<Table>| table.colocation == NO_COLOCATION;
@@ -365,7 +368,7 @@ impl Sessions {
         (statement, route): (u64, Route),
         result: Result<(), Error>,
     ) {
-        let running = self.live.get(&id).and_then(|session| session.running.as_ref());
+        let running = self.live.running(id);
         if running.is_none_or(|running| running.number != statement) {
             return;
         }
@@ -378,7 +381,7 @@ impl Sessions {
     /// Runs a session's query at the leader of a group, or here.
     fn run_at(&mut self, services: &mut TxnServices<'_>, id: SessionId, route: Route) {
         // Only the leader of the catalog's group knows the positions of sequences.
-        let running = self.live.get(&id).and_then(|session| session.running.as_ref());
+        let running = self.live.running(id);
         let has_sequences =
             running.and_then(Running::query).is_some_and(|it| !it.sequences.is_empty());
         match route.group.or(has_sequences.then(|| self.catalog.group())) {
@@ -395,7 +398,7 @@ impl Sessions {
         group: GroupId,
         is_point: bool,
     ) {
-        let session = self.live.get_mut(&id).expect("the session is live");
+        let session = &mut self.live[id];
         let running = session.running.as_mut().expect("a statement is running");
         let planned = running.query().expect("the statement is a query");
         let explained = planned.explained.as_ref().filter(|_| running.plan.is_some());
@@ -420,32 +423,31 @@ impl Sessions {
         work: Work,
     ) {
         let catalog = self.snapshot();
-        if self.lacks_snapshot(services, id, &work) {
-            let running = self.live.get_mut(&id).and_then(|session| session.running.as_mut());
-            let running = running.expect("a statement is running");
+        let session = &mut self.live[id];
+        if session.lacks_snapshot(services, &work) {
+            let running = session.running.as_mut().expect("a statement is running");
             running.group = group;
             let stage = Stage::AwaitingSnapshot(Box::new((work, catalog)));
-            return self.submit_job(services, id, Request::Snapshot, stage);
+            return session.submit_job(services, Request::Snapshot, stage);
         }
         let (group, work) = match work {
-            Work::Query(query) if self.lacks_values(services, id, &query) => {
+            Work::Query(query) if session.lacks_values(services, &query) => {
                 return self.await_values(services, id, query);
             }
-            Work::Query(query) => match self.place(services, id, group, &query) {
+            Work::Query(query) => match session.place(services, &self.catalog, group, &query) {
                 Some(group) => (group, Work::Query(query)),
-                None => return self.span(services, id, *query),
+                None => return session.span(services, &self.catalog, *query),
             },
             work => (group, work),
         };
         let catalog_version = catalog.version();
         let part =
-            self.needs_transaction(id, Some(group)).then(|| self.whole_part(services, id, group));
-        let session = self.live.get_mut(&id).expect("the session is live");
+            session.needs_transaction(Some(group)).then(|| session.whole_part(services, group));
         let staleness = if part.is_none() { session.staleness(&work) } else { None };
         let running = session.running.as_mut().expect("a statement is running");
         (running.stage, running.group) = (Stage::Submitted, group);
         session.timing.wait(services.now, Some(Wait::Leader));
-        let start = Start { catalog_version, part, staleness, ..session.request(id, group, work) };
+        let start = Start { catalog_version, part, staleness, ..session.request(group, work) };
         services.send(Input::Start(start));
     }
 
@@ -460,7 +462,7 @@ impl Sessions {
         event: u64,
         outcome: &[u8],
     ) -> Result<(), Error> {
-        let Some(session) = self.live.get_mut(&id) else { return Ok(()) };
+        let Some(session) = self.live.get_mut(id) else { return Ok(()) };
         if session.asked != Some(event) {
             return Ok(()); // The session has given the statement up.
         }
@@ -476,9 +478,13 @@ impl Sessions {
                 }
                 self.follow(services, id, route);
             }
-            Answer::Change(tables, notices) => self.write_change(services, id, tables, notices),
+            Answer::Change(tables, notices) => self.write_change(services, id, tables, &notices),
             Answer::Called(rows, notices) => {
-                if !self.on_prefixes_applied(services, id, &notices) {
+                // After a commit, this confirms that the other nodes have applied it, or warns of those that have not.
+                if let Some(change) = session.committed_change() {
+                    change.add_notices(&notices);
+                    self.report_commit(services, id);
+                } else {
                     self.on_call_answered(services, id, &rows, &notices);
                 }
             }
@@ -495,7 +501,7 @@ impl Sessions {
     /// Runs a query over all shards if `error` reports that it has left those that it was confined to.
     /// Returns whether the error was handled.
     fn span_for(&mut self, services: &mut TxnServices<'_>, id: SessionId, error: &Error) -> bool {
-        let running = self.live.get_mut(&id).and_then(|session| session.running.as_mut());
+        let running = self.live.running_mut(id);
         let running = running.expect("a statement is running");
         if !has_left_its_shard(error) || running.spans || running.query().is_none() {
             return false;
@@ -518,10 +524,10 @@ impl Sessions {
         error: &Error,
     ) -> bool {
         let is_stale = is_stale_schema(error);
-        let session = self.live.get_mut(&id).expect("the session is live");
+        let session = &mut self.live[id];
         let running = session.running.as_mut().expect("a statement is running");
         let Some(statement) = running.statement.clone() else { return false };
-        if running.procedure.change().is_some_and(Change::enforces) {
+        if running.procedure.change().is_some_and(Change::is_enforcing) {
             return false; // Half of it is done.
         }
         if !is_stale || running.rebound >= REBOUND_MAX || !running.output.batches.is_empty() {
@@ -534,8 +540,10 @@ impl Sessions {
         }
         running.stage = Stage::Local;
         session.timing.wait(services.now, Some(Wait::Text));
-        session.again =
-            Some(Again { rebound: running.rebound + 1, ..running.take_again(statement) });
+        session.rebinding = Some(PendingStatement {
+            rebound: running.rebound + 1,
+            ..running.take_pending(statement)
+        });
         self.wait_for_catalog(id, plans::Awaited::Text(plans::Wanted::Again));
         true
     }
@@ -548,8 +556,8 @@ impl Sessions {
         id: SessionId,
         statement: Arc<Prepared>,
     ) {
-        let session = self.live.get_mut(&id).expect("the session is live");
-        let Some(again) = session.again.take() else { return };
+        let session = &mut self.live[id];
+        let Some(again) = session.rebinding.take() else { return };
         if !statement.has_result_of(&again.statement)
             && !session.pg.describe_again(&again.statement, &statement)
         {
@@ -560,6 +568,21 @@ impl Sessions {
             self.fail_running(services, id, error);
             return;
         }
-        self.begin(services, id, Again { statement, ..again });
+        self.begin(services, id, PendingStatement { statement, ..again });
+    }
+}
+
+/// The progress with which a statement starts, if it is a long operation.
+fn first_progress(
+    session: &mut Session,
+    catalogs: &mut SessionCatalogs,
+    statement: &Prepared,
+) -> Option<Progress> {
+    match &statement.body {
+        Body::Schema(change) => progress::of_change(change, &catalogs.of(session)),
+        Body::Query(planned) if statement.step_kind() == Some(StepKind::Copy) => {
+            progress::of_copy_step(planned, &catalogs.applied)
+        }
+        _ => None,
     }
 }

@@ -11,35 +11,35 @@ use phantom_mvcc::key::group_of_set;
 use phantom_query::catalog::{NO_COLOCATION, Table};
 use phantom_replication::features::PINNED;
 use phantom_sql::statement::Planned;
+use phantom_txn::catalog::Catalog;
 use phantom_txn::gateway::{Owner, Transaction, Written};
 use phantom_txn::leader::work::{Call, Level, Query, Work};
 use phantom_txn::span::{self, Caller, Plan, Pushdown, Request, locks_proxied_rows};
 use phantom_types::{Datum, EvalContext, Meter};
 
 use super::pins;
+use crate::session::TxnServices;
 use crate::session::slow::Wait;
-use crate::session::state::Stage;
+use crate::session::state::{Session, Stage};
 use crate::session::transaction::Snapshot;
-use crate::session::{SessionId, Sessions, TxnServices};
 
 /// An older snapshot, in milliseconds, is read on this node: other nodes keep no versions for it.
 const SNAPSHOT_YOUNG_MS: u64 = 20_000;
 /// A statement with more bytes of values spans.
 const PINNED_BYTES_MAX: usize = 1 << 20;
 
-impl Sessions {
+impl Session {
     /// The group whose leader runs a query that would go to `group` without shards; `None` if it spans.
     pub(super) fn place(
         &self,
         services: &TxnServices<'_>,
-        id: SessionId,
+        catalog: &Catalog,
         group: GroupId,
         query: &Query,
     ) -> Option<GroupId> {
         let Call::Local { planned, parameters } = &query.call else { return Some(group) };
-        let session = self.live.get(&id).expect("the session is live");
-        let running = session.running.as_ref().expect("a statement is running");
-        let transaction = session.transaction.as_deref();
+        let running = self.running.as_ref().expect("a statement is running");
+        let transaction = self.transaction.as_deref();
         // A leader has only the transaction's newest writes, and would restart a write at a timestamp of its own.
         if running.hides_writes() || running.view.is_some() && planned.takes_locks() {
             return None;
@@ -51,7 +51,8 @@ impl Sessions {
 
         // A statement on local tables normally runs at their leader.
         if !is_distributed(planned) {
-            let spans = !planned.locks.is_empty() && locks_proxied_rows(planned, &self.snapshot());
+            let spans =
+                !planned.locks.is_empty() && locks_proxied_rows(planned, &catalog.snapshot());
             return (!spans && !is_old && running.plan.is_none()).then_some(group);
         }
 
@@ -68,7 +69,7 @@ impl Sessions {
                 && changed_tables(planned, it.state(), snapshot).is_empty()
         });
         let is_small = query.call.size_bytes() <= PINNED_BYTES_MAX;
-        if running.spans || !is_small || !is_simple || is_old || session.held().is_some() {
+        if running.spans || !is_small || !is_simple || is_old || self.held().is_some() {
             return None;
         }
 
@@ -84,30 +85,28 @@ impl Sessions {
         set.map(group_of_set)
     }
 
-    /// Runs a session's query on this node, over all groups of its tables.
-    pub(super) fn span(&mut self, services: &mut TxnServices<'_>, id: SessionId, query: Query) {
+    /// Runs the session's query on this node, over all groups of its tables.
+    pub(super) fn span(&mut self, services: &mut TxnServices<'_>, catalog: &Catalog, query: Query) {
         let Call::Local { planned, parameters } = query.call else {
             unreachable!("a session's calls are always local")
         };
-        let session = self.live.get(&id).expect("the session is live");
-        let running = session.running.as_ref().expect("a statement is running");
+        let running = self.running.as_ref().expect("a statement is running");
         let defers = running.is_part;
         let is_prunable = !planned.takes_locks() || !running.spans && pins::may_narrow(&planned);
         let plan = running.plan.clone().filter(|_| is_prunable);
         if planned.takes_locks() {
-            self.begin_implicit_transaction(services, id);
+            self.begin_implicit_transaction(services);
         }
 
         // Find the tables that have changed since the statement's snapshot.
-        let caller = self.caller(services, id);
-        let session = self.live.get(&id).expect("the session is live");
-        let running = session.running.as_ref().expect("a statement is running");
+        let caller = self.caller(services);
+        let running = self.running.as_ref().expect("a statement is running");
         let snapshot =
-            running.view_snapshot().or_else(|| session.transaction.as_ref()?.snapshot.as_ref());
+            running.view_snapshot().or_else(|| self.transaction.as_ref()?.snapshot.as_ref());
         let view = running.view.as_ref().and_then(|view| view.writes.clone());
         let changed = caller.transaction.as_ref().map(|it| changed_tables(&planned, it, snapshot));
         // Storage that the applied catalog does not name is the transaction's own, and complete.
-        let applied = self.snapshot();
+        let applied = catalog.snapshot();
         let committed = changed.into_iter().flatten().filter_map(|bound| {
             applied.table_by_oid(bound.oid).filter(|it| it.storage_id == bound.storage_id).cloned()
         });
@@ -137,52 +136,35 @@ impl Sessions {
             former_locks: running.view.as_ref().and_then(|view| view.former_locks),
             renewals: running.view.as_ref().map_or(0, |view| view.renewals),
         };
-        self.submit_job(services, id, Request::Query(Box::new(query)), Stage::Submitted);
+        self.submit_job(services, Request::Query(Box::new(query)), Stage::Submitted);
     }
 
     /// The session's state that a spanning job needs.
-    pub(in crate::session) fn caller(
-        &mut self,
-        services: &mut TxnServices<'_>,
-        id: SessionId,
-    ) -> Caller {
-        let transaction = self.needs_transaction(id, None).then(|| {
-            let (level, read_ts) = self.isolation(services, id);
-            Transaction { level, read_ts, ..self.transaction(services, id).state().clone() }
+    pub(in crate::session) fn caller(&mut self, services: &mut TxnServices<'_>) -> Caller {
+        let transaction = self.needs_transaction(None).then(|| {
+            let (level, read_ts) = self.isolation(services);
+            Transaction { level, read_ts, ..self.transaction(services).state().clone() }
         });
-        let session = self.live.get(&id).expect("the session is live");
-        let lock_timeout_ms = session.pg.settings().lock_timeout_ms();
-        Caller {
-            transaction,
-            pid: session.pg.identity().pid,
-            held: session.held(),
-            lock_timeout_ms,
-        }
+        let lock_timeout_ms = self.pg.settings().lock_timeout_ms();
+        Caller { transaction, pid: self.pg.identity().pid, held: self.held(), lock_timeout_ms }
     }
 
-    /// Submits a spanning job for a session's statement, which waits for it in `stage`.
+    /// Submits a spanning job for the session's statement, which waits for it in `stage`.
     pub(in crate::session) fn submit_job(
         &mut self,
         services: &mut TxnServices<'_>,
-        id: SessionId,
         job: Request,
         stage: Stage,
     ) {
-        let session = self.live.get_mut(&id).expect("the session is live");
-        let running = session.running.as_mut().expect("a statement is running");
+        let running = self.running.as_mut().expect("a statement is running");
         debug_assert!(stage.has_request(), "the result of the job would be dropped");
         running.stage = stage;
-        session.timing.wait(services.now, Some(Wait::Leader));
-        services.spans.submit(Owner::Session(id, running.number), job, services.gateway);
+        self.timing.wait(services.now, Some(Wait::Leader));
+        services.spans.submit(Owner::Session(self.id, running.number), job, services.gateway);
     }
 
     /// Whether work must wait for a snapshot of all groups, which a leader's clock alone cannot give.
-    pub(super) fn lacks_snapshot(
-        &mut self,
-        services: &mut TxnServices<'_>,
-        id: SessionId,
-        work: &Work,
-    ) -> bool {
+    pub(super) fn lacks_snapshot(&mut self, services: &mut TxnServices<'_>, work: &Work) -> bool {
         let has_shards = match work {
             Work::Query(query) => match &query.call {
                 Call::Local { planned, .. } => {
@@ -193,7 +175,7 @@ impl Sessions {
             Work::WriteRows(_) => services.leaders.has_shards(),
             _ => false,
         };
-        has_shards && self.wants_snapshot(services, id)
+        has_shards && self.wants_snapshot(services)
     }
 }
 

@@ -16,7 +16,7 @@ use super::placing::is_distributed;
 use crate::session::decisions::encode_query;
 use crate::session::decisions::routes::Route;
 use crate::session::slow::Wait;
-use crate::session::state::Running;
+use crate::session::state::{Running, Session};
 use crate::session::{SessionId, Sessions, TxnServices};
 
 /// Local tables with fewer rows are not worth several workers.
@@ -41,6 +41,28 @@ fn plannable(planned: &Arc<Planned>) -> Option<&Arc<Planned>> {
     gains.then_some(query)
 }
 
+impl Session {
+    /// False in a transaction with descriptors of its own, whose plans would displace those of other sessions.
+    fn plans_are_shared(&self) -> bool {
+        let transaction = self.transaction.as_ref();
+        transaction.is_none_or(|transaction| !transaction.changes_catalog)
+    }
+
+    /// Whether the session's query of local tables may run on this node's workers instead of at the leader.
+    fn may_use_workers(&self, services: &TxnServices<'_>, workers: usize) -> bool {
+        let settings = self.pg.settings();
+        // Without shards, a transaction gets its snapshot from the leader that runs its first query.
+        let has_timestamp =
+            settings.isolation().is_read_committed() || services.leaders.has_shards();
+        workers > 1
+            && has_timestamp
+            && settings.freshness() == Freshness::Newest
+            && settings.has_pushdown()
+            && settings.has_parallel_scans()
+            && services.leaders.common_features() & FRAGMENTS != 0
+    }
+}
+
 impl Sessions {
     /// How many distributed plans were requested from the control plane.
     pub fn plan_requests(&self) -> u64 {
@@ -55,10 +77,12 @@ impl Sessions {
         planned: &Arc<Planned>,
     ) -> bool {
         let Some(query) = plannable(planned) else { return false };
-        let session = self.live.get(&id).expect("the session is live");
+        let session = &mut self.live[id];
         let (is_distributed, is_too_large) =
             (is_distributed(query), query.encoded.len() > TREE_BYTES_MAX);
-        if !is_distributed && (is_too_large || !self.may_use_workers(services, id)) {
+        if !is_distributed
+            && (is_too_large || !session.may_use_workers(services, self.runtime.sql_workers()))
+        {
             return false;
         }
         let reason = if session.pg.settings().has_pushdown() {
@@ -69,23 +93,22 @@ impl Sessions {
         if let Some(reason) = reason {
             return self.run_plan(services, id, query, Arc::new(Plan::spanning(reason)));
         }
-        let catalog = self.catalog_of(id);
+        let catalog = self.catalogs.of(session);
         let rows = || self.catalog.estimated_rows(&query.tables);
-        let cached = self
-            .plans_are_shared(id)
+        let cached = session
+            .plans_are_shared()
             .then(|| self.routes.plan(query, &catalog, services.now, rows));
         if let Some(plan) = cached.flatten() {
             return self.run_plan(services, id, query, plan);
         }
         let rows = rows();
         if !is_distributed && rows.iter().all(|rows| *rows < PARALLEL_ROWS_MIN) {
-            if self.plans_are_shared(id) {
+            if session.plans_are_shared() {
                 let plan = Arc::new(Plan::spanning(""));
                 self.routes.keep_plan(query, &catalog, services.now, rows, (plan, 0));
             }
             return false;
         }
-        let session = self.live.get_mut(&id).expect("the session is live");
         session.timing.wait(services.now, Some(Wait::Decision));
         self.routes.count_request();
         self.ask(
@@ -104,13 +127,13 @@ impl Sessions {
         route: Route,
         encoded: &[u8],
     ) {
-        let running = self.live.get(&id).and_then(|session| session.running.as_ref());
+        let running = self.live.running(id);
         let Some(planned) = running.and_then(Running::query).cloned() else { return };
         let query = planned.explained.as_ref().unwrap_or(&planned);
         let plan = Arc::new(Plan::decode(encoded, &query.query).unwrap_or_else(|error| {
             Plan::spanning(&format!("the planner's answer is invalid: {error}"))
         }));
-        if self.plans_are_shared(id) {
+        if self.live[id].plans_are_shared() {
             let catalog = self.catalog.snapshot();
             let rows = self.catalog.estimated_rows(&query.tables);
             self.routes.keep_plan(
@@ -139,29 +162,9 @@ impl Sessions {
         if !is_distributed(query) && !plan.has_fragments() {
             return false;
         }
-        let running = self.live.get_mut(&id).and_then(|session| session.running.as_mut());
+        let running = self.live.running_mut(id);
         running.expect("a statement is running").plan = Some(plan);
         self.start_flow(services, id, self.catalog.group(), false);
         true
-    }
-
-    /// False in a transaction with descriptors of its own, whose plans would displace those of other sessions.
-    fn plans_are_shared(&self, id: SessionId) -> bool {
-        let transaction = self.live.get(&id).and_then(|session| session.transaction.as_ref());
-        transaction.is_none_or(|transaction| !transaction.changes_catalog)
-    }
-
-    /// Whether a session's query of local tables may run on this node's workers instead of at the leader.
-    fn may_use_workers(&self, services: &TxnServices<'_>, id: SessionId) -> bool {
-        let settings = self.live.get(&id).expect("the session is live").pg.settings();
-        // Without shards, a transaction gets its snapshot from the leader that runs its first query.
-        let has_timestamp =
-            settings.isolation().is_read_committed() || services.leaders.has_shards();
-        self.runtime.sql_workers() > 1
-            && has_timestamp
-            && settings.freshness() == Freshness::Newest
-            && settings.has_pushdown()
-            && settings.has_parallel_scans()
-            && services.leaders.common_features() & FRAGMENTS != 0
     }
 }

@@ -6,6 +6,7 @@ use phantom_txn::gateway::{Delivery, FlowEvent, Input, Owner, Spanned};
 use phantom_wire::pg::Outcome;
 
 use super::views;
+use crate::session::plans::Awaited;
 use crate::session::state::{Procedure, Running, Stage};
 use crate::session::transaction::Snapshot;
 use crate::session::{SessionId, Sessions, TxnServices};
@@ -21,7 +22,7 @@ impl Sessions {
         event: FlowEvent,
     ) {
         // Ignore events of a statement that has ended.
-        let Some(session) = self.live.get_mut(&id) else { return };
+        let Some(session) = self.live.get_mut(id) else { return };
         let is_of =
             |running: &&mut Running| running.number == statement && running.stage.has_request();
         let Some(running) = session.running.as_mut().filter(is_of) else { return };
@@ -73,23 +74,24 @@ impl Sessions {
                 return;
             }
             FlowEvent::Finished(count, _) => {
-                let end = match running.stage.take() {
-                    Stage::SettingSequences(end) => end,
-                    _ if running.procedure.change().is_some() => {
-                        return self.change_is_committed(id);
+                let end = match (running.stage.take(), running.procedure.change_mut()) {
+                    (Stage::SettingSequences(end), _) => end,
+                    (_, Some(change)) => {
+                        change.mark_committed();
+                        return self.wait_for_catalog(id, Awaited::Commit);
                     }
-                    _ => Outcome::Done { rows: count, notices: Vec::new() },
+                    (_, None) => Outcome::Done { rows: count, notices: Vec::new() },
                 };
                 running.stage = Stage::Ended(end);
             }
             FlowEvent::Kept(kept) => {
                 running.stage = Stage::Local;
-                let end = self.keep_writes(id, *kept);
+                let end = session.keep_writes(*kept);
                 return self.part_ended(services, id, end);
             }
             FlowEvent::Spanned(spanned) => {
                 running.stage = Stage::Local;
-                let end = self.keep_spanned(id, *spanned);
+                let end = session.keep_spanned(*spanned);
                 return self.part_ended(services, id, end);
             }
             FlowEvent::Loaded(loaded) => return self.on_loaded(services, id, *loaded),
@@ -106,11 +108,11 @@ impl Sessions {
                 {
                     return;
                 }
-                let running = self.live.get_mut(&id).and_then(|it| it.running.as_mut());
-                let running = running.expect("a statement is running");
+                let session = &mut self.live[id];
+                let running = session.running.as_mut().expect("a statement is running");
                 running.stage = Stage::Ended(Outcome::Failed(running.failure(error)));
                 if is_internal {
-                    self.forget_no_locks(services, id);
+                    session.forget_no_locks(services);
                 }
             }
             FlowEvent::SystemRows(rows) if is_internal => {
@@ -126,29 +128,19 @@ impl Sessions {
 
     /// Gives a transaction its snapshot of all groups, and sends the work that has waited for it.
     fn on_snapshot(&mut self, services: &mut TxnServices<'_>, id: SessionId, reading: Reading) {
-        let running = self.live.get_mut(&id).and_then(|session| session.running.as_mut());
-        let running = running.expect("a statement is running");
+        let session = &mut self.live[id];
+        let running = session.running.as_mut().expect("a statement is running");
         let Stage::AwaitingSnapshot(waiting) = running.stage.take() else {
             unreachable!("a snapshot arrives only on request")
         };
         let ((work, catalog), group) = (*waiting, running.group);
-        self.transaction(services, id).set_snapshot(Snapshot { reading, catalog });
+        session.transaction(services).set_snapshot(Snapshot { reading, catalog });
         self.send_work(services, id, group, work);
-    }
-
-    /// Ends a statement after one of its requests, unless it is a schema change with further
-    /// phases.
-    fn part_ended(&mut self, services: &mut TxnServices<'_>, id: SessionId, end: Outcome) {
-        if !self.has_taken_schemas(id, &end)
-            && let Some(end) = self.enforce(services, id, end)
-        {
-            self.end_running(services, id, end);
-        }
     }
 
     /// Passes the next batch of rows, or the outcome, to a session that waits for it.
     pub(in crate::session) fn hand_over(&mut self, services: &mut TxnServices<'_>, id: SessionId) {
-        let Some(session) = self.live.get_mut(&id) else { return };
+        let Some(session) = self.live.get_mut(id) else { return };
         let Some(running) = session.running.as_mut().filter(|running| running.output.is_wanted)
         else {
             return;
@@ -178,10 +170,12 @@ impl Sessions {
             };
             session.timing.end(services.now, how);
             let end = match end {
-                Outcome::Failed(error) => Outcome::Failed(self.without_hidden_values(id, error)),
+                Outcome::Failed(error) => {
+                    Outcome::Failed(session.without_hidden_values(&mut self.catalogs, error))
+                }
                 done => done,
             };
-            self.live.get_mut(&id).expect("the session is live").pg.resume(end);
+            session.pg.resume(end);
             if let Some(deadline) = deadline {
                 self.deadlines.remove(&(deadline, id));
             }
@@ -197,7 +191,7 @@ impl Sessions {
         id: SessionId,
         end: Outcome,
     ) {
-        if let Some(running) = self.live.get_mut(&id).and_then(|session| session.running.as_mut()) {
+        if let Some(running) = self.live.running_mut(id) {
             running.stage = Stage::Ended(end);
             self.hand_over(services, id);
         }
@@ -209,7 +203,7 @@ impl Sessions {
         id: SessionId,
         error: Error,
     ) {
-        if let Some(running) = self.live.get_mut(&id).and_then(|session| session.running.as_mut()) {
+        if let Some(running) = self.live.running_mut(id) {
             let end = Outcome::Failed(running.failure(error));
             self.end_running(services, id, end);
         }

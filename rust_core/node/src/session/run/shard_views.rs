@@ -30,11 +30,12 @@ impl Sessions {
         planned: &Planned,
     ) -> Option<ShardViews> {
         planned.tables.iter().find(|table| LIVE.contains(&table.oid))?;
-        let tables = self.catalog_of(id);
+        let session = &mut self.live[id];
+        let tables = self.catalogs.of(session);
         let leader = |set| Some((set, services.leaders.leader(self.catalog.group_of(set).ok()?).0));
         let sets: Set<u32> = tables.tables().flat_map(|table| table.sets()).collect();
         let leaders = sets.into_iter().filter_map(leader).collect();
-        let call_result = self.live.get(&id)?.running.as_ref()?.call_result.clone();
+        let call_result = session.running.as_ref()?.call_result.clone();
         let (sizes, profile) = (self.catalog.clone(), Arc::clone(&self.profile));
         Some(ShardViews { tables, sizes, profile, leaders, call_result })
     }

@@ -8,7 +8,7 @@ use phantom_sql::statement::Prepared;
 use phantom_txn::leader::is_snapshot_conflict;
 use phantom_txn::span::Request;
 
-use crate::session::state::{Again, Procedure, Running, Stage};
+use crate::session::state::{PendingStatement, Procedure, Running, Stage};
 use crate::session::transaction::{Renewal, Snapshot, has_stored_table};
 use crate::session::{SessionId, Sessions, TxnServices};
 
@@ -17,15 +17,15 @@ pub(super) fn enter(
     sessions: &mut Sessions,
     services: &mut TxnServices<'_>,
     id: SessionId,
-    begun: Again,
-) -> Option<Again> {
-    let session = sessions.live.get(&id)?;
+    begun: PendingStatement,
+) -> Option<PendingStatement> {
+    let session = sessions.live.get_mut(id)?;
     let (open, usage) = session.pg.views();
     if open.is_empty() && session.transaction.is_none() {
         return Some(begun);
     }
     let is_read_committed = session.pg.settings().isolation().is_read_committed();
-    let transaction = sessions.transaction(services, id);
+    let transaction = session.transaction(services);
     transaction.update_views(&open, usage);
     if !(is_read_committed
         && transaction.views.lacks_snapshot()
@@ -34,14 +34,14 @@ pub(super) fn enter(
         return Some(begun);
     }
 
-    sessions.live.get_mut(&id)?.timing.begin(services.now, &begun.statement.text);
+    session.timing.begin(services.now, &begun.statement.text);
     let procedure = Procedure::ViewSnapshot(Box::new(begun), sessions.snapshot());
     sessions.run_next(
         services,
         id,
         Running { procedure, ..Running::new(None, Arc::from([]), true) },
     );
-    sessions.submit_job(services, id, Request::Snapshot, Stage::Submitted);
+    sessions.live[id].submit_job(services, Request::Snapshot, Stage::Submitted);
     None
 }
 
@@ -59,7 +59,7 @@ pub(super) fn on_snapshot(
     id: SessionId,
     reading: Reading,
 ) {
-    let Some(running) = sessions.live.get_mut(&id).and_then(|it| it.running.as_mut()) else {
+    let Some(running) = sessions.live.running_mut(id) else {
         return;
     };
     running.stage = Stage::Local;
@@ -69,7 +69,7 @@ pub(super) fn on_snapshot(
     if let Some(error) = running.cancelled.take() {
         return sessions.fail_running(services, id, error);
     }
-    sessions.transaction(services, id).views.set_snapshot(&Snapshot { reading, catalog });
+    sessions.live[id].transaction(services).views.set_snapshot(&Snapshot { reading, catalog });
     sessions.begin(services, id, *begun);
 }
 
@@ -81,18 +81,18 @@ pub(super) fn renew_for(
     id: SessionId,
     error: &Error,
 ) -> bool {
-    let Some(running) = sessions.live.get_mut(&id).and_then(|it| it.running.as_mut()) else {
+    let Some(running) = sessions.live.running_mut(id) else {
         return false;
     };
     let is_outdated = running.view_snapshot().is_some() && is_snapshot_conflict(error);
     let Some(statement) = running.statement.clone().filter(|_| is_outdated) else { return false };
     running.stage = Stage::Local;
-    let again = running.take_again(statement);
+    let again = running.take_pending(statement);
     if let Some(reason) = running.cancelled.take() {
         sessions.fail_running(services, id, reason);
         return true;
     }
-    match sessions.transaction(services, id).views.renew(again.statement.takes_locks()) {
+    match sessions.live[id].transaction(services).views.renew(again.statement.takes_locks()) {
         Renewal::Query => sessions.begin(services, id, again),
         Renewal::Statement => sessions.fail_running(services, id, outdated(error.clone())),
         Renewal::Refused => sessions.fail_running(services, id, error.clone()),

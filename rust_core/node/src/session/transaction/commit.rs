@@ -10,6 +10,7 @@ use phantom_txn::leader::work::{Finish, Level, Prepare, ShardWork, Work};
 use phantom_wire::pg::Outcome;
 
 use super::Transaction;
+use crate::session::decisions::change::Change;
 use crate::session::state::{Procedure, Running, Stage};
 use crate::session::{SessionId, Sessions, TxnServices};
 
@@ -39,11 +40,13 @@ impl Sessions {
     /// ends.
     pub(in crate::session) fn commit(&mut self, services: &mut TxnServices<'_>, id: SessionId) {
         let done = Outcome::Done { rows: 0, notices: Vec::new() };
-        let Some(mut transaction) = self.take_transaction(id) else { return self.resume(id, done) };
+        let session = &mut self.live[id];
+        let Some(mut transaction) = session.take_transaction(&self.catalog) else {
+            return self.resume(id, done);
+        };
         transaction.leave_unused_keys();
 
         // Find the participants, and end the transaction in all other groups.
-        let session = self.live.get(&id).expect("the session is live");
         let (txn, pid, held) = (transaction.id(), session.pg.identity().pid, session.held());
         let participants = transaction.participants(services.gateway, held.is_some());
         services.send(Input::EndExcept(txn, participants.clone()));
@@ -52,12 +55,11 @@ impl Sessions {
         }
 
         // The commit runs as the session's next statement.
-        let session = self.live.get_mut(&id).expect("the session is live");
-        if self.tracks_statements && !session.from.is_empty() {
+        if self.metrics.is_tracked(session) {
             session.timing.track_commit();
         }
         let procedure = if transaction.changes_catalog {
-            Procedure::SchemaChange(Box::default())
+            Procedure::SchemaChange(Box::new(Change::committing()))
         } else {
             Procedure::Plain
         };
@@ -76,7 +78,7 @@ impl Sessions {
 
         // A single participant commits in one phase.
         if let [group] = participants[..] {
-            let running = self.live.get_mut(&id).and_then(|session| session.running.as_mut());
+            let running = self.live.running_mut(id);
             running.expect("a statement is running").output.memory = memory;
             return services
                 .send(Input::Start(start(group, Work::Commit(transaction.tables_in(group)))));

@@ -6,7 +6,8 @@ use phantom_base::{Error, Map, Result, Timestamp, sqlstate};
 use phantom_sql::settings::Isolation;
 
 use super::{Snapshot, Transaction};
-use crate::session::{SessionId, Sessions, TxnServices};
+use crate::session::TxnServices;
+use crate::session::state::Session;
 
 /// The snapshots that the transactions of all fronts have exported and taken, by identifier.
 pub type Exports = Arc<Mutex<Map<String, (Timestamp, Option<Snapshot>)>>>;
@@ -39,48 +40,47 @@ impl Snapshot {
     }
 }
 
-impl Sessions {
-    /// Returns the identifier of a session's snapshot. The calling statement takes the snapshot, if none has.
+impl Session {
+    /// Returns the identifier of the session's snapshot. The calling statement takes the snapshot, if none has.
     ///
     /// # Errors
     /// `0A000` unless the transaction keeps one snapshot.
     pub(in crate::session) fn export_snapshot(
         &mut self,
         services: &mut TxnServices<'_>,
-        id: SessionId,
+        exports: &Exports,
     ) -> Result<String> {
-        let session = &self.live.get(&id).expect("the session is live").pg;
-        if !session.is_in_block() || session.settings().isolation().is_read_committed() {
+        if !self.pg.is_in_block() || self.pg.settings().isolation().is_read_committed() {
             return Err(Error::unsupported(
                 "pg_export_snapshot() at READ COMMITTED, or outside a transaction block,",
             )
             .with_hint("Use BEGIN ISOLATION LEVEL REPEATABLE READ."));
         }
-        let name = format!("{:016X}-1", self.transaction_number(services, id, true));
-        let all = Arc::clone(&self.directory.exports);
-        self.transaction(services, id)
+        let name = format!("{:016X}-1", self.transaction_number(services, true));
+        let all = Arc::clone(exports);
+        self.transaction(services)
             .exported
             .get_or_insert_with(|| Export { name: name.clone(), all });
         Ok(name)
     }
 
-    /// Whether a session has exported a snapshot that its transaction has yet to take.
-    pub(in crate::session) fn lacks_exported_snapshot(&self, id: SessionId) -> bool {
-        let transaction = self.live.get(&id).and_then(|session| session.transaction.as_deref());
+    /// Whether the session has exported a snapshot that its transaction has yet to take.
+    pub(in crate::session) fn lacks_exported_snapshot(&self) -> bool {
+        let transaction = self.transaction.as_deref();
         transaction.is_some_and(|it| it.exported.is_some() && it.state.read_ts.is_none())
     }
 
-    /// Gives a session's transaction the snapshot of an identifier.
+    /// Gives the session's transaction the snapshot of an identifier.
     ///
     /// # Errors
     /// `0A000` at other levels than REPEATABLE READ, `25001` after a query, `22023` for an unknown identifier.
     pub(in crate::session) fn import_snapshot(
         &mut self,
         services: &mut TxnServices<'_>,
-        id: SessionId,
+        exports: &Exports,
         name: &str,
     ) -> Result<String> {
-        match self.live.get(&id).expect("the session is live").pg.settings().isolation() {
+        match self.pg.settings().isolation() {
             Isolation::RepeatableRead => {}
             Isolation::Serializable => {
                 return Err(Error::unsupported("SET TRANSACTION SNAPSHOT at SERIALIZABLE"));
@@ -91,18 +91,18 @@ impl Sessions {
                 return Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
             }
         }
-        if self.transaction(services, id).state.read_ts.is_some() {
+        if self.transaction(services).state.read_ts.is_some() {
             let message = "SET TRANSACTION SNAPSHOT must be called before any query";
             return Err(Error::new(sqlstate::ACTIVE_SQL_TRANSACTION, message));
         }
         let share =
             |(at, snapshot): &(_, Option<Snapshot>)| (*at, snapshot.as_ref().map(Snapshot::again));
-        let Some((read_ts, snapshot)) = self.directory.exports.lock().get(name).map(share) else {
+        let Some((read_ts, snapshot)) = exports.lock().get(name).map(share) else {
             let message = format!("invalid snapshot identifier: \"{name}\"");
             return Err(Error::new(sqlstate::INVALID_PARAMETER_VALUE, message)
                 .with_hint("The exporting transaction must be open, on the same node."));
         };
-        let transaction = self.transaction(services, id);
+        let transaction = self.transaction(services);
         (transaction.state.read_ts, transaction.snapshot) = (Some(read_ts), snapshot);
         Ok(name.to_owned())
     }

@@ -13,7 +13,7 @@ use phantom_types::FIRST_USER_OID;
 
 use super::Transaction;
 use crate::session::slow::Wait;
-use crate::session::state::{Again, Procedure, Running, Stage};
+use crate::session::state::{PendingStatement, Procedure, Running, Stage};
 use crate::session::{SessionId, Sessions, TxnServices};
 
 /// A statement of more rows is worth a log entry of its own.
@@ -39,7 +39,7 @@ impl Transaction {
     pub(in crate::session) fn next_flush(
         &mut self,
         services: &TxnServices<'_>,
-        begun: &Again,
+        begun: &PendingStatement,
     ) -> Option<GroupId> {
         // A savepoint undoes all later intents, and a schema change may have replaced the rows' tables.
         let is_safe = !self.has_savepoints() && !self.changes_catalog;
@@ -59,9 +59,10 @@ impl Sessions {
         services: &mut TxnServices<'_>,
         id: SessionId,
         group: GroupId,
-        begun: Again,
+        begun: PendingStatement,
     ) {
-        let transaction = self.transaction(services, id);
+        let session = &mut self.live[id];
+        let transaction = session.transaction(services);
         let part = transaction.state.part(group);
         let tables =
             transaction.tables.iter().filter(|(of, _)| *of == group).map(|it| it.1).collect();
@@ -72,7 +73,6 @@ impl Sessions {
             rest.put_back(key.clone(), None);
         }
         let (apply, overlay) = (Arc::new(Apply::of_buffered(tables, rows)), Arc::new(rest));
-        let session = self.live.get_mut(&id).expect("the session is live");
         session.timing.begin(services.now, &begun.statement.text);
         session.timing.wait(services.now, Some(Wait::Leader));
         let procedure = Procedure::Flush(Box::new(begun), Arc::clone(&overlay));
@@ -82,8 +82,8 @@ impl Sessions {
             id,
             Running { procedure, group, stage: Stage::Submitted, ..running },
         );
-        let session = self.live.get(&id).expect("the session is live");
-        let request = session.request(id, group, Work::Shard(ShardWork::Apply(apply, true)));
+        let session = &self.live[id];
+        let request = session.request(group, Work::Shard(ShardWork::Apply(apply, true)));
         services.send(Input::Start(Start { part: Some(Part { overlay, ..part }), ..request }));
     }
 
@@ -94,11 +94,11 @@ impl Sessions {
         id: SessionId,
         kept: Kept,
     ) {
-        let running = self.live.get_mut(&id).and_then(|session| session.running.as_mut());
-        let running = running.expect("a statement is running");
+        let session = &mut self.live[id];
+        let running = session.running.as_mut().expect("a statement is running");
         running.stage = Stage::Local;
         let Procedure::Flush(begun, rest) = running.procedure.take() else {
-            unreachable!("a key check is pending")
+            unreachable!("a flush is pending")
         };
         let (group, has_changed) = (running.group, Verdict::of(kept.count) != Verdict::Applied);
         if let Some(error) =
@@ -106,7 +106,7 @@ impl Sessions {
         {
             return self.fail_running(services, id, error);
         }
-        let transaction = self.transaction(services, id);
+        let transaction = session.transaction(services);
         transaction.set_flushed(group, rest);
         match transaction.keep(group, &[], kept) {
             Ok(_) => self.begin(services, id, *begun),

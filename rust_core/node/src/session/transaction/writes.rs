@@ -36,7 +36,7 @@ pub struct Transaction {
     /// Whether it may have changed the catalog.
     pub(in crate::session) changes_catalog: bool,
     /// The transaction's view of the catalog, cached for this applied version and revision of its writes.
-    pub(super) catalog: Option<((u64, u64), Arc<CatalogSnapshot>)>,
+    pub(in crate::session) catalog: Option<((u64, u64), Arc<CatalogSnapshot>)>,
     /// The groups whose buffers are to become intents before the next write.
     pub(super) to_flush: Vec<GroupId>,
     /// The views of its running statements.
@@ -123,7 +123,7 @@ impl Transaction {
     }
 
     /// The buffered writes in the catalog's group.
-    pub(super) fn catalog_rows(&self) -> Option<&Overlay> {
+    pub(in crate::session) fn catalog_rows(&self) -> Option<&Overlay> {
         self.state.groups.get(&GroupId::ROWS).map(|written| &*written.overlay)
     }
 

@@ -1,0 +1,95 @@
+//! Routes cancel requests and signals to their sessions. A pid names a node, and a front of that node.
+
+use std::ops::Range;
+
+use phantom_base::sync::Arc;
+use phantom_txn::front::FrontId;
+use phantom_wire::pg::Identity;
+
+use super::directory::{Directory, FrontMessage};
+use super::state::Session;
+use super::{PID_NODES, SLOT_BITS, SessionId};
+
+/// The pid of a node's session.
+pub(super) fn pid_of(node: u32, id: SessionId) -> u32 {
+    let slot = (id & ((1 << SLOT_BITS) - 1)) as u32;
+    (node % PID_NODES) << SLOT_BITS | slot
+}
+
+/// The cancel requests and signals that leave a front.
+pub struct Signals {
+    /// The part of a pid that names this node.
+    pid_node: u32,
+    front: FrontId,
+    directory: Arc<Directory>,
+    /// Cancel requests to forward to other nodes.
+    cancels: Vec<(u32, Identity)>,
+    /// Signals to forward to other nodes: node, pid, and whether to terminate.
+    forwarded: Vec<(u32, u32, bool)>,
+}
+
+impl Signals {
+    pub(super) fn new(node: u32, front: FrontId, directory: Arc<Directory>) -> Self {
+        Self {
+            pid_node: node % PID_NODES,
+            front,
+            directory,
+            cancels: Vec::new(),
+            forwarded: Vec::new(),
+        }
+    }
+
+    /// The pids that belong to this node.
+    pub(super) fn own_pids(&self) -> Range<u32> {
+        self.pid_node << SLOT_BITS..(self.pid_node + 1) << SLOT_BITS
+    }
+
+    /// Passes a request to cancel a statement to the node and the front that its pid names.
+    pub(super) fn cancel_anywhere(&mut self, session: Identity) {
+        let node = session.pid >> SLOT_BITS;
+        if node == self.pid_node {
+            self.post_cancel(session);
+        } else {
+            self.cancels.push((node, session));
+        }
+    }
+
+    /// Passes a request to cancel a statement to the front of its session on this node.
+    pub fn post_cancel(&self, session: Identity) {
+        self.post_to_pid(session.pid, FrontMessage::Cancel(session));
+    }
+
+    /// Takes the cancel requests to forward, each with the part of its pid that names a node.
+    pub fn take_cancels(&mut self) -> Vec<(u32, Identity)> {
+        std::mem::take(&mut self.cancels)
+    }
+
+    /// Queues the signals that a statement has sent, and warns of pids that match no session.
+    pub(super) fn send(&mut self, sender: &mut Session, signals: &[(u32, bool)]) {
+        for (pid, ends) in signals {
+            if pid >> SLOT_BITS == self.pid_node && self.directory.listed.lock().contains_key(pid) {
+                self.post_signal(*pid, *ends);
+            } else if pid >> SLOT_BITS != self.pid_node && pid >> SLOT_BITS > 0 {
+                self.forwarded.push((pid >> SLOT_BITS, *pid, *ends));
+            } else {
+                let pid = pid.cast_signed();
+                sender.warn(format!("PID {pid} is not a PostgreSQL backend process"));
+            }
+        }
+    }
+
+    /// Passes a signal to the front of a session on this node.
+    pub fn post_signal(&self, pid: u32, ends: bool) {
+        self.post_to_pid(pid, FrontMessage::Signal(pid, ends));
+    }
+
+    /// Takes the signals to forward to other nodes: node, pid, and whether to terminate.
+    pub fn take_far_signals(&mut self) -> Vec<(u32, u32, bool)> {
+        std::mem::take(&mut self.forwarded)
+    }
+
+    /// Posts a letter to the front of a pid of this node.
+    fn post_to_pid(&self, pid: u32, letter: FrontMessage) {
+        self.directory.post(self.front.owner_of(pid.into()), letter);
+    }
+}
