@@ -16,7 +16,7 @@ from phantomdb.base import settings
 from phantomdb.base.errors import Refused
 from phantomdb.base.settings import Limits
 from phantomdb.cli import main
-from phantomdb.server.admin import dispatch, metrics, patroni
+from phantomdb.server.admin import metrics
 from phantomdb.server.node.exits import EXIT_CODES, exit_code
 
 ROOT = Path(__file__).parents[2]
@@ -98,20 +98,6 @@ def reference(page: str) -> str:
 def test_each_exit_code_of_start_is_in_the_reference() -> None:
     codes = {0, exit_code(Refused("anything else")), *(code for _, code in EXIT_CODES)}
     assert not [code for code in sorted(codes) if f"\n| {code} | " not in reference("errors.md")]
-
-
-def test_each_admin_route_is_in_the_reference() -> None:
-    paths = {*patroni.VIEWS, *(path for _, path in dispatch.ROUTES)}
-    assert paths
-    assert not [path for path in sorted(paths) if f"| `{path}` |" not in reference("http.md")]
-
-
-def test_each_setting_of_our_own_is_in_the_reference() -> None:
-    sources = (ROOT / "rust_core" / "settings" / "src").rglob("*.rs")
-    declared = re.compile(r'const \w+: &str = "(phantom\.\w+)"')
-    names = {name for path in sources for name in declared.findall(path.read_text())}
-    assert names
-    assert not [name for name in sorted(names) if f"| `{name}` |" not in reference("settings.md")]
 
 
 def test_alert_rules_are_valid_and_name_metrics_that_exist() -> None:

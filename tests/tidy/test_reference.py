@@ -1,19 +1,23 @@
-"""The pages of docs/reference that are generated from the code are current.
+"""The manual's reference tables agree with the definitions in the code.
 
-`REWRITE=1 pytest tests/tidy/test_reference.py` writes them.
+`REWRITE=1 pytest tests/tidy/test_reference.py` writes the generated pages and tables. The tables
+that are mostly prose are written by hand, and their names and values are compared here.
 """
 
 import inspect
 import math
 import os
 import re
+import tomllib
 from collections import defaultdict
 from collections.abc import Callable, Iterator
 from dataclasses import replace
 from pathlib import Path
+from unittest.mock import Mock
 
 import click
 import pytest
+from kit import definitions
 from kit.status import a_group
 from prometheus_client.parser import text_string_to_metric_families
 
@@ -23,12 +27,17 @@ from phantomdb.cli import main
 from phantomdb.cli.operate.remote import remote
 from phantomdb.core.distributions import Distributions, Histogram
 from phantomdb.sagas.metrics import Exporter
-from phantomdb.server.admin import metrics
+from phantomdb.server.admin import dispatch, metrics, patroni
+from phantomdb.server.admin.login import Power
 from phantomdb.server.admin.reported import Reported
 from phantomdb.server.node.health import Starting
+from phantomdb.server.redis.clients.dispatch import COMMANDS as CLIENT_COMMANDS
+from phantomdb.server.redis.commands.execute import COMMANDS as KEY_COMMANDS
+from phantomdb.server.redis.scripts.evaluation import Evaluator
+from phantomdb.server.redis.space.settings import Settings as RedisSettings
 
-REFERENCE = Path(__file__).parents[2] / "docs" / "reference"
-CORE = Path(__file__).parents[2] / "rust_core"
+DOCS = definitions.ROOT / "docs"
+LIMITS = tomllib.loads(Path(__file__).with_name("limits.toml").read_text())
 NOTICE = "<!-- Generated from the code by tests/tidy/test_reference.py. Do not edit. -->"
 CLI_INTRODUCTION = """\
 Every command has `--help`. Where an option has an environment variable, the command line wins.
@@ -48,14 +57,50 @@ take named and `VARIADIC` arguments where PostgreSQL does. Its other functions f
 The lists omit the functions behind PostgreSQL's operators, and those that
 [manage shards](../guide/sharding.md). `current_schema`, `current_schemas`, `pg_typeof`, `mode`,
 `percentile_cont` and `percentile_disc` are supported too."""
-#: A definition's name and parameters, and the rest of its declaration if it has one.
-DEFINITION = re.compile(r'^    (?:\w*function|builtin)\("([\w.]+)\((.*?)\)(.*?)"', re.MULTILINE)
+CATALOG_INTRODUCTION = """\
+[SQL](sql.md) lists the absent types and relations, and the differences from PostgreSQL 15."""
+RELATIONS_INTRODUCTION = """\
+Those that are always empty describe objects, processes or counters that PhantomDB does not have.
+The [sharding guide](../guide/sharding.md#finding-shards) explains Citus's relations."""
 #: The headings, by the flag in a declaration.
 FUNCTION_KINDS = {
     "": "Scalar functions",
     "set": "Set-returning functions",
     "aggregate": "Aggregates",
     "window": "Window functions",
+}
+#: What a setting accepts, for the kinds that have no fields.
+SETTING_KINDS = {
+    "Bool": "boolean",
+    "DateStyle": "a style and an order",
+    "Fixed": "read-only",
+    "Networks": "networks",
+    "Off": "`off`",
+    "Path": "schemas",
+    "Role": "a role",
+    "Text": "text",
+    "TextConfig": "a configuration",
+    "TimeZone": "a time zone",
+    "Token": "a token",
+}
+SETTING_UNITS = {"Milliseconds": "ms", "Kilobytes": "kB", "Pages": "pages of 8 kB"}
+#: The node or the login gives these their values, whatever their definitions say.
+VARYING_SETTINGS = {
+    "in_hot_standby",
+    "is_superuser",
+    "max_connections",
+    "server_version",
+    "session_authorization",
+}
+#: The units of limits, in bytes or seconds.
+LIMIT_UNITS = {
+    "KiB": 1 << 10,
+    "MiB": 1 << 20,
+    "GiB": 1 << 30,
+    "ms": 1e-3,
+    "minutes": 60,
+    "hours": 3_600,
+    "days": 86_400,
 }
 
 
@@ -140,27 +185,9 @@ def metrics_page() -> list[str]:
     return ["# Metrics", NOTICE, METRICS_INTRODUCTION, table(columns, sorted(rows))]
 
 
-def inputs(parameters: str) -> list[str]:
-    listed = parameters.replace("pg_node_tree", "text").split(", ")
-    return [it for it in listed if it and not it.startswith("OUT ")]
-
-
-def definitions() -> Iterator[tuple[str, list[str], list[str]]]:
-    """Yield the name, the input parameters and the flags of each function that the core defines."""
-    declared = {}
-    extract = (CORE / "types" / "src" / "postgres" / "pg_proc.txt").read_text()
-    for name, parameters, rest in re.findall(r"(\w+)\((.*)\)(.*)", extract):
-        types = ", ".join(it.split(" = ")[0].split()[-1] for it in inputs(parameters))
-        declared[name, types] = parameters, rest
-    for path in CORE.glob("*/src/**/*.rs"):
-        for name, listed, own in DEFINITION.findall(path.read_text()):
-            parameters, rest = (listed, own) if own else declared[name, listed]
-            yield name, inputs(parameters), rest.split()[2:]
-
-
 def functions_page() -> list[str]:
     overloads = {kind: defaultdict(list) for kind in FUNCTION_KINDS}
-    for name, parameters, flags in sorted(definitions()):
+    for name, parameters, flags in sorted(definitions.functions()):
         if "operator" not in flags:
             kind = next((it for it in flags if it in FUNCTION_KINDS), "")
             overloads[kind][name].append(f"`({', '.join(parameters)})`")
@@ -171,12 +198,152 @@ def functions_page() -> list[str]:
     return blocks
 
 
-PAGES = {"cli.md": cli_page, "functions.md": functions_page, "metrics.md": metrics_page}
+def quoted(text: str) -> str:
+    return f"`{text}`" if text else "empty"
+
+
+def type_row(it: definitions.Type) -> str:
+    sql_name = quoted(it.sql_name) if it.sql_name != it.name else ""
+    has_array, is_ordered = ("yes" if fact else "no" for fact in (it.has_array, it.is_ordered))
+    return f"| `{it.name}` | {sql_name} | {has_array} | {is_ordered} |"
+
+
+def catalog_page() -> list[str]:
+    columns = ["Type", "Name in SQL", "Has arrays", "Can be sorted"]
+    blocks = ["# Types and system relations", NOTICE, CATALOG_INTRODUCTION]
+    blocks += ["## Types", table(columns, [type_row(it) for it in sorted(definitions.types())])]
+
+    # The results of some functions are defined as relations too.
+    functions = {"pg_reload_conf", "pg_stat_statements_reset"}
+    sharding = (DOCS / "guide/sharding.md").read_text()
+    functions |= set(re.findall(r"`(\w+)\(", sharding))
+    names = defaultdict(list)
+    for it in sorted(definitions.relations()):
+        if it.name not in functions:
+            names[it.schema, "yes" if it.is_empty else "no"].append(quoted(it.name))
+    rows = [
+        f"| `{schema}` | {is_empty} | {', '.join(listed)} |"
+        for (schema, is_empty), listed in sorted(names.items())
+    ]
+    columns = ["Schema", "Always empty", "Relations"]
+    return [*blocks, "## System relations", RELATIONS_INTRODUCTION, table(columns, rows)]
+
+
+def accepted_values(setting: definitions.Setting) -> str:
+    if setting.kind == "Word":
+        return ", ".join(map(quoted, re.findall(r'"(.*?)"', setting.fields)))
+    if setting.kind == "Short":
+        return f"up to {setting.fields} bytes"
+    if setting.kind not in ("Integer", "Real"):
+        return SETTING_KINDS[setting.kind]
+
+    bounds, _, unit = setting.fields.partition(", Unit::")
+    least, most = bounds.replace("_", "").split(", ")
+    span = f"from {least}" if most.endswith("MAX") else f"{least} to {most}"
+    return f"{span}, in {SETTING_UNITS[unit]}" if unit in SETTING_UNITS else span
+
+
+def settings_table() -> str:
+    rows = []
+    for it in sorted(definitions.settings(), key=lambda it: it.name.lower()):
+        default = "varies" if it.name in VARYING_SETTINGS else quoted(it.default)
+        rows.append(f"| `{it.name}` | {default} | {accepted_values(it)} |")
+    return table(["Setting", "Default", "Values"], rows)
+
+
+def redis_commands_table() -> str:
+    evaluator = Evaluator(*(Mock() for _ in inspect.signature(Evaluator).parameters))
+    groups = defaultdict(list)
+    for command in (KEY_COMMANDS | evaluator.commands | CLIENT_COMMANDS).values():
+        groups[command.group].append(command.name.upper().replace("|", " "))
+    rows = [f"| {group} | {', '.join(sorted(names))} |" for group, names in groups.items()]
+    return table(["Group", "Commands"], rows)
+
+
+PAGES = {
+    "catalog.md": catalog_page,
+    "cli.md": cli_page,
+    "functions.md": functions_page,
+    "metrics.md": metrics_page,
+}
+#: Pages that are written by hand, apart from the table that follows `NOTICE`.
+TABLES = {"guide/cache.md": redis_commands_table, "reference/settings.md": settings_table}
+
+
+def check_current(page: Path, text: str) -> None:
+    if os.environ.get("REWRITE"):
+        page.write_text(text)
+    assert page.read_text() == text, "run this test with REWRITE=1"
 
 
 @pytest.mark.parametrize(("name", "blocks"), PAGES.items())
 def test_a_generated_page_is_current(name: str, blocks: Callable[[], list[str]]) -> None:
     text = re.sub(r"\|  (?=\|)", "| ", "\n\n".join(blocks())) + "\n"
-    if os.environ.get("REWRITE"):
-        (REFERENCE / name).write_text(text)
-    assert (REFERENCE / name).read_text() == text, "run this test with REWRITE=1"
+    check_current(DOCS / "reference" / name, text)
+
+
+@pytest.mark.parametrize(("name", "generate"), TABLES.items())
+def test_a_generated_table_is_current(name: str, generate: Callable[[], str]) -> None:
+    blocks = (DOCS / name).read_text().rstrip().split("\n\n")
+    blocks[blocks.index(NOTICE) + 1] = generate()
+    check_current(DOCS / name, "\n\n".join(blocks) + "\n")
+
+
+def written_rows(page: str, heading: str) -> list[list[str]]:
+    """Return the cells of the first table after a heading, without its header."""
+    section = (DOCS / page).read_text().split(f"\n## {heading}\n")[1]
+    lines = re.search(r"(?m)(^\|.*\n)+", section)[0].splitlines()[2:]
+    return [[cell.strip() for cell in line.split("|")[1:-1]] for line in lines]
+
+
+def test_each_setting_of_our_own_is_explained() -> None:
+    rows = written_rows("reference/settings.md", "PhantomDB's settings")
+    own = {quoted(it.name) for it in definitions.settings() if it.name.startswith("phantom.")}
+    assert {name for name, _ in rows} == own
+
+
+def test_redis_settings_have_their_defaults() -> None:
+    written = {}
+    for names, defaults, _ in written_rows("guide/cache.md", "Settings"):
+        written.update(zip(names.split(", "), defaults.split(", "), strict=True))
+    defined = RedisSettings(Mock(), Mock()).values
+    assert written == {quoted(name): quoted(value) for name, value in defined.items()}
+
+
+def test_admin_routes_have_their_methods_and_roles() -> None:
+    written = {
+        path.strip("`"): {*methods.split(", "), *re.findall(r"monitor|operator|admin", roles)}
+        for heading in ("Routes", "Holds, changes and backups")
+        for path, methods, _, roles in written_rows("reference/http.md", heading)
+    }
+    del written["/ui"]  # The console has its own routes.
+
+    defined = defaultdict(set, {path: {"GET"} for path in patroni.VIEWS})
+    for (method, path), (power, _) in dispatch.ROUTES.items():
+        defined[path] |= {method} if power is Power.NONE else {method, power.name.lower()}
+    assert written == defined
+
+
+def amounts(cell: str) -> list[float]:
+    """Return the numbers in a cell, with sizes in bytes and times in seconds."""
+    found = re.findall(r"(\d[\d,]*) ?([A-Za-z]*)", cell.replace("a day", "24 hours"))
+    return [int(number.replace(",", "")) * LIMIT_UNITS.get(unit, 1) for number, unit in found]
+
+
+def test_each_limit_is_listed_with_its_constants() -> None:
+    headings = re.findall(r"(?m)^## (.+)", (DOCS / "reference/limits.md").read_text())
+    written = {(it, row[0]) for it in headings for row in written_rows("reference/limits.md", it)}
+    assert written == {(it, item) for it in LIMITS for item in LIMITS[it]}, "see limits.toml"
+
+
+@pytest.mark.parametrize("heading", LIMITS)
+def test_limits_equal_their_constants(heading: str) -> None:
+    wrong = []
+    for item, limit, *_ in written_rows("reference/limits.md", heading):
+        for source in LIMITS[heading][item]:
+            path, name = source.split(":")
+            value = definitions.constant(definitions.ROOT / path, name)
+            per_second = {"_MS": 10**3, "_NS": 10**9}.get(name[-3:], 1)
+            if pytest.approx(value / per_second, rel=1e-12) not in amounts(limit):
+                wrong.append(f"{item}: {limit}, but {source} is {value:,}")
+    assert not wrong
