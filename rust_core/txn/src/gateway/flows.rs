@@ -321,7 +321,7 @@ impl Gateway {
             Reply::Finished { count, commit } => {
                 self.finish(id, FlowEvent::Finished(count, commit));
             }
-            Reply::Kept(kept) => self.finish(id, FlowEvent::Kept(kept)),
+            Reply::Uncommitted(kept) => self.finish(id, FlowEvent::Uncommitted(kept)),
             Reply::SystemRows(rows) => self.finish(id, FlowEvent::SystemRows(rows)),
             Reply::Shard(reply) => self.finish(id, FlowEvent::Shard(reply)),
             Reply::Registered(receipt) => {

@@ -10,8 +10,8 @@ use phantom_types::SideEffects;
 
 use super::{Delivery, Loaded};
 use crate::leader::work::{
-    Finish, FlowId, Grant, Held, Kept, Level, Reply, RowCounts, ShardReply, Staleness, SystemRows,
-    ToLeader, Work,
+    Finish, FlowId, Grant, Held, Level, Reply, RowCounts, ShardReply, Staleness, SystemRows,
+    ToLeader, UncommittedResult, Work,
 };
 
 /// The originator of a request. An owner has one flow at a time.
@@ -212,7 +212,7 @@ pub enum FlowEvent {
     /// Success, with the row count and the commit timestamp.
     Finished(u64, Timestamp),
     /// Success of a statement whose transaction stays open.
-    Kept(Box<Kept>),
+    Uncommitted(Box<UncommittedResult>),
     /// The result of a `ShardWork`.
     Shard(ShardReply),
     /// Several groups are fenced, each at this index.
@@ -233,7 +233,7 @@ pub struct Spanned {
     /// The rows returned or written.
     pub count: u64,
     /// The writes that each leader has accepted, in order.
-    pub kept: Vec<(GroupId, Kept)>,
+    pub kept: Vec<(GroupId, UncommittedResult)>,
 }
 
 /// This node's view of the cluster.

@@ -298,7 +298,7 @@ impl Gateway {
                 // The commit may not have reached the leader that holds the locks.
                 (true, FlowEvent::Failed(_)) => self.end(txn, |of| of == group),
                 (true, _) => drop(self.transactions.remove(&(txn, group))),
-                (_, FlowEvent::Kept(kept)) => {
+                (_, FlowEvent::Uncommitted(kept)) => {
                     // The leader has applied the same writes to its copy of the overlay.
                     let revision = flow.fragment.overlay.revision() + kept.writes.len() as u64;
                     if let Some(holder) = self.transactions.get_mut(&(txn, group)) {

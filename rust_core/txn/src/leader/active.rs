@@ -15,7 +15,7 @@ use super::Context;
 use super::absence::{Absence, AbsenceCheck};
 use super::commit::bound_to;
 use super::point::{self, Evaluated, PointJob};
-use super::rows::{self, Checks, Wanted};
+use super::rows::{self, Checks, LookupData};
 use super::sequences::{Calls, SequenceReservation};
 use super::shards::{OpenChanges, OpenRead};
 use super::steps::{Running, Stepped, StepsJob};
@@ -73,7 +73,8 @@ pub struct Active {
 impl Active {
     pub fn new(
         origin: Origin,
-        (scope, overlay): (Scope, Arc<Overlay>),
+        scope: Scope,
+        overlay: Arc<Overlay>,
         job: Job,
         budget: StepBudget,
         statement: Share,
@@ -130,7 +131,7 @@ pub enum Job {
     /// A query that waits for sequence values.
     WantsValues(Box<Query>, Calls),
     /// The leader's own request to reserve sequence values.
-    SetAside(Box<SequenceReservation>),
+    Reservation(Box<SequenceReservation>),
     ReadRows(Vec<RowSpan>),
     WriteRows(Vec<RowPut>),
     /// The commit of a transaction's buffered writes, which were bound to these tables.
@@ -194,7 +195,7 @@ impl Job {
     pub fn takes_latches_first(&self) -> bool {
         match self {
             Self::Point(job) => job.takes_locks(),
-            Self::WriteRows(_) | Self::Commit(_) | Self::SetAside(_) | Self::Advisory(_) => true,
+            Self::WriteRows(_) | Self::Commit(_) | Self::Reservation(_) | Self::Advisory(_) => true,
             Self::Steps(_)
             | Self::ReadRows(_)
             | Self::OfNewer(_)
@@ -224,7 +225,7 @@ impl Job {
                 });
                 rows::keys(puts).into_iter().zip(modes).collect()
             }
-            Self::SetAside(aside) => vec![(aside.key(), Mode::Update)],
+            Self::Reservation(reservation) => vec![(reservation.key(), Mode::Update)],
             Self::Advisory(Advisory { ask: AdvisoryAsk::Take { key, mode, .. }, .. }) => {
                 vec![(key.clone(), *mode)]
             }
@@ -403,7 +404,7 @@ pub struct Fetch {
     pub(super) view: View,
     pub(super) keys: Vec<Vec<u8>>,
     pub(super) checks: Checks,
-    pub(super) wanted: Wanted,
+    pub(super) wanted: LookupData,
     pub(super) memory: Share,
 }
 

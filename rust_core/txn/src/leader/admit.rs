@@ -4,19 +4,20 @@ use phantom_base::sync::Arc;
 use phantom_base::{Error, Term, Timestamp, mutant, sqlstate};
 use phantom_exec::{StoredRow, concurrent_update};
 use phantom_lsm::Cached;
+use phantom_mvcc::key::set_of_group;
 use phantom_mvcc::{Asked, Reader, Reads, View};
 use phantom_query::bound::WhenTaken;
 use phantom_types::Share;
 
 use super::active::{Answer, Blocker, Fetch, Job, Stage, Task, Worked};
-use super::rows::{self, Checks, Wanted};
-use super::shards::lost_registration;
+use super::rows::{self, Checks, LookupData};
+use super::shards::{BulkAdmission, lost_registration};
 use super::shared::stale_schema;
 use super::transactions::advisory::lost_advisory_locks;
 use super::transactions::locks::not_available;
-use super::transactions::schema::WRITER;
+use super::transactions::schema::{SchemaLocks, WRITER};
 use super::turns::cancelled;
-use super::work::{Advisory, AdvisoryAsk, Level, ShardWork, Verdict};
+use super::work::{Level, ShardWork, Verdict};
 use super::{Context, Effect, GroupLeader, Refusal, RequestId, leaves_its_shard, point};
 
 impl GroupLeader {
@@ -27,7 +28,7 @@ impl GroupLeader {
 
         // Reserve the job's memory.
         let (group, set) = (self.group, self.set());
-        let active = self.get(request);
+        let active = &mut self.active[request];
         if let Job::Point(job) = &active.job
             && let Err(error) = active.held.resize(job.size_bytes())
         {
@@ -54,16 +55,16 @@ impl GroupLeader {
             _ => {}
         }
         if let Some(at) = snapshot.filter(|_| has_snapshot && reads_rows)
-            && !self.take_snapshot(context, request, at)
+            && !self.transactions.take_snapshot(context, active, at)
         {
             self.fail(context, request, snapshot_too_old());
             return;
         }
 
         // Start the job's first stage.
-        match &self.get(request).job {
+        match &active.job {
             Job::OfNewer(_) => {
-                self.get(request).stage = Stage::Catalog;
+                active.stage = Stage::Catalog;
                 context.effects.push_back(Effect::Catalog(group, request));
             }
             Job::Blocked(_, blocker) => {
@@ -85,9 +86,10 @@ impl GroupLeader {
 
     /// Asks for a read barrier, unless the request has to wait for its turn first (`claims`).
     pub(super) fn read_in_turn(&mut self, context: &mut Context<'_>, request: RequestId) {
-        let queue = self.get(request).job.queue();
+        let active = &mut self.active[request];
+        let queue = active.job.queue();
         if queue.is_some_and(|table| self.claims.join(table, request)) {
-            self.get(request).stage = Stage::Turn;
+            active.stage = Stage::Turn;
         } else {
             self.ask_barrier(context, request, Stage::Barrier);
         }
@@ -99,7 +101,7 @@ impl GroupLeader {
         request: RequestId,
         stage: Stage,
     ) {
-        let active = self.get(request);
+        let active = &mut self.active[request];
         active.stage = stage;
         context.effects.push_back(match active.scope.staleness {
             Some(staleness) => Effect::Replica(self.group, request, staleness),
@@ -114,7 +116,7 @@ impl GroupLeader {
         request: RequestId,
         task: Task,
     ) {
-        self.get(request).stage = Stage::Working;
+        self.active[request].stage = Stage::Working;
         context.effects.push_back(Effect::Work(self.group, request, task));
     }
 
@@ -137,17 +139,18 @@ impl GroupLeader {
     pub(super) fn block(&mut self, context: &mut Context<'_>, request: RequestId, on: Blocker) {
         // Locks that are taken before the prepared parts are restored could conflict with theirs.
         let is_early = !self.is_ready && matches!(on, Blocker::Schema(_));
-        if self.term.is_none() || is_early || self.has_lost_its_transaction(request) {
+        let active = &mut self.active[request];
+        if self.term.is_none() || is_early || self.transactions.is_lost(active) {
             return self.outlived(context, request);
         }
-        self.get(request).stage = Stage::Blocked;
+        active.stage = Stage::Blocked;
         match on {
             Blocker::Clock => {
                 self.unstamped.push(request);
                 context.shared.awaits_stamps = true;
             }
             Blocker::Schema(key) => {
-                self.attach_session_locks(request);
+                self.transactions.attach_session_locks(active, &mut self.admissions);
                 self.wait_for(context, request, vec![(key, WRITER)]);
             }
         }
@@ -155,7 +158,7 @@ impl GroupLeader {
 
     /// Resumes a request whose blocker has gone.
     pub(super) fn unblocked(&mut self, context: &mut Context<'_>, request: RequestId) {
-        let active = self.get(request);
+        let active = &mut self.active[request];
         active.waits_until = None;
         match active.job {
             Job::Steps(_) | Job::Shard(_) => self.draw_values(context, request),
@@ -170,16 +173,16 @@ impl GroupLeader {
         request: RequestId,
         result: Result<(), Error>,
     ) {
-        let active = self.get(request);
+        let active = &mut self.active[request];
         let (origin, own, owner) = (active.origin, Arc::clone(&active.overlay), active.scope.owner);
         let job = std::mem::replace(&mut active.job, Job::ReadRows(Vec::new()));
         let (Job::OfNewer(query) | Job::Blocked(query, _)) = job else {
             unreachable!("the request is not waiting to start")
         };
-        let locks = self.schema_locks_for(owner);
+        let locks = SchemaLocks::new(&self.admissions, self.group, owner);
         match result.and_then(|()| point::query_job(context, *query, &own, locks)) {
             Ok(Some(job)) => {
-                self.get(request).job = job;
+                active.job = job;
                 self.begin(context, request);
             }
             // The gateway resends the request, with the plan.
@@ -204,14 +207,14 @@ impl GroupLeader {
             // pass a prepared part.
             self.became_ready(context, term);
         }
-        let active = self.get(request);
+        let active = &mut self.active[request];
         match std::mem::replace(&mut active.stage, Stage::Barrier) {
             Stage::Confirm(result) if active.latched_in == Some(term) => {
                 self.answer(context, request, result, Timestamp::MIN);
             }
             Stage::Confirm(_) => self.outlived(context, request),
             Stage::Snapshot => {
-                if self.take_snapshot(context, request, stamp) {
+                if self.transactions.take_snapshot(context, active, stamp) {
                     self.begin(context, request);
                 } else {
                     self.return_to_gateway(context, request);
@@ -236,7 +239,7 @@ impl GroupLeader {
     ) {
         let has_prepared = !self.shards.prepared.is_empty();
         let is_overtaken = self.shards.newest_decision > stamp && !mutant!("read_below_a_decision");
-        let active = self.get(request);
+        let active = &mut self.active[request];
         let reads = active.job.reads().expect("only reads ask for such a barrier");
         if active.scope.staleness.is_some() {
             // No commit at or below this timestamp is outstanding.
@@ -254,11 +257,10 @@ impl GroupLeader {
 
         // Record the read set, and look for earlier proposals in flight.
         if given.is_none() {
-            self.note_reads(request, &reads);
+            self.transactions.note_reads(active, &reads);
         }
-        let reads = self.with_schema_changes(request, reads);
+        let reads = active.with_schema_changes(self.group, &self.admissions, reads);
         let is_admitted = self.admissions.read(request, &reads, upto);
-        let active = self.get(request);
         active.admitted_upto = upto;
         active.has_met_prepared = may_stamp_again && (is_overtaken || has_prepared && !is_admitted);
 
@@ -273,14 +275,14 @@ impl GroupLeader {
     }
 
     /// Resumes a read whose wait for commits has ended.
-    pub(super) fn has_awaited_commits(
+    pub(super) fn resume_read(
         &mut self,
         context: &mut Context<'_>,
         request: RequestId,
         stamp: Timestamp,
         term: Term,
     ) {
-        if self.get(request).has_met_prepared {
+        if self.active[request].has_met_prepared {
             self.ask_barrier(context, request, Stage::Barrier);
         } else {
             self.read(context, request, stamp, term, None);
@@ -298,32 +300,35 @@ impl GroupLeader {
         reads: Option<Reads>,
     ) {
         // Leadership, advisory locks and the schema may have changed during the wait.
-        let of_replica = self.get(request).scope.staleness.is_some();
+        let active = &mut self.active[request];
+        let of_replica = active.scope.staleness.is_some();
         if !of_replica && self.term != Some(term) {
             self.return_to_gateway(context, request);
             return;
         }
-        let held = self.get(request).scope.held;
-        if !self.has_locks_of(held) {
+        let held = active.scope.held;
+        if !self.transactions.has_locks_of(self.term, held) {
             self.fail(context, request, lost_advisory_locks());
             return;
         }
-        if !self.has_its_schema(context.shared, request) {
+        if !active.has_current_schema(context.shared, self.group) {
             // Neither the gateway nor this node may have applied the drop of the table yet.
             self.fail(context, request, stale_schema());
             return;
         }
-        if self.awaits_references(context, request)
-            || self.awaits_resolution(context, request, (stamp, term))
-        {
+        if self.awaits_references(context, request) {
             return;
         }
-        if let Job::Shard(_) = self.get(request).job {
+        let active = &mut self.active[request];
+        if self.shards.awaits_resolution(context, self.group, request, active, stamp, term) {
+            return;
+        }
+        if let Job::Shard(_) = active.job {
             return self.fenced(context, request, stamp);
         }
 
         // Pin the row versions that the read sees.
-        let scope = &self.get(request).scope;
+        let scope = &active.scope;
         // A statement that runs again has waited for all commits so far, but still reads its snapshot.
         let (own, at) = (Arc::clone(&scope.intents), scope.read_ts.unwrap_or(stamp));
         let horizon = &context.shared.horizon;
@@ -338,8 +343,7 @@ impl GroupLeader {
             return;
         };
         let reader = Reader::new(Arc::clone(&context.shared.engine), reading);
-        let check = self.storage_check(context.shared, request, &reader);
-        let active = self.get(request);
+        let check = active.storage_check(context.shared, self.group, &reader);
         let view = View::new(reader.clone(), &active.overlay);
 
         // Run the job over that view.
@@ -363,7 +367,7 @@ impl GroupLeader {
             Job::OfNewer(_)
             | Job::Blocked(..)
             | Job::WantsValues(..)
-            | Job::SetAside(_)
+            | Job::Reservation(_)
             | Job::Shard(_)
             | Job::Advisory(_) => {
                 unreachable!("this job does not read")
@@ -373,20 +377,21 @@ impl GroupLeader {
 
     /// Requests the latches of a write, after waiting until this leader is ready to serve it.
     pub(super) fn latch(&mut self, context: &mut Context<'_>, request: RequestId) {
-        if self.term.is_none() || self.has_lost_its_transaction(request) {
+        let active = &mut self.active[request];
+        if self.term.is_none() || self.transactions.is_lost(active) {
             self.outlived(context, request);
         } else if !self.is_ready {
             self.unready.push(request);
-            self.get(request).stage = Stage::Ready;
-        } else if self.awaits_prepared(request) {
-            self.get(request).stage = Stage::Prepared;
+            active.stage = Stage::Ready;
+        } else if self.shards.prepared.is_blocking(active, &self.admissions) {
+            active.stage = Stage::Prepared;
             self.shards.parked.push(request);
-        } else if self.attach_session_locks(request) {
+        } else if self.transactions.attach_session_locks(active, &mut self.admissions) {
             self.advise(context, request);
-        } else if self.apply_of(request).is_some() {
+        } else if active.as_apply().is_some() {
             self.lock_apply(context, request);
         } else {
-            match self.taken_row(request) {
+            match active.taken_row(&self.admissions) {
                 None => self.lock(context, request),
                 Some((WhenTaken::Skip, _)) => self.run_again(context, request),
                 Some((_, table)) => self.fail(context, request, not_available(&table.name)),
@@ -394,27 +399,8 @@ impl GroupLeader {
         }
     }
 
-    /// Whether a request that normally does not wait for locks is blocked by a prepared part. The
-    /// request then waits anyway: the part's client may have seen the commit acknowledged, and
-    /// expects the locks to be released. A part whose locks are unknown blocks every request.
-    fn awaits_prepared(&self, request: RequestId) -> bool {
-        if self.shards.prepared.is_empty() {
-            return false;
-        }
-        let active = self.active.get(&request).expect("the request is active");
-        let is_impatient = match &active.job {
-            Job::Advisory(Advisory { ask: AdvisoryAsk::Take { waits, .. }, .. }) => !waits,
-            Job::Shard(ShardWork::Apply(apply, waits)) => {
-                !waits || apply.locks.iter().any(|lock| lock.taken != WhenTaken::Wait)
-            }
-            _ => self.taken_row(request).is_some(),
-        };
-        self.shards.prepared.has_unknown_locks()
-            || is_impatient && self.is_held_by_prepared(&active.job.latched_keys(&active.overlay))
-    }
-
     pub(super) fn lock(&mut self, context: &mut Context<'_>, request: RequestId) {
-        let active = self.get(request);
+        let active = &mut self.active[request];
         active.stage = Stage::Latches;
         let mut wanted = active.job.latched_keys(&active.overlay);
         if let Job::Steps(job) = &active.job {
@@ -422,22 +408,22 @@ impl GroupLeader {
         }
         let (owner, held, is_prepare) =
             (active.scope.owner, active.scope.held, active.prepare.is_some());
-        let set = self.set().to_be_bytes();
+        let set = set_of_group(self.group).to_be_bytes();
         if !wanted.iter().all(|(key, _)| key.starts_with(&set)) {
             return self.fail(context, request, misrouted());
         }
 
         // A row that is locked during the wait for its table would deadlock with the table's holder.
-        let tables = self.schema_locks(request);
+        let tables = active.schema_locks(self.group, &self.admissions);
         let is_closed =
             tables.iter().any(|(key, mode)| self.admissions.is_taken(owner, key, *mode));
         if is_closed && !is_prepare && !wanted.is_empty() {
-            self.get(request).stage = Stage::Tables;
+            active.stage = Stage::Tables;
             self.wait_for(context, request, tables);
             return;
         }
 
-        self.expect_rows(request, &mut wanted);
+        active.expect_rows(&self.admissions, &mut wanted);
         wanted.extend(tables);
         if is_prepare {
             // The session's advisory locks must outlast this leader until the other groups have committed.
@@ -456,17 +442,16 @@ impl GroupLeader {
     pub(super) fn latched(&mut self, context: &mut Context<'_>, request: RequestId) {
         assert!(self.term.is_some(), "latches were granted after leadership ended");
         let term = self.term;
-        let active = self.get(request);
+        let active = &mut self.active[request];
         active.latched_in = term;
         active.waits_until = None;
 
         // The session's advisory locks may have been lost during the wait.
         let held = active.scope.held;
-        if !self.has_locks_of(held) {
+        if !self.transactions.has_locks_of(self.term, held) {
             self.fail(context, request, lost_advisory_locks());
             return;
         }
-        let active = self.get(request);
         if let Job::Advisory(_) = active.job {
             self.advised(context, request, true);
             return;
@@ -481,20 +466,34 @@ impl GroupLeader {
         let intents = Arc::clone(&active.scope.intents);
         // Take both atomically: a commit in between would be neither seen nor waited for.
         let (sight, open) = context.shared.horizon.newest(self.group, &intents);
-        let open = if open.is_empty() { open } else { self.of_others(request, open) };
+        let open =
+            if open.is_empty() { open } else { self.transactions.intents_of_others(active, open) };
         let mut view = View::new(Reader::newest(Arc::clone(&context.shared.engine), sight), &own);
-        if let Some(rows) = self.apply_of(request).and_then(|(apply, _)| apply.inserts.clone()) {
-            return self.check_inserts(context, request, rows, (&view, open), keys);
+        if let Some(rows) = active.as_apply().and_then(|(apply, _)| apply.inserts.clone()) {
+            let load = BulkAdmission {
+                request,
+                owner: active.scope.owner,
+                set: set_of_group(self.group),
+                admissions: &mut self.admissions,
+                watches: &mut self.watches,
+                prepared: &self.shards.prepared,
+                memory: &context.shared.memory,
+            };
+            return match load.admit(rows, &view, open, keys) {
+                Ok(Some(task)) => self.give_to_worker(context, request, task),
+                Ok(None) => self.send_verdict(context, request, Verdict::Changed),
+                Err(error) => self.fail(context, request, error),
+            };
         }
         let mut checks = Checks { open, ..Checks::default() };
-        let active = self.get(request);
         // An INSERT reads the newest rows; its reads are noted once it is evaluated.
         if matches!(&active.job, Job::Point(job) if !job.is_insert()) {
             let has_snapshot = active.scope.has_snapshot();
             if active.scope.level == Level::Serializable {
-                self.note_reads(request, &Reads::Keys(keys.clone()));
+                self.transactions.note_reads(active, &Reads::Keys(keys.clone()));
             }
-            if has_snapshot && let Some(snapshot) = self.snapshot_view(context, request) {
+            if has_snapshot && let Some(snapshot) = self.transactions.snapshot_view(context, active)
+            {
                 let prepared = &self.shards.prepared;
                 let (now, then) = (prepared.over(&view, &keys), prepared.over(&snapshot, &keys));
                 match rows::is_changed_cached(&now, &then, &keys) {
@@ -502,7 +501,8 @@ impl GroupLeader {
                     Cached::Hit(false) => {}
                     Cached::Miss => checks.newest = Some(Box::new(now.into_owned())),
                 }
-                checks.storage = self.storage_check(context.shared, request, snapshot.stored());
+                checks.storage =
+                    active.storage_check(context.shared, self.group, snapshot.stored());
                 view = snapshot;
             }
         }
@@ -518,11 +518,11 @@ impl GroupLeader {
         keys: Vec<Vec<u8>>,
         checks: Checks,
     ) {
-        let wanted = match &self.get(request).job {
-            Job::Point(_) | Job::WriteRows(_) | Job::SetAside(_) => {
-                Wanted::Rows(context.shared.memory.bytes)
+        let wanted = match &self.active[request].job {
+            Job::Point(_) | Job::WriteRows(_) | Job::Reservation(_) => {
+                LookupData::Rows(context.shared.memory.bytes)
             }
-            _ => Wanted::Versions,
+            _ => LookupData::Versions,
         };
         let view = self.shards.prepared.over(view, &keys);
         let needs_worker = !checks.is_empty();
@@ -548,14 +548,14 @@ impl GroupLeader {
             Ok(found) => found,
             Err(error) => return self.fail(context, request, error),
         };
-        let active = self.get(request);
+        let active = &mut self.active[request];
         active.found = memory;
         match &active.job {
             Job::Point(_) => self.point_found(context, request, &found),
             Job::Steps(_) => self.steps_checked(context, request, &found),
             Job::WriteRows(_) => self.rows_checked(context, request, &found),
             Job::Commit(_) => self.commit_checked(context, request, &found),
-            Job::SetAside(_) => self.set_aside(context, request, &found),
+            Job::Reservation(_) => self.reserve_values(context, request, &found),
             Job::Shard(ShardWork::Run(run)) => {
                 let run = run.clone();
                 self.write_run(context, request, &run, Some(Answer::default()));
@@ -574,11 +574,12 @@ impl GroupLeader {
     /// Handles a worker's result. Discards it if the request was cancelled, or if its latches belong to an
     /// earlier term.
     pub(super) fn worked(&mut self, context: &mut Context<'_>, request: RequestId, worked: Worked) {
-        if self.get(request).is_cancelled {
+        let active = &mut self.active[request];
+        if active.is_cancelled {
             self.fail(context, request, cancelled());
             return;
         }
-        let latched_in = self.get(request).latched_in;
+        let latched_in = active.latched_in;
         let has_outlived = latched_in.is_some() && latched_in != self.term;
         match worked {
             Worked::Fetched(_) | Worked::Taken(_) | Worked::Evaluated(_) if has_outlived => {

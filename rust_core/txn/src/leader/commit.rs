@@ -13,7 +13,7 @@ use phantom_query::catalog::{FIRST_USER_OID, NO_COLOCATION, Table};
 use phantom_raft::Outcome;
 use phantom_replication::entry::{BoundTable, NewEntry};
 
-use super::active::{Answer, Job, Stage};
+use super::active::{Active, Answer, Job, Stage};
 use super::storage::whole_key;
 use super::transactions::locks::lost_locks;
 use super::transactions::schema::{is_schema_key, schema_key_in};
@@ -99,6 +99,14 @@ pub fn check_write_bytes(bytes: usize) -> Result<(), Error> {
         .with_hint("Write smaller rows."))
 }
 
+impl Active {
+    /// Names the target of a write for error messages.
+    pub(super) fn target(&self) -> String {
+        let table = self.job.tables().first();
+        table.map_or_else(|| "the catalog".to_owned(), |table| format!("table \"{}\"", table.name))
+    }
+}
+
 impl GroupLeader {
     /// Proposes the writes of a request that holds their latches and has validated their versions.
     pub(super) fn propose(
@@ -117,7 +125,8 @@ impl GroupLeader {
             self.prove(context, request, true, Err(error));
             return;
         }
-        let has_intents = !self.get(request).intents.is_empty();
+        let active = &mut self.active[request];
+        let has_intents = !active.intents.is_empty();
         if self.shards.prepared.has_reader_of(&puts.iter().map(|put| &put.key), has_intents) {
             // That part may commit above this write, and its reads must hold until then.
             self.look_again_later(request, Some(answer));
@@ -128,7 +137,6 @@ impl GroupLeader {
             return;
         };
         let group = self.group;
-        let active = self.get(request);
         let is_wide = !active.intents.is_empty();
         let settled = if is_wide { context.shared.horizon.take_settled(group) } else { Vec::new() };
         let settled_upto =
@@ -165,7 +173,7 @@ impl GroupLeader {
             let keys = puts.iter().map(|put| &put.key);
             let changes_schema = keys.clone().any(|key| is_schema_key(key))
                 && !mutant!("gate_open_for_a_schema_change");
-            self.get(request).raised = self.raise(keys, is_wide || changes_schema);
+            self.active[request].raised = self.raise(keys, is_wide || changes_schema);
         }
         if is_wide {
             self.recent.wrote_much(commit);
@@ -185,7 +193,7 @@ impl GroupLeader {
         mut answer: Answer,
     ) {
         let tables = &bound_to(tables);
-        let active = self.get(request);
+        let active = &mut self.active[request];
         let (keeps, has_intents) = (active.scope.keeps(), !active.intents.is_empty());
         if !keeps && writes.is_empty() && !has_intents {
             // The statement locked rows, and may have waited for a transaction that truncated their
@@ -203,7 +211,7 @@ impl GroupLeader {
         }
 
         // A large transaction stores its writes as intents.
-        if !writes.is_empty() && self.writes_intents(context, request, writes) {
+        if !writes.is_empty() && active.writes_intents(context, writes) {
             self.write_intents(context, request, tables, writes.iter().map(keyed), Some(answer));
             return;
         }
@@ -227,7 +235,7 @@ impl GroupLeader {
         found: &[Option<StoredRow>],
     ) {
         let set = self.set();
-        let active = self.get(request);
+        let active = &mut self.active[request];
         let overlay = Arc::clone(&active.overlay);
         let here = active.latched_in.map(|term| Grant { term, owner: active.scope.owner });
         let has_intents = !active.intents.is_empty();
@@ -296,17 +304,11 @@ impl GroupLeader {
     /// Makes a write keep its latches and read its rows again when it resumes.
     fn look_again_later(&mut self, request: RequestId, answer: Option<Answer>) {
         assert!(self.is_in_its_term(request), "the latches are from an earlier term");
-        let active = self.get(request);
+        let active = &mut self.active[request];
         active.stage = Stage::Latches;
         if let (Job::Steps(job), Some(answer)) = (&mut active.job, answer) {
             job.hold_again(answer.rows);
         }
-    }
-
-    /// Names the target of a write for error messages.
-    pub(super) fn target(&mut self, request: RequestId) -> String {
-        let table = self.get(request).job.tables().first();
-        table.map_or_else(|| "the catalog".to_owned(), |table| format!("table \"{}\"", table.name))
     }
 
     /// Handles the outcome of a request's proposal.
@@ -319,7 +321,8 @@ impl GroupLeader {
         if self.vote_ended(context, request, outcome) {
             return;
         }
-        let stage = std::mem::replace(&mut self.get(request).stage, Stage::Working);
+        let active = &mut self.active[request];
+        let stage = std::mem::replace(&mut active.stage, Stage::Working);
         let (answer, commit) = match stage {
             Stage::Proposed(answer, commit) => (answer, commit),
             Stage::Writing(written, then) => {
@@ -328,12 +331,12 @@ impl GroupLeader {
             _ => panic!("a proposal ended that was not in flight"),
         };
         // The intents are committed, or the next leader decides their fate.
-        self.get(request).intents.clear();
+        active.intents.clear();
 
         // Reply to the gateway.
         match outcome {
             Outcome::Committed => {
-                self.is_set_aside(context, request);
+                active.update_reservations(context);
                 self.answer(context, request, Ok(answer), commit);
             }
             // Another entry took its index, so the write certainly did not commit and can be

@@ -41,7 +41,7 @@ impl GroupLeader {
             phantom_base::mark!("a_write_waits_for_a_leader_with_space");
             self.return_to_gateway(context, request);
         } else {
-            let error = disk_full(self.group, &self.target(request), free_space);
+            let error = disk_full(self.group, &self.active[request].target(), free_space);
             self.fail(context, request, error);
         }
     }

@@ -36,7 +36,7 @@
 //! inputs     inputs and effects               shards        statements and commits that span groups
 //! rows       row lookups and system rows      storage       the executor's view of the rows
 //! claims     turns for SKIP LOCKED            absence       the check of a bulk load's keys
-//! lease_reads  reads by key on session threads
+//! requests   the table of active requests     lease_reads   reads by key on session threads
 //! ```
 
 mod absence;
@@ -49,6 +49,7 @@ mod inputs;
 mod lease_reads;
 mod point;
 pub(crate) mod proxies;
+mod requests;
 mod rows;
 mod sequences;
 mod shards;
@@ -63,7 +64,7 @@ use std::collections::VecDeque;
 
 use phantom_base::read_gate::Gate;
 use phantom_base::sync::Arc;
-use phantom_base::{Error, GroupId, Map, Nanos, NodeId, NumberIndex, Set, Term, Timestamp, mutant};
+use phantom_base::{Error, GroupId, Map, Nanos, NodeId, Set, Term, Timestamp, mutant};
 use phantom_mvcc::Admissions;
 use phantom_raft::Outcome;
 use phantom_replication::entry::TxnId;
@@ -78,6 +79,7 @@ pub use free_space::{FullDisk, NoSpace};
 pub use inputs::{Context, Effect, Input, Refusal, Replica};
 pub use lease_reads::{KEY_SLOTS, LeaseReads, ReadClock};
 pub(crate) use point::{hidden_keys, read_parameters, use_local_names};
+use requests::Requests;
 use shards::Shards;
 pub use shards::lost_registration;
 pub(crate) use shared::stale_schema;
@@ -93,17 +95,18 @@ use transactions::advisory::lost_advisory_locks;
 pub use transactions::commits::Commits;
 use transactions::commits::Ended;
 use transactions::gates::Gates;
-use transactions::intents::GivenUp;
+use transactions::intents::AbandonedIntents;
 pub(crate) use transactions::locks::{lost_locks, mode_of};
 pub use transactions::outcomes::expired as expired_outcomes;
+use transactions::schema::SchemaLocks;
 pub use transactions::schema::WRITER;
 pub use transactions::schema::schema_key_in;
 pub use transactions::snapshots::is_snapshot_conflict;
 pub(crate) use transactions::snapshots::{StorageCheck, changed_reads};
 use transactions::watches::Watches;
-use transactions::{OWNERS, RecentWrites, Scope, Transaction};
+use transactions::{OWNERS, RecentWrites, Scope, Transactions};
 pub use turns::cancelled;
-use work::{ANY_TERM, Finish, Fragment, Kept, Level, Origin, Reply, Work};
+use work::{ANY_TERM, Finish, Fragment, Level, Origin, Reply, UncommittedResult, Work};
 use work::{ShardWork, Visit};
 
 /// Identifies a request on this node. Also serves as the request's token in replication.
@@ -128,13 +131,13 @@ pub struct GroupLeader {
     /// Writes that wait for `is_ready`.
     unready: Vec<RequestId>,
     admissions: Admissions,
-    transactions: Map<TxnId, Transaction>,
+    transactions: Transactions,
     recent: RecentWrites,
     watches: Watches,
     gates: Gates,
     /// See `Input::TurnAway`.
     turns_away_until: Nanos,
-    active: NumberIndex<Box<Active>>,
+    active: Requests,
     by_origin: Map<Origin, RequestId>,
     /// Requests whose wait has ended, queued to resume.
     freed: VecDeque<RequestId>,
@@ -145,7 +148,7 @@ pub struct GroupLeader {
     /// Requests that wait for values, by sequence.
     awaiting_values: Map<u32, Vec<RequestId>>,
     claims: claims::Claims,
-    given_up: GivenUp,
+    abandoned: AbandonedIntents,
     shards: Shards,
     /// Set from the first term on, if the node has session threads.
     read_gate: Option<Arc<Gate>>,
@@ -160,19 +163,19 @@ impl GroupLeader {
             is_ready: false,
             unready: Vec::new(),
             admissions: Admissions::default(),
-            transactions: Map::new(),
+            transactions: Transactions::new(group),
             recent: RecentWrites::default(),
             watches: Watches::default(),
             gates: Gates::default(),
             turns_away_until: 0,
-            active: NumberIndex::default(),
+            active: Requests::default(),
             by_origin: Map::new(),
             freed: VecDeque::new(),
             unstamped: Vec::new(),
             deadlines: Set::new(),
             awaiting_values: Map::new(),
             claims: claims::Claims::default(),
-            given_up: GivenUp::default(),
+            abandoned: AbandonedIntents::default(),
             shards: Shards::default(),
             read_gate: None,
         }
@@ -220,23 +223,27 @@ impl GroupLeader {
             Input::End(txn) => self.end_transaction(txn),
             Input::Leave(txn, locks) => self.leave_locks(txn, &locks),
             Input::Undo(txn, from) => self.undo(txn, from),
-            Input::Forget(txn) => self.forget(context, txn),
-            Input::Hurry => self.hurry_prepared(context),
+            Input::Forget(txn) => {
+                if self.leads() {
+                    self.shards.forgettable.push(context, self.group, txn);
+                }
+            }
+            Input::Hurry => self.shards.hurry_prepared(context, self.group),
             Input::GatewayGone(gateway) => self.gateway_gone(context, gateway),
             Input::Led(term) => self.led(context, term),
             Input::Lost => self.lost(context),
             Input::TurnAway(until) => self.turns_away_until = until,
             Input::Open(READY, _, term) => self.became_ready(context, term),
             Input::Ended(ABORTS, outcome) => {
-                self.aborts_ended(context, outcome == Outcome::Committed);
+                self.abandoned.aborts_ended(context, self.group, outcome == Outcome::Committed);
             }
-            Input::Refused(ABORTS, _) => self.aborts_ended(context, false),
+            Input::Refused(ABORTS, _) => self.abandoned.aborts_ended(context, self.group, false),
             Input::Ended(token, outcome) if self.shards.resolutions.is_proposed(token) => {
                 self.resolution_ended(context, token, outcome);
             }
             Input::Stamps => self.freed.extend(std::mem::take(&mut self.unstamped)),
             Input::Time(now) => {
-                self.look_at_time(context, now);
+                self.expire_lock_waits(context, now);
                 self.tidy(context, now);
             }
             Input::Open(request, ..)
@@ -245,7 +252,7 @@ impl GroupLeader {
             | Input::CatalogIsNew(request, _)
             | Input::References(request, _)
             | Input::Worked(request, _)
-                if !self.active.contains_key(&request) => {} // It was ended meanwhile.
+                if !self.active.contains(request) => {} // It was ended meanwhile.
             Input::Open(request, stamp, term) => self.opened(context, request, stamp, term),
             Input::Ended(request, outcome) => self.proposal_ended(context, request, outcome),
             Input::Refused(request, refusal) => self.refused(context, request, refusal),
@@ -253,7 +260,7 @@ impl GroupLeader {
             Input::References(request, at) => self.references_are_ready(context, request, at),
             Input::Worked(request, worked) => self.worked(context, request, worked),
         }
-        self.go_on(context);
+        self.resume_freed(context);
         self.schedule_housekeeping(context);
     }
 
@@ -261,26 +268,23 @@ impl GroupLeader {
     fn run(&mut self, context: &mut Context<'_>, origin: Origin, fragment: Fragment) {
         let staleness = fragment.staleness.as_deref().copied().filter(|_| !self.leads());
         if !self.leads() && staleness.is_none() {
-            self.not_leader(context, origin);
-            return;
+            return self.not_leader(context, origin);
         }
-        if self.is_answered_at_once(context, origin, &fragment) {
+        if self.try_answer_at_once(context, origin, &fragment) {
             return;
         }
         if let Some(error) = self.lost_state(&fragment) {
             return context.reply(origin, Reply::Failed(error));
         }
-        let prepare = match &fragment.work {
-            Work::Shard(ShardWork::Prepare(prepare)) => Some(prepare.clone()),
-            _ => None,
-        };
+        let prepare = fragment.work.as_prepare().cloned().map(Box::new);
 
-        let Some(overlay) = self.written_before(&fragment) else {
+        let Some(overlay) = self.transactions.written_before(&fragment) else {
             return context.reply(origin, Reply::NeedPlan);
         };
-        let Fragment { grant, held, lock_timeout_ms, pid, visit, .. } = fragment;
-        let Fragment { txn, level, read_ts, intents, finish, known, budget, mut work, .. } =
-            fragment;
+        let request = context.shared.next_request();
+        let scope = Scope::of(&fragment, request | OWNERS, staleness);
+        let Scope { txn, owner, level, finish, .. } = scope;
+        let Fragment { lock_timeout_ms, visit, known, budget, mut work, .. } = fragment;
         if let Work::Query(query) = &mut work {
             // Execution in steps checks row versions before it writes, to the overlay or as intents.
             let is_small = overlay.size_bytes() <= context.shared.intents_from_bytes / 2;
@@ -291,9 +295,8 @@ impl GroupLeader {
         let mut statement = context.shared.memory.share();
         let has_come = known.is_none() && !context.shared.is_here(origin.gateway);
         let copied = if has_come { overlay.size_bytes() } else { 0 };
-        let request = context.shared.next_request();
-        let owner = request | OWNERS;
-        let locks = self.schema_locks_of(txn, owner);
+        let holder = self.transactions.owner_of(txn).unwrap_or(owner);
+        let locks = SchemaLocks::new(&self.admissions, self.group, holder);
         let job = match statement.resize(work.copied_bytes() + copied) {
             Ok(()) => Job::of(context, work, catalog_version, &overlay, locks),
             Err(error) => Err(error),
@@ -304,30 +307,25 @@ impl GroupLeader {
             Err(error) => return context.reply(origin, Reply::Failed(error)),
         };
         let commits = matches!(job, Job::Commit(_));
-        let committed = if commits { self.take_intents(txn, &intents) } else { Vec::new() };
-        let scope = Scope {
-            txn,
-            owner,
-            pid,
-            level,
-            read_ts,
-            intents,
-            finish,
-            grant,
-            held,
-            mark: 0,
-            staleness,
+        let committed = if commits {
+            self.transactions.take_intents(&mut self.abandoned, txn, &scope.intents)
+        } else {
+            Vec::new()
         };
         let wants_receipt =
-            visit == Visit::First || visit == Visit::Again && !self.transactions.contains_key(&txn);
-        let part = (self.enter(scope, origin, (commits, visit)), overlay);
-        if let Some(receipt) = self.receipt_of(txn).filter(|_| wants_receipt && !commits) {
+            visit == Visit::First || visit == Visit::Again && !self.transactions.contains(txn);
+        let Self { transactions, admissions, recent, .. } = self;
+        let scope = transactions.enter(admissions, recent, scope, origin, commits, visit);
+        if let Some(receipt) =
+            transactions.receipt_of(self.term, txn).filter(|_| wants_receipt && !commits)
+        {
             context.reply(origin, Reply::Registered(receipt));
         }
-        let mut active = Active::new(origin, part, job, budget, statement, &context.shared.memory);
+        let memory = &context.shared.memory;
+        let mut active = Active::new(origin, scope, overlay, job, budget, statement, memory);
         (active.lock_timeout_ms, active.intents, active.prepare) =
             (lock_timeout_ms, committed, prepare);
-        self.active.insert(request, Box::new(active));
+        self.active.insert(request, active);
         self.by_origin.insert(origin, request);
         self.begin(context, request);
     }
@@ -335,17 +333,20 @@ impl GroupLeader {
     /// The error for a request that relies on locks, intents or a registration that this leader lacks.
     fn lost_state(&self, fragment: &Fragment) -> Option<phantom_base::Error> {
         match &fragment.work {
-            _ if !self.has_locks_of(fragment.held) => Some(lost_advisory_locks()),
-            _ if self.has_lost_intents(fragment) => Some(lost_locks()),
+            _ if !self.transactions.has_locks_of(self.term, fragment.held) => {
+                Some(lost_advisory_locks())
+            }
+            _ if self.transactions.has_lost_intents(fragment) => Some(lost_locks()),
             Work::Shard(ShardWork::Prepare(prepare)) => {
-                (self.receipt_of(fragment.txn) != Some(prepare.receipt)).then(lost_registration)
+                (self.transactions.receipt_of(self.term, fragment.txn) != Some(prepare.receipt))
+                    .then(lost_registration)
             }
             _ => None,
         }
     }
 
     /// Answers work that needs no `Active`. Returns whether the work was answered.
-    fn is_answered_at_once(
+    fn try_answer_at_once(
         &self,
         context: &mut Context<'_>,
         origin: Origin,
@@ -359,7 +360,10 @@ impl GroupLeader {
             }
             _ if self.is_turned_away(context, fragment) => self.not_leader(context, origin),
             Work::Ask(term) => self.report_outcome(context, origin, fragment.txn, term),
-            Work::Locks => context.reply(origin, Reply::SystemRows(vec![self.shown_locks()])),
+            Work::Locks => {
+                let locks = self.transactions.shown_locks(&self.active, &self.admissions);
+                context.reply(origin, Reply::SystemRows(vec![locks]));
+            }
             _ => return false,
         }
         true
@@ -380,12 +384,8 @@ impl GroupLeader {
         context.reply(origin, Reply::Finished { count: 0, commit });
     }
 
-    fn get(&mut self, request: RequestId) -> &mut Active {
-        self.active.get_mut(&request).expect("the request is active")
-    }
-
     fn fail(&mut self, context: &mut Context<'_>, request: RequestId, error: Error) {
-        for waiting in self.awaiting(request) {
+        for waiting in self.take_value_waiters(request) {
             self.fail(context, waiting, error.clone());
         }
         self.release(request);
@@ -395,7 +395,7 @@ impl GroupLeader {
 
     /// Returns a request unexecuted to its gateway, which then looks for the leader.
     fn return_to_gateway(&mut self, context: &mut Context<'_>, request: RequestId) {
-        for waiting in self.awaiting(request) {
+        for waiting in self.take_value_waiters(request) {
             self.return_to_gateway(context, waiting);
         }
         let active = self.end(request);
@@ -415,9 +415,15 @@ impl GroupLeader {
         commit: Timestamp,
     ) {
         let locks_rows = result.as_ref().is_ok_and(|answer| answer.locks_rows);
-        let intents = if result.is_ok() { self.keep_intents(request) } else { Vec::new() };
+        let active = &mut self.active[request];
+        let intents =
+            if result.is_ok() { self.transactions.keep_intents(active) } else { Vec::new() };
         let has_locks = locks_rows || !intents.is_empty();
-        let grant = if has_locks { self.grant(context.shared, request) } else { None };
+        let grant = if has_locks {
+            self.transactions.grant(context.shared, active, &self.admissions)
+        } else {
+            None
+        };
         let mut active = self.end(request);
         match result {
             Ok(Answer { rows, count, mut kept, side_effects, .. }) => {
@@ -431,8 +437,9 @@ impl GroupLeader {
                 let origin = active.origin;
                 let end = if active.scope.keeps() {
                     let read_ts = active.scope.read_ts.unwrap_or_default();
-                    self.keep_written(context.shared, *active, &kept);
-                    Reply::Kept(Box::new(Kept { count, read_ts, writes: kept, grant, intents }))
+                    self.transactions.keep_written(context.shared, *active, &kept);
+                    let result = UncommittedResult { count, read_ts, writes: kept, grant, intents };
+                    Reply::Uncommitted(Box::new(result))
                 } else {
                     // A follower read reports the timestamp that it read at.
                     let read = active.scope.read_ts.filter(|_| active.scope.staleness.is_some());
@@ -446,9 +453,9 @@ impl GroupLeader {
 
     /// Removes a request, releases its latches and queues their waiters.
     fn end(&mut self, request: RequestId) -> Box<Active> {
-        let waiting = self.awaiting(request);
+        let waiting = self.take_value_waiters(request);
         self.freed.extend(waiting);
-        let active = self.active.remove(&request).expect("the request is active");
+        let active = self.active.remove(request);
         // A request whose link closed is not in `by_origin`: its flow id may have been reused.
         if active.origin.gateway != NodeId::NONE {
             self.by_origin.remove(&active.origin);
@@ -458,12 +465,12 @@ impl GroupLeader {
         let Scope { owner, txn, .. } = active.scope;
         self.admissions.unlatch_bulk(request, owner);
         if active.scope.keeps() {
-            if self.is_latest(&active) {
+            if self.transactions.is_latest(&active) {
                 self.freed.extend(self.admissions.give_up(owner));
             }
         } else {
             if let Job::Commit(_) = active.job {
-                self.commit_ended(txn);
+                self.transactions.commit_ended(txn);
             }
             self.release_locks(owner);
         }
@@ -472,18 +479,18 @@ impl GroupLeader {
 
     /// Resumes requests whose wait for latches or proposals has ended. A finishing request only queues its
     /// waiters, so that a long chain of them cannot overflow the stack.
-    fn go_on(&mut self, context: &mut Context<'_>) {
+    fn resume_freed(&mut self, context: &mut Context<'_>) {
         loop {
-            self.abort_intents(context);
-            let stage = |request| self.active.get(&request).map(|active| &active.stage);
+            self.abandoned.abort(context, self.group);
+            let stage = |request| self.active.get(request).map(|active| &active.stage);
             let next = self.freed.pop_front().or_else(|| self.claims.next(stage));
             let Some(next) = next else { return };
-            let Some(active) = self.active.get(&next) else { continue };
+            let Some(active) = self.active.get(next) else { continue };
             match active.stage {
                 Stage::Latches => self.latched(context, next),
-                Stage::Intents(at) => self.has_waited(context, next, at),
+                Stage::Intents(at) => self.resume_after_intents(context, next, at),
                 Stage::InFlight(stamp, term) => {
-                    self.has_awaited_commits(context, next, stamp, term);
+                    self.resume_read(context, next, stamp, term);
                 }
                 Stage::Turn => self.ask_barrier(context, next, Stage::Barrier),
                 Stage::Prepared | Stage::Tables => self.latch(context, next),

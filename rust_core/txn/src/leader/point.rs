@@ -4,25 +4,28 @@
 //! exceeds the budget is evaluated again on a worker, with a query's limits: first its keys, if they were the
 //! slow part, then its rows, under its latches. The statement can be cancelled until it is proposed.
 
+use std::collections::VecDeque;
+
 use phantom_base::panics::contain;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, NodeId, Result, Set, Timestamp, sqlstate};
 use phantom_exec::point::{PointPlan, Touched};
 use phantom_exec::{RowWrite, Seen, StoredRow, concurrent_update};
-use phantom_mvcc::{Mode, Overlay, Reads};
+use phantom_mvcc::{Admissions, Mode, Overlay, Reads};
 use phantom_query::bound::{Command, Insert, RowLock};
 use phantom_query::catalog::Table;
 use phantom_sql::statement::Planned;
 use phantom_system::catalog_view;
 use phantom_types::{Datum, EvalContext, Meter, NO_TYPMOD, SideEffects, VolatileState, format};
 
-use super::active::{Answer, Blocker, Job, Stage, Task};
+use super::active::{Active, Answer, Blocker, Job, Stage, Task};
 use super::rows::Checks;
 use super::rows::rows_for;
 use super::sequences::{Calls, see_sequences};
 use super::shared::stale_schema;
 use super::steps::StepsJob;
 use super::storage::{whole_key, whole_key_of};
+use super::transactions::Transactions;
 use super::transactions::locks::{mode_of, mode_of_write};
 use super::transactions::schema::{SchemaLocks, schema_key_in};
 use super::work::{Call, Level, Query};
@@ -344,29 +347,28 @@ pub fn hidden_keys(
     (0..counts.sum::<usize>()).map(|_| Some(hidden_key(node, tick()?))).collect()
 }
 
-impl GroupLeader {
-    fn point_job(&mut self, request: RequestId) -> &mut PointJob {
-        match &mut self.get(request).job {
+impl Active {
+    fn point_job(&mut self) -> &mut PointJob {
+        match &mut self.job {
             Job::Point(job) => job,
             _ => unreachable!("the caller matched the job"),
         }
     }
 
-    fn point_for_worker(&mut self, context: &Context<'_>, request: RequestId) -> Box<PointJob> {
-        let flag = self.get(request).flag();
-        self.point_job(request).for_worker(Meter::of_query(&context.shared.memory, flag))
+    fn point_for_worker(&mut self, context: &Context<'_>) -> Box<PointJob> {
+        let flag = self.flag();
+        self.point_job().for_worker(Meter::of_query(&context.shared.memory, flag))
     }
 
     /// Weakens an INSERT's locks on keys that others hold in a weak mode, so that it does not wait for a
     /// conflicting row that will stay anyway. Such locks last long only on existing rows. If no row is found
-    /// after all, the INSERT takes the full lock (`wants_more`).
-    pub(super) fn expect_rows(&mut self, request: RequestId, wanted: &mut [(Vec<u8>, Mode)]) {
-        let active = self.active.get_mut(&request).expect("the request is active");
-        let owner = active.scope.owner;
-        let Job::Point(job) = &mut active.job else { return };
+    /// after all, the INSERT takes the full lock (`needs_stronger_lock`).
+    pub(super) fn expect_rows(&mut self, admissions: &Admissions, wanted: &mut [(Vec<u8>, Mode)]) {
+        let owner = self.scope.owner;
+        let Job::Point(job) = &mut self.job else { return };
         let Some(mode) = job.mode_of_conflict().filter(|_| !job.expects_rows) else { return };
         for (key, wanted) in wanted.iter_mut().filter(|(_, wanted)| *wanted == Mode::Update) {
-            let is_taken = |mode| self.admissions.is_taken(owner, key, mode);
+            let is_taken = |mode| admissions.is_taken(owner, key, mode);
             if is_taken(Mode::Update) && !is_taken(mode) {
                 *wanted = mode;
                 job.expects_rows = true;
@@ -376,10 +378,14 @@ impl GroupLeader {
 
     /// INSERT .. ON CONFLICT locks all of its keys as for new rows. This narrows the locks that its
     /// transaction keeps to those that the actual writes need.
-    fn leave_unneeded(&mut self, request: RequestId, writes: &[RowWrite]) {
-        let active = self.active.get_mut(&request).expect("the request is active");
-        let Job::Point(job) = &mut active.job else { return };
-        if !active.scope.keeps() || job.on_conflict().is_none() {
+    fn release_unneeded(
+        &mut self,
+        admissions: &mut Admissions,
+        freed: &mut VecDeque<RequestId>,
+        writes: &[RowWrite],
+    ) {
+        let Job::Point(job) = &mut self.job else { return };
+        if !self.scope.keeps() || job.on_conflict().is_none() {
             return;
         }
         // If the statement reads again, it requests the missing locks then.
@@ -397,40 +403,83 @@ impl GroupLeader {
             *most = mode.max(*most);
         }
         let needed = |key: &[u8]| needed.get(key).copied().unwrap_or(Some(Mode::Update));
-        self.freed.extend(self.admissions.narrow(active.scope.owner, active.scope.mark, needed));
+        freed.extend(admissions.narrow(self.scope.owner, self.scope.mark, needed));
     }
 
     /// A statement with a list of keys locks them all before it reads. This releases those under which it
     /// has found no row, so that others may insert them.
-    fn leave_unfound(&mut self, request: RequestId, found: &[usize]) {
-        let active = self.active.get(&request).expect("the request is active");
-        let Job::Point(job) = &active.job else { return };
-        if !active.scope.keeps() || found.is_empty() || found.len() == job.keys().len() {
+    fn release_unfound(
+        &self,
+        admissions: &mut Admissions,
+        freed: &mut VecDeque<RequestId>,
+        found: &[usize],
+    ) {
+        let Job::Point(job) = &self.job else { return };
+        if !self.scope.keeps() || found.is_empty() || found.len() == job.keys().len() {
             return;
         }
         let keys = job.full_keys().into_iter().enumerate();
         let unfound: Set<Vec<u8>> =
             keys.filter(|(at, _)| found.binary_search(at).is_err()).map(|(_, key)| key).collect();
         let needed = |key: &[u8]| (!unfound.contains(key)).then_some(Mode::Update);
-        self.freed.extend(self.admissions.narrow(active.scope.owner, active.scope.mark, needed));
+        freed.extend(admissions.narrow(self.scope.owner, self.scope.mark, needed));
     }
 
     /// Whether a request needs a stronger lock, because a row that it expected is missing.
-    fn wants_more(&mut self, request: RequestId, found: &[Option<StoredRow>]) -> bool {
-        let active = self.active.get(&request).expect("the request is active");
-        let Job::Point(job) = &active.job else { return false };
+    fn needs_stronger_lock(&self, admissions: &Admissions, found: &[Option<StoredRow>]) -> bool {
+        let Job::Point(job) = &self.job else { return false };
         if !job.expects_rows {
             return false;
         }
         let mut places = job.latched_keys().into_iter().zip(found);
         places.any(|((key, mode), row)| {
-            row.is_none() && !self.admissions.holds(active.scope.owner, &key, mode)
+            row.is_none() && !admissions.holds(self.scope.owner, &key, mode)
         })
     }
 
+    /// Reserves memory for the rows that a worker evaluates.
+    fn hold_found(&mut self, context: &Context<'_>, bytes: usize) -> Result<()> {
+        let mut found = context.shared.memory.share();
+        self.found.release();
+        found.resize(bytes)?;
+        self.found = found;
+        Ok(())
+    }
+
+    /// Remembers the rows that may make an INSERT with a snapshot violate a constraint.
+    fn note_obstacles(&mut self, transactions: &Transactions, found: &[Option<StoredRow>]) {
+        if !self.scope.has_snapshot() || !self.point_job().is_insert() {
+            return;
+        }
+        let (mut taken, mut missing) = (Vec::new(), Vec::new());
+        for ((key, mode), row) in self.point_job().latched_keys().into_iter().zip(found) {
+            match (mode, row) {
+                (Mode::KeyShare, None) => missing.push(key),
+                (Mode::Update, Some(row)) => taken.push(row),
+                _ => {}
+            }
+        }
+        let meets_newer_row = transactions.is_beyond_snapshot(self, taken.into_iter());
+        let job = self.point_job();
+        (job.meets_newer_row, job.missing_parents) = (meets_newer_row, missing);
+    }
+
+    /// Notes the keys of a serializable INSERT as read. This follows its evaluation: a duplicate key is a
+    /// serialization failure only if earlier statements have read something that has changed.
+    fn note_inserted_keys(&mut self, transactions: &mut Transactions) {
+        let is_serializable = self.scope.level == Level::Serializable;
+        let job = self.point_job();
+        if is_serializable && job.is_insert() {
+            let reads = Reads::Keys(job.full_keys());
+            transactions.note_reads(self, &reads);
+        }
+    }
+}
+
+impl GroupLeader {
     /// Has a worker compute the keys of a request that has not started.
     pub(super) fn find_keys(&mut self, context: &mut Context<'_>, request: RequestId) {
-        let task = Task::Keys(self.point_for_worker(context, request));
+        let task = Task::Keys(self.active[request].point_for_worker(context));
         self.give_to_worker(context, request, task);
     }
 
@@ -443,11 +492,11 @@ impl GroupLeader {
     ) {
         match touched {
             Err(error) => self.fail(context, request, error),
-            Ok(_) if !self.leads() && self.get(request).scope.staleness.is_none() => {
+            Ok(_) if !self.leads() && self.active[request].scope.staleness.is_none() => {
                 self.return_to_gateway(context, request);
             }
             Ok(touched) => {
-                let job = self.point_job(request);
+                let job = self.active[request].point_job();
                 (job.touched, job.effort) = (touched, Effort::TooMuch);
                 self.begin(context, request);
             }
@@ -461,13 +510,14 @@ impl GroupLeader {
         request: RequestId,
         found: &[Option<StoredRow>],
     ) {
-        if let Some(violation) = self.point_job(request).violation.take() {
+        let active = &mut self.active[request];
+        if let Some(violation) = active.point_job().violation.take() {
             // A parent that the snapshot has was deleted by a concurrent transaction.
             let was_there = found.iter().any(Option::is_some);
             let error = if was_there { concurrent_update() } else { violation };
             return self.prove(context, request, true, Err(error));
         }
-        if self.wants_more(request, found) {
+        if active.needs_stronger_lock(&self.admissions, found) {
             // Release before locking again: two requests that upgrade the same lock would deadlock.
             self.release(request);
             self.latch(context, request);
@@ -475,15 +525,16 @@ impl GroupLeader {
         }
 
         // Fail on a conflicting row that is newer than the snapshot.
-        let in_conflict = self.point_job(request).in_conflict(found);
-        if self.is_beyond_snapshot(request, in_conflict.into_iter()) {
+        let active = &mut self.active[request];
+        let in_conflict = active.point_job().in_conflict(found);
+        if self.transactions.is_beyond_snapshot(active, in_conflict.into_iter()) {
             self.fail(context, request, concurrent_update());
             return;
         }
-        self.note_obstacles(request, found);
+        active.note_obstacles(&self.transactions, found);
 
         // Evaluate a cheap plan on this thread.
-        let job = self.point_job(request);
+        let job = active.point_job();
         if job.effort == Effort::Little {
             job.eval.meter = Meter::brief();
             let evaluated = job.evaluate(found);
@@ -496,56 +547,12 @@ impl GroupLeader {
 
         // Give an expensive plan to a worker.
         let bytes = found.iter().flatten().map(|row| row.bytes.len()).sum();
-        if let Err(error) = self.hold_found(context, request, bytes) {
+        if let Err(error) = active.hold_found(context, bytes) {
             self.fail(context, request, error);
             return;
         }
-        let task = Task::Evaluate(self.point_for_worker(context, request), found.to_vec());
+        let task = Task::Evaluate(active.point_for_worker(context), found.to_vec());
         self.give_to_worker(context, request, task);
-    }
-
-    /// Remembers the rows that may make an INSERT with a snapshot violate a constraint.
-    fn note_obstacles(&mut self, request: RequestId, found: &[Option<StoredRow>]) {
-        if !self.get(request).scope.has_snapshot() || !self.point_job(request).is_insert() {
-            return;
-        }
-        let (mut taken, mut missing) = (Vec::new(), Vec::new());
-        for ((key, mode), row) in self.point_job(request).latched_keys().into_iter().zip(found) {
-            match (mode, row) {
-                (Mode::KeyShare, None) => missing.push(key),
-                (Mode::Update, Some(row)) => taken.push(row),
-                _ => {}
-            }
-        }
-        let meets_newer_row = self.is_beyond_snapshot(request, taken.into_iter());
-        let job = self.point_job(request);
-        (job.meets_newer_row, job.missing_parents) = (meets_newer_row, missing);
-    }
-
-    /// Notes the keys of a serializable INSERT as read. This follows its evaluation: a duplicate key is a
-    /// serialization failure only if earlier statements have read something that has changed.
-    fn note_inserted_keys(&mut self, request: RequestId) {
-        let is_serializable = self.get(request).scope.level == Level::Serializable;
-        let job = self.point_job(request);
-        if is_serializable && job.is_insert() {
-            let reads = Reads::Keys(job.full_keys());
-            self.note_reads(request, &reads);
-        }
-    }
-
-    /// Reserves memory for the rows that a worker evaluates.
-    fn hold_found(
-        &mut self,
-        context: &Context<'_>,
-        request: RequestId,
-        bytes: usize,
-    ) -> Result<()> {
-        let mut found = context.shared.memory.share();
-        let active = self.get(request);
-        active.found.release();
-        found.resize(bytes)?;
-        active.found = found;
-        Ok(())
     }
 
     /// Finishes an evaluated point plan: passes on its writes, or replies through `prove`.
@@ -555,7 +562,7 @@ impl GroupLeader {
         request: RequestId,
         evaluated: Result<Evaluated>,
     ) {
-        let job = self.point_job(request);
+        let job = self.active[request].point_job();
         let (takes_locks, made) = (job.takes_locks(), job.size_bytes());
         let planned = job.planned.clone();
         let evaluated = match evaluated {
@@ -564,8 +571,8 @@ impl GroupLeader {
         };
 
         // Replace the reservation for the rows found by one for the result.
-        self.note_inserted_keys(request);
-        let active = self.get(request);
+        let active = &mut self.active[request];
+        active.note_inserted_keys(&mut self.transactions);
         active.found.release();
         // The rows of a read are sent at once and need no reservation.
         let evaluated = evaluated.and_then(|evaluated| {
@@ -576,12 +583,12 @@ impl GroupLeader {
         // Write the rows. Without writes, reply once the result is confirmed.
         let result = match evaluated {
             Ok(Evaluated { answer, writes, found }) if !writes.is_empty() || answer.locks_rows => {
-                self.leave_unneeded(request, &writes);
-                self.leave_unfound(request, &found);
+                active.release_unneeded(&mut self.admissions, &mut self.freed, &writes);
+                active.release_unfound(&mut self.admissions, &mut self.freed, &found);
                 return self.write(context, request, &planned.tables, &writes, answer);
             }
             // The statement may have waited for a schema change, which makes its rows and constraints stale.
-            _ if takes_locks && !self.has_its_schema(context.shared, request) => {
+            _ if takes_locks && !active.has_current_schema(context.shared, self.group) => {
                 Err(stale_schema())
             }
             Err(error) if error.sqlstate == sqlstate::FOREIGN_KEY_VIOLATION => {
@@ -594,10 +601,11 @@ impl GroupLeader {
 
     /// Reports a foreign key violation, after looking whether the transaction's snapshot still has the parent.
     fn parent_is_missing(&mut self, context: &mut Context<'_>, request: RequestId, error: Error) {
-        let missing = std::mem::take(&mut self.point_job(request).missing_parents);
-        match self.snapshot_view(context, request) {
+        let active = &mut self.active[request];
+        let missing = std::mem::take(&mut active.point_job().missing_parents);
+        match self.transactions.snapshot_view(context, active) {
             Some(snapshot) if !missing.is_empty() => {
-                self.point_job(request).violation = Some(error);
+                active.point_job().violation = Some(error);
                 self.fetch(context, request, &snapshot, missing, Checks::default());
             }
             _ => self.prove(context, request, true, Err(error)),

@@ -29,14 +29,14 @@ pub(super) const HERE_BYTES_MAX: usize = 1 << 20;
 
 /// The data that a lookup returns for each row.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Wanted {
+pub(super) enum LookupData {
     /// The row's bytes. The value limits the total size of all rows.
     Rows(usize),
     /// Only the version, to validate an earlier read.
     Versions,
 }
 
-impl Wanted {
+impl LookupData {
     /// Copies the requested data of a row.
     fn of(self, row: &Seen<'_>) -> StoredRow {
         let bytes = match self {
@@ -104,7 +104,7 @@ pub(super) fn is_changed_cached(newest: &View, snapshot: &View, keys: &[Vec<u8>]
 pub(super) fn fetch_cached(
     view: &View,
     keys: &[Vec<u8>],
-    wanted: Wanted,
+    wanted: LookupData,
 ) -> Result<Option<Vec<Option<StoredRow>>>> {
     let mut found = Vec::with_capacity(keys.len());
     let mut bytes = 0;
@@ -127,7 +127,7 @@ pub(super) fn fetch_cached(
 pub(super) fn fetch(
     view: &View,
     keys: &[Vec<u8>],
-    wanted: Wanted,
+    wanted: LookupData,
     memory: &mut Share,
 ) -> Result<Vec<Option<StoredRow>>> {
     let mut found = Vec::with_capacity(keys.len());
@@ -136,7 +136,7 @@ pub(super) fn fetch(
         let row = view.get(key)?.as_ref().map(|row| wanted.of(row));
         bytes += row.as_ref().map_or(0, |row| row.bytes.len());
         memory.resize(bytes)?;
-        if let Wanted::Rows(bytes_max) = wanted
+        if let LookupData::Rows(bytes_max) = wanted
             && bytes > bytes_max
         {
             return Err(Error::new(phantom_base::sqlstate::OUT_OF_MEMORY, "out of memory")
@@ -289,7 +289,7 @@ impl GroupLeader {
         request: RequestId,
         found: &[Option<StoredRow>],
     ) {
-        let active = self.get(request);
+        let active = &mut self.active[request];
         let keeps = active.scope.keeps();
         let Job::WriteRows(puts) = &active.job else { unreachable!("the caller matched the job") };
         let is_held = |put: &RowPut| matches!(put.expected, Expected::Held(_));

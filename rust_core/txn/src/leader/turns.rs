@@ -14,6 +14,7 @@ use phantom_base::{Error, GroupId, NodeId, Set, Term, mutant, sqlstate};
 
 use super::active::Stage;
 use super::transactions::gates::Gates;
+use super::transactions::intents::AbandonedIntents;
 use super::transactions::watches::Watches;
 use super::work::{Finish, Fragment, Origin};
 use super::{Context, Effect, GroupLeader, READY, RequestId};
@@ -21,7 +22,7 @@ use super::{Context, Effect, GroupLeader, READY, RequestId};
 impl GroupLeader {
     /// Whether a write took its latches in the current term, so that the rows it read are still valid.
     pub(super) fn is_in_its_term(&mut self, request: RequestId) -> bool {
-        let latched_in = self.get(request).latched_in;
+        let latched_in = self.active[request].latched_in;
         assert!(latched_in.is_some(), "a write must hold its latches while it reads");
         self.term == latched_in
     }
@@ -39,7 +40,7 @@ impl GroupLeader {
         // A session that holds advisory locks must be able to release them.
         let opens = fragment.finish == Finish::Keep
             && fragment.held.is_none()
-            && !self.transactions.contains_key(&fragment.txn);
+            && !self.transactions.contains(fragment.txn);
         let is_held_back =
             self.turns_away_until > 0 && context.replica.now() < self.turns_away_until;
         opens && (is_held_back || context.replica.is_transferring(self.group))
@@ -68,7 +69,8 @@ impl GroupLeader {
         self.term = None;
         self.is_ready = false;
         self.unready.clear();
-        self.forget_given_up();
+        // The next leader resolves these intents.
+        self.abandoned = AbandonedIntents::default();
         self.end_transactions(None);
         self.drop_shard_state();
         self.recent.stop();
@@ -98,7 +100,7 @@ impl GroupLeader {
         let stranded = self.active.iter().filter(|(_, active)| is_stranded(&active.stage));
         // In the order in which they came.
         for request in stranded.map(|(request, _)| *request).collect::<Set<_>>() {
-            if !self.active.contains_key(&request) {
+            if !self.active.contains(request) {
                 continue; // It ended together with the request that it awaited.
             }
             self.return_to_gateway(context, request);
@@ -113,9 +115,9 @@ impl GroupLeader {
         self.recent.restart(context.shared.horizon.newest_applied(self.group).unwrap_or_default());
         let prepared = self.restore_prepared(context);
         self.give_up_open_intents(context, &prepared);
-        self.abort_intents(context);
+        self.abandoned.abort(context, self.group);
         for request in std::mem::take(&mut self.unready) {
-            if self.active.contains_key(&request) {
+            if self.active.contains(request) {
                 self.latch(context, request);
             }
         }
@@ -137,14 +139,14 @@ impl GroupLeader {
             stays
         });
         for request in orphans {
-            self.get(request).origin.gateway = NodeId::NONE;
+            self.active[request].origin.gateway = NodeId::NONE;
             self.cancel_request(context, request);
         }
         self.end_transactions(Some(gateway));
     }
 
     fn cancel_request(&mut self, context: &mut Context<'_>, request: RequestId) {
-        let active = self.get(request);
+        let active = &mut self.active[request];
         active.cancel();
         match active.stage {
             // The cancellation is noticed when the worker or the proposal returns.

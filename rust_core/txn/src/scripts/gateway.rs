@@ -22,7 +22,7 @@ use crate::gateway::{
 };
 use crate::leader::unknown_outcome;
 use crate::leader::work::{
-    Call, Finish, Fragment, Kept, Level, Query, Reply, Rows, ToLeader, Work,
+    Call, Finish, Fragment, Level, Query, Reply, Rows, ToLeader, UncommittedResult, Work,
 };
 
 const GROUP: GroupId = GroupId::ROWS;
@@ -176,7 +176,7 @@ fn reply(words: &[&str], is_local: bool) -> Reply {
         "kept" => {
             let writes = Vec::new();
             let read_ts = Timestamp::MIN;
-            Reply::Kept(Box::new(Kept {
+            Reply::Uncommitted(Box::new(UncommittedResult {
                 count: 1,
                 read_ts,
                 writes,
@@ -263,7 +263,7 @@ fn show_event(event: FlowEvent) -> String {
         FlowEvent::Spanned(_) | FlowEvent::Loaded(_) | FlowEvent::Snapshot(_) => {
             unreachable!("only spanning jobs report these")
         }
-        FlowEvent::Kept(kept) => format!("kept {}", kept.count),
+        FlowEvent::Uncommitted(kept) => format!("kept {}", kept.count),
         FlowEvent::Fenced(indexes) => format!("fenced {indexes:?}"),
         FlowEvent::Failed(error) => format!("failed {} {}", error.sqlstate, error.message),
     }

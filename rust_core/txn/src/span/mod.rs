@@ -446,10 +446,10 @@ impl Kind {
 fn join(joined: Option<FlowEvent>, group: GroupId, result: FlowEvent) -> Result<FlowEvent> {
     Ok(match (joined, result) {
         (_, FlowEvent::Failed(error)) => return Err(error),
-        (None, FlowEvent::Kept(kept)) => {
+        (None, FlowEvent::Uncommitted(kept)) => {
             FlowEvent::Spanned(Box::new(Spanned { count: 0, kept: vec![(group, *kept)] }))
         }
-        (Some(FlowEvent::Spanned(mut all)), FlowEvent::Kept(kept)) => {
+        (Some(FlowEvent::Spanned(mut all)), FlowEvent::Uncommitted(kept)) => {
             all.kept.push((group, *kept));
             FlowEvent::Spanned(all)
         }

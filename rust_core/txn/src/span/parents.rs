@@ -11,7 +11,7 @@ use phantom_sql::statement::Planned;
 
 use super::writes::empty;
 use crate::leader::proxies::locks_of_removal;
-use crate::leader::work::{Apply, Then};
+use crate::leader::work::{Apply, ApplyAction};
 use crate::leader::write_modes;
 
 /// Whether a statement locks rows FOR UPDATE that have proxies in shards.
@@ -26,7 +26,7 @@ pub fn lock_proxies(
     applies: &mut Map<GroupId, Apply>,
     (tables, catalog): (&[Arc<Table>], &CatalogSnapshot),
     (writes, locks): (&[RowWrite], &[LockedRow]),
-    then: Then,
+    then: ApplyAction,
 ) {
     let is_parent = |table: &&Arc<Table>| table.is_reference() && !table.referenced_by.is_empty();
     let parents: Map<u32, _> = tables.iter().filter(is_parent).map(|it| (it.oid, it)).collect();

@@ -34,7 +34,8 @@ use super::writes::{Applying, empty, split};
 use super::{Flows, Query, TableLocking, Wait};
 use crate::gateway::{Delivery, FlowEvent, Spanned};
 use crate::leader::work::{
-    Apply, FlowId, Kept, Level, Rows, ShardReply, ShardWork, Then, Verdict, Work,
+    Apply, ApplyAction, FlowId, Level, Rows, ShardReply, ShardWork, UncommittedResult, Verdict,
+    Work,
 };
 use crate::leader::{
     CREDIT_BYTES, Progress, Restarts, Running, Stepped, changed_reads, hidden_keys,
@@ -57,7 +58,7 @@ enum Stage {
     /// Waiting for the client to consume rows, for fragments to deliver rows, or for admission.
     Credit,
     /// Waiting for the leaders to accept writes. Holds the run's result if these are its last writes.
-    Applying(Applying, Then, Option<Finished>),
+    Applying(Applying, ApplyAction, Option<Finished>),
     /// Waiting for the locks of distributed tables.
     Locking(TableLocking),
     /// Returning unused sequence values to their leader.
@@ -75,7 +76,7 @@ struct Run {
     held: Vec<Delivery>,
     held_bytes: usize,
     /// The writes that the leaders have accepted.
-    kept: Vec<(GroupId, Kept)>,
+    kept: Vec<(GroupId, UncommittedResult)>,
     has_intents: bool,
     /// Whether its timestamp has come from a clock round, and the leaders have not confirmed it.
     has_round: bool,
@@ -102,7 +103,7 @@ pub struct Statement {
     /// Whether it holds row locks of discarded runs.
     has_former_locks: bool,
     /// The lock grants of discarded runs, by group.
-    grants: Vec<(GroupId, Kept)>,
+    grants: Vec<(GroupId, UncommittedResult)>,
     /// The first flow of the statement, and the first that is undone when it runs again.
     first_flows: (FlowId, FlowId),
     /// Bytes of rows that may still be sent.
@@ -197,8 +198,9 @@ impl Statement {
         let closed = fences.closed_groups(tables);
         if !closed.is_empty() {
             // The statement must see the commit of the transaction that holds the table.
-            let applies = closed.into_iter().map(|group| (group, empty(tables, group, Then::Hold)));
-            self.apply(applies.collect(), Then::Hold, None, flows);
+            let applies =
+                closed.into_iter().map(|group| (group, empty(tables, group, ApplyAction::Hold)));
+            self.apply(applies.collect(), ApplyAction::Hold, None, flows);
             return Ok(());
         }
         if let Some(wait) = fences.catch_up(flows.context)? {
@@ -298,7 +300,7 @@ impl Statement {
                 }
                 None => Ok(()),
             },
-            (FlowEvent::Kept(kept), Stage::Applying(applying, ..)) => {
+            (FlowEvent::Uncommitted(kept), Stage::Applying(applying, ..)) => {
                 match applying.answered(group, *kept, flows) {
                     Some((verdict, kept)) => self.applied(verdict, kept, flows),
                     None => Ok(()),
@@ -336,9 +338,9 @@ impl Statement {
             Ok(Progress::Writes(writes)) => {
                 self.run.parked = Some(stepped.running);
                 self.check_snapshot(&writes)?;
-                let applies = self.split((&writes, &[]), (Then::WriteIntents, true), flows);
+                let applies = self.split((&writes, &[]), (ApplyAction::WriteIntents, true), flows);
                 self.reserve(&applies, flows)?;
-                self.apply(applies, Then::WriteIntents, None, flows);
+                self.apply(applies, ApplyAction::WriteIntents, None, flows);
                 Ok(())
             }
             Ok(Progress::Run(_)) => unreachable!("only leaders run builds"),
@@ -480,14 +482,18 @@ impl Statement {
             }
             if has_new {
                 mark!("a_spanning_statement_looks_for_children_again");
-                let applies = self.split((&writes, &locks), (Then::Hold, true), flows);
-                self.apply(applies, Then::Hold, None, flows);
+                let applies = self.split((&writes, &locks), (ApplyAction::Hold, true), flows);
+                self.apply(applies, ApplyAction::Hold, None, flows);
                 return Ok(());
             }
         }
         let bytes = writes.iter().map(RowWrite::size_bytes).sum::<usize>();
         let is_large = self.query.written_bytes() + bytes > flows.context.node.intents_from_bytes;
-        let then = if is_large || self.run.has_intents { Then::WriteIntents } else { Then::Keep };
+        let then = if is_large || self.run.has_intents {
+            ApplyAction::WriteIntents
+        } else {
+            ApplyAction::Keep
+        };
         let applies = self.split((&writes, &locks), (then, finished.looked_for_children), flows);
         if applies.is_empty() {
             self.finish(finished, flows);
@@ -502,7 +508,7 @@ impl Statement {
     fn split(
         &self,
         rows: (&[RowWrite], &[LockedRow]),
-        (then, needs_locks): (Then, bool),
+        (then, needs_locks): (ApplyAction, bool),
         flows: &Flows<'_, '_>,
     ) -> Map<GroupId, Apply> {
         let tables = &self.query.planned.tables;
@@ -530,7 +536,7 @@ impl Statement {
     fn apply(
         &mut self,
         applies: Map<GroupId, Apply>,
-        then: Then,
+        then: ApplyAction,
         end: Option<Finished>,
         flows: &mut Flows<'_, '_>,
     ) {
@@ -551,11 +557,11 @@ impl Statement {
             return;
         }
         let lock = |group| {
-            let apply = empty(&self.query.planned.tables, group, Then::HoldTables);
+            let apply = empty(&self.query.planned.tables, group, ApplyAction::HoldTables);
             (group, Apply { needs_locks: true, ..apply })
         };
         let applies = groups_of(&self.query).into_iter().map(lock).collect();
-        self.apply(applies, Then::HoldTables, None, flows);
+        self.apply(applies, ApplyAction::HoldTables, None, flows);
     }
 
     fn on_tables_locked(&mut self, flows: &mut Flows<'_, '_>) -> Result<()> {
@@ -576,7 +582,7 @@ impl Statement {
     fn applied(
         &mut self,
         verdict: Verdict,
-        kept: Vec<(GroupId, Kept)>,
+        kept: Vec<(GroupId, UncommittedResult)>,
         flows: &mut Flows<'_, '_>,
     ) -> Result<()> {
         let Stage::Applying(_, then, end) = std::mem::replace(&mut self.stage, Stage::Working)
@@ -589,22 +595,22 @@ impl Statement {
             // A run without storage has waited for a table, and must see its holder's commit.
             _ if self.query.has_view_timestamp()
                 && (verdict == Verdict::Changed
-                    || then == Then::Hold && self.run.storage.is_none()) =>
+                    || then == ApplyAction::Hold && self.run.storage.is_none()) =>
             {
                 self.on_error(concurrent_update(), flows)
             }
             (Verdict::Changed, ..) if self.query.read_ts().is_some() && !self.is_unfenced => {
                 Err(concurrent_update())
             }
-            (Verdict::Applied, Then::Keep | Then::WriteIntents, Some(finished)) => {
+            (Verdict::Applied, ApplyAction::Keep | ApplyAction::WriteIntents, Some(finished)) => {
                 self.finish(finished, flows);
                 Ok(())
             }
-            (Verdict::Applied, Then::WriteIntents, None) => {
+            (Verdict::Applied, ApplyAction::WriteIntents, None) => {
                 self.next_step(flows);
                 Ok(())
             }
-            (Verdict::Applied, Then::HoldTables, _) => self.on_tables_locked(flows),
+            (Verdict::Applied, ApplyAction::HoldTables, _) => self.on_tables_locked(flows),
             (Verdict::Applied, ..) => {
                 self.has_former_locks |= self.run.storage.is_some();
                 self.run_again(flows)
@@ -650,9 +656,9 @@ impl Statement {
             self.release_locks(flows);
         }
         let with_grant = run.kept.into_iter().filter(|(_, kept)| kept.grant.is_some());
-        self.grants.extend(with_grant.map(|(group, Kept { grant, .. })| {
+        self.grants.extend(with_grant.map(|(group, UncommittedResult { grant, .. })| {
             let (writes, intents) = (Vec::new(), Vec::new());
-            (group, Kept { count: 0, read_ts: Timestamp::MIN, writes, grant, intents })
+            (group, UncommittedResult { count: 0, read_ts: Timestamp::MIN, writes, grant, intents })
         }));
     }
 

@@ -13,7 +13,9 @@ use phantom_query::catalog::Table;
 use super::Flows;
 use crate::gateway::FlowEvent;
 use crate::leader::schema_key_in;
-use crate::leader::work::{Advisory, AdvisoryAsk, FlowId, Kept, TableLocks, TableStep, Work};
+use crate::leader::work::{
+    Advisory, AdvisoryAsk, FlowId, TableLocks, TableStep, UncommittedResult, Work,
+};
 
 #[derive(Clone, Copy)]
 enum Stage {
@@ -32,7 +34,7 @@ pub struct TableLocking {
     mode: Mode,
     stage: Stage,
     /// The answers of this stage.
-    kept: Vec<(GroupId, Kept)>,
+    kept: Vec<(GroupId, UncommittedResult)>,
     /// When all gates were closed, if they are.
     closed_at: Option<Timestamp>,
 }
@@ -86,9 +88,9 @@ impl TableLocking {
         group: GroupId,
         result: FlowEvent,
         flows: &mut Flows<'_, '_>,
-    ) -> Result<Option<Vec<(GroupId, Kept)>>> {
+    ) -> Result<Option<Vec<(GroupId, UncommittedResult)>>> {
         match result {
-            FlowEvent::Kept(kept) => self.kept.push((group, *kept)),
+            FlowEvent::Uncommitted(kept) => self.kept.push((group, *kept)),
             FlowEvent::Failed(error) => return Err(error),
             _ => return Err(Error::internal("unexpected reply to a lock request")),
         }

@@ -16,14 +16,16 @@ use phantom_replication::entry::BoundTable;
 
 use super::Flows;
 use crate::catalog::bound_table;
-use crate::leader::work::{Apply, FlowId, Kept, RowLock, ShardWork, Then, Verdict, Work};
+use crate::leader::work::{
+    Apply, ApplyAction, FlowId, RowLock, ShardWork, UncommittedResult, Verdict, Work,
+};
 use crate::leader::{mode_of, own_of, whole_key_of, write_modes};
 
 /// Splits writes and locks by group.
 pub fn split(
     tables: &[Arc<Table>],
     (writes, locks): (&[RowWrite], &[LockedRow]),
-    then: Then,
+    then: ApplyAction,
     needs_locks: bool,
 ) -> Map<GroupId, Apply> {
     let mut applies: Map<GroupId, Apply> = Map::new();
@@ -31,7 +33,7 @@ pub fn split(
     for (write, mode) in writes.iter().zip(write_modes(tables, writes)) {
         let group = group_of_set(write.table.set_of(&write.key));
         let (key, mut own) = own_of(write);
-        if then == Then::Hold {
+        if then == ApplyAction::Hold {
             own.row = None;
         }
         applies.entry(group).or_insert_with(|| new(group)).writes.push((key, own, mode));
@@ -50,7 +52,7 @@ pub fn split(
 }
 
 /// A request that locks nothing but the schema keys that a group has of these tables.
-pub fn empty(tables: &[Arc<Table>], group: GroupId, then: Then) -> Apply {
+pub fn empty(tables: &[Arc<Table>], group: GroupId, then: ApplyAction) -> Apply {
     Apply { tables: tables_in(tables, group), then, ..Apply::default() }
 }
 
@@ -74,7 +76,7 @@ pub struct Applying {
     /// If false, a busy group ends the batch with `Verdict::Busy`.
     may_wait: bool,
     verdict: Verdict,
-    kept: Vec<(GroupId, Kept)>,
+    kept: Vec<(GroupId, UncommittedResult)>,
 }
 
 impl Applying {
@@ -83,7 +85,7 @@ impl Applying {
         // Wait for table locks in all groups at once, so that later writers queue before they hold
         // any lock.
         let waits = may_wait && applies.len() == 1
-            || applies.values().all(|it| it.then == Then::HoldTables);
+            || applies.values().all(|it| it.then == ApplyAction::HoldTables);
         let applies: Map<_, _> = applies.into_iter().map(|(of, it)| (of, Arc::new(it))).collect();
         let first_flow = flows.next_flow();
         for (group, apply) in &applies {
@@ -97,9 +99,9 @@ impl Applying {
     pub fn answered(
         &mut self,
         group: GroupId,
-        kept: Kept,
+        kept: UncommittedResult,
         flows: &mut Flows<'_, '_>,
-    ) -> Option<(Verdict, Vec<(GroupId, Kept)>)> {
+    ) -> Option<(Verdict, Vec<(GroupId, UncommittedResult)>)> {
         self.verdict = self.verdict.max(Verdict::of(kept.count));
         self.kept.push((group, kept));
         if flows.is_waiting() {

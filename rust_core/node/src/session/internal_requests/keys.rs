@@ -14,7 +14,7 @@ use phantom_query::catalog::NO_COLOCATION;
 use phantom_replication::features::OUTCOMES;
 use phantom_replication::require_features;
 use phantom_sql::statement::Body;
-use phantom_txn::leader::work::{Expected, Kept, RowPut, Work};
+use phantom_txn::leader::work::{Expected, RowPut, UncommittedResult, Work};
 use phantom_types::{Datum, codec};
 use phantom_wire::pg::Outcome;
 
@@ -85,7 +85,7 @@ impl Sessions {
         &mut self,
         services: &mut TxnServices<'_>,
         id: SessionId,
-        kept: Kept,
+        kept: UncommittedResult,
     ) {
         let session = &mut self.live[id];
         let running = session.running.as_mut().expect("a statement is running");

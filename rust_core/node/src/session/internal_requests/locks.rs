@@ -11,7 +11,9 @@ use phantom_replication::entry::TxnId;
 use phantom_sql::statement::internal_requests::{AdvisoryKey, InternalRequest};
 use phantom_txn::catalog::Catalog;
 use phantom_txn::gateway::{Input, Part, Start};
-use phantom_txn::leader::work::{Advisory, AdvisoryAsk, Finish, Grant, Held, Kept, Level, Work};
+use phantom_txn::leader::work::{
+    Advisory, AdvisoryAsk, Finish, Grant, Held, Level, UncommittedResult, Work,
+};
 use phantom_txn::span::{Caller, Request};
 use phantom_types::Datum;
 
@@ -227,7 +229,7 @@ impl Session {
         &mut self,
         services: &mut TxnServices<'_>,
         internal_request: Option<InternalRequest>,
-        kept: Kept,
+        kept: UncommittedResult,
     ) -> Result<(), Error> {
         let is_done = kept.count > 0;
         if let Some(InternalRequest::Lock { key, is_shared, is_transactions: true, .. }) =

@@ -23,7 +23,7 @@ use phantom_base::{Error, Severity, sqlstate};
 use phantom_query::catalog::NO_COLOCATION;
 use phantom_sql::statement::internal_requests::InternalRequest;
 use phantom_sql::statement::{Body, Prepared};
-use phantom_txn::leader::work::Kept;
+use phantom_txn::leader::work::UncommittedResult;
 use phantom_types::Datum;
 
 use super::state::{Procedure, Running, Session, Stage};
@@ -202,7 +202,7 @@ impl Sessions {
         &mut self,
         services: &mut TxnServices<'_>,
         id: SessionId,
-        kept: Kept,
+        kept: UncommittedResult,
     ) {
         let is_done = kept.count > 0;
         let session = &mut self.live[id];

@@ -33,16 +33,20 @@ impl Sessions {
         // Continue the procedure that awaits the event, or record the statement's output.
         let is_internal = matches!(running.stage, Stage::InternalRequest);
         match event {
-            FlowEvent::Kept(kept) if is_internal => {
+            FlowEvent::Uncommitted(kept) if is_internal => {
                 return self.internal_request_done(services, id, *kept);
             }
-            FlowEvent::Kept(kept) if matches!(running.procedure, Procedure::IdempotencyKey(_)) => {
+            FlowEvent::Uncommitted(kept)
+                if matches!(running.procedure, Procedure::IdempotencyKey(_)) =>
+            {
                 return self.key_taken(services, id, *kept);
             }
-            FlowEvent::Kept(kept) if matches!(running.procedure, Procedure::Flush(..)) => {
+            FlowEvent::Uncommitted(kept) if matches!(running.procedure, Procedure::Flush(..)) => {
                 return self.flushed(services, id, *kept);
             }
-            FlowEvent::Kept(kept) if matches!(running.procedure, Procedure::LockTables(_)) => {
+            FlowEvent::Uncommitted(kept)
+                if matches!(running.procedure, Procedure::LockTables(_)) =>
+            {
                 let answers = Spanned { count: kept.count, kept: vec![(running.group, *kept)] };
                 return self.on_table_lock(services, id, answers);
             }
@@ -84,7 +88,7 @@ impl Sessions {
                 };
                 running.stage = Stage::Ended(end);
             }
-            FlowEvent::Kept(kept) => {
+            FlowEvent::Uncommitted(kept) => {
                 running.stage = Stage::Local;
                 let end = session.keep_writes(*kept);
                 return self.part_ended(services, id, end);

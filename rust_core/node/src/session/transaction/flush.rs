@@ -8,7 +8,7 @@ use phantom_base::sync::Arc;
 use phantom_mvcc::key::RelationId;
 use phantom_replication::features::SHARDS;
 use phantom_txn::gateway::{Input, Part, Start};
-use phantom_txn::leader::work::{Apply, Kept, ShardWork, Verdict, Work};
+use phantom_txn::leader::work::{Apply, ShardWork, UncommittedResult, Verdict, Work};
 use phantom_types::FIRST_USER_OID;
 
 use super::Transaction;
@@ -92,7 +92,7 @@ impl Sessions {
         &mut self,
         services: &mut TxnServices<'_>,
         id: SessionId,
-        kept: Kept,
+        kept: UncommittedResult,
     ) {
         let session = &mut self.live[id];
         let running = session.running.as_mut().expect("a statement is running");

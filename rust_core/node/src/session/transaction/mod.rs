@@ -24,7 +24,7 @@ use phantom_sql::settings::Isolation;
 use phantom_sql::statement::Planned;
 use phantom_txn::catalog::Catalog;
 use phantom_txn::gateway::{Input, Part, Spanned};
-use phantom_txn::leader::work::{Kept, Level};
+use phantom_txn::leader::work::{Level, UncommittedResult};
 use phantom_types::CatalogView;
 use phantom_wire::pg::Outcome;
 
@@ -112,7 +112,7 @@ impl Session {
     }
 
     /// Adds the writes that a leader has returned to the session's open transaction.
-    pub(super) fn keep_writes(&mut self, kept: Kept) -> Outcome {
+    pub(super) fn keep_writes(&mut self, kept: UncommittedResult) -> Outcome {
         let running = self.running.as_ref();
         let group = running.expect("a statement is running").group;
         self.keep_spanned(Spanned { count: kept.count, kept: vec![(group, kept)] })

@@ -11,7 +11,7 @@ use phantom_query::catalog::{NO_COLOCATION, Table};
 use phantom_sql::routine::view::{OpenView, ViewUse};
 use phantom_sql::statement::{Planned, Prepared};
 use phantom_txn::gateway::Written;
-use phantom_txn::leader::work::{FlowId, Kept};
+use phantom_txn::leader::work::{FlowId, UncommittedResult};
 use phantom_txn::span::ViewWrites;
 
 use super::Snapshot;
@@ -152,7 +152,7 @@ impl Views {
     }
 
     /// Records which of its tables the running statement has written.
-    pub fn note_writes(&mut self, tables: &[Arc<Table>], kept: &Kept) {
+    pub fn note_writes(&mut self, tables: &[Arc<Table>], kept: &UncommittedResult) {
         let Some(innermost) = self.stack.len().checked_sub(1) else { return };
         let relations = kept.writes.iter().filter_map(|(key, _)| RelationId::parse(key));
         let storages: Set<u32> = relations.map(|(relation, _)| relation.number).collect();

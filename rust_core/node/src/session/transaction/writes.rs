@@ -9,7 +9,7 @@ use phantom_replication::entry::{BoundTable, TxnId};
 use phantom_sql::routine::view::{OpenView, ViewUse};
 use phantom_txn::gateway;
 use phantom_txn::leader::ENTRY_BYTES_MAX;
-use phantom_txn::leader::work::{FlowId, Kept, Level};
+use phantom_txn::leader::work::{FlowId, Level, UncommittedResult};
 use phantom_txn::span::tables_in;
 use phantom_types::Share;
 
@@ -136,7 +136,7 @@ impl Transaction {
         &mut self,
         group: GroupId,
         tables: &[Arc<Table>],
-        kept: Kept,
+        kept: UncommittedResult,
     ) -> Result<u64, Error> {
         // A statement that checks all rows has read no snapshot.
         if self.state.level > Level::ReadCommitted && kept.read_ts > Timestamp::MIN {

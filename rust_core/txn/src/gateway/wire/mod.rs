@@ -73,7 +73,7 @@ use crate::cbor::{
     write_notifications,
 };
 use crate::leader::work::Visit;
-use crate::leader::work::{ANY_TERM, FlowId, Fragment, Kept, Reply, Rows, ToLeader};
+use crate::leader::work::{ANY_TERM, FlowId, Fragment, Reply, Rows, ToLeader, UncommittedResult};
 use part::{
     read_grant, read_locks, read_part, read_rows, read_stamps, write_grant, write_locks,
     write_part, write_rows, write_stamps,
@@ -236,8 +236,8 @@ fn write_reply(flow: FlowId, reply: &Reply, out: &mut Out<'_>) -> Written {
         Reply::Finished { count, commit } => {
             out.array(4)?.u8(2)?.u64(flow)?.u64(*count)?.u64(commit.0)?;
         }
-        Reply::Kept(kept) => {
-            let Kept { count, read_ts, writes, grant, intents } = &**kept;
+        Reply::Uncommitted(kept) => {
+            let UncommittedResult { count, read_ts, writes, grant, intents } = &**kept;
             // A reply with intents always has a grant.
             let fields = 5 + u64::from(grant.is_some()) + u64::from(!intents.is_empty());
             out.array(fields)?.u8(7)?.u64(flow)?.u64(*count)?.u64(read_ts.0)?;
@@ -332,7 +332,13 @@ pub fn decode_reply(bytes: &[u8]) -> Read<(FlowId, Reply)> {
             let grant = if fields > 5 { Some(read_grant(&mut input)?) } else { None };
             let intents = if fields > 6 { read_stamps(&mut input)? } else { Vec::new() };
             let intents = intents.into_iter().map(Timestamp).collect();
-            Reply::Kept(Box::new(Kept { count, read_ts, writes, grant, intents }))
+            Reply::Uncommitted(Box::new(UncommittedResult {
+                count,
+                read_ts,
+                writes,
+                grant,
+                intents,
+            }))
         }
         (8, 4..=6) => {
             let drawn = list(&mut input, |input| {

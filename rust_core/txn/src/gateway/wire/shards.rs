@@ -47,8 +47,9 @@ use crate::cbor::{
     write_maybe,
 };
 use crate::leader::work::{
-    Apply, Fence, KeyRange, LockWait, PageRow, PartState, Prepare, ReadKind, Resolution, RowLock,
-    RowPage, ShardRead, ShardReply, ShardWork, SortedRows, TableLocks, TableStep, Then,
+    Apply, ApplyAction, Fence, KeyRange, LockWait, PageRow, PartState, Prepare, ReadKind,
+    Resolution, RowLock, RowPage, ShardRead, ShardReply, ShardWork, SortedRows, TableLocks,
+    TableStep,
 };
 
 const WHEN_TAKEN: [WhenTaken; 3] = [WhenTaken::Wait, WhenTaken::Skip, WhenTaken::Fail];
@@ -360,10 +361,10 @@ fn read_apply(input: &mut Decoder<'_>, has_inserts: bool) -> Read<Apply> {
         })
     })?;
     let nowait_table = input.str()?.to_owned();
-    let then = one_of(&Then::ALL, input)?;
+    let then = one_of(&ApplyAction::ALL, input)?;
     let needs_locks = input.bool()?;
     let inserts = has_inserts.then(|| input.decode::<SortedRows>().map(Arc::new)).transpose()?;
-    let is_load = writes.is_empty() && then == Then::WriteIntents;
+    let is_load = writes.is_empty() && then == ApplyAction::WriteIntents;
     if inserts.as_ref().is_some_and(|rows| !is_load || !rows.is_valid()) {
         return Err(Wrong::message("invalid rows in a load"));
     }

@@ -8,8 +8,8 @@ use phantom_types::{Datum, EvalContext};
 
 use super::*;
 use crate::leader::work::{
-    Advisory, AdvisoryAsk, Apply, Call, Expected, Finish, Grant, Held, Level, NewRow, Query,
-    RowPut, ShardWork, SortedRows, TableLocks, TableStep, Then, Work,
+    Advisory, AdvisoryAsk, Apply, ApplyAction, Call, Expected, Finish, Grant, Held, Level, NewRow,
+    Query, RowPut, ShardWork, SortedRows, TableLocks, TableStep, Work,
 };
 
 fn run() -> ToLeader {
@@ -87,7 +87,8 @@ fn load(keys: [&[u8]; 2]) -> ToLeader {
     for key in keys {
         rows.push(&[], NewRow { key, row: b"row", is_unique: true });
     }
-    let apply = Apply { then: Then::WriteIntents, inserts: Some(rows.into()), ..Apply::default() };
+    let apply =
+        Apply { then: ApplyAction::WriteIntents, inserts: Some(rows.into()), ..Apply::default() };
     let work = Work::Shard(ShardWork::Apply(apply.into(), true));
     ToLeader::Run(Fragment::autocommit(GroupId(2), [3; 16], 9, work))
 }
@@ -117,7 +118,7 @@ fn messages_round_trip() {
         Reply::Failed(error),
         Reply::NotLeader(NodeId(2)),
         Reply::NeedPlan,
-        Reply::Kept(Box::new(Kept {
+        Reply::Uncommitted(Box::new(UncommittedResult {
             count: 2,
             read_ts: Timestamp(3),
             writes: vec![(vec![1], own(Some(&[2]))), (vec![2], own(None))],

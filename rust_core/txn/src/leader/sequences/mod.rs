@@ -8,10 +8,10 @@
 //! - Reservations are not part of the statement's transaction.
 //!
 //! ```text
-//! aside   the requests that reserve values
+//! reservation  the requests that reserve values
 //! ```
 
-mod aside;
+mod reservation;
 
 use phantom_base::{Error, Map};
 use phantom_mvcc::Overlay;
@@ -23,7 +23,7 @@ use super::shared::{Shared, stale_schema};
 use super::transactions::schema::{SchemaLocks, schema_key};
 use crate::catalog::number_key;
 
-pub use aside::SequenceReservation;
+pub use reservation::SequenceReservation;
 
 /// The first and the largest size of a reservation, unless a statement needs more. The size doubles each
 /// time; it starts small because a leader change turns unused values into a gap.

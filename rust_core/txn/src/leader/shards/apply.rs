@@ -6,31 +6,37 @@ use phantom_exec::StoredRow;
 use phantom_mvcc::COVERED;
 use phantom_query::bound::WhenTaken;
 
-use crate::leader::active::{Answer, Job, Stage};
+use crate::leader::active::{Active, Answer, Job, Stage};
 use crate::leader::proxies::is_proxy;
 use crate::leader::transactions::locks::not_available;
-use crate::leader::work::{Apply, ShardWork, Then, Verdict};
+use crate::leader::work::{Apply, ApplyAction, ShardWork, Verdict};
 use crate::leader::{Context, GroupLeader, RequestId};
 
-impl GroupLeader {
+impl Active {
     /// The request's `Apply` and whether it waits for locks, if it is one.
-    pub(in crate::leader) fn apply_of(&self, request: RequestId) -> Option<(Arc<Apply>, bool)> {
-        match &self.active.get(&request)?.job {
+    pub(in crate::leader) fn as_apply(&self) -> Option<(Arc<Apply>, bool)> {
+        match &self.job {
             Job::Shard(ShardWork::Apply(apply, waits)) => Some((Arc::clone(apply), *waits)),
             _ => None,
         }
     }
+}
 
+impl GroupLeader {
     /// Requests the locks of an `Apply`, unless it conflicts with a lock that it must not wait for.
     pub(in crate::leader) fn lock_apply(&mut self, context: &mut Context<'_>, request: RequestId) {
-        let (apply, waits) = self.apply_of(request).expect("the job applies writes");
-        let owner = self.get(request).scope.owner;
+        let active = &mut self.active[request];
+        let (apply, waits) = active.as_apply().expect("the job applies writes");
+        let owner = active.scope.owner;
         let is_taken = |key: &[u8], mode| self.admissions.is_taken(owner, key, mode);
         let mut impatient = apply.locks.iter().filter(|lock| lock.taken != WhenTaken::Wait);
         let refused = impatient.find(|lock| is_taken(&lock.key, lock.mode)).map(|lock| lock.taken);
         let is_busy = || {
             apply.compared().any(|(key, mode)| is_taken(key, mode))
-                || self.schema_locks(request).iter().any(|(key, mode)| is_taken(key, *mode))
+                || active
+                    .schema_locks(self.group, &self.admissions)
+                    .iter()
+                    .any(|(key, mode)| is_taken(key, *mode))
         };
         match refused {
             Some(WhenTaken::Skip) => self.send_verdict(context, request, Verdict::Skipped),
@@ -58,7 +64,8 @@ impl GroupLeader {
         request: RequestId,
         found: &[Option<StoredRow>],
     ) {
-        let (apply, _) = self.apply_of(request).expect("the job applies writes");
+        let active = &self.active[request];
+        let (apply, _) = active.as_apply().expect("the job applies writes");
         self.shards.removals += u64::from(apply.locks.iter().any(|lock| is_proxy(&lock.key)));
         if let Err(error) = self.check_schema(context.shared, request, &apply.tables) {
             return self.prove(context, request, true, Err(error));
@@ -71,7 +78,7 @@ impl GroupLeader {
             (None, found) => found.is_some(),
         });
         if !is_same {
-            self.leave_absent(request, found);
+            active.release_absent(&mut self.admissions, &mut self.freed, found);
             return self.send_verdict(context, request, Verdict::Changed);
         }
         let count = Verdict::Applied as u64;
@@ -81,15 +88,15 @@ impl GroupLeader {
         }
         let writes = apply.writes.iter();
         match apply.then {
-            Then::WriteIntents if !apply.writes.is_empty() => {
+            ApplyAction::WriteIntents if !apply.writes.is_empty() => {
                 let writes =
                     writes.map(|(key, own, _)| (key.clone(), own.row.as_deref(), own.seen));
                 return self.write_intents(context, request, &apply.tables, writes, Some(answer));
             }
-            Then::Keep => {
+            ApplyAction::Keep => {
                 answer.kept = writes.map(|(key, own, _)| (key.clone(), own.clone())).collect();
             }
-            Then::WriteIntents | Then::Hold | Then::HoldTables => {}
+            ApplyAction::WriteIntents | ApplyAction::Hold | ApplyAction::HoldTables => {}
         }
         // A deposed leader may have compared with old rows.
         self.ask_barrier(context, request, Stage::Confirm(Ok(answer)));

@@ -8,6 +8,7 @@ use phantom_base::{Error, Result, sqlstate};
 use phantom_lsm::compress_ops;
 use phantom_mvcc::changes::{ChangePage, ChangeRead, ChangeScan};
 
+use super::read::is_in_set;
 use crate::leader::active::Task;
 use crate::leader::work::ShardReply;
 use crate::leader::{Context, GroupLeader, RequestId};
@@ -31,7 +32,7 @@ impl GroupLeader {
         is_compressed: bool,
     ) {
         let from = read.from.unwrap_or(read.to);
-        if !self.has_range(&read.range) || from > read.to {
+        if !is_in_set(self.set(), &read.range) || from > read.to {
             let message = "a read of changes has keys of another group, or ends before it begins";
             return self.fail(
                 context,

@@ -13,12 +13,14 @@
 
 use std::collections::VecDeque;
 
-use phantom_base::{Map, Nanos, NodeId, Term, Timestamp, mark, mutant};
+use phantom_base::{GroupId, Map, Nanos, NodeId, Term, Timestamp, mark, mutant};
 use phantom_mvcc::Reads;
 use phantom_raft::Outcome;
 use phantom_replication::entry::{NewEntry, TxnId};
 
-use crate::leader::active::{Job, Stage};
+use super::Shards;
+use super::vote::resolution;
+use crate::leader::active::{Active, Job, Stage};
 use crate::leader::work::{PartState, Reply, Resolution, ShardReply};
 use crate::leader::{Context, Effect, GroupLeader, RequestId};
 
@@ -78,6 +80,40 @@ impl Resolutions {
     }
 }
 
+impl Shards {
+    /// Makes an admitted read wait if its span has decided rows. Returns whether it waits.
+    pub(in crate::leader) fn awaits_resolution(
+        &mut self,
+        context: &mut Context<'_>,
+        group: GroupId,
+        request: RequestId,
+        active: &mut Active,
+        stamp: Timestamp,
+        term: Term,
+    ) -> bool {
+        if self.prepared.is_empty() || matches!(active.job, Job::Point(_)) {
+            return false;
+        }
+        let Some(Reads::Span(start, end)) = active.job.reads() else { return false };
+        if !self.prepared.has_decided_in(&start, &end, active.admitted_upto)
+            || mutant!("scan_passes_a_decided_part")
+        {
+            return false;
+        }
+        mark!("a_scan_waits_for_a_decided_part");
+        (active.stage, active.has_met_prepared) = (Stage::InFlight(stamp, term), false);
+        self.parked.push(request);
+        hurry(group, context);
+        true
+    }
+
+    /// Resolves the parts that are prepared now without delay, as soon as they are decided.
+    pub(in crate::leader) fn hurry_prepared(&mut self, context: &mut Context<'_>, group: GroupId) {
+        self.prepared.mark_all_awaited();
+        hurry(group, context);
+    }
+}
+
 impl GroupLeader {
     /// Gives the pending resolutions to `propose`, and then `next`. Every proposal must take this way.
     ///
@@ -108,11 +144,11 @@ impl GroupLeader {
             }
             self.release_decided(context, txn, commit);
         }
-        self.get(request).stage = Stage::Resolution;
+        self.active[request].stage = Stage::Resolution;
         let resolving = self.shards.resolutions.of(txn).expect("a decided part has a resolution");
         resolving.waiters.push((request, is_lazy));
         if !is_lazy || self.shards.prepared.get_mut(txn).is_some_and(|it| it.is_awaited) {
-            self.hurry(context);
+            hurry(self.group, context);
         }
     }
 
@@ -124,7 +160,11 @@ impl GroupLeader {
             self.recent.wrote(commit, prepared.keys(), context.shared);
         }
         self.shards.newest_decision = self.shards.newest_decision.max(commit);
-        let entry = self.lazy_resolution(txn, &record, commit);
+
+        // The entry may overtake entries that were made earlier, so it forgets no intents: their floor must only rise.
+        let forgotten = self.shards.forgettable.take_outcomes();
+        let entry = resolution((self.group, txn), Some(&record), Some(commit), &forgotten);
+        let entry = NewEntry { is_lazy: true, ..entry };
         let due_at = context.replica.now() + context.shared.resolve_after_ns;
         let resolving = Resolving { txn, commit, entry, due_at, waiters: Vec::new() };
         self.shards.resolutions.pending.push_back((context.shared.next_request(), resolving));
@@ -147,7 +187,7 @@ impl GroupLeader {
         }
         self.drop_prepared(resolving.txn);
         for (request, is_lazy) in resolving.waiters {
-            if !self.active.contains_key(&request) {
+            if !self.active.contains(request) {
                 continue; // It was cancelled.
             }
             let origin = self.end(request).origin;
@@ -159,40 +199,11 @@ impl GroupLeader {
             }
         }
     }
+}
 
-    /// Makes an admitted read wait if its span has decided rows. Returns whether it waits.
-    pub(in crate::leader) fn awaits_resolution(
-        &mut self,
-        context: &mut Context<'_>,
-        request: RequestId,
-        (stamp, term): (Timestamp, Term),
-    ) -> bool {
-        let active = self.active.get_mut(&request).expect("the request is active");
-        if self.shards.prepared.is_empty() || matches!(active.job, Job::Point(_)) {
-            return false;
-        }
-        let Some(Reads::Span(start, end)) = active.job.reads() else { return false };
-        if !self.shards.prepared.has_decided_in(&start, &end, active.admitted_upto)
-            || mutant!("scan_passes_a_decided_part")
-        {
-            return false;
-        }
-        mark!("a_scan_waits_for_a_decided_part");
-        (active.stage, active.has_met_prepared) = (Stage::InFlight(stamp, term), false);
-        self.shards.parked.push(request);
-        self.hurry(context);
-        true
-    }
-
-    /// Resolves the parts that are prepared now without delay, as soon as they are decided.
-    pub(in crate::leader) fn hurry_prepared(&mut self, context: &mut Context<'_>) {
-        self.shards.prepared.mark_all_awaited();
-        self.hurry(context);
-    }
-
-    fn hurry(&self, context: &mut Context<'_>) {
-        context.effects.extend([Effect::Resolve(self.group), Effect::Hurry(self.group)]);
-    }
+/// Proposes a group's pending resolutions, and sends them without delay.
+fn hurry(group: GroupId, context: &mut Context<'_>) {
+    context.effects.extend([Effect::Resolve(group), Effect::Hurry(group)]);
 }
 
 #[cfg(test)]

@@ -5,49 +5,62 @@
 //! keys: the verdict `Changed` makes the gateway insert those rows in the ordinary way.
 
 use phantom_base::sync::Arc;
-use phantom_base::{Timestamp, mark, mutant};
-use phantom_mvcc::{SortedKeys, View};
+use phantom_base::{Result, Timestamp, mark, mutant};
+use phantom_mvcc::{Admissions, Owner, SortedKeys, View};
+use phantom_types::QueryMemory;
 
+use super::PreparedParts;
+use crate::leader::RequestId;
 use crate::leader::absence::AbsenceCheck;
 use crate::leader::active::{Fetch, Task};
 use crate::leader::admit::misrouted;
-use crate::leader::rows::{Checks, Wanted};
-use crate::leader::work::{SortedRows, Verdict};
-use crate::leader::{Context, GroupLeader, RequestId};
+use crate::leader::rows::{Checks, LookupData};
+use crate::leader::transactions::watches::Watches;
+use crate::leader::work::SortedRows;
 
-impl GroupLeader {
-    /// Latches new rows. A worker then checks that their keys are free, and looks up the locked `keys`.
-    pub(in crate::leader) fn check_inserts(
-        &mut self,
-        context: &mut Context<'_>,
-        request: RequestId,
+/// The admission of one request's new rows, with the state of the leader that it needs.
+pub struct BulkAdmission<'a> {
+    pub request: RequestId,
+    pub owner: Owner,
+    pub set: u32,
+    pub admissions: &'a mut Admissions,
+    pub watches: &'a mut Watches,
+    pub prepared: &'a PreparedParts,
+    pub memory: &'a QueryMemory,
+}
+
+impl BulkAdmission<'_> {
+    /// Latches new rows, or returns `None` if one of their keys is locked. The task checks that the keys are free,
+    /// and looks up the locked `keys`. `open` has the intents of other transactions.
+    pub fn admit(
+        self,
         rows: Arc<SortedRows>,
-        (view, open): (&View, Vec<Timestamp>),
+        view: &View,
+        open: Vec<Timestamp>,
         keys: Vec<Vec<u8>>,
-    ) {
-        let set = self.set().to_be_bytes();
+    ) -> Result<Option<Task>> {
+        let set = self.set.to_be_bytes();
         let is_here =
             |(first, last): &(&[u8], &[u8])| first.starts_with(&set) && last.starts_with(&set);
-        let Some((first, last)) = rows.bounds().filter(is_here) else {
-            return self.fail(context, request, misrouted());
-        };
-        let owner = self.get(request).scope.owner;
-        if !self.admissions.latch_bulk(request, owner, rows.clone()) {
+        let (first, last) = rows.bounds().filter(is_here).ok_or_else(misrouted)?;
+        if !self.admissions.latch_bulk(self.request, self.owner, rows.clone()) {
             mark!("a_load_meets_a_locked_key");
-            return self.send_verdict(context, request, Verdict::Changed);
+            return Ok(None);
         }
         self.watches.note_writes(rows.iter().map(|new| new.key));
+
+        // Rows of the transaction's buffer and of decided parts are not in storage yet.
         let end = [last, &[0]].concat();
         let buffered = view.written(first, &end).filter(|_| !mutant!("load_ignores_buffered_rows"));
-        let decided = self.shards.prepared.decided_keys();
+        let decided = self.prepared.decided_keys();
         let decided = decided.filter(|_| !mutant!("load_ignores_decided_rows"));
         let unstored: Vec<Vec<u8>> =
             buffered.chain(decided).filter(|key| rows.contains(key)).cloned().collect();
-        let view = self.shards.prepared.over(view, &[&keys[..], &unstored].concat()).into_owned();
+        let view = self.prepared.over(view, &[&keys[..], &unstored].concat()).into_owned();
         let checks = Checks { open, ..Checks::default() };
-        let memory = context.shared.memory.share();
-        let fetch = Fetch { view, keys, checks, wanted: Wanted::Versions, memory };
+        let memory = self.memory.share();
+        let fetch = Fetch { view, keys, checks, wanted: LookupData::Versions, memory };
         let task = Task::Absence(Box::new((AbsenceCheck::new(rows, unstored), fetch)));
-        self.give_to_worker(context, request, task);
+        Ok(Some(task))
     }
 }

@@ -1,31 +1,35 @@
 //! A leader's share of statements and commits that span groups.
 //!
 //! ```text
-//! prepared  the parts that have voted and are not resolved     vote   Prepare, Resolve, Status, Forget
+//! prepared  the parts that have voted and are not resolved     vote   Prepare, Resolve, Status
 //! apply     locks and compares rows computed at a gateway      waits  lock waits, for deadlock detection
 //! read      pages for nodes without a replica                changes  pages for backups and change feeds
 //! decided   parts whose locks are released before they are resolved
+//! forget    outcomes that wait for their deletion
 //! inserts   the new rows of a bulk load
 //! ```
 
 mod apply;
 mod changes;
 mod decided;
+mod forget;
 mod inserts;
 mod prepared;
 mod read;
 mod vote;
 mod waits;
 
-use phantom_base::{Nanos, Set, Timestamp, mutant};
+use phantom_base::{Nanos, Timestamp, mutant};
 use phantom_mvcc::Reads;
-use phantom_replication::entry::TxnId;
 
 pub use self::changes::OpenChanges;
 use self::decided::Resolutions;
+use self::forget::ForgetQueue;
+pub use self::inserts::BulkAdmission;
 pub use self::prepared::PreparedParts;
 pub use self::read::OpenRead;
 pub use self::vote::lost_registration;
+use self::waits::WaitAlarms;
 use super::active::{Job, Stage};
 use super::work::{Fence, Reply, ShardReply, ShardWork};
 use super::{Context, Effect, GroupLeader, RequestId, WRITER};
@@ -47,10 +51,8 @@ pub struct Shards {
     pub parked: Vec<RequestId>,
     /// How many requests have locked proxies in order to remove parents (`leader::proxies`).
     pub removals: u64,
-    /// Outcomes that the next entry deletes.
-    forgettable: Vec<TxnId>,
-    /// When waiting requests are reported to the deadlock detector.
-    alarms: Set<(Nanos, RequestId)>,
+    pub forgettable: ForgetQueue,
+    pub alarms: WaitAlarms,
     tidy_at: Option<Nanos>,
     /// `Resolutions::due_at` as of the last step: a deadline must not change between steps.
     resolve_at: Option<Nanos>,
@@ -59,7 +61,7 @@ pub struct Shards {
 impl Shards {
     /// The earliest timer deadline.
     pub fn next_deadline(&self) -> Option<Nanos> {
-        let alarm = self.alarms.first().map(|(at, _)| *at);
+        let alarm = self.alarms.next_deadline();
         [alarm, self.tidy_at, self.resolve_at].into_iter().flatten().min()
     }
 }
@@ -89,7 +91,7 @@ impl Fence {
 impl GroupLeader {
     /// Starts a request of a spanning statement or commit.
     pub(super) fn begin_shard_work(&mut self, context: &mut Context<'_>, request: RequestId) {
-        let Job::Shard(work) = &self.get(request).job else {
+        let Job::Shard(work) = &self.active[request].job else {
             unreachable!("the job is shard work")
         };
         match work {
@@ -120,7 +122,7 @@ impl GroupLeader {
 
     /// Answers a fence or serves a read, once no proposal below its timestamp is in flight.
     pub(super) fn fenced(&mut self, context: &mut Context<'_>, request: RequestId, at: Timestamp) {
-        let active = self.get(request);
+        let active = &mut self.active[request];
         let fence = match &active.job {
             Job::Shard(ShardWork::Fence(fence)) => fence,
             Job::Shard(ShardWork::Newest(..)) => {
@@ -140,12 +142,16 @@ impl GroupLeader {
         };
         let (owner, Fence { reads, skips, .. }) = (active.scope.owner, Fence::clone(fence));
         for (start, end) in reads {
-            self.note_reads(request, &Reads::Span(start, end));
+            self.transactions.note_reads(active, &Reads::Span(start, end));
         }
         let taken = skips.iter().flat_map(|(start, end)| self.admissions.taken(owner, start, end));
         let is_listed =
             |key: &&Vec<u8>| skips.iter().any(|(start, end)| start <= *key && *key < end);
-        let gated = self.gated_tables(request).filter(is_listed).map(|key| (key.clone(), WRITER));
+        let gated = self
+            .gates
+            .closed_to(active, &self.admissions)
+            .filter(is_listed)
+            .map(|key| (key.clone(), WRITER));
         let taken = gated.chain(taken).collect();
         // The gateway waits for its own replica next.
         context.effects.push_back(Effect::Hurry(self.group));
@@ -190,17 +196,18 @@ impl GroupLeader {
     /// Reports long waits, logs the resolutions and deletes the outcomes that no entry has taken along,
     /// and forgets old keys.
     pub(super) fn tidy(&mut self, context: &mut Context<'_>, now: Nanos) {
-        self.report_long_waits(context, now);
+        self.shards.alarms.report_long_waits(context, &self.admissions, now);
         if self.shards.resolutions.take_due(now) {
             context.effects.push_back(Effect::Resolve(self.group));
         }
         if self.shards.tidy_at.take_if(|at| *at <= now).is_none() {
             return;
         }
-        self.log_forgets(context);
+        self.shards.forgettable.propose_all(context, self.group);
         if let Some(stamp) = context.replica.tick() {
             let old = Timestamp::from_ms(stamp.ms().saturating_sub(RECENT_MS));
-            let oldest = self.oldest_serializable().map_or(old, |snapshot| snapshot.min(old));
+            let oldest =
+                self.transactions.oldest_serializable().map_or(old, |snapshot| snapshot.min(old));
             self.recent.forget(Some(oldest));
         }
     }

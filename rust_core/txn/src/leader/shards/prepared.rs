@@ -8,11 +8,14 @@ use std::borrow::Cow;
 use phantom_base::read_gate::Raised;
 use phantom_base::sync::Arc;
 use phantom_base::{Map, Timestamp, mark, mutant};
-use phantom_mvcc::{DecidedRows, Owner, View};
+use phantom_mvcc::{Admissions, DecidedRows, Mode, Owner, View};
+use phantom_query::bound::WhenTaken;
 use phantom_replication::entry::TxnId;
 
 use crate::commit_records::{Part, Record};
+use crate::leader::active::{Active, Job};
 use crate::leader::transactions::ReadSet;
+use crate::leader::work::{Advisory, AdvisoryAsk, ShardWork};
 
 /// One prepared part.
 pub struct Prepared {
@@ -157,5 +160,30 @@ impl PreparedParts {
             Some(reads) => has_intents || keys.clone().any(|key| reads.has(key)),
             None => has_intents || keys.clone().next().is_some(),
         })
+    }
+
+    /// Whether a request that normally does not wait for locks is blocked by a prepared part. The
+    /// request then waits anyway: the part's client may have seen the commit acknowledged, and
+    /// expects the locks to be released. A part whose locks are unknown blocks every request.
+    pub fn is_blocking(&self, active: &Active, admissions: &Admissions) -> bool {
+        if self.is_empty() {
+            return false;
+        }
+        let is_impatient = match &active.job {
+            Job::Advisory(Advisory { ask: AdvisoryAsk::Take { waits, .. }, .. }) => !waits,
+            Job::Shard(ShardWork::Apply(apply, waits)) => {
+                !waits || apply.locks.iter().any(|lock| lock.taken != WhenTaken::Wait)
+            }
+            _ => active.taken_row(admissions).is_some(),
+        };
+        self.has_unknown_locks()
+            || is_impatient
+                && self.has_lock_on_any(admissions, &active.job.latched_keys(&active.overlay))
+    }
+
+    /// Whether a prepared part holds one of these keys.
+    fn has_lock_on_any(&self, admissions: &Admissions, keys: &[(Vec<u8>, Mode)]) -> bool {
+        self.owners()
+            .any(|owner| keys.iter().any(|(key, _)| admissions.holds(owner, key, Mode::KeyShare)))
     }
 }

@@ -23,11 +23,6 @@ pub struct OpenRead {
 }
 
 impl GroupLeader {
-    /// Whether a range lies in this group. A relation's end may be the first key of the next set.
-    pub(super) fn has_range(&self, (start, end): &KeyRange) -> bool {
-        start.starts_with(&self.set().to_be_bytes()) && *end <= end_of_set(self.set())
-    }
-
     /// Gives an admitted read to a worker.
     pub(super) fn serve_read(
         &mut self,
@@ -35,7 +30,7 @@ impl GroupLeader {
         request: RequestId,
         read: ShardRead,
     ) {
-        if !self.has_range(&read.range) {
+        if !is_in_set(self.set(), &read.range) {
             return self.fail(
                 context,
                 request,
@@ -98,4 +93,9 @@ impl OpenRead {
         let has_more = bytes >= bytes_max as usize;
         Ok(ShardReply::Page(Box::new(RowPage { rows, has_more, hidden: self.hidden })))
     }
+}
+
+/// Whether a range lies in a set. A relation's end may be the first key of the next set.
+pub(super) fn is_in_set(set: u32, (start, end): &KeyRange) -> bool {
+    start.starts_with(&set.to_be_bytes()) && *end <= end_of_set(set)
 }

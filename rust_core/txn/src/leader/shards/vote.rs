@@ -14,24 +14,21 @@
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, GroupId, Set, Timestamp, mark, mutant, sqlstate};
-use phantom_lsm::Batch;
-use phantom_mvcc::{Asked, Mode, Owner, intents};
+use phantom_mvcc::{Admissions, Asked, Mode, Owner};
 use phantom_raft::Outcome;
 use phantom_replication::entry::{BoundTable, NewEntry, TxnId};
 use phantom_replication::features::TABLE_QUEUES;
 
+use super::forget::Forgotten;
 use super::prepared::Prepared;
 use crate::commit_records::{Part, Record, write_resolution};
 use crate::leader::active::{Answer, Job, Stage};
 use crate::leader::commit::{adds_no_row, check_write_bytes, unknown_outcome};
+use crate::leader::transactions::OWNERS;
 use crate::leader::transactions::schema::is_schema_key;
 use crate::leader::transactions::snapshots::changed_reads;
-use crate::leader::transactions::{OWNERS, ReadSet};
 use crate::leader::work::{Level, PartState, Resolution, ShardReply, ShardWork};
-use crate::leader::{Context, Effect, FORGETS, GroupLeader, RequestId};
-
-/// One entry deletes at most this many outcomes.
-const FORGETS_MAX: usize = 512;
+use crate::leader::{Context, Effect, GroupLeader, RequestId};
 
 impl GroupLeader {
     /// Logs a part that has passed the checks of a commit.
@@ -46,7 +43,7 @@ impl GroupLeader {
         }
 
         // A serializable transaction must not overwrite the reads of a prepared one.
-        let active = self.active.get(&request).expect("the request is active");
+        let active = &self.active[request];
         let (txn, owner) = (active.scope.txn, active.scope.owner);
         let is_serializable = active.scope.level == Level::Serializable;
         let keys = active.overlay.iter().map(|(key, _)| key).collect::<Vec<_>>();
@@ -64,7 +61,7 @@ impl GroupLeader {
         let part = Part {
             is_serializable,
             rows: active.overlay.iter().map(|(key, own)| (key.clone(), own.row.clone())).collect(),
-            locks: self.listed_locks(context, owner),
+            locks: listed_locks(&self.admissions, context, owner),
             intents: active.intents.clone(),
         };
         let is_removal = part.rows.iter().all(|(key, row)| adds_no_row(key, row.is_some()));
@@ -75,7 +72,7 @@ impl GroupLeader {
         let group = self.group;
         let mut entry = NewEntry::vote(txn, tables, |ops| record.put(group, txn, ops));
         entry.is_removal = is_removal;
-        let (active, bytes) = (self.get(request), entry.body_bytes());
+        let (active, bytes) = (&mut self.active[request], entry.body_bytes());
         if let Err(error) = check_write_bytes(bytes).and_then(|()| active.held.grow(bytes)) {
             return self.fail(context, request, error);
         }
@@ -83,26 +80,13 @@ impl GroupLeader {
         // The part counts as prepared from now on, while its entry is still in flight.
         active.stage = Stage::Proposed(Answer::default(), vote);
         self.admissions.proposed(owner, vote, is_wide);
-        let reads = Some(self.take_reads(txn));
+        let reads = Some(self.transactions.take_reads(txn));
         let mut prepared = Prepared::new(owner, record, reads);
         if !mutant!("gate_open_for_a_prepared_part") {
             prepared.raised = self.raise(prepared.keys(), is_wide);
         }
         self.shards.prepared.insert(txn, prepared);
         context.effects.push_back(Effect::Propose(group, request, entry));
-    }
-
-    /// The locks of an owner as its record lists them.
-    fn listed_locks(&self, context: &Context<'_>, owner: Owner) -> Vec<(Vec<u8>, Mode)> {
-        let mut locks = self.admissions.held_by(owner);
-        let bytes: usize = locks.iter().map(|(key, _)| key.len()).sum();
-        if bytes > context.shared.intents_from_bytes / 2
-            && context.replica.has_feature(TABLE_QUEUES)
-        {
-            locks.retain(|(key, _)| is_schema_key(key));
-            locks.push(Part::UNLISTED_LOCKS);
-        }
-        locks
     }
 
     /// Reports the state of a part, or logs its end.
@@ -114,7 +98,7 @@ impl GroupLeader {
         how: Resolution,
     ) {
         let group = self.group;
-        let is_ending = self.is_ending(txn);
+        let is_ending = self.transactions.is_ending(txn);
         let prepared = self.shards.prepared.get_mut(txn);
         // The gateway asks again in a moment.
         if !self.is_ready || is_ending || prepared.as_ref().is_some_and(|it| it.is_in_flight) {
@@ -157,7 +141,7 @@ impl GroupLeader {
         self.shards.newest_decision = self.shards.newest_decision.max(commit.unwrap_or_default());
 
         // Build the entry, and record its writes for serializable checks.
-        let forgotten = self.take_forgettable(context);
+        let forgotten = self.shards.forgettable.take(context, self.group);
         let entry = resolution((group, txn), record.as_deref(), commit, &forgotten);
         match (self.shards.prepared.get_mut(txn), commit) {
             (None, _) => self.end_transaction(txn),
@@ -175,23 +159,10 @@ impl GroupLeader {
 
         // Propose the entry.
         let term = self.term;
-        let active = self.get(request);
+        let active = &mut self.active[request];
         let answer = Answer { count: commit.is_some().into(), ..Answer::default() };
         (active.latched_in, active.stage) = (term, Stage::Proposed(answer, commit.unwrap_or(now)));
         context.effects.push_back(Effect::Propose(group, request, entry));
-    }
-
-    /// The entry that commits a decided part. It may overtake entries that were made earlier, so it
-    /// forgets no intents: their floor must only rise.
-    pub(super) fn lazy_resolution(
-        &mut self,
-        txn: TxnId,
-        record: &Record,
-        commit: Timestamp,
-    ) -> NewEntry {
-        let forgotten = Forgotten { outcomes: self.take_outcomes(), ..Forgotten::default() };
-        let entry = resolution((self.group, txn), Some(record), Some(commit), &forgotten);
-        NewEntry { is_lazy: true, ..entry }
     }
 
     /// Ends a Prepare or Resolve whose entry has ended. Returns false for any other request.
@@ -201,7 +172,7 @@ impl GroupLeader {
         request: RequestId,
         outcome: Outcome,
     ) -> bool {
-        let active = self.get(request);
+        let active = &mut self.active[request];
         let state = match (&active.job, &active.stage) {
             (_, Stage::Proposed(_, vote)) if active.prepare.is_some() => PartState::Prepared(*vote),
             (Job::Shard(ShardWork::Resolve(..)), Stage::Proposed(answer, at)) => {
@@ -223,7 +194,7 @@ impl GroupLeader {
     /// Notes whether the entry of a Prepare or Resolve has been applied, if the request is one.
     pub(in crate::leader) fn note_logged(&mut self, request: RequestId, is_logged: bool) {
         let term = self.term;
-        let active = self.get(request);
+        let active = &mut self.active[request];
         let (txn, is_prepared) = match active.job {
             // A later term has restored its parts from the records.
             _ if active.latched_in != term || term.is_none() => return,
@@ -285,52 +256,10 @@ impl GroupLeader {
         }
         intents
     }
-
-    /// Whether a prepared part holds one of these keys.
-    pub(in crate::leader) fn is_held_by_prepared(&self, keys: &[(Vec<u8>, Mode)]) -> bool {
-        self.shards.prepared.owners().any(|owner| {
-            keys.iter().any(|(key, _)| self.admissions.holds(owner, key, Mode::KeyShare))
-        })
-    }
-
-    /// Queues the deletion of a transaction's outcome.
-    pub(in crate::leader) fn forget(&mut self, context: &Context<'_>, txn: TxnId) {
-        let record = context.shared.records.get(self.group, txn);
-        if self.leads() && record.is_some_and(|record| record.part.is_none()) {
-            self.shards.forgettable.push(txn);
-        }
-    }
-
-    /// Deletes the outcomes that no other entry has taken along. If that fails, their gateways ask again.
-    pub(super) fn log_forgets(&mut self, context: &mut Context<'_>) {
-        while !self.shards.forgettable.is_empty() {
-            let (group, forgotten) = (self.group, self.take_forgettable(context));
-            let mut entry =
-                NewEntry::vote(TxnId::default(), &[], |ops| forgotten.write(group, ops));
-            (entry.is_removal, entry.is_lazy) = (true, true);
-            context.effects.push_back(Effect::Propose(group, FORGETS, entry));
-        }
-    }
-
-    fn take_outcomes(&mut self) -> Vec<TxnId> {
-        let all = &mut self.shards.forgettable;
-        all.split_off(all.len().saturating_sub(FORGETS_MAX))
-    }
-
-    fn take_forgettable(&mut self, context: &Context<'_>) -> Forgotten {
-        let (outcomes, horizon) = (self.take_outcomes(), &context.shared.horizon);
-        let intents = horizon.take_settled(self.group);
-        Forgotten { outcomes, intents, intents_upto: horizon.forgotten_upto(self.group) }
-    }
-
-    /// Takes a transaction's read set.
-    fn take_reads(&mut self, txn: TxnId) -> ReadSet {
-        self.transactions.get_mut(&txn).map(|it| std::mem::take(&mut it.reads)).unwrap_or_default()
-    }
 }
 
 /// The entry that commits or aborts a part. It also deletes the `forgotten` records.
-fn resolution(
+pub(super) fn resolution(
     (group, txn): (GroupId, TxnId),
     record: Option<&Record>,
     commit: Option<Timestamp>,
@@ -343,21 +272,6 @@ fn resolution(
     NewEntry { is_removal: true, ..entry }
 }
 
-/// Records of outcomes and intents that can be deleted.
-#[derive(Default)]
-struct Forgotten {
-    outcomes: Vec<TxnId>,
-    intents: Vec<Timestamp>,
-    intents_upto: Timestamp,
-}
-
-impl Forgotten {
-    fn write(&self, group: GroupId, ops: &mut Batch) {
-        self.outcomes.iter().for_each(|txn| Record::delete(group, *txn, ops));
-        intents::forget_committed(group, &self.intents, self.intents_upto, ops);
-    }
-}
-
 /// Whether every read must wait for a part, because its locks do not cover all of its changes.
 fn blocks_all_reads(part: &Part) -> bool {
     !part.intents.is_empty() || part.rows.iter().any(|(key, _)| is_schema_key(key))
@@ -368,4 +282,19 @@ pub fn lost_registration() -> Error {
     let message = "could not serialize access: a shard of the transaction has changed its leader";
     Error::new(sqlstate::SERIALIZATION_FAILURE, message)
         .with_hint("Nothing was committed; the transaction might succeed if retried.")
+}
+
+/// The locks of an owner as its record lists them.
+fn listed_locks(
+    admissions: &Admissions,
+    context: &Context<'_>,
+    owner: Owner,
+) -> Vec<(Vec<u8>, Mode)> {
+    let mut locks = admissions.held_by(owner);
+    let bytes: usize = locks.iter().map(|(key, _)| key.len()).sum();
+    if bytes > context.shared.intents_from_bytes / 2 && context.replica.has_feature(TABLE_QUEUES) {
+        locks.retain(|(key, _)| is_schema_key(key));
+        locks.push(Part::UNLISTED_LOCKS);
+    }
+    locks
 }

@@ -1,46 +1,63 @@
 //! Lock waits, as the deadlock detector in `phantomdb/control/transactions/deadlock.py` sees them.
 
 use phantom_base::{Nanos, Set, mark};
+use phantom_mvcc::Admissions;
 use phantom_replication::entry::TxnId;
 
 use crate::leader::active::Job;
 use crate::leader::admit::deadlock;
-use crate::leader::work::{LockWait, ShardWork, Then};
+use crate::leader::work::{ApplyAction, LockWait, ShardWork};
 use crate::leader::{Context, GroupLeader, RequestId};
 
 /// A wait is reported to the detector after this long, and then at the longer interval.
 const FIRST_ALARM_NS: Nanos = 100_000_000;
 const NEXT_ALARM_NS: Nanos = 1_000_000_000;
 
-impl GroupLeader {
-    /// Notes that a request begins to wait: a cycle may lead through other groups, or the holder's gateway may hang.
-    pub(in crate::leader) fn watch_wait(&mut self, context: &Context<'_>, request: RequestId) {
-        let delay = if context.replica.has_shards() { FIRST_ALARM_NS } else { NEXT_ALARM_NS };
-        self.shards.alarms.insert((context.replica.now() + delay, request));
+/// The times at which waiting requests are reported to the deadlock detector.
+#[derive(Default)]
+pub struct WaitAlarms(Set<(Nanos, RequestId)>);
+
+impl WaitAlarms {
+    pub fn next_deadline(&self) -> Option<Nanos> {
+        self.0.first().map(|(at, _)| *at)
     }
 
-    pub(super) fn report_long_waits(&mut self, context: &mut Context<'_>, now: Nanos) {
-        let alarms = &mut self.shards.alarms;
+    /// Notes that a request begins to wait: a cycle may lead through other groups, or the holder's gateway may hang.
+    pub(in crate::leader) fn watch(&mut self, context: &Context<'_>, request: RequestId) {
+        let delay = if context.replica.has_shards() { FIRST_ALARM_NS } else { NEXT_ALARM_NS };
+        self.0.insert((context.replica.now() + delay, request));
+    }
+
+    pub(super) fn report_long_waits(
+        &mut self,
+        context: &mut Context<'_>,
+        admissions: &Admissions,
+        now: Nanos,
+    ) {
+        let alarms = &mut self.0;
         while let Some((_, request)) = alarms.first().copied().filter(|(at, _)| *at <= now) {
             alarms.pop_first();
-            if self.admissions.is_waiting(request) {
+            if admissions.is_waiting(request) {
                 context.shared.has_long_wait = true;
                 alarms.insert((now + NEXT_ALARM_NS, request));
             }
         }
     }
+}
 
+impl GroupLeader {
     /// The requests that wait for other sessions. Prepared parts are left out: they never wait.
     pub(super) fn waits(&self) -> Vec<LockWait> {
         let waits = self.admissions.waits();
-        let pids = if waits.is_empty() { return Vec::new() } else { self.pids() };
+        let pids =
+            if waits.is_empty() { return Vec::new() } else { self.transactions.pids(&self.active) };
         let shown = waits.into_iter().filter_map(|(request, owners)| {
-            let active = self.active.get(&request)?;
+            let active = self.active.get(request)?;
             let (txn, pid) = (active.scope.txn, active.scope.pid);
             let blockers = owners.iter().filter_map(|owner| pids.get(owner).copied());
             let blockers: Set<u32> = blockers.filter(|it| *it != pid && *it != 0).collect();
             let wants_table = match &active.job {
-                Job::Shard(ShardWork::Apply(apply, _)) => apply.then == Then::HoldTables,
+                Job::Shard(ShardWork::Apply(apply, _)) => apply.then == ApplyAction::HoldTables,
                 job => matches!(job, Job::WriteRows(_)) || job.table_locks().is_some(),
             };
             let (group, blockers) = (self.group, blockers.into_iter().collect());
@@ -56,7 +73,7 @@ impl GroupLeader {
         txn: TxnId,
         victim: RequestId,
     ) {
-        let is_it = self.active.get(&victim).is_some_and(|active| active.scope.txn == txn);
+        let is_it = self.active.get(victim).is_some_and(|active| active.scope.txn == txn);
         if is_it && self.admissions.is_waiting(victim) {
             mark!("a_deadlock_across_groups_is_broken");
             context.shared.deadlocks += 1;

@@ -22,7 +22,7 @@ use std::cell::LazyCell;
 
 use phantom_base::panics::contain;
 use phantom_base::sync::Arc;
-use phantom_base::{Error, Set, Term, Timestamp, sqlstate};
+use phantom_base::{Error, GroupId, Set, Term, Timestamp, sqlstate};
 use phantom_exec::{Finished, FragmentInput, LockedRow, RowWrite, Seen, concurrent_update};
 use phantom_mvcc::run::Run;
 use phantom_mvcc::{Mode, Reader, Reads, View};
@@ -33,7 +33,7 @@ use phantom_replication::features::{DETOURS, PROGRESS};
 use phantom_sql::statement::Planned;
 use phantom_types::{Datum, EvalContext, Meter, SequenceValues, SideEffects, has_used_up_values};
 
-use super::active::{Answer, Job, Stage, Task};
+use super::active::{Active, Answer, Job, Stage, Task};
 use super::sequences::Calls;
 use super::storage::{GroupStorage, relation_in, whole_key, whole_key_of};
 use super::transactions::locks::{LOCK_BYTES, lost_locks, mode_of, mode_of_write};
@@ -261,14 +261,36 @@ impl StepsJob {
     }
 }
 
-impl GroupLeader {
-    fn steps_job(&mut self, request: RequestId) -> &mut StepsJob {
-        match &mut self.get(request).job {
+impl Active {
+    fn steps_job(&mut self) -> &mut StepsJob {
+        match &mut self.job {
             Job::Steps(job) => job,
             _ => unreachable!("the caller matched the job"),
         }
     }
 
+    /// A view of the newest rows, if the request reads at an older snapshot.
+    fn newest_view(&self, context: &Context<'_>, group: GroupId) -> Option<View> {
+        self.scope.read_ts?;
+        // Open intents are waited for later, when the rows are validated.
+        let (sight, _) = context.shared.horizon.newest(group, &self.scope.intents);
+        let newest = Reader::newest(Arc::clone(&context.shared.engine), sight);
+        Some(View::new(newest, &self.overlay))
+    }
+
+    fn report_counts(&self, context: &mut Context<'_>, group: GroupId, stepped: &Stepped) {
+        if let Some(count) = stepped.rows_read().filter(|_| context.shared.reports_rows_read) {
+            context.reply(self.origin, Reply::RowsRead(count));
+        }
+        if let Some(counts) = stepped.counts(group)
+            && context.replica.has_feature(PROGRESS)
+        {
+            context.reply(self.origin, Reply::Progress(counts));
+        }
+    }
+}
+
+impl GroupLeader {
     pub(super) fn start_steps(
         &mut self,
         context: &mut Context<'_>,
@@ -276,16 +298,16 @@ impl GroupLeader {
         (view, check): (View, StorageCheck),
         at: Timestamp,
     ) {
-        let job = self.steps_job(request);
+        let active = &mut self.active[request];
+        let job = active.steps_job();
         let is_build = job.is_build;
-        if job.enforces() && !is_build && !self.has_schema(request) {
+        if job.enforces() && !is_build && !active.has_exclusive_tables(&self.admissions) {
             self.fail(context, request, lost_locks());
             return;
         }
 
         // Collect the executor's input.
         let (memory, clock) = (context.shared.memory.for_fragments(), context.shared.clock.clone());
-        let active = self.get(request);
         let known = match &active.job {
             Job::Steps(job) if job.planned.needs_statistics() => {
                 context.shared.catalog.known(job.tables(), &active.overlay)
@@ -294,7 +316,7 @@ impl GroupLeader {
         };
         let (is_cancelled, budget) = (active.flag(), active.budget);
         let meter = Meter::of_query(&memory, Arc::clone(&is_cancelled));
-        let job = self.steps_job(request);
+        let job = active.steps_job();
         job.read_at = at;
         let mut input = FragmentInput {
             query: job.planned.query.clone(),
@@ -311,19 +333,21 @@ impl GroupLeader {
         // Open the storage that the query reads.
         let planned = Arc::clone(&job.planned);
         let (is_local, is_pinned) = (job.is_local, job.pin.is_some());
-        let taken = self.taken_rows(request, &planned);
-        let newest = planned.query.is_write().then(|| self.newest_view(context, request)).flatten();
-        let scope = &self.get(request).scope;
+        let taken = active.taken_rows(self.group, &self.admissions, &planned);
+        let newest =
+            planned.query.is_write().then(|| active.newest_view(context, self.group)).flatten();
+        let scope = &active.scope;
         let (intents, has_snapshot) = (Arc::clone(&scope.intents), scope.has_snapshot());
         let check = (!check.is_empty()).then(|| (check, view.stored().clone()));
         let settles = matches!(planned.query.command, Command::Settle(_));
-        let earlier = settles.then(|| self.snapshot_view(context, request)).flatten();
+        let earlier = settles.then(|| self.transactions.snapshot_view(context, active)).flatten();
         let storage = Arc::new(
             GroupStorage::over(self.set(), (view, newest), taken, intents, (has_snapshot, earlier))
                 .searching(&context.shared.indexes),
         );
-        self.steps_job(request).storage = Some(Arc::clone(&storage));
-        let rows = match self.confine(context, request, &storage, &mut input.tables) {
+        let active = &mut self.active[request];
+        active.steps_job().storage = Some(Arc::clone(&storage));
+        let rows = match active.confine(context, &storage, &mut input.tables) {
             Ok(rows) => rows,
             Err(error) => return self.fail(context, request, error),
         };
@@ -350,23 +374,13 @@ impl GroupLeader {
         self.give_to_worker(context, request, Task::Step(running));
     }
 
-    /// A view of the newest rows, if the request reads at an older snapshot.
-    fn newest_view(&mut self, context: &Context<'_>, request: RequestId) -> Option<View> {
-        let group = self.group;
-        let active = self.get(request);
-        active.scope.read_ts?;
-        // Open intents are waited for later, when the rows are validated.
-        let (sight, _) = context.shared.horizon.newest(group, &active.scope.intents);
-        let newest = Reader::newest(Arc::clone(&context.shared.engine), sight);
-        Some(View::new(newest, &active.overlay))
-    }
-
     /// Resumes a query after a part of its writes has been stored.
     pub(super) fn part_written(&mut self, context: &mut Context<'_>, request: RequestId) {
-        let job = self.steps_job(request);
+        let active = &mut self.active[request];
+        let job = active.steps_job();
         (job.finished, job.run) = (None, None);
         let rows = job.held.iter().map(Rows::size_bytes).sum();
-        match self.get(request).held.resize(rows) {
+        match active.held.resize(rows) {
             Ok(()) => self.next_step(context, request),
             Err(error) => self.fail(context, request, error),
         }
@@ -374,11 +388,11 @@ impl GroupLeader {
 
     /// Gives the next step to a worker, unless the query waits for admission.
     fn next_step(&mut self, context: &mut Context<'_>, request: RequestId) {
-        let parked = &mut self.steps_job(request).parked;
+        let parked = &mut self.active[request].steps_job().parked;
         assert!(parked.is_some(), "a query is parked between steps");
         match parked.take_if(|it| !it.ticket.is_queued()) {
             Some(running) => self.give_to_worker(context, request, Task::Step(running)),
-            None => self.get(request).stage = Stage::Credit,
+            None => self.active[request].stage = Stage::Credit,
         }
     }
 
@@ -389,7 +403,7 @@ impl GroupLeader {
         request: RequestId,
         is_queued: bool,
     ) {
-        let Some(origin) = self.active.get(&request).map(|it| it.origin) else { return };
+        let Some(origin) = self.active.get(request).map(|it| it.origin) else { return };
         if context.replica.has_feature(DETOURS) {
             context.reply(origin, Reply::Queued(is_queued));
         }
@@ -399,7 +413,7 @@ impl GroupLeader {
     /// Adds flow control credit, and resumes the query if it was waiting for some.
     pub(super) fn credit(&mut self, context: &mut Context<'_>, origin: super::Origin, bytes: u64) {
         let Some(request) = self.by_origin.get(&origin).copied() else { return };
-        let active = self.get(request);
+        let active = &mut self.active[request];
         active.credit = active.credit.saturating_add_unsigned(bytes);
         if active.credit > 0 && matches!(active.stage, Stage::Credit) {
             self.next_step(context, request);
@@ -412,37 +426,40 @@ impl GroupLeader {
         request: RequestId,
         stepped: Stepped,
     ) {
-        self.steps_job(request).drawn = stepped.running.drawn();
-        self.report_counts(context, request, &stepped);
+        let active = &mut self.active[request];
+        active.steps_job().drawn = stepped.running.drawn();
+        active.report_counts(context, self.group, &stepped);
         match stepped.result {
             Ok(Progress::Rows(rows)) => {
-                self.steps_job(request).parked = Some(stepped.running);
+                active.steps_job().parked = Some(stepped.running);
                 self.step_rows(context, request, rows);
             }
             Ok(Progress::Writes(writes)) => {
-                self.has_part(context, request, stepped.running, writes);
+                self.store_part(context, request, stepped.running, writes);
             }
             Ok(Progress::Run(run)) => {
-                self.steps_job(request).run = Some(run);
-                self.has_part(context, request, stepped.running, Vec::new());
+                self.active[request].steps_job().run = Some(run);
+                self.store_part(context, request, stepped.running, Vec::new());
             }
             Ok(Progress::Done(finished)) => {
                 // From here on, the request accounts for the memory that the query held.
                 drop(stepped.running);
-                self.steps_job(request).storage = None;
+                self.active[request].steps_job().storage = None;
                 self.steps_done(context, request, finished);
             }
-            Err(error) if has_used_up_values(&error) && self.steps_job(request).pin.is_some() => {
+            Err(error)
+                if has_used_up_values(&error) && self.active[request].steps_job().pin.is_some() =>
+            {
                 self.fail(context, request, leaves_its_shard());
             }
             Err(error) if has_used_up_values(&error) => {
-                self.steps_job(request).values_factor *= 2;
+                self.active[request].steps_job().values_factor *= 2;
                 self.draw_values(context, request);
             }
             Err(error)
                 if error.sqlstate == sqlstate::FOREIGN_KEY_VIOLATION
-                    && self
-                        .steps_job(request)
+                    && self.active[request]
+                        .steps_job()
                         .storage
                         .as_ref()
                         .is_some_and(|it| it.has_missed_deleted_row()) =>
@@ -450,8 +467,8 @@ impl GroupLeader {
                 self.fail(context, request, concurrent_update());
             }
             Err(error)
-                if self
-                    .steps_job(request)
+                if self.active[request]
+                    .steps_job()
                     .storage
                     .as_ref()
                     .is_some_and(|it| it.has_met_newer_row()) =>
@@ -463,41 +480,31 @@ impl GroupLeader {
         }
     }
 
-    fn report_counts(&mut self, context: &mut Context<'_>, request: RequestId, stepped: &Stepped) {
-        if let Some(count) = stepped.rows_read().filter(|_| context.shared.reports_rows_read) {
-            context.reply(self.get(request).origin, Reply::RowsRead(count));
-        }
-        if let Some(counts) = stepped.counts(self.group)
-            && context.replica.has_feature(PROGRESS)
-        {
-            context.reply(self.get(request).origin, Reply::Progress(counts));
-        }
-    }
-
     /// Parks a query until a part of its writes is stored.
-    fn has_part(
+    fn store_part(
         &mut self,
         context: &mut Context<'_>,
         request: RequestId,
         running: Box<Running>,
         writes: Vec<RowWrite>,
     ) {
-        self.steps_job(request).parked = Some(running);
+        self.active[request].steps_job().parked = Some(running);
         let (locks, unused, side_effects) = Default::default();
         let part =
             Finished { count: 0, writes, locks, looked_for_children: false, unused, side_effects };
-        self.has_writes(context, request, part);
+        self.latch_writes(context, request, part);
     }
 
     fn step_rows(&mut self, context: &mut Context<'_>, request: RequestId, rows: Vec<Rows>) {
         let bytes_max = context.shared.memory.bytes;
-        let job = self.steps_job(request);
+        let active = &mut self.active[request];
+        let job = active.steps_job();
         if job.planned.takes_locks() || !job.planned.sequences.is_empty() {
             // Hold rows back until the commit, until they are locked, or while the query may still restart
             // for lack of sequence values.
             let bytes = rows.iter().map(Rows::size_bytes).sum();
             job.held.extend(rows);
-            let held = &mut self.get(request).held;
+            let held = &mut active.held;
             match held.grow(bytes) {
                 Ok(()) if held.held() > bytes_max => {
                     self.fail(context, request, too_much_returned(bytes_max));
@@ -507,7 +514,7 @@ impl GroupLeader {
             }
             return;
         }
-        let active = self.get(request);
+        let active = &mut self.active[request];
         let origin = active.origin;
         for rows in rows {
             active.credit -= i64::try_from(rows.size_bytes()).unwrap_or(i64::MAX);
@@ -522,8 +529,9 @@ impl GroupLeader {
 
     fn steps_done(&mut self, context: &mut Context<'_>, request: RequestId, finished: Finished) {
         context.shared.sequences.give_back(&finished.unused);
-        let has_intents = !self.get(request).intents.is_empty();
-        let job = self.steps_job(request);
+        let active = &mut self.active[request];
+        let has_intents = !active.intents.is_empty();
+        let job = active.steps_job();
         let is_nothing = finished.writes.is_empty() && finished.locks.is_empty();
         if is_nothing && !has_intents && !job.enforces() {
             // The query's barrier has already confirmed its reads.
@@ -533,25 +541,26 @@ impl GroupLeader {
             self.answer(context, request, Ok(answer), Timestamp::MIN);
             return;
         }
-        self.has_writes(context, request, finished);
+        self.latch_writes(context, request, finished);
     }
 
     /// Latches a query's writes, or a part of them, so that they can be validated.
-    fn has_writes(
+    fn latch_writes(
         &mut self,
         context: &mut Context<'_>,
         request: RequestId,
         mut finished: Finished,
     ) {
         let locks = finished.locks.len();
-        if self.steps_job(request).pin.as_mut().is_some_and(|pin| !pin.holds(&mut finished)) {
+        let active = &mut self.active[request];
+        if active.steps_job().pin.as_mut().is_some_and(|pin| !pin.holds(&mut finished)) {
             return self.fail(context, request, leaves_its_shard());
         }
         let row = |write: &RowWrite| write.row.as_ref().map_or(0, Vec::len);
         let written: usize = finished.writes.iter().map(|write| write.key.len() + row(write)).sum();
         let bytes = written + locks * LOCK_BYTES;
-        self.steps_job(request).finished = Some(Arc::new(finished));
-        match self.get(request).held.grow(bytes) {
+        active.steps_job().finished = Some(Arc::new(finished));
+        match active.held.grow(bytes) {
             Ok(()) => self.latch(context, request),
             Err(error) => self.fail(context, request, error),
         }

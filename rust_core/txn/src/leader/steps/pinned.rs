@@ -21,7 +21,7 @@ use phantom_query::bound::LockStrength;
 use phantom_query::catalog::Table;
 use phantom_sql::statement::Planned;
 
-use crate::leader::active::{Job, Stage};
+use crate::leader::active::{Active, Job, Stage};
 use crate::leader::proxies::proxy;
 use crate::leader::shared::stale_schema;
 use crate::leader::storage::{GroupStorage, TakenRows, relation_in};
@@ -81,6 +81,42 @@ impl Pin {
     }
 }
 
+impl Active {
+    /// Whether no parent that a query has found can have been removed before it got the proxies.
+    pub(super) fn has_current_parents(&mut self, removals: u64) -> bool {
+        let now = (self.latched_in, removals);
+        let job = self.steps_job();
+        let Some(pin) = job.pin.as_ref().filter(|pin| !pin.proxies.is_empty()) else { return true };
+        pin.removals_then == Some(now)
+            || mutant!("parents_not_confirmed")
+            || job.has_held_its_locks(now.0)
+    }
+
+    /// The storage that a query's executor reads, given that of its group. A query in a shard that only
+    /// reads also loses its global indexes, so that it never leaves the shard after it has sent rows.
+    pub(super) fn confine(
+        &mut self,
+        context: &Context<'_>,
+        own: &Arc<GroupStorage>,
+        tables: &mut [Arc<Table>],
+    ) -> Result<Arc<dyn Storage>> {
+        let snapshot = self.scope.read_ts;
+        let job = self.steps_job();
+        let Some(pin) = &job.pin else { return Ok(own.clone()) };
+        let (set, is_write) = (pin.set, job.planned.query.is_write());
+        for table in tables.iter_mut().filter(|table| !is_write && table.has_global_index()) {
+            *table = Arc::new(table.narrowed(|it| it == set));
+        }
+        let storage = |own, snapshot: Option<Timestamp>, newest| {
+            let open = |at| open_references(context, &pin.references, snapshot.unwrap_or(at));
+            let references = pin.references_at.map(open).transpose()?;
+            Ok::<_, Error>(PinnedStorage { set, is_write, own, references, newest })
+        };
+        let newest = own.shared_newest().map(|newest| storage(newest, None, None)).transpose()?;
+        Ok(Arc::new(storage(Arc::clone(own), snapshot, newest.map(Box::new))?))
+    }
+}
+
 impl GroupLeader {
     /// Makes an admitted query wait for its local and reference tables, unless they are ready.
     pub(in crate::leader) fn awaits_references(
@@ -89,7 +125,7 @@ impl GroupLeader {
         request: RequestId,
     ) -> bool {
         let (group, removals) = (self.group, (self.term, self.shards.removals));
-        let active = self.active.get_mut(&request).expect("the request is active");
+        let active = &mut self.active[request];
         let Job::Steps(job) = &mut active.job else { return false };
         let pin = job.pin.as_mut().filter(|pin| pin.references_at.is_none());
         let Some((range, pin)) = pin.and_then(|pin| Some((pin.range()?, pin))) else {
@@ -106,16 +142,6 @@ impl GroupLeader {
         true
     }
 
-    /// Whether no parent that a query has found can have been removed before it got the proxies.
-    pub(super) fn has_current_parents(&mut self, request: RequestId) -> bool {
-        let now = (self.get(request).latched_in, self.shards.removals);
-        let job = self.steps_job(request);
-        let Some(pin) = job.pin.as_ref().filter(|pin| !pin.proxies.is_empty()) else { return true };
-        pin.removals_then == Some(now)
-            || mutant!("parents_not_confirmed")
-            || job.has_held_its_locks(now.0)
-    }
-
     /// Admits a query again, at the timestamp of its local and reference tables.
     pub(in crate::leader) fn references_are_ready(
         &mut self,
@@ -125,38 +151,13 @@ impl GroupLeader {
     ) {
         match at {
             Ok(at) if context.replica.observe(at) => {
-                let pin = self.steps_job(request).pin.as_mut();
+                let pin = self.active[request].steps_job().pin.as_mut();
                 pin.expect("the query is pinned").references_at = Some(at);
                 self.ask_barrier(context, request, Stage::Barrier);
             }
             Ok(_) => self.return_to_gateway(context, request),
             Err(error) => self.fail(context, request, error),
         }
-    }
-
-    /// The storage that a query's executor reads, given that of its group. A query in a shard that only
-    /// reads also loses its global indexes, so that it never leaves the shard after it has sent rows.
-    pub(super) fn confine(
-        &mut self,
-        context: &Context<'_>,
-        request: RequestId,
-        own: &Arc<GroupStorage>,
-        tables: &mut [Arc<Table>],
-    ) -> Result<Arc<dyn Storage>> {
-        let snapshot = self.get(request).scope.read_ts;
-        let job = self.steps_job(request);
-        let Some(pin) = &job.pin else { return Ok(own.clone()) };
-        let (set, is_write) = (pin.set, job.planned.query.is_write());
-        for table in tables.iter_mut().filter(|table| !is_write && table.has_global_index()) {
-            *table = Arc::new(table.narrowed(|it| it == set));
-        }
-        let storage = |own, snapshot: Option<Timestamp>, newest| {
-            let open = |at| open_references(context, &pin.references, snapshot.unwrap_or(at));
-            let references = pin.references_at.map(open).transpose()?;
-            Ok::<_, Error>(PinnedStorage { set, is_write, own, references, newest })
-        };
-        let newest = own.shared_newest().map(|newest| storage(newest, None, None)).transpose()?;
-        Ok(Arc::new(storage(Arc::clone(own), snapshot, newest.map(Box::new))?))
     }
 }
 

@@ -7,12 +7,14 @@
 //!   if they are gone. Entries proposed in the lock's term precede everything that the next holder sees.
 //! - A lock is reported as granted only after a barrier, so a deposed leader grants none.
 
-use phantom_base::{Error, Map, Severity, sqlstate};
-use phantom_mvcc::Mode;
+use phantom_base::{Error, Map, Severity, Term, sqlstate};
 use phantom_mvcc::key::RelationId;
+use phantom_mvcc::{Admissions, Mode};
 use phantom_replication::entry::TxnId;
 
-use crate::leader::active::{Answer, Job, Stage};
+use super::Transactions;
+use crate::leader::active::{Active, Answer, Job, Stage};
+use crate::leader::requests::Requests;
 use crate::leader::transactions::locks::LOCK_BYTES;
 use crate::leader::work::{Advisory, AdvisoryAsk, Held, Shown};
 use crate::leader::{Context, GroupLeader, RequestId};
@@ -20,36 +22,67 @@ use crate::leader::{Context, GroupLeader, RequestId};
 /// The limit on the number of locks in one listing.
 const SHOWN_MAX: usize = 10_000;
 
-impl GroupLeader {
+impl Transactions {
     /// Whether this leader still has the advisory locks that a session claims to hold.
-    pub(in crate::leader) fn has_locks_of(&self, held: Option<Held>) -> bool {
+    pub(in crate::leader) fn has_locks_of(&self, term: Option<Term>, held: Option<Held>) -> bool {
         held.is_none_or(|Held { txn, grant }| {
-            let transaction = self.transactions.get(&txn);
+            let transaction = self.open.get(&txn);
             let has_owner = transaction.is_some_and(|transaction| transaction.owner == grant.owner);
-            self.term == Some(grant.term) && has_owner
+            term == Some(grant.term) && has_owner
         })
     }
 
     /// Links a request's lock owner to its session's other owner, so that the session cannot block itself.
     /// Returns whether the request is for advisory locks.
-    pub(in crate::leader) fn attach_session_locks(&mut self, request: RequestId) -> bool {
-        let active = self.get(request);
+    pub(in crate::leader) fn attach_session_locks(
+        &self,
+        active: &Active,
+        admissions: &mut Admissions,
+    ) -> bool {
         let (owner, held) = (active.scope.owner, active.scope.held);
         let advisory =
             if let Job::Advisory(advisory) = &active.job { Some(advisory) } else { None };
         let is_advisory = advisory.is_some();
         let beside = advisory.and_then(|advisory| advisory.beside).or(held.map(|held| held.txn));
-        let other = beside.and_then(|txn| self.transactions.get(&txn)).map(|other| other.owner);
+        let other = beside.and_then(|txn| self.open.get(&txn)).map(|other| other.owner);
         if let Some(other) = other.filter(|other| *other != owner) {
-            self.admissions.attach(owner, other);
+            admissions.attach(owner, other);
         }
         is_advisory
     }
 
+    /// The pids of the sessions that hold or request locks, by owner.
+    pub(in crate::leader) fn pids(&self, requests: &Requests) -> Map<u64, u32> {
+        let active = requests.values().map(|active| (active.scope.owner, active.scope.pid));
+        active.chain(self.open.values().map(|it| (it.owner, it.pid))).collect()
+    }
+
+    /// Lists all advisory and schema locks, and the row locks that have waiters.
+    pub(in crate::leader) fn shown_locks(
+        &self,
+        requests: &Requests,
+        admissions: &Admissions,
+    ) -> Vec<(Vec<u8>, u64)> {
+        let schemas = RelationId::schema(RelationId::ADVISORY.set);
+        let pids = self.pids(requests);
+        let is_wanted = |key: &[u8]| {
+            let relation = RelationId::parse(key).map(|(relation, _)| relation);
+            relation.is_some_and(|it| it == RelationId::ADVISORY || it == schemas)
+        };
+        let shown = admissions.shown(is_wanted).into_iter().take(SHOWN_MAX);
+        let shown = shown.map(|(key, owner, mode, is_held)| {
+            let pid = pids.get(&owner).copied().unwrap_or_default();
+            (key.to_vec(), Shown { pid, mode, is_held }.into())
+        });
+        shown.collect()
+    }
+}
+
+impl GroupLeader {
     /// Takes or releases advisory locks as a request specifies.
     pub(in crate::leader) fn advise(&mut self, context: &mut Context<'_>, request: RequestId) {
         let term = self.term;
-        let active = self.get(request);
+        let active = &mut self.active[request];
         active.latched_in = term;
         let owner = active.scope.owner;
         let Job::Advisory(Advisory { ask, .. }) = &active.job else {
@@ -78,10 +111,10 @@ impl GroupLeader {
         is_done: bool,
     ) {
         self.end_table_step(request);
-        let scope = &self.get(request).scope;
+        let scope = &self.active[request].scope;
         let (txn, owner) = (scope.txn, scope.owner);
         let held = self.admissions.mark(owner);
-        let Some(transaction) = self.transactions.get_mut(&txn) else {
+        let Some(transaction) = self.transactions.open.get_mut(&txn) else {
             return self.outlived(context, request);
         };
         if !transaction.locked.is_counted() {
@@ -101,31 +134,9 @@ impl GroupLeader {
         held.map(|held| self.admissions.held_by(held.grant.owner)).unwrap_or_default()
     }
 
-    /// The pids of the sessions that hold or request locks, by owner.
-    pub(in crate::leader) fn pids(&self) -> Map<u64, u32> {
-        let active = self.active.values().map(|active| (active.scope.owner, active.scope.pid));
-        active.chain(self.transactions.values().map(|it| (it.owner, it.pid))).collect()
-    }
-
-    /// Lists all advisory and schema locks, and the row locks that have waiters.
-    pub(in crate::leader) fn shown_locks(&self) -> Vec<(Vec<u8>, u64)> {
-        let schemas = RelationId::schema(RelationId::ADVISORY.set);
-        let pids = self.pids();
-        let is_wanted = |key: &[u8]| {
-            let relation = RelationId::parse(key).map(|(relation, _)| relation);
-            relation.is_some_and(|it| it == RelationId::ADVISORY || it == schemas)
-        };
-        let shown = self.admissions.shown(is_wanted).into_iter().take(SHOWN_MAX);
-        let shown = shown.map(|(key, owner, mode, is_held)| {
-            let pid = pids.get(&owner).copied().unwrap_or_default();
-            (key.to_vec(), Shown { pid, mode, is_held }.into())
-        });
-        shown.collect()
-    }
-
     /// Releases or downgrades advisory locks of an open transaction.
     pub(in crate::leader) fn leave_locks(&mut self, txn: TxnId, locks: &[(Vec<u8>, Option<Mode>)]) {
-        if let Some(owner) = self.transactions.get(&txn).map(|transaction| transaction.owner) {
+        if let Some(owner) = self.transactions.owner_of(txn) {
             self.lower(owner, locks);
         }
     }

@@ -11,12 +11,12 @@
 //! - Gates only order requests. The locks on schema keys exclude them.
 
 use phantom_base::{Map, Set, Timestamp, mark};
-use phantom_mvcc::{Asked, Mode, Owner};
+use phantom_mvcc::{Admissions, Asked, Mode, Owner};
 
 use super::began;
 use super::locks::lost_locks;
 use super::schema::schema_key_in;
-use crate::leader::active::{Blocker, Job, Stage};
+use crate::leader::active::{Active, Blocker, Job, Stage};
 use crate::leader::work::{Advisory, AdvisoryAsk, ShardWork, TableLocks, TableStep, Verdict};
 use crate::leader::{Context, GroupLeader, RequestId};
 
@@ -62,6 +62,24 @@ fn wanted_tables(job: &Job, set: u32) -> Vec<Vec<u8>> {
     tables.map(|table| schema_key_in(set, table.oid)).collect()
 }
 
+impl Gates {
+    /// The schema keys of the tables whose gates are closed to a request.
+    pub(in crate::leader) fn closed_to(
+        &self,
+        active: &Active,
+        admissions: &Admissions,
+    ) -> impl Iterator<Item = &Vec<u8>> {
+        let scope = &active.scope;
+        let closed = self.0.iter().filter(move |(key, gate)| {
+            gate.owner != scope.owner
+                && began(scope.txn) > gate.admits_upto
+                && admissions.holds(gate.owner, &gate_key(key), Mode::Update)
+                && !admissions.holds(scope.owner, key, Mode::KeyShare)
+        });
+        closed.map(|(key, _)| key)
+    }
+}
+
 impl GroupLeader {
     /// Takes one step of locking tables in several groups.
     pub(in crate::leader) fn lock_tables(
@@ -70,7 +88,7 @@ impl GroupLeader {
         request: RequestId,
         locks: &TableLocks,
     ) {
-        let owner = self.get(request).scope.owner;
+        let owner = self.active[request].scope.owner;
         let taken = locks.keys.iter().find(|key| self.admissions.is_taken(owner, key, locks.mode));
         match (locks.step, taken) {
             (TableStep::Try, Some(_)) => self.advised(context, request, false),
@@ -80,7 +98,7 @@ impl GroupLeader {
             }
             (TableStep::Drain(_), None) => self.advised(context, request, true),
             (TableStep::Drain(_), Some(key)) => {
-                self.get(request).stage = Stage::Latches;
+                self.active[request].stage = Stage::Latches;
                 if self.wait_for(context, request, vec![(key.clone(), locks.mode)]) {
                     self.admissions.let_pass(request, key);
                 }
@@ -90,7 +108,7 @@ impl GroupLeader {
 
     /// Completes a step of locking tables whose wait has ended, if the request is one.
     pub(in crate::leader) fn end_table_step(&mut self, request: RequestId) {
-        let active = self.get(request);
+        let active = &mut self.active[request];
         let (owner, locks) = (active.scope.owner, active.job.table_locks().cloned());
         let Some(TableLocks { keys, step, .. }) = locks else { return };
         match step {
@@ -124,21 +142,6 @@ impl GroupLeader {
         true
     }
 
-    /// The schema keys of the tables whose gates are closed to a request.
-    pub(in crate::leader) fn gated_tables(
-        &self,
-        request: RequestId,
-    ) -> impl Iterator<Item = &Vec<u8>> {
-        let scope = &self.active.get(&request).expect("the request is active").scope;
-        let closed = self.gates.0.iter().filter(move |(key, gate)| {
-            gate.owner != scope.owner
-                && began(scope.txn) > gate.admits_upto
-                && self.admissions.holds(gate.owner, &gate_key(key), Mode::Update)
-                && !self.admissions.holds(scope.owner, key, Mode::KeyShare)
-        });
-        closed.map(|(key, _)| key)
-    }
-
     /// Stops a new request that meets a closed gate. Returns whether it was stopped.
     pub(in crate::leader) fn stops_at_a_gate(
         &mut self,
@@ -152,14 +155,15 @@ impl GroupLeader {
             .0
             .retain(|key, it| self.admissions.holds(it.owner, &gate_key(key), Mode::Update));
         let (set, term) = (self.set(), self.term);
-        let wanted = wanted_tables(&self.get(request).job, set);
-        let closed = self.gated_tables(request).find(|key| wanted.contains(key));
+        let active = &mut self.active[request];
+        let wanted = wanted_tables(&active.job, set);
+        let closed =
+            self.gates.closed_to(active, &self.admissions).find(|key| wanted.contains(key));
         let Some(gate) = closed.map(|key| gate_key(key)) else { return false };
-        if self.has_lost_its_transaction(request) {
+        if self.transactions.is_lost(active) {
             self.outlived(context, request);
             return true;
         }
-        let active = self.get(request);
         match active.job {
             Job::Shard(ShardWork::Apply(_, false)) => {
                 self.send_verdict(context, request, Verdict::Busy);
@@ -171,7 +175,7 @@ impl GroupLeader {
             _ => {
                 mark!("a_writer_waits_at_a_gate");
                 active.stage = Stage::Gate(gate.clone());
-                self.attach_session_locks(request);
+                self.transactions.attach_session_locks(active, &mut self.admissions);
                 self.wait_for(context, request, vec![(gate, Mode::KeyShare)]);
             }
         }
@@ -180,7 +184,7 @@ impl GroupLeader {
 
     /// Starts a request whose gate has opened.
     pub(in crate::leader) fn pass_gate(&mut self, context: &mut Context<'_>, request: RequestId) {
-        let active = self.get(request);
+        let active = &mut self.active[request];
         let Stage::Gate(gate) = std::mem::replace(&mut active.stage, Stage::New) else {
             unreachable!("the caller matched the stage")
         };
@@ -197,7 +201,7 @@ impl GroupLeader {
         request: RequestId,
         locks: Vec<(Vec<u8>, Mode)>,
     ) -> bool {
-        let owner = self.get(request).scope.owner;
+        let owner = self.active[request].scope.owner;
         let asked = self.admissions.lock(request, owner, locks);
         match asked {
             Asked::Held => self.freed.push_back(request),

@@ -12,7 +12,7 @@
 //!   open intents, except those of prepared parts, before it admits a write.
 
 use phantom_base::sync::Arc;
-use phantom_base::{Set, Timestamp, mutant};
+use phantom_base::{GroupId, Set, Timestamp, mutant};
 use phantom_exec::{RowWrite, concurrent_update};
 use phantom_lsm::Keyspace;
 use phantom_mvcc::key::{DATA, RelationId, value_of};
@@ -23,8 +23,9 @@ use phantom_query::catalog::FIRST_USER_OID;
 use phantom_raft::Outcome;
 use phantom_replication::entry::{BoundTable, NewEntry, TxnId};
 
+use super::Transactions;
 use super::locks::not_available;
-use crate::leader::active::{Answer, Job, Stage, Written};
+use crate::leader::active::{Active, Answer, Job, Stage, Written};
 use crate::leader::admit::misrouted;
 use crate::leader::commit::{KeyedWrite, check_write_bytes};
 use crate::leader::turns::cancelled;
@@ -33,7 +34,7 @@ use crate::leader::{ABORTS, Context, Effect, GroupLeader, RequestId};
 
 /// Abandoned intents, by the progress of their abort.
 #[derive(Debug, Default)]
-pub(in crate::leader) struct GivenUp {
+pub(in crate::leader) struct AbandonedIntents {
     /// Not yet aborted in memory.
     new: Vec<Timestamp>,
     /// Aborted in memory, but not in the log.
@@ -47,59 +48,144 @@ pub(super) fn key_of_intents(at: Timestamp) -> Vec<u8> {
     RelationId::INTENTS.key(&at.0.to_be_bytes())
 }
 
-impl GroupLeader {
-    /// Whether a transaction lists intents that this leader does not know, as after a leader change.
-    pub(in crate::leader) fn has_lost_intents(&self, fragment: &Fragment) -> bool {
-        let known = self.transactions.get(&fragment.txn).map(|transaction| &transaction.intents);
-        let is_known = |at: &u64| known.is_some_and(|known| known.contains(&Timestamp(*at)));
-        !fragment.intents.iter().all(is_known) && !mutant!("lost_intents_trusted")
-    }
-
-    /// Removes and returns the intents that a commit lists in `wanted`. The others were rolled back and
-    /// are abandoned.
-    pub(in crate::leader) fn take_intents(&mut self, txn: TxnId, wanted: &[u64]) -> Vec<Timestamp> {
-        let transaction = self.transactions.get_mut(&txn);
-        let all = transaction.map(|it| std::mem::take(&mut it.intents)).unwrap_or_default();
-        let is_wanted = |at: &Timestamp| wanted.binary_search(&at.0).is_ok();
-        let (commits, given_up): (Vec<_>, Vec<_>) = all.into_iter().partition(is_wanted);
-        self.given_up.new.extend(given_up);
-        commits
-    }
-
-    /// Hands the intents of a successful statement to its open transaction, and returns them.
-    pub(in crate::leader) fn keep_intents(&mut self, request: RequestId) -> Vec<Timestamp> {
-        let active = self.get(request);
-        if !active.scope.keeps() {
-            return Vec::new();
+impl AbandonedIntents {
+    /// Aborts abandoned intents. Must run before any request reads rows that they may cover.
+    pub(in crate::leader) fn abort(&mut self, context: &mut Context<'_>, group: GroupId) {
+        if self.new.is_empty() {
+            return;
         }
-        let (txn, intents) = (active.scope.txn, std::mem::take(&mut active.intents));
-        if let Some(transaction) = self.transactions.get_mut(&txn) {
-            transaction.intents.extend(&intents);
+        let new = std::mem::take(&mut self.new);
+        for at in &new {
+            context.shared.horizon.set_fate(group, *at, Fate::Aborted);
         }
-        intents
+        self.unlogged.extend(new);
+        self.log_aborts(context, group);
     }
 
+    fn log_aborts(&mut self, context: &mut Context<'_>, group: GroupId) {
+        let Self { unlogged, proposed, .. } = self;
+        if unlogged.is_empty() || !proposed.is_empty() {
+            return;
+        }
+        std::mem::swap(unlogged, proposed);
+        let mut entry = NewEntry::intents(TxnId::default(), &[], |ops| {
+            for at in &*proposed {
+                Fate::Aborted.write(group, *at, ops);
+            }
+        });
+        entry.is_removal = true;
+        context.effects.push_back(Effect::Propose(group, ABORTS, entry));
+    }
+
+    /// Handles the outcome of an abort entry. Aborts that were not logged join the next such entry.
+    pub(in crate::leader) fn aborts_ended(
+        &mut self,
+        context: &mut Context<'_>,
+        group: GroupId,
+        are_logged: bool,
+    ) {
+        let proposed = std::mem::take(&mut self.proposed);
+        if are_logged {
+            self.log_aborts(context, group);
+        } else {
+            self.unlogged.extend(proposed);
+        }
+    }
+}
+
+impl Active {
     /// Whether a statement's writes are too large to buffer at the gateway and must become intents.
     pub(in crate::leader) fn writes_intents(
-        &mut self,
+        &self,
         context: &Context<'_>,
-        request: RequestId,
         writes: &[RowWrite],
     ) -> bool {
-        let active = self.get(request);
-        if let Job::Point(job) = &active.job
-            && active.scope.has_snapshot()
+        if let Job::Point(job) = &self.job
+            && self.scope.has_snapshot()
             && !job.is_insert()
         {
             // The statement's row versions must be validated at commit, which does not happen for
             // intents.
             return false;
         }
-        let before = active.overlay.size_bytes();
+        let before = self.overlay.size_bytes();
         let all = before + writes.iter().map(RowWrite::size_bytes).sum::<usize>();
         all > context.shared.intents_from_bytes
     }
 
+    /// The name of the table whose rows the request locks with NOWAIT or watches, if any.
+    fn nowait_table(&self) -> Option<String> {
+        match &self.job {
+            Job::Point(job) => {
+                let is_nowait = job.lock().is_some_and(|lock| lock.taken == WhenTaken::Fail);
+                let table = job.tables().first().filter(|_| is_nowait || job.watches_locks());
+                table.map(|table| table.name.clone())
+            }
+            Job::Steps(job) => {
+                let row = job.locks().iter().find(|row| row.taken == WhenTaken::Fail)?;
+                Some(row.table.name.clone())
+            }
+            Job::Shard(ShardWork::Apply(apply, _)) => {
+                Some(apply.nowait_table.clone()).filter(|name| !name.is_empty())
+            }
+            _ => None,
+        }
+    }
+}
+
+impl Transactions {
+    /// Whether a transaction lists intents that this leader does not know, as after a leader change.
+    pub(in crate::leader) fn has_lost_intents(&self, fragment: &Fragment) -> bool {
+        let known = self.open.get(&fragment.txn).map(|transaction| &transaction.intents);
+        let is_known = |at: &u64| known.is_some_and(|known| known.contains(&Timestamp(*at)));
+        !fragment.intents.iter().all(is_known) && !mutant!("lost_intents_trusted")
+    }
+
+    /// Removes and returns the intents that a commit lists in `wanted`. The others were rolled back and
+    /// are abandoned.
+    pub(in crate::leader) fn take_intents(
+        &mut self,
+        abandoned: &mut AbandonedIntents,
+        txn: TxnId,
+        wanted: &[u64],
+    ) -> Vec<Timestamp> {
+        let transaction = self.open.get_mut(&txn);
+        let all = transaction.map(|it| std::mem::take(&mut it.intents)).unwrap_or_default();
+        let is_wanted = |at: &Timestamp| wanted.binary_search(&at.0).is_ok();
+        let (commits, given_up): (Vec<_>, Vec<_>) = all.into_iter().partition(is_wanted);
+        abandoned.new.extend(given_up);
+        commits
+    }
+
+    /// Hands the intents of a successful statement to its open transaction, and returns them.
+    pub(in crate::leader) fn keep_intents(&mut self, active: &mut Active) -> Vec<Timestamp> {
+        if !active.scope.keeps() {
+            return Vec::new();
+        }
+        let (txn, intents) = (active.scope.txn, std::mem::take(&mut active.intents));
+        if let Some(transaction) = self.open.get_mut(&txn) {
+            transaction.intents.extend(&intents);
+        }
+        intents
+    }
+
+    /// Filters `open` down to the intents of other transactions, which the request must not overwrite.
+    pub(in crate::leader) fn intents_of_others(
+        &self,
+        active: &Active,
+        mut open: Vec<Timestamp>,
+    ) -> Vec<Timestamp> {
+        let transaction = self.open.get(&active.scope.txn);
+        open.retain(|at| {
+            let is_own = active.intents.contains(at)
+                || transaction.is_some_and(|transaction| transaction.intents.contains(at));
+            !is_own
+        });
+        open
+    }
+}
+
+impl GroupLeader {
     /// Proposes latched and validated writes as intents. Afterwards the request is answered with `then`,
     /// or continues if that is `None`.
     pub(in crate::leader) fn write_intents<'a>(
@@ -112,7 +198,7 @@ impl GroupLeader {
     ) {
         let Some(at) = self.stamp_intents(context, request, tables, &mut then) else { return };
         let group = self.group;
-        let active = self.get(request);
+        let active = &mut self.active[request];
         let txn = active.scope.txn;
         // A row buffered at the gateway would hide an intent, so writes over such rows are buffered too.
         let (at_home, new): (Vec<_>, Vec<_>) =
@@ -148,13 +234,15 @@ impl GroupLeader {
         rows: &Arc<SortedRows>,
         mut then: Option<Answer>,
     ) {
-        if self.get(request).overlay.iter().any(|(key, _)| rows.contains(key)) {
+        let active = &self.active[request];
+        let txn = active.scope.txn;
+        if active.overlay.iter().any(|(key, _)| rows.contains(key)) {
             let writes = rows.iter().map(|new| (new.key.to_vec(), Some(new.row), new.seen()));
             return self.write_intents(context, request, tables, writes, then);
         }
         let Some(at) = self.stamp_intents(context, request, tables, &mut then) else { return };
         let (group, flags) = (self.group, value_of(&[]));
-        let entry = NewEntry::intents(self.get(request).scope.txn, tables, |ops| {
+        let entry = NewEntry::intents(txn, tables, |ops| {
             Fate::Pending.write(group, at, ops);
             ops.reserve(rows.iter().map(NewRow::entry_bytes).sum());
             for new in rows.iter() {
@@ -183,7 +271,7 @@ impl GroupLeader {
         }
         let Some(at) = self.stamp_intents(context, request, &[], &mut then) else { return };
         phantom_base::mark!("a_run_is_proposed");
-        let entry = NewEntry::run(self.get(request).scope.txn, at, run);
+        let entry = NewEntry::run(self.active[request].scope.txn, at, run);
         self.propose_intents(context, request, (at, entry), (Written::Keys(Vec::new()), then));
     }
 
@@ -224,7 +312,7 @@ impl GroupLeader {
     ) {
         phantom_base::mark!("a_transaction_writes_intents");
         let group = self.group;
-        let active = self.get(request);
+        let active = &mut self.active[request];
         let (owner, bytes) = (active.scope.owner, entry.body_bytes());
         let held = check_write_bytes(bytes).and_then(|()| active.held.grow(bytes));
         if let Err(error) = held {
@@ -250,7 +338,7 @@ impl GroupLeader {
             // The intents were never visible and will never commit, so a retry is safe.
             return self.outlived(context, request);
         }
-        let active = self.get(request);
+        let active = &mut self.active[request];
         if active.is_cancelled {
             return self.fail(context, request, cancelled());
         }
@@ -267,22 +355,6 @@ impl GroupLeader {
         }
     }
 
-    /// Filters `open` down to the intents of other transactions, which the request must not overwrite.
-    pub(in crate::leader) fn of_others(
-        &self,
-        request: RequestId,
-        mut open: Vec<Timestamp>,
-    ) -> Vec<Timestamp> {
-        let active = self.active.get(&request).expect("the request is active");
-        let transaction = self.transactions.get(&active.scope.txn);
-        open.retain(|at| {
-            let is_own = active.intents.contains(at)
-                || transaction.is_some_and(|transaction| transaction.intents.contains(at));
-            !is_own
-        });
-        open
-    }
-
     /// Makes a request wait for another transaction's intents on its rows, after releasing its own
     /// latches.
     pub(in crate::leader) fn wait_for_intents(
@@ -291,10 +363,10 @@ impl GroupLeader {
         request: RequestId,
         at: Timestamp,
     ) {
-        if let Some(table) = self.will_not_wait(request) {
+        let active = &mut self.active[request];
+        if let Some(table) = active.nowait_table() {
             return self.fail(context, request, not_available(&table));
         }
-        let active = self.get(request);
         if let Job::Commit(_) = active.job {
             // The transaction held this row's lock and has lost it.
             return self.fail(context, request, concurrent_update());
@@ -318,36 +390,17 @@ impl GroupLeader {
     }
 
     /// Requests a write's latches again after the intents that it waited for were committed or aborted.
-    pub(in crate::leader) fn has_waited(
+    pub(in crate::leader) fn resume_after_intents(
         &mut self,
         context: &mut Context<'_>,
         request: RequestId,
         at: Timestamp,
     ) {
-        let active = self.get(request);
+        let active = &mut self.active[request];
         active.waits_until = None;
         let (owner, mark) = (active.scope.owner, active.scope.mark);
         self.freed.extend(self.admissions.release(owner, mark, &[key_of_intents(at)]));
         self.latch(context, request);
-    }
-
-    /// The name of the table whose rows the request locks with NOWAIT or watches, if any.
-    fn will_not_wait(&self, request: RequestId) -> Option<String> {
-        match &self.active.get(&request)?.job {
-            Job::Point(job) => {
-                let is_nowait = job.lock().is_some_and(|lock| lock.taken == WhenTaken::Fail);
-                let table = job.tables().first().filter(|_| is_nowait || job.watches_locks());
-                table.map(|table| table.name.clone())
-            }
-            Job::Steps(job) => {
-                let row = job.locks().iter().find(|row| row.taken == WhenTaken::Fail)?;
-                Some(row.table.name.clone())
-            }
-            Job::Shard(ShardWork::Apply(apply, _)) => {
-                Some(apply.nowait_table.clone()).filter(|name| !name.is_empty())
-            }
-            _ => None,
-        }
     }
 
     /// Queues intents to be aborted.
@@ -356,7 +409,7 @@ impl GroupLeader {
         intents: impl IntoIterator<Item = Timestamp>,
     ) {
         if self.leads() {
-            self.given_up.new.extend(intents);
+            self.abandoned.new.extend(intents);
         }
     }
 
@@ -368,49 +421,5 @@ impl GroupLeader {
     ) {
         let open = context.shared.horizon.pending(self.group);
         self.give_up_intents(open.into_iter().filter(|at| !prepared.contains(at)));
-    }
-
-    /// Drops the queue of aborts when leadership is lost. The next leader resolves those intents.
-    pub(in crate::leader) fn forget_given_up(&mut self) {
-        self.given_up = GivenUp::default();
-    }
-
-    /// Aborts abandoned intents. Must run before any request reads rows that they may cover.
-    pub(in crate::leader) fn abort_intents(&mut self, context: &mut Context<'_>) {
-        if self.given_up.new.is_empty() {
-            return;
-        }
-        let new = std::mem::take(&mut self.given_up.new);
-        for at in &new {
-            context.shared.horizon.set_fate(self.group, *at, Fate::Aborted);
-        }
-        self.given_up.unlogged.extend(new);
-        self.log_aborts(context);
-    }
-
-    fn log_aborts(&mut self, context: &mut Context<'_>) {
-        let GivenUp { unlogged, proposed, .. } = &mut self.given_up;
-        if unlogged.is_empty() || !proposed.is_empty() {
-            return;
-        }
-        std::mem::swap(unlogged, proposed);
-        let group = self.group;
-        let mut entry = NewEntry::intents(TxnId::default(), &[], |ops| {
-            for at in &*proposed {
-                Fate::Aborted.write(group, *at, ops);
-            }
-        });
-        entry.is_removal = true;
-        context.effects.push_back(Effect::Propose(group, ABORTS, entry));
-    }
-
-    /// Handles the outcome of an abort entry. Aborts that were not logged join the next such entry.
-    pub(in crate::leader) fn aborts_ended(&mut self, context: &mut Context<'_>, are_logged: bool) {
-        let proposed = std::mem::take(&mut self.given_up.proposed);
-        if are_logged {
-            self.log_aborts(context);
-        } else {
-            self.given_up.unlogged.extend(proposed);
-        }
     }
 }

@@ -1,13 +1,14 @@
 //! Row locks: lock modes, NOWAIT and SKIP LOCKED, and lock timeouts.
 
 use phantom_base::sync::Arc;
-use phantom_base::{Error, Nanos, sqlstate};
-use phantom_mvcc::Mode;
+use phantom_base::{Error, GroupId, Nanos, sqlstate};
+use phantom_mvcc::key::set_of_group;
+use phantom_mvcc::{Admissions, Mode};
 use phantom_query::bound::{LockStrength, WhenTaken};
 use phantom_query::catalog::Table;
 use phantom_sql::statement::Planned;
 
-use crate::leader::active::{Job, Stage};
+use crate::leader::active::{Active, Job, Stage};
 use crate::leader::storage::{TakenRows, relation_in, whole_key_of};
 use crate::leader::{Context, GroupLeader, RequestId};
 
@@ -29,19 +30,18 @@ pub fn mode_of_write(was_there: bool, is_there: bool) -> Mode {
     if was_there && is_there { Mode::NoKeyUpdate } else { Mode::Update }
 }
 
-impl GroupLeader {
+impl Active {
     /// Finds a row that the request locks with NOWAIT or SKIP LOCKED and that another transaction holds.
     /// Returns the wait policy and the table.
     pub(in crate::leader) fn taken_row(
         &self,
-        request: RequestId,
+        admissions: &Admissions,
     ) -> Option<(WhenTaken, Arc<Table>)> {
-        let active = self.active.get(&request)?;
-        let owner = active.scope.owner;
+        let owner = self.scope.owner;
         let is_taken = |table: &Table, key: &[u8], strength| {
-            self.admissions.is_taken(owner, &whole_key_of(table, key), mode_of(strength))
+            admissions.is_taken(owner, &whole_key_of(table, key), mode_of(strength))
         };
-        match &active.job {
+        match &self.job {
             Job::Point(job) => {
                 let lock = job.lock().filter(|lock| lock.taken == WhenTaken::Fail)?;
                 let table = job.tables().first()?;
@@ -58,21 +58,28 @@ impl GroupLeader {
     }
 
     /// The rows locked by other transactions in the tables that a statement reads with SKIP LOCKED.
-    pub(in crate::leader) fn taken_rows(&self, request: RequestId, planned: &Planned) -> TakenRows {
-        let owner = self.active.get(&request).map_or(request, |active| active.scope.owner);
+    pub(in crate::leader) fn taken_rows(
+        &self,
+        group: GroupId,
+        admissions: &Admissions,
+        planned: &Planned,
+    ) -> TakenRows {
+        let owner = self.scope.owner;
         let skips = planned.locks.iter().filter(|lock| lock.taken == WhenTaken::Skip);
         let mut taken = TakenRows::new();
         for table in skips.filter_map(|lock| planned.tables.get(usize::from(lock.relation))) {
-            let relation = relation_in(self.set(), table);
-            taken.extend(self.admissions.taken(owner, &relation.prefix(), &relation.end()));
+            let relation = relation_in(set_of_group(group), table);
+            taken.extend(admissions.taken(owner, &relation.prefix(), &relation.end()));
         }
         taken
     }
+}
 
+impl GroupLeader {
     /// Starts a lock wait: arms deadlock detection and the session's lock timeout.
     pub(in crate::leader) fn begin_to_wait(&mut self, context: &Context<'_>, request: RequestId) {
-        self.watch_wait(context, request);
-        let active = self.active.get_mut(&request).expect("the request is active");
+        self.shards.alarms.watch(context, request);
+        let active = &mut self.active[request];
         if active.lock_timeout_ms > 0 {
             let timeout_ns = Nanos::from(active.lock_timeout_ms) * 1_000_000;
             let until = context.replica.now() + timeout_ns;
@@ -82,13 +89,13 @@ impl GroupLeader {
     }
 
     /// Fails the requests whose lock timeout has expired.
-    pub(in crate::leader) fn look_at_time(&mut self, context: &mut Context<'_>, now: Nanos) {
+    pub(in crate::leader) fn expire_lock_waits(&mut self, context: &mut Context<'_>, now: Nanos) {
         while let Some((until, request)) = self.deadlines.first().copied() {
             if now < until {
                 return;
             }
             self.deadlines.pop_first();
-            let active = self.active.get(&request);
+            let active = self.active.get(request);
             let still_waits = active.is_some_and(|active| {
                 active.waits_until == Some(until)
                     && matches!(

@@ -22,9 +22,10 @@ pub mod snapshots;
 pub mod watches;
 
 use phantom_base::sync::Arc;
-use phantom_base::{Error, NodeId, Set, Timestamp, mark, mutant};
+use phantom_base::{Error, GroupId, Map, NodeId, Set, Term, Timestamp, mark, mutant};
 use phantom_exec::StoredRow;
-use phantom_mvcc::{Mode, OWN, Overlay, Own, Owner, Reading, Reads};
+use phantom_mvcc::key::set_of_group;
+use phantom_mvcc::{Admissions, Mode, OWN, Overlay, Own, Owner, Reading, Reads};
 use phantom_replication::entry::TxnId;
 use phantom_types::Share;
 
@@ -45,7 +46,7 @@ pub fn began(txn: TxnId) -> Timestamp {
 }
 
 /// An open transaction.
-pub(super) struct Transaction {
+struct Transaction {
     owner: Owner,
     /// The pid of its session.
     pid: u32,
@@ -59,7 +60,7 @@ pub(super) struct Transaction {
     read_ts: Option<Timestamp>,
     /// Whether the commit must validate the reads.
     is_serializable: bool,
-    pub(super) reads: ReadSet,
+    reads: ReadSet,
     /// The timestamps of its intents: writes too large to buffer at the gateway.
     intents: Set<Timestamp>,
     /// A copy of its buffered writes, so that a remote gateway need not send them again.
@@ -121,6 +122,13 @@ pub(super) struct Scope {
 }
 
 impl Scope {
+    /// The scope of a gateway's request, before `Transactions::enter` attaches it to its transaction.
+    pub fn of(fragment: &Fragment, owner: Owner, staleness: Option<Staleness>) -> Self {
+        let Fragment { txn, pid, level, read_ts, finish, grant, held, .. } = *fragment;
+        let intents = Arc::clone(&fragment.intents);
+        Self { txn, owner, pid, level, read_ts, intents, finish, grant, held, mark: 0, staleness }
+    }
+
     /// Whether the transaction stays open after this request.
     pub fn keeps(&self) -> bool {
         self.finish == Finish::Keep
@@ -132,32 +140,54 @@ impl Scope {
     }
 }
 
-impl GroupLeader {
+/// The transactions that are registered at a group's leader.
+pub(super) struct Transactions {
+    group: GroupId,
+    open: Map<TxnId, Transaction>,
+}
+
+impl Transactions {
+    pub(super) fn new(group: GroupId) -> Self {
+        Self { group, open: Map::new() }
+    }
+
+    pub(super) fn contains(&self, txn: TxnId) -> bool {
+        self.open.contains_key(&txn)
+    }
+
+    /// The owner of a transaction's locks, if it is registered.
+    pub(super) fn owner_of(&self, txn: TxnId) -> Option<Owner> {
+        self.open.get(&txn).map(|transaction| transaction.owner)
+    }
+
     /// Attaches a request to its transaction, and registers the transaction if it outlives the request. A
     /// commit takes over the transaction's locks and releases them when it ends.
     pub(super) fn enter(
         &mut self,
+        admissions: &Admissions,
+        recent: &mut RecentWrites,
         mut scope: Scope,
         origin: Origin,
-        (commits, visit): (bool, Visit),
+        commits: bool,
+        visit: Visit,
     ) -> Scope {
         if commits {
-            if let Some(transaction) = self.transactions.get_mut(&scope.txn) {
+            if let Some(transaction) = self.open.get_mut(&scope.txn) {
                 transaction.is_ending = true;
                 scope.owner = transaction.owner;
             }
         } else if scope.keeps() {
             let new = || Transaction::new(&scope, origin.gateway, visit);
-            let transaction = self.transactions.entry(scope.txn).or_insert_with(new);
+            let transaction = self.open.entry(scope.txn).or_insert_with(new);
             transaction.is_serializable |= scope.level == Level::Serializable;
             // At READ COMMITTED, a timestamp belongs to one statement's view.
             transaction.read_ts =
                 transaction.read_ts.or(scope.read_ts.filter(|_| scope.has_snapshot()));
             if transaction.is_serializable {
-                self.recent.begin();
+                recent.begin();
             }
             scope.owner = transaction.owner;
-            scope.mark = self.admissions.mark(transaction.owner);
+            scope.mark = admissions.mark(transaction.owner);
             let marks = &mut transaction.marks;
             marks.truncate(marks.partition_point(|(_, mark)| *mark < scope.mark));
             marks.push((origin.flow, scope.mark));
@@ -165,24 +195,10 @@ impl GroupLeader {
         scope
     }
 
-    /// Rolls back to a savepoint: releases the locks and intents of flow `from` and all later flows.
-    pub(super) fn undo(&mut self, txn: TxnId, from: FlowId) {
-        let transaction = self.transactions.get_mut(&txn).filter(|it| !it.is_ending);
-        let Some(Transaction { owner, marks, intents, .. }) = transaction else { return };
-        let undone = marks.split_off(marks.partition_point(|(flow, _)| *flow < from));
-        let Some((_, mark)) = undone.first() else { return };
-        self.freed.extend(self.admissions.finish_since(*owner, *mark));
-        let is_held =
-            |at: &Timestamp| self.admissions.holds(*owner, &key_of_intents(*at), Mode::Update);
-        let given_up;
-        (*intents, given_up) = intents.iter().copied().partition(is_held);
-        self.give_up_intents(given_up);
-    }
-
     /// Whether a request is still its transaction's current statement. A statement cancelled on a worker may
     /// return after the next has begun, and must then leave that statement's locks and waits alone.
     pub(super) fn is_latest(&self, active: &Active) -> bool {
-        let transaction = self.transactions.get(&active.scope.txn).filter(|_| active.scope.keeps());
+        let transaction = self.open.get(&active.scope.txn).filter(|_| active.scope.keeps());
         transaction.is_none_or(|it| {
             !it.is_ending && it.marks.last().is_some_and(|(flow, _)| *flow == active.origin.flow)
         })
@@ -192,14 +208,14 @@ impl GroupLeader {
     pub(super) fn take_snapshot(
         &mut self,
         context: &Context<'_>,
-        request: RequestId,
+        active: &mut Active,
         at: Timestamp,
     ) -> bool {
         let group = self.group;
-        let scope = &mut self.get(request).scope;
+        let scope = &mut active.scope;
         scope.read_ts = Some(at);
         let txn = scope.txn;
-        let Some(transaction) = self.transactions.get_mut(&txn) else { return false };
+        let Some(transaction) = self.open.get_mut(&txn) else { return false };
         transaction.read_ts = Some(at);
         if transaction.snapshot.is_none() {
             transaction.snapshot = context.shared.horizon.read(group, at, &Arc::default());
@@ -211,24 +227,23 @@ impl GroupLeader {
     /// Comparing timestamps is not enough, because a large transaction writes before it commits.
     pub(super) fn is_beyond_snapshot<'a>(
         &self,
-        request: RequestId,
+        active: &Active,
         mut rows: impl Iterator<Item = &'a StoredRow>,
     ) -> bool {
-        let scope = &self.active.get(&request).expect("the request is active").scope;
-        let transaction = self.transactions.get(&scope.txn);
+        let scope = &active.scope;
+        let transaction = self.open.get(&scope.txn);
         let Some(snapshot) = transaction.and_then(|it| it.snapshot.as_ref()) else { return false };
         let is_own = |at: Timestamp| at == OWN || scope.intents.binary_search(&at.0).is_ok();
         rows.any(|row| !is_own(row.version) && !snapshot.sight().sees(row.version.0))
     }
 
     /// Adds to the read set of a serializable transaction, for validation at commit.
-    pub(super) fn note_reads(&mut self, request: RequestId, reads: &Reads) {
-        let set = self.set();
-        let active = self.active.get(&request).expect("the request is active");
+    pub(super) fn note_reads(&mut self, active: &Active, reads: &Reads) {
+        let set = set_of_group(self.group);
         let Scope { txn, level, .. } = active.scope;
         // Rewrites and constraint checks run at a lower level: locks protect their reads.
         let is_checked = |it: &&mut Transaction| it.is_serializable && level == Level::Serializable;
-        if let Some(transaction) = self.transactions.get_mut(&txn).filter(is_checked) {
+        if let Some(transaction) = self.open.get_mut(&txn).filter(is_checked) {
             transaction.reads.add(reads);
             for table in active.job.bound_tables() {
                 transaction.reads.add_table(schema::schema_key_in(set, table.oid));
@@ -238,17 +253,16 @@ impl GroupLeader {
 
     /// Whether a request has outlived its transaction's state, as when leadership is lost and regained while
     /// a worker runs it. Locks that it took now would never be released.
-    pub(super) fn has_lost_its_transaction(&mut self, request: RequestId) -> bool {
-        let scope = &self.get(request).scope;
-        let (txn, owner, keeps) = (scope.txn, scope.owner, scope.keeps());
-        keeps && self.transactions.get(&txn).is_none_or(|transaction| transaction.owner != owner)
+    pub(super) fn is_lost(&self, active: &Active) -> bool {
+        let scope = &active.scope;
+        scope.keeps() && self.owner_of(scope.txn) != Some(scope.owner)
     }
 
     /// The transaction's earlier writes. Returns `None` if the gateway omitted them and no matching copy is
     /// cached here.
     pub(super) fn written_before(&self, fragment: &Fragment) -> Option<Arc<Overlay>> {
         let Some(revision) = fragment.known else { return Some(Arc::clone(&fragment.overlay)) };
-        let transaction = self.transactions.get(&fragment.txn)?;
+        let transaction = self.open.get(&fragment.txn)?;
         transaction.written.clone().filter(|written| written.revision() == revision)
     }
 
@@ -262,7 +276,7 @@ impl GroupLeader {
     ) {
         let Active { origin, scope, mut overlay, .. } = active;
         let is_away = !shared.is_here(origin.gateway);
-        let transaction = self.transactions.get_mut(&scope.txn).filter(|_| is_away);
+        let transaction = self.open.get_mut(&scope.txn).filter(|_| is_away);
         let Some(transaction) = transaction else { return };
         transaction.written = None;
         let written = Arc::make_mut(&mut overlay);
@@ -278,15 +292,62 @@ impl GroupLeader {
 
     /// Returns the grant for the row locks that a request leaves to its open transaction. Their memory is
     /// counted without a limit check: the locks exist already, and the request had reserved it.
-    pub(super) fn grant(&mut self, shared: &Shared, request: RequestId) -> Option<Grant> {
-        let active = self.active.get(&request)?;
+    pub(super) fn grant(
+        &mut self,
+        shared: &Shared,
+        active: &Active,
+        admissions: &Admissions,
+    ) -> Option<Grant> {
         let (owner, term) = (active.scope.owner, active.latched_in?);
-        let transaction = self.transactions.get_mut(&active.scope.txn)?;
+        let transaction = self.open.get_mut(&active.scope.txn)?;
         if !transaction.locked.is_counted() {
             transaction.locked = shared.memory.share();
         }
-        transaction.locked.count(self.admissions.mark(owner) * locks::LOCK_BYTES);
+        transaction.locked.count(admissions.mark(owner) * locks::LOCK_BYTES);
         Some(Grant { term, owner })
+    }
+
+    /// The oldest snapshot of the serializable transactions that are known here.
+    pub(super) fn oldest_serializable(&self) -> Option<Timestamp> {
+        let live = self.open.values().filter(|it| it.is_serializable);
+        live.map(|it| it.read_ts.unwrap_or(Timestamp::MIN)).min()
+    }
+
+    /// The receipt of a transaction that is known here, and whose commit has not begun.
+    pub(super) fn receipt_of(&self, term: Option<Term>, txn: TxnId) -> Option<Grant> {
+        let transaction = self.open.get(&txn).filter(|it| !it.is_ending)?;
+        Some(Grant { term: term?, owner: transaction.owner })
+    }
+
+    /// Whether a transaction's commit or Prepare is in progress.
+    pub(super) fn is_ending(&self, txn: TxnId) -> bool {
+        self.open.get(&txn).is_some_and(|it| it.is_ending)
+    }
+
+    /// Removes a transaction whose commit has ended, whatever the outcome.
+    pub(super) fn commit_ended(&mut self, txn: TxnId) {
+        self.open.remove(&txn);
+    }
+
+    /// Takes a transaction's read set.
+    pub(super) fn take_reads(&mut self, txn: TxnId) -> ReadSet {
+        self.open.get_mut(&txn).map(|it| std::mem::take(&mut it.reads)).unwrap_or_default()
+    }
+}
+
+impl GroupLeader {
+    /// Rolls back to a savepoint: releases the locks and intents of flow `from` and all later flows.
+    pub(super) fn undo(&mut self, txn: TxnId, from: FlowId) {
+        let transaction = self.transactions.open.get_mut(&txn).filter(|it| !it.is_ending);
+        let Some(Transaction { owner, marks, intents, .. }) = transaction else { return };
+        let undone = marks.split_off(marks.partition_point(|(flow, _)| *flow < from));
+        let Some((_, mark)) = undone.first() else { return };
+        self.freed.extend(self.admissions.finish_since(*owner, *mark));
+        let is_held =
+            |at: &Timestamp| self.admissions.holds(*owner, &key_of_intents(*at), Mode::Update);
+        let given_up;
+        (*intents, given_up) = intents.iter().copied().partition(is_held);
+        self.give_up_intents(given_up);
     }
 
     /// Validates the reads of a serializable transaction.
@@ -294,10 +355,10 @@ impl GroupLeader {
     /// # Errors
     /// `40001` if the data that it read has changed, or if that can no longer be determined.
     pub(super) fn check_reads(&mut self, request: RequestId) -> Result<(), Error> {
-        let scope = &self.get(request).scope;
+        let scope = &self.active[request].scope;
         let (txn, Level::Serializable) = (scope.txn, scope.level) else { return Ok(()) };
         // An unregistered transaction has read under a former leader.
-        let transaction = self.transactions.get(&txn);
+        let transaction = self.transactions.open.get(&txn);
         let stands = transaction.is_some_and(|transaction| {
             let reads = &transaction.reads;
             let leaves =
@@ -314,8 +375,8 @@ impl GroupLeader {
 
     /// Ends a transaction and releases its locks and intents, unless its commit is in progress.
     pub(super) fn end_transaction(&mut self, txn: TxnId) {
-        if self.transactions.get(&txn).is_some_and(|transaction| !transaction.is_ending) {
-            let transaction = self.transactions.remove(&txn).expect("the transaction exists");
+        if self.transactions.open.get(&txn).is_some_and(|transaction| !transaction.is_ending) {
+            let transaction = self.transactions.open.remove(&txn).expect("the transaction exists");
             self.give_up_intents(transaction.intents);
             self.release_locks(transaction.owner);
         }
@@ -324,7 +385,7 @@ impl GroupLeader {
     /// Ends the transactions of one gateway, or all transactions if `of` is `None`.
     pub(super) fn end_transactions(&mut self, of: Option<NodeId>) {
         let is_of = |transaction: &Transaction| of.is_none_or(|of| transaction.gateway == of);
-        let ended = self.transactions.iter().filter(|(_, transaction)| is_of(transaction));
+        let ended = self.transactions.open.iter().filter(|(_, transaction)| is_of(transaction));
         for txn in ended.map(|(txn, _)| *txn).collect::<Vec<_>>() {
             self.end_transaction(txn);
         }
@@ -332,12 +393,12 @@ impl GroupLeader {
 
     /// Whether a gateway has an open transaction here.
     pub fn has_transaction_of(&self, gateway: NodeId) -> bool {
-        self.transactions.values().any(|transaction| transaction.gateway == gateway)
+        self.transactions.open.values().any(|transaction| transaction.gateway == gateway)
     }
 
     /// When the oldest transaction that is open here began.
     pub fn oldest_transaction(&self) -> Option<Timestamp> {
-        self.transactions.keys().next().copied().map(began)
+        self.transactions.open.keys().next().copied().map(began)
     }
 
     /// Releases all locks of an owner, unless it is a prepared part.
@@ -347,40 +408,18 @@ impl GroupLeader {
             self.freed.extend(self.admissions.finish(owner));
         }
         if self.recent.is_kept_for_transactions() {
-            self.recent.forget(self.oldest_serializable());
+            self.recent.forget(self.transactions.oldest_serializable());
         }
-    }
-
-    /// The oldest snapshot of the serializable transactions that are known here.
-    pub(super) fn oldest_serializable(&self) -> Option<Timestamp> {
-        let live = self.transactions.values().filter(|it| it.is_serializable);
-        live.map(|it| it.read_ts.unwrap_or(Timestamp::MIN)).min()
-    }
-
-    /// The receipt of a transaction that is known here, and whose commit has not begun.
-    pub(super) fn receipt_of(&self, txn: TxnId) -> Option<Grant> {
-        let transaction = self.transactions.get(&txn).filter(|it| !it.is_ending)?;
-        Some(Grant { term: self.term?, owner: transaction.owner })
-    }
-
-    /// Whether a transaction's commit or Prepare is in progress.
-    pub(super) fn is_ending(&self, txn: TxnId) -> bool {
-        self.transactions.get(&txn).is_some_and(|it| it.is_ending)
-    }
-
-    /// Removes a transaction whose commit has ended, whatever the outcome.
-    pub(super) fn commit_ended(&mut self, txn: TxnId) {
-        self.transactions.remove(&txn);
     }
 
     /// Releases a request's locks: all of the transaction's if it ends with the request, otherwise only those
     /// that the request took.
     pub(super) fn release(&mut self, request: RequestId) {
-        let active = self.active.get(&request).expect("the request is active");
+        let active = &self.active[request];
         let Scope { owner, mark, .. } = active.scope;
         if !active.scope.keeps() {
             self.release_locks(owner);
-        } else if self.is_latest(active) {
+        } else if self.transactions.is_latest(active) {
             self.freed.extend(self.admissions.finish_since(owner, mark));
         }
     }

@@ -7,17 +7,17 @@
 //! An autocommit statement normally takes no table lock. It waits for a schema change in progress. If one
 //! begins before the statement is proposed, the statement is refused, is bound again, and then waits.
 
-use phantom_base::Error;
 use phantom_base::sync::Arc;
-use phantom_mvcc::key::RelationId;
+use phantom_base::{Error, GroupId};
+use phantom_mvcc::key::{RelationId, set_of_group};
 use phantom_mvcc::{Admissions, Mode, Overlay, Owner, Reads};
 use phantom_query::catalog::Table;
-use phantom_replication::entry::{BoundTable, TxnId};
+use phantom_replication::entry::BoundTable;
 
 use crate::catalog::number_key;
-use crate::leader::active::Job;
+use crate::leader::active::{Active, Job};
 use crate::leader::shared::{Shared, stale_schema};
-use crate::leader::work::{ShardWork, Then};
+use crate::leader::work::{ApplyAction, ShardWork};
 use crate::leader::{GroupLeader, RequestId};
 
 /// The mode in which writers hold the schema keys of their tables.
@@ -46,7 +46,11 @@ pub struct SchemaLocks<'a> {
     owner: Owner,
 }
 
-impl SchemaLocks<'_> {
+impl<'a> SchemaLocks<'a> {
+    pub fn new(admissions: &'a Admissions, group: GroupId, owner: Owner) -> Self {
+        Self { admissions, set: set_of_group(group), owner }
+    }
+
     /// The set whose schema keys these are.
     pub fn set(self) -> u32 {
         self.set
@@ -60,72 +64,60 @@ impl SchemaLocks<'_> {
     }
 }
 
-impl GroupLeader {
-    /// The locks on schema keys as an owner sees them.
-    pub(in crate::leader) fn schema_locks_for(&self, owner: Owner) -> SchemaLocks<'_> {
-        SchemaLocks { admissions: &self.admissions, set: self.set(), owner }
-    }
-
-    /// The locks on schema keys as a transaction sees them. `new` is its owner if it is not registered here.
-    pub(in crate::leader) fn schema_locks_of(&self, txn: TxnId, new: Owner) -> SchemaLocks<'_> {
-        self.schema_locks_for(self.transactions.get(&txn).map_or(new, |it| it.owner))
-    }
-
+impl Active {
     /// Widens the reads of a request with a snapshot while one of its tables is being changed, so that it waits
     /// for a change that commits below the snapshot. Otherwise it could see rows that its next statement misses.
-    pub(in crate::leader) fn with_schema_changes(&self, request: RequestId, reads: Reads) -> Reads {
-        let active = self.active.get(&request).expect("the request is active");
-        let is_changing = |table: &Arc<Table>| self.is_changing(active.scope.owner, table.oid);
-        if active.scope.read_ts.is_some() && active.job.tables().iter().any(is_changing) {
+    pub(in crate::leader) fn with_schema_changes(
+        &self,
+        group: GroupId,
+        admissions: &Admissions,
+        reads: Reads,
+    ) -> Reads {
+        let locks = SchemaLocks::new(admissions, group, self.scope.owner);
+        let is_changing = |table: &Arc<Table>| locks.is_closed(table.oid);
+        if self.scope.read_ts.is_some() && self.job.tables().iter().any(is_changing) {
             return Reads::Span(Vec::new(), vec![u8::MAX]);
         }
         reads
     }
 
     /// The table locks that a request takes in addition to its row locks.
-    pub(in crate::leader) fn schema_locks(&self, request: RequestId) -> Vec<(Vec<u8>, Mode)> {
-        let active = self.active.get(&request).expect("the request is active");
-        let mode = match &active.job {
+    pub(in crate::leader) fn schema_locks(
+        &self,
+        group: GroupId,
+        admissions: &Admissions,
+    ) -> Vec<(Vec<u8>, Mode)> {
+        let mode = match &self.job {
             Job::Steps(job) if job.takes_tables() => Mode::Update,
-            Job::Shard(ShardWork::Apply(apply, _)) if apply.then == Then::HoldTables => {
+            Job::Shard(ShardWork::Apply(apply, _)) if apply.then == ApplyAction::HoldTables => {
                 Mode::Update
             }
             _ => WRITER,
         };
-        let is_alone =
-            !active.scope.keeps() && !matches!(active.job, Job::Commit(_)) && mode == WRITER;
-        let is_wanted =
-            |table: &BoundTable| !is_alone || self.is_changing(active.scope.owner, table.oid);
-        let tables = active.job.bound_tables().into_iter().filter(is_wanted);
-        tables.map(|table| (schema_key_in(self.set(), table.oid), mode)).collect()
-    }
-
-    /// Whether another owner is changing a table, or waits to.
-    fn is_changing(&self, owner: Owner, oid: u32) -> bool {
-        self.schema_locks_for(owner).is_closed(oid)
+        let is_autocommit =
+            !self.scope.keeps() && !matches!(self.job, Job::Commit(_)) && mode == WRITER;
+        let locks = SchemaLocks::new(admissions, group, self.scope.owner);
+        let is_wanted = |table: &BoundTable| !is_autocommit || locks.is_closed(table.oid);
+        let tables = self.job.bound_tables().into_iter().filter(is_wanted);
+        tables.map(|table| (schema_key_in(set_of_group(group), table.oid), mode)).collect()
     }
 
     /// Whether the request's transaction already holds exclusive locks on all of its tables, so that no other
     /// transaction writes their rows.
-    pub(in crate::leader) fn has_schema(&self, request: RequestId) -> bool {
-        let active = self.active.get(&request).expect("the request is active");
-        let owner = active.scope.owner;
-        let mut tables = active.job.tables().iter();
-        tables.all(|table| self.admissions.holds(owner, &schema_key(table), Mode::Update))
+    pub(in crate::leader) fn has_exclusive_tables(&self, admissions: &Admissions) -> bool {
+        let owner = self.scope.owner;
+        let mut tables = self.job.tables().iter();
+        tables.all(|table| admissions.holds(owner, &schema_key(table), Mode::Update))
     }
 
     /// Whether a request's tables still have the schema versions that it was bound to.
-    pub(in crate::leader) fn has_its_schema(&self, shared: &Shared, request: RequestId) -> bool {
-        let active = self.active.get(&request).expect("the request is active");
-        let tables = active.job.bound_tables();
-        tables.iter().all(|table| self.is_current(shared, &active.overlay, *table))
+    pub(in crate::leader) fn has_current_schema(&self, shared: &Shared, group: GroupId) -> bool {
+        let tables = self.job.bound_tables();
+        tables.iter().all(|table| is_current(set_of_group(group), shared, &self.overlay, *table))
     }
+}
 
-    /// Whether a table's schema key in this group has the version that a statement was bound to.
-    fn is_current(&self, shared: &Shared, own: &Overlay, table: BoundTable) -> bool {
-        shared.catalog.schema_version(self.set(), table.oid, own) == Some(table.version)
-    }
-
+impl GroupLeader {
     /// Checks that the tables still have their bound versions and that no schema change is pending. Nothing
     /// can come between this check and the proposal, because a step's effects are carried out before the next
     /// step.
@@ -138,11 +130,16 @@ impl GroupLeader {
         request: RequestId,
         tables: &[BoundTable],
     ) -> Result<(), Error> {
-        let active = self.active.get(&request).expect("the request is active");
+        let active = &self.active[request];
+        let locks = SchemaLocks::new(&self.admissions, self.group, active.scope.owner);
         let is_stale = |table: &BoundTable| {
-            !self.is_current(shared, &active.overlay, *table)
-                || self.is_changing(active.scope.owner, table.oid)
+            !is_current(self.set(), shared, &active.overlay, *table) || locks.is_closed(table.oid)
         };
         if tables.iter().any(is_stale) { Err(stale_schema()) } else { Ok(()) }
     }
+}
+
+/// Whether a table's schema key in a set has the version that a statement was bound to.
+fn is_current(set: u32, shared: &Shared, own: &Overlay, table: BoundTable) -> bool {
+    shared.catalog.schema_version(set, table.oid, own) == Some(table.version)
 }

@@ -14,8 +14,10 @@ use phantom_mvcc::key::RelationId;
 use phantom_mvcc::{Reader, View};
 use phantom_query::catalog::{CatalogSnapshot, NO_COLOCATION, Object, PartitionBound, Table};
 
+use super::Transactions;
 use super::schema::schema_key;
 use crate::catalog::{name_key, number_key, schema_value};
+use crate::leader::active::Active;
 use crate::leader::shared::{Shared, stale_schema};
 use crate::leader::{Context, GroupLeader, RequestId};
 
@@ -130,23 +132,22 @@ fn table_in(snapshot: &Reader, oid: u32) -> Result<Option<Table>> {
     Ok(None)
 }
 
-impl GroupLeader {
+impl Active {
     /// The tables of a request whose storage must be checked before it reads `snapshot`. Usually there are
     /// none: the snapshot has the current schema keys, and they are in memory.
     pub(in crate::leader) fn storage_check(
         &self,
         shared: &Shared,
-        request: RequestId,
+        group: GroupId,
         snapshot: &Reader,
     ) -> StorageCheck {
-        let active = self.active.get(&request).expect("the request is active");
         // A gateway sends a shard only statements whose tables are as old as their snapshot.
-        if active.scope.read_ts.is_none() || self.group > GroupId::ROWS {
+        if self.scope.read_ts.is_none() || group > GroupId::ROWS {
             return StorageCheck::default();
         }
         let catalog = shared.catalog.snapshot();
         // Storage that the catalog does not name is the transaction's own, and complete.
-        let committed = active.job.tables().iter().filter_map(|bound| {
+        let committed = self.job.tables().iter().filter_map(|bound| {
             catalog.table_by_oid(bound.oid).filter(|it| it.storage_id == bound.storage_id)
         });
         let is_unchanged = |table: &Table| match snapshot.get_cached(&schema_key(table)) {
@@ -157,24 +158,27 @@ impl GroupLeader {
         };
         let local = committed.filter(|it| it.colocation != NO_COLOCATION && !it.is_distributed());
         let doubtful = local.filter(|it| !is_unchanged(it));
-        let is_of_replica = active.scope.staleness.is_some();
+        let is_of_replica = self.scope.staleness.is_some();
         StorageCheck { tables: doubtful.cloned().collect(), catalog: Some(catalog), is_of_replica }
     }
+}
 
+impl Transactions {
     /// A view of the transaction's snapshot with its own writes on top, if it has a snapshot.
     pub(in crate::leader) fn snapshot_view(
         &self,
         context: &Context<'_>,
-        request: RequestId,
+        active: &Active,
     ) -> Option<View> {
-        let active = self.active.get(&request)?;
         // Constraint checks come without the timestamp of their transaction's snapshot.
-        let known = || self.transactions.get(&active.scope.txn)?.read_ts;
+        let known = || self.open.get(&active.scope.txn)?.read_ts;
         let at = active.scope.read_ts.or_else(known)?;
         let reading = context.shared.horizon.read(self.group, at, &active.scope.intents)?;
         Some(View::new(Reader::new(Arc::clone(&context.shared.engine), reading), &active.overlay))
     }
+}
 
+impl GroupLeader {
     /// The error to report for a statement that has met a row newer than its snapshot. A constraint violation
     /// becomes `40001` if the transaction is serializable and its reads are out of date.
     pub(in crate::leader) fn conflict_or(&mut self, request: RequestId, error: Error) -> Error {

@@ -68,7 +68,7 @@ impl GroupLeader {
         keys: &[Vec<u8>],
     ) -> Result<Vec<Timestamp>, Error> {
         let set = self.set();
-        let active = self.active.get_mut(&request).expect("the request is active");
+        let active = &mut self.active[request];
         let (owner, is_at_leader) = (active.scope.owner, active.scope.staleness.is_none());
         let Job::Point(job) = &mut active.job else { return Ok(Vec::new()) };
         let table = job.tables().first().filter(|_| is_at_leader && job.watches_locks());
@@ -83,7 +83,7 @@ impl GroupLeader {
             sum = sum.wrapping_add(self.watches.token(key, draws.next_u64()));
         }
         draws.set_lock_token(sum);
-        Ok(self.of_others(request, context.shared.horizon.pending(self.group)))
+        Ok(self.transactions.intents_of_others(active, context.shared.horizon.pending(self.group)))
     }
 }
 

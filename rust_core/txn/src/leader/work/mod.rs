@@ -21,10 +21,10 @@ use phantom_replication::entry::{BoundTable, TxnId};
 use phantom_sql::statement::Planned;
 use phantom_types::{Datum, EvalContext, SequenceValues};
 
-pub use self::replies::{Kept, Reply, RowCounts, Rows, SystemRows};
+pub use self::replies::{Reply, RowCounts, Rows, SystemRows, UncommittedResult};
 pub use self::shards::{
-    Apply, Fence, KeyRange, LockWait, PageRow, PartState, Prepare, ReadKind, Resolution, RowLock,
-    RowPage, ShardRead, ShardReply, ShardWork, TableLocks, TableStep, Then, Verdict,
+    Apply, ApplyAction, Fence, KeyRange, LockWait, PageRow, PartState, Prepare, ReadKind,
+    Resolution, RowLock, RowPage, ShardRead, ShardReply, ShardWork, TableLocks, TableStep, Verdict,
 };
 pub use self::sorted_rows::{NewRow, SortedRows};
 
@@ -346,6 +346,11 @@ impl Work {
             | Self::Ask(_)
             | Self::Shard(_) => 0,
         }
+    }
+
+    /// The Prepare of a commit across groups, if the work is one.
+    pub(super) fn as_prepare(&self) -> Option<&Prepare> {
+        if let Self::Shard(ShardWork::Prepare(prepare)) = self { Some(prepare) } else { None }
     }
 }
 

@@ -44,7 +44,7 @@ pub enum Reply {
         commit: Timestamp,
     },
     /// The request succeeded, and its transaction stays open.
-    Kept(Box<Kept>),
+    Uncommitted(Box<UncommittedResult>),
     /// The request failed.
     Failed(Error),
     /// This node does not lead, and the request had no effect. Names the last known leader, if any.
@@ -62,7 +62,7 @@ pub enum Reply {
 
 /// The result of a statement whose transaction stays open.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Kept {
+pub struct UncommittedResult {
     /// Rows returned or written.
     pub count: u64,
     /// The read timestamp. If the transaction uses one snapshot, later statements read there too.

@@ -136,7 +136,7 @@ pub struct Apply {
     /// The table that the error of NOWAIT names.
     pub nowait_table: String,
     /// The next step once the rows are locked and unchanged.
-    pub then: Then,
+    pub then: ApplyAction,
     /// Whether the commit must fail if the locks are lost before it.
     pub needs_locks: bool,
     /// The new rows of a bulk load, in place of `writes`. They become intents without row locks.
@@ -165,7 +165,7 @@ impl RowLock {
 
 /// The last step of an `Apply`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Then {
+pub enum ApplyAction {
     /// The rows join the transaction's overlay.
     #[default]
     Keep,
@@ -177,12 +177,12 @@ pub enum Then {
     HoldTables,
 }
 
-impl Then {
+impl ApplyAction {
     /// All of them, in the order of their numbers between nodes.
     pub const ALL: [Self; 4] = [Self::Keep, Self::WriteIntents, Self::Hold, Self::HoldTables];
 }
 
-/// The result of an `Apply`. It travels as the count of its `Kept`.
+/// The result of an `Apply`. It travels as the count of its `UncommittedResult`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Verdict {
     /// The rows are locked, and are those that the statement saw.
@@ -315,7 +315,7 @@ impl Apply {
         Self {
             tables,
             writes: rows.into_iter().map(with_mode).collect(),
-            then: Then::WriteIntents,
+            then: ApplyAction::WriteIntents,
             ..Self::default()
         }
     }

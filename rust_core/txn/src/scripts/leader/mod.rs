@@ -65,7 +65,7 @@ use phantom_vfs::SimFs;
 use super::{KEYLESS, Scene, named, number, table, table_of};
 use crate::catalog::{Catalog, schema_value};
 use crate::intent_records::RecordWatcher;
-use crate::leader::work::{Grant, Held, Kept, Origin, Reply, Rows};
+use crate::leader::work::{Grant, Held, Origin, Reply, Rows, UncommittedResult};
 use crate::leader::{
     ABORTS, Context, Effect, GroupLeader, Input, KEY_SLOTS, LeaseReads, READY, ReadClock, Replica,
     Shared, Task, Turn, Worked, schema_key_in,
@@ -386,7 +386,7 @@ impl LeaderScene {
     }
 
     /// Simulates the gateway recording a statement's result in its transaction.
-    fn keep(&mut self, flow: u64, kept: &Kept) {
+    fn keep(&mut self, flow: u64, kept: &UncommittedResult) {
         let of_flow = |open: &&mut Open| open.flow == flow;
         let open = self.transactions.values_mut().find(of_flow).expect("it is one's statement");
         open.read_ts = Some(kept.read_ts).filter(|at| *at > Timestamp::MIN);
@@ -427,7 +427,7 @@ impl LeaderScene {
             Effect::Hurry(_) => "hurry".to_owned(),
             Effect::Reply(Origin { gateway, flow }, reply)
             | Effect::ReplyLazily(Origin { gateway, flow }, reply) => {
-                if let Reply::Kept(kept) = &reply {
+                if let Reply::Uncommitted(kept) = &reply {
                     self.keep(flow, kept);
                 }
                 format!("{gateway} flow {flow}: {}", shown(&reply))

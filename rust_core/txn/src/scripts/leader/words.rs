@@ -13,9 +13,9 @@ use super::{GROUP, OWN, Open};
 use crate::catalog::{number_key, schema_value};
 use crate::gateway::wire;
 use crate::leader::work::{
-    Advisory, AdvisoryAsk, Apply, Call, Expected, Finish, Fragment, Grant, Held, Kept, Level,
-    NewRow, Origin, Prepare, Query, Reply, Resolution, RowPut, Rows, ShardWork, SortedRows,
-    Staleness, Then, ToLeader, Work,
+    Advisory, AdvisoryAsk, Apply, ApplyAction, Call, Expected, Finish, Fragment, Grant, Held,
+    Level, NewRow, Origin, Prepare, Query, Reply, Resolution, RowPut, Rows, ShardWork, SortedRows,
+    Staleness, ToLeader, UncommittedResult, Work,
 };
 use crate::leader::{NoSpace, Refusal, whole_key_of};
 use crate::scripts::{bound, eval, named, number, table};
@@ -133,7 +133,12 @@ fn load(keys: &[&str], version: u32) -> Apply {
         }
     }
     let tables = vec![BoundTable { oid: table.oid, version }];
-    Apply { tables, then: Then::WriteIntents, inserts: Some(Arc::new(rows)), ..Apply::default() }
+    Apply {
+        tables,
+        then: ApplyAction::WriteIntents,
+        inserts: Some(Arc::new(rows)),
+        ..Apply::default()
+    }
 }
 
 /// Parses an advisory lock request.
@@ -200,9 +205,9 @@ pub fn shown(reply: &Reply) -> String {
         Reply::Shard(reply) => format!("{reply:?}"),
         Reply::NeedPlan => "the plan is needed".to_owned(),
         Reply::SystemRows(rows) => format!("{} spans", rows.len()),
-        Reply::Kept(kept) => {
+        Reply::Uncommitted(kept) => {
             let seen: Vec<u64> = kept.writes.iter().map(|(_, own)| own.seen.0).collect();
-            let Kept { count, read_ts, .. } = kept.as_ref();
+            let UncommittedResult { count, read_ts, .. } = kept.as_ref();
             let locks = if kept.grant.is_some() { ", rows locked" } else { "" };
             let intents: Vec<u64> = kept.intents.iter().map(|at| at.0).collect();
             let intents = match intents.as_slice() {

@@ -43,7 +43,7 @@ use self::switch::Switching;
 use super::{Flows, Wait};
 use crate::gateway::{FillPhase, FlowEvent, Spanned};
 use crate::leader::work::{
-    Call, FlowId, Kept, Level, Query, RowCounts, ShardReply, ShardWork, Verdict, Work,
+    Call, FlowId, Level, Query, RowCounts, ShardReply, ShardWork, UncommittedResult, Verdict, Work,
 };
 use crate::leader::{run_bytes, snapshot_too_old};
 
@@ -96,7 +96,7 @@ pub struct Backfill {
     /// The rows that the passes have read since the last snapshot.
     rows: u64,
     /// The intents and the first grant of each group.
-    kept: Map<GroupId, Kept>,
+    kept: Map<GroupId, UncommittedResult>,
     first_flow: FlowId,
     is_cancelled: Arc<AtomicBool>,
 }
@@ -332,12 +332,12 @@ impl Backfill {
                 }
                 return Ok(());
             }
-            (Some(Step::CatchUp(fill)), FlowEvent::Kept(kept))
+            (Some(Step::CatchUp(fill)), FlowEvent::Uncommitted(kept))
                 if Verdict::of(kept.count) != Verdict::Applied =>
             {
                 return Err(CatchUp::conflict(&self.fills[fill]));
             }
-            (_, FlowEvent::Kept(kept)) => self.keep(group, *kept, flows),
+            (_, FlowEvent::Uncommitted(kept)) => self.keep(group, *kept, flows),
             _ => {
                 return Err(Error::internal("unexpected reply to a backfill request"));
             }
@@ -373,7 +373,7 @@ impl Backfill {
     }
 
     /// Records a request's intents and grant, and adds them to the job's later requests.
-    fn keep(&mut self, group: GroupId, mut kept: Kept, flows: &mut Flows<'_, '_>) {
+    fn keep(&mut self, group: GroupId, mut kept: UncommittedResult, flows: &mut Flows<'_, '_>) {
         assert!(kept.writes.is_empty(), "a backfill writes only intents");
         let transaction = flows.job.caller.transaction.as_mut().expect("a transaction is open");
         let written = transaction.groups.entry(group).or_default();
@@ -384,7 +384,7 @@ impl Backfill {
             earlier.intents.append(&mut kept.intents);
             (kept.intents, kept.grant) = (earlier.intents, earlier.grant.or(kept.grant));
         }
-        self.kept.insert(group, Kept { read_ts: Timestamp::MIN, ..kept });
+        self.kept.insert(group, UncommittedResult { read_ts: Timestamp::MIN, ..kept });
     }
 
     /// Sends the waiting requests. Once all are answered, continues the pass or ends the step.

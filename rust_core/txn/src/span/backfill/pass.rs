@@ -15,7 +15,7 @@ use phantom_mvcc::key::{RelationId, group_of_set, row_of};
 use phantom_query::catalog::Table;
 
 use crate::leader::encode_run;
-use crate::leader::work::{ShardWork, Then, Work};
+use crate::leader::work::{ApplyAction, ShardWork, Work};
 use crate::span::writes::split;
 
 /// The pages of all sources together have this many times the size of a part.
@@ -234,7 +234,7 @@ impl Pass {
 
     fn take_writes(&self, mut catch_up: Box<CatchUp>) -> Result<(Kind, Vec<(GroupId, Work)>)> {
         let writes = catch_up.next_writes(self.part_bytes / PAGES)?;
-        let applies = split(&[], (&writes, &[]), Then::WriteIntents, true).into_iter();
+        let applies = split(&[], (&writes, &[]), ApplyAction::WriteIntents, true).into_iter();
         let request =
             |(group, apply)| (group, Work::Shard(ShardWork::Apply(Arc::new(apply), true)));
         let kind = if writes.is_empty() { Kind::Done } else { Kind::CaughtUp(catch_up) };

@@ -9,7 +9,7 @@ use phantom_base::{GroupId, Nanos, Result, mark, sqlstate};
 use phantom_replication::entry::BoundTable;
 
 use crate::gateway::FlowEvent;
-use crate::leader::work::{Apply, FlowId, Kept, ShardWork, Then, Work};
+use crate::leader::work::{Apply, ApplyAction, FlowId, ShardWork, UncommittedResult, Work};
 use crate::span::{Flows, TableLocking};
 
 /// The wait of the first attempts, in milliseconds.
@@ -24,7 +24,7 @@ const PAUSE_FACTOR: u64 = 3;
 pub(super) enum Switching {
     Waiting,
     /// The tables are locked, and unchanged.
-    Locked(Vec<(GroupId, Kept)>),
+    Locked(Vec<(GroupId, UncommittedResult)>),
     /// The attempt is undone. The next is due at this time.
     GaveWay(Nanos),
 }
@@ -52,7 +52,7 @@ pub struct Switch {
     waited_ms: u32,
     stage: Stage,
     first_flow: FlowId,
-    kept: Vec<(GroupId, Kept)>,
+    kept: Vec<(GroupId, UncommittedResult)>,
 }
 
 impl Switch {
@@ -96,7 +96,8 @@ impl Switch {
     fn lock_in_catalog(&mut self, flows: &mut Flows<'_, '_>) {
         self.stage = Stage::Catalog;
         let tables = self.tables.clone();
-        let apply = Apply { tables, then: Then::HoldTables, needs_locks: true, ..Apply::default() };
+        let apply =
+            Apply { tables, then: ApplyAction::HoldTables, needs_locks: true, ..Apply::default() };
         flows.send_part(GroupId::ROWS, Work::Shard(ShardWork::Apply(Arc::new(apply), true)));
     }
 
@@ -119,7 +120,7 @@ impl Switch {
                 }
                 self.stage = Stage::GivingWay;
             }
-            (Stage::Catalog, FlowEvent::Kept(kept)) => {
+            (Stage::Catalog, FlowEvent::Uncommitted(kept)) => {
                 self.kept.push((group, *kept));
                 return Ok(Switching::Locked(std::mem::take(&mut self.kept)));
             }

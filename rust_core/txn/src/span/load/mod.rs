@@ -107,7 +107,8 @@ impl Load {
             }
             (Event::Answer(..), Stage::Values) => self.begin(None, flows),
             (Event::Answer(group, answer), Stage::Running) => {
-                let kept = if let FlowEvent::Kept(kept) = answer { Some(*kept) } else { None };
+                let kept =
+                    if let FlowEvent::Uncommitted(kept) = answer { Some(*kept) } else { None };
                 self.writing.as_mut().expect("only parts are in flight").answered(group, kept);
             }
             (Event::Loaded(worked), _) => self.worked(worked, flows),

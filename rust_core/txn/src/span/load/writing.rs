@@ -5,7 +5,9 @@ use phantom_base::{GroupId, Map};
 use phantom_mvcc::{Mode, Own, SortedKeys};
 
 use crate::gateway::{Round, RoundPart, Spanned};
-use crate::leader::work::{Apply, FlowId, Kept, ShardWork, Then, Verdict, Work};
+use crate::leader::work::{
+    Apply, ApplyAction, FlowId, ShardWork, UncommittedResult, Verdict, Work,
+};
 use crate::span::writes::empty;
 use crate::span::{Flows, Query};
 
@@ -15,11 +17,11 @@ const IN_FLIGHT_BYTES_MAX: usize = 8 << 20;
 /// A round that is being written.
 pub struct Writing {
     round: Round,
-    then: Then,
+    then: ApplyAction,
     /// The size of each group's part in flight.
     in_flight: Map<GroupId, usize>,
     first_flow: FlowId,
-    kept: Vec<(GroupId, Kept)>,
+    kept: Vec<(GroupId, UncommittedResult)>,
     is_refused: bool,
 }
 
@@ -35,7 +37,7 @@ impl Writing {
         }
         Self {
             round,
-            then: if is_large { Then::WriteIntents } else { Then::Keep },
+            then: if is_large { ApplyAction::WriteIntents } else { ApplyAction::Keep },
             in_flight: Map::new(),
             first_flow: flows.next_flow(),
             kept: Vec::new(),
@@ -59,7 +61,7 @@ impl Writing {
     }
 
     /// Takes a leader's answer; `None` is an error that the ordinary INSERT can recover from.
-    pub fn answered(&mut self, group: GroupId, kept: Option<Kept>) {
+    pub fn answered(&mut self, group: GroupId, kept: Option<UncommittedResult>) {
         self.in_flight.remove(&group);
         match kept.filter(|kept| Verdict::of(kept.count) == Verdict::Applied) {
             Some(kept) => self.kept.push((group, kept)),
@@ -81,7 +83,7 @@ impl Writing {
 /// Adds a part to a request that has only its tables.
 fn apply_of(RoundPart { rows, parents }: RoundPart, mut apply: Apply) -> Apply {
     (apply.needs_locks, apply.locks) = (!parents.is_empty(), parents);
-    if apply.then == Then::Keep {
+    if apply.then == ApplyAction::Keep {
         // Buffered rows need locks until the commit.
         apply.writes.extend(rows.iter().map(|new| {
             (new.key.to_vec(), Own { row: Some(new.row.into()), seen: new.seen() }, Mode::Update)

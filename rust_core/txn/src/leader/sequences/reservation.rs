@@ -17,6 +17,7 @@ use crate::catalog::number_key;
 use crate::leader::active::{Active, Answer, Job, Stage};
 use crate::leader::commit::Put;
 use crate::leader::transactions::Scope;
+use crate::leader::transactions::schema::SchemaLocks;
 use crate::leader::work::{Finish, Level, Origin, Reply, ShardReply, ShardWork};
 use crate::leader::{Context, GroupLeader, RequestId, point, rows};
 
@@ -35,16 +36,36 @@ impl SequenceReservation {
     }
 }
 
+impl Active {
+    /// Updates the reservations after a request has committed: adds the values that it reserved, or
+    /// drops those of sequences whose position it overwrote.
+    pub(in crate::leader) fn update_reservations(&mut self, context: &mut Context<'_>) {
+        match &mut self.job {
+            Job::Reservation(reservation) => {
+                let Some((values, is_last)) = reservation.values.take() else { return };
+                let of = (reservation.sequence.storage_id, reservation.sequence.version);
+                context.shared.sequences.fill(values, is_last, of);
+            }
+            Job::WriteRows(puts) => {
+                for put in rows::keys_of(puts, RelationId::SEQUENCES) {
+                    context.shared.sequences.forget_at(put);
+                }
+            }
+            _ => {}
+        }
+    }
+}
+
 impl GroupLeader {
     /// Gives a request its sequence values and resumes it, or makes it wait for a reservation.
     pub(in crate::leader) fn draw_values(&mut self, context: &mut Context<'_>, request: RequestId) {
-        let active = self.active.get(&request).expect("the request is active");
+        let active = &mut self.active[request];
         let owner = active.scope.owner;
         if let Job::Shard(_) = active.job {
             return self.draw_for_gateway(context, request);
         }
         if let Job::Steps(job) = &active.job {
-            let locks = self.schema_locks_for(owner);
+            let locks = SchemaLocks::new(&self.admissions, self.group, owner);
             match see_sequences(context.shared, &job.planned().sequences, &active.overlay, locks) {
                 Ok(None) => {}
                 Ok(Some(blocker)) => return self.block(context, request, blocker),
@@ -52,7 +73,6 @@ impl GroupLeader {
             }
         }
 
-        let active = self.get(request);
         let calls: Calls = match &active.job {
             Job::WantsValues(_, calls) => calls.clone(),
             Job::Steps(job) => job.calls(),
@@ -75,15 +95,20 @@ impl GroupLeader {
         let own = Arc::clone(&active.overlay);
         let job = std::mem::replace(&mut active.job, Job::ReadRows(Vec::new()));
         let Job::WantsValues(query, _) = job else { unreachable!("the query awaits values") };
-        match point::query_job(context, *query, &own, self.schema_locks_for(owner)) {
+        match point::query_job(
+            context,
+            *query,
+            &own,
+            SchemaLocks::new(&self.admissions, self.group, owner),
+        ) {
             Ok(Some(Job::WantsValues(query, calls))) => {
                 let lacking =
                     context.shared.sequences.take(&calls).expect_err("values are missing");
-                self.get(request).job = Job::WantsValues(query, calls);
+                self.active[request].job = Job::WantsValues(query, calls);
                 self.await_values(context, request, lacking);
             }
             Ok(Some(job)) => {
-                self.get(request).job = job;
+                self.active[request].job = job;
                 self.begin(context, request);
             }
             // The plan was evicted meanwhile: the gateway sends it again.
@@ -97,14 +122,19 @@ impl GroupLeader {
 
     /// Sends values to a statement that runs at its gateway, after taking its unused ones back.
     fn draw_for_gateway(&mut self, context: &mut Context<'_>, request: RequestId) {
-        let active = self.get(request);
+        let active = &mut self.active[request];
         let Job::Shard(ShardWork::Draw(calls, unused)) = &mut active.job else {
             unreachable!("this shard work uses no sequences")
         };
         context.shared.sequences.give_back(&std::mem::take(unused));
         let (calls, own, owner) = (calls.clone(), Arc::clone(&active.overlay), active.scope.owner);
         let drawn: Vec<_> = calls.iter().map(|(of, count)| (*of, u32::from(*count > 0))).collect();
-        match see_sequences(context.shared, &drawn, &own, self.schema_locks_for(owner)) {
+        match see_sequences(
+            context.shared,
+            &drawn,
+            &own,
+            SchemaLocks::new(&self.admissions, self.group, owner),
+        ) {
             Ok(None) => {}
             Ok(Some(blocker)) => return self.block(context, request, blocker),
             Err(error) => return self.fail(context, request, error),
@@ -118,7 +148,8 @@ impl GroupLeader {
     /// Parks a request until values are reserved, and starts the reservation unless one is in progress.
     fn await_values(&mut self, context: &mut Context<'_>, request: RequestId, lacking: Shortage) {
         let Shortage { sequence, count } = lacking;
-        let catalog = context.shared.catalog.all_seen_by(&self.get(request).overlay);
+        let active = &mut self.active[request];
+        let catalog = context.shared.catalog.all_seen_by(&active.overlay);
         let found = catalog.map(|catalog| catalog.table_by_oid(sequence).cloned());
         let found = match found {
             Ok(found) => found.filter(|found| found.sequence.is_some()),
@@ -130,7 +161,7 @@ impl GroupLeader {
         };
 
         // Only the first waiter starts a reservation.
-        self.get(request).stage = Stage::Values;
+        active.stage = Stage::Values;
         let waiting = self.awaiting_values.entry(sequence).or_default();
         waiting.push(request);
         if waiting.len() > 1 {
@@ -154,44 +185,49 @@ impl GroupLeader {
             staleness: None,
         };
         let origin = Origin { gateway: NodeId::NONE, flow: 0 };
-        let job =
-            Job::SetAside(Box::new(SequenceReservation { sequence: found, count, values: None }));
-        let (part, budget) = ((scope, Arc::default()), StepBudget::WORKER);
+        let job = Job::Reservation(Box::new(SequenceReservation {
+            sequence: found,
+            count,
+            values: None,
+        }));
+        let budget = StepBudget::WORKER;
         let memory = &context.shared.memory;
-        let active = Active::new(origin, part, job, budget, Share::default(), memory);
-        self.active.insert(own, Box::new(active));
+        let active =
+            Active::new(origin, scope, Arc::default(), job, budget, Share::default(), memory);
+        self.active.insert(own, active);
         self.begin(context, own);
     }
 
     /// Computes the range to reserve from the sequence's stored position, and proposes the new position.
-    pub(in crate::leader) fn set_aside(
+    pub(in crate::leader) fn reserve_values(
         &mut self,
         context: &mut Context<'_>,
         request: RequestId,
         found: &[Option<StoredRow>],
     ) {
-        let Job::SetAside(aside) = &mut self.get(request).job else {
+        let active = &mut self.active[request];
+        let Job::Reservation(reservation) = &mut active.job else {
             unreachable!("the caller matched the job");
         };
         let last = found.first().and_then(Option::as_ref);
         let last =
             last.and_then(|row| row.bytes.as_slice().try_into().ok()).map(i64::from_be_bytes);
-        let sequence = aside.sequence.sequence.expect("the relation is a sequence");
+        let sequence = reservation.sequence.sequence.expect("the relation is a sequence");
         let sequences = &context.shared.sequences;
-        let last = sequences.goes_on_from(aside.sequence.oid, sequence.increment).or(last);
-        let (next, left, ends) = sequence.following(last, aside.count);
+        let last = sequences.goes_on_from(reservation.sequence.oid, sequence.increment).or(last);
+        let (next, left, ends) = sequence.following(last, reservation.count);
         let is_called = last.is_some_and(|last| (sequence.min..=sequence.max).contains(&last));
         let increment = sequence.increment;
         let limit = if increment > 0 { sequence.max } else { sequence.min };
         let end = ends && !sequence.cycles;
-        let end = end.then(|| used_up(&aside.sequence.name, increment, limit));
-        let sequence = aside.sequence.oid;
+        let end = end.then(|| used_up(&reservation.sequence.name, increment, limit));
+        let sequence = reservation.sequence.oid;
         let values = SequenceValues { sequence, next, increment, left, is_called, end };
-        let key = aside.key();
-        aside.values = Some((values, ends));
-        if aside.count == 0 {
+        let key = reservation.key();
+        reservation.values = Some((values, ends));
+        if reservation.count == 0 {
             // No values are needed: the waiters only read the sequence's position.
-            self.is_set_aside(context, request);
+            active.update_reservations(context);
             self.prove(context, request, true, Ok(Answer::default()));
             return;
         }
@@ -204,36 +240,17 @@ impl GroupLeader {
         self.propose(context, request, &[], &[Put { key, row }], Answer::default());
     }
 
-    /// Updates the reservations after a request has committed: adds the values that it reserved, or
-    /// drops those of sequences whose position it overwrote.
-    pub(in crate::leader) fn is_set_aside(
-        &mut self,
-        context: &mut Context<'_>,
-        request: RequestId,
-    ) {
-        match &mut self.get(request).job {
-            Job::SetAside(aside) => {
-                let Some((values, is_last)) = aside.values.take() else { return };
-                let of = (aside.sequence.storage_id, aside.sequence.version);
-                context.shared.sequences.fill(values, is_last, of);
-            }
-            Job::WriteRows(puts) => {
-                for put in rows::keys_of(puts, RelationId::SEQUENCES) {
-                    context.shared.sequences.forget_at(put);
-                }
-            }
-            _ => {}
-        }
-    }
-
     /// Removes and returns the requests that wait for this request's reservation.
-    pub(in crate::leader) fn awaiting(&mut self, request: RequestId) -> Vec<RequestId> {
-        let Some(Job::SetAside(aside)) = self.active.get(&request).map(|active| &active.job) else {
+    pub(in crate::leader) fn take_value_waiters(&mut self, request: RequestId) -> Vec<RequestId> {
+        let Some(Job::Reservation(reservation)) =
+            self.active.get(request).map(|active| &active.job)
+        else {
             return Vec::new();
         };
-        let mut waiting = self.awaiting_values.remove(&aside.sequence.oid).unwrap_or_default();
+        let mut waiting =
+            self.awaiting_values.remove(&reservation.sequence.oid).unwrap_or_default();
         let still_waits = |request: &RequestId| {
-            self.active.get(request).is_some_and(|active| matches!(active.stage, Stage::Values))
+            self.active.get(*request).is_some_and(|active| matches!(active.stage, Stage::Values))
         };
         waiting.retain(still_waits);
         waiting
