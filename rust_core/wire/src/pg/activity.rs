@@ -9,7 +9,7 @@ use phantom_sql::statement::Prepared;
 use super::codec::Frontend;
 use super::copy::Outgoing;
 use super::message::Piece;
-use super::portals::{Fetch, Waiting};
+use super::portals::{Fetch, SuspendedWork};
 
 /// The phase of a session's life cycle.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -25,9 +25,10 @@ pub enum Phase {
 }
 
 /// The work that waits for the outcome of a request.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub enum Activity {
     /// Nothing.
+    #[default]
     None,
     /// A role is looked up.
     Entering,
@@ -57,7 +58,7 @@ pub enum Activity {
         /// Its name.
         name: String,
         /// The work that uses it.
-        then: Waiting,
+        then: SuspendedWork,
     },
     /// A PREPARE.
     Naming {
@@ -79,14 +80,14 @@ pub enum Activity {
         /// Its name.
         portal: String,
         /// The work to resume afterwards.
-        then: Waiting,
+        then: SuspendedWork,
     },
     /// Rows that a COPY has read are inserted.
     CopyingIn,
     /// The query of a COPY runs.
     CopyingOut(Outgoing),
     /// The steps before a commit: deferred foreign keys and ON COMMIT actions.
-    Clearing {
+    PreCommit {
         /// The command tag to send afterwards; may be empty.
         tag: String,
         /// How the session continues.
@@ -116,7 +117,7 @@ pub enum After {
 
 /// An Execute of a write that waits to learn whether it is the last before its Sync.
 #[derive(Debug)]
-pub struct Deferred {
+pub struct DeferredWrite {
     pub portal: String,
     pub rows_max: u32,
     pub held: VecDeque<Frontend>,

@@ -7,17 +7,19 @@
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
-use phantom_routines::{Action, Cache, Course, Finished, Host, Input, Machine, Rows};
+use phantom_routines::{Action, Cache, Course, Finished, Input, Machine, Rows};
 use phantom_sql::needs;
 use phantom_sql::routine::Bound;
 use phantom_sql::routine::view::{OpenView, ViewUse};
-use phantom_sql::settings::{Replaced, Settings};
+use phantom_sql::settings::Settings;
 use phantom_sql::statement::{Body, Declare, Discard, Prepared, Utility};
-use phantom_types::{Datum, EvalContext, RowEvent, TypeId};
+use phantom_types::{Datum, RowEvent, TypeId};
 
 use super::activity::{Activity, After};
 use super::message::{Outcome, Request};
-use super::portals::{ByName, Portal};
+use super::portals::{ByName, Portal, Portals};
+use super::routine_host::RoutineHost;
+use super::savepoints::Savepoints;
 use super::session::PgSession;
 use super::steps::Steps;
 use super::transaction::Block;
@@ -30,8 +32,6 @@ const MACHINES_MAX: usize = 32;
 pub(super) struct Calls {
     running: Vec<Call>,
     cache: Cache,
-    /// The result of the last machine, until all its rows are fetched.
-    result: Option<(Rows, Vec<TypeId>)>,
     /// The changed rows that the running statement has reported.
     pub events: Vec<RowEvent>,
     /// The share of a COPY that the next machine runs, and the events of the batches before.
@@ -42,16 +42,37 @@ pub(super) struct Calls {
     interrupt: Option<Error>,
     /// Whether the session gives up its turn.
     pub is_yielding: bool,
+    views: ViewNumbers,
+}
+
+/// Numbers the views at which a session's machines read.
+#[derive(Default)]
+pub(super) struct ViewNumbers {
     /// The number of the newest view.
     last_view: u64,
     /// The number of the view that the batches of a COPY share.
     copy_view: u64,
 }
 
+impl ViewNumbers {
+    /// The number of the view for a new machine.
+    pub fn view_for(&mut self, course: Course) -> u64 {
+        self.last_view += 1;
+        match course {
+            Course::Whole => self.last_view,
+            Course::Batch { is_first } | Course::End { is_first } => {
+                if is_first {
+                    self.copy_view = self.last_view;
+                }
+                self.copy_view
+            }
+        }
+    }
+}
+
 /// A machine, and the work that waits for its statement.
 struct Call {
-    /// `None` while it runs.
-    machine: Option<Machine>,
+    machine: Machine,
     types: Vec<TypeId>,
     /// Whether its statement is a COPY that goes on after it.
     is_batch: bool,
@@ -65,7 +86,7 @@ struct Call {
     /// The relation of the nested statement to the innermost view.
     view: ViewUse,
     /// The session's portals, which a procedure's COMMIT must not close.
-    portals: Option<ByName<Box<Portal>>>,
+    portals: Option<Portals>,
 }
 
 impl Calls {
@@ -79,36 +100,14 @@ impl Calls {
         changes.try_for_each(|steps| steps.check_nested(statement, settings))
     }
 
-    /// The memory that the machines and their result hold, in bytes.
+    /// The memory that the machines hold, in bytes.
     pub fn size_bytes(&self) -> usize {
-        let of_call =
-            |it: &Call| it.rows.size_bytes() + it.machine.as_ref().map_or(0, Machine::size_bytes);
-        let result = self.result.as_ref().map_or(0, |(rows, _)| rows.size_bytes());
-        result + self.running.iter().map(of_call).sum::<usize>()
+        self.running.iter().map(|call| call.rows.size_bytes() + call.machine.size_bytes()).sum()
     }
 
     /// Adds rows to the result of the nested statement.
     pub fn add_row(&mut self, row: &phantom_types::Batch) {
         self.running.last_mut().into_iter().for_each(|call| call.rows.push_batch(row));
-    }
-
-    /// Drops the rows that are not fetched yet.
-    pub fn stop(&mut self) {
-        self.result = None;
-    }
-
-    /// The number of the view for a new machine.
-    fn view_for(&mut self, course: Course) -> u64 {
-        self.last_view += 1;
-        match course {
-            Course::Whole => self.last_view,
-            Course::Batch { is_first } | Course::End { is_first } => {
-                if is_first {
-                    self.copy_view = self.last_view;
-                }
-                self.copy_view
-            }
-        }
     }
 
     /// Whether a routine is running.
@@ -120,18 +119,13 @@ impl Calls {
 impl PgSession {
     /// The number of trigger functions that are running.
     pub fn trigger_depth(&self) -> usize {
-        self.calls
-            .running
-            .iter()
-            .filter_map(|it| it.machine.as_ref())
-            .map(Machine::trigger_depth)
-            .sum()
+        self.calls.running.iter().map(|call| call.machine.trigger_depth()).sum()
     }
 
     /// The open views, outermost first, and the running statement's relation to the last one.
     pub fn views(&self) -> (Vec<OpenView>, ViewUse) {
         let calls = &self.calls.running;
-        let open = calls.iter().flat_map(|call| &call.machine).flat_map(Machine::open_views);
+        let open = calls.iter().flat_map(|call| call.machine.open_views());
         (open.collect(), calls.last().map(|call| call.view).unwrap_or_default())
     }
 
@@ -141,7 +135,9 @@ impl PgSession {
         if !self.calls.is_running() {
             return self.settings.statement_timeout_ms();
         }
-        self.calls.deadline.map_or(0, |end| u64::try_from(end - self.now).unwrap_or(0) / 1_000 + 1)
+        self.calls
+            .deadline
+            .map_or(0, |end| u64::try_from(end - self.times.now).unwrap_or(0) / 1_000 + 1)
     }
 
     /// Ends the running routines with an error as soon as their nested statement has ended.
@@ -163,7 +159,7 @@ impl PgSession {
             {
                 self.begin_call(statement, parameters, activity);
             }
-            Request::More if self.calls.result.is_some() => self.deliver(activity),
+            Request::More if self.requests.call_result.is_some() => self.deliver(activity),
             request => return Some((request, activity)),
         }
         None
@@ -186,7 +182,7 @@ impl PgSession {
         let is_outermost = !self.calls.is_running();
         if is_outermost {
             let timeout = self.settings.statement_timeout_ms().cast_signed();
-            self.calls.deadline = (timeout > 0).then(|| self.now + timeout * 1_000);
+            self.calls.deadline = (timeout > 0).then(|| self.times.now + timeout * 1_000);
             self.calls.interrupt = None;
         }
 
@@ -203,9 +199,9 @@ impl PgSession {
         // Push an interpreter, which starts at the session's next step.
         let types = statement.columns.iter().map(|column| column.ty).collect();
         let (course, events) = course.unwrap_or((Course::Whole, Vec::new()));
-        let view = self.calls.view_for(course);
+        let view = self.calls.views.view_for(course);
         let machine = Machine::new(statement, parameters, (course, events), is_alone, view);
-        let (machine, steps) = (Some(machine), self.steps.take());
+        let steps = self.steps.take();
         self.calls.running.push(Call {
             machine,
             types,
@@ -223,13 +219,13 @@ impl PgSession {
 
     /// Passes the next rows of a machine's result, or its end, to the activity that waits for them.
     fn deliver(&mut self, activity: Activity) {
-        let (rows, types) = self.calls.result.as_mut().expect("a result is open");
+        let (rows, types) = self.requests.call_result.as_mut().expect("a result is open");
         let outcome = match rows.pop_batch(types) {
             Some(batch) => Outcome::Rows(batch),
             None => Outcome::Done { rows: rows.count, notices: Vec::new() },
         };
         if matches!(outcome, Outcome::Done { .. }) {
-            self.calls.result = None;
+            self.requests.call_result = None;
         }
         self.answer_later(outcome, activity);
     }
@@ -245,7 +241,7 @@ impl PgSession {
                 }
                 call.rows.count = call.rows.len() as u64;
                 let rows = std::mem::take(&mut call.rows);
-                self.notify(Request::Stop);
+                self.requests.send(Request::Stop);
                 Input::Ran(rows, Vec::new())
             }
             Outcome::Done { rows: count, notices } if is_run => {
@@ -255,7 +251,13 @@ impl PgSession {
                 self.notices(&notices);
                 match cursor {
                     Some(cursor) => self
-                        .add_portal(&cursor.name, Portal::filled(&cursor, rows))
+                        .portals
+                        .add(
+                            &mut self.requests,
+                            self.transaction.depth(),
+                            &cursor.name,
+                            Portal::filled(&cursor, rows),
+                        )
                         .map_or_else(Input::Failed, |()| Input::Ran(Rows::default(), Vec::new())),
                     None => Input::Ran(rows, std::mem::take(&mut self.calls.events)),
                 }
@@ -274,7 +276,7 @@ impl PgSession {
         // A cancellation or a timeout replaces the input.
         if let Some(error) = self.calls.interrupt.take() {
             input = Input::Failed(error);
-        } else if self.calls.deadline.is_some_and(|end| end <= self.now) {
+        } else if self.calls.deadline.is_some_and(|end| end <= self.times.now) {
             let error = Error::new(
                 sqlstate::QUERY_CANCELED,
                 "canceling statement due to statement timeout",
@@ -282,17 +284,26 @@ impl PgSession {
             input = Input::Failed(error.with_routine("ProcessInterrupts"));
         }
 
-        // Take the interpreter out of the session while it runs, since it borrows the session.
+        // Run the interpreter until it needs the driver.
         let call = self.calls.running.last_mut().expect("a routine is running");
         call.rows = Rows::default();
         call.cursor = None;
-        let mut machine = call.machine.take().expect("the interpreter is idle");
-        let mut cache = std::mem::take(&mut self.calls.cache);
         self.calls.events.clear();
-        let action = machine.resume(input, self, &mut cache);
-        self.calls.cache = cache;
-        let call = self.calls.running.last_mut().expect("a routine is running");
-        call.machine = Some(machine);
+        let savepoints = Savepoints {
+            transaction: &mut self.transaction,
+            settings: &mut self.settings,
+            notifications: &mut self.notifications,
+            portals: &mut self.portals,
+            requests: &mut self.requests,
+        };
+        let mut host = RoutineHost {
+            savepoints,
+            out: &mut self.out,
+            views: &mut self.calls.views,
+            times: self.times,
+            catalog_version: self.catalog_version,
+        };
+        let action = call.machine.resume(input, &mut host, &mut self.calls.cache);
         call.view = if let Action::Run { view, .. } = action { view } else { ViewUse::Independent };
 
         // Perform the action at which it stopped.
@@ -322,7 +333,7 @@ impl PgSession {
             self.calls.running.pop().expect("a routine is running");
         self.steps = steps;
         if !self.calls.is_running() && !is_batch {
-            self.notify(Request::CloseViews);
+            self.requests.send(Request::CloseViews);
         }
         match result {
             Ok(Finished { rows, events }) => {
@@ -331,7 +342,7 @@ impl PgSession {
                 {
                     incoming.events.extend(events);
                 }
-                self.calls.result = Some((rows, types));
+                self.requests.call_result = Some((rows, types));
                 self.deliver(caller);
             }
             Err(error) => self.answer_later(Outcome::Failed(error), caller),
@@ -372,7 +383,10 @@ impl PgSession {
         match &statement.body {
             Body::Empty => self.answer_later(done(0), Activity::Calling),
             Body::Utility(utility) => {
-                let (rows, steps) = (self.run_utility(utility)?, self.steps_of(utility));
+                let (rows, steps) = (
+                    self.run_utility(utility)?,
+                    self.transaction.steps_of(&self.settings, utility),
+                );
                 let call = self.calls.running.last_mut().expect("a routine is running");
                 for row in &rows {
                     call.rows.push(row.iter().map(|it| Datum::text(it)).collect());
@@ -453,62 +467,4 @@ fn check_nested(statement: &Prepared) -> Result<()> {
         _ => return Ok(()),
     };
     Err(Error::new(code, message))
-}
-
-impl Host for PgSession {
-    fn settings(&self) -> &Settings {
-        &self.settings
-    }
-
-    fn eval(&self) -> EvalContext {
-        Self::eval(self)
-    }
-
-    fn catalog_version(&self) -> u64 {
-        self.catalog_version
-    }
-
-    fn notice(&mut self, notice: Error) {
-        self.notices(&[notice]);
-        self.sendable = self.out.len();
-    }
-
-    fn next_view(&mut self) -> u64 {
-        self.calls.view_for(Course::Whole)
-    }
-
-    fn savepoint(&mut self) -> Result<()> {
-        self.add_savepoint("")
-    }
-
-    fn restart_point(&mut self) -> Result<()> {
-        self.add_savepoint("")?;
-        self.notify(Request::RestartPoint);
-        Ok(())
-    }
-
-    fn end_savepoint(&mut self, keeps: bool) {
-        let at = self.transaction.depth() - 1;
-        if !keeps {
-            self.keep_portals(|portal| portal.depth <= at);
-            self.undo_since(at);
-        }
-        self.release_savepoint(at);
-    }
-
-    fn enter(&mut self, definer: Option<&str>, clauses: &[(String, String)]) -> Result<Replaced> {
-        let mut replaced = Replaced::default();
-        self.change_settings(|settings| {
-            settings.enter_routine(definer, clauses).map(|it| replaced = it)
-        })?;
-        Ok(replaced)
-    }
-
-    fn leave(&mut self, replaced: Replaced) {
-        let left = self.change_settings(|settings| {
-            settings.leave_routine(replaced);
-            Ok(())
-        });
-        left.expect("restoring settings does not fail");
-    }
 }

@@ -8,11 +8,13 @@ use phantom_base::{Error, Result, sqlstate};
 use phantom_sql::statement::{Body, Prepared, Utility};
 use phantom_types::{Datum, EvalContext, NO_TYPMOD, TypeId, format};
 
-use super::activity::{Activity, After, Deferred};
+use super::activity::{Activity, After, DeferredWrite};
 use super::codec::{self, Bind, Frontend, Target};
 use super::encoding::decode_value;
 use super::message::{Outcome, Request};
-use super::portals::{Fetch, For, Portal, Statement, UnsentRows, Waiting};
+use super::portals::{
+    Fetch, FetchCommand, Portal, Statement, Statements, SuspendedWork, UnsentRows,
+};
 use super::session::PgSession;
 
 /// The most named statements per session, which stops leaks in connection pools (53400).
@@ -20,9 +22,39 @@ const STATEMENTS_MAX: usize = 4_096;
 /// Messages that may wait behind a deferred write.
 const HELD_MAX: usize = 64;
 
+impl Statements {
+    /// # Errors
+    /// `42P05` for a name that is taken, `53400` for too many statements.
+    pub(super) fn check_new(&self, name: &str) -> Result<()> {
+        if !name.is_empty() && self.contains_key(name) {
+            let message = format!("prepared statement \"{name}\" already exists");
+            return Err(Error::new(sqlstate::DUPLICATE_PREPARED_STATEMENT, message)
+                .with_routine("StorePreparedStatement"));
+        }
+        if self.len() >= STATEMENTS_MAX {
+            let message =
+                format!("a session can keep at most {STATEMENTS_MAX} prepared statements");
+            return Err(Error::new(sqlstate::CONFIGURATION_LIMIT_EXCEEDED, message));
+        }
+        Ok(())
+    }
+
+    pub(super) fn prepared(&self, name: &str) -> Result<&Arc<Prepared>> {
+        self.get(name).map(|statement| &statement.prepared).ok_or_else(|| {
+            let message = if name.is_empty() {
+                "unnamed prepared statement does not exist".to_owned()
+            } else {
+                format!("prepared statement \"{name}\" does not exist")
+            };
+            Error::new(sqlstate::INVALID_SQL_STATEMENT_NAME, message)
+                .with_routine("FetchPreparedStatement")
+        })
+    }
+}
+
 impl PgSession {
     pub(super) fn parse_message(&mut self, name: String, text: String, parameter_types: Vec<u32>) {
-        if let Err(error) = self.check_new_statement(&name) {
+        if let Err(error) = self.statements.check_new(&name) {
             self.fail_extended(&error);
             return;
         }
@@ -33,34 +65,18 @@ impl PgSession {
         self.ask(request, Activity::Parsing { name });
     }
 
-    /// # Errors
-    /// `42P05` for a name that is taken, `53400` for too many statements.
-    pub(super) fn check_new_statement(&self, name: &str) -> Result<()> {
-        if !name.is_empty() && self.statements.contains_key(name) {
-            let message = format!("prepared statement \"{name}\" already exists");
-            return Err(Error::new(sqlstate::DUPLICATE_PREPARED_STATEMENT, message)
-                .with_routine("StorePreparedStatement"));
-        }
-        if self.statements.len() >= STATEMENTS_MAX {
-            let message =
-                format!("a session can keep at most {STATEMENTS_MAX} prepared statements");
-            return Err(Error::new(sqlstate::CONFIGURATION_LIMIT_EXCEEDED, message));
-        }
-        Ok(())
-    }
-
     pub(super) fn parse_outcome(&mut self, name: String, outcome: Outcome) {
         match outcome {
             Outcome::Prepared(prepared, catalog_version) => {
-                if let Some(error) = self.refusal_of_failed(Some(&prepared)) {
+                if let Some(error) = self.transaction.refusal_of_failed(Some(&prepared)) {
                     self.fail_extended(&error);
                     return;
                 }
                 self.statements.insert(name, Statement { prepared, catalog_version });
-                codec::write_message(&mut self.out, b'1', |_| {});
+                codec::write_message(&mut self.out.bytes, b'1', |_| {});
             }
             Outcome::Failed(error) => {
-                let error = self.failure_to_bind(error);
+                let error = self.transaction.failure_to_bind(error);
                 self.fail_extended(&error);
             }
             outcome => panic!("Parse was answered with {outcome:?}"),
@@ -70,12 +86,14 @@ impl PgSession {
     pub(super) fn bind_message(&mut self, bind: Bind) {
         let bound = self.bound_portal(&bind);
         self.is_execute = self
-            .statement(&bind.statement)
+            .statements
+            .prepared(&bind.statement)
             .is_ok_and(|it| matches!(it.body, Body::Utility(Utility::Execute { .. })));
         if bound.is_ok()
-            && let Some(name) = self.outdated(&bind.statement)
+            && let Some(name) =
+                self.statements.outdated(&self.settings, self.catalog_version, &bind.statement)
         {
-            return self.renew(name, Waiting::Message(Frontend::Bind(bind)));
+            return self.renew(name, SuspendedWork::Message(Frontend::Bind(bind)));
         }
         self.statements.get_mut(&bind.statement).into_iter().for_each(Statement::mark_used);
         let planned = bound.and_then(|bound| match &bound.statement.plan_error {
@@ -83,8 +101,13 @@ impl PgSession {
             None => Ok(bound),
         });
         match planned {
-            Ok(bound) => match self.add_portal(&bind.portal, bound) {
-                Ok(()) => codec::write_message(&mut self.out, b'2', |_| {}),
+            Ok(bound) => match self.portals.add(
+                &mut self.requests,
+                self.transaction.depth(),
+                &bind.portal,
+                bound,
+            ) {
+                Ok(()) => codec::write_message(&mut self.out.bytes, b'2', |_| {}),
                 Err(error) => self.fail_extended(&error),
             },
             Err(error) => self.fail_extended(&error),
@@ -93,8 +116,8 @@ impl PgSession {
 
     fn bound_portal(&self, bind: &Bind) -> Result<Portal> {
         let Bind { portal: _, statement: name, formats, values, result_formats } = bind;
-        let statement = self.statement(name)?.clone();
-        if let Some(error) = self.refusal_of_failed(Some(&statement)) {
+        let statement = self.statements.prepared(name)?.clone();
+        if let Some(error) = self.transaction.refusal_of_failed(Some(&statement)) {
             return Err(error);
         }
 
@@ -114,7 +137,7 @@ impl PgSession {
             );
             return Err(Error::new(sqlstate::PROTOCOL_VIOLATION, message));
         }
-        let columns = self.described(&statement).columns.len();
+        let columns = self.statements.described(&self.portals, &statement).columns.len();
         if result_formats.len() > 1 && result_formats.len() != columns {
             let message = format!(
                 "bind message has {} result formats but query has {columns} columns",
@@ -134,38 +157,30 @@ impl PgSession {
         }
 
         // The portal of an EXECUTE runs the prepared statement that it names.
-        let (statement, of_execute) = self.executed(&statement)?;
+        let (statement, of_execute) =
+            self.statements.executed(&self.settings, self.times, &statement)?;
         let parameters = of_execute.unwrap_or(parameters);
         Ok(Portal::new(statement, parameters, result_formats.clone()))
     }
 
-    pub(super) fn statement(&self, name: &str) -> Result<&Arc<Prepared>> {
-        self.statements.get(name).map(|statement| &statement.prepared).ok_or_else(|| {
-            let message = if name.is_empty() {
-                "unnamed prepared statement does not exist".to_owned()
-            } else {
-                format!("prepared statement \"{name}\" does not exist")
-            };
-            Error::new(sqlstate::INVALID_SQL_STATEMENT_NAME, message)
-                .with_routine("FetchPreparedStatement")
-        })
-    }
-
     pub(super) fn describe(&mut self, target: Target, name: &str) {
         match target {
-            Target::Statement => match self.statement(name).cloned() {
-                Ok(statement) if self.hides(&statement) => {
+            Target::Statement => match self.statements.prepared(name).cloned() {
+                Ok(statement) if self.transaction.hides_rows_of(&statement) => {
                     let error = self
+                        .transaction
                         .refusal_of_failed(Some(&statement))
                         .expect("the transaction has failed");
                     self.fail_extended(&error);
                 }
                 Ok(statement) => {
-                    if let Some(outdated) = self.outdated(name) {
+                    if let Some(outdated) =
+                        self.statements.outdated(&self.settings, self.catalog_version, name)
+                    {
                         let message = Frontend::Describe(target, name.to_owned());
-                        return self.renew(outdated, Waiting::Message(message));
+                        return self.renew(outdated, SuspendedWork::Message(message));
                     }
-                    self.parameter_description(&statement);
+                    self.out.parameter_description(&statement);
                     self.row_description(&statement, &[]);
                 }
                 Err(error) => self.fail_extended(&error),
@@ -187,15 +202,10 @@ impl PgSession {
                 self.statements.remove(name);
             }
             Target::Portal => {
-                self.drop_portal(name);
+                self.portals.close(&mut self.requests, name);
             }
         }
-        codec::write_message(&mut self.out, b'3', |_| {});
-    }
-
-    /// Whether a failed transaction block forbids describing the statement's rows.
-    fn hides(&self, statement: &Prepared) -> bool {
-        statement.returns_rows() && self.refusal_of_failed(Some(statement)).is_some()
+        codec::write_message(&mut self.out.bytes, b'3', |_| {});
     }
 
     pub(super) fn execute(&mut self, name: String, rows_max: u32) {
@@ -204,16 +214,19 @@ impl PgSession {
             return;
         };
         let statement = portal.statement.clone();
-        let is_blocked = portal.starts_query() && self.portal_before(&statement).is_some();
+        let is_blocked = portal.starts_query() && self.portals.running_before(&statement).is_some();
         if portal.rest.is_some() && !is_blocked {
             let formats = portal.result_formats.clone();
             self.go_on_fetching(for_execute(name, rows_max, formats));
         } else if let Some(error) = self.refusal(&statement) {
             self.fail_extended(&error);
-        } else if let Some(before) = self.portal_before(&statement) {
-            self.keep_rest(before, Waiting::Message(Frontend::Execute { portal: name, rows_max }));
-        } else if self.waits_for_sync(&statement) {
-            self.deferred = Some(Deferred { portal: name, rows_max, held: VecDeque::new() });
+        } else if let Some(before) = self.portals.running_before(&statement) {
+            self.keep_rest(
+                before,
+                SuspendedWork::Message(Frontend::Execute { portal: name, rows_max }),
+            );
+        } else if self.transaction.waits_for_sync(&self.settings, &statement) {
+            self.deferred = Some(DeferredWrite { portal: name, rows_max, held: VecDeque::new() });
         } else {
             self.start(name, rows_max, true);
         }
@@ -226,7 +239,7 @@ impl PgSession {
         let (statement, formats) = (portal.statement.clone(), portal.result_formats.clone());
         let parameters = portal.parameters.clone();
         match &statement.body {
-            Body::Empty => codec::write_message(&mut self.out, b'I', |_| {}),
+            Body::Empty => codec::write_message(&mut self.out.bytes, b'I', |_| {}),
             Body::Copy(copy) => self.begin_copy(copy.clone(), After::Message),
             Body::Declare(declare) => self.declare(declare, parameters, After::Message),
             Body::Utility(Utility::Transaction(verb)) => {
@@ -239,13 +252,13 @@ impl PgSession {
                 self.fetch(fetch, Some(formats), After::Message);
             }
             Body::Utility(utility) => match self.run_utility(utility) {
-                Ok(_) if !self.steps_of(utility).is_empty() => {
-                    let steps = self.steps_of(utility);
+                Ok(_) if !self.transaction.steps_of(&self.settings, utility).is_empty() => {
+                    let steps = self.transaction.steps_of(&self.settings, utility);
                     let fetch = Activity::Executing(for_execute(name, rows_max, formats));
                     self.run_steps(&steps, fetch);
                 }
-                Ok(rows) => match self.text_rows(&rows) {
-                    Ok(()) => self.command_complete(&statement, rows.len() as u64),
+                Ok(rows) => match self.out.text_rows(&self.settings, &rows) {
+                    Ok(()) => self.out.command_complete(&statement, rows.len() as u64),
                     Err(error) => self.fail_extended(&error),
                 },
                 Err(error) => self.fail_extended(&error),
@@ -270,7 +283,7 @@ impl PgSession {
     /// Holds a message that follows a deferred write. Runs the write instead if the message shows
     /// that more work follows, or is a Flush.
     pub(super) fn hold(&mut self, message: Frontend) {
-        let deferred = self.deferred.as_mut().expect("a COPY is deferred");
+        let deferred = self.deferred.as_mut().expect("a write is deferred");
         let is_harmless = matches!(
             message,
             Frontend::Parse { .. }
@@ -287,7 +300,7 @@ impl PgSession {
 
     /// Runs the deferred write, then replays the held messages and `message`.
     pub(super) fn run_deferred(&mut self, message: Frontend) {
-        let mut deferred = self.deferred.take().expect("a COPY is deferred");
+        let mut deferred = self.deferred.take().expect("a write is deferred");
         let is_last = matches!(message, Frontend::Sync);
         deferred.held.push_back(message);
         deferred.held.append(&mut self.replay);
@@ -299,7 +312,7 @@ impl PgSession {
 /// The fetch for an Execute message. A `rows_max` of 0 means all rows.
 fn for_execute(portal: String, rows_max: u32, formats: Vec<i16>) -> Fetch {
     let wanted = (rows_max != 0).then(|| rows_max.into());
-    Fetch { portal, wanted, formats, by: For::Execute, got: 0 }
+    Fetch { portal, wanted, formats, by: FetchCommand::Execute, got: 0 }
 }
 
 /// The format code of a value: none is text, one is for all.

@@ -16,6 +16,7 @@
 //! - Malformed input ends the session with FATAL `08P01`, and never panics.
 
 mod activity;
+mod buffers;
 mod calls;
 mod codec;
 mod copy;
@@ -24,7 +25,10 @@ mod extended;
 mod message;
 mod portals;
 mod refusal;
+mod requests;
+mod routine_host;
 mod rows;
+mod savepoints;
 mod session;
 mod simple;
 mod startup;

@@ -3,26 +3,127 @@
 use std::ops::Range;
 
 use phantom_base::sync::Arc;
-use phantom_base::{Error, Result};
+use phantom_base::{Error, Result, Severity, SqlState};
+use phantom_sql::settings::Settings;
 use phantom_sql::statement::Prepared;
 use phantom_types::{Batch, SessionFormat, ValueRef, format};
 
 use super::activity::Activity;
+use super::buffers::Output;
 use super::codec::{try_write_message, write_encoded, write_error, write_message, write_text};
 use super::encoding::{encode, encode_tail};
 use super::extended::format_of;
 use super::session::PgSession;
 
+impl Output {
+    /// NoticeResponses.
+    pub(super) fn notices(&mut self, settings: &Settings, notices: &[Error]) {
+        for notice in notices.iter().filter(|notice| settings.wants(notice.severity)) {
+            write_error(&mut self.bytes, notice, settings.client_encoding());
+        }
+    }
+
+    /// ParameterDescription.
+    pub(super) fn parameter_description(&mut self, statement: &Prepared) {
+        write_message(&mut self.bytes, b't', |out| {
+            write_count(out, statement.parameters.len());
+            for ty in &statement.parameters {
+                out.extend_from_slice(&ty.shown_oid().to_be_bytes());
+            }
+        });
+    }
+
+    /// DataRow for some rows of a batch.
+    ///
+    /// # Errors
+    /// `22P05` for a value that the client's encoding cannot hold. The rows before it are written.
+    pub(super) fn data_rows(
+        &mut self,
+        settings: &Settings,
+        batch: &Batch,
+        rows: Range<usize>,
+        formats: &[i16],
+        statement: &Prepared,
+    ) -> Result<()> {
+        assert_eq!(
+            batch.columns().len(),
+            statement.columns.len(),
+            "a batch has the result's columns"
+        );
+
+        // Choose each column's format once for the batch.
+        let writer = ValueWriter {
+            are_binary: (0..statement.columns.len())
+                .map(|at| format_of(formats, at) == 1)
+                .collect(),
+            session: Arc::clone(settings.format()),
+        };
+        let encoding = settings.client_encoding();
+        let mut text = String::new();
+
+        // Write one message for each row, in the client's encoding.
+        for row in rows {
+            try_write_message(&mut self.bytes, b'D', |out| {
+                write_count(out, statement.columns.len());
+                for (column, is_binary) in batch.columns().iter().zip(&writer.are_binary) {
+                    let length_at = out.len();
+                    writer.write(column.value(row), *is_binary, &mut text, out);
+                    if encoding.is_converted() && out.len() > length_at + 4 {
+                        encode_tail(encoding, is_binary.then(|| column.ty()), out, length_at + 4)?;
+                        close_value(out, length_at);
+                    }
+                }
+                Ok(())
+            })?;
+        }
+        Ok(())
+    }
+
+    /// Writes `DataRow` messages of texts; text looks the same in both formats.
+    ///
+    /// # Errors
+    /// As `data_rows`.
+    pub(super) fn text_rows(&mut self, settings: &Settings, rows: &[Vec<String>]) -> Result<()> {
+        let encoding = settings.client_encoding();
+        for values in rows {
+            try_write_message(&mut self.bytes, b'D', |out| {
+                write_count(out, values.len());
+                for value in values {
+                    write_counted(out, &encode(encoding, value.as_bytes())?);
+                }
+                Ok(())
+            })?;
+        }
+        Ok(())
+    }
+
+    /// CommandComplete.
+    pub(super) fn command_complete(&mut self, statement: &Prepared, rows: u64) {
+        self.command_tag(&statement.tag(rows));
+    }
+
+    /// CommandComplete with this tag.
+    pub(super) fn command_tag(&mut self, tag: &str) {
+        write_message(&mut self.bytes, b'C', |out| write_text(out, tag));
+    }
+
+    /// Sends a warning.
+    pub(super) fn warn(&mut self, settings: &Settings, code: SqlState, message: &str) {
+        let warning = Error::new(code, message).with_severity(Severity::Warning);
+        self.notices(settings, &[warning]);
+    }
+}
+
 impl PgSession {
     /// RowDescription, or NoData for a statement without rows.
     pub(super) fn row_description(&mut self, statement: &Arc<Prepared>, formats: &[i16]) {
-        let statement = self.described(statement);
+        let statement = self.statements.described(&self.portals, statement);
         if !statement.returns_rows() {
-            write_message(&mut self.out, b'n', |_| {});
+            write_message(&mut self.out.bytes, b'n', |_| {});
             return;
         }
         let encoding = self.settings.client_encoding();
-        write_message(&mut self.out, b'T', |out| {
+        write_message(&mut self.out.bytes, b'T', |out| {
             write_count(out, statement.columns.len());
             for (at, column) in statement.columns.iter().enumerate() {
                 write_encoded(out, &column.name, encoding);
@@ -50,14 +151,12 @@ impl PgSession {
         if self.is_execute || formats.len() > 1 && formats.len() != new.columns.len() {
             return false;
         }
-        let out = std::mem::take(&mut self.out);
+        let out = std::mem::take(&mut self.out.bytes);
         self.row_description(old, &formats);
-        let told = std::mem::replace(&mut self.out, out);
-        let start = self.out.len().saturating_sub(told.len());
-        if start < self.sendable || !self.out.ends_with(&told) {
+        let former = std::mem::replace(&mut self.out.bytes, out);
+        if !self.out.retract(&former) {
             return false;
         }
-        self.out.truncate(start);
         self.row_description(new, &formats);
         match &mut self.activity {
             Activity::Running { statement, .. } => statement.clone_from(new),
@@ -70,94 +169,9 @@ impl PgSession {
         true
     }
 
-    /// ParameterDescription.
-    pub(super) fn parameter_description(&mut self, statement: &Prepared) {
-        write_message(&mut self.out, b't', |out| {
-            write_count(out, statement.parameters.len());
-            for ty in &statement.parameters {
-                out.extend_from_slice(&ty.shown_oid().to_be_bytes());
-            }
-        });
-    }
-
-    /// DataRow for some rows of a batch.
-    ///
-    /// # Errors
-    /// `22P05` for a value that the client's encoding cannot hold. The rows before it are written.
-    pub(super) fn data_rows(
-        &mut self,
-        batch: &Batch,
-        rows: Range<usize>,
-        formats: &[i16],
-        statement: &Prepared,
-    ) -> Result<()> {
-        assert_eq!(
-            batch.columns().len(),
-            statement.columns.len(),
-            "a batch has the result's columns"
-        );
-
-        // Choose each column's format once for the batch.
-        let writer = ValueWriter {
-            are_binary: (0..statement.columns.len())
-                .map(|at| format_of(formats, at) == 1)
-                .collect(),
-            session: Arc::clone(self.settings.format()),
-        };
-        let encoding = self.settings.client_encoding();
-        let mut text = String::new();
-
-        // Write one message for each row, in the client's encoding.
-        for row in rows {
-            try_write_message(&mut self.out, b'D', |out| {
-                write_count(out, statement.columns.len());
-                for (column, is_binary) in batch.columns().iter().zip(&writer.are_binary) {
-                    let length_at = out.len();
-                    writer.write(column.value(row), *is_binary, &mut text, out);
-                    if encoding.is_converted() && out.len() > length_at + 4 {
-                        encode_tail(encoding, is_binary.then(|| column.ty()), out, length_at + 4)?;
-                        close_value(out, length_at);
-                    }
-                }
-                Ok(())
-            })?;
-        }
-        Ok(())
-    }
-
-    /// Writes `DataRow` messages of texts; text looks the same in both formats.
-    ///
-    /// # Errors
-    /// As `data_rows`.
-    pub(super) fn text_rows(&mut self, rows: &[Vec<String>]) -> Result<()> {
-        let encoding = self.settings.client_encoding();
-        for values in rows {
-            try_write_message(&mut self.out, b'D', |out| {
-                write_count(out, values.len());
-                for value in values {
-                    write_counted(out, &encode(encoding, value.as_bytes())?);
-                }
-                Ok(())
-            })?;
-        }
-        Ok(())
-    }
-
-    /// CommandComplete.
-    pub(super) fn command_complete(&mut self, statement: &Prepared, rows: u64) {
-        self.command_tag(&statement.tag(rows));
-    }
-
-    /// CommandComplete with this tag.
-    pub(super) fn command_tag(&mut self, tag: &str) {
-        write_message(&mut self.out, b'C', |out| write_text(out, tag));
-    }
-
     /// NoticeResponses.
     pub fn notices(&mut self, notices: &[Error]) {
-        for notice in notices.iter().filter(|notice| self.settings.wants(notice.severity)) {
-            write_error(&mut self.out, notice, self.settings.client_encoding());
-        }
+        self.out.notices(&self.settings, notices);
     }
 }
 

@@ -8,12 +8,14 @@ use phantom_sql::settings::Settings;
 use phantom_system::Usage;
 use phantom_types::{CatalogView, EvalContext};
 
-use super::activity::{Activity, Deferred, Phase};
+use super::activity::{Activity, DeferredWrite, Phase};
+use super::buffers::{InputBuffer, Output};
 use super::calls::Calls;
 use super::codec::{self, Frontend};
 use super::copy::Incoming;
 use super::message::{Outcome, Progress, Request};
-use super::portals::{ByName, Portal, Statement};
+use super::portals::{ByName, Portals, Statements};
+use super::requests::Requests;
 use super::startup::{Admission, Authentication};
 use super::steps::{OnCommitActions, Steps};
 use super::transaction::{Standby, Transaction};
@@ -23,8 +25,6 @@ use super::utility::Notifications;
 const OUT_BYTES_MAX: usize = 256 << 10;
 /// Output of an unfinished statement that may leave early, in bytes.
 const EARLY_BYTES: usize = 64 << 10;
-/// Input that is held before `feed` refuses more, beyond one whole message, in bytes.
-const INPUT_SLACK_BYTES: usize = 64 << 10;
 /// The most messages per step, for fairness between sessions.
 const MESSAGES_A_STEP: u32 = 64;
 
@@ -37,8 +37,33 @@ pub struct Identity {
     pub secret: u32,
 }
 
+/// A session's clock readings, in microseconds since 2000-01-01 UTC.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Times {
+    /// The time of the last step.
+    pub now: i64,
+    /// When the current message arrived.
+    pub statement: i64,
+    /// When the current transaction's first message arrived.
+    pub transaction: Option<i64>,
+}
+
+impl Times {
+    /// The evaluation context for the next statement's expressions.
+    pub fn eval(self, settings: &Settings) -> EvalContext {
+        EvalContext {
+            transaction_time: self.transaction.unwrap_or(self.now),
+            statement_time: self.statement,
+            format: Arc::clone(settings.format()),
+            database: Arc::clone(settings.database()),
+            server_version: phantom_sql::settings::version_text(),
+            meter: phantom_types::Meter::default(),
+            draws: phantom_types::VolatileState::default(),
+        }
+    }
+}
+
 /// One client's session.
-#[expect(clippy::struct_excessive_bools, reason = "independent flags of the protocol")]
 pub struct PgSession {
     pub(super) identity: Identity,
     pub(super) admission: Admission,
@@ -47,46 +72,34 @@ pub struct PgSession {
     pub(super) entering: Option<Box<Authentication>>,
     pub(super) role: String,
     pub(super) settings: Settings,
-    input: Vec<u8>,
-    consumed: usize,
-    /// Whether the client has signalled the end of its input.
-    input_ended: bool,
-    pub(super) out: Vec<u8>,
-    /// The length of the prefix of `out` that may be sent.
-    pub(super) sendable: usize,
-    /// The length of the prefix of `out` already taken, which is dropped periodically.
-    taken: usize,
+    pub(super) input: InputBuffer,
+    pub(super) out: Output,
     pub(super) activity: Activity,
     /// The remaining steps of the running schema change.
     pub(super) steps: Option<Box<Steps>>,
     /// The routines that are running.
     pub(super) calls: Calls,
     /// The ON COMMIT actions of temporary tables.
-    pub(super) clearing: OnCommitActions,
-    requests: VecDeque<Request>,
+    pub(super) on_commit: OnCommitActions,
+    pub(super) requests: Requests,
     awaiting: bool,
     outcome: Option<Outcome>,
     pub(super) skipping: bool,
     /// An Execute of a write that waits for its Sync, and the messages after it.
-    pub(super) deferred: Option<Deferred>,
+    pub(super) deferred: Option<DeferredWrite>,
     pub(super) replay: VecDeque<Frontend>,
-    pub(super) statements: ByName<Statement>,
+    pub(super) statements: Statements,
     /// The newest version of the catalog, as the driver has it.
     pub(super) catalog_version: u64,
     /// Whether the latest statement is an EXECUTE, whose result must keep the columns that it was prepared with.
     pub(super) is_execute: bool,
-    pub(super) portals: ByName<Box<Portal>>,
+    pub(super) portals: Portals,
     /// The last value of each sequence (`currval`), and the last sequence used (`lastval`).
     pub(super) drawn: (Map<u32, i64>, Option<u32>),
     /// The COPY FROM STDIN in progress.
     pub(super) incoming: Option<Box<Incoming>>,
     cancelled: Option<Error>,
-    /// Microseconds since 2000-01-01 UTC, as of the last step.
-    pub(super) now: i64,
-    /// When the current message arrived.
-    pub(super) statement_time: i64,
-    /// When the current transaction's first message arrived.
-    pub(super) transaction_time: Option<i64>,
+    pub(super) times: Times,
     pub(super) transaction: Transaction,
     pub(super) standby: Standby,
     pub(super) notifications: Notifications,
@@ -106,17 +119,13 @@ impl PgSession {
             entering: None,
             role: String::new(),
             settings: Settings::new(""),
-            input: Vec::new(),
-            consumed: 0,
-            input_ended: false,
-            out: Vec::new(),
-            sendable: 0,
-            taken: 0,
+            input: InputBuffer::default(),
+            out: Output::default(),
             activity: Activity::None,
             steps: None,
             calls: Calls::default(),
-            clearing: OnCommitActions::default(),
-            requests: VecDeque::new(),
+            on_commit: OnCommitActions::default(),
+            requests: Requests::default(),
             awaiting: false,
             outcome: None,
             skipping: false,
@@ -129,9 +138,7 @@ impl PgSession {
             drawn: (Map::new(), None),
             incoming: None,
             cancelled: None,
-            now: 0,
-            statement_time: 0,
-            transaction_time: None,
+            times: Times::default(),
             transaction: Transaction::default(),
             standby: Standby::default(),
             notifications: Notifications::default(),
@@ -202,40 +209,12 @@ impl PgSession {
     /// Buffers input, and returns the number of bytes accepted. If that is not all, call `step` and
     /// feed the rest. Empty input means EOF: earlier messages are answered, then the session ends.
     pub fn feed(&mut self, input: &[u8]) -> usize {
-        self.input_ended |= input.is_empty();
-        if self.phase == Phase::Closing {
-            return input.len();
-        }
-        if self.consumed > 0 && self.consumed >= self.input.len() / 2 {
-            self.input.drain(..self.consumed);
-            self.consumed = 0;
-        }
-        let held = self.input.len() - self.consumed;
-        // One whole message must fit, whatever its size; its length was checked or will be.
-        let wanted = self.next_message_bytes().max(INPUT_SLACK_BYTES);
-        let taken = input.len().min(wanted.saturating_sub(held).max(usize::from(held == 0)));
-        self.input.extend_from_slice(input.get(..taken).unwrap_or_default());
-        taken
+        self.input.feed(input, self.phase)
     }
 
     /// The size of the unprocessed input, or 0 while it is within every session's normal allowance.
     pub fn arriving_bytes(&self) -> usize {
-        Some(self.unread().len()).filter(|bytes| *bytes > INPUT_SLACK_BYTES).unwrap_or(0)
-    }
-
-    /// The declared length of the message at the front of the input.
-    fn next_message_bytes(&self) -> usize {
-        if self.phase == Phase::Entering {
-            return 0; // It is short, or refused.
-        }
-        let at = usize::from(self.phase != Phase::Startup);
-        let bytes = self.unread().get(at..at + 4).and_then(|bytes| bytes.try_into().ok());
-        let Some(length) = bytes.map(u32::from_be_bytes) else { return 0 };
-        (length as usize).min(codec::MESSAGE_BYTES_MAX) + at
-    }
-
-    pub(super) fn unread(&self) -> &[u8] {
-        self.input.get(self.consumed..).unwrap_or_default()
+        self.input.arriving_bytes()
     }
 
     /// Sets the newest catalog version. Older statements are revalidated before they are used.
@@ -250,29 +229,21 @@ impl PgSession {
 
     /// The evaluation context for the next statement's expressions.
     pub fn eval(&self) -> EvalContext {
-        EvalContext {
-            transaction_time: self.transaction_time.unwrap_or(self.now),
-            statement_time: self.statement_time,
-            format: Arc::clone(self.settings.format()),
-            database: Arc::clone(self.settings.database()),
-            server_version: phantom_sql::settings::version_text(),
-            meter: phantom_types::Meter::default(),
-            draws: phantom_types::VolatileState::default(),
-        }
+        self.times.eval(&self.settings)
     }
 
     /// Runs until the session needs input, an outcome or output buffer space, or has used its
     /// message budget. `now` is the wall clock in microseconds since 2000-01-01 UTC.
     pub fn step(&mut self, now: i64) -> Progress {
-        self.now = now;
+        self.times.now = now;
         for _ in 0..MESSAGES_A_STEP {
             if self.phase == Phase::Closing {
-                self.sendable = self.out.len();
+                self.out.flush();
                 return Progress::Closing;
             }
             // This precedes pending rows too, so a client that does not read gets no more.
-            if self.out.len() - self.taken > OUT_BYTES_MAX {
-                self.sendable = self.out.len();
+            if self.out.pending_bytes() > OUT_BYTES_MAX {
+                self.out.flush();
                 return Progress::Flooded;
             }
             if std::mem::take(&mut self.calls.is_yielding) {
@@ -294,9 +265,12 @@ impl PgSession {
             }
             match self.next_message() {
                 Ok(true) => {}
-                Ok(false) if self.input_ended => self.phase = Phase::Closing,
-                Ok(false) if self.is_between_transactions() && self.write_notifications() => {
-                    self.sendable = self.out.len();
+                Ok(false) if self.input.has_ended => self.phase = Phase::Closing,
+                Ok(false)
+                    if self.is_between_transactions()
+                        && self.notifications.write(&self.settings, &mut self.out) =>
+                {
+                    self.out.flush();
                 }
                 Ok(false) => return Progress::Idle,
                 Err(error) => self.end(&error),
@@ -308,40 +282,31 @@ impl PgSession {
     /// Handles the next message, if one is whole. Errors end the session.
     fn next_message(&mut self) -> Result<bool, Error> {
         if self.phase == Phase::Startup {
-            let Some((startup, length)) = codec::read_startup(self.unread())? else {
+            let Some((startup, length)) = codec::read_startup(self.input.unread())? else {
                 return Ok(false);
             };
-            self.consumed += length;
-            let plaintext_follows = !self.unread().is_empty();
+            self.input.consume(length);
+            let plaintext_follows = !self.input.unread().is_empty();
             self.startup(startup, plaintext_follows)?;
             return Ok(true);
         }
         if self.phase == Phase::Entering {
-            let Some((response, length)) = codec::read_response(self.unread())? else {
+            let Some((response, length)) = codec::read_response(self.input.unread())? else {
                 return Ok(false);
             };
-            self.consumed += length;
-            self.hear_response(&response)?;
+            self.input.consume(length);
+            self.sasl_response(&response)?;
             return Ok(true);
         }
         if let Some(message) = self.replay.pop_front() {
             self.message(message);
             return Ok(true);
         }
-        let read = codec::read_message(self.unread(), self.settings.client_encoding())?;
+        let read = codec::read_message(self.input.unread(), self.settings.client_encoding())?;
         let Some((message, length)) = read else { return Ok(false) };
-        self.consume(length);
+        self.input.consume(length);
         self.message(message);
         Ok(true)
-    }
-
-    pub(super) fn consume(&mut self, length: usize) {
-        self.consumed += length;
-        if self.consumed == self.input.len() {
-            self.input.clear();
-            self.input.shrink_to(INPUT_SLACK_BYTES); // A large message's memory is not kept.
-            self.consumed = 0;
-        }
     }
 
     fn message(&mut self, message: Frontend) {
@@ -353,7 +318,7 @@ impl PgSession {
                 | Frontend::Execute { .. }
         );
         if is_work && !self.skipping {
-            self.statement_time = self.now;
+            self.times.statement = self.times.now;
             self.begin_transaction();
         }
         match message {
@@ -374,7 +339,7 @@ impl PgSession {
             Frontend::Describe(target, name) => self.describe(target, &name),
             Frontend::Execute { portal, rows_max } => self.execute(portal, rows_max),
             Frontend::Close(target, name) => self.close(target, &name),
-            Frontend::Flush => self.sendable = self.out.len(),
+            Frontend::Flush => self.out.flush(),
             // PostgreSQL ignores COPY messages outside of COPY, which a client sends after an error.
             Frontend::CopyData(_) | Frontend::CopyDone | Frontend::CopyFail(_) => {}
         }
@@ -419,13 +384,13 @@ impl PgSession {
             Activity::Keeping { portal, then } => self.keep_outcome(portal, then, outcome),
             Activity::CopyingIn => self.copying_in_outcome(outcome),
             Activity::CopyingOut(outgoing) => self.copying_out_outcome(outgoing, outcome),
-            Activity::Clearing { tag, after } => self.clearing_outcome(tag, after, outcome),
+            Activity::PreCommit { tag, after } => self.pre_commit_outcome(tag, after, outcome),
             Activity::Committing { tag, after } => self.commit_outcome(&tag, after, outcome),
         }
 
         // Send a large output without waiting for Sync.
-        if self.out.len() - self.taken > EARLY_BYTES {
-            self.sendable = self.out.len();
+        if self.out.pending_bytes() > EARLY_BYTES {
+            self.out.flush();
         }
     }
 
@@ -435,7 +400,7 @@ impl PgSession {
         let Some((request, activity)) = self.serve_call(request, activity) else { return };
         self.awaiting = true;
         self.activity = activity;
-        self.requests.push_back(request);
+        self.requests.send(request);
     }
 
     /// Schedules an outcome that is already known, as if the driver had delivered it.
@@ -444,45 +409,19 @@ impl PgSession {
         (self.awaiting, self.activity, self.outcome) = (true, activity, Some(outcome));
     }
 
-    /// Issues a request that has no outcome.
-    pub(super) fn notify(&mut self, request: Request) {
-        if matches!(request, Request::Stop) {
-            self.calls.stop();
-        }
-        self.requests.push_back(request);
-    }
-
     /// The next request of the session.
     pub fn next_request(&mut self) -> Option<Request> {
-        self.requests.pop_front()
+        self.requests.pop()
     }
 
     /// Whether there is output that may be sent.
     pub fn has_out(&self) -> bool {
-        self.sendable > self.taken
+        self.out.has_sendable()
     }
 
     /// Takes up to `bytes_max` bytes of output that may be sent.
     pub fn take_out(&mut self, bytes_max: usize) -> Option<Vec<u8>> {
-        if self.taken == 0 && self.sendable == self.out.len() && self.sendable <= bytes_max {
-            // Everything is taken, so move the buffer instead of copying it.
-            self.sendable = 0;
-            return Some(std::mem::take(&mut self.out)).filter(|bytes| !bytes.is_empty());
-        }
-        let end = self.sendable.min(self.taken.saturating_add(bytes_max));
-        let bytes = self.out.get(self.taken..end).filter(|bytes| !bytes.is_empty())?.to_vec();
-        self.taken = end;
-        // Compacting moves no more bytes than were sent since the last time, so its cost is
-        // amortized.
-        if self.taken >= self.out.len() / 2 {
-            self.out.drain(..self.taken);
-            self.sendable -= self.taken;
-            self.taken = 0;
-            if self.out.is_empty() {
-                self.out = Vec::new(); // A large answer's memory is not kept.
-            }
-        }
-        Some(bytes)
+        self.out.take(bytes_max)
     }
 
     /// Whether startup or authentication is still in progress.
@@ -498,7 +437,7 @@ impl PgSession {
 
     /// Whether the session is ready and idle outside any transaction.
     pub fn is_between_transactions(&self) -> bool {
-        self.phase == Phase::Ready && self.transaction_time.is_none() && self.is_idle()
+        self.phase == Phase::Ready && self.times.transaction.is_none() && self.is_idle()
     }
 
     /// Ends the running statement with an error (57014, 57P01); without one it does nothing, but a
@@ -507,7 +446,7 @@ impl PgSession {
         if error.severity == Severity::Fatal {
             self.end(&error);
         } else if self.awaiting {
-            self.notify(Request::Stop);
+            self.requests.send(Request::Stop);
             self.outcome = Some(Outcome::Failed(error.clone()));
             self.cancelled = Some(error);
         } else if self.incoming.is_some() {
@@ -535,12 +474,12 @@ impl PgSession {
                 | Activity::Committing { .. }
         );
         if runs {
-            self.notify(Request::Stop);
+            self.requests.send(Request::Stop);
         }
         self.awaiting = false;
         self.activity = Activity::None;
         self.phase = Phase::Closing;
-        self.sendable = self.out.len();
+        self.out.flush();
     }
 }
 

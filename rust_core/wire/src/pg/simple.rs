@@ -10,7 +10,7 @@ use phantom_types::Datum;
 use super::activity::{Activity, After};
 use super::codec;
 use super::message::{Outcome, Piece, Request};
-use super::portals::Waiting;
+use super::portals::SuspendedWork;
 use super::session::PgSession;
 use super::transaction::Block;
 
@@ -18,9 +18,9 @@ impl PgSession {
     pub(super) fn simple_query(&mut self, text: String) {
         self.statements.remove("");
         if self.is_in_block() {
-            self.drop_portal("");
+            self.portals.close(&mut self.requests, "");
         } else {
-            self.drop_portals(); // They would end with this query's transaction, and none can be used.
+            self.portals.close_with_transaction(&mut self.requests); // They would end with this query's transaction, and none can be used.
         }
         self.ask(Request::Split(Arc::from(text)), Activity::Splitting);
     }
@@ -28,11 +28,11 @@ impl PgSession {
     pub(super) fn simple_outcome(&mut self, activity: Activity, outcome: Outcome) {
         match (activity, outcome) {
             (Activity::Preparing { offset, .. }, Outcome::Failed(error)) => {
-                let error = self.failure_to_bind(error);
+                let error = self.transaction.failure_to_bind(error);
                 self.fail_simple(&error, offset);
             }
             (_, Outcome::Failed(error)) => {
-                let error = self.failure_to_bind(error);
+                let error = self.transaction.failure_to_bind(error);
                 self.fail_simple(&error, 0);
             }
             (Activity::Splitting, Outcome::Text(pieces)) => self.begin_pieces(pieces),
@@ -40,8 +40,10 @@ impl PgSession {
                 self.run_piece(&statement, Vec::new(), rest);
             }
             (Activity::Running { statement, rest }, Outcome::Rows(batch)) => {
-                if let Err(error) = self.data_rows(&batch, 0..batch.len(), &[], &statement) {
-                    self.notify(Request::Stop);
+                if let Err(error) =
+                    self.out.data_rows(&self.settings, &batch, 0..batch.len(), &[], &statement)
+                {
+                    self.requests.send(Request::Stop);
                     return self.fail_simple(&error, 0);
                 }
                 self.ask(Request::More, Activity::Running { statement, rest });
@@ -56,7 +58,7 @@ impl PgSession {
 
     fn begin_pieces(&mut self, pieces: Vec<Piece>) {
         if pieces.is_empty() {
-            codec::write_message(&mut self.out, b'I', |_| {});
+            codec::write_message(&mut self.out.bytes, b'I', |_| {});
             self.ready();
             return;
         }
@@ -66,17 +68,17 @@ impl PgSession {
     /// Completes a statement. After the last one, the implicit transaction commits before the tag
     /// is sent.
     pub(super) fn piece_done(&mut self, tag: String, rest: VecDeque<Piece>) {
-        if rest.is_empty() && self.has_to_commit() {
+        if rest.is_empty() && self.transaction.has_to_commit() {
             self.commit(tag, After::Pieces(rest));
         } else {
-            self.command_tag(&tag);
+            self.out.command_tag(&tag);
             self.next_piece(rest);
         }
     }
 
     pub(super) fn next_piece(&mut self, mut pieces: VecDeque<Piece>) {
         let Some(piece) = pieces.pop_front() else {
-            if self.has_to_commit() {
+            if self.transaction.has_to_commit() {
                 self.commit(String::new(), After::Pieces(pieces));
             } else {
                 self.ready();
@@ -103,10 +105,11 @@ impl PgSession {
         rest: VecDeque<Piece>,
     ) {
         // Resolve EXECUTE to its prepared statement, after revalidating an outdated one.
-        if self.refusal_of_failed(Some(statement)).is_none()
-            && let Some(name) = self.outdated_target(statement)
+        if self.transaction.refusal_of_failed(Some(statement)).is_none()
+            && let Some(name) =
+                self.statements.outdated_target(&self.settings, self.catalog_version, statement)
         {
-            return self.renew(name, Waiting::Piece(Arc::clone(statement), values, rest));
+            return self.renew(name, SuspendedWork::Piece(Arc::clone(statement), values, rest));
         }
         self.is_execute = matches!(statement.body, Body::Utility(Utility::Execute { .. }));
         let (statement, values) = match self.runnable(statement, values) {
@@ -116,8 +119,8 @@ impl PgSession {
                 return;
             }
         };
-        if let Some(portal) = self.portal_before(&statement) {
-            self.keep_rest(portal, Waiting::Piece(statement, values, rest));
+        if let Some(portal) = self.portals.running_before(&statement) {
+            self.keep_rest(portal, SuspendedWork::Piece(statement, values, rest));
             return;
         }
 
@@ -127,7 +130,7 @@ impl PgSession {
         }
         match &statement.body {
             Body::Empty => {
-                codec::write_message(&mut self.out, b'I', |_| {});
+                codec::write_message(&mut self.out.bytes, b'I', |_| {});
                 self.next_piece(rest);
             }
             Body::Copy(copy) => self.begin_copy(copy.clone(), After::Pieces(rest)),
@@ -142,12 +145,12 @@ impl PgSession {
                 self.fetch(fetch, None, After::Pieces(rest));
             }
             Body::Utility(utility) => match self.run_utility(utility) {
-                Ok(_) if !self.steps_of(utility).is_empty() => {
-                    let steps = self.steps_of(utility);
+                Ok(_) if !self.transaction.steps_of(&self.settings, utility).is_empty() => {
+                    let steps = self.transaction.steps_of(&self.settings, utility);
                     let activity = Activity::Running { statement: statement.clone(), rest };
                     self.run_steps(&steps, activity);
                 }
-                Ok(rows) => match self.text_rows(&rows) {
+                Ok(rows) => match self.out.text_rows(&self.settings, &rows) {
                     Ok(()) => self.piece_done(statement.tag(rows.len() as u64), rest),
                     Err(error) => self.fail_simple(&error, 0),
                 },
@@ -169,7 +172,8 @@ impl PgSession {
         if let Some(error) = self.refusal(statement) {
             return Err(error);
         }
-        let (executed, of_execute) = self.executed(statement)?;
+        let (executed, of_execute) =
+            self.statements.executed(&self.settings, self.times, statement)?;
         if let Some(error) = self.refusal(&executed) {
             return Err(error);
         }

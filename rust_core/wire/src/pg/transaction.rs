@@ -11,7 +11,7 @@
 //! that does not autocommit, and is notified of how it ends.
 
 use phantom_base::sync::Arc;
-use phantom_base::{Error, Result, Set, Severity, SqlState, sqlstate};
+use phantom_base::{Error, Result, Set, SqlState, sqlstate};
 use phantom_query::bound::Command;
 use phantom_sql::schema::SchemaChange;
 use phantom_sql::settings::{Isolation, Settings};
@@ -20,12 +20,11 @@ use phantom_system::Usage;
 use phantom_types::Datum;
 
 use super::activity::After;
+use super::buffers::Output;
 use super::codec;
 use super::message::{Outcome, Request};
+use super::savepoints::{Savepoint, Savepoints};
 use super::session::PgSession;
-
-/// The limit on nested savepoints in a transaction.
-const SAVEPOINTS_MAX: usize = 1 << 16;
 
 /// The state of the transaction block.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -42,13 +41,13 @@ pub(super) enum Block {
 pub(super) struct Transaction {
     pub block: Block,
     /// Whether the driver knows of it.
-    is_known: bool,
+    pub is_known: bool,
     /// Whether a new transaction with the same modes begins when this one ends (AND CHAIN).
     pub chains: bool,
     /// Whether the transaction was rolled back.
     is_undone: bool,
     /// The innermost is the last.
-    savepoints: Vec<Savepoint>,
+    pub savepoints: Vec<Savepoint>,
     /// The OIDs of the deferred foreign keys to check before commit.
     pub owed: Set<u32>,
     /// The settings at the start of the transaction; `None` until it changes one.
@@ -60,30 +59,15 @@ pub(super) struct Transaction {
 /// Whether the session's node is a standby rather than the primary.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Standby {
-    pub is_so: bool,
+    pub is_standby: bool,
     /// The current value of `in_hot_standby`.
     pub is_shown: bool,
-}
-
-#[derive(Debug)]
-struct Savepoint {
-    name: String,
-    /// The settings at this savepoint; `None` if none changed before the next savepoint.
-    settings: Option<Box<Settings>>,
-    /// See `Notifications::mark`.
-    notified: usize,
 }
 
 impl Transaction {
     /// How many savepoints there are.
     pub fn depth(&self) -> usize {
         self.savepoints.len()
-    }
-
-    /// Drops the savepoints from `from` on; returns the settings at the first, if any has changed
-    /// since.
-    fn leave_savepoints(&mut self, from: usize) -> Option<Box<Settings>> {
-        self.savepoints.drain(from..).find_map(|savepoint| savepoint.settings)
     }
 
     /// The status byte for ReadyForQuery.
@@ -94,6 +78,81 @@ impl Transaction {
             Block::Failed => b'E',
         }
     }
+
+    pub fn is_in_block(&self) -> bool {
+        matches!(self.block, Block::Open | Block::Failed)
+    }
+
+    /// Saves the settings for a rollback. Call before each change.
+    pub fn save_settings(&mut self, settings: &Settings) {
+        if self.settings_before.is_none() {
+            self.settings_before = Some(Box::new(settings.clone()));
+        }
+        if let Some(savepoint) = self.savepoints.last_mut()
+            && savepoint.settings.is_none()
+        {
+            savepoint.settings = Some(Box::new(settings.clone()));
+        }
+        if self.reported.is_none() {
+            self.reported = Some(settings.reported());
+        }
+    }
+
+    /// Whether the end of a query string or a Sync leaves something to be committed.
+    pub(super) fn has_to_commit(&self) -> bool {
+        self.is_known && !self.is_in_block()
+    }
+
+    /// Whether a statement must wait for the next message: it autocommits only if Sync follows, and
+    /// for this statement that matters.
+    pub(super) fn waits_for_sync(&self, settings: &Settings, statement: &Prepared) -> bool {
+        // COPY answers before any Sync, and always runs as a transaction.
+        let is_alone =
+            !self.is_known && !self.is_in_block() && !matches!(statement.body, Body::Copy(_));
+        let is_query = matches!(statement.body, Body::Query(_));
+        let has_snapshot = !settings.isolation().is_read_committed();
+        is_alone && (statement.is_write() || statement.takes_locks() || is_query && has_snapshot)
+    }
+
+    /// The error for a statement in a failed block, unless the statement ends the failure.
+    /// `statement` is `None` if it could not be bound.
+    pub(super) fn refusal_of_failed(&self, statement: Option<&Prepared>) -> Option<Error> {
+        use TransactionVerb as Verb;
+        let ends = statement.is_some_and(|statement| match &statement.body {
+            Body::Empty => true,
+            Body::Utility(Utility::Transaction(verb)) => {
+                matches!(verb, Verb::Commit { .. } | Verb::Rollback { .. } | Verb::RollbackTo(_))
+            }
+            _ => false,
+        });
+        (self.block == Block::Failed && !ends).then(|| {
+            let message = "current transaction is aborted, \
+                           commands ignored until end of transaction block";
+            Error::new(sqlstate::IN_FAILED_SQL_TRANSACTION, message)
+        })
+    }
+
+    /// The error to report for a bind failure. In a failed block, only syntax errors keep their own
+    /// message.
+    pub(super) fn failure_to_bind(&self, error: Error) -> Error {
+        let is_syntax = error.sqlstate == sqlstate::SYNTAX_ERROR;
+        self.refusal_of_failed(None).filter(|_| !is_syntax).unwrap_or(error)
+    }
+
+    /// Sends a `ParameterStatus` for each reported setting that has changed.
+    pub(super) fn report_changed_settings(&mut self, settings: &Settings, out: &mut Output) {
+        let Some(reported) = self.reported.take() else { return };
+        for (old, new) in reported.into_iter().zip(settings.reported()) {
+            if old != new {
+                out.parameter_status(settings, new.0, &new.1);
+            }
+        }
+    }
+
+    /// Whether a failed transaction block forbids describing the statement's rows.
+    pub(super) fn hides_rows_of(&self, statement: &Prepared) -> bool {
+        statement.returns_rows() && self.refusal_of_failed(Some(statement)).is_some()
+    }
 }
 
 /// The result of a transaction command: its tag, and whether the driver must commit first.
@@ -101,14 +160,14 @@ type CommandResult = (&'static str, bool);
 
 impl PgSession {
     /// Sets whether the node is a standby. The client sees the change with its next transaction.
-    pub fn stands_by(&mut self, is_so: bool) {
-        self.standby.is_so = is_so;
+    pub fn stands_by(&mut self, is_standby: bool) {
+        self.standby.is_standby = is_standby;
     }
 
     /// Begins the next transaction, if none is in progress.
     pub(super) fn begin_transaction(&mut self) {
-        if self.transaction_time.is_none() {
-            self.transaction_time = Some(self.now);
+        if self.times.transaction.is_none() {
+            self.times.transaction = Some(self.times.now);
             self.follow_node();
             self.settings.begin_transaction();
         }
@@ -117,16 +176,16 @@ impl PgSession {
     /// At the start of a transaction, updates `in_hot_standby` to the node's current role and
     /// reports the change to the client.
     fn follow_node(&mut self) {
-        if self.standby.is_shown != self.standby.is_so {
-            self.standby.is_shown = self.standby.is_so;
+        if self.standby.is_shown != self.standby.is_standby {
+            self.standby.is_shown = self.standby.is_standby;
             self.transaction.reported.get_or_insert_with(|| self.settings.reported());
-            self.settings.stand_by(self.standby.is_so);
+            self.settings.stand_by(self.standby.is_standby);
         }
     }
 
     /// Counts an open transaction as rolled back, after the connection was lost.
     pub fn give_up(&mut self) {
-        self.usage.rollbacks += i64::from(self.transaction_time.take().is_some());
+        self.usage.rollbacks += i64::from(self.times.transaction.take().is_some());
     }
 
     /// The session's activity counters.
@@ -136,13 +195,13 @@ impl PgSession {
 
     /// Whether the session is in a block that its client has begun.
     pub fn is_in_block(&self) -> bool {
-        matches!(self.transaction.block, Block::Open | Block::Failed)
+        self.transaction.is_in_block()
     }
 
     /// When its transaction began and its last message came, in microseconds since 2000-01-01 UTC.
     pub fn times(&self) -> (Option<i64>, Option<i64>) {
-        let message = Some(self.statement_time).filter(|time| *time != 0);
-        (self.transaction_time.filter(|_| message.is_some()), message)
+        let message = Some(self.times.statement).filter(|time| *time != 0);
+        (self.times.transaction.filter(|_| message.is_some()), message)
     }
 
     /// The session's state, as `pg_stat_activity` shows it.
@@ -153,23 +212,6 @@ impl PgSession {
             Block::Failed => "idle in transaction (aborted)",
             Block::None | Block::Implicit => "idle",
         }
-    }
-
-    /// Whether the end of a query string or a Sync leaves something to be committed.
-    pub(super) fn has_to_commit(&self) -> bool {
-        self.transaction.is_known && !self.is_in_block()
-    }
-
-    /// Whether a statement must wait for the next message: it autocommits only if Sync follows, and
-    /// for this statement that matters.
-    pub(super) fn waits_for_sync(&self, statement: &Prepared) -> bool {
-        // COPY answers before any Sync, and always runs as a transaction.
-        let is_alone = !self.transaction.is_known
-            && !self.is_in_block()
-            && !matches!(statement.body, Body::Copy(_));
-        let is_query = matches!(statement.body, Body::Query(_));
-        let has_snapshot = !self.settings.isolation().is_read_committed();
-        is_alone && (statement.is_write() || statement.takes_locks() || is_query && has_snapshot)
     }
 
     /// Makes the running statement a part of an implicit transaction, which commits after it: it
@@ -188,7 +230,7 @@ impl PgSession {
     ) -> Request {
         // Note the work that must follow the statement.
         let goes_on = self.note_steps(&statement, &parameters);
-        let is_cleared = self.note_clearing(&statement);
+        let is_cleared = self.on_commit.note_statement(&self.settings, &statement);
         if let Body::Schema(SchemaChange::AlterTable(alter)) = &statement.body
             && let Some((table, are_enabled)) = alter.switched_keys()
         {
@@ -213,7 +255,7 @@ impl PgSession {
         let is_part = self.transaction.is_known || self.is_in_block() || !is_alone;
         self.transaction.is_known |= is_part;
         if is_part {
-            self.note_due(&statement);
+            self.transaction.note_due(&self.settings, &statement);
         }
         self.settings.begin_query(is_write);
         Request::Run { statement, parameters, is_part }
@@ -221,7 +263,7 @@ impl PgSession {
 
     /// The error for a statement that the transaction's state forbids, if any.
     pub(super) fn refusal(&self, statement: &Prepared) -> Option<Error> {
-        if let Some(error) = self.refusal_of_failed(Some(statement)) {
+        if let Some(error) = self.transaction.refusal_of_failed(Some(statement)) {
             return Some(error);
         }
         if let Body::Schema(change) = &statement.body
@@ -248,31 +290,6 @@ impl PgSession {
         Some(Error::new(sqlstate::READ_ONLY_SQL_TRANSACTION, message))
     }
 
-    /// The error for a statement in a failed block, unless the statement ends the failure.
-    /// `statement` is `None` if it could not be bound.
-    pub(super) fn refusal_of_failed(&self, statement: Option<&Prepared>) -> Option<Error> {
-        use TransactionVerb as Verb;
-        let ends = statement.is_some_and(|statement| match &statement.body {
-            Body::Empty => true,
-            Body::Utility(Utility::Transaction(verb)) => {
-                matches!(verb, Verb::Commit { .. } | Verb::Rollback { .. } | Verb::RollbackTo(_))
-            }
-            _ => false,
-        });
-        (self.transaction.block == Block::Failed && !ends).then(|| {
-            let message = "current transaction is aborted, \
-                           commands ignored until end of transaction block";
-            Error::new(sqlstate::IN_FAILED_SQL_TRANSACTION, message)
-        })
-    }
-
-    /// The error to report for a bind failure. In a failed block, only syntax errors keep their own
-    /// message.
-    pub(super) fn failure_to_bind(&self, error: Error) -> Error {
-        let is_syntax = error.sqlstate == sqlstate::SYNTAX_ERROR;
-        self.refusal_of_failed(None).filter(|_| !is_syntax).unwrap_or(error)
-    }
-
     /// Carries a transaction command out.
     pub(super) fn transaction_command(&mut self, verb: &TransactionVerb, after: After) {
         match self.run_transaction(verb) {
@@ -288,12 +305,12 @@ impl PgSession {
         self.transaction.savepoints.clear();
         match outcome {
             Outcome::Done { .. } => {
-                self.forget_cleared();
+                self.on_commit.forget_dropped(&self.settings);
                 self.end_transaction();
                 self.go_on(tag, after);
             }
             Outcome::Failed(error) => {
-                self.drop_portals();
+                self.portals.close_with_transaction(&mut self.requests);
                 self.transaction.block = Block::None;
                 self.fail(&error, &after);
             }
@@ -305,13 +322,13 @@ impl PgSession {
     pub(super) fn command_done(&mut self, tag: String, after: After) {
         match after {
             After::Pieces(rest) => self.piece_done(tag, rest),
-            After::Message | After::Sync | After::Procedure => self.command_tag(&tag),
+            After::Message | After::Sync | After::Procedure => self.out.command_tag(&tag),
         }
     }
 
     fn go_on(&mut self, tag: &str, after: After) {
         if !tag.is_empty() {
-            self.command_tag(tag);
+            self.out.command_tag(tag);
         }
         match after {
             After::Pieces(rest) => self.next_piece(rest),
@@ -338,13 +355,13 @@ impl PgSession {
     pub(super) fn fail_extended(&mut self, error: &Error) {
         self.fail_transaction();
         self.write_error(error);
-        self.sendable = self.out.len();
+        self.out.flush();
         self.skipping = true;
     }
 
     pub(super) fn write_error(&mut self, error: &Error) {
         self.errors.push(error.sqlstate);
-        codec::write_error(&mut self.out, error, self.settings.client_encoding());
+        codec::write_error(&mut self.out.bytes, error, self.settings.client_encoding());
     }
 
     /// Takes the SQLSTATE of one error sent to the client; each is returned once.
@@ -360,7 +377,7 @@ impl PgSession {
             Verb::Begin { is_start, modes } => {
                 if self.is_in_block() {
                     let message = "there is already a transaction in progress";
-                    self.warn(sqlstate::ACTIVE_SQL_TRANSACTION, message);
+                    self.out.warn(&self.settings, sqlstate::ACTIVE_SQL_TRANSACTION, message);
                 }
                 self.transaction.block = Block::Open;
                 if !modes.is_empty() {
@@ -376,7 +393,7 @@ impl PgSession {
                         return Err(outside_block(&format!("{name} AND CHAIN")));
                     }
                     let message = "there is no transaction in progress";
-                    self.warn(sqlstate::NO_ACTIVE_SQL_TRANSACTION, message);
+                    self.out.warn(&self.settings, sqlstate::NO_ACTIVE_SQL_TRANSACTION, message);
                 }
                 self.transaction.chains = *chain;
                 if is_commit && self.transaction.block != Block::Failed {
@@ -390,84 +407,19 @@ impl PgSession {
                 self.end_transaction();
                 Ok(("ROLLBACK", false))
             }
-            Verb::Savepoint(name) => self.savepoint(name).map(|()| ("SAVEPOINT", false)),
+            Verb::Savepoint(name) => self.savepoints().declare(name).map(|()| ("SAVEPOINT", false)),
             Verb::Release(name) => {
-                let at = self.find_savepoint(name, "RELEASE SAVEPOINT")?;
-                self.release_savepoint(at);
+                let at = self.transaction.find_savepoint(name, "RELEASE SAVEPOINT")?;
+                self.savepoints().release(at);
                 Ok(("RELEASE", false))
             }
             Verb::RollbackTo(name) => {
-                let at = self.find_savepoint(name, "ROLLBACK TO SAVEPOINT")?;
+                let at = self.transaction.find_savepoint(name, "ROLLBACK TO SAVEPOINT")?;
                 self.transaction.block = Block::Open;
-                self.back_to_savepoint(at);
+                self.savepoints().roll_back_to(at);
                 Ok(("ROLLBACK", false))
             }
         }
-    }
-
-    fn savepoint(&mut self, name: &str) -> Result<()> {
-        if self.transaction.block != Block::Open {
-            return Err(outside_block("SAVEPOINT"));
-        }
-        self.add_savepoint(name)
-    }
-
-    /// Releases a savepoint and those nested in it.
-    pub(super) fn release_savepoint(&mut self, at: usize) {
-        let settings = self.transaction.leave_savepoints(at);
-        if let Some(around) = self.transaction.savepoints.last_mut()
-            && around.settings.is_none()
-        {
-            around.settings = settings;
-        }
-        self.settings.nest(at > 0);
-        self.portals.values_mut().for_each(|portal| portal.depth = portal.depth.min(at));
-        self.notify(Request::Release(at));
-    }
-
-    /// Creates a savepoint, also outside a block. That of a routine has no name.
-    pub(super) fn add_savepoint(&mut self, name: &str) -> Result<()> {
-        if self.transaction.savepoints.len() == SAVEPOINTS_MAX {
-            let message = format!("a transaction can have at most {SAVEPOINTS_MAX} savepoints");
-            return Err(Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message));
-        }
-        let (name, notified) = (name.to_owned(), self.notifications.mark());
-        self.transaction.savepoints.push(Savepoint { name, settings: None, notified });
-        self.transaction.is_known = true;
-        self.settings.nest(true);
-        self.notify(Request::Savepoint);
-        Ok(())
-    }
-
-    /// The place of the innermost savepoint of a name.
-    fn find_savepoint(&self, name: &str, command: &str) -> Result<usize> {
-        if !self.is_in_block() {
-            return Err(outside_block(command));
-        }
-        let mut savepoints = self.transaction.savepoints.iter();
-        savepoints.rposition(|savepoint| savepoint.name == name).ok_or_else(|| {
-            let message = format!("savepoint \"{name}\" does not exist");
-            Error::new(sqlstate::INVALID_SAVEPOINT_SPECIFICATION, message)
-        })
-    }
-
-    /// Rolls back to a savepoint, keeping it and dropping those nested in it.
-    fn back_to_savepoint(&mut self, at: usize) {
-        self.drop_portals_since(at);
-        self.undo_since(at);
-    }
-
-    /// Like `back_to_savepoint`, but all portals stay.
-    pub(super) fn undo_since(&mut self, at: usize) {
-        if let Some(settings) = self.transaction.leave_savepoints(at + 1) {
-            self.settings.go_back(*settings);
-        }
-        let savepoint = self.transaction.savepoints.last_mut().expect("the savepoint exists");
-        self.notifications.roll_back_to(savepoint.notified);
-        if let Some(settings) = savepoint.settings.take() {
-            self.settings.go_back(*settings);
-        }
-        self.notify(Request::RollbackTo(at));
     }
 
     /// Handles a failed statement: rolls back to the last savepoint, or else the whole transaction.
@@ -477,7 +429,7 @@ impl PgSession {
             Block::Open => {
                 self.transaction.block = Block::Failed;
                 match self.transaction.savepoints.len().checked_sub(1) {
-                    Some(innermost) => self.back_to_savepoint(innermost),
+                    Some(innermost) => self.savepoints().roll_back_to(innermost),
                     None => self.roll_back(),
                 }
             }
@@ -490,8 +442,8 @@ impl PgSession {
         self.transaction.is_undone = true;
         self.notifications.roll_back_to(0);
         if std::mem::take(&mut self.transaction.is_known) {
-            self.drop_portals();
-            self.notify(Request::Rollback);
+            self.portals.close_with_transaction(&mut self.requests);
+            self.requests.send(Request::Rollback);
         }
         if let Some(before) = self.transaction.settings_before.take() {
             let before = before.with_modes_of(&self.settings);
@@ -501,9 +453,9 @@ impl PgSession {
 
     /// Ends the transaction, and discards its local settings. The next statement starts a new one.
     pub(super) fn end_transaction(&mut self) {
-        self.keep_cursors();
-        self.drop_portals();
-        self.end_clearing();
+        self.portals.keep_cursors();
+        self.portals.close_with_transaction(&mut self.requests);
+        self.on_commit.end_transaction();
         self.commit_notifications();
         let Transaction { chains, is_undone, reported, settings_before, .. } =
             std::mem::take(&mut self.transaction);
@@ -511,13 +463,13 @@ impl PgSession {
         if settings_before.is_some() {
             self.settings.end_transaction();
         }
-        if self.transaction_time.take().is_some() {
+        if self.times.transaction.take().is_some() {
             self.usage.rollbacks += i64::from(is_undone);
             self.usage.commits += i64::from(!is_undone);
         }
         if chains {
             self.transaction.block = Block::Open;
-            self.transaction_time = Some(self.now);
+            self.times.transaction = Some(self.times.now);
             self.settings.chain_transaction();
         }
     }
@@ -527,34 +479,28 @@ impl PgSession {
         self.skipping = false;
         if !self.is_in_block() {
             self.end_transaction();
-            self.write_notifications();
+            self.notifications.write(&self.settings, &mut self.out);
         }
-        self.report_changed_settings();
+        self.transaction.report_changed_settings(&self.settings, &mut self.out);
         let status = self.transaction.status();
-        codec::write_message(&mut self.out, b'Z', |out| out.push(status));
-        self.sendable = self.out.len();
+        codec::write_message(&mut self.out.bytes, b'Z', |out| out.push(status));
+        self.out.flush();
     }
 
     /// Handles a Sync.
     pub(super) fn sync(&mut self) {
-        if self.has_to_commit() {
+        if self.transaction.has_to_commit() {
             self.commit(String::new(), After::Sync);
         } else {
             self.ready();
         }
     }
 
-    /// Sends a warning.
-    fn warn(&mut self, code: SqlState, message: &str) {
-        let warning = Error::new(code, message).with_severity(Severity::Warning);
-        self.notices(&[warning]);
-    }
-
     /// Warns if a statement that needs a transaction block runs outside one.
     pub(super) fn warn_outside_block(&mut self, statement: &str) {
         if self.transaction.block == Block::None && !self.calls.is_running() {
             let message = format!("{statement} can only be used in transaction blocks");
-            self.warn(sqlstate::NO_ACTIVE_SQL_TRANSACTION, &message);
+            self.out.warn(&self.settings, sqlstate::NO_ACTIVE_SQL_TRANSACTION, &message);
         }
     }
 
@@ -563,28 +509,13 @@ impl PgSession {
         &mut self,
         change: impl FnOnce(&mut Settings) -> Result<()>,
     ) -> Result<()> {
-        if self.transaction.settings_before.is_none() {
-            self.transaction.settings_before = Some(Box::new(self.settings.clone()));
-        }
-        if let Some(savepoint) = self.transaction.savepoints.last_mut()
-            && savepoint.settings.is_none()
-        {
-            savepoint.settings = Some(Box::new(self.settings.clone()));
-        }
-        if self.transaction.reported.is_none() {
-            self.transaction.reported = Some(self.settings.reported());
-        }
+        self.transaction.save_settings(&self.settings);
         change(&mut self.settings)
     }
 
-    /// Sends a `ParameterStatus` for each reported setting that has changed.
-    pub(super) fn report_changed_settings(&mut self) {
-        let Some(reported) = self.transaction.reported.take() else { return };
-        for (old, new) in reported.into_iter().zip(self.settings.reported()) {
-            if old != new {
-                self.parameter_status(new.0, &new.1);
-            }
-        }
+    fn savepoints(&mut self) -> Savepoints<'_> {
+        let Self { transaction, settings, notifications, portals, requests, .. } = self;
+        Savepoints { transaction, settings, notifications, portals, requests }
     }
 }
 
@@ -608,7 +539,7 @@ fn needs_snapshot(statement: &Prepared, level: Isolation) -> bool {
     }
 }
 
-fn outside_block(command: &str) -> Error {
+pub(super) fn outside_block(command: &str) -> Error {
     let message = format!("{command} can only be used in transaction blocks");
     Error::new(sqlstate::NO_ACTIVE_SQL_TRANSACTION, message)
 }

@@ -10,16 +10,17 @@ use phantom_sql::needs;
 use phantom_sql::statement::{Body, Declare, FetchRows, Prepared, TransactionVerb, Utility};
 use phantom_types::Datum;
 
-use super::{Candidates, Fetch, For, Lifetime, Portal, UnsentRows};
+use super::{Candidates, Fetch, FetchCommand, Lifetime, Portal, Portals, UnsentRows};
 use crate::pg::activity::{Activity, After};
 use crate::pg::codec::Frontend;
 use crate::pg::message::{Outcome, Piece, Request};
+use crate::pg::requests::Requests;
 use crate::pg::session::PgSession;
 use crate::pg::transaction::Block;
 
 /// The work to resume once a portal's rows are buffered, or a statement is revalidated.
 #[derive(Debug)]
-pub(in crate::pg) enum Waiting {
+pub(in crate::pg) enum SuspendedWork {
     /// A message that had to wait.
     Message(Frontend),
     /// A statement of a query string, with its values, and the statements after it.
@@ -47,7 +48,7 @@ impl Portal {
     }
 }
 
-impl PgSession {
+impl Portals {
     /// Whether a statement needs exclusive use of the driver.
     fn needs_driver(&self, statement: &Prepared) -> bool {
         match &statement.body {
@@ -59,7 +60,7 @@ impl PgSession {
             | Body::Lock(_) => true,
             // FETCH starts a portal that was bound but has not run yet, or locks the next rows.
             Body::Utility(Utility::Fetch(FetchRows { cursor, .. })) => {
-                self.portals.get(cursor).is_some_and(|portal| portal.starts_query())
+                self.get(cursor).is_some_and(|portal| portal.starts_query())
             }
             // Portals from before the savepoint go on after it.
             Body::Utility(Utility::Transaction(verb)) => {
@@ -70,23 +71,47 @@ impl PgSession {
     }
 
     /// The running portal that must be buffered before a statement can run.
-    pub(in crate::pg) fn portal_before(&self, statement: &Prepared) -> Option<String> {
-        let mut portals = self.portals.iter();
+    pub(in crate::pg) fn running_before(&self, statement: &Prepared) -> Option<String> {
+        let mut portals = self.iter();
         let running = portals.find(|(_, portal)| portal.is_running());
         running.filter(|_| self.needs_driver(statement)).map(|(name, _)| name.to_owned())
     }
 
+    /// Closes one cursor, or all portals except utility ones such as the CLOSE itself.
+    ///
+    /// # Errors
+    /// `34000` if the cursor does not exist.
+    pub(in crate::pg) fn close_cursor(
+        &mut self,
+        requests: &mut Requests,
+        name: Option<&str>,
+    ) -> Result<()> {
+        match name {
+            None => self.close_unless(requests, Portal::is_utility),
+            Some(name) if self.close(requests, name) => {}
+            Some(name) => return Err(no_cursor(name)),
+        }
+        Ok(())
+    }
+}
+
+impl PgSession {
     /// Fetches and buffers a portal's remaining rows, then resumes `then`.
-    pub(in crate::pg) fn keep_rest(&mut self, portal: String, then: Waiting) {
+    pub(in crate::pg) fn keep_rest(&mut self, portal: String, then: SuspendedWork) {
         self.ask(Request::More, Activity::Keeping { portal, then });
     }
 
     /// Handles an outcome while a portal's rows are being buffered.
-    pub(in crate::pg) fn keep_outcome(&mut self, name: String, then: Waiting, outcome: Outcome) {
-        let rest = self.rest_of(&name);
+    pub(in crate::pg) fn keep_outcome(
+        &mut self,
+        name: String,
+        then: SuspendedWork,
+        outcome: Outcome,
+    ) {
+        let rest = self.portals.rest_of(&name);
         match outcome {
             Outcome::Rows(batch) => {
-                let is_declared = matches!(then, Waiting::Declare(_, Lifetime::Transaction));
+                let is_declared = matches!(then, SuspendedWork::Declare(_, Lifetime::Transaction));
                 match rest.candidates.as_mut().filter(|_| is_declared) {
                     Some(candidates) => candidates.add(batch),
                     None => rest.put_last(batch),
@@ -114,19 +139,21 @@ impl PgSession {
         self.resume_waiting(then);
     }
 
-    pub(super) fn resume_waiting(&mut self, then: Waiting) {
+    pub(super) fn resume_waiting(&mut self, then: SuspendedWork) {
         match then {
-            Waiting::Message(message) => self.replay.push_front(message),
-            Waiting::Piece(statement, values, rest) => self.run_piece(&statement, values, rest),
-            Waiting::Declare(after, _) => self.command_done("DECLARE CURSOR".into(), after),
+            SuspendedWork::Message(message) => self.replay.push_front(message),
+            SuspendedWork::Piece(statement, values, rest) => {
+                self.run_piece(&statement, values, rest);
+            }
+            SuspendedWork::Declare(after, _) => self.command_done("DECLARE CURSOR".into(), after),
         }
     }
 
-    pub(super) fn fail_waiting(&mut self, error: &Error, then: &Waiting) {
+    pub(super) fn fail_waiting(&mut self, error: &Error, then: &SuspendedWork) {
         match then {
-            Waiting::Message(_) => self.fail_extended(error),
-            Waiting::Piece(..) => self.fail_simple(error, 0),
-            Waiting::Declare(after, _) => self.fail(error, after),
+            SuspendedWork::Message(_) => self.fail_extended(error),
+            SuspendedWork::Piece(..) => self.fail_simple(error, 0),
+            SuspendedWork::Declare(after, _) => self.fail(error, after),
         }
     }
 
@@ -153,13 +180,15 @@ impl PgSession {
         let rest = Some(UnsentRows { candidates, ..UnsentRows::default() });
         let portal = Portal { rest, ..Portal::of_cursor(declare) };
         let life = portal.life;
-        if let Err(error) = self.add_portal(name, portal) {
+        if let Err(error) =
+            self.portals.add(&mut self.requests, self.transaction.depth(), name, portal)
+        {
             self.fail(&error, &after);
             return;
         }
         let query = locking.as_ref().map_or(query, |locking| &locking.listing);
         let request = self.run_request(query.clone(), parameters, false);
-        let then = Waiting::Declare(after, life);
+        let then = SuspendedWork::Declare(after, life);
         self.ask(request, Activity::Keeping { portal: name.clone(), then });
     }
 
@@ -185,7 +214,7 @@ impl PgSession {
         if !is_move && matches!(after, After::Pieces(_)) {
             self.row_description(&statement, &formats);
         }
-        let by = if *is_move { For::Move(after) } else { For::Fetch(after) };
+        let by = if *is_move { FetchCommand::Move(after) } else { FetchCommand::Fetch(after) };
         let fetch = Fetch { portal: cursor.clone(), wanted: *count, formats, by, got: 0 };
         if is_new {
             // The portal was bound by a message and has not run: a driver may skip rows before it
@@ -208,19 +237,6 @@ impl PgSession {
         let portal = self.portals.get_mut(&fetch.portal).expect("the portal exists");
         portal.rest = Some(UnsentRows::default());
         self.ask(request, Activity::Executing(fetch));
-    }
-
-    /// Closes one cursor, or all portals except utility ones such as the CLOSE itself.
-    ///
-    /// # Errors
-    /// `34000` if the cursor does not exist.
-    pub(in crate::pg) fn close_cursor(&mut self, name: Option<&str>) -> Result<()> {
-        match name {
-            None => self.keep_portals(Portal::is_utility),
-            Some(name) if self.drop_portal(name) => {}
-            Some(name) => return Err(no_cursor(name)),
-        }
-        Ok(())
     }
 }
 

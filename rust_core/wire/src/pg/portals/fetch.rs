@@ -2,7 +2,7 @@
 
 use phantom_base::Error;
 
-use super::{Portal, UnsentRows};
+use super::{Portal, Portals, UnsentRows};
 use crate::pg::activity::{Activity, After};
 use crate::pg::codec;
 use crate::pg::message::{Outcome, Request};
@@ -15,23 +15,34 @@ pub(in crate::pg) struct Fetch {
     /// The row limit; `None` means all rows.
     pub wanted: Option<u64>,
     pub formats: Vec<i16>,
-    pub by: For,
+    pub by: FetchCommand,
     /// The number of rows fetched so far.
     pub got: u64,
 }
 
 /// The command that requests the rows.
 #[derive(Debug)]
-pub(in crate::pg) enum For {
+pub(in crate::pg) enum FetchCommand {
     Execute,
     Fetch(After),
     Move(After),
 }
 
+impl Portals {
+    fn portal(&self, name: &str) -> &Portal {
+        self.get(name).expect("portals outlive their runs")
+    }
+
+    pub(in crate::pg) fn rest_of(&mut self, name: &str) -> &mut UnsentRows {
+        let portal = self.get_mut(name).expect("portals outlive their runs");
+        portal.rest.as_mut().expect("the portal has run")
+    }
+}
+
 impl PgSession {
     /// Handles an outcome of the running portal.
     pub(in crate::pg) fn fetch_outcome(&mut self, fetch: Fetch, outcome: Outcome) {
-        let rest = self.rest_of(&fetch.portal);
+        let rest = self.portals.rest_of(&fetch.portal);
         match outcome {
             // The buffer is empty, because all rows are sent before more are requested.
             Outcome::Rows(batch) => rest.put_first(batch),
@@ -51,10 +62,10 @@ impl PgSession {
 
     /// Sends buffered rows, and requests more from the driver until the fetch is satisfied.
     pub(in crate::pg) fn go_on_fetching(&mut self, mut fetch: Fetch) {
-        let statement = self.portal(&fetch.portal).statement.clone();
+        let statement = self.portals.portal(&fetch.portal).statement.clone();
 
         // Send buffered rows, up to the requested count.
-        let rest = self.rest_of(&fetch.portal);
+        let rest = self.portals.rest_of(&fetch.portal);
         if let Some(batch) = rest.pop() {
             let from = std::mem::take(&mut rest.sent);
             let left = (batch.len() - from) as u64;
@@ -65,13 +76,14 @@ impl PgSession {
                 rest.sent = to;
                 rest.put_first(batch.clone());
             }
-            if !matches!(fetch.by, For::Move(_))
-                && let Err(error) = self.data_rows(&batch, from..to, &fetch.formats, &statement)
+            if !matches!(fetch.by, FetchCommand::Move(_))
+                && let Err(error) =
+                    self.out.data_rows(&self.settings, &batch, from..to, &fetch.formats, &statement)
             {
-                if self.portal(&fetch.portal).is_running() {
-                    self.notify(Request::Stop);
+                if self.portals.portal(&fetch.portal).is_running() {
+                    self.requests.send(Request::Stop);
                 }
-                *self.rest_of(&fetch.portal) = UnsentRows::ended();
+                *self.portals.rest_of(&fetch.portal) = UnsentRows::ended();
                 return self.fail_fetch(&error, &fetch.by);
             }
         }
@@ -80,7 +92,7 @@ impl PgSession {
             self.fetched(fetch, None);
             return;
         }
-        let rest = self.rest_of(&fetch.portal);
+        let rest = self.portals.rest_of(&fetch.portal);
         if let Some(batch) = rest.pop() {
             // Treat it as newly arrived: like all rows, it waits while the client does not read.
             self.answer_later(Outcome::Rows(batch), Activity::Executing(fetch));
@@ -114,32 +126,25 @@ impl PgSession {
     fn fetched(&mut self, fetch: Fetch, all: Option<u64>) {
         let Fetch { portal, got, by, .. } = fetch;
         match (by, all) {
-            (For::Execute, None) => codec::write_message(&mut self.out, b's', |_| {}),
-            (For::Execute, Some(rows)) => {
-                let statement = self.portal(&portal).statement.clone();
+            (FetchCommand::Execute, None) => {
+                codec::write_message(&mut self.out.bytes, b's', |_| {});
+            }
+            (FetchCommand::Execute, Some(rows)) => {
+                let statement = self.portals.portal(&portal).statement.clone();
                 // As in PostgreSQL, the tag of a statement that returns rows counts only those of
                 // its last Execute.
                 let is_silent = statement.is_write() && statement.columns.is_empty();
-                self.command_complete(&statement, if is_silent { rows } else { got });
+                self.out.command_complete(&statement, if is_silent { rows } else { got });
             }
-            (For::Fetch(after), _) => self.command_done(format!("FETCH {got}"), after),
-            (For::Move(after), _) => self.command_done(format!("MOVE {got}"), after),
+            (FetchCommand::Fetch(after), _) => self.command_done(format!("FETCH {got}"), after),
+            (FetchCommand::Move(after), _) => self.command_done(format!("MOVE {got}"), after),
         }
     }
 
-    fn fail_fetch(&mut self, error: &Error, by: &For) {
+    fn fail_fetch(&mut self, error: &Error, by: &FetchCommand) {
         match by {
-            For::Execute => self.fail_extended(error),
-            For::Fetch(after) | For::Move(after) => self.fail(error, after),
+            FetchCommand::Execute => self.fail_extended(error),
+            FetchCommand::Fetch(after) | FetchCommand::Move(after) => self.fail(error, after),
         }
-    }
-
-    fn portal(&self, name: &str) -> &Portal {
-        self.portals.get(name).expect("portals outlive their runs")
-    }
-
-    pub(in crate::pg) fn rest_of(&mut self, name: &str) -> &mut UnsentRows {
-        let portal = self.portals.get_mut(name).expect("portals outlive their runs");
-        portal.rest.as_mut().expect("the portal has run")
     }
 }

@@ -23,15 +23,23 @@ use std::collections::VecDeque;
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
+use phantom_sql::settings::Settings;
 use phantom_sql::statement::{Body, Prepared};
 use phantom_types::{Batch, Datum};
 
 use super::message::Request;
+use super::requests::Requests;
 use super::session::PgSession;
 use candidates::Candidates;
-pub(super) use cursor::Waiting;
-pub(super) use fetch::{Fetch, For};
+pub(super) use cursor::SuspendedWork;
+pub(super) use fetch::{Fetch, FetchCommand};
 pub(super) use named::ByName;
+
+/// A session's prepared statements.
+pub(super) type Statements = ByName<Statement>;
+
+/// A session's portals.
+pub(super) type Portals = ByName<Box<Portal>>;
 
 /// A prepared statement, as created by Parse or PREPARE.
 #[derive(Clone, Debug)]
@@ -47,6 +55,11 @@ impl Statement {
         if self.prepared.is_bound_for_one_run() {
             self.catalog_version = u64::MAX;
         }
+    }
+
+    /// Whether the catalog or the session has changed since it was validated.
+    fn is_outdated(&self, settings: &Settings, catalog_version: u64) -> bool {
+        self.catalog_version != catalog_version || !self.prepared.is_bound_for(settings)
     }
 }
 
@@ -149,64 +162,74 @@ impl Portal {
     }
 }
 
-impl PgSession {
+impl Portals {
     /// Adds a portal.
     ///
     /// # Errors
     /// `42P03` for a duplicate name, except the empty one; `53400` for too many portals.
-    pub(super) fn add_portal(&mut self, name: &str, mut portal: Portal) -> Result<()> {
+    pub(super) fn add(
+        &mut self,
+        requests: &mut Requests,
+        depth: usize,
+        name: &str,
+        mut portal: Portal,
+    ) -> Result<()> {
         /// The maximum number of portals per session.
         const PORTALS_MAX: usize = 256;
-        if !name.is_empty() && self.portals.contains_key(name) {
+        if !name.is_empty() && self.contains_key(name) {
             let message = format!("cursor \"{name}\" already exists");
             return Err(Error::new(sqlstate::DUPLICATE_CURSOR, message));
         }
-        if self.portals.len() >= PORTALS_MAX {
+        if self.len() >= PORTALS_MAX {
             let message = format!("a session can keep at most {PORTALS_MAX} portals");
             return Err(Error::new(sqlstate::CONFIGURATION_LIMIT_EXCEEDED, message));
         }
-        self.drop_portal(name);
-        portal.depth = self.transaction.depth();
-        self.portals.insert(name.to_owned(), Box::new(portal));
+        self.close(requests, name);
+        portal.depth = depth;
+        self.insert(name.to_owned(), Box::new(portal));
         Ok(())
     }
 
     /// Drops a portal, stopping its query if it is running; returns whether it existed.
-    pub(super) fn drop_portal(&mut self, name: &str) -> bool {
-        let portal = self.portals.remove(name);
+    pub(super) fn close(&mut self, requests: &mut Requests, name: &str) -> bool {
+        let portal = self.remove(name);
         if portal.as_ref().is_some_and(|portal| portal.is_running()) {
-            self.notify(Request::Stop);
+            requests.send(Request::Stop);
         }
         portal.is_some()
     }
 
     /// Drops the portals that end with the transaction.
-    pub(super) fn drop_portals(&mut self) {
-        self.keep_portals(|portal| portal.life == Lifetime::Session);
+    pub(super) fn close_with_transaction(&mut self, requests: &mut Requests) {
+        self.close_unless(requests, |portal| portal.life == Lifetime::Session);
     }
 
     /// Drops the portals created since a savepoint (the outermost is 0), and any running portal.
-    pub(super) fn drop_portals_since(&mut self, savepoint: usize) {
-        self.keep_portals(|portal| portal.depth <= savepoint && !portal.is_running());
+    pub(super) fn close_since(&mut self, requests: &mut Requests, savepoint: usize) {
+        self.close_unless(requests, |portal| portal.depth <= savepoint && !portal.is_running());
     }
 
     /// Drops the portals for which `is_kept` is false, stopping a running query among them.
-    pub(super) fn keep_portals(&mut self, is_kept: impl Fn(&Portal) -> bool) {
-        if self.portals.values().any(|portal| portal.is_running() && !is_kept(portal)) {
-            self.notify(Request::Stop);
+    pub(super) fn close_unless(
+        &mut self,
+        requests: &mut Requests,
+        is_kept: impl Fn(&Portal) -> bool,
+    ) {
+        if self.values().any(|portal| portal.is_running() && !is_kept(portal)) {
+            requests.send(Request::Stop);
         }
-        self.portals.retain(|portal| is_kept(portal));
+        self.retain(|portal| is_kept(portal));
     }
 
     /// Makes WITH HOLD cursors last for the session, once their transaction has committed.
     pub(super) fn keep_cursors(&mut self) {
-        for portal in
-            self.portals.values_mut().filter(|it| it.life == Lifetime::SessionOnceCommitted)
-        {
+        for portal in self.values_mut().filter(|it| it.life == Lifetime::SessionOnceCommitted) {
             (portal.life, portal.depth) = (Lifetime::Session, 0);
         }
     }
+}
 
+impl PgSession {
     /// The OIDs of the tables that open locking cursors read, each with its cursor's name.
     pub fn tables_of_locking_cursors(&self) -> Vec<(&str, u32)> {
         let mut found = Vec::new();
@@ -224,6 +247,6 @@ impl PgSession {
             |rest: &UnsentRows| rest.bytes + rest.candidates.as_ref().map_or(0, |it| it.bytes);
         let of_portals: usize =
             self.portals.values().filter_map(|it| it.rest.as_ref()).map(bytes).sum();
-        of_portals + self.calls.size_bytes()
+        of_portals + self.calls.size_bytes() + self.requests.size_bytes()
     }
 }

@@ -3,19 +3,101 @@
 use phantom_base::panics::contain;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
+use phantom_sql::settings::Settings;
 use phantom_sql::statement::{Body, Prepared, Utility};
 use phantom_types::{Datum, NO_TYPMOD, format};
 
-use super::{Statement, Waiting};
+use super::{Portals, Statement, Statements, SuspendedWork};
 use crate::pg::activity::{Activity, After};
 use crate::pg::codec::Frontend;
 use crate::pg::message::{Outcome, Request};
-use crate::pg::session::PgSession;
+use crate::pg::session::{PgSession, Times};
+
+impl Statements {
+    /// The statement to revalidate before the named one is used: itself, or the one that it executes.
+    pub(in crate::pg) fn outdated(
+        &self,
+        settings: &Settings,
+        catalog_version: u64,
+        name: &str,
+    ) -> Option<String> {
+        let statement = self.get(name)?;
+        if statement.is_outdated(settings, catalog_version) {
+            Some(name.to_owned())
+        } else {
+            self.outdated_target(settings, catalog_version, &statement.prepared)
+        }
+    }
+
+    /// The name in an EXECUTE, if that statement must be revalidated.
+    pub(in crate::pg) fn outdated_target(
+        &self,
+        settings: &Settings,
+        catalog_version: u64,
+        statement: &Prepared,
+    ) -> Option<String> {
+        let Body::Utility(Utility::Execute { name, .. }) = &statement.body else { return None };
+        self.get(name)?.is_outdated(settings, catalog_version).then(|| name.clone())
+    }
+
+    /// Resolves an EXECUTE to its prepared statement and values. Other statements are returned as
+    /// they are.
+    ///
+    /// # Errors
+    /// `26000` for an unknown statement, `42601` for a wrong number of values, and the input errors
+    /// of the values' types.
+    pub(in crate::pg) fn executed(
+        &self,
+        settings: &Settings,
+        times: Times,
+        statement: &Arc<Prepared>,
+    ) -> Result<(Arc<Prepared>, Option<Vec<Datum>>)> {
+        let Body::Utility(Utility::Execute { name, values }) = &statement.body else {
+            return Ok((statement.clone(), None));
+        };
+        let statement = self.prepared(name)?.clone();
+        if matches!(statement.body, Body::Utility(Utility::Execute { .. })) {
+            return Err(Error::unsupported("EXECUTE of an EXECUTE"));
+        }
+        let (wanted, given) = (statement.parameters.len(), values.len());
+        if wanted != given {
+            let message = format!("wrong number of parameters for prepared statement \"{name}\"");
+            return Err(Error::new(sqlstate::SYNTAX_ERROR, message)
+                .with_detail(format!("Expected {wanted} parameters but got {given}.")));
+        }
+        let eval = times.eval(settings);
+        let typed = statement.parameters.iter().zip(values);
+        let values = typed.map(|(ty, (value, position))| match value {
+            None => Ok(Datum::Null),
+            Some(text) => format::read_text(*ty, NO_TYPMOD, text, &eval)
+                .map_err(|error| error.with_position(*position)),
+        });
+        let values = contain("input of values", || values.collect::<Result<_>>())?;
+        Ok((statement, Some(values)))
+    }
+
+    /// The statement that defines the result columns: the target of an EXECUTE or FETCH, or else
+    /// `statement`.
+    pub(in crate::pg) fn described(
+        &self,
+        portals: &Portals,
+        statement: &Arc<Prepared>,
+    ) -> Arc<Prepared> {
+        let of = match &statement.body {
+            Body::Utility(Utility::Execute { name, .. }) => self.prepared(name).ok(),
+            Body::Utility(Utility::Fetch(fetch)) if !fetch.is_move => {
+                portals.get(&fetch.cursor).map(|portal| &portal.statement)
+            }
+            _ => None,
+        };
+        of.unwrap_or(statement).clone()
+    }
+}
 
 impl PgSession {
     /// PREPARE.
     pub(in crate::pg) fn prepare(&mut self, name: &str, text: &str, types: &[u32], after: After) {
-        if let Err(error) = self.check_new_statement(name) {
+        if let Err(error) = self.statements.check_new(name) {
             self.fail(&error, &after);
             return;
         }
@@ -36,30 +118,8 @@ impl PgSession {
         }
     }
 
-    /// Whether the catalog or the session has changed since a statement was validated.
-    fn is_outdated(&self, statement: &Statement) -> bool {
-        statement.catalog_version != self.catalog_version
-            || !statement.prepared.is_bound_for(&self.settings)
-    }
-
-    /// The statement to revalidate before the named one is used: itself, or the one that it executes.
-    pub(in crate::pg) fn outdated(&self, name: &str) -> Option<String> {
-        let statement = self.statements.get(name)?;
-        if self.is_outdated(statement) {
-            Some(name.to_owned())
-        } else {
-            self.outdated_target(&statement.prepared)
-        }
-    }
-
-    /// The name in an EXECUTE, if that statement must be revalidated.
-    pub(in crate::pg) fn outdated_target(&self, statement: &Prepared) -> Option<String> {
-        let Body::Utility(Utility::Execute { name, .. }) = &statement.body else { return None };
-        self.is_outdated(self.statements.get(name)?).then(|| name.clone())
-    }
-
     /// Revalidates a statement, then resumes the work that uses it.
-    pub(in crate::pg) fn renew(&mut self, name: String, then: Waiting) {
+    pub(in crate::pg) fn renew(&mut self, name: String, then: SuspendedWork) {
         let statement = self.statements.get(&name).expect("an outdated statement exists");
         self.ask(
             Request::Renew(Arc::clone(&statement.prepared)),
@@ -67,7 +127,12 @@ impl PgSession {
         );
     }
 
-    pub(in crate::pg) fn renew_outcome(&mut self, name: String, then: Waiting, outcome: Outcome) {
+    pub(in crate::pg) fn renew_outcome(
+        &mut self,
+        name: String,
+        then: SuspendedWork,
+        outcome: Outcome,
+    ) {
         match outcome {
             Outcome::Prepared(prepared, catalog_version) => {
                 // If the catalog has changed again, the resumed work revalidates the statement again.
@@ -76,61 +141,14 @@ impl PgSession {
             }
             Outcome::Failed(error) => {
                 // Parameters keep their types, so PostgreSQL describes them before it fails.
-                if let Waiting::Message(Frontend::Describe(_, described)) = &then
-                    && let Ok(statement) = self.statement(described).cloned()
+                if let SuspendedWork::Message(Frontend::Describe(_, described)) = &then
+                    && let Ok(statement) = self.statements.prepared(described).cloned()
                 {
-                    self.parameter_description(&statement);
+                    self.out.parameter_description(&statement);
                 }
                 self.fail_waiting(&error, &then);
             }
             outcome => panic!("a revalidation was answered with {outcome:?}"),
         }
-    }
-
-    /// Resolves an EXECUTE to its prepared statement and values. Other statements are returned as
-    /// they are.
-    ///
-    /// # Errors
-    /// `26000` for an unknown statement, `42601` for a wrong number of values, and the input errors
-    /// of the values' types.
-    pub(in crate::pg) fn executed(
-        &self,
-        statement: &Arc<Prepared>,
-    ) -> Result<(Arc<Prepared>, Option<Vec<Datum>>)> {
-        let Body::Utility(Utility::Execute { name, values }) = &statement.body else {
-            return Ok((statement.clone(), None));
-        };
-        let statement = self.statement(name)?.clone();
-        if matches!(statement.body, Body::Utility(Utility::Execute { .. })) {
-            return Err(Error::unsupported("EXECUTE of an EXECUTE"));
-        }
-        let (wanted, given) = (statement.parameters.len(), values.len());
-        if wanted != given {
-            let message = format!("wrong number of parameters for prepared statement \"{name}\"");
-            return Err(Error::new(sqlstate::SYNTAX_ERROR, message)
-                .with_detail(format!("Expected {wanted} parameters but got {given}.")));
-        }
-        let eval = self.eval();
-        let typed = statement.parameters.iter().zip(values);
-        let values = typed.map(|(ty, (value, position))| match value {
-            None => Ok(Datum::Null),
-            Some(text) => format::read_text(*ty, NO_TYPMOD, text, &eval)
-                .map_err(|error| error.with_position(*position)),
-        });
-        let values = contain("input of values", || values.collect::<Result<_>>())?;
-        Ok((statement, Some(values)))
-    }
-
-    /// The statement that defines the result columns: the target of an EXECUTE or FETCH, or else
-    /// `statement`.
-    pub(in crate::pg) fn described(&self, statement: &Arc<Prepared>) -> Arc<Prepared> {
-        let of = match &statement.body {
-            Body::Utility(Utility::Execute { name, .. }) => self.statement(name).ok(),
-            Body::Utility(Utility::Fetch(fetch)) if !fetch.is_move => {
-                self.portals.get(&fetch.cursor).map(|portal| &portal.statement)
-            }
-            _ => None,
-        };
-        of.unwrap_or(statement).clone()
     }
 }

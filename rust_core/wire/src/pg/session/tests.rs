@@ -113,28 +113,32 @@ fn a_named_statement_does_not_replace_the_unnamed_one() {
     }
     session.feed(b"B\0\0\0\x0c\0\0\0\0\0\0\0\0");
     assert_eq!(session.step(0), Progress::Idle);
-    assert!(session.out.ends_with(b"1\0\0\0\x041\0\0\0\x042\0\0\0\x04"), "{:?}", session.out);
+    assert!(
+        session.out.bytes.ends_with(b"1\0\0\0\x041\0\0\0\x042\0\0\0\x04"),
+        "{:?}",
+        session.out.bytes
+    );
 }
 
 #[test]
 fn rows_without_columns_are_described() {
     let mut session = started();
     for text in ["SELECT", "SELECT WHERE false"] {
-        session.out.clear();
+        session.out.bytes.clear();
         let statement = prepared(&session, text);
         session.row_description(&statement, &[]);
-        assert_eq!(session.out, b"T\0\0\0\x06\0\0", "{text}");
+        assert_eq!(session.out.bytes, b"T\0\0\0\x06\0\0", "{text}");
     }
-    session.out.clear();
+    session.out.bytes.clear();
     let statement = prepared(&session, "SET TimeZone = 'UTC'");
     session.row_description(&statement, &[]);
-    assert_eq!(session.out, b"n\0\0\0\x04");
+    assert_eq!(session.out.bytes, b"n\0\0\0\x04");
 }
 
 #[test]
 fn an_unplannable_statement_is_prepared_and_described_but_not_bound() {
     let mut session = started();
-    session.out.clear();
+    session.out.bytes.clear();
     session.feed(b"P\0\0\0\x14\0SELECT 1 / 0\0\0\0");
     session.step(0);
     let Some(Request::Prepare { text, .. }) = session.next_request() else { panic!() };
@@ -142,12 +146,16 @@ fn an_unplannable_statement_is_prepared_and_described_but_not_bound() {
     session.resume(Outcome::Prepared(statement, 0));
     session.feed(b"D\0\0\0\x06S\0");
     session.step(0);
-    assert!(session.out.starts_with(b"1\0\0\0\x04t\0\0\0\x06\0\0T"), "{:?}", session.out);
-    session.out.clear();
+    assert!(
+        session.out.bytes.starts_with(b"1\0\0\0\x04t\0\0\0\x06\0\0T"),
+        "{:?}",
+        session.out.bytes
+    );
+    session.out.bytes.clear();
     session.feed(b"B\0\0\0\x0c\0\0\0\0\0\0\0\0");
     assert_eq!(session.step(0), Progress::Idle);
-    assert!(session.out.starts_with(b"E"), "{:?}", session.out);
-    assert!(session.out.windows(6).any(|part| part == b"C22012"), "{:?}", session.out);
+    assert!(session.out.bytes.starts_with(b"E"), "{:?}", session.out.bytes);
+    assert!(session.out.bytes.windows(6).any(|part| part == b"C22012"), "{:?}", session.out.bytes);
 }
 
 #[test]
@@ -155,33 +163,33 @@ fn output_keeps_its_order_however_it_is_taken() {
     let mut session = selecting();
     session.resume(Outcome::Done { rows: 0, notices: Vec::new() });
     session.step(0);
-    let mut expected = session.out.clone();
+    let mut expected = session.out.bytes.clone();
     let mut got = Vec::new();
     for (at, piece) in [1, 7, 2, 30, 1, 1, 1_000].into_iter().enumerate() {
         got.extend(session.take_out(piece).unwrap_or_default());
         if at < 5 {
             // More output is added while some is still being sent.
             let more = Error::internal("more");
-            codec::write_error(&mut session.out, &more, Encoding::Utf8);
-            session.sendable = session.out.len();
+            codec::write_error(&mut session.out.bytes, &more, Encoding::Utf8);
+            session.out.flush();
             codec::write_error(&mut expected, &more, Encoding::Utf8);
         }
     }
     assert_eq!(got, expected);
-    assert_eq!((session.take_out(1), session.out.capacity()), (None, 0));
+    assert_eq!((session.take_out(1), session.out.bytes.capacity()), (None, 0));
 }
 
 #[test]
 fn a_session_ends_once() {
     let mut session = started();
-    session.out.clear();
+    session.out.bytes.clear();
     let end = Error::new(sqlstate::ADMIN_SHUTDOWN, "an end").with_severity(Severity::Fatal);
     session.cancel(end.clone());
-    let written = session.out.clone();
+    let written = session.out.bytes.clone();
     assert!(written.starts_with(b"E"));
     session.cancel(end.clone());
     session.end(&end);
-    assert_eq!(session.out, written);
+    assert_eq!(session.out.bytes, written);
 }
 
 #[test]
@@ -193,16 +201,16 @@ fn a_client_that_does_not_read_is_sent_no_more_rows() {
     session.resume(rows());
     session.step(0);
     assert!(matches!(session.next_request(), Some(Request::More)));
-    let written = session.out.len();
+    let written = session.out.bytes.len();
     assert!(written > 300_000);
     // More rows have arrived. They stay queued, however often the session is stepped.
     session.resume(rows());
     for _ in 0..3 {
         assert_eq!(session.step(0), Progress::Flooded);
-        assert_eq!((session.out.len(), session.requests.len()), (written, 0));
+        assert_eq!((session.out.bytes.len(), session.requests.is_empty()), (written, true));
     }
     while session.take_out(1 << 18).is_some() {}
     assert_eq!(session.step(0), Progress::Flooded, "by the rows that waited");
     assert!(matches!(session.next_request(), Some(Request::More)));
-    assert!(session.out.len() > 300_000);
+    assert!(session.out.bytes.len() > 300_000);
 }

@@ -8,6 +8,7 @@ use phantom_base::{Result, sqlstate};
 
 use super::{Admission, cut, fatal, find};
 use crate::pg::activity::{Activity, Phase};
+use crate::pg::buffers::Output;
 use crate::pg::codec;
 use crate::pg::message::{Login, Outcome, Request};
 use crate::pg::session::PgSession;
@@ -51,6 +52,17 @@ impl Authentication {
     }
 }
 
+impl Output {
+    /// Sends an authentication message at once, because the client waits for it.
+    fn authentication(&mut self, what: u32, data: &[u8]) {
+        codec::write_message(&mut self.bytes, b'R', |out| {
+            out.extend_from_slice(&what.to_be_bytes());
+            out.extend_from_slice(data);
+        });
+        self.flush();
+    }
+}
+
 impl PgSession {
     /// Requests the role's login information from the driver.
     pub(super) fn find_role(&mut self, entering: Authentication) {
@@ -85,7 +97,7 @@ impl PgSession {
             codec::write_text(&mut mechanisms, mechanism);
         }
         mechanisms.push(0);
-        self.say(ASKED, &mechanisms);
+        self.out.authentication(ASKED, &mechanisms);
         entering.asked = Some((login, Proof::Begun(exchange)));
         self.entering = Some(entering);
         Ok(())
@@ -95,7 +107,7 @@ impl PgSession {
     ///
     /// # Errors
     /// `28P01` for a wrong password, `08P01` for a malformed response. Both end the session.
-    pub(in crate::pg) fn hear_response(&mut self, response: &[u8]) -> Result<()> {
+    pub(in crate::pg) fn sasl_response(&mut self, response: &[u8]) -> Result<()> {
         let mut entering = self.entering.take().expect("a password was requested");
         let (login, proof) = entering.asked.take().expect("a password was requested");
         let next = match proof {
@@ -112,10 +124,10 @@ impl PgSession {
                 let Some(own_proof) = challenge.finish(response)? else {
                     let role = entering.role;
                     let message = format!("password authentication failed for user \"{role}\"");
-                    self.notify(Request::WrongPassword(role));
+                    self.requests.send(Request::WrongPassword(role));
                     return Err(fatal(sqlstate::INVALID_PASSWORD, message));
                 };
-                self.say(PROVED, own_proof.as_bytes());
+                self.out.authentication(PROVED, own_proof.as_bytes());
                 return self.enter(*entering, login);
             }
         };
@@ -123,19 +135,10 @@ impl PgSession {
             Proof::Challenged(challenge) => challenge.message(),
             Proof::Begun(_) | Proof::Chosen(..) => "",
         };
-        self.say(CONTINUED, said.as_bytes());
+        self.out.authentication(CONTINUED, said.as_bytes());
         entering.asked = Some((login, next));
         self.entering = Some(entering);
         Ok(())
-    }
-
-    /// Sends an authentication message at once, because the client waits for it.
-    fn say(&mut self, what: u32, data: &[u8]) {
-        codec::write_message(&mut self.out, b'R', |out| {
-            out.extend_from_slice(&what.to_be_bytes());
-            out.extend_from_slice(data);
-        });
-        self.sendable = self.out.len();
     }
 }
 

@@ -6,11 +6,13 @@
 mod login;
 
 use phantom_base::{Error, Result, Severity, sqlstate};
+use phantom_sql::settings::Settings;
 
 use super::activity::Phase;
 use super::codec::{self, Startup};
 use super::message::{Login, Request};
 use super::session::PgSession;
+use crate::pg::buffers::Output;
 pub(super) use login::Authentication;
 
 /// The longest name, in bytes, as PostgreSQL has it.
@@ -30,6 +32,28 @@ pub enum Admission {
     Nobody(Error),
 }
 
+impl Output {
+    /// Reports to a newer client that this server supports protocol 3.0.
+    fn negotiate(&mut self, unknown_options: &[String]) {
+        codec::write_message(&mut self.bytes, b'v', |out| {
+            out.extend_from_slice(&(3_u32 << 16).to_be_bytes());
+            let count = u32::try_from(unknown_options.len()).expect("a startup packet is short");
+            out.extend_from_slice(&count.to_be_bytes());
+            for option in unknown_options {
+                codec::write_text(out, option);
+            }
+        });
+    }
+
+    pub(super) fn parameter_status(&mut self, settings: &Settings, name: &str, value: &str) {
+        let encoding = settings.client_encoding();
+        codec::write_message(&mut self.bytes, b'S', |out| {
+            codec::write_text(out, name);
+            codec::write_encoded(out, value, encoding);
+        });
+    }
+}
+
 impl PgSession {
     pub(super) fn startup(&mut self, startup: Startup, plaintext_follows: bool) -> Result<()> {
         match startup {
@@ -40,11 +64,11 @@ impl PgSession {
                     let message = "received unencrypted data after SSL request";
                     return Err(fatal(sqlstate::PROTOCOL_VIOLATION, message));
                 }
-                self.out.push(b'N');
-                self.sendable = self.out.len();
+                self.out.bytes.push(b'N');
+                self.out.flush();
             }
             Startup::Cancel { pid, secret } => {
-                self.notify(Request::Cancel { pid, secret });
+                self.requests.send(Request::Cancel { pid, secret });
                 self.phase = Phase::Closing;
             }
             Startup::Begin { minor, parameters } => self.begin(minor, parameters)?,
@@ -101,7 +125,7 @@ impl PgSession {
         for (name, value) in &parameters {
             match name.as_str() {
                 "user" | "database" | "replication" => {}
-                "options" => self.startup_options(value)?,
+                "options" => apply_options(&mut self.settings, value)?,
                 option if option.starts_with("_pq_.") => unknown_options.push(option.to_owned()),
                 name => self.settings.set_at_startup(name, value).map_err(make_fatal)?,
             }
@@ -109,86 +133,28 @@ impl PgSession {
 
         // Complete the handshake.
         if minor > 0 || !unknown_options.is_empty() {
-            self.negotiate(&unknown_options);
+            self.out.negotiate(&unknown_options);
         }
-        self.standby.is_shown = self.standby.is_so;
-        self.settings.stand_by(self.standby.is_so);
+        self.standby.is_shown = self.standby.is_standby;
+        self.settings.stand_by(self.standby.is_standby);
         self.greet();
         self.phase = Phase::Ready;
         Ok(())
     }
 
-    /// `-c name=value` and `--name=value` of the `options` parameter; a backslash keeps a blank.
-    fn startup_options(&mut self, options: &str) -> Result<()> {
-        let mut words: Vec<String> = Vec::new();
-        let mut word = String::new();
-        let mut characters = options.chars();
-        while let Some(c) = characters.next() {
-            match c {
-                '\\' => word.extend(characters.next()),
-                c if c.is_ascii_whitespace() => {
-                    if !word.is_empty() {
-                        words.push(std::mem::take(&mut word));
-                    }
-                }
-                c => word.push(c),
-            }
-        }
-        if !word.is_empty() {
-            words.push(word);
-        }
-        let mut words = words.into_iter();
-        while let Some(word) = words.next() {
-            let assignment = match word.as_str() {
-                "-c" => words.next(),
-                other => {
-                    other.strip_prefix("--").or_else(|| other.strip_prefix("-c")).map(str::to_owned)
-                }
-            };
-            let pair = assignment.as_deref().and_then(|text| text.split_once('='));
-            let Some((name, value)) = pair else {
-                let message = format!("invalid command-line argument for server process: {word}");
-                return Err(fatal(sqlstate::SYNTAX_ERROR, message));
-            };
-            let name = name.replace('-', "_");
-            self.settings.set_at_startup(&name, value).map_err(make_fatal)?;
-        }
-        Ok(())
-    }
-
-    /// Reports to a newer client that this server supports protocol 3.0.
-    fn negotiate(&mut self, unknown_options: &[String]) {
-        codec::write_message(&mut self.out, b'v', |out| {
-            out.extend_from_slice(&(3_u32 << 16).to_be_bytes());
-            let count = u32::try_from(unknown_options.len()).expect("a startup packet is short");
-            out.extend_from_slice(&count.to_be_bytes());
-            for option in unknown_options {
-                codec::write_text(out, option);
-            }
-        });
-    }
-
     fn greet(&mut self) {
-        codec::write_message(&mut self.out, b'R', |out| {
+        codec::write_message(&mut self.out.bytes, b'R', |out| {
             out.extend_from_slice(&0_u32.to_be_bytes());
         });
         for (name, value) in self.settings.reported() {
-            self.parameter_status(name, &value);
+            self.out.parameter_status(&self.settings, name, &value);
         }
         let identity = self.identity;
-        codec::write_message(&mut self.out, b'K', |out| {
+        codec::write_message(&mut self.out.bytes, b'K', |out| {
             out.extend_from_slice(&identity.pid.to_be_bytes());
             out.extend_from_slice(&identity.secret.to_be_bytes());
         });
         self.ready();
-    }
-
-    pub(super) fn parameter_status(&mut self, name: &str, value: &str) {
-        let encoding = self.settings.client_encoding();
-        codec::write_message(&mut self.out, b'S', |out| {
-            codec::write_text(out, name);
-            codec::write_encoded(out, value, encoding);
-        });
     }
 }
 
@@ -213,6 +179,44 @@ fn fatal(code: phantom_base::SqlState, message: impl Into<String>) -> Error {
 
 fn make_fatal(error: Error) -> Error {
     error.with_severity(Severity::Fatal)
+}
+
+/// `-c name=value` and `--name=value` of the `options` parameter; a backslash keeps a blank.
+fn apply_options(settings: &mut Settings, options: &str) -> Result<()> {
+    let mut words: Vec<String> = Vec::new();
+    let mut word = String::new();
+    let mut characters = options.chars();
+    while let Some(c) = characters.next() {
+        match c {
+            '\\' => word.extend(characters.next()),
+            c if c.is_ascii_whitespace() => {
+                if !word.is_empty() {
+                    words.push(std::mem::take(&mut word));
+                }
+            }
+            c => word.push(c),
+        }
+    }
+    if !word.is_empty() {
+        words.push(word);
+    }
+    let mut words = words.into_iter();
+    while let Some(word) = words.next() {
+        let assignment = match word.as_str() {
+            "-c" => words.next(),
+            other => {
+                other.strip_prefix("--").or_else(|| other.strip_prefix("-c")).map(str::to_owned)
+            }
+        };
+        let pair = assignment.as_deref().and_then(|text| text.split_once('='));
+        let Some((name, value)) = pair else {
+            let message = format!("invalid command-line argument for server process: {word}");
+            return Err(fatal(sqlstate::SYNTAX_ERROR, message));
+        };
+        let name = name.replace('-', "_");
+        settings.set_at_startup(&name, value).map_err(make_fatal)?;
+    }
+    Ok(())
 }
 
 #[cfg(test)]

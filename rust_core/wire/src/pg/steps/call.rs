@@ -19,11 +19,11 @@ impl PgSession {
         row.push_row(&[Datum::text("")]);
         match activity {
             Activity::Running { statement, .. } => {
-                let written = self.data_rows(&row, 0..1, &[], statement);
+                let written = self.out.data_rows(&self.settings, &row, 0..1, &[], statement);
                 written.expect("every encoding holds an empty value");
             }
-            Activity::Executing(fetch) => self.rest_of(&fetch.portal).put_first(row),
-            Activity::Keeping { portal, .. } => self.rest_of(portal).put_first(row),
+            Activity::Executing(fetch) => self.portals.rest_of(&fetch.portal).put_first(row),
+            Activity::Keeping { portal, .. } => self.portals.rest_of(portal).put_first(row),
             Activity::Calling => self.calls.add_row(&row),
             other => unreachable!("{other:?} runs no call"),
         }

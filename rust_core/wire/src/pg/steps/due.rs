@@ -6,29 +6,30 @@
 use phantom_query::catalog::ForeignKey;
 use phantom_sql::schema::Step;
 use phantom_sql::schema::foreign_keys::due;
-use phantom_sql::statement::{Body, Prepared, Utility};
+use phantom_sql::settings::Settings;
+use phantom_sql::statement::{Body, Discard, Prepared, Utility};
 
-use super::super::session::PgSession;
+use super::super::transaction::Transaction;
 
-impl PgSession {
+impl Transaction {
     /// Records the deferred foreign keys that a statement may violate, for checking at commit.
-    pub(in crate::pg) fn note_due(&mut self, statement: &Prepared) {
+    pub(in crate::pg) fn note_due(&mut self, settings: &Settings, statement: &Prepared) {
         let Body::Query(planned) = &statement.body else { return };
         if !planned.query.is_write() {
             return;
         }
-        let constraints = statement.constraints(self.settings.constraints());
+        let constraints = statement.constraints(settings.constraints());
         let keys = planned.tables.iter().flat_map(|table| &table.foreign_keys);
         let is_owed = |key: &&ForeignKey| {
             // Skip the keys of a parent that is only looked up: their own parents are not in the
             // plan.
             constraints.defers(key) && planned.tables.iter().any(|table| table.oid == key.parent)
         };
-        self.transaction.owed.extend(keys.filter(is_owed).map(|key| key.oid));
+        self.owed.extend(keys.filter(is_owed).map(|key| key.oid));
     }
 
     /// The steps that follow a utility statement, as part of it.
-    pub(in crate::pg) fn steps_of(&self, utility: &Utility) -> Vec<Step> {
+    pub(in crate::pg) fn steps_of(&self, settings: &Settings, utility: &Utility) -> Vec<Step> {
         let step = match utility {
             Utility::Vacuum { steps, .. } => return steps.clone(),
             Utility::ImportSnapshot(name) => {
@@ -36,19 +37,22 @@ impl PgSession {
                 Some(Step::of(format!("SELECT WHERE phantom.import_snapshot('{name}') IS NULL")))
             }
             Utility::Constraints { named, deferred: false } => {
-                let mut owed = self.transaction.owed.clone();
+                let mut owed = self.owed.clone();
                 owed.retain(|oid| named.as_ref().is_none_or(|named| named.contains(oid)));
                 (!owed.is_empty()).then(|| due(&owed))
             }
+            Utility::Discard(Discard::All) if settings.uses_temporary() => {
+                Some(Step::of("DISCARD TEMP".to_owned()))
+            }
             _ => None,
         };
-        step.into_iter().chain(self.discarding(utility)).collect()
+        step.into_iter().collect()
     }
 
     /// Returns the step that checks all deferred foreign keys before commit, and stops deferring.
-    pub(super) fn settling(&mut self) -> Option<Step> {
-        let owed = std::mem::take(&mut self.transaction.owed);
-        self.settings.set_constraints(None, false);
+    pub(super) fn take_deferred_check(&mut self, settings: &mut Settings) -> Option<Step> {
+        let owed = std::mem::take(&mut self.owed);
+        settings.set_constraints(None, false);
         (!owed.is_empty()).then(|| due(&owed))
     }
 }

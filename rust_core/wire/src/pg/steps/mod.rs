@@ -2,11 +2,11 @@
 //!
 //! Steps see the change's effects, and the client gets a single result. The change fails if a step
 //! fails or returns a violating row. A commit has steps too: deferred foreign keys (`due`), then ON
-//! COMMIT actions (`clearing`).
+//! COMMIT actions (`on_commit`).
 
 mod call;
-mod clearing;
 mod due;
+mod on_commit;
 
 use std::collections::VecDeque;
 
@@ -22,10 +22,10 @@ use super::activity::Activity;
 use super::message::{Outcome, Request};
 use super::session::PgSession;
 use super::transaction::Block;
-pub(super) use clearing::OnCommitActions;
+pub(super) use on_commit::OnCommitActions;
 
 /// The remaining steps of a schema change.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Steps {
     left: VecDeque<Step>,
     /// The steps of the running change, which may be a step itself. They go before the others once it has ended.
@@ -44,6 +44,38 @@ pub(super) struct Steps {
 }
 
 impl Steps {
+    /// The steps of a statement, if it is a schema change that may have some.
+    fn of_change(statement: &Prepared, parameters: &[Datum]) -> Option<Box<Self>> {
+        let Body::Schema(change) = &statement.body else { return None };
+        // The steps of a call are not known yet.
+        let has_some = matches!(change, SchemaChange::Distribution(_))
+            || !change.steps().is_empty()
+            || statement.partition_steps.is_some();
+        has_some.then(|| {
+            Box::new(Self {
+                added: change.steps().to_vec(),
+                is_call: statement.returns_rows(),
+                reads_newest: change.reads_newest_rows(),
+                variables: statement.nested.clone().map(|nested| (nested, parameters.to_vec())),
+                ..Self::default()
+            })
+        })
+    }
+
+    /// Enters the next step under its role, and returns the request that binds it. Returns `None` after the last.
+    fn begin_next(&mut self, settings: &mut Settings) -> Option<Request> {
+        self.restore_role(settings);
+        while let Some(step) = self.added.pop() {
+            self.left.push_front(step);
+        }
+        let next = self.left.front()?;
+        if let Some(owner) = &next.owner {
+            self.replaced = Some(Box::new(settings.clone()));
+            settings.enter_routine(Some(owner), &[]).expect("only a SET clause can fail");
+        }
+        Some(self.binding(next))
+    }
+
     /// Refuses a statement that a routine may not run while the current step calls it.
     pub(super) fn check_nested(&self, statement: &Prepared, settings: &Settings) -> Result<()> {
         let Some(step) = self.left.front() else { return Ok(()) };
@@ -125,16 +157,7 @@ impl PgSession {
     /// Runs steps in order, then resumes the activity `of`.
     pub(super) fn run_steps(&mut self, steps: &[Step], of: Activity) {
         let left = steps.iter().cloned().collect();
-        let steps = Steps {
-            left,
-            is_call: false,
-            added: Vec::new(),
-            replaced: None,
-            of: Activity::None,
-            notices: Vec::new(),
-            reads_newest: false,
-            variables: None,
-        };
+        let steps = Steps { left, ..Steps::default() };
         self.steps = Some(Box::new(steps));
         self.answer_later(Outcome::Done { rows: 0, notices: Vec::new() }, of);
     }
@@ -145,27 +168,8 @@ impl PgSession {
             // The statement is itself a step. ANALYZE commits each table on its own.
             return !statement.is_analysis();
         }
-        let Body::Schema(change) = &statement.body else { return false };
-        let added = change.steps().to_vec();
-        // The steps of a call are not known yet.
-        let is_call = statement.returns_rows();
-        let has_some = matches!(change, SchemaChange::Distribution(_))
-            || !added.is_empty()
-            || statement.partition_steps.is_some();
-        let reads_newest = change.reads_newest_rows();
-        let variables = statement.nested.clone().map(|it| (it, parameters.to_vec()));
-        let steps = Steps {
-            left: VecDeque::new(),
-            added,
-            replaced: None,
-            is_call,
-            of: Activity::None,
-            notices: Vec::new(),
-            reads_newest,
-            variables,
-        };
-        self.steps = has_some.then(|| Box::new(steps));
-        has_some
+        self.steps = Steps::of_change(statement, parameters);
+        self.steps.is_some()
     }
 
     /// Advances the steps. Returns the activity to resume and its outcome, or `None` while a step
@@ -215,7 +219,7 @@ impl PgSession {
                 return None;
             }
             Outcome::Rows(_) if is_step => {
-                self.notify(Request::Stop);
+                self.requests.send(Request::Stop);
                 let refusal = steps.left.pop_front().and_then(|step| step.refusal);
                 refusal.unwrap_or_else(|| Error::internal("a step returns no rows"))
             }
@@ -227,21 +231,12 @@ impl PgSession {
 
     /// Binds the next step, or ends the steps with the row count of the last.
     fn next_step(&mut self, mut steps: Box<Steps>, rows: u64) -> Option<(Activity, Outcome)> {
-        steps.restore_role(&mut self.settings);
-        while let Some(step) = steps.added.pop() {
-            steps.left.push_front(step);
-        }
-        let Some(next) = steps.left.front() else {
+        let Some(request) = steps.begin_next(&mut self.settings) else {
             if steps.is_call {
                 self.return_void(&steps.of);
             }
             return Some((steps.of, Outcome::Done { rows, notices: steps.notices }));
         };
-        if let Some(owner) = &next.owner {
-            steps.replaced = Some(Box::new(self.settings.clone()));
-            self.settings.enter_routine(Some(owner), &[]).expect("only a SET clause can fail");
-        }
-        let request = steps.binding(next);
         self.steps = Some(steps);
         self.ask(request, Activity::Stepping);
         None

@@ -7,7 +7,6 @@ pub use notifications::Notified;
 
 use phantom_base::{Error, Result, sqlstate};
 use phantom_sql::needs::{self, Need};
-use phantom_sql::schema::Step;
 use phantom_sql::settings::description;
 use phantom_sql::statement::{Discard, Fact, SessionRequest, Utility};
 use phantom_types::{Notification, SideEffects};
@@ -38,7 +37,9 @@ impl PgSession {
             | Utility::Prepare { .. }
             | Utility::Execute { .. }
             | Utility::Fetch(_) => unreachable!("the caller handles these statements"),
-            Utility::Close(name) => self.close_cursor(name.as_deref())?,
+            Utility::Close(name) => {
+                self.portals.close_cursor(&mut self.requests, name.as_deref())?;
+            }
             Utility::Show(Some(name)) => return Ok(vec![vec![self.settings.show(name)?]]),
             Utility::Show(None) => {
                 let row = |(name, value): (&str, String)| {
@@ -56,11 +57,11 @@ impl PgSession {
             }
             Utility::Discard(Discard::All) => {
                 self.statements.clear();
-                self.keep_portals(Portal::is_utility);
+                self.portals.close_unless(&mut self.requests, Portal::is_utility);
                 self.reset_settings(true)?;
                 self.drawn = Default::default();
                 self.notifications.unlisten(None);
-                self.notify(Request::Unlock);
+                self.requests.send(Request::Unlock);
             }
             Utility::Discard(Discard::Sequences) => self.drawn = Default::default(),
             Utility::Vacuum { tag: "VACUUM", .. } if self.transaction.block != Block::None => {
@@ -108,13 +109,6 @@ impl PgSession {
         self.change_settings(|settings| {
             if local { settings.set_local(name, value) } else { settings.set(name, value) }
         })
-    }
-
-    /// The step that drops temporary tables for DISCARD ALL, if the session uses any.
-    pub(super) fn discarding(&self, utility: &Utility) -> Option<Step> {
-        let discards = matches!(utility, Utility::Discard(Discard::All));
-        let step = || Step::of("DISCARD TEMP".to_owned());
-        (discards && self.settings.uses_temporary()).then(step)
     }
 
     /// Adopts the cluster's value of a setting that sessions cannot change; `None` is its default.

@@ -8,8 +8,10 @@ use std::collections::VecDeque;
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, Set, Severity, sqlstate};
+use phantom_sql::settings::Settings;
 use phantom_types::Notification;
 
+use crate::pg::buffers::Output;
 use crate::pg::{PgSession, Request, codec};
 
 /// The limit on notifications that wait for a client.
@@ -103,6 +105,30 @@ impl Notifications {
             }
         }
     }
+
+    /// Writes the next portion of the waiting notifications. Returns whether there were any.
+    pub(in crate::pg) fn write(&mut self, settings: &Settings, out: &mut Output) -> bool {
+        let start = out.bytes.len();
+        if std::mem::take(&mut self.has_gap) {
+            let message = "notifications from another node were lost while it was unreachable";
+            out.notices(
+                settings,
+                &[Error::new(sqlstate::WARNING, message).with_severity(Severity::Warning)],
+            );
+        }
+        while out.bytes.len() - start < PORTION_BYTES
+            && let Some((pid, one)) = self.inbox.pop_front()
+        {
+            self.inbox_bytes -= one.size_bytes();
+            let encoding = settings.client_encoding();
+            codec::write_message(&mut out.bytes, b'A', |out| {
+                out.extend_from_slice(&pid.to_be_bytes());
+                codec::write_encoded(out, &one.channel, encoding);
+                codec::write_encoded(out, &one.payload, encoding);
+            });
+        }
+        out.bytes.len() > start
+    }
 }
 
 impl PgSession {
@@ -123,13 +149,13 @@ impl PgSession {
             }
         }
         if own.channels.is_empty() == was_listening {
-            self.notify(Request::Listening(!was_listening));
+            self.requests.send(Request::Listening(!was_listening));
         }
         if !notifications.is_empty() {
             let database = Arc::clone(self.settings.database());
             let notified = Notified { database, pid: self.identity.pid, notifications };
             self.receive(&notified);
-            self.notify(Request::Notify(Arc::new(notified)));
+            self.requests.send(Request::Notify(Arc::new(notified)));
         }
     }
 
@@ -157,28 +183,5 @@ impl PgSession {
     /// Notes that notifications from another node were lost, whatever their channels.
     pub fn miss_notifications(&mut self) {
         self.notifications.has_gap = true;
-    }
-
-    /// Writes the next portion of the waiting notifications. Returns whether there were any.
-    pub(in crate::pg) fn write_notifications(&mut self) -> bool {
-        let start = self.out.len();
-        if std::mem::take(&mut self.notifications.has_gap) {
-            let message = "notifications from another node were lost while it was unreachable";
-            self.notices(
-                &[Error::new(sqlstate::WARNING, message).with_severity(Severity::Warning)],
-            );
-        }
-        while self.out.len() - start < PORTION_BYTES
-            && let Some((pid, one)) = self.notifications.inbox.pop_front()
-        {
-            self.notifications.inbox_bytes -= one.size_bytes();
-            let encoding = self.settings.client_encoding();
-            codec::write_message(&mut self.out, b'A', |out| {
-                out.extend_from_slice(&pid.to_be_bytes());
-                codec::write_encoded(out, &one.channel, encoding);
-                codec::write_encoded(out, &one.payload, encoding);
-            });
-        }
-        self.out.len() > start
     }
 }

@@ -4,6 +4,7 @@
 //! savepoint. The catalog stores nothing, and sessions without such tables pay nothing.
 
 use phantom_sql::schema::{CreateTable, OnCommit, SchemaChange, Step, TableName};
+use phantom_sql::settings::Settings;
 use phantom_sql::statement::{Body, Prepared};
 use phantom_types::quoted;
 
@@ -27,23 +28,44 @@ struct OnCommitTable {
     is_due: bool,
 }
 
-impl PgSession {
+impl OnCommitActions {
+    /// The steps that perform the actions which are due.
+    fn steps(&self, settings: &Settings) -> Vec<Step> {
+        let names = &settings.format().names;
+        // Newest first, because a referencing table is created after its parent.
+        let due = self.tables.iter().rev().filter(|table| table.is_due);
+        let steps = due.filter_map(|table| {
+            let (schema, name) = names.whole_name(table.oid)?;
+            let name = format!("{}.{}", quoted(&schema), quoted(&name));
+            let text = match table.action {
+                OnCommit::Drop => format!("DROP TABLE {name} CASCADE"),
+                OnCommit::DeleteRows | OnCommit::Preserve => format!("DELETE FROM {name}"),
+            };
+            Some(Step::of(text))
+        });
+        steps.collect()
+    }
+
     /// Records a statement that is about to run; returns whether it needs an ON COMMIT action.
-    pub(in crate::pg) fn note_clearing(&mut self, statement: &Prepared) -> bool {
-        self.number_cleared();
+    pub(in crate::pg) fn note_statement(
+        &mut self,
+        settings: &Settings,
+        statement: &Prepared,
+    ) -> bool {
+        self.note_created(settings);
         match &statement.body {
             Body::Schema(SchemaChange::CreateTable(CreateTable { name, on_commit, .. }))
                 if *on_commit != OnCommit::Preserve =>
             {
                 // A table that already exists keeps its ON COMMIT action.
-                if self.settings.format().names.oid(&name.0, &name.1).is_none() {
-                    self.clearing.new = Some((name.clone(), *on_commit));
+                if settings.format().names.oid(&name.0, &name.1).is_none() {
+                    self.new = Some((name.clone(), *on_commit));
                 }
                 true
             }
             Body::Query(planned) if planned.query.is_write() => {
                 let mut is_due = false;
-                for table in &mut self.clearing.tables {
+                for table in &mut self.tables {
                     if planned.written_tables().any(|written| written.oid == table.oid) {
                         (table.is_due, is_due) = (true, true);
                     }
@@ -55,66 +77,58 @@ impl PgSession {
     }
 
     /// Records the OID of a newly created table, if the creation succeeded.
-    fn number_cleared(&mut self) {
-        let Some(((schema, name), action)) = self.clearing.new.take() else { return };
-        if let Some(oid) = self.settings.format().names.oid(&schema, &name) {
-            self.clearing.tables.push(OnCommitTable {
-                oid,
-                action,
-                is_due: action == OnCommit::Drop,
-            });
+    fn note_created(&mut self, settings: &Settings) {
+        let Some(((schema, name), action)) = self.new.take() else { return };
+        if let Some(oid) = settings.format().names.oid(&schema, &name) {
+            self.tables.push(OnCommitTable { oid, action, is_due: action == OnCommit::Drop });
         }
     }
 
+    /// After a commit, forgets the tables that no longer exist.
+    pub(in crate::pg) fn forget_dropped(&mut self, settings: &Settings) {
+        let names = &settings.format().names;
+        self.tables.retain(|table| names.whole_name(table.oid).is_some());
+    }
+
+    /// Resets the per-transaction ON COMMIT state, after a commit or a rollback.
+    pub(in crate::pg) fn end_transaction(&mut self) {
+        self.new = None;
+        self.tables.iter_mut().for_each(|table| table.is_due = false);
+    }
+}
+
+impl PgSession {
     /// Runs deferred checks and ON COMMIT actions, then commits, and sends `tag` unless it is
     /// empty.
     pub(in crate::pg) fn commit(&mut self, tag: String, after: After) {
-        self.number_cleared();
-        let settling = self.settling();
-        let names = &self.settings.format().names;
-        // Newest first, because a referencing table is created after its parent.
-        let due = self.clearing.tables.iter().rev().filter(|table| table.is_due);
-        let steps = due.filter_map(|table| {
-            let (schema, name) = names.whole_name(table.oid)?;
-            let name = format!("{}.{}", quoted(&schema), quoted(&name));
-            let text = match table.action {
-                OnCommit::Drop => format!("DROP TABLE {name} CASCADE"),
-                OnCommit::DeleteRows | OnCommit::Preserve => format!("DELETE FROM {name}"),
-            };
-            Some(Step::of(text))
-        });
+        self.on_commit.note_created(&self.settings);
+        let settling = self.transaction.take_deferred_check(&mut self.settings);
+        let steps = self.on_commit.steps(&self.settings);
         let steps: Vec<Step> = settling.into_iter().chain(steps).collect();
         if steps.is_empty() {
             self.ask(Request::Commit, Activity::Committing { tag, after });
         } else {
             // A cursor that ends with this commit must not prevent ON COMMIT DROP.
-            self.keep_portals(|portal| !portal.is_locking_cursor);
-            self.run_steps(&steps, Activity::Clearing { tag, after });
+            self.portals.close_unless(&mut self.requests, |portal| !portal.is_locking_cursor);
+            self.run_steps(&steps, Activity::PreCommit { tag, after });
         }
     }
 
     /// Commits if the pre-commit steps succeeded, and rolls back otherwise.
-    pub(in crate::pg) fn clearing_outcome(&mut self, tag: String, after: After, outcome: Outcome) {
+    pub(in crate::pg) fn pre_commit_outcome(
+        &mut self,
+        tag: String,
+        after: After,
+        outcome: Outcome,
+    ) {
         match outcome {
             Outcome::Done { .. } => {
                 self.ask(Request::Commit, Activity::Committing { tag, after });
             }
             outcome => {
-                self.notify(Request::Rollback);
+                self.requests.send(Request::Rollback);
                 self.commit_outcome(&tag, after, outcome);
             }
         }
-    }
-
-    /// After a commit, forgets the tables that no longer exist.
-    pub(in crate::pg) fn forget_cleared(&mut self) {
-        let names = &self.settings.format().names;
-        self.clearing.tables.retain(|table| names.whole_name(table.oid).is_some());
-    }
-
-    /// Resets the per-transaction ON COMMIT state, after a commit or a rollback.
-    pub(in crate::pg) fn end_clearing(&mut self) {
-        self.clearing.new = None;
-        self.clearing.tables.iter_mut().for_each(|table| table.is_due = false);
     }
 }

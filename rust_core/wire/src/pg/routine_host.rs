@@ -1,0 +1,76 @@
+//! The part of a session that a running routine may use: settings, savepoints and notices.
+
+use phantom_base::{Error, Result};
+use phantom_routines::{Course, Host};
+use phantom_sql::settings::{Replaced, Settings};
+use phantom_types::EvalContext;
+
+use super::buffers::Output;
+use super::calls::ViewNumbers;
+use super::message::Request;
+use super::savepoints::Savepoints;
+use super::session::Times;
+
+/// The environment of one run of an interpreter.
+pub(super) struct RoutineHost<'a> {
+    pub savepoints: Savepoints<'a>,
+    pub out: &'a mut Output,
+    pub views: &'a mut ViewNumbers,
+    pub times: Times,
+    pub catalog_version: u64,
+}
+
+impl Host for RoutineHost<'_> {
+    fn settings(&self) -> &Settings {
+        self.savepoints.settings
+    }
+
+    fn eval(&self) -> EvalContext {
+        self.times.eval(self.settings())
+    }
+
+    fn catalog_version(&self) -> u64 {
+        self.catalog_version
+    }
+
+    fn notice(&mut self, notice: Error) {
+        self.out.notices(self.savepoints.settings, &[notice]);
+        self.out.flush();
+    }
+
+    fn next_view(&mut self) -> u64 {
+        self.views.view_for(Course::Whole)
+    }
+
+    fn savepoint(&mut self) -> Result<()> {
+        self.savepoints.add("")
+    }
+
+    fn restart_point(&mut self) -> Result<()> {
+        self.savepoints.add("")?;
+        self.savepoints.requests.send(Request::RestartPoint);
+        Ok(())
+    }
+
+    fn end_savepoint(&mut self, keeps: bool) {
+        let savepoints = &mut self.savepoints;
+        let at = savepoints.transaction.depth() - 1;
+        if !keeps {
+            savepoints.portals.close_unless(savepoints.requests, |portal| portal.depth <= at);
+            savepoints.undo_since(at);
+        }
+        savepoints.release(at);
+    }
+
+    fn enter(&mut self, definer: Option<&str>, clauses: &[(String, String)]) -> Result<Replaced> {
+        let Savepoints { transaction, settings, .. } = &mut self.savepoints;
+        transaction.save_settings(settings);
+        settings.enter_routine(definer, clauses)
+    }
+
+    fn leave(&mut self, replaced: Replaced) {
+        let Savepoints { transaction, settings, .. } = &mut self.savepoints;
+        transaction.save_settings(settings);
+        settings.leave_routine(replaced);
+    }
+}
