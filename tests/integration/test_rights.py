@@ -148,3 +148,30 @@ def test_a_role_logs_in_from_its_networks_alone(
         owner.execute("ALTER ROLE rights_guest SET phantom.login_from = '10.0.0.1/8'")
     with pytest.raises(psycopg.errors.CantChangeRuntimeParam):
         owner.execute("SET phantom.login_from = '::1'")
+
+
+@pytest.mark.parametrize("ending", ["SELECT 1", "ROLLBACK", "ROLLBACK TO before"])
+def test_a_demoted_superuser_keeps_no_power_in_an_open_session(shared_cluster, owner, ending):
+    owner.execute(f"ANALYZE {TABLE}")
+    owner.execute("ALTER ROLE rights_guest SUPERUSER")
+    powers = f"""SELECT pg_has_role('pg_monitor', 'member'),
+                        EXISTS (SELECT FROM pg_stats WHERE tablename = '{TABLE}')"""
+    with session(shared_cluster.nodes[1], "rights_guest") as guest:
+        guest.execute("BEGIN; SAVEPOINT before; SET application_name = 'guest'")
+        assert guest.execute(powers, prepare=True).fetchone() == (True, True)
+        owner.execute("ALTER ROLE rights_guest NOSUPERUSER")
+        guest.execute(ending)
+        assert guest.execute(powers).fetchone() == (False, False)
+        with pytest.raises(InsufficientPrivilege):
+            guest.execute("SET session_replication_role = replica")
+
+
+def test_a_role_that_is_set_in_the_transaction_that_creates_it_keeps_its_groups(
+    shared_cluster, owner
+):
+    for node in shared_cluster.nodes:
+        with session(node) as db:
+            db.execute("CREATE ROLE rights_new IN ROLE rights_guest; SET ROLE rights_new")
+            is_member = db.execute("SELECT pg_has_role('rights_guest', 'member')").fetchone()
+        owner.execute("DROP ROLE rights_new")
+        assert is_member == (True,)

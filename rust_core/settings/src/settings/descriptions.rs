@@ -16,6 +16,8 @@ pub fn description(name: &str) -> &'static str {
         }
         "default_transaction_isolation" => "The isolation level of new transactions.",
         "default_transaction_read_only" => "Whether new transactions are read-only.",
+        "check_function_bodies" => "Whether a routine's body is checked when it is created.",
+        "enable_indexscan" => "Whether vector indexes serve queries.",
         "extra_float_digits" => "How many digits of a float are printed.",
         "idle_in_transaction_session_timeout" => {
             "How long a session may be idle inside a transaction."
@@ -31,11 +33,13 @@ pub fn description(name: &str) -> &'static str {
         "max_index_keys" => "The most columns of an index.",
         "max_parallel_workers_per_gather" => "0 keeps queries of local tables on one worker.",
         "password_encryption" => "How passwords are stored.",
+        "row_security" => "Off makes a query fail instead of applying policies.",
         "search_path" => "The schemas in which unqualified names are looked up.",
         "server_encoding" => "The database's encoding.",
         "server_version" | "server_version_num" => {
             "The release of PostgreSQL whose interface is served."
         }
+        "session_replication_role" => "Which triggers fire.",
         "standard_conforming_strings" => "Whether a backslash in an ordinary string is plain text.",
         "statement_timeout" => "How long a statement may run.",
         "superuser_reserved_connections" => "How many sessions only superusers may open.",

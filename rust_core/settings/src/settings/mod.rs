@@ -78,6 +78,8 @@ pub struct Settings {
     database: (Arc<str>, Option<u32>),
     /// The session state that name resolution depends on, as text.
     names_rest_on: Arc<str>,
+    /// The version of the catalog in which the role was last looked up.
+    catalog_version: u64,
     transaction: Modes,
     /// The modes that the next transaction starts with.
     modes: Modes,
@@ -134,6 +136,7 @@ impl Settings {
             path: Path::default(),
             temporary: Temporary::default(),
             database: (Database::first_name(), None),
+            catalog_version: 0,
             names_rest_on: Arc::default(),
             transaction: Modes::default(),
             modes: Modes::default(),
@@ -316,7 +319,11 @@ impl Settings {
     /// written or used temporary tables is kept.
     pub fn go_back(&mut self, before: Self) {
         let (course, has_tables) = (self.transaction.course, self.temporary.is_used);
-        *self = before;
+        let undone = std::mem::replace(self, before);
+        if self.catalog_version != undone.catalog_version {
+            self.catalog_version = undone.catalog_version;
+            self.see(undone.format.names.clone());
+        }
         self.transaction.course = course;
         if has_tables {
             self.use_temporary();
@@ -421,6 +428,14 @@ impl Settings {
         // A role that no longer exists gets an OID that no role has.
         let asker = role.unwrap_or(u32::MAX);
         Arc::make_mut(&mut self.format).names = names.asked_by((!is_superuser).then_some(asker));
+    }
+
+    /// Looks the role up again if the catalog has changed. It may have lost SUPERUSER, or only now exist.
+    pub fn follow_catalog(&mut self, version: u64) {
+        if self.catalog_version != version {
+            self.catalog_version = version;
+            self.see(self.format.names.clone());
+        }
     }
 
     /// `phantom.idempotency_key`: the key under which the transaction commits at most once, if set.

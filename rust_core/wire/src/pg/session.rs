@@ -220,6 +220,7 @@ impl PgSession {
     /// Sets the newest catalog version. Older statements are revalidated before they are used.
     pub fn catalog_is(&mut self, version: u64) {
         self.catalog_version = version;
+        self.settings.follow_catalog(version);
     }
 
     /// Sets the catalog view that resolves the names of relations.
