@@ -84,7 +84,7 @@ DROP TABLE copied
 
 # The catalog.
 SELECT typname, typtype, typcategory, typlen, typnotnull, typdefault, format_type(typbasetype, typtypmod)
-  FROM pg_type WHERE typnamespace = 'public'::regnamespace AND typtype = 'd' ORDER BY 1
+  FROM pg_type WHERE typnamespace = 'public'::regnamespace AND typtype = 'd' AND typname IN ('positive', 'code', 'tags', 'wrong') ORDER BY 1
 
 SELECT conname, contype, conrelid, convalidated, pg_get_constraintdef(oid) FROM pg_constraint
   WHERE contypid = 'code'::regtype ORDER BY 1

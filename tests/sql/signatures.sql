@@ -21,7 +21,11 @@ SELECT pg_get_functiondef('lower(text)'::regprocedure), pg_get_functiondef(1)
 
 SELECT pg_get_functiondef('sum(int4)'::regprocedure)
 
-SELECT pg_get_functiondef(oid) FROM pg_proc WHERE pronamespace = 'public'::regnamespace
+CREATE FUNCTION signed() RETURNS int LANGUAGE sql AS 'SELECT 1'
+
+SELECT pg_get_functiondef(oid) FROM pg_proc WHERE pronamespace = 'public'::regnamespace AND proname = 'signed'
+
+DROP FUNCTION signed
 
 SELECT pg_get_function_arguments(2108), pg_get_function_result(2108), pg_get_function_arguments(750)
 
