@@ -20,7 +20,7 @@ use phantom_base::{Error, Result};
 use crate::quoting::quoted;
 use crate::{Datum, EvalContext, SequenceBounds, TypeId};
 pub use labels::{ENUM_IN, Label, with_type_names};
-pub(crate) use read::{is_missing, read};
+pub(crate) use read::{is_missing, read, read_checked};
 pub use request::{CatalogKey, ColumnFilter, RowRequest};
 pub use right::Right;
 pub use routines::{Routine, support_routines};

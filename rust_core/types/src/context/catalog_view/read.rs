@@ -55,6 +55,18 @@ pub(crate) fn read(ty: TypeId, text: &str, catalog_view: &CatalogView) -> Result
     }
 }
 
+/// As `read`, for a name that a query computes. The role needs USAGE on a schema that qualifies it.
+pub(crate) fn read_checked(ty: TypeId, text: &str, catalog_view: &CatalogView) -> Result<u32> {
+    let name = if ty == TypeId::REGPROCEDURE { text.split('(').next() } else { None };
+    if let Ok((Some(schema), _)) = qualified(name.unwrap_or(text), catalog_view)
+        && !catalog_view.may_use(&schema)
+    {
+        let message = format!("permission denied for schema {schema}");
+        return Err(Error::new(sqlstate::INSUFFICIENT_PRIVILEGE, message));
+    }
+    read(ty, text, catalog_view)
+}
+
 /// Splits a name into its schema, which must exist, and its last part. It may begin with the current database.
 pub(super) fn qualified(
     text: &str,

@@ -9,7 +9,7 @@ use phantom_base::{Error, Result};
 use super::definition::{Function, function};
 use super::lanes::{Int4, Kind, Oid, Text};
 use super::out_of_range;
-use crate::context::catalog_view::{is_missing, read};
+use crate::context::catalog_view::{is_missing, read_checked};
 use crate::{Addition, Datum, Kernel, TypeId};
 
 pub(crate) fn oid_of(datum: &Datum) -> Result<u32> {
@@ -37,13 +37,13 @@ const REGISTERED_INT8: Kernel =
 
 /// `regclass(text)`
 const TEXT_REGCLASS: Kernel = Kernel::scalar(|arguments, cx| {
-    let oid = read(TypeId::REGCLASS, Text::of(&arguments[0]), &cx.format.names)?;
+    let oid = read_checked(TypeId::REGCLASS, Text::of(&arguments[0]), &cx.format.names)?;
     Ok(Datum::Registered(TypeId::REGCLASS, oid))
 });
 
 /// `to_regclass(text)` and its relatives, which return NULL if the object does not exist.
-const TO_REG: Kernel =
-    Kernel::typed(|ty, arguments, cx| match read(ty, Text::of(&arguments[0]), &cx.format.names) {
+const TO_REG: Kernel = Kernel::typed(|ty, arguments, cx| {
+    match read_checked(ty, Text::of(&arguments[0]), &cx.format.names) {
         Ok(oid) => Ok(Datum::Registered(ty, oid)),
         Err(error) if is_missing(&error) => Ok(Datum::Null),
         // Drivers probe for types by name, and a table's row type does not exist here.
@@ -51,7 +51,8 @@ const TO_REG: Kernel =
             Ok(Datum::Null)
         }
         Err(error) => Err(error),
-    });
+    }
+});
 
 /// `format_type(oid, typmod)`. A NULL modifier is left out of the name.
 const FORMAT_TYPE: Kernel = Kernel::scalar(|arguments, cx| {

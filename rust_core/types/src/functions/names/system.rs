@@ -4,7 +4,7 @@
 use phantom_base::{Error, Result, sqlstate};
 
 use super::oid_of;
-use crate::context::catalog_view::{Part, Right, Securable, Sizes, is_temporary, read};
+use crate::context::catalog_view::{Part, Right, Securable, Sizes, is_temporary, read_checked};
 use crate::format::show_stored;
 use crate::functions::definition::{Function, function};
 use crate::functions::lanes::{Bool, Int4, Int8, Kind, Text};
@@ -89,7 +89,7 @@ const TRIGGER_DEFINITION: Kernel = Kernel::scalar(|arguments, cx| {
 /// `pg_get_viewdef`, by OID or name. The line-wrapping argument is ignored.
 const VIEW_DEFINITION: Kernel = Kernel::scalar(|arguments, cx| {
     let oid = match &arguments[0] {
-        Datum::Text(name) => read(TypeId::REGCLASS, name, &cx.format.names)?,
+        Datum::Text(name) => read_checked(TypeId::REGCLASS, name, &cx.format.names)?,
         oid => oid_of(oid)?,
     };
     Ok(defined(cx, Definition::View(oid)))
@@ -362,7 +362,7 @@ fn role_of(role: &Datum, cx: &EvalContext) -> Result<u32> {
 
 fn relation_of(relation: &Datum, cx: &EvalContext) -> Result<u32> {
     match relation {
-        Datum::Text(name) => read(TypeId::REGCLASS, name, &cx.format.names),
+        Datum::Text(name) => read_checked(TypeId::REGCLASS, name, &cx.format.names),
         oid => oid_of(oid),
     }
 }
@@ -416,7 +416,7 @@ const HAS_FUNCTION_PRIVILEGE: Kernel = Kernel::scalar(|arguments, cx| {
     let (role, function, wanted) = asked(arguments, cx)?;
     let names = &cx.format.names;
     let oid = match function {
-        Datum::Text(name) => read(TypeId::REGPROCEDURE, name, names)?,
+        Datum::Text(name) => read_checked(TypeId::REGPROCEDURE, name, names)?,
         oid => oid_of(oid)?,
     };
     let built_in = || names.routine(oid).map(|_| (Right::Execute as u16, 0));
@@ -451,7 +451,7 @@ const HAS_DATABASE_PRIVILEGE: Kernel = Kernel::scalar(|arguments, cx| {
 /// `pg_get_serial_sequence(text, text)`
 const SERIAL_SEQUENCE: Kernel = Kernel::scalar(|arguments, cx| {
     let (table, column) = (Text::of(&arguments[0]), Text::of(&arguments[1]));
-    let oid = read(TypeId::REGCLASS, table, &cx.format.names)?;
+    let oid = read_checked(TypeId::REGCLASS, table, &cx.format.names)?;
     if !cx.format.names.has_column(oid, column) {
         let message = format!("column \"{column}\" of relation \"{table}\" does not exist");
         return Err(Error::new(sqlstate::UNDEFINED_COLUMN, message));
@@ -579,10 +579,10 @@ pub(crate) const FUNCTIONS: &[Function] = &[
     function("current_setting(text, bool)", SETTING),
     function("pg_current_wal_flush_lsn()", SETTING),
     function("pg_statistics_obj_is_visible(oid)", NOTHING).reads_catalog(),
-    function("pg_ts_parser_is_visible(oid)", NOTHING).reads_catalog(),
-    function("pg_ts_dict_is_visible(oid)", NOTHING).reads_catalog(),
-    function("pg_ts_config_is_visible(oid)", NOTHING).reads_catalog(),
-    function("pg_ts_template_is_visible(oid)", NOTHING).reads_catalog(),
+    function("pg_ts_parser_is_visible(oid)", SYSTEMS_IS_VISIBLE).reads_catalog(),
+    function("pg_ts_dict_is_visible(oid)", SYSTEMS_IS_VISIBLE).reads_catalog(),
+    function("pg_ts_config_is_visible(oid)", SYSTEMS_IS_VISIBLE).reads_catalog(),
+    function("pg_ts_template_is_visible(oid)", SYSTEMS_IS_VISIBLE).reads_catalog(),
     function("pg_tablespace_location(oid)", TABLESPACE_LOCATION).reads_catalog(),
     function("pg_export_snapshot()", SETTING),
     function("pg_is_in_recovery()", SETTING),
