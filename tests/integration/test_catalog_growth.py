@@ -19,6 +19,7 @@ REFLECTION = [
     "SELECT 1 FROM pg_class JOIN pg_namespace n ON n.oid = relnamespace WHERE nspname = 'few'",
     "SELECT pg_get_constraintdef(oid) FROM pg_constraint WHERE confrelid = 'subject'::regclass",
     "SELECT to_regclass('absent'), pg_get_serial_sequence('subject', 'name')",
+    "SELECT oid FROM pg_class WHERE relname = 'subject' OR relname = 'one' AND relkind = 'r'",
     "SELECT * FROM pg_indexes WHERE tablename = 'subject'",
     "SELECT * FROM information_schema.tables WHERE table_schema = 'few'",
     "SELECT * FROM information_schema.columns WHERE table_name = 'subject'",
@@ -154,3 +155,18 @@ def test_a_distributed_plan_depends_only_on_its_own_tables(quiet_node):
             before = metric(quiet_node, "phantomdb_query_plans_total")
             db.execute("SELECT max(n) FROM spread")
             assert metric(quiet_node, "phantomdb_query_plans_total") - before == plans, statement
+
+
+def test_the_tables_behind_system_views_do_not_count_against_a_querys_limit(quiet_node):
+    arm = "SELECT 1 FROM information_schema.columns WHERE table_name = 'subject'"
+    with fresh_database(quiet_node.pg.port) as database, database.connect() as db:
+        prepare(db)
+        assert len(db.execute(" UNION ALL ".join([arm] * 100)).fetchall()) == 300
+
+
+def test_a_condition_on_a_system_view_does_not_fail_on_excluded_rows(quiet_node):
+    serials = """SELECT column_name FROM information_schema.columns WHERE table_schema LIKE 'pub%'
+                 AND pg_get_serial_sequence(table_name, column_name) IS NOT NULL"""
+    with fresh_database(quiet_node.pg.port) as database, database.connect() as db:
+        prepare(db)
+        assert db.execute(serials).fetchall() == [("id",)]

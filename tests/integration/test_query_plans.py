@@ -102,6 +102,7 @@ def test_explain_analyze_shows_each_nodes_rows_and_time(db):
 def test_explain_runs_nothing_and_says_why_a_query_spans(db):
     assert strategies_of(db, ENDLESS) == ["partial aggregate"]
     assert strategies_of(db, "DELETE FROM events") == ["spanning"]
+    assert strategies_of(db, "DELETE FROM events WHERE tenant = 7") == ["pinned or spanning"]
     db.execute("SELECT pg_advisory_lock(1)")
     assert strategies_of(db, SUM) == ["partial aggregate"]
     db.execute("SET phantom.pushdown = off")

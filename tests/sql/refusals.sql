@@ -2,6 +2,18 @@
 
 CREATE TABLE refusals (b bool, i2 int2, i4 int4, i8 int8, f8 float8, n numeric, t text, v varchar, d date, ts timestamptz)
 
+CREATE TYPE refused_pair AS (a int, b int)
+
+CREATE TEMP TABLE refused_copy (LIKE refused_pair) ON COMMIT DROP
+
+CREATE FUNCTION refused_field(refusals) RETURNS int RETURN 1
+
+SELECT r.refused_field FROM refusals r
+
+DROP FUNCTION refused_field
+
+DROP TYPE refused_pair
+
 SELECT i2 & i4 FROM refusals
 
 SELECT i4 & NULL FROM refusals

@@ -13,7 +13,7 @@ from tempfile import TemporaryDirectory
 
 sys.path.append(str(Path(__file__).parent.parent))
 
-from kit.cluster import ROWS_GROUP, leader_of, running_cluster, wait_caught_up
+from kit.cluster import ROWS_GROUP, leader_of, running_cluster, session, wait_caught_up
 from kit.databases import fresh_database
 from kit.distributing import Distributor
 from kit.edge_values import VALUES
@@ -88,6 +88,17 @@ def check_calls(node):
     return counts["unclear"]
 
 
+def check_system_relations(node):
+    """Join each system view that the node knows with a table; its leader may have another release."""
+    listing = "SELECT oid::regclass FROM pg_class WHERE relkind = 'v' AND oid < 16384"
+    counts = Counter()
+    with Frontend.connect(node.pg.port) as db, session(node) as other:
+        for (view,) in other.execute(listing):
+            counts[kind_of(db.query(f"SELECT count(*) FROM blank, {view}"), view)] += 1
+    print(f"system views: {dict(counts)}")  # noqa: T201
+    return counts["unclear"]
+
+
 def main(python, paths, top):
     interpreter, unclear = top / "interpreter", 0
     interpreter.write_text(python)
@@ -100,7 +111,9 @@ def main(python, paths, top):
             node.start()
             node.wait_ready()
             if node is follower:
-                unclear += check_calls(follower)
+                unclear += check_calls(follower) + check_system_relations(follower)
+            else:
+                unclear += sum(map(check_system_relations, cluster.nodes))
             unclear += check(cluster, follower, paths, is_distributed=is_distributed)
     assert not unclear, f"{unclear} answers are unclear"
 

@@ -27,11 +27,16 @@ NEWER = [
     "SELECT max(make_time(k, 0, 0)::timetz) OVER () FROM mixed",
     "ALTER TABLE mixed ADD opens timetz[]",
     "CREATE DOMAIN opening AS timetz",
+    "ALTER TABLE mixed ALTER x SET DEFAULT to_number('1', '9')",
+    "ALTER TABLE mixed ADD CHECK (to_number(name, 'L9') > 0) NOT VALID",
+    "CREATE VIEW amounts AS SELECT to_number(name, 'L9') FROM mixed",
+    "CREATE POLICY early ON mixed USING (CURRENT_TIME < '12:00+00')",
 ]
 #: These bind to calls that older nodes know.
 OLDER = [
     "SELECT make_date(day => k, month => 1, year => 1) FROM mixed",
     "SELECT corr(x, k) FROM mixed_shards",
+    "SELECT count(*) FROM mixed JOIN pg_timezone_names USING (name)",
 ]
 
 

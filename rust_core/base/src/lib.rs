@@ -18,6 +18,7 @@ pub mod marks;
 pub mod mutants;
 pub mod panics;
 pub mod read_gate;
+pub mod release;
 pub mod sorted;
 pub mod sync;
 mod waker;

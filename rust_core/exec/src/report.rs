@@ -2,7 +2,7 @@
 
 use phantom_base::Nanos;
 use phantom_base::sync::Arc;
-use phantom_query::bound::Query;
+use phantom_query::bound::{JoinTree, Query};
 use phantom_query::catalog::Table;
 
 /// A distributed plan, as EXPLAIN shows it.
@@ -69,9 +69,14 @@ pub struct NodeMeasurements {
 impl PlanReport {
     /// The report of a statement that the planner does not see, because it writes, locks or reads
     /// the catalog.
-    pub(crate) fn unplanned(tables: &[Arc<Table>], is_by_key: bool) -> Self {
+    pub(crate) fn unplanned(query: &Query, tables: &[Arc<Table>], is_by_key: bool) -> Self {
+        let covers_table =
+            matches!(query.from.as_slice(), [JoinTree::Relation(_)]) && query.filter.is_none();
+        let takes_locks = query.is_write() || query.has_writes_in_with() || query.has_locks();
         let (strategy, reason) = if is_by_key {
             ("by key", "its keys name their shards; it spans if they name several")
+        } else if takes_locks && !covers_table {
+            ("pinned or spanning", "it runs at a shard's leader if its values pin it to that shard")
         } else {
             ("spanning", "it writes, locks rows, or needs a sequence or the catalog")
         };

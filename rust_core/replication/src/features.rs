@@ -1,62 +1,18 @@
-//! The capabilities that nodes announce to each other, one bit each.
+//! The capabilities that nodes announce to each other: a release level, and the feature bits of the releases before levels.
+//!
+//! The list of bits is frozen. A new capability needs `ReleaseLevel::CURRENT`.
 
-/// The feature bits that this release supports beyond the first release.
-///
-/// The bits are sent in every handshake. An entry that needs a feature is proposed only after all
-/// members have announced it.
-///
-/// ```text
-/// 1    promises between nodes, and leases that rest on them
-/// 2    heartbeats with a sum, in which idle groups have no line
-/// 4    intents of transactions that are too large for one entry
-/// 8    tables whose indexes are over expressions, or have conditions
-/// 16   enumerated types, and tables with columns of them
-/// 32   foreign keys that set defaults or some of their columns, can be deferred, or MATCH FULL; constraints that
-///      are NOT VALID
-/// 64   idempotency keys: rows that are written where none is that has not expired
-/// 128  databases beside the first, whose schemas have its number behind their names
-/// 256  statements that collect table statistics
-/// 512  writes for the leader of one term alone, and the question whether one has committed
-/// 1024 answers to heartbeats that report a full disk which still accepts removals
-/// 2048 notice to a leader that a transaction has rolled back to a savepoint
-/// 4096 tables with columns of `pg_lsn`; control messages of availability (`NodeReport`, `HandOver`)
-/// 8192 writers hold schema keys in SHARE mode, so that LOCK TABLE can keep them out
-/// 16384 shard groups, and descriptors of distributed and reference tables
-/// 32768 the list of nodes, joins, changes of a group's members, and snapshots
-/// 65536 fragments of distributed plans
-/// 131072 descriptors of tables with key prefixes; the `phantom` functions; control messages of the cache
-/// 262144 descriptors of tables with a search mapping; control messages of search
-/// 524288 columns of `vector`, and `hnsw` indexes
-/// 1048576 retention holds, the read of changes, snapshots with readable history, and the placement policy
-/// 2097152 writes in WITH, more places for subqueries, generated columns, INCLUDE, and notifications
-/// 16777216 control messages that make a node apply the newest catalog
-/// 67108864 `regprocedure`, foreign keys whose values must be converted, hints, and functions such as `corr`
-/// 134217728 frontiers, shards that are founded again, and statement statistics
-/// 268435456 statements by lists of composite keys, and reads of many spans of a shard
-/// 137438953472 statements that are pinned to a shard, and fences of many groups
-/// 274877906944 sorted rows of a bulk load, which a leader admits under one latch
-/// 549755813888 runs, and index builds in shards
-/// 2199023255552 replies that report the progress of a bulk statement
-/// 17592186044416 search mappings of format 2; `halfvec`, `sparsevec` and `ivfflat`
-/// 35184372088832 commits across groups are announced to their participants, which release their locks at once
-/// 70368744177664 queues for the locks of distributed tables, and prepared parts that do not list their row locks
-/// 140737488355328 numbered parts of requests and replies, on either stream
-/// 281474976710656 functions, procedures and triggers
-/// 562949953421312 composite types, row values and domains
-/// 1125899906842624 inverted indexes, and the functions and settings of `pg_trgm`
-/// 2251799813685248 full-text search
-/// 4503599627370496 network addresses and bit strings
-/// 18014398509481984 row security and MERGE
-/// 36028797018963968 partitions
-/// 72057594037927936 materialized views
-/// 144115188075855872 default privileges and settings of databases
-/// 288230376151711744 the keys of rows as values, and domains in the signatures of routines
-/// 9007199254740992 links through a third node; replies that report a wait for admission
-/// 576460752303423488 ranges, `jsonpath`, `citext`, `hstore`, `unaccent`, `crypt` and `json_populate_record`
-/// 1152921504606846976 release level 1
-/// ```
-pub const FEATURES: u64 = 1
-    | LEVEL_1
+use phantom_base::release::ReleaseLevel;
+
+/// The feature word of this release, which is sent in every handshake. An entry is proposed only after all members have
+/// announced the level and the features that it needs.
+pub const FEATURES: u64 = FEATURE_BITS | ReleaseLevel::CURRENT.bits();
+
+const _: () =
+    assert!(FEATURE_BITS & ReleaseLevel::MAX.bits() == 0, "the free bits belong to release levels");
+
+/// The features of release 50ec0068. The control plane adds bits 32 and 42.
+const FEATURE_BITS: u64 = PROMISES
     | RUNS
     | TEXT_SEARCH
     | ADDRESSES_AND_BITS
@@ -103,8 +59,8 @@ pub const FEATURES: u64 = 1
     | APPLICATION_SQL
     | MEMBERS;
 
-/// Release level 1: all that the release after 50ec0068 adds. Its capabilities have no bits of their own.
-pub const LEVEL_1: u64 = 1 << 60;
+/// Feature bit: promises between nodes, and the leases that rest on them.
+const PROMISES: u64 = 1;
 /// Feature bit: inverted indexes, and the functions and settings of `pg_trgm`.
 pub const INVERTED: u64 = 1 << 50;
 /// Feature bit: the types, functions and setting of full-text search.

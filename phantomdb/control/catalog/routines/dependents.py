@@ -1,7 +1,7 @@
 """Extends a schema change to the routines that it reaches, and to their callers.
 
 A routine depends on its schema and on the types in its signature. Triggers, stored expressions and
-views depend on the routines that they call. As in PostgreSQL, a body depends on nothing.
+views depend on the routines that they call. As in PostgreSQL, a quoted body depends on nothing.
 """
 
 from collections.abc import Iterator, Sequence
@@ -38,6 +38,12 @@ class _Cascade:
             if oid in routine.dependencies:
                 yield from self._drop(routine, description)
 
+    def of_relation(self, table: Table) -> Iterator[tuple[str, str]]:
+        yield from self.of_object(table.oid, f"type {shown(table)}")
+        for routine in list(self.left.values()):
+            if table.oid in routine.relations:
+                yield from self._drop(routine, f"{table.kind} {shown(table)}")
+
     def _drop(self, routine: Routine, cause: str) -> Iterator[tuple[str, str]]:
         if self.left.pop(routine.oid, None) is not None:
             yield f"function {routine.signature}", cause
@@ -51,7 +57,7 @@ class _Cascade:
                 yield from self._callers_in(table, routine.oid, description)
         for view in views:
             if self.draft.get(view.oid) is None:
-                yield from self.of_object(view.oid, f"type {shown(view)}")
+                yield from self.of_relation(view)
         yield from self.of_object(routine.oid, description)
 
     def _callers_in(self, before: Table, oid: int, description: str) -> Iterator[tuple[str, str]]:
@@ -136,9 +142,9 @@ class WithRoutines:
             [it for it in now if isinstance(it, Table)],
             cascades=self.subject is None or self.subject.cascades,
         )
-        types = [*self.types, *((it.oid, shown(it)) for it in self.related if it.oid in gone)]
         lost = [it for name in self.schemas for it in cascade.of_schema(name)]
-        lost += [it for oid, name in types for it in cascade.of_object(oid, f"type {name}")]
+        lost += [it for oid, name in self.types for it in cascade.of_object(oid, f"type {name}")]
+        lost += [it for of in self.related if of.oid in gone for it in cascade.of_relation(of)]
         lost += [it for of in self.routines if of.oid in gone for it in cascade.of_routine(of)]
         objects = objects | {it.oid: None for it in self.routines if it.oid not in cascade.left}
         versions = {it.oid: it.version + 1 for it in self.related}

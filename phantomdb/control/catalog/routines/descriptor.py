@@ -20,6 +20,8 @@ RECORD, VOID, TRIGGER = 2249, 2278, 2279
 
 #: Matches a quoted string, a routine or type that is named by its OID, or a quoted name.
 _NAMED = re.compile(r"""'[^']*'|(pg_proc|pg_type)\."(\d+)"|"[^"]*\"""")
+#: Matches the comment that lists the tables and columns of a statement in a standard body.
+_BOUND_NAMES = re.compile(r"/\* names ((?:\d+\.\d+\.\d+ )+)\*/")
 
 
 def named_in(text: str, catalog: str = "pg_proc") -> frozenset[int]:
@@ -116,6 +118,12 @@ class Routine:
         named = (named_in(text, of) for text in defaults for of in ("pg_proc", "pg_type"))
         called = named_in(self.source, "pg_proc") if self.standard_body else ()
         return frozenset((*types, self.result.oid)).union(*named, called) - {self.oid}
+
+    @property
+    def relations(self) -> frozenset[int]:
+        """The OIDs of the relations that a standard body names."""
+        lists = _BOUND_NAMES.findall(self.source) if self.standard_body else ()
+        return frozenset(int(name.split(".")[0]) for names in lists for name in names.split())
 
     def encode(self) -> bytes:
         """Return the descriptor as CBOR."""

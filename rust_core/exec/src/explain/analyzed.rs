@@ -95,7 +95,7 @@ impl Analyzed {
             (Progress::Batch(_) | Progress::Yield, _) => Progress::Yield,
             (Progress::Done, _) => {
                 self.has_returned_plan = true;
-                let unplanned = || PlanReport::unplanned(&self.tables, false);
+                let unplanned = || PlanReport::unplanned(&query, &self.tables, false);
                 let report = exchange.map_or_else(unplanned, Exchange::report);
                 Progress::Batch(self.plan_rows(analysis, &report, cx.eval)?)
             }

@@ -71,7 +71,7 @@ impl PlainExplain<'_> {
             shows_keys: false,
             known,
             shows_rows,
-            report: &PlanReport::unplanned(tables, self.is_by_key),
+            report: &PlanReport::unplanned(query, tables, self.is_by_key),
         };
         let step = explainer.statement(query)?;
         Ok(if self.is_json { vec![step.json(false, None)] } else { step.lines(false, None) })

@@ -145,17 +145,10 @@ fn is_in_key_order(query: &Query, table: &Table, keys: &[Vec<Expr>]) -> bool {
     })
 }
 
-pub(super) fn conjuncts(condition: &Expr) -> &[Expr] {
-    match &condition.kind {
-        ExprKind::And(of) => of,
-        _ => std::slice::from_ref(condition),
-    }
-}
-
 /// The keys that a filter confines a table to, and whether they come from more than equalities or
 /// IN on a key of one column.
 fn keys(table: &Table, filter: &Expr) -> Option<(Vec<Vec<Expr>>, bool)> {
-    let (columns, all) = (table.primary_key.as_slice(), conjuncts(filter));
+    let (columns, all) = (table.primary_key.as_slice(), filter.conjuncts());
     if let [attnum] = columns
         && let Some(values) = all.iter().find_map(|conjunct| one_of(table, *attnum, conjunct))
     {
@@ -174,7 +167,7 @@ fn keys(table: &Table, filter: &Expr) -> Option<(Vec<Vec<Expr>>, bool)> {
     }
     let listed = all.iter().find_map(|conjunct| match &conjunct.kind {
         ExprKind::Or(arms) if arms.len() <= KEYS_MAX => {
-            arms.iter().map(|arm| key(&|attnum| value_in(conjuncts(arm), attnum))).collect()
+            arms.iter().map(|arm| key(&|attnum| value_in(arm.conjuncts(), attnum))).collect()
         }
         _ => columns.iter().find_map(|listed| {
             let key = |value: Expr| key(&|attnum| (attnum == *listed).then(|| value.clone()));

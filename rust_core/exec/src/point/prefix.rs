@@ -10,7 +10,7 @@ use phantom_query::scalar::{NoColumns, Scope};
 use phantom_types::codec;
 
 use super::KEYS_MAX;
-use super::classify::{conjuncts, equal_to, written};
+use super::classify::{equal_to, written};
 use crate::foreign::Concerns;
 
 /// The values of leading key columns, for each alternative of a filter. None is empty.
@@ -38,7 +38,7 @@ impl KeyPrefixes {
         if has_other_rows {
             return None;
         }
-        let all = conjuncts(query.filter.as_ref()?);
+        let all = query.filter.as_ref()?.conjuncts();
         let prefix = |arm: &[Expr]| -> Vec<Expr> {
             let value = |attnum: &u16| {
                 let mut values =
@@ -49,7 +49,7 @@ impl KeyPrefixes {
         };
         let lists = all.iter().filter_map(|conjunct| match &conjunct.kind {
             ExprKind::Or(arms) if arms.len() <= KEYS_MAX => {
-                Some(arms.iter().map(|arm| prefix(conjuncts(arm))).collect())
+                Some(arms.iter().map(|arm| prefix(arm.conjuncts())).collect())
             }
             _ => None,
         });

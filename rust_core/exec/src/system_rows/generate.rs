@@ -3,6 +3,8 @@
 //! This is a semi-join reduction. In `pg_class c JOIN pg_attribute a ON a.attrelid = c.oid WHERE
 //! c.relname = 't'`, the name finds a row of `c`, and that row's OID finds the rows of `a`.
 
+use std::cmp::Reverse;
+
 use phantom_base::sync::Arc;
 use phantom_base::{Map, Result, Set};
 use phantom_query::bound::{Expr, ExprKind};
@@ -38,6 +40,8 @@ enum Access {
     Unindexed,
     /// The dependents of this many objects.
     Dependents(usize),
+    /// A view that has this many filters, and could wait for more.
+    FilteredView(Reverse<usize>),
     /// The objects in some schemas.
     SchemaContents,
     All,
@@ -48,7 +52,11 @@ enum Access {
 impl PendingScan {
     fn access(&self) -> Access {
         if self.relation.table.is_view() {
-            return if self.waiting.is_empty() { Access::Unindexed } else { Access::View };
+            return match self.filters.len() {
+                _ if self.waiting.is_empty() => Access::Unindexed,
+                0 => Access::View,
+                count => Access::FilteredView(Reverse(count)),
+            };
         }
         if self.relation.lookups.is_empty() {
             return Access::Unindexed;

@@ -178,6 +178,10 @@ impl Finder<'_> {
         while let Some(expr) = pending.pop() {
             match &expr.kind {
                 ExprKind::And(operands) => pending.extend(operands),
+                ExprKind::Or(arms) => {
+                    let of_arms = arms.iter().map(|arm| self.conditions(Some(arm), level));
+                    found.extend(of_arms.reduce(|a, b| either(a, &b)).unwrap_or_default());
+                }
                 ExprKind::Call(function, operands) => match operands.as_slice() {
                     [a, b] if is_equality(*function) => {
                         found.extend(condition(a, || sources(b)));
@@ -313,6 +317,17 @@ fn condition(expr: &Expr, sources: impl FnOnce() -> Option<Vec<Source>>) -> Opti
     let ExprKind::Column { relation, attnum } = uncast(expr).kind else { return None };
     let column = usize::from(attnum).checked_sub(1).filter(|_| is_key_type(expr.ty))?;
     Some((relation, Restriction { column, sources: sources()? }))
+}
+
+/// The conditions that hold if either list does: those on the columns that both restrict.
+fn either(mut left: Vec<Condition>, right: &[Condition]) -> Vec<Condition> {
+    left.retain_mut(|(relation, restriction)| {
+        let same =
+            right.iter().find(|(of, other)| of == relation && other.column == restriction.column);
+        restriction.sources.extend(same.iter().flat_map(|(_, other)| &other.sources).cloned());
+        same.is_some()
+    });
+    left
 }
 
 /// Whether rows that differ in a result column never affect each other.

@@ -478,6 +478,24 @@ impl Expr {
         if of.len() > 1 { Some(Self::condition(ExprKind::And(of))) } else { of.pop() }
     }
 
+    /// The operands of an AND; any other condition is its only conjunct.
+    pub fn conjuncts(&self) -> &[Self] {
+        match &self.kind {
+            ExprKind::And(operands) => operands,
+            _ => std::slice::from_ref(self),
+        }
+    }
+
+    /// Takes a clause apart at all its ANDs, nested ones too. This is the inverse of `all`.
+    pub fn split_all(clause: Option<Self>) -> Vec<Self> {
+        match clause {
+            Some(Self { kind: ExprKind::And(operands), .. }) => {
+                operands.into_iter().map(Some).flat_map(Self::split_all).collect()
+            }
+            other => other.into_iter().collect(),
+        }
+    }
+
     /// Whether this or any operand satisfies `is`.
     pub fn any(&self, is: &mut dyn FnMut(&Expr) -> bool) -> bool {
         if is(self) {

@@ -58,20 +58,25 @@ impl Expr {
     pub fn additions(&self) -> u64 {
         let mut bits = 0;
         self.any(&mut |expr| {
-            bits |= expr.ty.additions();
-            bits |= match &expr.kind {
-                ExprKind::Column { attnum: super::ROW_KEY, .. } => Addition::RowKeys.bit(),
-                ExprKind::Pure(pure, _) => of_routine(pure),
-                ExprKind::Call(oid, _)
-                | ExprKind::Distinct(oid, ..)
-                | ExprKind::NullIf(oid, ..)
-                | ExprKind::In { equal: oid, .. }
-                | ExprKind::AnyOf { procedure: oid, .. } => of_function(*oid),
-                _ => 0,
-            };
+            bits |= expr.own_additions();
             false
         });
         bits
+    }
+
+    /// The same without its operands.
+    pub fn own_additions(&self) -> u64 {
+        let of_kind = match &self.kind {
+            ExprKind::Column { attnum: super::ROW_KEY, .. } => Addition::RowKeys.bit(),
+            ExprKind::Pure(pure, _) => of_routine(pure),
+            ExprKind::Call(oid, _)
+            | ExprKind::Distinct(oid, ..)
+            | ExprKind::NullIf(oid, ..)
+            | ExprKind::In { equal: oid, .. }
+            | ExprKind::AnyOf { procedure: oid, .. } => of_function(*oid),
+            _ => 0,
+        };
+        of_kind | self.ty.additions()
     }
 }
 
@@ -101,7 +106,7 @@ fn has_subquery_on_pairs(tree: &JoinTree) -> bool {
     let mut pending = vec![tree];
     while let Some(tree) = pending.pop() {
         let JoinTree::Join { kind, left, right, on } = tree else { continue };
-        let mut nested = on.iter().flat_map(conjuncts).filter(|it| it.has_subquery());
+        let mut nested = on.iter().flat_map(Expr::conjuncts).filter(|it| it.has_subquery());
         let found = match kind {
             JoinKind::Full => nested.next().is_some(),
             JoinKind::Left => nested.any(|it| reads_any(it, &left.relations().0)),
@@ -113,13 +118,6 @@ fn has_subquery_on_pairs(tree: &JoinTree) -> bool {
         pending.extend([left.as_ref(), right]);
     }
     false
-}
-
-fn conjuncts(condition: &Expr) -> &[Expr] {
-    match &condition.kind {
-        ExprKind::And(of) => of,
-        _ => std::slice::from_ref(condition),
-    }
 }
 
 fn reads_any(expr: &Expr, relations: &Set<u16>) -> bool {
@@ -161,6 +159,6 @@ mod tests {
     #[test]
     fn every_function_that_a_release_lacks_needs_a_later_feature() {
         check(released!("487e69d7"), u64::MAX);
-        check(released!("50ec0068"), !(Addition::Level1.bit() - 1));
+        check(released!("50ec0068"), phantom_base::release::ReleaseLevel::MAX.bits());
     }
 }

@@ -1,5 +1,6 @@
 //! The catalog as the binder sees it: descriptors, and one immutable snapshot of them all.
 
+mod bound_name;
 mod check;
 mod codec;
 #[cfg(test)]
@@ -23,6 +24,7 @@ mod trigger;
 mod user_type;
 mod view;
 
+pub use bound_name::BoundName;
 pub use check::REGCLASS_CAST;
 pub use codec::never_omitted;
 pub use collation::Collation;

@@ -12,6 +12,7 @@ use phantom_base::Set;
 use phantom_types::catalog::Volatility;
 use phantom_types::{Addition, Right, TypeId, quoted};
 
+use super::BoundName;
 use super::codec::never_omitted;
 use super::descriptor::{counted, skip, types_in};
 use super::namespace::CATALOG_SET;
@@ -318,7 +319,13 @@ impl Routine {
         let defaults = self.parameters.iter().filter_map(|it| it.default.as_deref());
         let named = defaults.flat_map(|text| types_in(text).chain(routines_in(text)));
         let called = self.standard_body.iter().flat_map(|_| routines_in(&self.source));
-        types.chain(named).chain(called.filter(|oid| *oid != self.oid)).collect()
+        let tables = self.bound_names().map(|name| name.table);
+        types.chain(named).chain(tables).chain(called.filter(|oid| *oid != self.oid)).collect()
+    }
+
+    /// The tables and columns that a standard body named when it was bound.
+    pub fn bound_names(&self) -> impl Iterator<Item = BoundName> {
+        self.standard_body.iter().flat_map(|_| BoundName::all_in(&self.source))
     }
 
     /// The feature bits of the later types in its signature.

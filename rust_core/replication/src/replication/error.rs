@@ -1,5 +1,6 @@
 //! Replication's errors: refusals, which change no state, and fatal errors, which end the node.
 
+use phantom_base::release::ReleaseLevel;
 use phantom_base::{GroupId, SqlState, sqlstate};
 
 /// The module's result.
@@ -72,7 +73,7 @@ pub enum Refused {
     #[error("the node is starting")]
     Starting,
     /// Some member has not announced a feature that the entry needs.
-    #[error("some members have not announced the required features ({missing:#x})")]
+    #[error("some members have not announced {}", requirement(*.missing))]
     NotNamed {
         /// The features that are missing.
         missing: u64,
@@ -121,5 +122,13 @@ impl Refused {
             | Self::BadChunk(_)
             | Self::NoMember => sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE,
         }
+    }
+}
+
+/// Describes the missing part of a feature word.
+fn requirement(missing: u64) -> String {
+    match ReleaseLevel::of(missing) {
+        ReleaseLevel(0) => format!("the required features ({missing:#x})"),
+        ReleaseLevel(level) => format!("release level {level}"),
     }
 }

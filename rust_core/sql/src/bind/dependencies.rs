@@ -25,6 +25,8 @@ pub(super) struct Dependencies {
     pub follows_catalog: bool,
     /// The views that were expanded, and the relations from which a new one derives its columns.
     pub relations: Vec<Arc<Table>>,
+    /// See `Prepared::additions`.
+    pub additions: u64,
 }
 
 impl Dependencies {
@@ -35,6 +37,7 @@ impl Dependencies {
             looked_for: self.looked_for.into_inner(),
             named: self.named,
             view_dependencies: self.relations,
+            additions: self.additions,
             types: self.types,
             catalog_version: self.follows_catalog.then(|| catalog.version()),
             ..prepared

@@ -5,8 +5,10 @@ use pg_query::protobuf::{self, AExprKind, MinMaxOp, SqlValueFunctionOp, SubLinkT
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
 use phantom_query::bound::{Expr, ExprKind};
+use phantom_query::catalog::Declared;
 use phantom_query::catalog::{NO_COLOCATION, Table, system};
 
+use super::routines::bound_names;
 use super::scope::{Item, Scope};
 use super::{Binder, inner, strings_of, unsupported};
 use crate::statement::Body;
@@ -120,10 +122,16 @@ impl Binder<'_> {
                 format!("improper qualified name (too many dotted names): {}", fields.join(".")),
             )),
         };
+        let is_column = bound.is_ok();
         let bound = self.column_or_variable(&fields, bound);
+        if self.routines.named_columns.is_some() && fields.len() == 1 && !is_column && bound.is_ok()
+        {
+            self.routines.bare_parameters.insert(column.location);
+        }
         let bound = bound.map_err(|error| self.unless_row(fields.last().copied(), error));
         let bound = self.at(column.location, bound)?;
         self.note_use(&bound, column.location);
+        bound_names::note_reference(self, &bound);
         self.note_column(&fields, column.location, &bound);
         Ok(bound)
     }
@@ -233,7 +241,12 @@ impl Binder<'_> {
             if SYSTEM_COLUMNS.contains(&name) {
                 return Error::unsupported(format!("system column \"{table}.{name}\""));
             }
-            if OF_ROWS.contains(&name) {
+            let schemas = self.context.settings.path().iter();
+            let takes_row = schemas
+                .flat_map(|schema| self.context.catalog.routines(schema, name))
+                .filter_map(|routine| routine.inputs().next())
+                .any(|first| matches!(first.declared, Declared::Row(_)));
+            if takes_row || OF_ROWS.contains(&name) {
                 return Error::unsupported(format!("a call written as {table}.{name}"))
                     .with_hint(format!("Write {name}({table})."));
             }

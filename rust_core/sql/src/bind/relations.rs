@@ -69,7 +69,12 @@ impl Binder<'_> {
             return Some(seen);
         }
         if !schema.is_empty() {
-            return catalog.table(schema, name).cloned();
+            let is_internal =
+                system::named(schema, name).is_some_and(system::Relation::is_internal);
+            return catalog
+                .table(schema, name)
+                .filter(|_| !is_internal || view::is_system_text(self))
+                .cloned();
         }
         if !self.views.is_empty() {
             // A view has qualified the names of users' tables, so no table of this session may take a bare name.

@@ -9,8 +9,6 @@ use phantom_base::Set;
 use phantom_query::bound::{Expr, ExprKind, JoinTree, Query};
 use phantom_query::equality::is_equality;
 
-use super::{all_of, conjuncts};
-
 /// The most conditions in the first arm; each is compared with all conditions of the other arms.
 const CONDITIONS_MAX: usize = 64;
 
@@ -32,12 +30,13 @@ fn factor_clause(clause: &mut Option<Expr>) {
         return;
     }
     let (mut conditions, mut implied) = (Vec::new(), Vec::new());
-    for condition in conjuncts(clause.take()) {
+    for condition in Expr::split_all(clause.take()) {
         let ExprKind::Or(arms) = condition.kind else {
             conditions.push(condition);
             continue;
         };
-        let mut arms: Vec<Vec<Expr>> = arms.into_iter().map(|arm| conjuncts(Some(arm))).collect();
+        let mut arms: Vec<Vec<Expr>> =
+            arms.into_iter().map(|arm| Expr::split_all(Some(arm))).collect();
         conditions.extend(take_common(&mut arms));
         // An arm with nothing left is true, and so is the OR.
         if arms.iter().all(|arm| !arm.is_empty()) {
@@ -51,7 +50,7 @@ fn factor_clause(clause: &mut Option<Expr>) {
             conditions.push(condition);
         }
     }
-    *clause = all_of(conditions);
+    *clause = Expr::all(conditions);
 }
 
 /// Whether a condition may be evaluated more or less often than it is written.
@@ -111,5 +110,5 @@ fn relations_of<'e>(conditions: impl IntoIterator<Item = &'e Expr>) -> Set<u16> 
 }
 
 fn any_of(arms: Vec<Vec<Expr>>) -> Expr {
-    Expr::condition(ExprKind::Or(arms.into_iter().filter_map(all_of).collect()))
+    Expr::condition(ExprKind::Or(arms.into_iter().filter_map(Expr::all).collect()))
 }

@@ -99,25 +99,6 @@ fn joined(from: Vec<JoinTree>) -> Option<JoinTree> {
     })
 }
 
-/// The conjunction of these conditions.
-fn all_of(mut conditions: Vec<Expr>) -> Option<Expr> {
-    match conditions.len() {
-        0 | 1 => conditions.pop(),
-        _ => Some(Expr::condition(ExprKind::And(conditions))),
-    }
-}
-
-/// Splits a condition at its ANDs.
-pub fn conjuncts(condition: Option<Expr>) -> Vec<Expr> {
-    match condition {
-        None => Vec::new(),
-        Some(Expr { kind: ExprKind::And(of), .. }) => {
-            of.into_iter().flat_map(|operand| conjuncts(Some(operand))).collect()
-        }
-        Some(other) => vec![other],
-    }
-}
-
 /// Inlines the WITH queries that are referenced exactly once, in FROM.
 fn place_common(query: &mut Query) {
     for at in (0..query.with.len()).rev() {

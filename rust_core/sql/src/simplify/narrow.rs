@@ -13,7 +13,7 @@ use phantom_query::bound::{
 use phantom_types::{Datum, NO_TYPMOD, TypeId};
 
 use super::spread::spread_constants;
-use super::{Values, all_of, conjuncts, replace};
+use super::{Values, replace};
 
 /// The most nodes of a condition into which more than plain columns are substituted.
 const GROWN_MAX: usize = 256;
@@ -27,11 +27,11 @@ pub fn narrow(query: &mut Query) {
     spread_constants(query);
     if query.derived().next().is_some() {
         let own: Set<u16> = query.from.iter().flat_map(|tree| tree.relations().0).collect();
-        let mut conditions = conjuncts(query.filter.take());
+        let mut conditions = Expr::split_all(query.filter.take());
         for tree in &mut query.from {
             into_tree(tree, &mut conditions, &own);
         }
-        query.filter = all_of(conditions);
+        query.filter = Expr::all(conditions);
         copy_limit(query);
     }
     query.for_each_query_mut(&mut narrow);
@@ -43,14 +43,14 @@ fn into_tree(tree: &mut JoinTree, conditions: &mut Vec<Expr>, own: &Set<u16>) {
         JoinTree::Relation(_) | JoinTree::Join { kind: JoinKind::Full, .. } => {}
         JoinTree::Derived(derived) => conditions.retain(|it| !into_derived(derived, it, own)),
         JoinTree::Join { kind, left, right, on } => {
-            let mut of_on = conjuncts(on.take());
+            let mut of_on = Expr::split_all(on.take());
             into_tree(left, conditions, own);
             into_tree(right, &mut of_on, own);
             if *kind == JoinKind::Inner {
                 into_tree(left, &mut of_on, own);
                 into_tree(right, conditions, own);
             }
-            *on = all_of(of_on);
+            *on = Expr::all(of_on);
         }
     }
 }
@@ -131,7 +131,8 @@ fn add_condition(query: &mut Query, relation: u16, condition: &Expr) -> bool {
     if query.is_security_barrier() && !moved.is_leakproof() {
         return false;
     }
-    query.filter = all_of(conjuncts(query.filter.take()).into_iter().chain([moved]).collect());
+    query.filter =
+        Expr::all(Expr::split_all(query.filter.take()).into_iter().chain([moved]).collect());
     true
 }
 

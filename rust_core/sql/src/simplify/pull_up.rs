@@ -5,7 +5,7 @@
 
 use phantom_query::bound::{Expr, ExprKind, JoinKind, JoinTree, Nested, Query, Rows};
 
-use super::{Values, all_of, conjuncts, handed, replace, replace_in};
+use super::{Values, handed, replace, replace_in};
 
 /// The largest subquery output, in expression nodes, that may be duplicated by pulling it up.
 pub(super) const VALUE_MAX: usize = 16;
@@ -18,8 +18,8 @@ pub(super) fn pull_up(query: &mut Query) {
         pull(tree, false, &mut found, &mut conditions);
     }
     query.from = from;
-    conditions.extend(conjuncts(query.filter.take()));
-    query.filter = all_of(conditions);
+    conditions.extend(Expr::split_all(query.filter.take()));
+    query.filter = Expr::all(conditions);
     // A lateral subquery may read an earlier one that was pulled up too, so substitute in order.
     let mut values = Values::new();
     for (column, mut value) in found {
@@ -41,9 +41,9 @@ fn pull(tree: &mut JoinTree, may_lack: bool, values: &mut Values, conditions: &m
             }
             JoinKind::Left | JoinKind::Semi | JoinKind::Anti => {
                 pull(left, may_lack, values, conditions);
-                let mut own = conjuncts(on.take());
+                let mut own = Expr::split_all(on.take());
                 pull(right, *kind == JoinKind::Left, values, &mut own);
-                *on = all_of(own);
+                *on = Expr::all(own);
             }
             // A full join has no place for a condition on one side.
             JoinKind::Full => {}
@@ -60,7 +60,7 @@ fn pull(tree: &mut JoinTree, may_lack: bool, values: &mut Values, conditions: &m
             for (attnum, target) in (1..).zip(query.targets) {
                 values.insert((relation, attnum), target.expr);
             }
-            conditions.extend(conjuncts(query.filter));
+            conditions.extend(Expr::split_all(query.filter));
             *tree = super::joined(query.from).expect("a simple query has a FROM");
         }
     }

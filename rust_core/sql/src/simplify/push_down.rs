@@ -8,7 +8,7 @@ use phantom_query::bound::{
 };
 
 use super::pull_up::VALUE_MAX;
-use super::{Values, all_of, conjuncts, replace};
+use super::{Values, replace};
 
 /// Moves each condition of WHERE that reads one locking subquery alone into that subquery.
 pub(super) fn into_locking_subqueries(query: &mut Query) {
@@ -56,14 +56,15 @@ fn move_conditions(filter: &mut Option<Expr>, relation: u16, inside: &mut Query)
         ExprKind::Subquery(of) => of.kind != SubqueryKind::Scalar || !of.nested.outer.is_empty(),
         _ => false,
     };
-    let (mut moved, kept): (Vec<Expr>, Vec<Expr>) = conjuncts(filter.take())
+    let (mut moved, kept): (Vec<Expr>, Vec<Expr>) = Expr::split_all(filter.take())
         .into_iter()
         .partition(|it| it.reads_columns() && !it.draws() && !it.any(&mut must_stay));
     for condition in &mut moved {
         replace(condition, &values);
     }
-    *filter = all_of(kept);
-    inside.filter = all_of(conjuncts(inside.filter.take()).into_iter().chain(moved).collect());
+    *filter = Expr::all(kept);
+    inside.filter =
+        Expr::all(Expr::split_all(inside.filter.take()).into_iter().chain(moved).collect());
 }
 
 /// Moves conditions with subqueries from ON of a left join into its right side, if that is LATERAL.
@@ -76,8 +77,9 @@ pub(super) fn into_lateral_items(query: &mut Query) {
             && !right.relations().1.is_empty()
             && let JoinTree::Derived(derived) = right.as_mut()
         {
-            let (moved, kept) = conjuncts(on.take()).into_iter().partition(Expr::has_subquery);
-            *on = all_of(kept);
+            let (moved, kept) =
+                Expr::split_all(on.take()).into_iter().partition(Expr::has_subquery);
+            *on = Expr::all(kept);
             filter_rows(derived, moved);
         }
         pending.extend([left.as_mut(), right.as_mut()]);
@@ -96,6 +98,6 @@ fn filter_rows(derived: &mut Derived, conditions: Vec<Expr>) {
     let targets = (1..).zip(&types).map(target).collect();
     let rows = std::mem::replace(&mut derived.rows, Rows::Values(Vec::new()));
     let from = vec![JoinTree::Derived(Box::new(Derived { relation, types, rows }))];
-    let query = Query { filter: all_of(conditions), ..Query::select(from, targets) };
+    let query = Query { filter: Expr::all(conditions), ..Query::select(from, targets) };
     derived.rows = Rows::Query(Box::new(Nested::of(query)));
 }

@@ -8,7 +8,7 @@ use phantom_query::bound::{
     Expr, ExprKind, JoinKind, JoinTree, Nested, Query, Subquery, SubqueryKind,
 };
 
-use super::{all_of, conjuncts, handed, joined, replace};
+use super::{handed, joined, replace};
 
 /// Converts every eligible condition into a semi or anti join.
 pub(super) fn semi_join(query: &mut Query) {
@@ -16,7 +16,7 @@ pub(super) fn semi_join(query: &mut Query) {
         return;
     }
     let mut kept = Vec::new();
-    for condition in conjuncts(query.filter.take()) {
+    for condition in Expr::split_all(query.filter.take()) {
         let Some((kind, subquery)) = joinable(&condition) else {
             kept.push(condition);
             continue;
@@ -25,7 +25,7 @@ pub(super) fn semi_join(query: &mut Query) {
         let left = Box::new(joined(std::mem::take(&mut query.from)).expect("FROM is not empty"));
         query.from = vec![JoinTree::Join { kind, left, right: Box::new(right), on }];
     }
-    query.filter = all_of(kept);
+    query.filter = Expr::all(kept);
 }
 
 /// The join kind and the subquery, if a condition can become a join.
@@ -89,12 +89,12 @@ fn is_apart(query: &Query, subquery: &Subquery) -> bool {
 fn parts(subquery: &Subquery) -> (JoinTree, Option<Expr>) {
     let mut query = subquery.nested.query.clone();
     let handed = handed(&subquery.nested);
-    let mut conditions = conjuncts(query.filter.take());
+    let mut conditions = Expr::split_all(query.filter.take());
     if subquery.kind == SubqueryKind::Any {
         conditions.extend(query.targets.drain(..).map(|target| target.expr));
     }
     for condition in &mut conditions {
         replace(condition, &handed);
     }
-    (joined(query.from).expect("FROM is not empty"), all_of(conditions))
+    (joined(query.from).expect("FROM is not empty"), Expr::all(conditions))
 }

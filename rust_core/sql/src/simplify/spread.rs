@@ -8,8 +8,6 @@ use phantom_query::bound::{Expr, ExprKind, JoinKind, JoinTree, Query};
 use phantom_query::equality::{is_equality, same_keys};
 use phantom_types::catalog;
 
-use super::{all_of, conjuncts};
-
 /// The most equalities between columns that are followed.
 const EQUALITIES_MAX: usize = 256;
 
@@ -30,7 +28,8 @@ pub(super) fn spread_constants(query: &mut Query) {
     let mut known = Known::new();
     let implied = follow(&holding, &own, &mut known);
     if !implied.is_empty() {
-        query.filter = all_of(conjuncts(query.filter.take()).into_iter().chain(implied).collect());
+        query.filter =
+            Expr::all(Expr::split_all(query.filter.take()).into_iter().chain(implied).collect());
     }
     for tree in &mut query.from {
         into_right_sides(tree, &own, &known);
@@ -77,7 +76,7 @@ fn into_right_sides(tree: &mut JoinTree, own: &Set<u16>, known: &Known) {
             let mut implied = follow(&holding, own, &mut known);
             implied.retain(|it| it.any(&mut |it| column_of(it, &inner).is_some()));
             if !implied.is_empty() {
-                *on = all_of(conjuncts(on.take()).into_iter().chain(implied).collect());
+                *on = Expr::all(Expr::split_all(on.take()).into_iter().chain(implied).collect());
             }
         }
     }

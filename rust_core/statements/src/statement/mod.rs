@@ -72,6 +72,8 @@ pub struct Prepared {
     pub view_dependencies: Vec<Arc<Table>>,
     /// The enum types that it uses. If one changes, its labels may mean other values.
     pub types: Vec<Arc<UserType>>,
+    /// The feature word that its expressions need, also those that a schema change only stores.
+    pub additions: u64,
     /// The privileges that a role needs to run it.
     pub needs: Vec<Need>,
     /// The error from constant folding, if the statement can be described but not run.
@@ -454,6 +456,7 @@ impl Prepared {
             cluster_call: None,
             catalog_version: None,
             nested: None,
+            additions: 0,
             partition_steps: None,
             exemptions: None,
             absent_routines: Vec::new(),

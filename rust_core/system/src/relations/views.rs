@@ -1,7 +1,7 @@
 //! Materializes a SQL view that a plan scans like a table.
 //!
-//! The binder expands most references to views. It leaves those that may run once for each outer row,
-//! so that the executor can index their rows. Plans from nodes of earlier releases scan all views.
+//! The binder expands a system view only within another one. The OIDs and names to which a user's query
+//! restricts the scan are added to the view's query.
 
 use phantom_base::Result;
 use phantom_base::sync::Arc;

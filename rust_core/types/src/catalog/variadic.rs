@@ -7,8 +7,8 @@ use crate::{Addition, Datum, EvalContext, Kernel, TypeId, oids};
 
 #[rustfmt::skip] // A line a function.
 pub(super) const FUNCTIONS: &[Function] = &[
-    function("(oid, VARIADIC any) -> any nonstrict", Kernel::typed(spread)).oid(oids::SPREAD_IMMUTABLE).since(Addition::Level1),
-    function("(oid, VARIADIC any) -> any stable nonstrict", Kernel::typed(spread)).oid(oids::SPREAD_STABLE).since(Addition::Level1),
+    function("(oid, VARIADIC any) -> any nonstrict", Kernel::typed(spread)).oid(oids::SPREAD_IMMUTABLE).since(Addition::Level(1)),
+    function("(oid, VARIADIC any) -> any stable nonstrict", Kernel::typed(spread)).oid(oids::SPREAD_STABLE).since(Addition::Level(1)),
 ];
 
 fn spread(returns: TypeId, arguments: &[Datum], cx: &EvalContext) -> Result<Datum> {

@@ -1,42 +1,58 @@
-//! The groups of types and functions that earlier releases lack. Each has a feature bit.
+//! The groups of types and functions that earlier releases lack.
+
+use phantom_base::release::ReleaseLevel;
 
 use super::TypeId;
 
-/// A group of types and functions. Its number is that of its feature bit.
+/// A group of types and functions. New ones belong to a `Level`; each of the others has a feature bit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Addition {
     /// `regprocedure`, TABLESAMPLE, and functions such as `corr`.
-    KeyCasts = 26,
+    KeyCasts,
     /// `halfvec`, `sparsevec` and the `ruvector_` names of vector functions.
-    SearchTypes = 44,
+    SearchTypes,
     /// Routines, and the functions that describe them.
-    Routines = 48,
+    Routines,
     /// Row values and domains.
-    UserTypes = 49,
+    UserTypes,
     /// Row security and MERGE.
-    RowSecurity = 54,
+    RowSecurity,
     /// Partitioned tables.
-    Partitions = 55,
+    Partitions,
     /// Materialized views.
-    MaterializedViews = 56,
+    MaterializedViews,
     /// Inverted indexes and `pg_trgm`.
-    Inverted = 50,
+    Inverted,
     /// Full-text search.
-    TextSearch = 51,
+    TextSearch,
     /// Network addresses and bit strings.
-    AddressesAndBits = 52,
+    AddressesAndBits,
     /// The keys and lock tokens of rows as values, and domains in the signatures of routines.
-    RowKeys = 58,
+    RowKeys,
     /// Ranges, `jsonpath`, `citext`, `hstore`, `unaccent`, `crypt` and `json_populate_record`.
-    RangesAndPaths = 59,
-    /// Release level 1: everything that came after the feature bits above.
-    Level1 = 60,
+    RangesAndPaths,
+    /// All that the release of this level adds.
+    Level(usize),
 }
 
 impl Addition {
-    /// Its feature bit.
+    /// The feature word that it needs.
     pub const fn bit(self) -> u64 {
-        1 << self as u32
+        match self {
+            Self::KeyCasts => 1 << 26,
+            Self::SearchTypes => 1 << 44,
+            Self::Routines => 1 << 48,
+            Self::UserTypes => 1 << 49,
+            Self::RowSecurity => 1 << 54,
+            Self::Partitions => 1 << 55,
+            Self::MaterializedViews => 1 << 56,
+            Self::Inverted => 1 << 50,
+            Self::TextSearch => 1 << 51,
+            Self::AddressesAndBits => 1 << 52,
+            Self::RowKeys => 1 << 58,
+            Self::RangesAndPaths => 1 << 59,
+            Self::Level(level) => ReleaseLevel(level).bits(),
+        }
     }
 }
 

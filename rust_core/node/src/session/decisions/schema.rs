@@ -232,6 +232,7 @@ impl Session {
             check_unused(&self.pg, bound, &catalog, &objects)?;
         }
         let needed = needs(&objects)
+            | running.statement.as_ref().map_or(0, |statement| statement.additions)
             | super::key_casts::needs(&catalog, &objects)
             | super::stored_texts::needs(&catalog, &objects);
         if let Err(refused) = require_features(needed, services.leaders.common_features()) {

@@ -1,8 +1,8 @@
 //! Finds the stored expressions that need release level 1. An older node would ignore the time zone of a call, and
 //! take the enum positions in a composite constant for labels.
 
+use phantom_base::release::ReleaseLevel;
 use phantom_query::catalog::{CatalogSnapshot, Object};
-use phantom_replication::features::LEVEL_1;
 use phantom_txn::catalog::OwnObjects;
 use phantom_types::{KEPT_SCHEMA, KEPT_ZONE, TypeId};
 
@@ -17,7 +17,7 @@ pub(super) fn needs(catalog: &CatalogSnapshot, objects: &OwnObjects) -> u64 {
         }
         _ => false,
     });
-    if is_needed { LEVEL_1 } else { 0 }
+    if is_needed { ReleaseLevel(1).bits() } else { 0 }
 }
 
 fn has_row_with_labels(catalog: &CatalogSnapshot, text: &str) -> bool {

@@ -5,11 +5,12 @@
 //! serializable reads in other groups, so a statement that needs any of those spans, like all other statements.
 
 use phantom_base::panics::contain;
+use phantom_base::release::ReleaseLevel;
 use phantom_base::sync::Arc;
 use phantom_base::{GroupId, Set};
 use phantom_mvcc::key::group_of_set;
 use phantom_query::catalog::{NO_COLOCATION, Table};
-use phantom_replication::features::PINNED;
+use phantom_replication::features::{PINNED, SHARDS};
 use phantom_sql::statement::Planned;
 use phantom_txn::catalog::Catalog;
 use phantom_txn::gateway::{Owner, Transaction, Written};
@@ -43,6 +44,13 @@ impl Session {
         // A leader has only the transaction's newest writes, and would restart a write at a timestamp of its own.
         if running.hides_writes() || running.view.is_some() && planned.takes_locks() {
             return None;
+        }
+        // A leader of an earlier release has other system relations.
+        if planned.tables.iter().any(|table| table.colocation == NO_COLOCATION) {
+            let features = services.leaders.common_features();
+            if features & SHARDS != 0 && ReleaseLevel::of(features) < ReleaseLevel::CURRENT {
+                return None;
+            }
         }
         let snapshot = running.view_snapshot().or_else(|| transaction?.snapshot.as_ref());
         let is_old = snapshot.is_some_and(|snapshot| {

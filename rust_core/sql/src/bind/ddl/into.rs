@@ -10,6 +10,7 @@ use phantom_types::{TypeId, quoted};
 
 use super::table::{self, refuse_absent_options};
 use super::view;
+use crate::bind::access::check_named_tables;
 use crate::bind::ddl::view::materialized;
 use crate::bind::query::nested::Selected;
 use crate::bind::scope::RangeColumn;
@@ -57,6 +58,7 @@ fn table_of_query(
     refuse_absent_options(&like)?;
     binder.tracks_domains = true;
     let Selected { columns, .. } = binder.inner_select(query, true)?;
+    check_named_tables(binder)?;
     if !binder.parameters.is_empty() && !binder.routines.has_variables() {
         return Err(Error::unsupported("a parameter in CREATE TABLE AS"));
     }

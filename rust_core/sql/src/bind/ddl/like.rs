@@ -34,6 +34,14 @@ pub(super) fn of_parent(parent: &protobuf::RangeVar) -> protobuf::Node {
     protobuf::Node { node: Some(protobuf::node::Node::TableLikeClause(clause)) }
 }
 
+fn is_composite_type(binder: &Binder<'_>, range: &protobuf::RangeVar) -> bool {
+    let ty = match range.schemaname.as_str() {
+        "" => binder.user_type_on_path(&range.relname),
+        schema => binder.user_type_in(schema, &range.relname),
+    };
+    ty.is_some_and(phantom_types::TypeId::is_composite)
+}
+
 /// A LIKE clause.
 pub(in crate::bind) struct Like {
     source: Arc<Table>,
@@ -52,6 +60,9 @@ pub(in crate::bind) fn like(
     let range = clause.relation.as_ref().expect("LIKE names a table");
     let source = match binder.relation(&range.schemaname, &range.relname) {
         Some(other) if other.kind() != "table" => other,
+        None if is_composite_type(binder, range) => {
+            return Err(binder.unsupported(range.location, "LIKE of a composite type"));
+        }
         _ => binder.look_up(range)?,
     };
     binder.at(range.location, check_usage(binder, &source.schema))?;

@@ -17,6 +17,7 @@ use crate::bind::expr::location_of;
 use crate::bind::query::nested::Selected;
 use crate::bind::query::rows::set_named;
 use crate::bind::query::set;
+use crate::bind::routines::bound_names;
 use crate::bind::scope::RangeColumn;
 use crate::bind::stored::{defaults, generation};
 use crate::bind::{Binder, inner, words};
@@ -75,7 +76,7 @@ impl Binder<'_> {
     }
 
     /// The columns that INSERT names, or all.
-    fn insert_columns(&self, names: &[protobuf::Node], table: &Table) -> Result<Vec<u16>> {
+    fn insert_columns(&mut self, names: &[protobuf::Node], table: &Table) -> Result<Vec<u16>> {
         if names.is_empty() {
             let columns = (1..).zip(&table.columns).filter(|(_, column)| !column.is_dropped);
             return Ok(columns.map(|(attnum, _)| attnum).collect());
@@ -96,18 +97,20 @@ impl Binder<'_> {
     }
 
     pub(in crate::bind) fn target_column(
-        &self,
+        &mut self,
         target: &protobuf::ResTarget,
         table: &Table,
     ) -> Result<u16> {
         if !target.indirection.is_empty() {
             return Err(self.unsupported(target.location, "INSERT into a part of a column"));
         }
-        table.attnum(&target.name).ok_or_else(|| {
+        let attnum = table.attnum(&target.name).ok_or_else(|| {
             let message =
                 format!("column \"{}\" of relation \"{}\" does not exist", target.name, table.name);
             self.error(sqlstate::UNDEFINED_COLUMN, target.location, message)
-        })
+        })?;
+        bound_names::note(self, table.oid, attnum);
+        Ok(attnum)
     }
 
     /// A row of defaults, with NULL placeholders for the `given` columns.

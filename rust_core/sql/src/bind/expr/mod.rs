@@ -47,7 +47,7 @@ impl Binder<'_> {
     /// Parameter types are inferred from their first use, so operands and clauses must everywhere
     /// be bound in PostgreSQL's order.
     pub(super) fn expr(&mut self, node: &Node) -> Result<Expr> {
-        match node {
+        let bound = match node {
             Node::AConst(constant) => self.constant(constant),
             Node::ColumnRef(column) => self.column_or_row(node, column),
             Node::RowExpr(_) => self.row_constructor(node),
@@ -101,7 +101,11 @@ impl Binder<'_> {
                 "DEFAULT is not allowed in this context",
             )),
             absent => Err(self.unsupported(location_of(absent), words::of(Some(absent)))),
+        };
+        if let Ok(bound) = &bound {
+            self.dependencies.additions |= bound.own_additions();
         }
+        bound
     }
 
     /// Whether the expression being bound is stored with a table and may read only one of its rows.

@@ -15,7 +15,7 @@ use phantom_query::bound::{
 
 use super::Binder;
 use super::scope::Range;
-use crate::simplify::{Values, conjuncts, replace, replace_in};
+use crate::simplify::{Values, replace, replace_in};
 
 /// The alias under which a step of ATTACH PARTITION reads only the rows outside a partition's bound.
 pub(super) const MISPLACED: &str = "........pg.misplaced........";
@@ -56,14 +56,14 @@ fn tables_in_from(query: &mut Query) -> Vec<u16> {
 fn conditions_on(query: &Query, relation: u16) -> Vec<Expr> {
     let has_it = |tree: &JoinTree| tree.relations().0.contains(&relation);
     let (mut found, mut tree) =
-        (conjuncts(query.filter.clone()), query.from.iter().find(|it| has_it(it)));
+        (Expr::split_all(query.filter.clone()), query.from.iter().find(|it| has_it(it)));
     while let Some(JoinTree::Join { kind, left, right, on }) = tree {
         let is_left = has_it(left);
         match kind {
-            JoinKind::Inner => found.extend(conjuncts(on.clone())),
+            JoinKind::Inner => found.extend(Expr::split_all(on.clone())),
             JoinKind::Full => found.clear(),
             _ if is_left => {}
-            _ => found = conjuncts(on.clone()),
+            _ => found = Expr::split_all(on.clone()),
         }
         tree = Some(if is_left { left } else { right });
     }

@@ -27,7 +27,7 @@ use crate::bind::routines::stage::for_all_nodes;
 use crate::bind::scope::Range;
 use crate::bind::stored::{checks, generation};
 use crate::bind::{Binder, constraints};
-use crate::simplify::{Values, conjuncts, narrow};
+use crate::simplify::{Values, narrow};
 
 /// A partition that has rows, and its gates.
 type Leaf = (Arc<Table>, Vec<Expr>);
@@ -223,7 +223,7 @@ impl Expander<'_, '_> {
         for (pattern, leaves) in [(changing, changed), (inserting, receivers)] {
             for (leaf, gates) in leaves {
                 let mut query = pattern.clone();
-                query.filter = Expr::all([conjuncts(query.filter.take()), gates].concat());
+                query.filter = Expr::all([Expr::split_all(query.filter.take()), gates].concat());
                 self.redirect(&mut query, &table, &leaf, false)?;
                 copies.push(Common {
                     number: Common::FIRST_OF_PARTITIONS + write.target,

@@ -24,7 +24,6 @@ use crate::bind::{Binder, inner, view};
 use crate::needs::{self, Need};
 use crate::parse;
 use crate::schema::{StepKind, emptied_table_error};
-use crate::simplify::conjuncts;
 
 /// The names of the checks that the session makes on inserted and on updated rows. They read the write's target.
 pub(in crate::bind) const SESSION_CHECKS: [&str; 2] = ["policy on insert", "policy on update"];
@@ -191,7 +190,7 @@ impl Applier<'_, '_> {
             !it.reads_columns()
                 && (!it.draws() || has_call(it) && !self.binder.routines.may_write())
         };
-        let mut copies = conjuncts(Some(visible.clone()));
+        let mut copies = Expr::split_all(Some(visible.clone()));
         copies.retain(|it| {
             let mut varying = Vec::new();
             it.for_each_operand(&mut |operand| {
@@ -271,7 +270,7 @@ impl Applier<'_, '_> {
     ) -> Result<()> {
         let visible =
             self.visible(of, if query.is_merge() { &[Policy::SELECT] } else { commands })?;
-        let mut own = conjuncts(query.filter.take());
+        let mut own = Expr::split_all(query.filter.take());
         if query.is_merge() {
             let allowed = Expr::all(self.assertions(of, &commands[..1], Some("target"))?);
             own.extend(

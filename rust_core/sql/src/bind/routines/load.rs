@@ -82,6 +82,9 @@ impl Binder<'_> {
     /// Loads a callee. `compiled` is the program of a DO.
     pub(super) fn load(&mut self, callee: &Arc<Callee>, compiled: Option<&str>) -> Result<Loaded> {
         let routine = callee.routine();
+        if let Some(routine) = routine {
+            super::bound_names::check(routine, self.context.catalog)?;
+        }
         let is_sql = routine.is_some_and(|it| it.language == Language::Sql);
         let (program, name) = match (&callee.code, routine) {
             (_, Some(it)) if is_sql => (program_of_sql(it, callee)?, it.name.clone()),

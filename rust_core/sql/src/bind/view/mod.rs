@@ -128,14 +128,9 @@ pub(super) fn reader(binder: &Binder<'_>) -> Option<u32> {
     binder.views.last().filter(|it| !is_security_invoker(it)).map(|it| it.access.owner)
 }
 
-/// Whether the query being bound is a user's, and may be correlated with an enclosing one.
-fn may_run_for_each_row(binder: &Binder<'_>) -> bool {
-    let sees_outer_rows = binder.outer.iter().any(|level| !level.scope.items.is_empty());
-    match binder.views.last() {
-        Some(view) if view.oid < FIRST_USER_OID => false,
-        Some(_) => sees_outer_rows || !binder.sublink_depths.is_empty(),
-        None => sees_outer_rows,
-    }
+/// Whether the text being bound computes a system view, rather than being a user's.
+pub(super) fn is_system_text(binder: &Binder<'_>) -> bool {
+    binder.views.last().map_or(binder.context.role.is_empty(), |view| view.oid < FIRST_USER_OID)
 }
 
 /// Binds a view in FROM as a subquery with the view's name.
@@ -148,8 +143,8 @@ pub(super) fn expand(
         return Ok(None);
     };
     let is_system = table.colocation == NO_COLOCATION;
-    if is_system && may_run_for_each_row(binder) {
-        // System relations have no indexes, so the executor computes the view once and indexes that.
+    if is_system && !is_system_text(binder) {
+        // The executor computes the view once and indexes its rows. A user's conditions, which may fail, see only those.
         return Ok(None);
     }
 

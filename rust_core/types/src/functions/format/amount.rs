@@ -409,5 +409,5 @@ pub(crate) const FUNCTIONS: &[Function] = &[
     function("to_char(int8, text)", INTEGER_TO_CHAR),
     function("to_char(float4, text)", FLOAT_TO_CHAR),
     function("to_char(float8, text)", FLOAT_TO_CHAR),
-    function("to_number(text, text)", TO_NUMBER).since(Addition::Level1),
+    function("to_number(text, text)", TO_NUMBER).since(Addition::Level(1)),
 ];

@@ -3,11 +3,12 @@
 //! The stored text has qualified names and the values of its literals, so no caller's settings change its meaning.
 
 use pg_query::protobuf::node::Node;
-use phantom_base::{Error, Result};
+use phantom_base::{Error, Result, Set};
 use phantom_query::catalog::{Declared, Routine};
 use phantom_types::{Datum, KEPT_ROUTINES, SessionFormat, format, quoted};
 
 use crate::bind::access::check_named_tables;
+use crate::bind::routines::bound_names;
 use crate::bind::stored::constants::{bind_definition, write_literals};
 use crate::bind::view::tokens::Editor;
 use crate::bind::{Binder, Context};
@@ -55,6 +56,7 @@ pub(super) fn bound_text(
     let node = parsed(text)?;
     let mut binder = Binder::new(text, &[], context)?;
     binder.see_variables(&parameters_of(&binder, routine)?)?;
+    binder.routines.named_columns = Some(Set::new());
     let (_, mut literals) = bind_definition(&mut binder, |binder| binder.statement(&node))?;
     check_named_tables(&binder)?;
 
@@ -85,5 +87,13 @@ pub(super) fn bound_text(
             editor.replace(tokens, format!("{prefix}.{}", quoted(&called.name)));
         }
     }
-    Ok(editor.finish())
+    if matches!(calls, Calls::ByName) {
+        return Ok(editor.finish());
+    }
+
+    // A column that is added later must not hide a parameter.
+    for at in binder.routines.bare_parameters.iter().filter_map(|at| usize::try_from(*at).ok()) {
+        editor.insert(at, format!("{}.", quoted(&routine.name)));
+    }
+    Ok(bound_names::comment(&binder) + &editor.finish())
 }

@@ -93,6 +93,7 @@ pub(super) fn stored_query(
     let (Selected { query, columns }, mut literals) =
         bind_definition(binder, |binder| binder.inner_select(node, true))?;
     check_named_tables(binder)?;
+    binder.dependencies.additions |= query.additions();
     // The view's list of tables records the relations that literals name.
     literals.retain(|_, values| values.iter().all(|(ty, _)| *ty != TypeId::REGCLASS));
     let (tables, types) = (seen_tables(binder, &query), user_type::seen_types(binder));

@@ -215,21 +215,6 @@ fn materialize_input(emitter: &mut Emitter<'_, '_>, query: &mut Query) -> Result
     Ok(())
 }
 
-/// The conditions that an AND joins.
-pub(super) fn conjuncts(condition: Option<Expr>) -> Vec<Expr> {
-    match condition {
-        Some(Expr { kind: ExprKind::And(of), .. }) => {
-            of.into_iter().flat_map(|it| conjuncts(Some(it))).collect()
-        }
-        other => other.into_iter().collect(),
-    }
-}
-
-/// The AND of any number of conditions.
-pub(super) fn conjunction(mut of: Vec<Expr>) -> Option<Expr> {
-    if of.len() > 1 { Some(Expr::condition(ExprKind::And(of))) } else { of.pop() }
-}
-
 /// Emits `each` for the rows of a query that `reduce` has returned.
 pub(super) fn project(
     emitter: &mut Emitter<'_, '_>,
@@ -274,9 +259,9 @@ pub(super) fn project(
     }
     let last = query.grouping.as_mut().map_or(&mut query.filter, |it| &mut it.having);
     let (late, early): (Vec<Expr>, Vec<Expr>) =
-        conjuncts(last.take()).into_iter().partition(has_call);
-    *last = conjunction(early);
-    let (mut inputs, mut filter) = (Inputs::new(emitter), conjunction(late));
+        Expr::split_all(last.take()).into_iter().partition(has_call);
+    *last = Expr::all(early);
+    let (mut inputs, mut filter) = (Inputs::new(emitter), Expr::all(late));
     let is_reference = |it: &ExprKind| {
         matches!(it, ExprKind::Column { .. } | ExprKind::GroupKey(_) | ExprKind::AggregateRef(_))
     };

@@ -8,7 +8,7 @@ use phantom_types::TypeId;
 
 use super::emitter::{Emitter, column_at, misplaced, select};
 use super::lift::{self, detached, evaluate, lift};
-use super::rows::{self, Inputs, conjunction, conjuncts, relations_of};
+use super::rows::{self, Inputs, relations_of};
 use super::{has_call, query_has_call, write};
 use crate::bind::routines::for_all_queries;
 use crate::routine::staged::{Buffer, Op};
@@ -124,7 +124,7 @@ pub(super) fn materialize_from(emitter: &mut Emitter<'_, '_>, query: &mut Query)
             JoinTree::Join { kind: JoinKind::Inner, left, right, on } => {
                 query.from.splice(at..at, [*left, *right]);
                 query.filter =
-                    conjunction([conjuncts(query.filter.take()), conjuncts(on)].concat());
+                    Expr::all([Expr::split_all(query.filter.take()), Expr::split_all(on)].concat());
             }
             JoinTree::Join { kind: JoinKind::Left, left, right, on } => {
                 let mut before: Vec<JoinTree> = query.from.drain(..at).collect();
@@ -193,8 +193,8 @@ fn join_by_rows(
         let mut is_other = |it: &Expr| matches!(it.kind, ExprKind::Column { relation, .. } if !own.contains(&relation));
         !has_call(it) && !it.any(&mut is_other)
     };
-    let (early, late) = conjuncts(query.filter.take()).into_iter().partition(is_early);
-    query.filter = conjunction(late);
+    let (early, late) = Expr::split_all(query.filter.take()).into_iter().partition(is_early);
+    query.filter = Expr::all(late);
     let mut outputs = Inputs::new(emitter);
     outputs.take_columns(query, &(&own | &others));
     let of_right = |it: &Expr| match it.kind {
@@ -216,7 +216,7 @@ fn join_by_rows(
     let read = Nested::of(reader).outer;
     let locks = std::mem::take(&mut query.locks);
     let left = Query {
-        filter: conjunction(early),
+        filter: Expr::all(early),
         locks,
         ..select(before, read.iter().map(|it| it.value.clone()).collect())
     };

@@ -14,7 +14,7 @@ use phantom_types::TypeId;
 
 use super::emitter::{Each, Emitter, Jump, column_at, select, slot_of};
 use super::lift::{self, evaluate, lift};
-use super::rows::{self, Inputs, conjunction, placeholder, row_of};
+use super::rows::{self, Inputs, placeholder, row_of};
 use super::{has_call, query_has_call, sources};
 use crate::bind::rewrite::policies::SESSION_CHECKS;
 use crate::bind::rewrite::substituted;
@@ -237,7 +237,7 @@ fn by_row_key(
     let equal = pairs
         .into_iter()
         .map(|(stored, value)| emitter.binder.binary_operator("=", stored, value, -1));
-    Ok((slots, conjunction(equal.collect::<Result<_>>()?)))
+    Ok((slots, Expr::all(equal.collect::<Result<_>>()?)))
 }
 
 /// Emits `each` for the rows that a write takes its values from. If no call is volatile, all calls come first,
@@ -347,7 +347,7 @@ fn has_values(
         let (at, value) = (usize::from(*attnum) - 1, row[usize::from(*attnum) - 1].clone());
         emitter.binder.binary_operator("=", column_at(relation, at, value.ty), value, -1)
     };
-    Ok(conjunction(columns.iter().map(equal).collect::<Result<_>>()?))
+    Ok(Expr::all(columns.iter().map(equal).collect::<Result<_>>()?))
 }
 
 /// The columns that decide a conflict; `None` unless they are those of the primary key or of a plain index.

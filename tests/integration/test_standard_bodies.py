@@ -1,0 +1,66 @@
+"""A RETURN or BEGIN ATOMIC body never uses another object that has taken one of its names."""
+
+import pytest
+from kit.databases import fresh_database
+from psycopg.errors import DependentObjectsStillExist, FeatureNotSupported
+
+FUNCTIONS = """
+    CREATE OR REPLACE FUNCTION lookup(wanted int) RETURNS int STABLE
+    RETURN (SELECT a FROM t WHERE k = wanted);
+    CREATE OR REPLACE FUNCTION store(wanted int) RETURNS int
+    BEGIN ATOMIC SELECT 1; UPDATE t SET a = 10 WHERE k = wanted RETURNING 10; END"""
+CALLS = ["SELECT lookup(1)", "SELECT store(1)"]
+
+
+@pytest.fixture
+def db(quiet_node):
+    with fresh_database(quiet_node.pg.port) as database, database.connect() as db:
+        db.execute("CREATE TABLE t (k int PRIMARY KEY, a int, b int)")
+        db.execute("INSERT INTO t VALUES (1, 10, 20)")
+        db.execute(FUNCTIONS)
+        assert results(db) == [10, 10]
+        yield db
+
+
+def results(db):
+    return [db.execute(call, prepare=True).fetchone()[0] for call in CALLS]
+
+
+@pytest.mark.parametrize(
+    "change",
+    [
+        "ALTER TABLE t RENAME TO old; CREATE TABLE t AS SELECT k, b AS a FROM old",
+        "CREATE SCHEMA s; ALTER TABLE t SET SCHEMA s; CREATE TABLE t AS SELECT k, b AS a FROM s.t",
+        "ALTER TABLE t RENAME a TO c; ALTER TABLE t RENAME b TO a",
+        "ALTER TABLE t DROP a; ALTER TABLE t ADD a int DEFAULT 20",
+    ],
+)
+def test_a_call_fails_until_the_body_is_bound_to_the_new_names(db, change):
+    db.execute(change)
+    for call in CALLS:
+        with pytest.raises(FeatureNotSupported, match="a changed name"):
+            db.execute(call)
+    db.execute(FUNCTIONS)
+    assert results(db) == [20, 10]
+
+
+@pytest.mark.parametrize(
+    "change",
+    [
+        "ALTER TABLE t RENAME b TO c",
+        "ALTER TABLE t ALTER b TYPE text",
+        "ALTER TABLE t ALTER k TYPE bigint, ALTER a TYPE smallint",
+        "ALTER TABLE t ADD wanted int DEFAULT 7",
+        "SELECT create_distributed_table('t', 'k', shard_count => 2)",
+    ],
+)
+def test_other_changes_leave_the_body_as_it_is(db, change):
+    db.execute(change)
+    assert results(db) == [10, 10]
+
+
+def test_the_functions_are_dropped_with_their_table(db):
+    with pytest.raises(DependentObjectsStillExist, match=r"lookup\(integer\) depends on table t"):
+        db.execute("DROP TABLE t")
+    db.execute("DROP TABLE t CASCADE")
+    assert db.execute("SELECT to_regproc('lookup'), to_regproc('store')").fetchone() == (None, None)

@@ -1,0 +1,49 @@
+# Names that a query computes, and conditions on system relations.
+
+CREATE ROLE computed_reader
+
+CREATE SCHEMA computed_hidden
+
+CREATE TABLE computed_hidden.t (k serial PRIMARY KEY)
+
+CREATE FUNCTION computed_hidden.f(int) RETURNS int RETURN 1
+
+CREATE TABLE computed_shown (k int PRIMARY KEY)
+
+SELECT table_name FROM information_schema.columns WHERE table_name = 'computed_shown' OR table_schema = 'computed_hidden' AND table_name = 't' ORDER BY 1
+
+SELECT relname FROM pg_class LEFT JOIN pg_attrdef ON adrelid = pg_class.oid WHERE relname = 'computed_shown' OR adrelid = 'computed_hidden.t'::regclass ORDER BY 1
+
+SELECT count(*) FROM information_schema._columns
+
+SELECT pg_ts_config_is_visible(oid) FROM pg_ts_config WHERE cfgname = 'simple'
+
+SET ROLE computed_reader
+
+SELECT to_regclass('computed_shown'), to_regclass('pg_catalog.pg_class'), to_regclass('information_schema.tables'), to_regclass('absent.t')
+
+SELECT to_regclass('computed_hidden.t')
+
+SELECT to_regclass('computed_hidden.absent')
+
+SELECT to_regtype('computed_hidden.absent')
+
+SELECT to_regprocedure('computed_hidden.f(int)')
+
+SELECT ('computed_hidden.' || 't')::regclass
+
+SELECT has_table_privilege('computed_hidden.t', 'select')
+
+SELECT pg_get_serial_sequence('computed_hidden.t', 'k')
+
+DO $$BEGIN CREATE TEMP TABLE copied AS TABLE computed_hidden.t WITH NO DATA; RAISE 'created'; EXCEPTION WHEN insufficient_privilege THEN END$$
+
+RESET ROLE
+
+DROP FUNCTION computed_hidden.f
+
+DROP TABLE computed_shown, computed_hidden.t
+
+DROP SCHEMA computed_hidden
+
+DROP ROLE computed_reader
