@@ -43,6 +43,8 @@ impl ExactSum {
         let bits = value.to_bits();
         let (negative, exponent) = (bits >> 63 == 1, (bits >> MANTISSA_BITS & 0x7FF) as usize);
         let mantissa = bits & ((1 << MANTISSA_BITS) - 1);
+
+        // Infinities, NaN and zeros only set flags.
         if exponent == 0x7FF {
             self.flags |= match (mantissa, negative) {
                 (0, false) => INFINITY,
@@ -55,11 +57,15 @@ impl ExactSum {
             self.flags |= if negative { 0 } else { OTHER };
             return;
         }
+
+        // A normal number has an implicit leading bit, which a subnormal one lacks.
         self.flags |= OTHER;
         let (whole, shift) = match exponent {
             0 => (mantissa, 0),
             _ => (mantissa | 1 << MANTISSA_BITS, exponent - 1),
         };
+
+        // The shifted mantissa spans at most three limbs.
         let (limb, wide) = (shift / LIMB_BITS, u128::from(whole) << (shift % LIMB_BITS));
         self.reach(limb, limb + 3);
         let at = limb - self.first;

@@ -350,9 +350,12 @@ impl Estimator<'_> {
         keys: &[(&Expr, &Expr)],
         has_conditions: bool,
     ) -> Option<Estimate> {
+        // Start from the cross product.
         let (left, right) = (left?, right?);
         let is_guess = left.is_guess || right.is_guess;
         let mut pairs = Estimate { rows: left.rows * right.rows, is_guess };
+
+        // Keys between the same two relations may be correlated, so estimate them together.
         let mut by_relations: Map<_, Vec<(&Expr, &Expr)>> = Map::new();
         for (a, b) in keys {
             let relations = [a, b].map(|key| plain_column(key).map(|(relation, _)| relation));
@@ -365,6 +368,8 @@ impl Estimator<'_> {
         if has_conditions {
             pairs = pairs.times_guess(UNKNOWN_PART);
         }
+
+        // Outer joins keep unmatched rows. Semi and anti joins return a fraction of the left side.
         let partnered = self.partnered(keys, right.rows, has_conditions);
         let is_guess = pairs.is_guess || by_relations.len() != 1;
         Some(match kind {

@@ -42,6 +42,8 @@ impl MergeSort {
         mut compare: impl FnMut(u32, u32) -> Ordering,
     ) -> bool {
         let count = self.numbers.len();
+
+        // Sort short runs in place.
         while self.sorted < count {
             if cx.take(RUN) == 0 {
                 return false;
@@ -51,6 +53,8 @@ impl MergeSort {
             run.sort_by(|a, b| compare(*a, *b));
             self.sorted = end;
         }
+
+        // Merge pairs of runs. Each pass doubles their width.
         while self.width < count {
             if self.merged.len() == count {
                 std::mem::swap(&mut self.numbers, &mut self.merged);

@@ -88,12 +88,15 @@ impl Framing {
     ) -> u64 {
         let (mut at, mut rest, mut start) = (at, payload, None);
         loop {
+            // Pad the rest of the page if no header fits.
             let free_space = PAGE - at % PAGE;
             if free_space < FRAME_HEADER {
                 out.resize(out.len() + free_space as usize, 0);
                 at += free_space;
                 continue;
             }
+
+            // A frame never crosses a page, so split the payload at the page's end.
             let (piece, later) =
                 rest.split_at(rest.len().min((free_space - FRAME_HEADER) as usize));
             let part = match (start.is_none(), later.is_empty()) {
@@ -139,6 +142,8 @@ impl Framing {
             if rest.is_empty() && start.is_none() {
                 return Found::End;
             }
+
+            // A gap too small for a header must be zero padding.
             let free_space = PAGE - at % PAGE;
             if free_space < FRAME_HEADER {
                 match rest.get(..free_space as usize) {
@@ -147,6 +152,8 @@ impl Framing {
                 }
                 continue;
             }
+
+            // A record is one whole frame, or a sequence of pieces of the same kind.
             let Some(frame) = self.frame(bytes, at) else { return Found::Bad(at) };
             let (kind, end) = (frame.kind, frame.end);
             match (frame.part, start) {

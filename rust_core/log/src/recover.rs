@@ -60,21 +60,28 @@ pub(crate) fn recover(
     let outcome =
         Outcome { next: (1, FIRST_BASE), end: FIRST_BASE, recovered: Recovered::default() };
     let mut recovery = Recovery { fs, dir, options, index, sink, outcome };
+
+    // Segment numbers must have no gaps.
     let mut numbers = recovery.numbers_of(".log")?;
     if let Some(pair) = numbers.windows(2).find(|pair| pair[0] + 1 != pair[1]) {
         let file = path_of(dir, pair[0] + 1);
         return Err(Error::Corruption { file, offset: 0, what: "a segment is missing" });
     }
+
+    // Replay the segments that the log has entered.
     let behind = numbers.split_off(recovery.count_entered(&numbers)?);
     for (i, number) in numbers.iter().enumerate() {
         recovery.segment(*number, i + 1 == numbers.len())?;
     }
+
+    // Remove the later ones newest first, so that a crash leaves no gap.
     for number in behind.iter().rev() {
         recovery.remove(&path_of(dir, *number))?;
     }
     for number in recovery.numbers_of(".tmp")? {
         recovery.remove(&temporary_path_of(dir, number))?;
     }
+
     if recovery.index.without_floor() {
         let what = "a stream lacks entries that were never released";
         return Err(Error::Corruption { file: dir.to_owned(), offset: 0, what });
@@ -245,6 +252,8 @@ impl Recovery<'_> {
             if record.kind == codec::TRAILER {
                 return Ok((Stop::Trailer(record.end), record.at));
             }
+
+            // The frame is intact, so a payload that does not decode is not a torn write.
             let refuse =
                 |what| Error::Corruption { file: path.to_owned(), offset: record.at, what };
             if record.kind == codec::MOVED || record.kind > codec::TRAILER || record.kind == 0 {
@@ -254,6 +263,8 @@ impl Recovery<'_> {
             let mut entries = Vec::new();
             let decoded = codec::decode(record.kind, &record.payload, &mut entries);
             let decoded = decoded.map_err(|_| refuse("truncated record"))?;
+
+            // Replay the record into the index.
             let base = framing.base.0;
             if let Some(found) = decoded {
                 let (from, to) = (Lsn(base + record.at), Lsn(base + record.end));

@@ -111,6 +111,8 @@ impl Iterator for Tokens<'_> {
                 _ => break,
             }
         }
+
+        // Brackets and separators are single bytes.
         let first = *self.text.get(self.at)?;
         let token = match first {
             b'(' | b'[' => Token::Open,
@@ -123,6 +125,8 @@ impl Iterator for Tokens<'_> {
             self.at += 1;
             return Some(token);
         }
+
+        // Consume quoted text whole, so that brackets inside it do not count.
         match first {
             b'\'' => self.skip_quoted(b'\'', false),
             b'"' => self.skip_quoted(b'"', false),

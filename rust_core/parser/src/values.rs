@@ -51,10 +51,14 @@ fn find(text: &str, builds: bool) -> Option<Found> {
     if text.len() < TEXT_BYTES_MIN {
         return None;
     }
+
+    // The first row is not part of the range.
     let mut scan = Scan { text: text.as_bytes(), at: 0, builds };
     scan.head()?;
     scan.row()?;
     let first_ends = scan.at;
+
+    // Scan the other rows.
     let (mut rows, mut count) = (Vec::new(), 0);
     let mut ends = first_ends;
     loop {
@@ -73,6 +77,8 @@ fn find(text: &str, builds: bool) -> Option<Found> {
     if count < ROWS_MIN {
         return None;
     }
+
+    // The statement's end is known only if at most a semicolon follows the rows.
     let behind = text.get(ends..)?;
     let blank = |byte: char| byte.is_ascii_whitespace();
     let end = match behind.find(|byte| !blank(byte)) {

@@ -58,12 +58,14 @@ impl Reactor {
         security: &Security,
         seed: u64,
     ) -> PyResult<Self> {
+        // Take ownership of the sockets. `listeners` is in the order of `kinds`.
         let listening = |(fds, kind): (Vec<RawFd>, Kind)| {
             fds.into_iter().map(move |fd| Listening { socket: own(fd), kind })
         };
         let kinds =
             [Kind::Peers, Kind::Clients, Kind::Readers, Kind::Operators, Kind::Resp, Kind::Search];
         let listening = listeners.into_iter().zip(kinds).flat_map(listening).collect();
+
         let (peers_max, clients_max, operators_max) = slots;
         let limits = Limits {
             peers_max,
@@ -78,6 +80,7 @@ impl Reactor {
             random: Box::new(SeededRandom::new(seed)),
             end_process,
         };
+
         thread::Reactor::start(listening, limits, security.0.clone(), world, &RealSpawner)
             .map(Self)
             .map_err(|error| CoreError::new_err(("58030", format!("the reactor: {error}"))))

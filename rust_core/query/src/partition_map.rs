@@ -78,6 +78,8 @@ impl<'c> PartitionMap<'c> {
             codec::key::encode_column(&value, &mut key);
             (key.clone(), [key, vec![AFTER]].concat())
         };
+
+        // The values after a MINVALUE or MAXVALUE do not affect a bound.
         let edge = |values: &[BoundValue]| {
             let mut edge = Vec::new();
             for (value, key) in
@@ -88,6 +90,7 @@ impl<'c> PartitionMap<'c> {
             edge.extend(values.contains(&BoundValue::Max).then_some(AFTER));
             edge
         };
+
         match bound {
             PartitionBound::Default => Vec::new(),
             PartitionBound::List(values) => {
@@ -168,6 +171,8 @@ impl<'c> PartitionMap<'c> {
     /// first part of the partition key. `None` if the condition says nothing about it.
     pub fn gate(&self, condition: &Expr, key: &Expr, edges: &Expr) -> Option<Expr> {
         let is_key = |it: &Expr| without_label(it).kind == without_label(key).kind;
+
+        // Only a value that is fixed for the whole scan can prune, and a hash only by equality.
         let test = |operator: &str, value: &Expr| {
             let ty = if operator == "any" { value.ty.element()? } else { value.ty };
             if !same_keys(ty, key.ty)
@@ -185,6 +190,8 @@ impl<'c> PartitionMap<'c> {
             let operator = Expr::constant(Datum::text(operator), TypeId::TEXT);
             Some(Expr::call(PARTITION_MATCHES, vec![edges.clone(), operator, value], TypeId::BOOL))
         };
+
+        // AND can ignore operands without a gate, but OR needs a gate for each.
         let any = |of: Option<Vec<Expr>>| of.map(|it| Expr::condition(ExprKind::Or(it)));
         match &condition.kind {
             ExprKind::And(of) => {

@@ -251,6 +251,8 @@ impl GroupLog {
         source: &dyn Entries,
     ) -> Vec<Entry> {
         assert!(from >= self.first && from <= self.last, "{gid}: entry {from} is not retained");
+
+        // Durable entries come from the log, and must match the terms known here.
         if from <= self.durable {
             let mut entries = source.read(gid, from, bytes_max);
             entries.retain(|entry| entry.index <= self.durable);
@@ -265,6 +267,8 @@ impl GroupLog {
             }
             return entries;
         }
+
+        // The others come from the tail. The first is returned even if it exceeds the limit.
         let skip = usize::try_from(from.0 - self.durable.0 - 1).expect("the tail fits memory");
         let mut bytes = 0;
         let fits = |entry: &&Entry| {

@@ -102,6 +102,7 @@ impl Reactor {
         world: World,
         spawner: &dyn Spawner,
     ) -> io::Result<Self> {
+        // Register the listeners before the thread starts, so that the caller gets their errors.
         let mut net = RealNet::new(0, spawner)?;
         let mut connections = Connections::new(limits);
         connections.timed_by(Arc::clone(&world.clock));
@@ -110,6 +111,8 @@ impl Reactor {
             let listener = net.listen(socket)?;
             connections.add_listener(listener, kind);
         }
+
+        // The inbox and the event queue each have a waker for their reader.
         let shared = Arc::new(Shared {
             inbox: Mutex::default(),
             waker: Waker::with_eventfd()?,
@@ -122,6 +125,7 @@ impl Reactor {
         let sleeper = Sleeper::new(net, Some(shared.waker.clone()), Arc::clone(&world.clock))?;
         shared.events_waker.rest();
         let resp_usage = (connections.resp_usage(), Arc::clone(&world.clock));
+
         let thread = Thread {
             shared: Arc::clone(&shared),
             sleeper,

@@ -117,6 +117,8 @@ impl Waiting {
         if now < self.wakes_at {
             return overdue;
         }
+
+        // Start the elections that the control plane has not taken in time.
         for waits in &mut self.events {
             if let Event::ElectionDue(groups) = &mut waits.event
                 && waits.due <= now
@@ -125,6 +127,9 @@ impl Waiting {
             }
         }
         self.events.retain(|waits| !is_nothing(&waits.event));
+
+        // A control plane that leaves an event for too long counts as unresponsive. From then on,
+        // give up its session requests periodically.
         if self.gone.is_none() && self.events.front().is_some_and(|w| now >= w.since + GONE_NS) {
             self.gone = Some(now);
         }
@@ -139,6 +144,8 @@ impl Waiting {
                 false
             });
         }
+
+        // Find the next deadline.
         let is_election = |waits: &&Waits| matches!(waits.event, Event::ElectionDue(_));
         let elections = self.events.iter().filter(is_election).map(|waits| waits.due);
         let gone = self.gone.or_else(|| Some(self.events.front()?.since + GONE_NS));

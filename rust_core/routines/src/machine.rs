@@ -136,6 +136,8 @@ impl Machine {
     /// Continues with the answer to the last action, until the next one.
     pub fn resume(&mut self, input: Input, host: &mut dyn Host, cache: &mut Cache) -> Action {
         let mut cx = Context::new(host, cache);
+
+        // Turn the input into a reply for the top frame, or into a stop.
         let mut reply = match (std::mem::replace(&mut self.waiting, Waiting::Frame), input) {
             (_, Input::Failed(error)) => Err(Stop::Fail(error)),
             (Waiting::Cast(binding), Input::Bound(Bound::Cast(cast))) => {
@@ -153,6 +155,8 @@ impl Machine {
             (_, Input::Compiled(program)) => Ok(Reply::Compiled(program)),
             (_, Input::Ran(rows, events)) => Ok(Reply::Rows(rows, events)),
         };
+
+        // Run frames until one needs an action from the host.
         loop {
             let stop = match (reply, self.frames.last_mut()) {
                 (Err(stop), _) => stop,

@@ -102,11 +102,16 @@ impl StatementFrame {
             unreachable!("the machine runs staged statements")
         };
         slots.resize(staged.slots, Datum::Null);
+
+        // When a statement runs in batches, only the first fires BEFORE STATEMENT triggers.
         let is_first =
             !matches!(course, Course::Batch { is_first: false } | Course::End { is_first: false });
+
+        // Keep the view only if the statement or one of its triggers may read through it.
         let mut firings = staged.watched.iter().flat_map(|it| &it.firings);
         let reads_view = staged.view_reads_end.is_some()
             || firings.any(|it| it.callee.shares_view() || it.condition.is_some());
+
         Self {
             staged: Arc::clone(staged),
             course,
@@ -224,10 +229,14 @@ impl StatementFrame {
 
     fn advance(&mut self, mut reply: Reply, cx: &mut Context<'_>) -> Step {
         let staged = Arc::clone(&self.staged);
+
+        // Fire BEFORE STATEMENT triggers. Each phase may stop, and resumes at the next call.
         if let Phase::Before(queue) = &mut self.phase {
             queue.fire(&reply, &staged.watched, &[])?;
             (self.phase, reply) = (Phase::Operations, Reply::None);
         }
+
+        // Run the statement's own operations.
         if let Phase::Operations = self.phase {
             if staged.locks_after_reads
                 && !self.has_savepoint
@@ -251,11 +260,15 @@ impl StatementFrame {
             }
             self.phase = Phase::Actions(0, Set::new());
         }
+
+        // Run the actions of foreign keys.
         if let Phase::Actions(next, done) = &mut self.phase {
             perform_action(&staged.actions, &self.events, (next, done))?;
             (self.phase, reply) =
                 (Phase::After(Queue::after(&staged.watched, &self.events)), Reply::None);
         }
+
+        // Fire AFTER triggers.
         let Phase::After(queue) = &mut self.phase else {
             unreachable!("the other phases are over")
         };
@@ -390,6 +403,9 @@ impl StatementFrame {
     ) -> Step<bool> {
         let places =
             |first: Slot| watched.fields.iter().map(move |it| usize::from(first + it.attnum - 1));
+
+        // The reply comes from a WHEN condition or from a trigger. A trigger's row replaces NEW,
+        // and NULL skips the write.
         let is_tested = std::mem::take(&mut self.row_triggers.is_testing) && has_passed(&reply);
         let was_called = matches!(reply, Reply::Rows(..)) && !is_tested;
         if let Reply::Rows(mut rows, _) = reply
@@ -402,6 +418,8 @@ impl StatementFrame {
                 .for_each(|(at, value)| self.slots[at] = value);
         }
         self.row_triggers.done += usize::from(was_called);
+
+        // Call the next trigger, or its WHEN condition if that is still untested.
         let Some(firing) = watched.before_rows().nth(self.row_triggers.done) else {
             return Ok(true);
         };

@@ -56,12 +56,15 @@ pub(crate) fn perform_action(
     while let Some(event) = events.get(*next).filter(|_| !all.is_empty()) {
         *next += 1;
         let Some(action) = all.iter().find(|it| it.key == event.table) else { continue };
+
         let layout = layout_of(&action.table);
         let columns = |row: &Vec<u8>| layout.open(row)?.values(layout.defaults());
         let (old, new) = (
             event.old.as_ref().map(columns).transpose()?,
             event.new.as_ref().map(columns).transpose()?,
         );
+
+        // Run the action only once for each referenced key.
         let mut referenced = action.key.to_be_bytes().to_vec();
         for (row, attnum) in
             old.iter().flat_map(|row| action.columns.iter().map(move |it| (row, it)))
@@ -139,11 +142,14 @@ impl Queue {
 
     /// Calls the next trigger or its WHEN. Succeeds once all have fired. `reply` is that of the last call.
     pub fn fire(&mut self, reply: &Reply, all: &[Watched], events: &[RowEvent]) -> Step {
+        // Skip a trigger whose WHEN condition did not hold.
         let mut is_tested = std::mem::take(&mut self.is_testing);
         if is_tested && !has_passed(reply) {
             self.jobs.pop_front();
             is_tested = false;
         }
+
+        // Decode OLD and NEW for the next trigger.
         let Some(job) = self.jobs.front().copied() else { return Ok(()) };
         let (watched, event) = (&all[job.watched], job.event.map(|at| &events[at]));
         let firing = &watched.firings[job.firing];
@@ -155,10 +161,14 @@ impl Queue {
             row(event.and_then(|it| it.new.as_ref()))?,
         );
         let mut data = TriggerData::of(firing, watched, old, new);
+
+        // The job stays queued while its condition is evaluated.
         if let Some(condition) = firing.condition.as_ref().filter(|_| !is_tested) {
             self.is_testing = true;
             return Err(data.call(condition));
         }
+
+        // Call the trigger with its transition tables.
         self.jobs.pop_front();
         for (name, is_new) in
             [(&firing.trigger.old_table, false), (&firing.trigger.new_table, true)]

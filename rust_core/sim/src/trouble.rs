@@ -85,6 +85,8 @@ impl Trouble {
 
     fn strike_a_node(&self, cluster: &mut impl Simulation) {
         let n = any(cluster);
+
+        // Faults of the process.
         if sometimes(&mut cluster.random, self.crash) && cluster.is_up(n) {
             let policy = any_policy(&mut cluster.random);
             cluster.crash(n, policy);
@@ -97,6 +99,8 @@ impl Trouble {
             let until = cluster.now() + pause;
             cluster.nodes[n].paused_until = until;
         }
+
+        // Faults of the clock. Only a fixed minority of the nodes ever jumps ahead.
         if sometimes(&mut cluster.random, self.clock) {
             let most_ms = [100, 45_000, 8 * 3_600_000][cluster.random.below(3) as usize];
             set_clock(cluster, n, most_ms);
@@ -107,6 +111,8 @@ impl Trouble {
             let by = cluster.random.below(JUMP_MAX);
             cluster.nodes[nth % cluster.nodes.len()].clock.run_ahead(by);
         }
+
+        // Faults of the disk.
         if sometimes(&mut cluster.random, self.slow_disk) {
             slow_down(cluster, n);
         }

@@ -47,11 +47,15 @@ impl CatchUp {
         let (old, new) = (before.map(mapped).transpose()?, after.map(mapped).transpose()?);
         let [old, new] =
             [&old, &new].map(|it| it.as_ref().map(|(key, values)| (&**values, &**key)));
+
+        // Find the index entries that the change removes and adds.
         let (removed, added) = match (old, new) {
             (Some(old), new) => indexes.difference(old, new, eval)?,
             (None, Some((values, key))) => (Vec::new(), indexes.entries(values, key, eval)?),
             (None, None) => return Ok(()),
         };
+
+        // Write the removals, then the additions.
         let mut write = |relation: usize, key: &[u8], value: Option<&[u8]>| {
             let part = part_of(&relations[relation], relation, key) | value.map_or(0, |_| PUT);
             writes.push(part, key, value.unwrap_or_default());
@@ -63,6 +67,8 @@ impl CatchUp {
         for entry in &added {
             write(entry.index, &entry.key, new_key);
         }
+
+        // If the fill moves rows, the row itself is written too.
         if mapping.fill.moves_rows() {
             let table = relations.len() - 1;
             if let Some((_, key)) = old.filter(|(_, key)| Some(*key) != new_key) {

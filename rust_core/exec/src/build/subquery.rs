@@ -52,6 +52,8 @@ impl Builder<'_> {
         (input, mut shape): Built,
     ) -> Result<Built> {
         let nested = &subquery.nested;
+
+        // A membership test builds its set once, for all input rows.
         if let Some((needle, set)) = membership(subquery) {
             let needle = self.compiler().compile(needle, &shape)?;
             let types: Vec<TypeId> = set.targets.iter().map(|target| target.expr.ty).collect();
@@ -59,6 +61,8 @@ impl Builder<'_> {
             shape.push(Source::Subquery(subquery.number), TypeId::BOOL);
             return Ok((Box::new(MemberColumn::new(input, needle, set)), shape));
         }
+
+        // Validate the result type.
         let fits = match subquery.kind {
             SubqueryKind::Exists => ty == TypeId::BOOL,
             SubqueryKind::Scalar => nested.query.targets.first().is_some_and(|of| of.expr.ty == ty),
@@ -70,6 +74,8 @@ impl Builder<'_> {
         if !fits {
             return Err(Error::internal("subquery returns an unexpected type"));
         }
+
+        // Other subqueries take their outer references as parameters.
         let outer = nested.outer.iter().map(|outer| &outer.value);
         let parts = SubqueryParts {
             input,

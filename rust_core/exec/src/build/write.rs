@@ -132,6 +132,7 @@ impl Builder<'_> {
         (query, hidden_keys): (&Arc<Query>, Vec<[u8; 12]>),
         (earlier, queue): WriteContext<'_>,
     ) -> Result<ShapedWriter> {
+        // The new rows come from the queue if there is one, or else from the statement.
         let rows = match queue {
             Some(queue) => {
                 let types: Vec<_> = table.columns.iter().map(|it| it.ty).collect();
@@ -141,6 +142,8 @@ impl Builder<'_> {
             }
             None => self.new_rows(table, insert, query)?,
         };
+
+        // Compile ON CONFLICT and RETURNING over all columns.
         let all: Vec<u16> = (1..).take(table.columns.len()).collect();
         let taken = match &insert.update {
             None if insert.skip_conflicts => ConflictAction::Skip,
@@ -149,6 +152,7 @@ impl Builder<'_> {
         };
         let shape = self.scan_shape(query.target, &all)?;
         let returning = self.returning(&shape)?;
+
         let (table, arbiters) = (table.clone(), insert.arbiters.clone());
         let checks = query.checks.clone();
         let indexes = Indexes::of(&table, &self.inputs.formulas, |_| true);

@@ -73,12 +73,15 @@ impl Analyzed {
         if self.has_returned_plan {
             return Ok(Progress::Done);
         }
+
         let query = Arc::clone(&self.query);
         let analysis = query.analysis.as_ref().expect("the query has EXPLAIN ANALYZE");
         let progress = match analysis.mode {
             AnalysisMode::PlanOnly => Progress::Done,
             AnalysisMode::Run | AnalysisMode::Task => self.watch.step(root, cx)?,
         };
+
+        // A task passes its rows on, and leaves its plan with the exchange.
         let exchange = cx.storage.exchange();
         Ok(match (progress, analysis.mode) {
             (Progress::Done, AnalysisMode::Task) => {

@@ -331,6 +331,8 @@ impl Explainer<'_> {
     fn join(&self, query: &Query, join: &Join<'_>, count: Option<Count>) -> Result<Step> {
         let Join { kind, keys, residual, is_turned, rows, .. } = join;
         let (left, mut right) = (self.rows(query, &join.left)?, self.rows(query, &join.right)?);
+
+        // Name the node as PostgreSQL does, with a Hash node over the build side.
         let way = match kind {
             JoinKind::Inner => "",
             JoinKind::Left if *is_turned => " Right",
@@ -353,6 +355,8 @@ impl Explainer<'_> {
         let presorted = left.presorted;
         let mut step =
             Step { inputs: vec![left, right], rows: *rows, presorted, ..Step::new(node) };
+
+        // Add the keys and the remaining conditions as details.
         let mut equal = Vec::with_capacity(keys.len());
         for (left, right) in keys {
             let (left, right) =

@@ -190,6 +190,8 @@ impl Step {
         if !self.formatted.is_empty() {
             return self.formatted.clone();
         }
+
+        // The step's own fields: names and details, then estimates and measurements.
         let (relation, alias) = self.relation.clone().unzip();
         let fields = [
             ("Node Type", Some(self.node.clone())),
@@ -207,6 +209,8 @@ impl Step {
         fields.extend(rows.map(|rows| format!("\"Plan Rows\": {rows}")));
         fields.extend(self.actual_fields(has_times));
         fields.extend(self.placement.iter().flat_map(|placement| placement.fields(has_times)));
+
+        // Its children, with subplans before inputs.
         let queries = self.queries.iter().map(|(name, step)| step.plan(Some(name), has_times));
         let plans: Vec<_> =
             queries.chain(self.inputs.iter().map(|step| step.plan(None, has_times))).collect();
@@ -215,6 +219,7 @@ impl Step {
                 plans.iter().map(|lines| format!("    {}", lines.join("\n    "))).collect();
             fields.push(format!("\"Plans\": [\n{}\n  ]", plans.join(",\n")));
         }
+
         let fields = format!("{{\n  {}\n}}", fields.join(",\n  "));
         fields.lines().map(str::to_owned).collect()
     }

@@ -116,6 +116,7 @@ impl Aggregator {
 
     /// Accumulates the rows that were spilled or buffered for sorting, after the input has ended.
     fn feed(&mut self, cx: &mut StepContext<'_>) -> Result<FeedProgress> {
+        // First the spilled rows, whose last column holds their group numbers.
         match self.seen.as_mut().map(|seen| seen.rest(cx)).transpose()? {
             Some(Progress::Batch(batch)) => {
                 let (rows, mut operands) = (batch.rows(), batch.into_columns());
@@ -129,6 +130,8 @@ impl Aggregator {
             Some(Progress::Yield) => return Ok(FeedProgress::Nothing),
             Some(Progress::Done) | None => {}
         }
+
+        // Then the buffered rows, which must be fully sorted before any is used.
         let Some(ordered) = &mut self.ordered else { return Ok(FeedProgress::All) };
         if !ordered.sort(cx) {
             return Ok(FeedProgress::Nothing);
@@ -138,6 +141,8 @@ impl Aggregator {
             ordered.clear();
             return Ok(FeedProgress::All);
         }
+
+        // Accumulate one batch, without the sort keys.
         let rows = cx.take(left.min(BATCH_ROWS));
         if rows == 0 {
             return Ok(FeedProgress::Nothing);

@@ -122,12 +122,15 @@ impl Cursor {
         cx: &mut StepContext<'_>,
         mut take: impl FnMut(&ScannedRow<'_>) -> bool,
     ) -> Result<()> {
+        // Move to the next key or span. A key yields its row at once.
         if self.source.is_none()
             && let Some(row) = self.advance(cx)?
             && !self.returned.as_ref().is_some_and(|returned| returned.contains(&row.key))
         {
             take(&ScannedRow { key: &row.key, bytes: &row.bytes, version: row.version });
         }
+
+        // Scan the open span, skipping rows that were already returned.
         let Some(source) = &mut self.source else { return Ok(()) };
         let has_ended = source.visit(&mut |row| {
             let is_returned = self.returned.as_ref().is_some_and(|it| it.contains(row.key));
@@ -139,6 +142,8 @@ impl Cursor {
             }
             has_room && cx.take(1) != 0
         })?;
+
+        // At the row limit, the remaining keys and spans are abandoned too.
         if self.stopped_at.is_some() {
             self.places = Vec::new().into_iter();
         }
@@ -153,12 +158,15 @@ impl Cursor {
         if self.groups.is_some() {
             return self.advance_groups(cx.storage);
         }
+
+        // Prefetch the next keys and spans in one request.
         if self.prefetched == 0 && self.places.len() > 1 {
             self.prefetched = self.places.len().min(PREFETCHED);
             let next = self.places.as_slice().get(..self.prefetched).unwrap_or_default();
             cx.storage.prefetch(&self.relation, next)?;
         }
         self.prefetched = self.prefetched.saturating_sub(1);
+
         match (self.places.next(), &self.direction) {
             (None, _) => {}
             (Some(Place::Key(key)), _) => {

@@ -200,6 +200,8 @@ impl HashJoin {
         let held = cx.eval.meter.held();
         while let Some(spill) = &mut self.spill {
             cx.eval.meter.settle(held);
+
+            // Take the next batch. `is_built` is set once the right side is exhausted.
             let progress = if self.is_built {
                 self.parts.left.step(cx)?
             } else if self.built.len() == 0 {
@@ -216,6 +218,8 @@ impl HashJoin {
                 self.clear(cx)?;
                 continue;
             };
+
+            // Distribute its rows by the join keys of its side.
             match progress {
                 Progress::Batch(batch) => {
                     let (programs, partitions) = if self.is_built {
@@ -477,6 +481,8 @@ impl HashJoin {
     /// Joins the current sides, or partitions them.
     fn join_sides(&mut self, cx: &mut StepContext<'_>) -> Result<Progress> {
         let held = cx.eval.meter.held();
+
+        // Build the hash table from the right side, until it ends or spills.
         while !self.is_built && self.spill.is_none() {
             cx.eval.meter.settle(held);
             match self.parts.right.step(cx)? {
@@ -488,10 +494,14 @@ impl HashJoin {
         if self.spill.is_some() {
             return Ok(if self.partition(cx)? { Progress::Done } else { Progress::Yield });
         }
+
+        // Skip the left side if an empty right side leaves no result.
         let needs_right = matches!(self.parts.kind, JoinKind::Inner | JoinKind::Semi);
         if self.built.len() == 0 && (needs_right || self.parts.is_turned) {
             return Ok(Progress::Done);
         }
+
+        // Probe with the left side, one batch at a time.
         loop {
             cx.eval.meter.settle(held);
             if let Some(progress) = self.pairs(cx)? {

@@ -80,6 +80,7 @@ impl Watch {
         operator: &mut dyn Operator,
         cx: &mut StepContext<'_>,
     ) -> Result<Progress> {
+        // Time spent waiting for the exchange between steps counts as the operator's time.
         let start = self.starved_at.take().unwrap_or_else(|| self.counts.now_ns());
         let spilled_before = cx.memory.spilled_bytes();
         let progress = operator.step(cx)?;
@@ -87,6 +88,8 @@ impl Watch {
         let is_starved = cx.storage.exchange().is_some_and(Exchange::is_starved);
         self.starved_at =
             (is_starved && matches!(progress, Progress::Yield)).then_some(start + took);
+
+        // The operator's counters are cumulative, so add only their growth.
         let removed = operator.removed();
         let mut counts = self.counts.of.lock();
         let count = counts.entry(self.step).or_default();
@@ -104,6 +107,7 @@ impl Watch {
             count.rows += batch.rows() as u64;
             self.has_rows = true;
         }
+
         (self.has_begun, self.removed) = (true, removed);
         Ok(progress)
     }

@@ -126,6 +126,8 @@ impl Scan {
         let mut rows = self.raw.slices();
         let (parts, layout) = (&mut self.parts, &self.layout);
         let read = rows.len();
+
+        // Filter by join keys first, decoding only the key columns.
         self.key_filters.retain(|filter| !filter.is_useless());
         for filter in &mut self.key_filters {
             let keys = layout.decode(&rows, &filter.columns, layout.defaults())?;
@@ -133,6 +135,8 @@ impl Scan {
             retain(&mut rows, &kept);
             retain(&mut identities, &kept);
         }
+
+        // Each group of conditions decodes its columns only for the remaining rows.
         let unfiltered = rows.len();
         for ScanConditions { columns, programs } in &mut parts.conditions {
             let found = layout.decode(&rows, columns, layout.defaults())?;
@@ -141,10 +145,13 @@ impl Scan {
                 retain(&mut identities, &kept);
             }
         }
+
+        // Decode the output columns last.
         let mut columns = layout.decode(&rows, &parts.output, layout.defaults())?.into_columns();
         if parts.with_identity {
             columns.extend(identity_columns(&identities));
         }
+
         let count = rows.len();
         self.usage.filtered += (read - unfiltered) as u64;
         self.removed += (unfiltered - count) as u64;

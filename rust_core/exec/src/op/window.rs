@@ -232,6 +232,8 @@ impl WindowRows {
         let call = self.parts.calls.get(at).expect("the call exists");
         let taken = self.taken.get_mut(at).expect("each call has a slot");
         let Over::Rows(fresh) = &call.over else { unreachable!("the call is an aggregate") };
+
+        // Reuse the state if the frame has only grown at its end.
         let goes_on = taken.rows.start == frame.start && taken.rows.end <= frame.end;
         let states = match &mut taken.states {
             Some(states) if goes_on => states,
@@ -242,6 +244,8 @@ impl WindowRows {
                 states
             }
         };
+
+        // Accumulate the rows that the state lacks.
         while taken.rows.end < frame.end {
             let rows = cx.take((frame.end - taken.rows.end).min(BATCH_ROWS));
             if rows == 0 {
@@ -252,6 +256,8 @@ impl WindowRows {
             take_rows(states, call, (self.rows.columns(), next), cx.eval)?;
             (taken.rows.end, taken.value) = (taken.rows.end + rows, None);
         }
+
+        // Cache the value for later rows with the same frame.
         if taken.value.is_none() {
             taken.value = Some(states.finish(0)?);
         }

@@ -149,14 +149,20 @@ impl Sorted {
                 let is_alike = part.ty(table).is_some_and(|ty| same_keys(ty, expr.ty));
                 is_alike && part.is(expr, scope.relation)
             };
+
+            // A sort key on a part that is already fixed or sorted needs no further part.
             if !parts.iter().take(sorted.parts).any(is) {
                 let at = (sorted.parts..parts.len()).find(|at| !is_repeated(at));
                 let next = at.and_then(|at| Some((at, parts.get(at).filter(|it| is(it))?)));
                 let Some((at, part)) = next else { break };
+
+                // Only the first unfixed part can have its NULLs read separately.
                 let moves_nulls = key.nulls_first != key.descending && part.is_nullable(table);
                 if moves_nulls && at != equal {
                     break;
                 }
+
+                // That part also sets the direction of the scan.
                 if sorted.parts == equal {
                     sorted.is_backward = key.descending;
                 }

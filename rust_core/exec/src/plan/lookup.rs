@@ -46,6 +46,7 @@ impl Lookup {
         let (relation, conditions) = (scan.relation, scan.conditions.as_slice());
         let table = with.tables.get(usize::from(relation))?;
         let by = |(index, key): (Option<&Index>, Vec<u16>)| {
+            // Find the key's prefix of fed or constant columns. At least one must be fed.
             let part = |attnum: &u16| match fed.iter().position(|column| column == attnum) {
                 Some(at) => Some(KeyPart::Fed(at)),
                 None => constant_of((relation, *attnum), conditions, with).map(KeyPart::Constant),
@@ -54,6 +55,8 @@ impl Lookup {
             parts.iter().find(|part| matches!(part, KeyPart::Fed(_)))?;
             let finder = Finder { table, relation, conditions, with };
             index.is_none_or(|index| finder.is_covered_by(index, fed)).then_some(())?;
+
+            // Estimate one look-up. Through an index, each row costs an extra read.
             let prefix = key.get(..parts.len())?;
             let is_unique = prefix.len() == key.len() && index.is_none_or(|it| it.is_unique);
             let rows = with.rows_per_value(relation, prefix).unwrap_or(ROWS_PER_KEY);
@@ -67,6 +70,8 @@ impl Lookup {
             let relation = index.map_or_else(|| Arc::clone(table), |it| it.relation(table).into());
             Some(Self { relation, is_index: index.is_some(), parts, is_unique, key_cost })
         };
+
+        // The candidates are the primary key and the ordered indexes.
         let indexes = table.indexes.iter().filter(|index| index.method.is_ordered());
         let indexes = indexes.map(|index| (Some(index), index.columns().collect()));
         let keys = [(None, table.primary_key.clone())].into_iter().chain(indexes);
@@ -130,6 +135,8 @@ pub(super) fn add_feeds(plan: &mut Plan<'_>, with: &Estimator<'_>) {
             if !drops_unmatched || join.order.is_some() {
                 return;
             }
+
+            // Group the keys that are plain columns by their table.
             let mut by_relation = Map::<u16, (Vec<usize>, Vec<u16>)>::new();
             for (at, (key, _)) in join.keys.iter().enumerate() {
                 let Some((relation, attnum)) = plain_column(key) else { continue };
@@ -137,6 +144,8 @@ pub(super) fn add_feeds(plan: &mut Plan<'_>, with: &Estimator<'_>) {
                 positions.push(at);
                 columns.push(attnum);
             }
+
+            // Only a large table is worth a feed.
             for (relation, (positions, columns)) in by_relation {
                 if with.table_rows(relation).is_none_or(|rows| rows < FED_ROWS_MIN) {
                     continue;

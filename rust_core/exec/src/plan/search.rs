@@ -231,6 +231,7 @@ impl<'q> Graph<'q> {
     where
         'q: 'c,
     {
+        // Group the equalities whose sides read disjoint leaves.
         let mut edges = Vec::new();
         let mut keys: Map<(u32, u32), Vec<(&Expr, &Expr)>> = Map::new();
         for condition in conditions {
@@ -247,6 +248,8 @@ impl<'q> Graph<'q> {
                 }
             }
         }
+
+        // Estimate each group's selectivity, and the cost of a look-up into either side.
         for ((a, b), keys) in keys {
             let rows = |leaves: u32| self.tree(leaves.trailing_zeros() as usize).rows;
             let (part, _) = with.matching(&keys, (rows(a), rows(b)));

@@ -23,6 +23,8 @@ impl KeyPrefixes {
         let ([JoinTree::Relation(0)], Some(table)) = (query.from.as_slice(), tables.first()) else {
             return None;
         };
+
+        // Rule out statements that read other rows, as a uniqueness check does.
         let checks_other_rows = match &query.command {
             Command::Select | Command::Delete => false,
             Command::Update { assignments } => {
@@ -38,6 +40,8 @@ impl KeyPrefixes {
         if has_other_rows {
             return None;
         }
+
+        // A prefix holds the values that equalities give to the leading key columns.
         let all = conjuncts(query.filter.as_ref()?);
         let prefix = |arm: &[Expr]| -> Vec<Expr> {
             let value = |attnum: &u16| {
@@ -47,6 +51,8 @@ impl KeyPrefixes {
             };
             table.primary_key.iter().map_while(value).collect()
         };
+
+        // An OR yields a prefix per arm. Choose the list whose shortest prefix is longest.
         let lists = all.iter().filter_map(|conjunct| match &conjunct.kind {
             ExprKind::Or(arms) if arms.len() <= KEYS_MAX => {
                 Some(arms.iter().map(|arm| prefix(conjuncts(arm))).collect())

@@ -138,6 +138,7 @@ impl PointRun<'_> {
     /// # Errors
     /// Errors from the key expressions. For a new row, `23502`, and `54000` for a key over 8 KiB.
     pub fn touches(&self, hidden_keys: &[[u8; 12]], defers: bool) -> Result<Touched> {
+        // The keys of the rows themselves.
         let rows = self.new_rows(hidden_keys)?;
         let mut keys = match &self.plan.query.command {
             Command::Insert(_) => rows.iter().map(|row| row.key.clone()).collect(),
@@ -145,11 +146,15 @@ impl PointRun<'_> {
         };
         keys.sort_unstable();
         keys.dedup();
+
+        // The index entries on which new rows may conflict.
         let compared =
             |row: &NewRow| row.compared().map(|(at, key)| (at, key.clone())).collect::<Vec<_>>();
         let mut entries: Vec<(usize, Vec<u8>)> = rows.iter().flat_map(compared).collect();
         entries.sort_unstable();
         entries.dedup();
+
+        // The parent keys that new rows reference.
         let referred = |row: &NewRow| {
             let parents = self.plan.parents.iter().enumerate();
             let parents = parents.filter(|(_, of)| !(defers && of.is_deferred));
@@ -159,6 +164,7 @@ impl PointRun<'_> {
         let mut parents: Vec<(usize, Vec<u8>)> = rows.iter().flat_map(referred).collect();
         parents.sort_unstable();
         parents.dedup();
+
         Ok(Touched {
             keys,
             entries,
@@ -399,6 +405,7 @@ impl PointRun<'_> {
         let table = self.table();
         let mut is_own = vec![false; found.len()];
         for NewRow { key, values, .. } in &touched.rows {
+            // The key may conflict with a stored row, or with an earlier row of this statement.
             let at = touched.keys.binary_search(key).expect("each row's key is listed");
             let is_own = is_own.get_mut(at).expect("each key was looked up");
             let stored = found.get(at).and_then(Option::as_ref);
@@ -412,6 +419,8 @@ impl PointRun<'_> {
                 _ if insert.skip_conflicts => continue,
                 _ => return Err(duplicate_key(table, values, &self.eval.format)),
             };
+
+            // Write the inserted or updated row.
             *is_own = true;
             let row = row.as_ref().unwrap_or(values);
             effect.writes.push(self.write(key.clone(), row, seen)?);
@@ -436,6 +445,7 @@ impl PointRun<'_> {
         let table = self.table();
         let mut taken: Vec<bool> = found.iter().map(Option::is_some).collect();
         for row in &touched.rows {
+            // Fail on the first conflict, unless DO NOTHING covers any of the row's conflicts.
             let wanted: Vec<_> = self.wanted(touched, row).collect();
             let (mut find_conflict, mut is_passed_over) = (None, false);
             for (place, index) in &wanted {
@@ -455,9 +465,13 @@ impl PointRun<'_> {
                 }
                 None => {}
             }
+
+            // Later rows of the statement conflict with this one.
             for (place, _) in wanted {
                 *taken.get_mut(place).expect("each key was looked up") = true;
             }
+
+            // Write the row and its index entries.
             effect.writes.push(self.write(row.key.clone(), &row.values, Seen::Nothing)?);
             self.report(None, Some(&row.values), effect)?;
             for entry in &row.entries {

@@ -460,10 +460,13 @@ impl Builder<'_> {
     }
 
     fn is_in(&mut self, equal: u32, needle: &Expr, list: &[Expr], at: usize) -> Result<Operand> {
+        // Validate the operator for each element's type.
         let mut procedure = None;
         for candidate in list {
             procedure = Some(procedure_of(equal, &[needle.ty, candidate.ty], TypeId::BOOL)?);
         }
+
+        // Constants go into a hash set if equal values have equal keys.
         let is_hashed =
             is_equality(equal) && list.iter().all(|candidate| same_keys(needle.ty, candidate.ty));
         let needle = self.expr(needle, at)?;
@@ -475,6 +478,8 @@ impl Builder<'_> {
                 _ => others.push(candidate),
             }
         }
+
+        // Probe the set first.
         let truth = self.truths.take();
         self.effect(Op::Begin { truth, decides: true }, at);
         let mut open = at;
@@ -483,6 +488,8 @@ impl Builder<'_> {
             let found = self.emit(Op::In { needle, set: self.sets.len() - 1 }, open, &[]);
             open = self.decide(truth, found, true, (open, at));
         }
+
+        // Compare the other elements in turn, only for rows that are still undecided.
         for candidate in others {
             let procedure = procedure.expect("the list is not empty");
             let candidate = self.expr(candidate, open)?;

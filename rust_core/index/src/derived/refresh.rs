@@ -130,6 +130,8 @@ impl<F: Format> Refresh<F> {
             Source::Keys(keys) => {
                 let Some(key) = keys.next() else { return Ok(false) };
                 let row = self.reader.get(&self.files.relation.key(&key))?;
+
+                // An indexed copy stays live only if it has the row's current version.
                 let mut is_indexed = false;
                 for part in &mut self.parts {
                     if let Some(at) = part.segment.find(&key).ok().filter(|at| part.is_live(*at)) {
@@ -139,6 +141,7 @@ impl<F: Format> Refresh<F> {
                         break;
                     }
                 }
+
                 if let Some(row) = row.filter(|_| !is_indexed) {
                     self.added.add(&self.files, &key, row.version, row.bytes())?;
                 }

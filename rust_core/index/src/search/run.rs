@@ -85,9 +85,12 @@ impl Search {
     ) -> Result<Self> {
         let mapping = &format.mapping;
         let compiler = Compiler { mapping, parts: &generation.parts, level: 0 };
+
+        // Compute scores only if the request uses them.
         let is_by_score = request.sort.iter().any(|sort| sort.by == SortBy::Score);
         let has_scores = request.size > 0 && (is_by_score || request.track_scores)
             || request.min_score.is_some();
+
         let post_filter = request.post_filter.as_ref().map(|it| compiler.plan(it, false));
         let inner = request.inner.iter().map(|(level, query)| {
             let plan = Compiler { level: *level, ..compiler }.plan(query, true)?;
@@ -144,17 +147,22 @@ impl Search {
             .then(|| TopHits::new(&self.keys, request.after.is_some(), limit, segment));
         let mut best = best.transpose()?;
         self.aggregations.begin_segment(segment)?;
+
         let (mut docs, mut scores) = (Vec::new(), Vec::new());
         while matches.next_block(&mut docs, &mut scores) {
             if is_late() {
                 return Err(Self::timed_out());
             }
+
+            // Drop deleted documents, and those below the minimum score.
             if part.live_count() < segment.row_count() || request.min_score.is_some() {
                 let least = request.min_score.unwrap_or(f32::NEG_INFINITY);
                 retain(&mut docs, &mut scores, |doc, score| {
                     part.is_live(doc as usize) && score >= least
                 });
             }
+
+            // Aggregations see the matches before the post filter, and hits see them after it.
             self.aggregations.collect(segment.body(), &docs)?;
             if let Some(passes) = &passes {
                 retain(&mut docs, &mut scores, |doc, _| passes.contains(doc));
@@ -166,6 +174,8 @@ impl Search {
                 docs.iter().zip(&scores).for_each(|(doc, score)| best.offer(*doc, *score));
             }
         }
+
+        // Merge with the hits of earlier segments. Keys break ties.
         self.hits.extend(best.into_iter().flat_map(|best| best.into_hits(self.next_part)));
         let key = |hit: &Hit| self.generation.parts[hit.part].segment.key(hit.row);
         self.hits.sort_by(|left, right| {
@@ -178,6 +188,7 @@ impl Search {
     fn reply(&mut self) -> Result<Vec<u8>> {
         let (mut hits, mut bytes) = (Vec::new(), 0);
         for hit in self.hits.iter().skip(self.request.skip) {
+            // Fetch the document from the table, in the version that was indexed.
             let segment = &self.generation.parts[hit.part].segment;
             let row = self.reader.get(&self.relation.key(segment.key(hit.row)))?;
             let lost = || Error::internal("a document of a search index is not in its table");
@@ -185,6 +196,8 @@ impl Search {
             let stored = self.format.decode(row.bytes())?;
             let id = text_of(&stored.id).unwrap_or_default();
             let source = text_of(&stored.source).filter(|_| self.request.source != Some(false));
+
+            // Bound the size of the reply.
             bytes += source.map_or(0, str::len);
             if bytes > REPLY_BYTES_MAX {
                 let message = format!(
@@ -192,6 +205,8 @@ impl Search {
                 );
                 return Err(Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message));
             }
+
+            // A hit is a positional array, with any inner hits last.
             let values =
                 self.keys.iter().zip(&hit.values).map(|(key, it)| key.json(it.as_ref(), id));
             let score = self.has_scores.then_some(hit.score);
@@ -210,6 +225,7 @@ impl Search {
             }
             hits.push(shown);
         }
+
         let mut reply = json!({"total": self.total, "max_score": self.max_score});
         (reply["hits"], reply["aggs"]) = (hits.into(), self.aggregations.finish());
         Ok(serde_json::to_vec(&reply).expect("the value is serializable"))

@@ -65,6 +65,8 @@ impl Key {
     fn new(sort: &Sort, after: Option<&Value>, mapping: &Mapping) -> Result<Self> {
         let at = sort.field.unwrap_or_default();
         let field = (sort.by == SortBy::Field).then(|| mapping.field(at)).transpose()?;
+
+        // `missing` and `search_after` are encoded like the values that they are compared with.
         let convert = |value: &Value| {
             let refused = || bad_request(format!("{value} is not a valid value for its sort key"));
             Ok::<_, phantom_base::Error>(match (field, sort.by) {
@@ -81,6 +83,7 @@ impl Key {
                 }
             })
         };
+
         Ok(Self {
             by: sort.by,
             field: at,

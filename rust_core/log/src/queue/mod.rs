@@ -164,6 +164,8 @@ impl Queue {
         let begun = self.make_space(payload.len(), &now);
         let closed = self.end;
         let tail = self.tail.as_mut().expect("a segment is open");
+
+        // Extend the last queued write if it is contiguous and has room, or else queue a new one.
         let end_of = frame::end_of(tail.at, payload.len());
         let bytes = match self.steps.back_mut() {
             Some(Step::Write { bytes, end, .. })
@@ -186,6 +188,8 @@ impl Queue {
                 }
             }
         };
+
+        // Encode the record, and publish the new end of the log.
         let start = tail.framing.encode(bytes, tail.at, self.durable, kind, payload);
         tail.at = end_of;
         self.end = Lsn(tail.framing.base.0 + end_of);
@@ -254,6 +258,8 @@ impl Queue {
         if self.busy || self.poisoned.is_some() || self.awaits_segment() {
             return None;
         }
+
+        // Queued steps go before a sync, except at a seal or after a full group of unsynced bytes.
         let sync_due = self.wanted > self.durable && self.written > self.durable;
         let unsynced_bytes = self.written.0 - self.durable.0;
         let next = match self.steps.front() {
@@ -284,6 +290,7 @@ impl Queue {
             None if sync_due => self.sync(),
             None => return None,
         };
+
         self.busy = true;
         Some(next)
     }

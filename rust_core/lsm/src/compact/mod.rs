@@ -55,11 +55,14 @@ pub(crate) fn write_tables(
         refuse_if_stopped(output.is_stopped)?;
         let verdict = filter.judge(user_key, tag, &is_bottom);
         if verdict != Verdict::Drop {
+            // A full table ends only between keys, so that a key's versions stay together.
             let logical = key::logical(user_key, output.versioned);
             if builder.as_ref().is_some_and(|b| b.size() >= output.table_bytes) && logical != last {
                 let full = builder.take().expect("a table builder is open");
                 tables.push(full.finish().map_err(|e| failed(&e))?);
             }
+
+            // Create the next table only once it has an entry.
             let table = match &mut builder {
                 Some(table) => table,
                 None => builder.insert({
@@ -71,6 +74,7 @@ pub(crate) fn write_tables(
                         .map_err(|e| failed(&e))?
                 }),
             };
+
             let tag = if verdict == Verdict::KeepAsOldest { tag & 0xFF } else { tag };
             table.add(user_key, tag, value).map_err(|e| failed(&e))?;
             last.clear();
@@ -78,6 +82,7 @@ pub(crate) fn write_tables(
         }
         merge.step()?;
     }
+
     if let Some(rest) = builder {
         tables.push(rest.finish().map_err(|e| failed(&e))?);
     }

@@ -81,6 +81,7 @@ pub(crate) fn pick(
     oldest: u64,
     garbage: impl Fn(usize) -> Garbage,
 ) -> Option<Choice> {
+    // Levels that have reached their target, highest score first.
     let mut due: Vec<(u64, usize, usize)> = Vec::new();
     for (keyspace, levels) in levels.iter().enumerate().filter(|(i, _)| !busy.contains_key(i)) {
         for level in 0..LEVELS - 1 {
@@ -93,6 +94,8 @@ pub(crate) fn pick(
     due.sort_by_key(|(score, keyspace, level)| (std::cmp::Reverse(*score), *keyspace, *level));
     let by_size =
         due.iter().filter_map(|(_, keyspace, level)| choose(&levels[*keyspace], *keyspace, *level));
+
+    // Tables that hold only garbage, which can be dropped without being read.
     let idle = || levels.iter().enumerate().filter(|(i, _)| !busy.contains_key(i));
     let unread = idle().filter_map(|(keyspace, levels)| {
         let Garbage { unwanted, expired, .. } = garbage(keyspace);
@@ -100,6 +103,8 @@ pub(crate) fn pick(
         let (level, table) = seen(levels, oldest).find(|(_, table)| is_nobodys(table))?;
         Some(alone(keyspace, level, table, true))
     });
+
+    // Tables that hold some garbage, or are small enough to merge.
     let of_purges = idle()
         .filter_map(|(keyspace, levels)| purging(levels, keyspace, &garbage(keyspace).purged));
     let of_aborts =
@@ -113,6 +118,8 @@ pub(crate) fn pick(
             .or_else(|| hiding(levels, keyspace, oldest, &rules))
             .or_else(|| small_neighbours(levels, keyspace, targets.table_bytes, &rules))
     });
+
+    // The iterators are lazy, and the order of this chain is their priority.
     let is_sound = |choice: &Choice| !choice.inputs().any(|t| refused.contains(&t.file));
     unread.chain(of_purges).chain(by_size).chain(of_aborts).chain(by_garbage).find(is_sound)
 }

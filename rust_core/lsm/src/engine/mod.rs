@@ -338,6 +338,8 @@ impl Inner {
             let space = self.space.lock();
             (space.read_only, self.tree.lock().poisoned.is_some() || self.log.poisoned().is_some())
         };
+
+        // Count the tables and bytes of each level, over all keyspaces.
         let mut levels = vec![(0, 0); LEVELS];
         let mut pinned_bytes = 0;
         for (level, table) in view.levels.iter().flat_map(Levels::all) {
@@ -345,6 +347,7 @@ impl Inner {
             levels[level].1 += table.size;
             pinned_bytes += table.pinned_bytes();
         }
+
         let (cache_bytes, cache_hits, cache_misses) = self.cache.counts();
         let count = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
         Stats {

@@ -129,6 +129,7 @@ fn check(options: &mut EngineOptions) -> Result<()> {
     if options.memory_bytes < MEMORY_BYTES_MIN {
         return refuse("memory_bytes is below 16 MiB");
     }
+
     if options.keyspaces.is_empty() || options.keyspaces.len() > KEYSPACES_MAX {
         return refuse("there must be 1 to 64 keyspaces");
     }
@@ -140,6 +141,7 @@ fn check(options: &mut EngineOptions) -> Result<()> {
     if deferred.any(|k| k.versioned || k.source != crate::Source::Stream) {
         return refuse("a deferred keyspace must be plain and fed by a stream");
     }
+
     if options.segment_bytes == 0 || !options.segment_bytes.is_multiple_of(32 << 10) {
         return refuse("segment_bytes is not a multiple of 32 KiB");
     }
@@ -149,6 +151,8 @@ fn check(options: &mut EngineOptions) -> Result<()> {
     if options.l0_max < options.l0_compact || options.frozen_max == 0 {
         return refuse("l0_max must be at least l0_compact, and frozen_max positive");
     }
+
+    // Zero selects the default, a share of the memory.
     if options.memtable_bytes == 0 {
         options.memtable_bytes = options.memory_bytes / 32 * 3;
     }
@@ -274,6 +278,8 @@ impl Replay {
         if end <= self.flushed_lsn {
             return;
         }
+
+        // Insert the operations with their original sequence numbers.
         self.bytes += ops.len() as u64;
         for (op, seq) in Ops::new(ops).zip(first_seq..) {
             let placed = op.and_then(|op| {
@@ -293,6 +299,8 @@ impl Replay {
                 Err(error) => self.error = Some(error),
             }
         }
+
+        // Record how much of the log the memtable covers, and freeze it if it is full.
         {
             let mut saved = self.view.active.saved.lock();
             (saved.batches_end, saved.last_seq) = (end, self.last_seq);

@@ -345,9 +345,12 @@ impl Inner {
         if options.versioned {
             return Err(Error::InvalidArgument { what: format!("{k:?} needs a read timestamp") });
         }
+
         let view = self.view_at(at.map_or(u64::MAX, |at| at.seq().0));
         let seq = at.map_or_else(|| self.visible.load(Ordering::Acquire), |at| at.seq().0);
         let tag = key::read_tag(seq);
+
+        // Search from newest to oldest. The first entry decides, even if it is a tombstone.
         for memtable in view.memtables() {
             let list = &memtable.lists[keyspace];
             let position = list.seek(key, tag);
@@ -356,6 +359,7 @@ impl Inner {
                 return Ok(Cached::Hit((!key::is_delete(entry.tag)).then(|| Slice(pinned()))));
             }
         }
+
         let hash = key::filter_hash(key);
         for table in candidates(&view, keyspace, key, hash) {
             match table.get(&self.cache, (key, tag), access)? {
@@ -492,6 +496,8 @@ impl Tree for Inner {
                 sources.push(Source::Mem(MemCursor::new(memtable.clone(), keyspace)));
             }
         }
+
+        // Tables of level 0 may overlap, so each needs its own cursor.
         let inside = |table: &&Arc<Table>| {
             let (first, last) = table.logical_bounds();
             span.start.is_none_or(|start| start <= last) && span.end.is_none_or(|end| first < end)
@@ -501,6 +507,8 @@ impl Tree for Inner {
             let cursor = TableCursor::new(table.clone(), self.cache.clone(), Access::Fill);
             sources.push(Source::Table(cursor));
         }
+
+        // Each deeper level is one sorted run.
         for level in 1..LEVELS {
             let tables = levels.tables(level);
             if tables.iter().any(|table| inside(&table)) {

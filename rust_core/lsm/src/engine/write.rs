@@ -173,6 +173,7 @@ impl Inner {
         batches: &[&[u8]],
         note: impl FnOnce(&mut crate::memtable::Saved),
     ) -> Seq {
+        // Each operation takes the next sequence number.
         let view = self.view.load();
         let mut seq = commit.next_seq;
         for op in batches.iter().flat_map(|batch| Ops::new(batch)) {
@@ -190,6 +191,8 @@ impl Inner {
             seq += 1;
         }
         self.cut_empty_spans(batches);
+
+        // Publish the last number only now, so that readers see all of the batch or none.
         assert!(seq <= key::SEQ_MAX, "56 bits of sequence numbers are used up");
         commit.next_seq = seq;
         let last = seq - 1;

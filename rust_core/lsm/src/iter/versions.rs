@@ -104,6 +104,8 @@ impl VersionIter {
                 return Ok(None);
             }
             self.visited += 1;
+
+            // Skip the older versions of the last key. After a few steps, a seek is cheaper.
             if self.inside && key::is_same(logical, &self.key) {
                 steps += 1;
                 if steps > STEPS_BEFORE_SEEK {
@@ -117,12 +119,17 @@ impl VersionIter {
                 }
                 continue;
             }
+
+            // Skip keys before the span, and versions that the reader cannot see.
             self.is_before_start = self.is_before_start
                 && self.scope.start.as_deref().is_some_and(|start| logical < start);
             if self.is_before_start || !self.scope.sees(timestamp, tag) {
                 self.merge.step()?;
                 continue;
             }
+
+            // This is the key's newest visible version. With `since`, it counts only if it is
+            // newer; without, only if it is not a tombstone.
             self.key.clear();
             self.key.extend_from_slice(logical);
             (self.inside, steps) = (true, 0);
@@ -131,6 +138,7 @@ impl VersionIter {
                 self.pass_deleted()?;
                 continue;
             }
+
             self.is_on_returned = true;
             self.returned += 1;
             self.deleted.end();
@@ -149,6 +157,8 @@ impl VersionIter {
                 return Ok(None);
             }
             let outside = self.scope.end.as_deref().is_some_and(|end| logical >= end);
+
+            // Step through all versions of this key.
             self.key.clear();
             self.key.extend_from_slice(logical);
             let mut newest = None;
@@ -165,11 +175,14 @@ impl VersionIter {
                 self.visited += 1;
                 self.merge.step()?;
             }
+
+            // With `since`, skip a key that has not changed; without, skip a deleted one.
             let Some((timestamp, is_delete)) = newest.filter(|_| !outside) else { continue };
             if self.since.map_or(is_delete, |since| timestamp <= since) {
                 self.pass_deleted()?;
                 continue;
             }
+
             self.returned += 1;
             self.deleted.end();
             let value = (!is_delete).then_some(self.value.as_slice());

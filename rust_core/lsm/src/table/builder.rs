@@ -80,6 +80,8 @@ impl TableBuilder {
             first || key::compare((&self.last.0, self.last.1), (key, tag)).is_lt(),
             "table entries are out of order"
         );
+
+        // The filter gets each logical key once. Its older versions count as superseded.
         let versioned = self.properties.versioned;
         let logical = key::logical(key, versioned);
         if first {
@@ -97,6 +99,8 @@ impl TableBuilder {
         }
         self.properties.entries += 1;
         self.properties.max_seq = self.properties.max_seq.max(key::seq_of(tag));
+
+        // Append the entry, and close the block when it is full.
         self.block.add(key, tag, value);
         self.last.0.clear();
         self.last.0.extend_from_slice(key);

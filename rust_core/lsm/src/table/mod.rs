@@ -90,6 +90,8 @@ impl Table {
             }
             Err(e) => return Err(failed(&e)),
         };
+
+        // The footer must be intact, and belong to this table.
         let footer_at = size.saturating_sub(FOOTER_BYTES as u64);
         if handle.len().map_err(|e| failed(&e))? != size {
             return Err(corrupt(0, "wrong table size"));
@@ -103,6 +105,8 @@ impl Table {
         if footer.file != file {
             return Err(corrupt(footer_at, "wrong table number"));
         }
+
+        // Load the blocks that the footer points to.
         let part = |(offset, len): (u64, u32)| {
             if offset + u64::from(len) > footer_at {
                 return Err(corrupt(footer_at, "footer offsets are out of range"));

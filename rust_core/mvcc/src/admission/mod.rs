@@ -637,6 +637,8 @@ impl Admissions {
     /// Describes each broken invariant; empty if all hold.
     pub fn check(&self) -> Vec<String> {
         let mut broken = Vec::new();
+
+        // A key's holders are compatible and record the key, and its first waiter is blocked.
         for (key, queue) in &self.queues {
             let holders: Vec<_> = queue.holders().collect();
             for (at, (owner, mode)) in holders.iter().enumerate() {
@@ -663,6 +665,8 @@ impl Admissions {
                 broken.push(format!("request {first} waits for an available key"));
             }
         }
+
+        // A waiting request is queued at each missing key, and recorded by its owner.
         for (request, wait) in &self.waits {
             let stands = |key: &Vec<u8>| {
                 let queue = self.queues.get(key);

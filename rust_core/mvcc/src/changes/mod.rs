@@ -82,14 +82,20 @@ impl ChangeScan {
         let (mut ops, mut key) = (Batch::behind(Vec::with_capacity(capacity)), Vec::new());
         let lower = from.map(|from| self.sight_at(from.0));
         let (holds, mut keys, mut next) = (RelationId::HOLDS.prefix(), 0, None);
+
         while let Some(version) = history.current() {
             key.clear();
             key.extend_from_slice(version.key);
             keys += 1;
+
+            // A full page ends before this key.
             if ops.buffer_bytes() >= *bytes as usize || keys > KEYS_MAX {
                 next = Some((key, Timestamp::MIN));
                 break;
             }
+
+            // Emit the key's row, or its changes since `from`. The first key may have been cut by
+            // the previous page.
             let cut = match &lower {
                 _ if key.starts_with(&holds) => None,
                 None => self.add_row(&mut history, &key, &mut ops).map(|()| None)?,
@@ -98,6 +104,8 @@ impl ChangeScan {
                 }
                 Some(lower) => self.add_changes(&mut history, &key, lower, &mut ops)?,
             };
+
+            // The page can also fill up between two versions of a key.
             if let Some(last) = cut {
                 next = Some((key, Timestamp(last)));
                 break;

@@ -167,6 +167,7 @@ impl JoinTree {
                 false
             });
         };
+
         let mut pending = vec![self];
         while let Some(tree) = pending.pop() {
             match tree {
@@ -194,6 +195,8 @@ impl JoinTree {
                 }
             }
         }
+
+        // References within the tree are not dependencies.
         read.retain(|relation| !own.contains(relation));
         (own, read)
     }

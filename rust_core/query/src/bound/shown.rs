@@ -204,6 +204,8 @@ impl Printer<'_> {
         if !value.is_null() {
             format::write_text(value, &SessionFormat::default(), &mut text);
         }
+
+        // A literal needs a cast unless it would be parsed as its own type.
         let is_number = text.starts_with(|first: char| first.is_ascii_digit());
         let is_typed = match (value, ty) {
             (Datum::Null, _) => {
@@ -227,6 +229,7 @@ impl Printer<'_> {
                 !is_unknown
             }
         };
+
         if is_typed && typed {
             self.put(format_args!("::{}", type_name(ty, typmod)));
         }
@@ -356,6 +359,7 @@ impl Printer<'_> {
     /// Prints `array[i]` or `array[i:j]`. For a slice, the first of `indices` is a mask of the
     /// given bounds.
     fn subscripts(&mut self, oid: u32, of: &Expr, indices: &[Expr]) {
+        // Any operand but a column needs parentheses.
         let is_named = matches!(of.kind, ExprKind::Column { .. });
         if is_named {
             self.expr(of);
@@ -364,6 +368,7 @@ impl Printer<'_> {
             self.expr(of);
             self.out.push(')');
         }
+
         if oid != SLICE {
             for index in indices {
                 self.out.push('[');
@@ -372,6 +377,8 @@ impl Printer<'_> {
             }
             return;
         }
+
+        // The mask has two bits per dimension, for the lower and the upper bound.
         let Some((given, ends)) = indices.split_first() else { return };
         let given = match given.kind {
             ExprKind::Const(Datum::Int4(given)) => given,

@@ -65,10 +65,13 @@ impl Collation {
                 return Err(Error::new(sqlstate::SYNTAX_ERROR, message));
             }
         };
+
         if !matches!(schema, "" | "pg_catalog" | "public" | "information_schema") {
             let message = format!("schema \"{schema}\" does not exist");
             return Err(Error::new(sqlstate::INVALID_SCHEMA_NAME, message));
         }
+
+        // All collations are in `pg_catalog`.
         if matches!(schema, "" | "pg_catalog") {
             if let Some(found) = Self::known(name) {
                 return Ok(found);
@@ -77,6 +80,7 @@ impl Collation {
                 return Err(Error::unsupported(format!("collation \"{name}\"")));
             }
         }
+
         let message =
             format!("collation \"{}\" for encoding \"UTF8\" does not exist", words.join("."));
         Err(Error::new(sqlstate::UNDEFINED_OBJECT, message))

@@ -359,9 +359,12 @@ impl Routine {
         if fields < Self::FIELDS {
             return Err(DecodeError::message("a routine has too few fields"));
         }
+
+        // The header has the layout of a table's descriptor. Routines use only part of it.
         input.skip()?;
         let (oid, version) = (input.u32()?, input.u32()?);
         skip(input, 6, 3)?;
+
         let routine = Self {
             oid,
             version,
@@ -388,6 +391,8 @@ impl Routine {
             hints: input.decode()?,
             standard_body: input.decode()?,
         };
+
+        // Ignore fields that a newer release has appended.
         skip(input, fields, Self::FIELDS)?;
         Ok(routine)
     }

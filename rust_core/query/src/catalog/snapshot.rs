@@ -466,6 +466,8 @@ impl CatalogSnapshot {
             next.forget(oid);
             let Some(object) = change.map(Into::into) else { continue };
             assert_eq!(object.oid(), oid, "a descriptor is stored under its own OID");
+
+            // Index the object by its names, its parts and its terms.
             for key in object.names() {
                 next.names.insert_mut(key, oid);
             }
@@ -473,6 +475,7 @@ impl CatalogSnapshot {
                 next.owners.insert_mut(part, oid);
             }
             next.terms.insert(&object);
+
             match object {
                 Object::Table(table) => {
                     next.tables.insert_mut(oid, Arc::new(table));

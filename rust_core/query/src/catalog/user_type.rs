@@ -107,10 +107,14 @@ impl UserType {
         if fields < 8 + Self::OWN_FIELDS {
             return Err(DecodeError::message("type has too few fields"));
         }
+
+        // The header has the layout of a table's descriptor. Types use only part of it.
         input.skip()?;
         let (oid, version) = (input.u32()?, input.u32()?);
         skip(input, 6, 3)?;
         let (schema, name) = (input.str()?.to_owned(), input.str()?.to_owned());
+
+        // The labels of an enum, whose positions must ascend.
         let mut labels: Vec<Label> = Vec::new();
         for _ in 0..counted(input)? {
             let fields = counted(input)?;
@@ -122,6 +126,7 @@ impl UserType {
             }
             labels.push(Label { oid, position, text });
         }
+
         let mut comment = None;
         if input.datatype()? == Type::Null {
             input.null()?;
@@ -132,6 +137,8 @@ impl UserType {
         if TypeId(oid).user_type() != Some(TypeId(oid)) {
             return Err(DecodeError::message(format!("invalid user type OID {oid}")));
         }
+
+        // Only domains and composite types have columns and checks.
         let (mut columns, mut checks, is_enum) = (Vec::new(), Vec::new(), TypeId(oid).is_enum());
         if !is_enum {
             columns =

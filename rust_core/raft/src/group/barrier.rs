@@ -96,16 +96,21 @@ impl Group {
         if mutant!("barrier_skipped") {
             return self.skip_round(stamp, cx);
         }
+
+        // A lease confirms barriers without any message.
         if self.has_lease(stamp, cx) {
             mark!("round_spared_by_a_lease");
             for waiter in std::mem::take(&mut self.barriers.waiting) {
                 self.confirm(waiter, self.commit, stamp, cx);
             }
         } else if self.is_leader() {
+            // A leader's commit index is current only once it has committed in its own term.
             if !self.has_committed_own() {
                 mark!("barrier_waits_for_own_term");
                 return;
             }
+
+            // A majority must confirm that this replica still leads.
             let waiters = std::mem::take(&mut self.barriers.waiting);
             let context = cx.fresh_context();
             let yes = [self.me.replica].into();
@@ -114,6 +119,7 @@ impl Group {
             self.send_to_voters(self.term, &Body::Round { context }, cx);
             self.close_rounds(cx);
         } else if let Some(leader) = self.leader {
+            // A follower requests the read index from its leader.
             let request = cx.fresh_context();
             let tokens = std::mem::take(&mut self.barriers.waiting)
                 .into_iter()

@@ -21,6 +21,7 @@ impl Group {
         cause: Option<ElectionCause>,
         cx: &mut Context<'_>,
     ) -> Result<(), Refused> {
+        // Do not disrupt a live leader, or a candidate that has just received this vote.
         if self.is_leader() {
             return Err(Refused::Leads);
         }
@@ -31,10 +32,13 @@ impl Group {
         if self.awaits_candidate(cx) {
             return Err(Refused::SupportsCandidate);
         }
+
         let known = self.hastened.take().unwrap_or(ElectionCause::Silence);
         cx.out.elections.count(cause.unwrap_or(known));
         self.leave_leader(cx);
         self.reset_deadline(cx);
+
+        // A sole voter needs no pre-vote.
         if prevote && !self.is_alone() {
             let granted = [self.me.replica].into();
             self.role = Role::PreCandidate(Votes { granted, ..Votes::default() });

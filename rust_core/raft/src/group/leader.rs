@@ -266,6 +266,7 @@ impl Group {
         source: Option<&dyn Entries>,
         cx: &mut Context<'_>,
     ) -> bool {
+        // Learners receive only committed entries.
         let probing = matches!(follower.state, State::Probe { .. });
         let gets_all = follower.is_voter || mutant!("learner_sent_uncommitted_entries");
         let end = if gets_all { self.log.last() } else { self.commit };
@@ -273,6 +274,8 @@ impl Group {
         if !follower.may_send(cx.now, cx.limits) || (nothing_new && !probing) {
             return false;
         }
+
+        // If the preceding entry was released, the follower needs a snapshot.
         let to = follower.member.replica;
         let prev = follower.next.previous();
         let Some(prev_term) = self.log.term_at(prev) else {
@@ -284,6 +287,8 @@ impl Group {
             cx.out.events.push(Event::MemberTooFarBehind { gid, node, first });
             return false;
         };
+
+        // Only a probe may be sent without entries.
         let mut entries = Vec::new();
         if let Some(source) = source.filter(|_| !nothing_new) {
             entries = self.log.read(self.gid, follower.next, cx.limits.append_bytes, source);
@@ -292,6 +297,8 @@ impl Group {
                 return false; // The log cannot give them now; a heartbeat's answer tries again.
             }
         }
+
+        // The follower may commit only as far as this append proves that its log matches.
         let bytes = entries.iter().map(|entry| entry.data.len()).sum();
         let last = entries.last().map_or(prev, |entry| entry.index);
         let commit = self.commit.min(last);

@@ -92,6 +92,7 @@ pub struct MemberStatus {
 impl Group {
     /// The current status of this replica.
     pub fn status(&self, now: Nanos, limits: &Limits) -> GroupStatus {
+        // Only a leader knows the progress of the members.
         let (role, members) = match &self.role {
             Role::Follower => (RoleName::Follower, Vec::new()),
             Role::PreCandidate(_) => (RoleName::PreCandidate, Vec::new()),
@@ -126,6 +127,7 @@ impl Group {
                 (RoleName::Leader, members)
             }
         };
+
         GroupStatus {
             gid: self.gid,
             replica: self.me.replica,

@@ -79,6 +79,8 @@ impl Machine {
     ) -> Result<(), Contradiction> {
         let known = beat.lines.iter().filter(|line| self.groups.contains_key(&line.gid));
         self.changed.extend(known.map(|line| line.gid));
+
+        // Pass each line to its group, and stop at the first contradiction.
         let (mut cx, groups) = self.split(now);
         let mut lines = Vec::with_capacity(beat.lines.len());
         let mut validated = Ok(());
@@ -94,6 +96,8 @@ impl Machine {
         }
         self.touched.extend(lines.iter().map(|line| line.gid));
         validated?;
+
+        // One reply covers all groups, and reports this node's free space.
         let follows = beat.led.map(|led| self.follow_all(now, from, led));
         if !lines.is_empty() || follows.is_some() {
             let free_space = match (self.free_space, follows) {

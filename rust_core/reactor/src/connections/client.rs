@@ -44,11 +44,14 @@ pub fn greet(
     if count == 0 {
         return Ok(Disposition::Closes(Ending::ClientLeft));
     }
+
     let opened = match context.backend.front() {
         _ if context.is_starting => Err(starting_up()),
         Some(mut front) => front.open_session(protocol, &socket.address),
         None => return Ok(Disposition::Closes(Ending::NoCore)),
     };
+
+    // A refused client's bytes are parsed too, so that it gets the error in its protocol.
     match opened {
         Ok(session) => {
             context.opened = Some(session);

@@ -161,6 +161,8 @@ impl Connections {
         now: Nanos,
     ) {
         let Peer { node: peer, incarnation, features } = greeted;
+
+        // If the connection or the core is gone, the link can never be completed.
         if self.greeting(id).is_none() || self.backend.core().is_none() {
             let why = &Ending::OtherStream;
             for stream in self.links.give_up(peer, link).into_iter().flatten().flatten() {
@@ -168,6 +170,8 @@ impl Connections {
             }
             return self.events.push_back(Event::LinkDown(peer, link, why.to_string()));
         }
+
+        // Turn the connection into a stream.
         let Ok(complete) = self.links.add(peer, incarnation, link, (number, id)) else {
             return self.close(net, id, &Ending::OtherStream, now);
         };
@@ -177,6 +181,8 @@ impl Connections {
                 conn.socket.push(framed(&message));
             }
         }
+
+        // A complete link replaces the peer's previous one.
         let Some(streams) = complete else { return self.write_one(net, id, now) };
         self.link_down(net, peer, &Ending::Replaced, now);
         let core = self.backend.core().expect("the core is open");
@@ -187,6 +193,8 @@ impl Connections {
             self.events.push_back(Event::LinkDown(peer, link, error.to_string()));
             return;
         }
+
+        // Announce the link, and clear the handshake deadlines of its streams.
         self.links.rise(peer, link, streams);
         self.events.push_back(Event::LinkUp(peer, link));
         for stream in streams {

@@ -205,6 +205,8 @@ impl Connections {
                     Ok((id, from)) => {
                         moved = true;
                         self.entrance.quota(kind).taken += 1;
+
+                        // Pass the socket to a session thread, or serve it on this one.
                         let accepted = Accepted { listener, kind, from };
                         if self.threads.takes(kind) {
                             self.threads.assign(net.release(id), accepted);
@@ -221,6 +223,8 @@ impl Connections {
                     }
                     Err(error) => {
                         moved = true;
+
+                        // Back off while resources are short. Only a broken listener is fatal.
                         match AcceptError::of(&error) {
                             AcceptError::OneClient => {}
                             AcceptError::Shortage => {

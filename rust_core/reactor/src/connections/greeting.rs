@@ -51,6 +51,7 @@ impl Greeting {
         context: &mut StepContext<'_>,
     ) -> io::Result<Disposition> {
         while self.wants_bytes() && socket.has_to_read() {
+            // Read the length prefix first, then the message.
             let wanted = match self.length() {
                 None => LENGTH_BYTES - self.received.len(),
                 Some(length) if (1..=MESSAGE_BYTES_MAX).contains(&length) => {
@@ -65,6 +66,7 @@ impl Greeting {
                     return Ok(Disposition::Closes(Ending::Malformed(why)));
                 }
             };
+
             let read_bytes = wanted.min(context.buffer.len());
             let into = context.buffer.get_mut(..read_bytes).unwrap_or_default();
             let Some(count) = socket.recv(context.net, into)? else { break };
@@ -72,6 +74,8 @@ impl Greeting {
                 return Ok(Disposition::Closes(Ending::Unfinished));
             }
             self.received.extend_from_slice(context.buffer.get(..count).unwrap_or_default());
+
+            // A zero length is not a complete message: the next iteration rejects it.
             let whole = self.length().map(|length| LENGTH_BYTES + length);
             if whole == Some(self.received.len()) && whole != Some(LENGTH_BYTES) {
                 self.ask(socket, context);

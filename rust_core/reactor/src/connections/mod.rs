@@ -419,6 +419,8 @@ impl Connections {
         let Some(conn) = conns.get_mut(id) else { return };
         let fate = step(conn, &mut context)
             .unwrap_or_else(|error| Disposition::Closes(Ending::of(&error, conn.socket.filter())));
+
+        // Apply the effects that the step has left in its context.
         let StepContext { stirred, opened, closed, serves_again, .. } = context;
         self.stirred |= stirred;
         if serves_again {
@@ -430,6 +432,7 @@ impl Connections {
         if let Some(session) = opened {
             self.sessions.insert(session, id);
         }
+
         match fate {
             Disposition::Closes(why) => self.close(net, id, &why, now),
             Disposition::Ended => self.stream_ended(net, id, now),
@@ -460,6 +463,8 @@ impl Connections {
                 stream.wants_bytes()
             }
         };
+
+        // Peers have their own read queue, so that they do not wait behind clients.
         if socket.has_to_read() && wants_bytes && !*is_queued {
             *is_queued = true;
             let is_clients = !matches!(part, Part::Greeting(_) | Part::Stream(_) | Part::Splice(_));
@@ -470,6 +475,8 @@ impl Connections {
         if socket.can_send() {
             self.to_write.insert(id);
         }
+
+        // Move the timer if the deadline has changed.
         if socket.timer != socket.deadline {
             if let Some(at) = socket.timer {
                 self.timers.remove(&(at, id));
@@ -512,6 +519,8 @@ impl Connections {
             Backend::Thread(front) => front.poll(),
         };
         *moved |= effects.moved;
+
+        // Queue the events for the control plane.
         let events = &mut self.events;
         if !effects.elections.is_empty() {
             events.push_back(Event::ElectionDue(effects.elections));
@@ -523,6 +532,8 @@ impl Connections {
         events.extend(effects.rows.into_iter().map(|(token, end)| Event::Ended(token, end)));
         events.extend(effects.pages.into_iter().map(|it| Event::Page(it.0, it.1, it.2)));
         events.extend(effects.results.into_iter().map(|(token, it)| Event::Results(token, it)));
+
+        // Schedule writes to peers, and drop the links of silent ones.
         for (peer, stream) in effects.out {
             if let Some(id) = self.links.conn(peer, stream)
                 && self.conns.get(id).is_some_and(|conn| conn.socket.may_write)
@@ -534,6 +545,7 @@ impl Connections {
             let why = Ending::Lost("the peer is silent and holds locks".to_owned());
             self.link_down(net, peer, &why, now);
         }
+
         for session in effects.sessions {
             if let Some(id) = self.sessions.get(&session).copied() {
                 self.serve(net, id, now);

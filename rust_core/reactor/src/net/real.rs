@@ -182,12 +182,15 @@ impl RealNet {
     /// # Errors
     /// Any operating system error.
     pub fn wait(&mut self, at_most: Option<Duration>, into: &mut Vec<Ready>) -> io::Result<()> {
+        // Block only if the sender thread has no signal pending.
         let sleeps =
             at_most != Some(Duration::ZERO) && self.sender_thread.waker().prepare_to_sleep();
         let polled = self.poll.poll(&mut self.events, if sleeps { at_most } else { NO_TIME });
         if sleeps {
             self.sender_thread.waker().mark_awake();
         }
+
+        // Report completed sends, even if the poll was interrupted.
         for (conn, rest) in self.sender_thread.sent() {
             if let Some(found) = self.sockets.get_mut(conn) {
                 found.rest = rest;
@@ -198,6 +201,8 @@ impl RealNet {
             Err(error) if error.kind() == io::ErrorKind::Interrupted => return Ok(()),
             other => other?,
         }
+
+        // A token identifies the waker, the intake, a listener or a connection.
         for event in &self.events {
             let token = event.token();
             if token == WAKER {

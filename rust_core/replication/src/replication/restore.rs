@@ -108,6 +108,8 @@ impl Restorer {
                 None => ops.delete_at(Keyspace::DATA, &key, at.0),
             };
         }
+
+        // Give each group a single member, and a log that begins after the restored state.
         let mark = Mark { index: INDEX, newest: at, ..Mark::default() }.encode();
         let members = Members::founding(&[FOUNDER], &[]).encode();
         let hard =
@@ -124,6 +126,8 @@ impl Restorer {
                 Record::Release { stream, index: INDEX.0, term: TERM.0 },
             ]);
         }
+
+        // The log must be durable before the tables that refer to it.
         let log = self.engine.log();
         let end = log.push(&records)?;
         log.commit(end, Level::Durable)?;

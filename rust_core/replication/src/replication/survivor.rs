@@ -49,16 +49,21 @@ pub struct Survivor {
 impl Survivor {
     /// Opens and changes a copy. Its node kept old versions for at least `keep_ms`.
     pub fn open(fs: Arc<dyn Vfs>, dir: &Path, keep_ms: u64) -> Result<Self> {
+        // Opening the engine in an empty directory would create a new database.
         let names = fs.list(dir).map_err(|_| Error::NotFormed)?;
         if !names.iter().any(|name| name == "CURRENT") {
             return Err(Error::NotFormed);
         }
         let engine = Engine::open(fs, dir, EngineOptions::new([0; 16], Arc::new(NoClock)))?;
+
+        // Read the node's own records.
         let log = engine.log();
         let formation = read_formation(log)?;
         let bound = read_bound(log)?.map_or(Timestamp::MIN, |it| it.at);
         let collected = Ceiling::read(log)?.limit(bound, keep_ms);
         let (frontiers, dropped) = (Frontiers::read(log)?, read_dropped(log)?);
+
+        // Apply the whole log of each replica that is complete and was not dropped.
         let mut replicas = Vec::new();
         for stream in log.streams() {
             let Restored { gid, me, members, is_installing, .. } =

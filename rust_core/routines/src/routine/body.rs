@@ -213,6 +213,8 @@ impl Body {
     #[inline]
     fn shortcut(&mut self, code: &Code, cx: &mut Context<'_>) -> Option<usize> {
         let (loaded, variables, next) = (&*code.loaded, &mut self.variables, self.at + 1);
+
+        // Jumps and integer loops have no expression to evaluate.
         let op = match &loaded.program.code.get(self.at)?.op {
             Op::Jump { to } => return Some(*to),
             Op::LoopNext { number, targets, .. } => {
@@ -222,6 +224,8 @@ impl Body {
             }
             op => op,
         };
+
+        // Other instructions qualify only if the plan of their operand has a shortcut.
         let plan = self.operands.plan(code.operands[self.at].first()?, variables, cx)?;
         match (op, plan.shortcut.as_ref()?) {
             (Op::Branch { when, to, .. }, Shortcut::Arithmetic(term, TypeId::BOOL)) => {

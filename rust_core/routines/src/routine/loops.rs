@@ -90,6 +90,7 @@ impl Loop {
                 variables.set(targets[0].slot, Datum::Int4(count));
             }
             Values::Rows(Answer { plan, rows }) => {
+                // As in PostgreSQL, a query without rows sets the targets to NULL.
                 let row = rows.get(0);
                 if row.is_some() || !self.has_run {
                     variables.assign_row(targets, (&plan.fields, row), cx)?;
@@ -100,6 +101,7 @@ impl Loop {
             }
             Values::Array { array, next, .. } if *next >= array.len() => return Ok(false),
             Values::Array { array, next, slice } => {
+                // SLICE takes the innermost dimensions. Without it, the length is one element.
                 let inner = array.dimensions()[array.dimensions().len() - *slice..].to_vec();
                 let length: usize =
                     inner.iter().map(|it| it.length.unsigned_abs() as usize).product();
@@ -120,6 +122,7 @@ impl Loop {
                 *next += length;
             }
         }
+
         self.has_run = true;
         Ok(true)
     }

@@ -263,6 +263,8 @@ impl Operands {
             })?;
             self.script = Some([text.into()].into());
         }
+
+        // Bind and run each statement. After a wait, the call resumes here with the reply.
         loop {
             let answer =
                 match (std::mem::take(&mut self.waiting), std::mem::replace(reply, Reply::None)) {
@@ -278,6 +280,7 @@ impl Operands {
                         )?
                     }
                     (Waiting::Binding(_), Reply::Bound(Bound::Script(texts))) => {
+                        // The text has several statements, which replace it in the script.
                         let script = self.script.as_mut().expect("a script is running");
                         script.pop_front();
                         texts.into_iter().rev().for_each(|text| script.push_front(text));
@@ -299,6 +302,8 @@ impl Operands {
                         return Err(self.bind(&text, Usage::Statement, environment, cx));
                     }
                 };
+
+            // Only the last statement's result is kept.
             self.answer = Some(answer);
             self.script.as_mut().and_then(VecDeque::pop_front);
         }

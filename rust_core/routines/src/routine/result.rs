@@ -30,6 +30,8 @@ pub(super) fn row_of(
     cx: &mut Context<'_>,
 ) -> Step<Option<Vec<Datum>>> {
     let callee = &loaded.callee;
+
+    // Without a value, the output parameters form the result.
     let value = match (value, loaded.outputs.as_slice()) {
         (Some(value), _) => value,
         (None, []) => return Ok(None),
@@ -42,6 +44,8 @@ pub(super) fn row_of(
                 .map(Some);
         }
     };
+
+    // Convert the value to the declared result type.
     match value {
         _ if !callee.is_row => Ok(Some(vec![value.to(callee.columns[0].ty, cx)?])),
         Value::Row(fields, Some(values)) => {

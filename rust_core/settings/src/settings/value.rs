@@ -164,6 +164,8 @@ fn integer(known: &Setting, value: &str, from: i64, to: i64, unit: Unit) -> Resu
             None => number * size,
         }
     };
+
+    // The value must fit 32 bits, and then the setting's own range.
     let number = number.round_ties_even();
     if number.abs() > f64::from(i32::MAX) {
         return Err(invalid(known, value).with_hint("Value exceeds integer range."));
@@ -173,6 +175,7 @@ fn integer(known: &Setting, value: &str, from: i64, to: i64, unit: Unit) -> Resu
     if (from..=to).contains(&number) {
         return Ok(number.to_string());
     }
+
     let shown = match unit {
         Unit::Milliseconds => " ms",
         Unit::Kilobytes => " kB",

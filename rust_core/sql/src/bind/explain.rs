@@ -48,6 +48,8 @@ pub(super) fn explain(
     ) {
         return Err(Error::unsupported(format!("EXPLAIN {}", words::of(Some(node)))));
     }
+
+    // Prepare the explained statement.
     let (prepared, ranges) =
         prepare_node(text, (node, !options.analyzes), parameter_types, context)?;
     let Body::Query(planned) = &prepared.body else {
@@ -57,10 +59,14 @@ pub(super) fn explain(
         }));
     };
     let names = names_of(&ranges);
+
+    // With ANALYZE, the plan is printed after the query has run.
     if options.analyzes {
         let analyzed = with_analysis(planned, names, &options);
         return Ok(explaining(prepared, analyzed, options.ty()));
     }
+
+    // Otherwise print the plan now.
     let size_bytes = |table: &Table| context.eval.format.names.size_bytes(table.oid);
     let known = context.catalog.known(&planned.tables, size_bytes);
     let plain = PlainExplain {
@@ -75,6 +81,8 @@ pub(super) fn explain(
         is_json: options.is_json,
     };
     let lines = plain.lines()?;
+
+    // Return its lines as a VALUES query of one column.
     let ty = options.ty();
     let row = |line: &String| {
         let line = context.eval.format.names.named(line);

@@ -97,6 +97,8 @@ impl Binder<'_> {
     /// Resolves a column reference.
     pub(super) fn column_reference(&mut self, column: &protobuf::ColumnRef) -> Result<Expr> {
         let fields = strings_of(&column.fields);
+
+        // The only field that is not a name is `*`.
         if fields.len() != column.fields.len() {
             let (schema, table) = self.at(column.location, qualified(&fields, self.database()))?;
             self.at(column.location, self.qualified_item(schema, table))?;
@@ -104,6 +106,7 @@ impl Binder<'_> {
                 self.unsupported(column.location, format!("whole-row reference to \"{table}\""))
             );
         }
+
         let bound = match fields.as_slice() {
             [name] => self.bare_column(name),
             [table, name] => self.qualified_column(None, table, name),
@@ -120,6 +123,8 @@ impl Binder<'_> {
                 format!("improper qualified name (too many dotted names): {}", fields.join(".")),
             )),
         };
+
+        // The name may also be that of a routine's variable, or of a whole row.
         let bound = self.column_or_variable(&fields, bound);
         let bound = bound.map_err(|error| self.unless_row(fields.last().copied(), error));
         let bound = self.at(column.location, bound)?;

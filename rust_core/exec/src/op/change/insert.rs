@@ -141,12 +141,15 @@ impl InsertRows {
         mut values: Vec<Datum>,
         cx: &mut StepContext<'_>,
     ) -> Result<Option<Vec<Datum>>> {
+        // Complete and validate the row, and compute its keys.
         let table = self.parts.table.clone();
         generate(&self.parts.generated, &mut values, cx.eval)?;
         check_row(&table, (&self.parts.checks, &self.parts.parameters), &values, cx.eval)?;
         let key = self.key(&values)?;
         self.rows += 1;
         let entries = self.entries.indexes.entries(&values, &key, cx.eval)?;
+
+        // ON CONFLICT handles only a conflict on an arbiter.
         let find_conflict = self.find_conflict(&key, &entries, cx)?;
         let judged = find_conflict.iter().find(|(at, _)| self.is_arbiter(*at));
         match (judged, &self.parts.taken) {
@@ -160,12 +163,15 @@ impl InsertRows {
             }
             _ => {}
         }
+
+        // Any other conflict is a unique violation.
         if let Some((at, _)) = find_conflict.first() {
             return Err(match at {
                 None => duplicate_key(&table, &values, &cx.eval.format),
                 Some(at) => self.entries.indexes.get(*at).duplicate(&table, &values, cx.eval),
             });
         }
+
         for entry in entries {
             self.entries.arrive(entry, key.as_slice().into());
         }
@@ -310,6 +316,7 @@ impl InsertRows {
         both: &Batch,
         cx: &mut StepContext<'_>,
     ) -> Result<Option<Vec<Datum>>> {
+        // Compute the new row, unless the WHERE clause rejects the update.
         let mut new = old.clone();
         let ConflictAction::Update { assignments, filter, .. } = &mut self.parts.taken else {
             unreachable!("the action is DO UPDATE");
@@ -321,12 +328,16 @@ impl InsertRows {
             let value = program.run(both.columns(), both.selection(), cx.eval)?.datum(0);
             *new.get_mut(*column).expect("a column of the table") = value;
         }
+
+        // Validate the row and its key.
         generate(&self.parts.generated, &mut new, cx.eval)?;
         check_row(&self.parts.table, (&self.parts.checks, &self.parts.parameters), &new, cx.eval)?;
         let new_key = updated_key(&self.parts.table, &key, &new)?;
         if new_key != key && !self.find_conflict(&new_key, &[], cx)?.is_empty() {
             return Err(duplicate_key(&self.parts.table, &new, &cx.eval.format));
         }
+
+        // A changed key is written as a delete and an insert.
         self.entries.replace(&self.parts.table, (&old, &key), Some((&new, &new_key)), cx)?;
         let mut seen = Seen::Version(version);
         if new_key != key {
@@ -341,6 +352,7 @@ impl InsertRows {
             self.writes.push(RowWrite { table: self.parts.table.clone(), key, row: None, seen });
             seen = Seen::Nothing;
         }
+
         self.write(new_key, &new, seen, cx)?;
         self.report(Some(&old), &new, cx)?;
         Ok(Some(new))

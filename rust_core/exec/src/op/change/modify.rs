@@ -333,6 +333,8 @@ impl Modify {
 impl Operator for Modify {
     fn step(&mut self, cx: &mut StepContext<'_>) -> Result<Progress> {
         let held = cx.eval.meter.held();
+
+        // Change all input rows.
         while !self.is_read {
             cx.eval.meter.settle(held);
             match self.parts.input.step(cx)? {
@@ -346,6 +348,8 @@ impl Operator for Modify {
                 Progress::Done => self.is_read = true,
             }
         }
+
+        // Only now insert moved rows and new index entries, which may reuse vacated keys.
         while let Some(moved) = self.moved.pop() {
             if cx.take(1) == 0 {
                 self.moved.push(moved);
@@ -360,6 +364,7 @@ impl Operator for Modify {
             }
             self.enter(arrival, cx)?;
         }
+
         let bytes = self.entry_bytes();
         cx.memory.resize(&mut self.held_entries, bytes)?;
         Ok(Progress::Done)

@@ -152,6 +152,7 @@ impl PartitionedWrite {
 
 impl Operator for PartitionedWrite {
     fn step(&mut self, cx: &mut StepContext<'_>) -> Result<Progress> {
+        // Run the modifiers in turn, and collect the rows that leave their partitions.
         while let Some(modifier) = self.parts.modifiers.get_mut(self.ended) {
             match modifier.writer.step(cx)? {
                 Progress::Done => self.ended += 1,
@@ -167,6 +168,8 @@ impl Operator for PartitionedWrite {
                 self.unrouted.extend(left.iter().map(|row| modifier.converted(row)));
             }
         }
+
+        // By priority: drain the busy inserter, route rows, read more rows, close the inserters.
         loop {
             if let Some(inserter) = self.busy.and_then(|oid| self.parts.inserters.get_mut(&oid)) {
                 if let Progress::Batch(batch) = inserter.writer.step(cx)? {

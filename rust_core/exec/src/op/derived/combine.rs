@@ -77,6 +77,8 @@ impl Operator for Combine {
     fn step(&mut self, cx: &mut StepContext<'_>) -> Result<Progress> {
         let held = cx.eval.meter.held();
         let mut key = Vec::new();
+
+        // Count the occurrences of each row of the right side.
         while !self.is_read {
             cx.eval.meter.settle(held);
             match self.right.step(cx)? {
@@ -95,6 +97,8 @@ impl Operator for Combine {
                 Progress::Done => self.is_read = true,
             }
         }
+
+        // Stream the left side, and filter it by those counts.
         loop {
             cx.eval.meter.settle(held);
             let mut batch = match self.left.step(cx)? {

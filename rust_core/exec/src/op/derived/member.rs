@@ -44,6 +44,8 @@ impl MemberColumn {
 impl Operator for MemberColumn {
     fn step(&mut self, cx: &mut StepContext<'_>) -> Result<Progress> {
         let held = cx.eval.meter.held();
+
+        // Build the whole set before the first probe.
         while let Some(set) = &mut self.set {
             cx.eval.meter.settle(held);
             match set.step(cx)? {
@@ -52,10 +54,13 @@ impl Operator for MemberColumn {
                 Progress::Done => self.set = None,
             }
         }
+
         let batch = match self.input.step(cx)? {
             Progress::Batch(batch) => batch,
             other => return Ok(other),
         };
+
+        // Probe with the three-valued logic of IN: a miss is NULL if the set has a NULL.
         let needles = self.needle.run(batch.columns(), batch.selection(), cx.eval)?;
         let is_empty = self.keys.len() == 0 && !self.has_null;
         let mut found = Column::with_capacity(TypeId::BOOL, batch.rows());
@@ -70,6 +75,7 @@ impl Operator for MemberColumn {
                 () => Datum::Bool(false),
             });
         }
+
         let rows = batch.rows();
         let mut columns = batch.into_columns();
         columns.push(found);

@@ -87,6 +87,8 @@ impl Entries {
             }
             self.keys.len() < enough && self.count <= self.rows_max
         };
+
+        // The row's key is the value of an index entry, or the key of a table entry.
         let is_done = match source {
             Source::Spans(cursor, is_index) => {
                 cursor.read(cx, |entry| take(if *is_index { entry.bytes } else { entry.key }))?;
@@ -97,6 +99,7 @@ impl Entries {
                 matches.is_done()
             }
         };
+
         if is_done {
             self.keys_read += source.keys_read();
             self.sources.pop();

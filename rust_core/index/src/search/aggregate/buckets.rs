@@ -394,14 +394,19 @@ impl Collector for Buckets {
                 TermOrder::KeyDesc => by_key().reverse(),
             }
         };
+
+        // Select the top buckets first, so that only those are sorted.
         if self.size < numbers.len() {
             numbers.select_nth_unstable_by(self.size, compare);
         }
         let left_out = numbers.split_off(self.size.min(numbers.len()));
         numbers.sort_unstable_by(compare);
+
+        // Report the total and the largest count of the omitted buckets.
         let counts = left_out.iter().map(|number| u64::from(bucket(number).count));
         let mut state =
             json!({"other": counts.clone().sum::<u64>(), "cutoff": counts.max().unwrap_or(0)});
+
         let shown = numbers.iter().map(|number| {
             let children = self.children.iter_mut().map(|child| child.finish(*number)).collect();
             Value::Array(vec![

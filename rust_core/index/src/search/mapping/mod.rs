@@ -82,6 +82,8 @@ impl Mapping {
                 "a search mapping has at most {FIELDS_MAX} fields and {NESTED_MAX} nested objects"
             )));
         }
+
+        // Register the paths of objects, and compile the named analyzers.
         let mut places: Map<_, _> = objects.into_iter().map(|it| (it, Place::Object)).collect();
         places.extend(nested.iter().cloned().zip((1..).map(Place::Nested)));
         places.extend(ignored.into_iter().map(|path| (path, Place::Ignored)));
@@ -92,6 +94,8 @@ impl Mapping {
             parents: [0].into_iter().chain(nested.iter().map(|it| level_of(it, &nested))).collect(),
             analyzers: compiled.collect::<Result<_>>()?,
         };
+
+        // Resolve each field's analyzer and nesting level. Several fields can share a path.
         for (at, given) in fields.iter().enumerate() {
             let mut field = Field::deserialize(given).map_err(invalid)?;
             let own = given.get("analyzer").or(given.get("normalizer"));

@@ -170,6 +170,7 @@ impl Functions {
     ) -> Result<Vec<(u32, f32)>> {
         let columns = self.all.iter().map(|it| it.field.map_or(Ok(None), |at| level.column(at)));
         let columns = columns.collect::<Result<Vec<_>>>()?;
+
         let (mut scored, mut values) = (Vec::new(), Vec::new());
         for (doc, score) in matches {
             values.clear();
@@ -181,6 +182,8 @@ impl Functions {
                     ));
                 }
             }
+
+            // Combine the functions' values with each other, then with the query's score.
             let factor = self.score_mode.of(values.iter().copied()).unwrap_or(1.0);
             let both = [(factor.min(self.max_boost), 1.0), (f64::from(score), 1.0)];
             let score = self.boost_mode.of(both.into_iter()).unwrap_or(0.0) as f32;
@@ -189,6 +192,7 @@ impl Functions {
                     "[function_score] gives the invalid score [{factor}]"
                 )));
             }
+
             if self.min_score.is_none_or(|least| score >= least) {
                 scored.push((doc, score));
             }

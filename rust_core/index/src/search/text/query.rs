@@ -202,6 +202,8 @@ impl<'a> Compiler<'a> {
             Ok(if excluded.is_some() { Bound::Excluded(value) } else { Bound::Included(value) })
         };
         let (low, high) = (bound(&range.gte, &range.gt)?, bound(&range.lte, &range.lt)?);
+
+        // Text is searched as a range of terms.
         if field.is_textual() {
             let term =
                 |(term, _): (Option<Term>, u64)| term.expect("the operands of text are text");
@@ -215,6 +217,8 @@ impl<'a> Compiler<'a> {
                 Some(range.field),
             ));
         }
+
+        // Numbers are searched in their column, with both bounds made inclusive.
         let included = |bound, step, unbounded| match bound {
             Bound::Included((_, bits)) => Some(bits),
             Bound::Excluded((_, bits)) => u64::checked_add_signed(bits, step),

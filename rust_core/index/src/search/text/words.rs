@@ -113,6 +113,7 @@ pub(super) struct Words<'a> {
 impl Words<'_> {
     /// Some or all words of a text. If `ends_in_prefix`, the last one stands for all that begin with it.
     pub fn any(&self, text: &Match, slots: &[Slot], ends_in_prefix: bool) -> Result<Node> {
+        // Each position of the text matches any of its synonyms.
         let mut nodes = Vec::new();
         for (at, slot) in slots.iter().enumerate() {
             let is_prefix = ends_in_prefix && at + 1 == slots.len();
@@ -134,6 +135,8 @@ impl Words<'_> {
             };
             nodes.push(Node::either(slot.wordings.iter().map(wording))?);
         }
+
+        // Require all positions, or a minimum number of them.
         let (occur, minimum) = match &text.minimum {
             _ if nodes.len() < 2 => return Ok(nodes.pop().unwrap_or_else(Node::nothing)),
             _ if text.all => (Occur::Must, 0),

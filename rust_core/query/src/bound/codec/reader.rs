@@ -32,6 +32,8 @@ impl Reader<'_> {
         if format != FORMAT {
             return Err(wrong(format!("format {format}")));
         }
+
+        // The fields that every query has.
         let query = Query {
             command: self.command()?,
             relations: self.list(|r| {
@@ -49,6 +51,8 @@ impl Reader<'_> {
             parameters: self.list(Self::type_id)?,
             ..Query::select(Vec::new(), Vec::new())
         };
+
+        // The writer omits trailing fields that have their defaults.
         let with = if fields > 12 { self.list(Self::common)? } else { Vec::new() };
         let locks = if fields > 13 { self.list(Self::lock)? } else { Vec::new() };
         let distinct_on = if fields > 14 { self.list(|r| r.input.u16())? } else { Vec::new() };

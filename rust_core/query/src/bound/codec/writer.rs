@@ -20,6 +20,7 @@ pub(super) struct Writer {
 
 impl Writer {
     pub fn query(&mut self, query: &Query) -> Written {
+        // Trailing fields that have their defaults are omitted.
         let last = [
             query.with.is_empty(),
             query.locks.is_empty(),
@@ -36,6 +37,8 @@ impl Writer {
             query.watched.is_empty(),
         ];
         let fields = 12 + last.iter().rposition(|is_empty| !is_empty).map_or(0, |at| at as u64 + 1);
+
+        // The twelve fields that every query has.
         self.out.array(fields)?.u32(FORMAT)?;
         self.command(&query.command)?;
         self.list(&query.relations, |w, relation| {
@@ -56,6 +59,8 @@ impl Writer {
         self.maybe(query.limit.as_ref())?;
         self.maybe(query.offset.as_ref())?;
         self.types(&query.parameters)?;
+
+        // The optional fields, in the order of `last`.
         if fields > 12 {
             self.list(&query.with, |w, common| {
                 let fields = if common.recursion.is_none() { 2 } else { 4 };

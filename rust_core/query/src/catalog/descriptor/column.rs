@@ -92,6 +92,7 @@ impl Column {
         &self,
         out: &mut Encoder<W>,
     ) -> Result<(), minicbor::encode::Error<W::Error>> {
+        // Count the fields up to the last one that is set. This list begins with the last field.
         let is_set = [
             self.domain.is_some(),
             self.generated.is_some(),
@@ -103,6 +104,8 @@ impl Column {
         let fields = 10 - is_set.iter().take_while(|is_set| !**is_set).count();
         out.array(fields as u64)?;
         out.str(&self.name)?.u32(self.ty.0)?.i32(self.typmod)?.bool(self.not_null)?;
+
+        // An unset field before that one is written with its default.
         if fields > 4 {
             out.str(self.collation.name())?;
         }
@@ -139,6 +142,8 @@ impl Column {
         let ty = TypeId::from_oid(oid)
             .ok_or_else(|| DecodeError::message(format!("unknown type {oid}")))?;
         let (typmod, not_null) = (input.i32()?, input.bool()?);
+
+        // The remaining fields are optional.
         let mut collation = Collation::Default;
         if fields >= 5 {
             let name = input.str()?;
@@ -149,6 +154,8 @@ impl Column {
         if fields >= 6 {
             default = ColumnDefault::read(input)?;
         }
+
+        // Validate the missing value, which rows older than the column take.
         let mut missing = None;
         if fields >= 7 {
             match input.datatype()? {
@@ -160,6 +167,7 @@ impl Column {
             let value = format::read_binary(ty, NO_TYPMOD, missing, 1);
             value.map_err(|_| DecodeError::message("invalid value for the column"))?;
         }
+
         let is_dropped = fields >= 8 && input.bool()?;
         let generated = if fields >= 9 { input.decode()? } else { None };
         let domain = if fields >= 10 { input.decode()? } else { None };

@@ -210,6 +210,7 @@ impl Table {
         &self,
         out: &mut Encoder<&mut Vec<u8>>,
     ) -> Result<(), minicbor::encode::Error<std::convert::Infallible>> {
+        // Fields are positional, so writing one requires all those before it.
         let (has_rules, (later, last)) =
             (self.has_rules(), self.later_format().unwrap_or_default());
         let writes_triggers = last > 0 || self.has_inverted() || !self.routines().is_empty();
@@ -233,6 +234,8 @@ impl Table {
             more.into_iter().chain([writes_hints, writes_triggers]).map(u64::from).sum();
         let fields =
             if writes_all { 16 + appended + last } else { 11 + u64::from(self.sequence.is_some()) };
+
+        // Use the oldest format that can hold the table, so that older releases can read it.
         let format = match () {
             () if last > 0 => later,
             () if self.has_inverted() => FORMAT_WITH_INVERTED,
@@ -245,6 +248,8 @@ impl Table {
             () if has_rules => FORMAT_WITH_RULES,
             () => FORMAT,
         };
+
+        // The fields that every descriptor has.
         out.array(fields)?.u32(format)?.u32(self.oid)?.u32(self.version)?.u32(self.storage_id)?;
         out.u32(self.colocation)?.u8(self.kind_tag())?;
         out.str(&self.schema)?.str(&self.name)?;
@@ -253,6 +258,8 @@ impl Table {
             column.write(out)?;
         }
         out.encode(&self.primary_key)?.str(&self.primary_key_name)?;
+
+        // The optional fields.
         match &self.sequence {
             Some(sequence) => sequence.write(out)?,
             None if writes_all => drop(out.null()?),
@@ -398,6 +405,7 @@ impl Table {
     }
 
     fn read(input: &mut Decoder<'_>) -> Result<Result<Self, Error>, DecodeError> {
+        // A newer format is reported as unsupported, not as damage.
         let fields = counted(input)?;
         let format = input.u32()?;
         if format > FORMAT_MATERIALIZED {
@@ -410,6 +418,8 @@ impl Table {
         if has_rules && fields < 16 {
             return Err(DecodeError::message("table has too few fields"));
         }
+
+        // The fields that every descriptor has.
         let (oid, version, storage_id) = (input.u32()?, input.u32()?, input.u32()?);
         let colocation = input.u32()?;
         let (is_sequence, is_view) = match input.u8()? {
@@ -432,6 +442,7 @@ impl Table {
         if !primary_key.iter().all(|at| (1..=columns.len()).contains(&usize::from(*at))) {
             return Err(DecodeError::message("primary key names a missing column"));
         }
+
         let writes_all = fields >= 16;
         if writes_all && !is_sequence {
             input.null()?;
@@ -449,6 +460,8 @@ impl Table {
             sequence,
             ..Self::default()
         };
+
+        // The optional fields, whose presence depends on the count and the format.
         if writes_all {
             table.read_rules(input)?;
         }

@@ -63,6 +63,8 @@ impl CatalogSnapshot {
                 let message = format!("table \"{}\" cannot have {name}", table.name);
                 Err(Error::new(sqlstate::INVALID_TABLE_DEFINITION, message).with_detail(why))
             };
+
+            // These rules also apply when a table that already has the prefix is altered.
             if table.security.is_enabled && name == KeyPrefixes::NAMES[1] {
                 return invalid(
                     "It has row security, and all roles share the values of such keys.",
@@ -71,6 +73,8 @@ impl CatalogSnapshot {
             if table.primary_key.len() > 1 {
                 return invalid("Its primary key has more than one column.");
             }
+
+            // The other rules apply only to a new prefix.
             if old.is_some_and(|old| old.options().any(|option| option == (name, prefix))) {
                 continue;
             }
@@ -83,6 +87,7 @@ impl CatalogSnapshot {
                 let message = format!("{name} must have 1 to {PREFIX_BYTES_MAX} bytes");
                 return Err(Error::new(sqlstate::INVALID_PARAMETER_VALUE, message));
             }
+
             let access = self.database().granted_access();
             if self.rights_of(role, &access, Right::OF_DATABASES) & Right::Create as u16 == 0 {
                 let message = format!("permission denied to set {name}");

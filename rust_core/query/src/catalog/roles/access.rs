@@ -130,6 +130,8 @@ impl CatalogSnapshot {
             Some(grants) if grants.iter().any(|it| it.grantee == role) => Some("privileges for"),
             _ => None,
         };
+
+        // Objects that the role owns or has privileges on.
         let schemas = self.schemas().filter_map(|(oid, name)| {
             Some((oid, format!("{} schema {name}", how(&self.access_of_schema(name))?)))
         });
@@ -153,6 +155,8 @@ impl CatalogSnapshot {
         });
         let objects = schemas.chain(tables).chain(types).chain(databases).chain(routines);
         let mut all: Vec<(u32, String)> = objects.collect();
+
+        // Policies and default privileges that name the role.
         for table in self.tables() {
             let policies = table.security.policies.iter().filter(|it| it.roles.contains(&role));
             all.extend(policies.map(|it| {
@@ -163,6 +167,8 @@ impl CatalogSnapshot {
             let described = how(&default.access).zip(default.described(self));
             all.extend(described.map(|(how, it)| (default.oid, format!("{how} {it}"))));
         }
+
+        // List them in the order of their OIDs.
         all.sort_unstable();
         all.into_iter().map(|(_, shown)| shown).collect()
     }

@@ -152,10 +152,14 @@ impl Role {
         if fields < 8 + Self::OWN_FIELDS {
             return Err(DecodeError::message("role has too few fields"));
         }
+
+        // The header has the layout of a table's descriptor. Roles use only part of it.
         input.skip()?;
         let (oid, version) = (input.u32()?, input.u32()?);
         skip(input, 7, 3)?;
         let name = input.str()?.to_owned();
+
+        // The role's own fields.
         let (attributes, connection_limit) = (input.u8()?, input.i32()?);
         let valid_until = if is_null(input)? { None } else { Some(input.i64()?) };
         let password = if is_null(input)? { None } else { Some(input.str()?.to_owned()) };
@@ -170,6 +174,8 @@ impl Role {
             settings.push((input.str()?.to_owned(), input.str()?.to_owned()));
             skip(input, fields, 2)?;
         }
+
+        // Ignore fields that a newer release has appended.
         skip(input, fields, 8 + Self::OWN_FIELDS)?;
         Ok(Self {
             oid,

@@ -139,6 +139,7 @@ impl Group {
         node: NodeId,
         cx: &mut Context<'_>,
     ) -> Result<LogIndex, Refused> {
+        // The change must build on the current list, and leave the leader its vote.
         self.check_may_change()?;
         let current = self.members();
         if current.index != expected && !mutant!("stale_change_accepted") {
@@ -149,6 +150,8 @@ impl Group {
             return Err(ChangeRefused::OwnVote.into());
         }
         let next = current.after(step, node, self.log.last().next())?;
+
+        // A lagging voter could stall commits.
         let lags = |it: &Progress| {
             it.member.node == node && !it.is_caught_up(self.commit, cx.now, cx.limits)
         };
@@ -158,12 +161,15 @@ impl Group {
         {
             return Err(ChangeRefused::Lags { node }.into());
         }
+
+        // The new list must have a live majority, or the change could never commit.
         let counts =
             |it: &&Progress| next.has_vote(it.member.replica) && it.is_active(cx.now, cx.limits);
         let active = 1 + self.followers().iter().filter(counts).count();
         if active < majority(next.voters.len()) && !mutant!("change_without_a_live_majority") {
             return Err(ChangeRefused::NoMajority.into());
         }
+
         mark!("members_changed");
         Ok(self.append_own(next.to_entry(), cx))
     }

@@ -123,6 +123,7 @@ impl Group {
         members: &Members,
         cx: &mut Context<'_>,
     ) -> Result<(), Refused> {
+        // Refuse a snapshot that is unexpected, or may contradict committed entries.
         if !self.is_installing {
             return Err(Refused::NeedsNoSnapshot);
         }
@@ -133,6 +134,8 @@ impl Group {
         if term > self.term && !mutant!("snapshot_terms_ignored") {
             self.become_follower(term, None, StepDownCause::NewerTerm, cx);
         }
+
+        // Entries after the snapshot stay only if the log matches its last entry.
         let keeps_tail = is_held || mutant!("conflicting_tail_kept") && at.index < self.log.last();
         let truncates = !keeps_tail && at.index <= self.log.last();
         if keeps_tail {
@@ -145,6 +148,8 @@ impl Group {
         }
         self.log.install(at, keeps_tail);
         cx.out.record(LogRecord::Installed { gid: self.gid, at, truncates });
+
+        // Adopt the snapshot's position and member list.
         self.is_installing = false;
         (self.commit, self.handed, self.applied) = (self.commit.max(at.index), at.index, at.index);
         self.save(self.commit, cx);
@@ -152,6 +157,8 @@ impl Group {
             cx.out.events.push(Event::MembersChanged { gid: self.gid, members: members.clone() });
         }
         self.on_new_list(cx);
+
+        // Let the leader resume replication.
         if let Some(leader) = self.leader {
             self.accept(leader, self.commit, cx);
         }

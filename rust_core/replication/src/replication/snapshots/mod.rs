@@ -214,6 +214,8 @@ impl Replication {
         self.refuse_while_starting()?;
         let now = self.clock.monotonic_ns();
         self.machine.offer_snapshot(now, gid, request.term, request.committed)?;
+
+        // Pin the applied state, and describe its position in the log.
         let (at, index) = self.engine.snapshot_at_position(gid.0);
         let last_term = self.log.term_at(Stream(gid.0), index);
         let header = Box::new(Header {
@@ -226,9 +228,13 @@ impl Replication {
             total_bytes: 0,
             members: self.committed_members(gid).expect("the offer was made").clone(),
         });
+
+        // A new snapshot replaces an earlier one of this group for the same node.
         let (receiver, life) = (Member::of(request.replica), (self.node().0, self.incarnation));
         let snapshots = &mut self.snapshots;
         snapshots.close(|_, it| it.gid == gid && it.receiver.node == receiver.node);
+
+        // The incarnation keeps names distinct across restarts.
         snapshots.count += 1;
         let unique = [life.0, life.1, snapshots.count].map(u32::to_le_bytes).concat();
         let name = xxhash_rust::xxh3::xxh3_64(&unique);
@@ -303,6 +309,7 @@ impl Replication {
         let (token, reply) = match report {
             Report::Cleared { gid, attempt } => return self.on_cleared(gid, attempt),
             Report::Written { gid, attempt, token, outcome } => {
+                // Ignore the report of an abandoned attempt.
                 let incoming = self.snapshots.incoming.get_mut(&gid);
                 let Some(incoming) = incoming.filter(|it| it.attempt == attempt) else {
                     return Ok(());
@@ -332,6 +339,7 @@ impl Replication {
                 (token, outcome.map(|(bytes, is_last)| SnapshotReply::Chunk(bytes, is_last)))
             }
         };
+
         self.pending.snapshots.push((token, reply));
         Ok(())
     }

@@ -278,6 +278,7 @@ impl Worker {
             };
             is_over.then_some(*gid)
         };
+
         let over = state.waits.iter_mut().find_map(is_over);
         match over.and_then(|gid| state.waits.remove_entry(&gid)) {
             Some((gid, Wait::Purge { attempt, purge, is_dropped })) => {
@@ -292,6 +293,7 @@ impl Worker {
                 self.post(Report::Written { gid, attempt, token, outcome: Ok(Some(header)) });
             }
             None => {
+                // No wait has ended, so wake the flusher.
                 if !state.waits.is_empty() {
                     self.flusher.ring();
                 }

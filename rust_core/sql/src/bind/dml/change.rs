@@ -48,6 +48,7 @@ impl Binder<'_> {
         list: &[protobuf::Node],
         table: &Table,
     ) -> Result<Vec<(u16, Expr)>> {
+        // Bind the values. The subquery of `(a, b) = (SELECT ..)` is bound at its first column.
         let mut values = Vec::with_capacity(list.len());
         let mut row = Vec::new().into_iter();
         for item in list {
@@ -72,6 +73,8 @@ impl Binder<'_> {
             };
             values.push((target, self.assigned(value, "UPDATE")?));
         }
+
+        // Resolve and validate the target columns.
         let mut assignments: Vec<(u16, Expr)> = Vec::with_capacity(values.len());
         let whole = values.iter().filter(|(target, _)| target.indirection.is_empty());
         let whole: Vec<&str> = whole.map(|(target, _)| target.name.as_str()).collect();
@@ -101,6 +104,8 @@ impl Binder<'_> {
             }
             assignments.push((attnum, self.assignment(value, table, attnum)?));
         }
+
+        // Generated columns change with the columns that they read.
         generation::add_affected(&mut assignments, table);
         Ok(assignments)
     }

@@ -72,6 +72,8 @@ impl Binder<'_> {
         table: &Arc<Table>,
     ) -> Result<Vec<u32>> {
         let Some(infer) = &clause.infer else { return Ok(Vec::new()) };
+
+        // ON CONSTRAINT names one index. Zero stands for the primary key.
         if !infer.conname.is_empty() {
             if !table.primary_key.is_empty() && infer.conname == table.primary_key_name {
                 return Ok(arbiters_of(table, vec![0]));
@@ -86,6 +88,8 @@ impl Binder<'_> {
             );
             return Err(Error::new(sqlstate::UNDEFINED_OBJECT, message));
         }
+
+        // Otherwise bind the listed columns, expressions and predicate.
         let mut wanted = Wanted { fits: true, ..Wanted::default() };
         for element in &infer.index_elems {
             let Some(Node::IndexElem(element)) = inner(Some(element)) else { continue };
@@ -95,6 +99,8 @@ impl Binder<'_> {
             let bound = formulas::over_row(self, condition, PREDICATES)?;
             wanted.condition = Some(formulas::settled(self, bound)?.0);
         }
+
+        // Every unique index that matches them is an arbiter.
         let is_key = !table.primary_key.is_empty()
             && wanted.expressions.is_empty()
             && wanted.columns == table.primary_key.iter().copied().collect::<Set<u16>>();
@@ -130,6 +136,8 @@ impl Binder<'_> {
             let message = format!("{name} is not allowed in ON CONFLICT clause");
             return Err(self.error(sqlstate::INVALID_COLUMN_REFERENCE, infer.location, message));
         }
+
+        // An expression that is only a column counts as that column.
         let own = if let Some(node) = inner(element.expr.as_deref()) {
             let bound = formulas::over_row(self, node, EXPRESSIONS)?;
             let (expr, collation) = formulas::settled(self, bound)?;
@@ -146,6 +154,8 @@ impl Binder<'_> {
             wanted.columns.insert(attnum);
             table.column(attnum).map_or(Collation::Default, |column| column.collation)
         };
+
+        // An explicit collation matches only if it is the element's own.
         if !element.collation.is_empty() {
             let words = strings_of(&element.collation);
             wanted.fits &=

@@ -213,6 +213,8 @@ fn copy_form(binder: &Binder<'_>, options: &[protobuf::Node]) -> Result<CopyForm
             return Err(binder.error(sqlstate::SYNTAX_ERROR, option.location, message));
         }
     }
+
+    // Reject options that the format does not have.
     let format = specified.format.unwrap_or(CopyFormat::Text);
     let is_csv = format == CopyFormat::Csv;
     if format == CopyFormat::Binary {
@@ -242,10 +244,14 @@ fn copy_form(binder: &Binder<'_>, options: &[protobuf::Node]) -> Result<CopyForm
         let message = format!("COPY {what} available only in CSV mode");
         return Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
     }
+
+    // Apply the format's defaults.
     let delimiter = one(specified.delimiter, if is_csv { b',' } else { b'\t' }, "delimiter")?;
     let quote = one(specified.quote, b'"', "quote")?;
     let escape = one(specified.escape, quote, "escape")?;
     let null = specified.null.unwrap_or_else(|| if is_csv { "" } else { "\\N" }.to_owned());
+
+    // Reject characters that would make the data ambiguous.
     if matches!(delimiter, b'\n' | b'\r') {
         return Err(invalid("COPY delimiter cannot be newline or carriage return"));
     }
@@ -255,6 +261,7 @@ fn copy_form(binder: &Binder<'_>, options: &[protobuf::Node]) -> Result<CopyForm
     if is_csv && delimiter == quote {
         return Err(invalid("COPY delimiter and quote must be different"));
     }
+
     let (header, encoding, forced) =
         (specified.header.unwrap_or(Header::Absent), specified.encoding, specified.forced);
     Ok(CopyForm { format, delimiter, null, header, quote, escape, encoding, forced })

@@ -47,6 +47,8 @@ impl Binder<'_> {
         let table = self.range_variable(range)?;
         let (target, scope) = self.table_scope(&table, range)?;
         let with = self.with_clause(insert.with_clause.as_ref())?;
+
+        // Bind the source: DEFAULT VALUES, a VALUES list or a query.
         let wanted = self.insert_columns(&insert.cols, &table)?;
         let (rows, from) = match inner(insert.select_stmt.as_deref()) {
             None => (vec![self.default_row(&table, &[])?], Vec::new()),
@@ -63,6 +65,8 @@ impl Binder<'_> {
                 self.insert_found(node, &wanted, &table, insert)?
             }
         };
+
+        // The target table is in scope only for ON CONFLICT and RETURNING.
         self.level.scope = scope;
         let Conflicts { is_skipped, arbiters, update } = match &insert.on_conflict_clause {
             None => Conflicts::default(),
@@ -139,6 +143,8 @@ impl Binder<'_> {
                 format!("cannot insert a non-DEFAULT value into column \"{}\"", column.name);
             return Err(generation::not_writable(message, column));
         }
+
+        // OVERRIDING matters only for identity columns.
         let Some(ColumnDefault::Sequence(_, identity)) = column.default else {
             return self.assignment(value, table, attnum);
         };
@@ -219,11 +225,14 @@ impl Binder<'_> {
             };
             (protobuf::Node { node: Some(Node::ResTarget(Box::new(target))) }, *attnum)
         };
+
+        // A column with DEFAULT is omitted, which gives it its default.
         let given = values
             .iter()
             .zip(wanted)
             .filter(|(it, _)| !matches!(it.node, Some(Node::SetToDefault(_))));
         let (target_list, wanted): (Vec<_>, Vec<u16>) = given.map(target).unzip();
+
         let select = protobuf::SelectStmt {
             target_list,
             op: SetOperation::SetopNone.into(),

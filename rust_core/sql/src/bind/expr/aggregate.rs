@@ -151,6 +151,8 @@ impl Binder<'_> {
             let node = inner(by.node.as_deref()).expect("ORDER BY has an expression");
             let location = location_of(node);
             let bound = self.expr(node)?;
+
+            // Reuse an equal argument or earlier key, or else add a key.
             let is_argument = |of: &Expr| bound.ty != TypeId::UNKNOWN && *of == bound;
             let at = if let Some(at) = written.iter().position(is_argument) {
                 at
@@ -163,6 +165,8 @@ impl Binder<'_> {
                 }
                 written.len() + known.unwrap_or(keys.len() - 1)
             };
+
+            // Sorting twice by the same value has no effect.
             let of = written.get(at).or_else(|| keys.get(at - written.len()));
             self.comparable(of.map_or(TypeId::TEXT, |of| of.ty), "ordering", location)?;
             let target = u16::try_from(at).ok().filter(|_| at < OPERANDS_MAX);
@@ -172,6 +176,7 @@ impl Binder<'_> {
                 sort.push(key);
             }
         }
+
         match beside {
             Some(location) if call.agg_distinct => Err(self.error(
                 sqlstate::INVALID_COLUMN_REFERENCE,

@@ -43,6 +43,8 @@ impl Binder<'_> {
             });
             locations.push(location_of(node));
         }
+
+        // Without a cast, the type is the common type of the elements.
         let is_nested = elements.iter().any(|element| element.ty.is_array());
         let (ty, typmod, context) = match wanted {
             Some((ty, typmod)) => (ty, typmod, Context::Explicit),
@@ -65,6 +67,8 @@ impl Binder<'_> {
         if elements.is_empty() {
             return Ok(Expr::constant(Datum::Array(Array::empty(ty).into()), ty));
         }
+
+        // Coerce the elements, which are themselves arrays if there are several dimensions.
         let element_type =
             if is_nested { ty } else { ty.element().expect("an array has an element type") };
         let mut of = Vec::with_capacity(elements.len());
@@ -80,12 +84,14 @@ impl Binder<'_> {
         &mut self,
         indirection: &protobuf::AIndirection,
     ) -> Result<Expr> {
+        // Field selection has the same syntax node as a subscript.
         if let Some(field) = self.field(indirection)? {
             return Ok(field);
         }
         if let Some(field) = self.selected_field(indirection)? {
             return Ok(field);
         }
+
         let base = inner(indirection.arg.as_deref()).expect("a subscript has an operand");
         let whole = self.expr(base)?;
         let mut indices = Vec::with_capacity(indirection.indirection.len());
@@ -95,6 +101,8 @@ impl Binder<'_> {
             };
             indices.push(&**index);
         }
+
+        // Types other than arrays that take subscripts.
         if whole.ty == TypeId::HSTORE {
             let key = self.hstore_key(&indices)?;
             return self.binary_operator("->", whole, key, location_of(base));
@@ -107,6 +115,8 @@ impl Binder<'_> {
         {
             return self.letter(whole, index.uidx.as_deref());
         }
+
+        // If any subscript is a slice, the result is an array.
         let element = self.subscripted_element(whole.ty, indices.len(), location_of(base))?;
         let (typmod, place) = (whole.typmod, self.array_subscripts(&indices)?);
         if !indices.iter().any(|index| index.is_slice) {

@@ -133,11 +133,14 @@ impl Binder<'_> {
         context: Context,
         location: i32,
     ) -> Result<Expr> {
+        // A record carries the names of its fields.
         if let Some(of) = self.composite(value.ty).filter(|_| ty == TypeId::RECORD) {
             let names = names_list(of.columns.iter().map(|it| &*it.name));
             let kind = ExprKind::Call(ROW_TO_RECORD, vec![value, names]);
             return Ok(Expr { kind, ty, typmod: NO_TYPMOD });
         }
+
+        // The only other cast is from a record to a composite type.
         let message =
             format!("cannot cast type {} to {}", self.type_name(value.ty), self.type_name(ty));
         let refusal = self.error(sqlstate::CANNOT_COERCE, location, message);
@@ -148,6 +151,8 @@ impl Binder<'_> {
                 |of, ty| Expr { kind: ExprKind::CastByText(Box::new(of)), ty, typmod: NO_TYPMOD };
             return Ok(by_text(by_text(value, TypeId::TEXT), ty));
         };
+
+        // Coerce a row constructor field by field.
         let mut given = arguments.into_iter().skip(2);
         let mut fields = Vec::with_capacity(of.columns.len());
         for (number, column) in (1..).zip(&of.columns) {
@@ -228,6 +233,8 @@ impl Binder<'_> {
         if !matches!(inner(Some(last)), Some(Node::AStar(_))) {
             return Ok(None);
         }
+
+        // A FROM item or a function call may supply its columns directly.
         let row = with_parts(of, before);
         if let Some(item) = self.whole_row(inner(Some(&row))).cloned() {
             return self.columns_of_row(&item, location_of(target)).map(Some);
@@ -237,6 +244,8 @@ impl Binder<'_> {
         {
             return Ok(Some(fields));
         }
+
+        // Any other value needs a composite type.
         let row = self.child(Some(&row))?;
         match self.fields_of_value(&row)? {
             Some(fields) => Ok(Some(fields)),

@@ -258,6 +258,8 @@ impl Folder<'_> {
         let (ExprKind::And(of) | ExprKind::Or(of)) = &mut expr.kind else {
             unreachable!("the caller matched it");
         };
+
+        // Flatten nested uses of the same operator, and drop constants that do not decide.
         let mut pending: Vec<Expr> = std::mem::take(of);
         pending.reverse();
         let mut has_null = false;
@@ -286,6 +288,8 @@ impl Folder<'_> {
                 },
             }
         }
+
+        // One NULL must stay: it is the result if no other operand decides.
         if has_null {
             of.push(Expr::constant(Datum::Null, TypeId::BOOL));
         }
@@ -302,6 +306,7 @@ impl Folder<'_> {
         let ExprKind::Case { whens, otherwise } = &mut expr.kind else {
             unreachable!("the caller matched it");
         };
+
         let mut at = 0;
         while let Some((condition, value)) = whens.get_mut(at) {
             self.fold(condition)?;
@@ -310,6 +315,8 @@ impl Folder<'_> {
                 continue;
             }
             self.fold(value)?;
+
+            // The value of a WHEN that always holds becomes the ELSE.
             if is_true(condition) {
                 *otherwise = Some(Box::new(value.clone()));
                 whens.truncate(at);
@@ -320,6 +327,7 @@ impl Folder<'_> {
             }
             at += 1;
         }
+
         if let Some(otherwise) = otherwise {
             self.fold(otherwise)?;
         }

@@ -35,6 +35,8 @@ impl Binder<'_> {
         if let Some(resolved) = self.routine_call(call, None)? {
             return self.value_of_call(call, resolved, None);
         }
+
+        // No user-defined routine was chosen, so the name must be that of a built-in.
         let words = strings_of(&call.funcname);
         let name = match self.at(call.location, qualified(&words, self.database()))? {
             (None | Some("pg_catalog"), name) => name.to_owned(),
@@ -50,6 +52,8 @@ impl Binder<'_> {
             }
         };
         self.at(call.location, citus_calls::refuse_misplaced(&name))?;
+
+        // Aggregate, window and set-returning calls have their own rules.
         if call.agg_within_group || is_percentile(&name) {
             return self.ordered_set_call(&name, call);
         }
@@ -66,6 +70,7 @@ impl Binder<'_> {
         if set_named(call).is_some() {
             return self.listed_call(call, None);
         }
+
         if let ("row_to_json", [row]) = (name.as_str(), call.args.as_slice())
             && !is_aggregating(call)
             && let Some(object) = self.row_as_json(row)?

@@ -218,6 +218,7 @@ fn matches(given: &[TypeId], wanted: &[TypeId]) -> bool {
 
 /// The index of the best of `signatures` for operands of the `given` types, if there is one.
 pub(in crate::bind) fn choose(given: &[TypeId], signatures: &[Vec<TypeId>]) -> Option<usize> {
+    // An exact match wins. Otherwise keep the signatures that accept the operands.
     let mut left: Vec<usize> = Vec::new();
     for (at, wanted) in signatures.iter().enumerate() {
         if given == wanted.as_slice() {
@@ -227,6 +228,8 @@ pub(in crate::bind) fn choose(given: &[TypeId], signatures: &[Vec<TypeId>]) -> O
             left.push(at);
         }
     }
+
+    // Prefer the most exact types, then the most preferred types.
     let wanted = |at: &usize| signatures.get(*at).expect("an index of signatures");
     keep_best(&mut left, |at| {
         given.iter().zip(wanted(at)).filter(|(g, w)| g == w && **g != TypeId::UNKNOWN).count()
@@ -241,12 +244,15 @@ pub(in crate::bind) fn choose(given: &[TypeId], signatures: &[Vec<TypeId>]) -> O
             given.iter().zip(wanted(at)).filter(fits).count()
         });
     }
+
+    // Break remaining ties by inferring the types of unknown operands.
     if left.len() > 1 && given.contains(&TypeId::UNKNOWN) {
         left = by_unknown_categories(given, left, signatures);
     }
     if left.len() > 1 {
         left = as_if_all_alike(given, left, signatures);
     }
+
     match left.as_slice() {
         [only] => Some(*only),
         _ => None,
@@ -270,6 +276,7 @@ fn by_unknown_categories(
     candidates: Vec<usize>,
     signatures: &[Vec<TypeId>],
 ) -> Vec<usize> {
+    // Choose a category for each unknown operand, or give up.
     let mut wanted: Vec<Option<(char, bool)>> = Vec::with_capacity(given.len());
     for (position, ty) in given.iter().enumerate() {
         if *ty != TypeId::UNKNOWN {
@@ -291,6 +298,8 @@ fn by_unknown_categories(
         };
         wanted.push(Some((category, categories.contains(&(category, true)))));
     }
+
+    // Narrow the candidates, unless none would remain.
     let fits = |at: &usize| {
         let signature = signatures.get(*at).expect("an index of signatures");
         signature.iter().zip(&wanted).all(|(ty, wanted)| {

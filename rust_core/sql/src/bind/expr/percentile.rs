@@ -37,6 +37,8 @@ impl Binder<'_> {
             return Err(self.unsupported(location, format!("{name} WITHIN GROUP")));
         }
         self.check_aggregate_place(location)?;
+
+        // The sort expressions follow the direct arguments in the signature.
         let (mut arguments, filter) = self.in_aggregate(|it| it.aggregate_operands(call))?;
         let order = call.agg_order.iter().filter_map(|item| match inner(Some(item)) {
             Some(Node::SortBy(by)) if call.agg_within_group => Some(&**by),
@@ -50,6 +52,8 @@ impl Binder<'_> {
         let site = CallSite::of(self, call)?;
         let wrong =
             |binder: &Self, code, message: String| Err(binder.error(code, location, message));
+
+        // Any other function is an error, whose message depends on the function's kind.
         if !is_percentile(name) {
             if builtin::aggregates(name).any(|row| row.args.len() == types.len()) {
                 let message = format!(
@@ -62,6 +66,8 @@ impl Binder<'_> {
                 format!("WITHIN GROUP specified, but {name} is not an aggregate function");
             return wrong(self, sqlstate::WRONG_OBJECT_TYPE, message);
         }
+
+        // Resolve the overload, and coerce the operands.
         let wanted = Overload::choose(self, &site, &types, unsupported::overloads(name))?.wanted;
         let (Some(value), [by]) = (arguments.pop(), order.as_slice()) else {
             let message = format!("WITHIN GROUP is required for ordered-set aggregate {name}");
@@ -79,6 +85,8 @@ impl Binder<'_> {
             TypeId::ANYELEMENT => self.settle(value, location)?,
             ty => self.coerce(value, ty, NO_TYPMOD, Context::Implicit, location)?,
         };
+
+        // The result is a scalar function of the sorted array of all values.
         let ty = value.ty;
         let values = self.sorted_values(value, filter, by)?;
         let first = fraction.as_ref().map_or(TypeId::ANYARRAY, |fraction| fraction.ty);

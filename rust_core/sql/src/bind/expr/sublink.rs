@@ -84,6 +84,8 @@ impl Binder<'_> {
             let message = "number of columns does not match number of values";
             return Err(self.error(sqlstate::SYNTAX_ERROR, link.location, message));
         }
+
+        // Wrap the query in a scalar subquery that packs its columns into one value.
         let derived = self.derived("", Rows::Query(Box::new(Nested::of(query))), columns);
         let range = self.ranges.get(&derived.relation).expect("the relation is in scope");
         let values: Vec<Expr> =
@@ -98,6 +100,8 @@ impl Binder<'_> {
         let nested =
             Nested::of(Query::select(vec![JoinTree::Derived(Box::new(derived))], vec![target]));
         let row = self.subquery(SubqueryKind::Scalar, nested, (TypeId::BYTEA, NO_TYPMOD));
+
+        // Each assigned column unpacks its own field.
         let value = |(at, ty)| {
             let arguments = vec![self.copy(&row)?, Expr::constant(Datum::Int4(at), TypeId::INT4)];
             Ok(Expr { kind: ExprKind::Call(catalog::UNPACK_ROW, arguments), ty, typmod: NO_TYPMOD })
@@ -129,6 +133,7 @@ impl Binder<'_> {
         node: &Node,
         kind: SubqueryKind,
     ) -> Result<Expr> {
+        // Bind both sides, which must be equally wide.
         let Selected { query, columns } = self.inner_select(node, true)?;
         let test = inner(link.testexpr.as_deref()).expect("the subquery test has an operand");
         let names = strings_of(&link.oper_name);
@@ -141,6 +146,8 @@ impl Binder<'_> {
             let message = format!("subquery has too {what} columns");
             return Err(self.error(sqlstate::SYNTAX_ERROR, link.location, message));
         }
+
+        // Compare the left values with the columns of the query.
         let rows = Rows::Query(Box::new(Nested::of(query)));
         let derived = self.derived("", rows, columns);
         let member = self.ranges.get(&derived.relation).expect("the relation is in scope");
@@ -163,6 +170,9 @@ impl Binder<'_> {
             let message = format!("{message} {}", self.type_name(condition.ty));
             return Err(self.error(sqlstate::DATATYPE_MISMATCH, link.location, message));
         }
+
+        // The subquery returns that comparison for each row, with the left values as outer
+        // references.
         let mut target =
             Target { expr: condition, name: String::new(), hidden: false, origin: (0, 0) };
         self.assign_each([&mut target.expr])?;

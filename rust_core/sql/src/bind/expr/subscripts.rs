@@ -114,6 +114,8 @@ impl Binder<'_> {
         };
         let indices: Vec<&AIndices> =
             target.indirection.iter().map(index).collect::<Result<_>>()?;
+
+        // Choose the assignment function and the type of the part. A NULL array counts as empty.
         let (ty, typmod) = (old.ty, old.typmod);
         let (procedure, old, part, place) = if ty == TypeId::JSONB {
             (ASSIGN_JSONB, old, ty, self.jsonb_path(&indices)?)
@@ -130,6 +132,7 @@ impl Binder<'_> {
                 (ASSIGN_ELEMENT, old, element, place)
             }
         };
+
         if !can_coerce(value.ty, part, Context::Assignment) {
             let (name, wanted, found) =
                 (&target.name, self.type_name(part), self.type_name(value.ty));

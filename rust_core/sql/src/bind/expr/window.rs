@@ -84,6 +84,8 @@ impl Binder<'_> {
         let site = CallSite::of(self, call)?;
         let is_aggregate = builtin::aggregates(name).next().is_some();
         let candidates: Vec<_> = window_functions::named(name).map(|row| &row.signature).collect();
+
+        // Resolve a scalar function first, so that a missing one is reported as missing.
         if !is_aggregate && candidates.is_empty() {
             builtin::scalar_call(self, &site, arguments)?;
             let message = format!(
@@ -91,6 +93,8 @@ impl Binder<'_> {
             );
             return Err(self.error(sqlstate::WRONG_OBJECT_TYPE, call.location, message));
         }
+
+        // PostgreSQL does not implement these clauses either.
         let absent = [
             (call.agg_distinct, "DISTINCT is not implemented for window functions"),
             (
@@ -105,6 +109,7 @@ impl Binder<'_> {
         if let Some((_, message)) = absent.iter().find(|(is_there, _)| *is_there) {
             return Err(self.error(sqlstate::FEATURE_NOT_SUPPORTED, call.location, *message));
         }
+
         let overload = if is_aggregate {
             choose_aggregate(self, call, &arguments)?
         } else {
@@ -121,6 +126,7 @@ impl Binder<'_> {
         call: WindowCall,
         name: &str,
     ) -> Option<(u16, u16)> {
+        // Each distinct window is a derived relation.
         let is_same = |known: &Window| {
             (&known.partition, &known.order, &known.sort, &known.frame)
                 == (&window.partition, &window.order, &window.sort, &window.frame)
@@ -133,6 +139,8 @@ impl Binder<'_> {
             self.level.windows.push(Window { relation, ..window });
             self.level.windows.len() - 1
         });
+
+        // Each distinct call is one of its columns.
         let window = self.level.windows.get_mut(at)?;
         let known = window.calls.iter().position(|known| *known == call);
         if known.is_none() {
@@ -200,6 +208,7 @@ impl Binder<'_> {
             self.check_copy(written, &named)?;
             of = Some(self.definition_of(&named)?);
         }
+
         let mut partition = Vec::with_capacity(written.partition_clause.len());
         for node in written.partition_clause.iter().filter_map(|node| inner(Some(node))) {
             let bound = self.expr(node)?;
@@ -207,6 +216,7 @@ impl Binder<'_> {
             self.comparable(key.ty, "equality", location_of(node))?;
             partition.push(key);
         }
+
         let (mut order, mut sort): (Vec<Expr>, Vec<SortKey>) = (Vec::new(), Vec::new());
         for node in &written.order_clause {
             let Some(Node::SortBy(by)) = inner(Some(node)) else {
@@ -222,6 +232,8 @@ impl Binder<'_> {
             order.push(key);
         }
         let frame = self.frame(written)?;
+
+        // A referenced window supplies the partitioning, and the order unless one is given here.
         if let Some(of) = of {
             partition = of.partition;
             if order.is_empty() {
@@ -269,6 +281,7 @@ impl Binder<'_> {
         if !absent.is_empty() {
             return Err(self.unsupported(written.location, absent));
         }
+
         let start = if has(option::START_BEFORE) {
             FrameEnd::Preceding(self.frame_offset(written.start_offset.as_deref())?)
         } else if has(option::START_BEHIND) {
@@ -278,6 +291,7 @@ impl Binder<'_> {
         } else {
             FrameEnd::Current
         };
+
         let end = if has(option::END_BEFORE) {
             FrameEnd::Preceding(self.frame_offset(written.end_offset.as_deref())?)
         } else if has(option::END_BEHIND) {

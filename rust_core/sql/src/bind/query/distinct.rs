@@ -55,6 +55,8 @@ impl Binder<'_> {
             let at = self.sort_target(node, ("DISTINCT ON", false), targets)?;
             wanted.push((u16::try_from(at).expect("TARGETS_MAX fits"), location_of(node)));
         }
+
+        // If ORDER BY has any other key, all DISTINCT ON expressions must come before it.
         let place = |target| wanted.iter().find(|(other, _)| *other == target).map(|(_, at)| *at);
         let other = sort.iter().position(|key| place(key.target).is_none());
         let behind = other.and_then(|other| sort.get(other..)).unwrap_or_default();
@@ -65,6 +67,7 @@ impl Binder<'_> {
             let message = "SELECT DISTINCT ON expressions must match initial ORDER BY expressions";
             return Err(self.error(sqlstate::INVALID_COLUMN_REFERENCE, location, message));
         }
+
         for (target, location) in &wanted {
             let ty = targets.get(usize::from(*target)).map_or(TypeId::TEXT, |of| of.expr.ty);
             self.comparable(ty, "equality", *location)?;

@@ -42,6 +42,7 @@ impl Binder<'_> {
     fn bind_from_item(&mut self, node: Option<&Node>) -> Result<(JoinTree, Scope)> {
         let (tree, mut scope) = match node {
             Some(Node::RangeVar(range)) => {
+                // A name is a stored table only if it is none of these, tried in order.
                 if let Some(common) = self.range_common(range)? {
                     common
                 } else if let Some(changed) = self.range_transition(range)? {
@@ -70,6 +71,7 @@ impl Binder<'_> {
             Some(Node::JoinExpr(join)) => return self.join(join),
             absent => return Err(Error::unsupported(words::of(absent))),
         };
+
         let range = if let Some(Node::RangeVar(range)) = node { Some(range) } else { None };
         if let Some(range) = range {
             self.complete_item(range, &tree, &mut scope)?;
@@ -162,6 +164,8 @@ impl Binder<'_> {
             let error = Error::new(sqlstate::FEATURE_NOT_SUPPORTED, what);
             return Err(self.located(range.location, error));
         }
+
+        // Sequences and views share the namespace of tables, but are not valid here.
         let of_system = Some(range.schemaname.as_str()).filter(|schema| !schema.is_empty());
         self.refuse_absent(of_system.unwrap_or("pg_catalog"), range)?;
         let table = self.relation(&range.schemaname, &range.relname);
@@ -172,6 +176,7 @@ impl Binder<'_> {
         {
             return Err(self.unsupported(range.location, "a view in the place of a table"));
         }
+
         table.ok_or_else(|| {
             let message = format!("relation \"{shown}\" does not exist");
             let error = self.error(sqlstate::UNDEFINED_TABLE, range.location, message);
@@ -282,10 +287,13 @@ impl Binder<'_> {
             is_join: true,
             columns: columns.to_vec(),
         };
+
         if let Some(alias) = &join.join_using_alias {
             let items = vec![item(alias, scope.visible.get(..merged).unwrap_or_default())];
             scope = scope.beside(Scope { items, ..Scope::default() })?;
         }
+
+        // The join's alias may rename the leading columns.
         let Some(alias) = &join.alias else { return Ok(scope) };
         self.note(|notes| notes.fixed_names.extend(scope.visible.iter().map(|it| it.name.clone())));
         let (name, count, given) = (&alias.aliasname, scope.visible.len(), alias.colnames.len());
@@ -300,6 +308,8 @@ impl Binder<'_> {
         {
             new.clone_into(&mut column.name);
         }
+
+        // From here on, the join is the only item in scope.
         scope.items = vec![item(alias, &scope.visible)];
         self.note_item(None, &scope);
         self.beside.push(name.clone());
@@ -340,6 +350,7 @@ impl Binder<'_> {
         names: &[String],
         (left, right): (Scope, Scope),
     ) -> Result<(Option<Expr>, Scope)> {
+        // Find each named column on both sides.
         let mut sides = Vec::with_capacity(names.len());
         for (at, name) in names.iter().enumerate() {
             if names.iter().take(at).any(|before| before == name) {
@@ -349,10 +360,13 @@ impl Binder<'_> {
             }
             sides.push((merged_side(&left, name, "left")?, merged_side(&right, name, "right")?));
         }
+
         let mut conditions = Vec::with_capacity(names.len());
         for (of_left, of_right) in &sides {
             conditions.push(self.binary_operator("=", of_left.clone(), of_right.clone(), -1)?);
         }
+
+        // The merged columns replace the originals, and come first.
         let mut merged: Vec<Visible> = Vec::with_capacity(names.len());
         for (name, (of_left, of_right)) in names.iter().zip(sides) {
             let value = self.merged(kind, of_left, of_right)?;
@@ -361,6 +375,7 @@ impl Binder<'_> {
         let mut scope = left.beside(right)?;
         scope.visible.retain(|visible| !names.contains(&visible.name));
         scope.visible.splice(0..0, merged);
+
         let on = if conditions.len() == 1 {
             conditions.pop()
         } else {

@@ -131,6 +131,7 @@ impl Binder<'_> {
                 (GroupingSetKind::GroupingSetSimple, &row.args)
             }
             _ => {
+                // A plain expression is one set of one key.
                 let key = self.group_item(node, targets)?;
                 let at = keys.iter().position(|known| *known == key).unwrap_or(keys.len());
                 if at > GROUPED_MAX {
@@ -140,6 +141,7 @@ impl Binder<'_> {
                 return Ok(vec![[at].into()]);
             }
         };
+
         let mut parts = Vec::with_capacity(content.len());
         for part in content {
             parts.extend(self.sets_of(part, keys, targets)?);
@@ -147,6 +149,8 @@ impl Binder<'_> {
                 return Err(self.too_many_sets(item));
             }
         }
+
+        // ROLLUP yields each prefix of the parts, and CUBE each subset.
         let union = |is_in: &dyn Fn(usize) -> bool| -> KeySet {
             parts
                 .iter()
@@ -178,6 +182,8 @@ impl Binder<'_> {
             let message = "GROUPING must have fewer than 32 arguments";
             return Err(self.error(sqlstate::TOO_MANY_ARGUMENTS, call.location, message));
         }
+
+        // GROUPING is allowed only where an aggregate is.
         let refusal = match self.level.no_aggregates_in {
             Some(clause) => Some(format!("grouping operations are not allowed in {clause}")),
             None => self
@@ -188,6 +194,8 @@ impl Binder<'_> {
         if let Some(message) = refusal {
             return Err(self.error(sqlstate::GROUPING_ERROR, call.location, message));
         }
+
+        // Record the arguments, to be matched with the keys once GROUP BY is bound.
         let mut arguments = Vec::with_capacity(call.args.len());
         for node in call.args.iter().filter_map(|node| inner(Some(node))) {
             let argument = self.expr(node)?;

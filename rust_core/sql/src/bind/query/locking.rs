@@ -77,6 +77,8 @@ impl Binder<'_> {
             let message = format!("{strength} must specify unqualified relation names");
             return Err(self.error(sqlstate::SYNTAX_ERROR, range.location, message));
         }
+
+        // Lock each FROM item that has this name.
         let mut found = false;
         let Query { from, locks, .. } = query;
         each_item(from, &mut |item, may_lack| {
@@ -97,6 +99,7 @@ impl Binder<'_> {
             }
             lock((item, may_lack), locks, request, &mut self.seen)
         })?;
+
         if found {
             return Ok(());
         }

@@ -115,6 +115,8 @@ impl Binder<'_> {
             siblings.iter().flat_map(|scope| scope.relations.iter().copied()).collect();
         let ((left_own, left_read), (right_own, right_read)) =
             (left.relations(), right.relations());
+
+        // Only the right side of a LEFT JOIN may read the other side.
         let reads_left = !right_read.is_disjoint(&left_own);
         if reads_left && kind != JoinType::JoinLeft {
             let table = right_read.intersection(&left_own).next();
@@ -124,6 +126,8 @@ impl Binder<'_> {
                 "The combining JOIN type must be INNER or LEFT for a LATERAL reference.",
             ));
         }
+
+        // PostgreSQL allows the following cases, but they cannot be planned here.
         let mut read = left_read.union(&right_read);
         let reads_beyond = read.any(|relation| {
             siblings.contains(relation)
@@ -204,6 +208,7 @@ impl Binder<'_> {
     /// The rows and columns of functions in FROM. A column that is named after its function has an
     /// empty name here.
     fn rows_of(&mut self, functions: &[&Node], counted: bool) -> Result<(Rows, Vec<RangeColumn>)> {
+        // A single user-defined routine that returns rows.
         let resolved = match functions {
             [Node::FuncCall(call)] => self.routine_call(call, None)?,
             _ => None,
@@ -212,6 +217,8 @@ impl Binder<'_> {
             columns.extend(counted.then(|| column("ordinality", TypeId::INT8, NO_TYPMOD)));
             return Ok((Rows::Calls { of: vec![call], counted }, columns));
         }
+
+        // A single scalar function yields one row.
         if let [node] = functions
             && !is_set(node)
             && !counted
@@ -230,6 +237,8 @@ impl Binder<'_> {
             let query = Query::select(Vec::new(), vec![target]);
             return Ok((Rows::Query(Box::new(Nested::of(query))), columns));
         }
+
+        // Built-in set-returning functions, with their columns side by side.
         let (mut of, mut columns) = (Vec::with_capacity(functions.len()), Vec::new());
         for node in functions {
             let Node::FuncCall(call) = node else {
@@ -318,6 +327,8 @@ impl Binder<'_> {
         field: usize,
     ) -> Result<Expr> {
         let ty = *call_of.types.get(field).expect("overloads have the same columns");
+
+        // All set-returning calls of a select list form one derived relation.
         if self.level.listed.is_none() {
             let relation = DERIVED + self.next_derived;
             self.next_derived += 1;
@@ -327,6 +338,8 @@ impl Binder<'_> {
         }
         let listed = self.level.listed.as_mut().expect("the list exists");
         let relation = listed.relation;
+
+        // Equal calls share their columns.
         let known = listed.calls.iter().position(|known| *known == call_of);
         let before = listed.calls.iter().take(known.unwrap_or(usize::MAX));
         let at = before.map(|call| call.types.len()).sum::<usize>() + field;
@@ -340,6 +353,7 @@ impl Binder<'_> {
             }
             listed.calls.push(call_of);
         }
+
         let attnum = u16::try_from(at + 1).map_err(|_| {
             self.error(sqlstate::PROGRAM_LIMIT_EXCEEDED, call.location, "too many functions")
         })?;
@@ -391,6 +405,8 @@ impl Binder<'_> {
     ) -> Option<Derived> {
         let Rows::Calls { of: calls, .. } = &listed.rows else { return None };
         let references: Vec<&mut Expr> = exprs.collect();
+
+        // Find the columns that the expressions read.
         let mut used = Set::new();
         for expr in &references {
             expr.any(&mut |expr| {
@@ -402,6 +418,8 @@ impl Binder<'_> {
                 false
             });
         }
+
+        // Keep the calls that produce any of those columns.
         let (of, columns): (Vec<&SetCall>, Vec<_>) = with_columns(calls)
             .filter(|(_, columns)| columns.clone().any(|at| used.contains(&at)))
             .unzip();
@@ -413,6 +431,8 @@ impl Binder<'_> {
         let columns = moved.keys().filter_map(|at| all.get(at - 1)).cloned().collect();
         let rows = Rows::Calls { of: of.into_iter().cloned().collect(), counted: false };
         let derived = self.derived("", rows, columns);
+
+        // Renumber the references.
         let renumbered = |kind: &ExprKind| match *kind {
             ExprKind::Column { relation, attnum } if relation == listed.relation => {
                 let attnum = *moved.get(&usize::from(attnum))?;

@@ -109,6 +109,7 @@ impl Binder<'_> {
     }
 
     fn plain_select(&mut self, select: &protobuf::SelectStmt, settles: bool) -> Result<Selected> {
+        // Bind the clauses in PostgreSQL's order, which determines the types of parameters.
         let mut from = self.bind_from(&select.from_clause)?;
         self.level.no_sets_in = None;
         self.window_clause(&select.window_clause)?;
@@ -130,11 +131,15 @@ impl Binder<'_> {
         }
         let mut offset = self.limit(select.limit_offset.as_deref(), "OFFSET")?;
         let (mut limit, with_ties) = self.limit_clause(select)?;
+
+        // Type the remaining untyped targets, and resolve grouping sets.
         if settles {
             self.settle_targets(&mut targets)?;
         }
         let exprs = targets.iter_mut().map(|target| &mut target.expr).chain(&mut having);
         self.resolve_sets(&mut group, exprs.chain(listed.iter_mut().flat_map(arguments_mut)))?;
+
+        // Assign collations.
         let key = |target: &u16| SortKey { target: *target, descending: false, nulls_first: false };
         let compared: Vec<SortKey> =
             sort.iter().copied().chain(distinct_on.iter().map(key)).collect();
@@ -145,6 +150,7 @@ impl Binder<'_> {
         self.assign_each(windows.iter_mut().flat_map(Window::operands_mut))?;
         let conditions = filter.iter_mut().chain(&mut having);
         self.assign_each(conditions.chain(&mut offset).chain(&mut limit))?;
+
         let columns = self.shown_columns(&targets, &collations);
         let mut query = Query {
             filter,
@@ -157,6 +163,8 @@ impl Binder<'_> {
             with_ties,
             ..Query::select(from, targets)
         };
+
+        // Without grouping, the set-returning calls of the select list become a FROM item.
         let calls = if !group.is_present && self.level.aggregates.is_empty() && having.is_none() {
             let calls = listed.as_ref().map(|it| it.relation);
             query.from.extend(listed.map(|listed| JoinTree::Derived(Box::new(listed))));
@@ -181,6 +189,8 @@ impl Binder<'_> {
                 return Err(Error::unsupported(words::of(inner(Some(item)))));
             };
             let value = inner(item.val.as_deref()).expect("a target has a value");
+
+            // The forms of `*` expand to several targets.
             if let Node::ColumnRef(column) = value
                 && matches!(
                     column.fields.last().and_then(|f| f.node.as_ref()),
@@ -206,6 +216,8 @@ impl Binder<'_> {
                 }));
                 continue;
             }
+
+            // Any other item is one target, named after its expression unless it has an alias.
             let bound = self.expr(value)?;
             let name = if item.name.is_empty() { column_name(value) } else { item.name.clone() };
             if item.name.is_empty() {
@@ -214,6 +226,7 @@ impl Binder<'_> {
             let origin = self.origin(&bound);
             targets.push(Target { expr: bound, name, hidden: false, origin });
         }
+
         if targets.len() > TARGETS_MAX {
             return Err(too_many_targets(TARGETS_MAX));
         }
@@ -322,6 +335,7 @@ impl Binder<'_> {
         (clause, distinct): (&str, bool),
         targets: &mut Vec<Target>,
     ) -> Result<usize> {
+        // Look for an existing target by name, then by position, then by expression.
         let mut found = self.output_name(node, clause, targets)?;
         if found.is_none() {
             found = self.output_position(node, clause, targets)?;
@@ -336,6 +350,8 @@ impl Binder<'_> {
             self.settle_target(targets.get_mut(at).expect("the target exists"))?;
             return Ok(at);
         }
+
+        // Add a hidden target. DISTINCT cannot have one, since it would change the duplicates.
         let bound = bound.expect("a new target has been bound");
         let bound = self.settle(bound, location_of(node))?;
         if distinct {
@@ -475,6 +491,8 @@ impl Binder<'_> {
     ) -> Result<Option<Derived>> {
         let Query { targets, windows, .. } = query;
         let mut keys: Keys = self.grouping_keys(group);
+
+        // Targets, windows and HAVING are evaluated after grouping.
         for target in targets.iter_mut() {
             let over_rows = target.expr.clone();
             target.expr = self.as_key(over_rows, &mut keys)?;
@@ -487,6 +505,8 @@ impl Binder<'_> {
             None => None,
             Some(having) => Some(self.over_groups(having, &mut keys)?),
         };
+
+        // Set-returning calls in the targets run after grouping, and those in the keys before it.
         let exprs = targets.iter_mut().map(|target| &mut target.expr);
         let mut per_group = listed.and_then(|all| self.used_calls(all, exprs));
         for argument in per_group.iter_mut().flat_map(arguments_mut) {
@@ -495,6 +515,7 @@ impl Binder<'_> {
         let per_row = listed.and_then(|all| self.used_calls(all, keys.exprs.iter_mut()));
         refuse_repeated_subqueries(per_row.as_ref(), per_group.as_ref())?;
         query.from.extend(per_row.map(|calls| JoinTree::Derived(Box::new(calls))));
+
         let aggregates = std::mem::take(&mut self.level.aggregates);
         query.grouping = Some(Grouping { keys: keys.exprs, aggregates, having });
         Ok(per_group)

@@ -59,6 +59,8 @@ pub(in crate::bind) fn show_last_values(binder: &mut Binder<'_>, scope: &mut Sco
     };
     let [schema, name, .., last] = item.columns.as_mut_slice() else { return Ok(()) };
     (binder.dependencies.is_single_use, binder.dependencies.follows_catalog) = (true, true);
+
+    // Inside a view, the privileges of its owner apply.
     let catalog = binder.context.catalog;
     let role = binder
         .views
@@ -71,6 +73,8 @@ pub(in crate::bind) fn show_last_values(binder: &mut Binder<'_>, scope: &mut Sco
             && !is_temporary(&table.schema)
             && role.is_some_and(|role| rights(role) & Right::Select as u16 != 0)
     };
+
+    // Build a CASE with one arm per visible sequence. An unused sequence stays NULL.
     let of = |kind, ty| Expr { kind, ty, typmod: NO_TYPMOD };
     let mut whens = Vec::new();
     for sequence in catalog.tables().filter(may_see) {
@@ -85,6 +89,7 @@ pub(in crate::bind) fn show_last_values(binder: &mut Binder<'_>, scope: &mut Sco
         conditions.push(Expr::condition(is_called));
         whens.push((Expr::condition(ExprKind::And(conditions)), of(last_value, TypeId::INT8)));
     }
+
     if !whens.is_empty() {
         last.value = of(
             ExprKind::Case { whens, otherwise: Some(Box::new(last.value.clone())) },

@@ -92,6 +92,7 @@ impl Binder<'_> {
             let location = right.locations.iter().copied().find(|at| *at >= 0).unwrap_or(-1);
             return Err(self.error(sqlstate::SYNTAX_ERROR, location, message));
         }
+
         for at in 0..width {
             let shape = |arm: &Arm| {
                 let column = arm.selected.columns.get(at).expect("the arms are equally wide");
@@ -104,6 +105,8 @@ impl Binder<'_> {
             self.coerce_column(left, at, ty)?;
             self.coerce_column(right, at, ty)?;
         }
+
+        // A domain, modifier or collation survives only if both sides share it.
         let mut columns = left.selected.columns.clone();
         for (column, other) in columns.iter_mut().zip(&right.selected.columns) {
             column.origin = (0, 0);
@@ -174,6 +177,7 @@ impl Binder<'_> {
 
     /// VALUES as a query of its own.
     pub(super) fn values_query(&mut self, select: &protobuf::SelectStmt) -> Result<Selected> {
+        // Bind all rows first: a column's type depends on every row.
         let mut rows: Vec<Vec<(Expr, i32)>> = Vec::with_capacity(select.values_lists.len());
         for list in &select.values_lists {
             let Some(Node::List(list)) = inner(Some(list)) else {
@@ -193,6 +197,8 @@ impl Binder<'_> {
             }
             rows.push(row);
         }
+
+        // Coerce each column to its common type.
         let width = rows.first().map_or(0, Vec::len);
         let mut columns = Vec::with_capacity(width);
         for at in 0..width {
@@ -217,6 +223,8 @@ impl Binder<'_> {
                 domain,
             });
         }
+
+        // Rows with subqueries must run as queries.
         let mut rows: Vec<Vec<Expr>> =
             rows.into_iter().map(|row| row.into_iter().map(|(value, _)| value).collect()).collect();
         self.assign_each(rows.iter_mut().flatten())?;

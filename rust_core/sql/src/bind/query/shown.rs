@@ -43,6 +43,8 @@ impl Binder<'_> {
         }
         let text = |text: &str| Datum::text(text);
         let maybe = |value: Option<&str>| value.map_or(Datum::Null, Datum::text);
+
+        // One row of VALUES per setting, in the order of `COLUMNS`.
         let rows = facts().map(|of| {
             let words = of.words.map_or(Datum::Null, |words| {
                 let words: Vec<Datum> = words.iter().map(|word| text(word)).collect();
@@ -69,6 +71,8 @@ impl Binder<'_> {
                 Datum::Null,
                 Datum::Bool(false),
             ];
+
+            // The current value is a call, so that it is read at each execution.
             let row = values.into_iter().zip(COLUMNS).map(|(value, (name, ty))| match name {
                 "setting" => {
                     let of = vec![Expr::constant(text(of.name), TypeId::TEXT)];
@@ -79,6 +83,7 @@ impl Binder<'_> {
             row.collect()
         });
         let rows = Rows::Values(rows.collect());
+
         let columns = COLUMNS.map(|(name, ty)| RangeColumn {
             name: name.to_owned(),
             ty,

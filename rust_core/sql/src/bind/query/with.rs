@@ -51,6 +51,8 @@ impl Binder<'_> {
     ) -> Result<Vec<Common>> {
         let no_writes = self.no_writes_in_with.replace(NOT_AT_TOP);
         let Some(clause) = clause else { return Ok(Vec::new()) };
+
+        // Names must be unique, and only a top-level WITH may write.
         let mut queries: Vec<&protobuf::CommonTableExpr> = Vec::with_capacity(clause.ctes.len());
         for node in &clause.ctes {
             let Some(Node::CommonTableExpr(common)) = inner(Some(node)) else {
@@ -67,6 +69,8 @@ impl Binder<'_> {
             }
             queries.push(common);
         }
+
+        // RECURSIVE allows forward references, so bind in dependency order.
         let mut with = Vec::with_capacity(queries.len());
         if clause.recursive {
             for common in self.in_order_of_names(queries)? {
@@ -80,6 +84,8 @@ impl Binder<'_> {
             }
             return Ok(with);
         }
+
+        // Otherwise bind in written order. `later` lets an error explain a forward reference.
         let around = self.later.len();
         self.later.extend(queries.iter().rev().map(|common| common.ctename.clone()));
         for common in queries {

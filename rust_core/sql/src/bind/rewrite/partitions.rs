@@ -135,12 +135,15 @@ impl Expander<'_, '_> {
         if conditions.contains(&Expr::truth(false)) {
             return Ok(Vec::new());
         }
+
         constraints::connect_table(self.binder, table);
         let (key, mut found) = (self.binder.partition_key(table, row)?.remove(0), Vec::new());
         for (oid, edges) in map.edges() {
             let Some(child) = catalog.table_by_oid(oid).filter(|_| oid != table.oid) else {
                 continue;
             };
+
+            // A gate that folds to false prunes the partition now. Undecided ones go with the leaf.
             let mut gates: Vec<Expr> =
                 conditions.iter().filter_map(|it| map.gate(it, &key, &edges)).collect();
             gates.retain_mut(|it| {
@@ -155,10 +158,12 @@ impl Expander<'_, '_> {
     }
 
     fn reads(&mut self, query: &mut Query, is_outermost: bool) -> Result<()> {
+        // Set aside the row locks of partitioned tables, which apply to their partitions.
         let moved: Vec<_> =
             query.locks.extract_if(.., |it| self.partitioned(it.relation).is_some()).collect();
         self.locks.extend(moved.into_iter().map(|it| (it.relation, it)));
         try_inside(query, &mut |inside| self.reads(inside, false))?;
+
         for relation in tables_in_from(query) {
             let is_target = query.command != Command::Select && relation == query.target;
             let Some(table) = self.partitioned(relation).filter(|_| !is_target) else { continue };
@@ -173,6 +178,8 @@ impl Expander<'_, '_> {
                     gates,
                 ));
             }
+
+            // Several partitions become a UNION ALL, and a single one replaces the table.
             if arms.len() > 1 {
                 let range = Range::of_table(&table.name, Arc::clone(&table));
                 derive_item(self.binder, query, (relation, &range), |read| {
@@ -201,6 +208,8 @@ impl Expander<'_, '_> {
         };
         write.checks.retain(Checked::is_of_statement);
         write.generated.clear();
+
+        // Find the partitions whose rows may change, and those that may receive rows.
         let (row, route) = ((&*table, write.target), self.route(&table, &write.command)?);
         let receivers = if route.is_some() { self.leaves(&table, row, &[])? } else { Vec::new() };
         let (changed, only) =
@@ -215,6 +224,8 @@ impl Expander<'_, '_> {
         if let Some((leaf, _)) = only {
             return self.redirect(write, &table, &leaf, true).map(|()| Vec::new());
         }
+
+        // Copy the write for each changed partition, and add an INSERT for each receiving one.
         if changed.len() > 1 {
             share_subqueries(self.binder, write);
         }
@@ -232,6 +243,8 @@ impl Expander<'_, '_> {
                 });
             }
         }
+
+        // The routing expression is stored as a check without a name.
         write.checks.extend(route.map(|condition| Checked { name: String::new(), condition }));
         Ok(copies)
     }
@@ -267,6 +280,7 @@ impl Expander<'_, '_> {
         leaf: &Arc<Table>,
         replaces: bool,
     ) -> Result<()> {
+        // A partition may order its columns differently, so map them by name.
         let (old, new) = (write.target, self.add(leaf, write.target, replaces)?);
         let mut values = columns_as((table, old), (leaf, new));
         let renumber = |assignments: &mut Vec<(u16, Expr)>| {
@@ -296,11 +310,14 @@ impl Expander<'_, '_> {
             }
             _ => {}
         }
+
         replace_item(write, old, JoinTree::Relation(new), &values);
         write.target = new;
         for check in &mut write.checks {
             crate::simplify::replace(&mut check.condition, &columns_as((table, 0), (leaf, 0)));
         }
+
+        // Add the partition's own constraints and generated columns.
         if write.command != Command::Delete {
             for mut check in checks::checks_of(self.binder, leaf)? {
                 fold::fold(&mut check.condition, self.binder.context.eval)?;

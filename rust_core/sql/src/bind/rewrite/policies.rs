@@ -315,12 +315,16 @@ impl Applier<'_, '_> {
                 .policies
                 .iter()
                 .filter(|it| it.applies(command, of.role, self.binder.context.catalog));
+
+            // New rows use WITH CHECK if the policy has one, and otherwise USING.
             let condition = |it: &'t Policy| {
                 it.check
                     .as_ref()
                     .filter(|_| is_new && *command != Policy::SELECT)
                     .or(it.using.as_ref())
             };
+
+            // Any one permissive policy must hold, and every restrictive one.
             let (permissive, restrictive): (Vec<_>, Vec<_>) =
                 policies.partition(|it| it.is_permissive);
             let named = restrictive
@@ -373,6 +377,7 @@ impl Applier<'_, '_> {
 
     /// Binds a stored condition, and applies policies to the tables that it reads.
     fn condition(&mut self, of: &Restricted, stored: &PolicyCondition) -> Result<Expr> {
+        // The condition is stored as the WHERE clause of a query on the table.
         let parsed = parse::parse(&stored.query.text)?.pop().map(|it| it.node);
         let (Some(Node::SelectStmt(parsed)), Some(named)) = (parsed, stored.query.tables.first())
         else {
@@ -380,6 +385,8 @@ impl Applier<'_, '_> {
         };
         let node = inner(parsed.where_clause.as_deref())
             .ok_or_else(|| Error::internal("a policy has no condition"))?;
+
+        // Bind it like a view, isolated from the statement's scope.
         let bound = self.binder.isolated(None, |binder| {
             binder.views.push(Arc::new(stored.as_view(&of.table, of.role)));
             let table = view::table_at_creation(binder, &named.schema, &named.name)
@@ -389,6 +396,8 @@ impl Applier<'_, '_> {
             let mut bound = binder.condition(node, "POLICY", "policy expressions")?;
             binder.assign_each([&mut bound]).map(|()| bound)
         })?;
+
+        // Its subqueries may lead back to this table's policies.
         if bound.has_subquery()
             && (self.active.contains(&of.table.oid) || self.active.len() >= NESTED_MAX)
         {
@@ -396,6 +405,8 @@ impl Applier<'_, '_> {
                 format!("infinite recursion detected in policy for relation \"{}\"", of.table.name);
             return Err(Error::new(sqlstate::INVALID_OBJECT_DEFINITION, message));
         }
+
+        // Record the privileges that it needs, and apply the policies of the tables that it reads.
         let (seen, relations) =
             (std::mem::take(&mut self.binder.seen), self.binder.relations.clone());
         let mut query =

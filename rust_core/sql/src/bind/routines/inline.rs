@@ -148,8 +148,11 @@ impl Binder<'_> {
         if !is_plain || !fits {
             return None;
         }
+
         routines.inlining.push(routine.oid);
         routines.inlined += 1;
+
+        // Save the binder's state, to restore it if inlining fails.
         let before = (
             self.relations.len(),
             self.seen.views.len(),
@@ -157,6 +160,7 @@ impl Binder<'_> {
             self.dependencies.is_single_use,
         );
         let needed = self.seen.routines.clone();
+
         let inlined = self
             .load(callee, None)
             .ok()
