@@ -140,6 +140,8 @@ pub fn encode_status(status: &Status) -> Vec<u8> {
         out.str("applied")?.u64(group.applied.0)?;
         out.str("hash")?.u64(status.mark.hash)?;
         out.str("too_far_behind")?.bool(group.too_far_behind)?;
+
+        // The replication progress of each member.
         out.str("members")?.array(group.members.len() as u64)?;
         for member in &group.members {
             out.map(9)?.str("node")?.u32(member.node.0)?;
@@ -154,6 +156,8 @@ pub fn encode_status(status: &Status) -> Vec<u8> {
             out.str("sent_bytes")?.u64(sent.done_bytes)?;
             out.str("snapshot_bytes")?.u64(sent.total_bytes)?;
         }
+
+        // This replica's position, member lists and snapshot installation.
         out.str("position")?.u64(status.mark.bytes)?;
         write_members(&group.list, out.str("membership")?)?;
         write_members(&group.committed_list, out.str("committed")?)?;

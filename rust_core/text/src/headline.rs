@@ -186,6 +186,8 @@ pub fn of(
     budget: &dyn Budget,
 ) -> Result<String> {
     let (options, operands) = (Options::read(options)?, query.operands());
+
+    // Tokenize the text. A token that matches several operands is repeated for each.
     let (mut tokens, mut last) = (Vec::new(), 0);
     tokens::split(text, budget, |kind, text| {
         let lexized = config.lexize(kind, text);
@@ -205,6 +207,8 @@ pub fn of(
         budget.spend(256 + operands.len())?;
         budget.afford(2 * size_of_val(tokens.as_slice()))
     })?;
+
+    // Choose the tokens to show.
     let mut headline = Headline { tokens, options, budget };
     if headline.options.has_all && headline.options.fragments_max == 0 {
         headline.tokens.iter_mut().for_each(|token| token.is_shown = true);

@@ -147,6 +147,8 @@ impl Ranking<'_> {
         if hits.is_empty() {
             return Ok(0.0);
         }
+
+        // Find each cover's end by searching forward, then its start by searching backward.
         let (mut rank, mut nearness, mut covers) = (0.0, 0.0, 0.0);
         let (mut from, mut previous) = (0, None);
         while let Some(last) = self.first_match(&hits, from..hits.len())? {
@@ -154,6 +156,8 @@ impl Ranking<'_> {
             let inverse = |hit: &Hit| 1.0 / f64::from(self.weight(hit.0));
             let density =
                 (last - first + 1) as f64 / hits[first..=last].iter().map(inverse).sum::<f64>();
+
+            // Words inside the cover that do not match lower its rank.
             let (start, end) = (usize::from(hits[first].0.at), usize::from(hits[last].0.at));
             let noise = (end - start).checked_sub(last - first).unwrap_or((last - first) / 2);
             rank += density / (1 + noise) as f64;
@@ -163,6 +167,8 @@ impl Ranking<'_> {
             }
             (from, covers) = (first + 1, covers + 1.0);
         }
+
+        // Apply the normalizations that the flags select.
         let (length, lexemes) = (self.length(), self.vector.count() as f64);
         let divisors = [
             (BY_LOG_OF_LENGTH, (length + 1.0).ln()),

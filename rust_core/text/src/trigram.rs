@@ -120,6 +120,8 @@ pub fn word_similarity(
     budget: &dyn Budget,
 ) -> Result<f32> {
     budget.afford(lowered.len() * CHARACTER_BYTES)?;
+
+    // Number the text's distinct trigrams, and mark the wanted ones.
     let (text, ends) = listed(lowered);
     let kinds = distinct(text.clone());
     let kind_of = |it| kinds.binary_search(it).expect("the kind is listed");
@@ -128,6 +130,8 @@ pub fn word_similarity(
     let is_boundary = |at: usize| at == 0 || ends.binary_search(&at).is_ok();
     let first = if is_strict { Some(0) } else { text.iter().position(|it| it.1) };
     let Some(first) = first else { return Ok(0.0) };
+
+    // Extend the run by one trigram at a time.
     let rate = |extent: Extent| share(extent.common, wanted.len(), extent.distinct);
     let (mut extent, mut best) = (Extent { first, distinct: 0, common: 0 }, 0.0_f32);
     let mut last_seen: Vec<Option<usize>> = vec![None; kinds.len()];
@@ -139,6 +143,8 @@ pub fn word_similarity(
         if !(if is_strict { is_boundary(last + 1) } else { is_wanted }) {
             continue;
         }
+
+        // At each possible end, advance the start if that improves the similarity.
         budget.spend(last + 1 - extent.first)?;
         let mut shorter = extent;
         while shorter.first <= last {

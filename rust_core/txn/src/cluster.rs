@@ -68,6 +68,7 @@ struct PeerView {
 impl ClusterView {
     /// Copies the present state.
     pub fn of(replication: &mut Replication, clock: &Arc<dyn Clock>) -> Self {
+        // Include the groups that have no local replica.
         let known: Vec<GroupId> =
             replication.groups().chain(replication.routes().shards()).collect();
         let mut groups = Map::new();
@@ -78,15 +79,19 @@ impl ClusterView {
                 GroupView { leader, term, voters: Leaders::voters(replication, group), mark }
             });
         }
+
         let peer = |node| {
             let (is_connected, silence_ns) =
                 (replication.is_connected(node), replication.silence_ns(node));
             (node, PeerView { is_connected, silence_ns })
         };
         let peers = replication.nodes().map(peer).collect();
+
+        // The primary is the node that holds the system group's lease.
         let is_primary = replication.leased_stamp(GroupId::SYSTEM).is_some();
         let primary_until =
             if is_primary { replication.leased_until(GroupId::SYSTEM) } else { Timestamp::MIN };
+
         Self(Arc::new(Copied {
             node: replication.node(),
             groups,

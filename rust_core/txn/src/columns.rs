@@ -25,6 +25,7 @@ pub fn encode(batch: &Batch, rows: &[usize], out: &mut Vec<u8>) {
 }
 
 fn encode_column(column: &Column, rows: &[usize], out: &mut Vec<u8>) {
+    // A flag, then a bitmap if there are NULLs.
     let has_nulls = column.nulls().any();
     out.push(u8::from(has_nulls));
     if has_nulls {
@@ -33,6 +34,8 @@ fn encode_column(column: &Column, rows: &[usize], out: &mut Vec<u8>) {
             bits.fold(0, |byte, (at, row)| byte | u8::from(column.is_null(*row)) << at)
         }));
     }
+
+    // Common types are packed. Others use their binary format, each value after its length.
     match column.values() {
         Values::Int2(values) => put(values, rows, i16::to_le_bytes, out),
         Values::Int4(values) | Values::Date(values) => put(values, rows, i32::to_le_bytes, out),

@@ -246,12 +246,14 @@ impl Share {
     /// # Errors
     /// As `resize`.
     pub fn cover(&mut self, bytes: usize) -> Result<()> {
+        // Keep the reservation if it is neither too small nor far too large.
         let step = (bytes / 8).clamp(STEP_BYTES_MIN, STEP_BYTES_MAX);
         let wanted = if bytes == 0 { 0 } else { bytes.saturating_add(step) };
         let is_enough = self.held >= bytes && self.held <= wanted.saturating_add(step);
         if bytes > 0 && is_enough {
             return Ok(());
         }
+
         if let Some(account) = self.account.as_ref().filter(|_| wanted > self.held) {
             if wanted > 2 * STEP_BYTES_MIN && self.place.is_none() {
                 self.place = Some(account.take_place(self.statement.as_deref()));
@@ -259,6 +261,8 @@ impl Share {
             if let Some(statement) = &self.statement {
                 statement.demand.fetch_max(bytes, Ordering::Relaxed);
             }
+
+            // Try with headroom first, then without.
             let steps = [wanted, bytes].into_iter().filter(|wanted| *wanted >= self.held);
             for wanted in steps {
                 if account.draw_in_line(wanted - self.held, self.place.as_ref().map(|it| it.number))
@@ -267,6 +271,8 @@ impl Share {
                     return Ok(());
                 }
             }
+
+            // A small query may also use half of the account's reserve.
             let for_small = account.limit - account.limit / KEPT / 2;
             if bytes <= SMALL_BYTES && account.draw(bytes.saturating_sub(self.held), for_small) {
                 self.held = self.held.max(bytes);

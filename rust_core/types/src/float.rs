@@ -54,9 +54,13 @@ fn parse<T: FromStr + Neg<Output = T> + Copy>(
     let Some(value) = trimmed.parse::<T>().ok().or_else(as_c) else {
         return Err(invalid_input(ty, text));
     };
+
+    // Infinity and NaN are valid when spelled out.
     if unsigned.starts_with(|c: char| c.is_ascii_alphabetic()) {
         return Ok(value);
     }
+
+    // A written number must not overflow to infinity or underflow to zero.
     let exponent: &[char] = if unsigned.starts_with("0x") || unsigned.starts_with("0X") {
         &['p', 'P']
     } else {
@@ -242,6 +246,8 @@ fn write_scientific(text: &str, digits_max: i32, out: &mut String) {
     if negative {
         out.push('-');
     }
+
+    // Keep the exponent only for very small or large values. Otherwise move the point.
     let (first, rest) = mantissa.split_at(1);
     let rest = rest.trim_start_matches('.').trim_end_matches('0');
     if exponent < -4 || exponent >= digits_max {

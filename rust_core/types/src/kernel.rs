@@ -158,6 +158,8 @@ impl Kernel {
             assert_eq!(column.len(), selection.of(), "a kernel returns a column of the batch");
             return Ok(if column.ty() == returns { column } else { column.relabel(returns) });
         }
+
+        // Without a vectorized form, call the function per row. Unselected rows yield NULL.
         let mut out = Column::with_capacity(returns, selection.of());
         let mut row_arguments = vec![Datum::Null; arguments.len()];
         let mut grown = 0;
@@ -175,6 +177,7 @@ impl Kernel {
             }
             out.push(&value);
         }
+
         cx.meter.grow(grown)?;
         while out.len() < selection.of() {
             out.push_null();

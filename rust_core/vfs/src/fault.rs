@@ -214,6 +214,8 @@ fn parse_rule(line: &str) -> Result<Rule, String> {
         matched: 0,
         fired: 0,
     };
+
+    // Each `name=value` narrows a rule that at first matches every call.
     for predicate in predicates.split_whitespace() {
         let (name, value) =
             predicate.split_once('=').ok_or_else(|| format!("`{predicate}` has no `=`"))?;

@@ -219,6 +219,7 @@ impl HttpSession {
             }
             Err(_) => return Err(Response::refusal(400, "the request is not valid HTTP/1")),
         };
+
         let target = head.path.unwrap_or_default();
         let (path, query) = target.split_once('?').unwrap_or((target, ""));
         let header = |it: &httparse::Header<'_>| {
@@ -231,6 +232,8 @@ impl HttpSession {
             headers: head.headers.iter().map(header).collect(),
             body: Vec::new(),
         };
+
+        // HTTP/1.0 needs no Host header, and its connection is not kept alive.
         let is_old = head.version == Some(0);
         if !is_old && request.values("host").count() != 1 {
             return Err(Response::refusal(400, "a request needs exactly one Host header"));

@@ -313,6 +313,8 @@ impl Challenge {
         let text = text_of(message)?;
         let (covered, proof) = text.rsplit_once(",p=").ok_or_else(|| malformed(ENDS))?;
         let mut attributes = covered.split(',');
+
+        // The channel binding and the nonce must match those of the first messages.
         if value(attributes.next(), 'c')? != self.header {
             let (code, message) = if self.is_bound {
                 let code = sqlstate::INVALID_AUTHORIZATION_SPECIFICATION;
@@ -327,6 +329,8 @@ impl Challenge {
             return Err(Error::new(sqlstate::PROTOCOL_VIOLATION, "invalid SCRAM response")
                 .with_detail("Nonce does not match."));
         }
+
+        // Recover the client key from the proof, and compare its hash in constant time.
         let proof = Base64::decode_vec(proof).ok().and_then(|proof| Key::try_from(proof).ok());
         let proof = proof.ok_or_else(|| malformed("Malformed proof in client-final-message."))?;
         let signed = format!("{},{covered}", self.before);
@@ -337,6 +341,7 @@ impl Challenge {
         if is_right.is_err() {
             return Ok(None);
         }
+
         let signature = sign(&self.verifier.server_key, signed.as_bytes());
         Ok(Some(format!("v={}", Base64::encode_string(&signature))))
     }

@@ -347,18 +347,23 @@ impl NodeCore {
     /// Runs the leaders and the front on this thread. Returns the time, whether they made
     /// progress, and their next deadline.
     fn upper_half(&mut self) -> (Nanos, bool, Option<Nanos>) {
+        // Advance the timers, and perform the effects that are due.
         let now = self.clock.monotonic_ns();
         self.front().send(now, gateway::Input::Time);
         self.leaders.look_at_time(&mut self.replication, now);
         self.poll_admissions(now);
         self.poll_shard_work(now);
         let mut moved = self.perform_effects(now);
+
+        // Run the sessions, and send their output.
         moved |= self.take_from_threads(now);
         moved |= self.front().run_sessions(now);
         self.empty_outbox(now);
         self.send_notifications(now);
         self.barriers.ask_again(&mut self.replication, now);
         self.report_barriers();
+
+        // The sessions may have caused further effects.
         moved |= self.perform_effects(now);
         self.poll_shard_work(now);
         self.report_shard_work(now);
@@ -366,6 +371,8 @@ impl NodeCore {
         moved |= self.poll_vectors(now);
         self.hurry_catalog();
         let pause_ends = self.poll_departures(now);
+
+        // Flush, and find the earliest deadline.
         let parts_wait = self.flush();
         let retry = (parts_wait || self.barriers.has_waiting()).then_some(now + ASK_AGAIN_NS);
         let wake = [

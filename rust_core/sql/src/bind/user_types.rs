@@ -22,10 +22,13 @@ impl Binder<'_> {
         name: &str,
         location: i32,
     ) -> Option<TypeId> {
+        // A stored expression names a type by its OID.
         if schema == Some(KEPT_SCHEMA) {
             let ty = TypeId(name.parse().ok().filter(|oid| *oid >= FIRST_USER_OID)?);
             return self.context.catalog.has_type(ty).then_some(ty);
         }
+
+        // A view keeps the types that it resolved when it was created.
         if let Some(view) = self.views.last().and_then(|table| table.view.as_ref()) {
             let is_it = |it: &&ViewType| schema == Some(&*it.schema) && it.name == name;
             if let Some(seen) = view.types.iter().find(is_it) {
@@ -34,6 +37,8 @@ impl Binder<'_> {
                 return Some(ty);
             }
         }
+
+        // Otherwise search the catalog, and record the schema of an unqualified name.
         let found = match schema {
             Some(schema) => self.user_type_in(schema, name)?,
             None if is_stored(self) && TypeId::of_extension(name).is_some() => return None,
@@ -126,9 +131,12 @@ impl Binder<'_> {
                 Error::new(sqlstate::INVALID_TEXT_REPRESENTATION, message).with_routine(ENUM_IN)
             })
         };
+
         if !ty.is_array() {
             return Ok(Expr::constant(found(text)?, ty));
         }
+
+        // Parse an array as text, then look up each element.
         let read = format::read_literal(TypeId::TEXT_ARRAY, NO_TYPMOD, text, self.context.eval)?;
         let (Datum::Array(texts), _) = read else { unreachable!("an array was read") };
         let mut elements = Column::with_capacity(of, texts.len());

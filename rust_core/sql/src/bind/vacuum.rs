@@ -170,6 +170,7 @@ fn vacuum_options(binder: &Binder<'_>, vacuum: &VacuumStmt) -> Result<Options> {
     options.analyzes = !options.vacuums;
     let (mut is_full, mut reads_all, mut no_toast) = (false, false, false);
     let mut workers = 0;
+
     for option in &vacuum.options {
         let Some(Node::DefElem(option)) = inner(Some(option)) else { continue };
         let name = option.defname.as_str();
@@ -188,6 +189,8 @@ fn vacuum_options(binder: &Binder<'_>, vacuum: &VacuumStmt) -> Result<Options> {
             _ => return Err(unrecognized(binder, "VACUUM", option)),
         }
     }
+
+    // These options have no effect here, but conflict as they do in PostgreSQL.
     let refused = match () {
         () if is_full && workers > 0 => "VACUUM FULL cannot be performed in parallel",
         () if is_full && reads_all => {

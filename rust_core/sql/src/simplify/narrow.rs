@@ -58,6 +58,8 @@ fn into_tree(tree: &mut JoinTree, conditions: &mut Vec<Expr>, own: &Set<u16>) {
 /// Copies a condition into a derived relation. Returns whether it is then needed outside no more.
 fn into_derived(derived: &mut Derived, condition: &Expr, own: &Set<u16>) -> bool {
     let relation = derived.relation;
+
+    // Of this query's relations, the condition must read this one and no other.
     let (mut reads_it, mut outer) = (false, Vec::new());
     let must_stay = condition.any(&mut |expr| match &expr.kind {
         ExprKind::Column { relation: of, attnum } if !own.contains(of) => {
@@ -74,6 +76,8 @@ fn into_derived(derived: &mut Derived, condition: &Expr, own: &Set<u16>) -> bool
     if must_stay || !reads_it || condition.draws() {
         return false;
     }
+
+    // A set operation needs a copy in every arm.
     match &mut derived.rows {
         Rows::Query(nested) => into_nested(nested, (relation, condition), outer),
         Rows::Set { of, .. }

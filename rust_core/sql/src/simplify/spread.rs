@@ -100,6 +100,8 @@ fn follow(conditions: &[&Expr], own: &Set<u16>, known: &mut Known) -> Vec<Expr> 
     let is_value = |expr: &Expr| {
         !expr.draws() && !expr.has_subquery() && !expr.any(&mut |it| column_of(it, own).is_some())
     };
+
+    // Collect the equalities of a column with a value, and the links between columns.
     let mut links = Vec::new();
     for condition in conditions {
         let ExprKind::Call(procedure, sides) = &condition.kind else { continue };
@@ -119,6 +121,8 @@ fn follow(conditions: &[&Expr], own: &Set<u16>, known: &mut Known) -> Vec<Expr> 
             }
         }
     }
+
+    // Propagate values along the links until none is new.
     let mut implied = Vec::new();
     while let Some(at) =
         links.iter().position(|(from, to, _)| known.contains_key(from) && !known.contains_key(to))

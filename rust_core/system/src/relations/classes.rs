@@ -97,6 +97,8 @@ pub(super) fn indexes_of(table: &Table) -> Vec<ShownIndex<'_>> {
         }
         None => Some((key, Cow::Borrowed(table.column(key.column)?))),
     };
+
+    // The primary key has no index descriptor, so make one up from the table.
     let primary = (!table.primary_key.is_empty()).then(|| ShownIndex {
         oid: index_of(table.oid),
         name: &table.primary_key_name,
@@ -112,6 +114,7 @@ pub(super) fn indexes_of(table: &Table) -> Vec<ShownIndex<'_>> {
         is_constraint: true,
         nulls_are_equal: false,
     });
+
     let others = table.indexes.iter().map(|index| ShownIndex {
         oid: index.oid,
         name: &index.name,

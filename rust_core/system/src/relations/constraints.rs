@@ -37,6 +37,7 @@ fn letter(of: Referential) -> &'static str {
 
 pub fn pg_constraint(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
     for table in catalog.tables() {
+        // Primary keys and unique constraints.
         for index in indexes_of(table) {
             let Some(oid) = index.constraint(table) else { continue };
             add(
@@ -50,6 +51,8 @@ pub fn pg_constraint(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
                 ],
             )?;
         }
+
+        // Foreign keys.
         for key in &table.foreign_keys {
             let Some(parent) = catalog.table_by_oid(key.parent) else { continue };
             let index = referenced_index(key, parent).map_or(0, |index| index.oid);
@@ -79,6 +82,8 @@ pub fn pg_constraint(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
             )?;
         }
     }
+
+    // CHECK constraints.
     for (table, check) in checks(catalog) {
         add(
             rows,

@@ -29,6 +29,8 @@ pub fn pg_opclass(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
             let ty = class.facts().0;
             Some((class_oid(kind, Some(class), ty), class.name(kind)?.to_owned(), ty, false))
         });
+
+        // A sample type stands in for each polymorphic one.
         let defaults = TypeId::operator_classes().filter_map(|(taken, _)| {
             let ty = match taken {
                 TypeId::ANYARRAY => TypeId::INT4_ARRAY,
@@ -40,6 +42,7 @@ pub fn pg_opclass(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
             (!is_of_extension || catalog.has_schema(BTREE_GIN_MARKER)).then_some(())?;
             Some((class_oid(kind, None, ty), default_class_name(kind, ty)?, taken, true))
         });
+
         for (oid, name, ty, is_default) in named.chain(defaults) {
             rows.add(&[
                 ("oid", oid.into()),

@@ -75,6 +75,7 @@ pub(super) fn add_routine(
         routine.settings.iter().map(|(name, value)| format!("{name}={value}")).collect();
     let (rights, usual_rows) =
         (routine.access.shown(catalog), if routine.returns_set { 1000.0 } else { 0.0 });
+
     let mut values = vec![
         ("oid", routine.oid.into()),
         ("proname", (&routine.name).into()),
@@ -101,6 +102,8 @@ pub(super) fn add_routine(
         ("proconfig", if settings.is_empty() { Cell::Null } else { texts(&settings) }),
         ("proacl", rights.as_deref().map_or(Cell::Null, texts)),
     ];
+
+    // As in PostgreSQL, these arrays stay NULL if all modes are IN or no parameter has a name.
     if parameters.iter().any(|it| it.mode != Mode::In) {
         let modes = parameters.iter().map(|it| it.mode.letter());
         values.push(("proallargtypes", oids(parameters.iter())));
@@ -153,6 +156,8 @@ pub(super) fn add_dependencies(catalog: &Selection<'_>, rows: &mut Rows) -> Resu
             ("deptype", kind.into()),
         ])
     };
+
+    // A routine depends on its schema, its language and the objects that it uses.
     for routine in catalog.all_routines() {
         let own = (ROUTINES, routine.oid);
         add(own, (SCHEMAS, catalog.schema_oid(&routine.schema).unwrap_or_default()), "n")?;
@@ -168,6 +173,8 @@ pub(super) fn add_dependencies(catalog: &Selection<'_>, rows: &mut Rows) -> Resu
             add(own, (class, oid), "n")?;
         }
     }
+
+    // Triggers and stored expressions depend on the routines that they call.
     for table in catalog.tables().filter(|_| catalog.has_routines()) {
         for trigger in &table.triggers {
             add((TRIGGERS, trigger.oid), (ROUTINES, trigger.function), "n")?;

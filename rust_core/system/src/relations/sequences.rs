@@ -87,6 +87,8 @@ pub fn pg_depend(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
             ("deptype", kind.into()),
         ])
     };
+
+    // The kinds are PostgreSQL's: "n" is normal, "a" automatic and "i" internal.
     for table in catalog.tables() {
         for (attnum, column) in (1..).zip(&table.columns) {
             if !has_definition(column) {
@@ -105,6 +107,7 @@ pub fn pg_depend(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
                 add(own, (table.oid, input.into()), "n")?;
             }
         }
+
         for check in &table.checks {
             for column in check.columns() {
                 add((CONSTRAINTS, check.oid), (table.oid, column.into()), "a")?;
@@ -119,6 +122,8 @@ pub fn pg_depend(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
             }
         }
     }
+
+    // An identity column's sequence is internal to it; other owned sequences are automatic.
     for (sequence, Sequence { owner, .. }) in sequences(catalog) {
         let Some((table, attnum)) = *owner else { continue };
         let column = catalog.table_by_oid(table).and_then(|table| table.column(attnum));
@@ -126,6 +131,7 @@ pub fn pg_depend(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
         let kind = if is_part { "i" } else { "a" };
         add((CLASSES, sequence.oid), (table, attnum.into()), kind)?;
     }
+
     add_rules(catalog, rows)?;
     add_materialized_views(catalog, rows)?;
     super::partitions::add_dependencies(catalog, rows)?;

@@ -78,12 +78,15 @@ pub(super) fn definition(
         _ => event.to_owned(),
     });
     let (events, (timing, level)) = (events.collect::<Vec<_>>().join(" OR "), kind(trigger));
+
+    // A temporary schema is printed under its generic name.
     let schema = if is_temporary(&table.schema) { TEMPORARY } else { &table.schema };
     let on = if brief {
         names.relation_name(table.oid)?
     } else {
         format!("{}.{}", quoted(schema), quoted(&table.name))
     };
+
     let mut text = format!("CREATE TRIGGER {} {timing} {events} ON {on} ", quoted(&trigger.name));
     if trigger.old_table.is_some() || trigger.new_table.is_some() {
         text += "REFERENCING ";

@@ -370,6 +370,8 @@ impl Catalog {
     fn load_objects(&self, reader: &Reader, position: u64) -> phantom_base::Result<()> {
         self.holds.load(reader)?;
         let schema = unnamed::schema_versions(FIRST_SET, reader)?;
+
+        // Load the former descriptors of tables.
         let (mut former, mut oids) = (FormerTables::default(), Vec::new());
         let relation = RelationId::FORMER_TABLES;
         let mut rows = reader.scan(&relation.prefix(), &relation.end())?;
@@ -379,6 +381,8 @@ impl Catalog {
             oids.push(oid);
         }
         let mut changes = former.changes(&oids, &schema);
+
+        // Add the current descriptors that match their schema versions.
         let relation = RelationId::TABLES;
         let mut rows = reader.scan(&relation.prefix(), &relation.end())?;
         while let Some(entry) = rows.next()? {
@@ -387,6 +391,8 @@ impl Catalog {
                 changes.push((object.oid(), Some(object)));
             }
         }
+
+        // Statistics that do not decode count as absent.
         let mut known = KnownTables::new();
         let relation = RelationId::STATISTICS;
         let mut rows = reader.scan(&relation.prefix(), &relation.end())?;
@@ -395,6 +401,8 @@ impl Catalog {
             let statistics = Statistics::decode(entry.row).ok().flatten().map(Arc::new);
             known.extend(oid.map(|oid| (oid, statistics)));
         }
+
+        // Publish the snapshot, under a version that always increases.
         let version = position.max(self.version() + 1);
         *self.schema.lock() = schema;
         *self.former.lock() = former;

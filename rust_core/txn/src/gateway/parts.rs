@@ -159,9 +159,13 @@ impl Parts {
     ) -> Result<Option<Cow<'a, [u8]>>, &'static str> {
         let (flags, bytes) = part.split_first().ok_or("empty message part")?;
         let key = (peer, section);
+
+        // A message in one part needs no copy.
         if *flags == FIRST | LAST && !self.arriving.contains_key(&key) {
             return Ok(Some(Cow::Borrowed(bytes)));
         }
+
+        // A first part replaces any unfinished message.
         if flags & FIRST != 0 {
             let dropped = self.arriving.insert(key, bytes.to_vec());
             let dropped = dropped.map_or(0, |message| message.len());
@@ -175,6 +179,7 @@ impl Parts {
             begun.extend_from_slice(bytes);
             self.memory.count(self.memory.held() + bytes.len());
         }
+
         if flags & LAST == 0 {
             return Ok(None);
         }

@@ -165,6 +165,8 @@ impl VectorIndexes {
             self.tables =
                 (catalog.version(), catalog.tables_with(Term::VectorIndex).cloned().collect());
         }
+
+        // Keep an open index, unless its options have changed or it is no longer watched.
         let mut before = std::mem::take(&mut self.open);
         for table in &self.tables.1 {
             for index in table.indexes.iter().filter(|index| index.method.hnsw().is_some()) {
@@ -186,6 +188,8 @@ impl VectorIndexes {
                 }
             }
         }
+
+        // Close the remaining ones, and remove their files on a worker.
         for id in before.keys() {
             watcher.unwatch_vectors(*id);
         }

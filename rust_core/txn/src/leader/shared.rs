@@ -173,6 +173,8 @@ impl Shared {
         database: Option<u32>,
     ) -> Result<Option<Arc<Planned>>> {
         let snapshot = self.catalog.seen_by(own, database)?;
+
+        // A local call carries its plan, and a remote one names it by hash.
         let (hash, tree) = match call {
             Call::Local { planned, .. } if is_current(planned, &snapshot) => {
                 return Ok(Some(planned.clone()));
@@ -183,6 +185,8 @@ impl Shared {
         if let Some(known) = self.plans.get(hash).filter(|known| is_current(known, &snapshot)) {
             return Ok(Some(known.clone()));
         }
+
+        // On a cache miss, decode the plan and resolve its tables in the same versions.
         let Some(tree) = tree else { return Ok(None) };
         let decoded = contain("decoding of a plan", || codec::decode(tree))?;
         let mut tables = Vec::with_capacity(decoded.relations.len());
@@ -195,6 +199,7 @@ impl Shared {
         }
         let classify = || Ok(Planned::from_parts(decoded, tree.clone(), tables));
         let planned = Arc::new(contain("decoding of a plan", classify)?);
+
         if planned.hash != *hash {
             return Err(Error::internal("plan does not match its hash"));
         }

@@ -62,10 +62,14 @@ pub(super) fn read(ty: TypeId, bytes: &[u8]) -> Option<Array> {
     for _ in 0..dimensions {
         bounds.push(Dimension { length: reader.i32().ok()?, lower: reader.i32().ok()? });
     }
+
+    // The bitmap is present only if there are NULLs.
     let elements = count(&bounds).ok()?;
     let nulls = if shape & HAS_NULLS == 0 { 0 } else { elements.div_ceil(8) };
     let nulls = reader.take(nulls).ok()?;
     let is_null = |row: usize| nulls.get(row / 8).is_some_and(|byte| byte >> (row % 8) & 1 == 1);
+
+    // Each element has a slot: its value if the width is fixed, or else its end offset.
     let ty_of_element = ty.element()?;
     let width = fixed_width(ty_of_element);
     let places = reader.take(elements.checked_mul(width.unwrap_or(4))?).ok()?;
@@ -90,6 +94,8 @@ pub(super) fn read(ty: TypeId, bytes: &[u8]) -> Option<Array> {
             column.push(&value);
         }
     }
+
+    // No bytes may be left over.
     let is_whole =
         width.is_some() && reader.is_empty() || width.is_none() && start == reader.rest().len();
     is_whole.then(|| Array::new(ty, bounds, column).ok()).flatten()

@@ -93,6 +93,8 @@ impl RowLayout {
     pub fn encode(&self, values: &[Datum], out: &mut Vec<u8>) -> Result<()> {
         assert_eq!(values.len(), self.types.len(), "a value for each column");
         let start = out.len();
+
+        // Sort the values into the NULL bitmap, the fixed part and the variable part.
         let mut variable = Vec::new();
         let mut ends = Vec::with_capacity(self.sums.last().map_or(0, |sum| sum.1));
         let mut fixed = Vec::with_capacity(self.sums.last().map_or(0, |sum| sum.0));
@@ -110,6 +112,8 @@ impl RowLayout {
                 }
             }
         }
+
+        // Write the parts. End offsets take four bytes only if two are not enough.
         let wide = variable.len() > usize::from(u16::MAX);
         out.push(FORMAT | if wide { WIDE } else { 0 });
         out.extend_from_slice(&(values.len() as u16).to_le_bytes());
@@ -123,6 +127,7 @@ impl RowLayout {
             }
         }
         out.extend_from_slice(&variable);
+
         let len = out.len() - start;
         if len > ROW_BYTES_MAX {
             return Err(Error::new(
@@ -197,6 +202,8 @@ impl RowLayout {
         count: usize,
     ) -> Result<Column> {
         let ty = self.types[column];
+
+        // Common types are decoded in bulk, if every row stores the column.
         let has_all = rows.iter().all(|rows| column < rows.shape.columns);
         if let (Place::Fixed(offset, _), true) = (self.places[column], has_all)
             && let Some(values) = numbers_of(ty, rows, offset)
@@ -208,6 +215,8 @@ impl RowLayout {
         {
             return Ok(Column::from_parts(ty, values, nulls_of(rows, column, count)));
         }
+
+        // Otherwise go row by row. A row older than the column takes the default.
         let mut out = Column::with_capacity(ty, count);
         for Alike { shape, rows } in rows {
             for bytes in *rows {
@@ -238,6 +247,7 @@ impl RowLayout {
         let rows = rows.iter().flat_map(|Alike { shape, rows }| {
             rows.iter().map(|bytes| Row { layout: self, bytes, shape: *shape })
         });
+
         if ty == TypeId::NUMERIC {
             let mut values = Vec::with_capacity(count);
             for row in rows {
@@ -252,6 +262,8 @@ impl RowLayout {
         if !ty.is_text() && ty != TypeId::BPCHAR {
             return Ok(None);
         }
+
+        // Concatenate the texts, so that UTF-8 is validated in one call.
         let (mut bytes, mut ends) = (Vec::with_capacity(count * 16), Vec::with_capacity(count));
         for row in rows {
             bytes.extend_from_slice(row.variable(index)?);

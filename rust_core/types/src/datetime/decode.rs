@@ -263,6 +263,7 @@ impl<'a> Decoder<'a> {
     }
 
     fn word(&mut self, word: &str) -> Step<u32> {
+        // A zone abbreviation takes precedence over a keyword, and a keyword over a zone name.
         if let Some(place) = Place::of_abbreviation(word) {
             self.place = place;
             return Ok(known::ZONE);
@@ -271,6 +272,7 @@ impl<'a> Decoder<'a> {
             self.place = Place::Zone(TimeZone::from_setting(word).ok_or(Fault::Format)?);
             return Ok(known::ZONE);
         };
+
         match keyword {
             Keyword::Infinity => self.whole(Special::Infinity),
             Keyword::NegativeInfinity => self.whole(Special::NegativeInfinity),
@@ -511,12 +513,15 @@ impl<'a> Decoder<'a> {
                 }),
             }
         };
+
         let first = number(parts.next())?;
         let second = parts.next().ok_or(Fault::Format)?;
         let third = parts.next();
         if parts.next().is_some() {
             return Err(Fault::Format);
         }
+
+        // Two parts are minutes and seconds if the second has a fraction.
         let (last, minutes_first) = match third {
             None if second.contains('.') => (second, true),
             None => ("", false),
@@ -562,6 +567,8 @@ impl<'a> Decoder<'a> {
 
     fn check_date(&mut self) -> Step {
         let civil = &mut self.civil;
+
+        // Normalize the year: 1 BC is year 0, and two digits mean 1970 to 2069.
         if self.known & known::YEAR != 0 && !self.julian {
             if self.before_christ {
                 if civil.year <= 0 {
@@ -578,11 +585,14 @@ impl<'a> Decoder<'a> {
                 return Err(Fault::Range);
             }
         }
+
         if self.known & known::DAY_OF_YEAR != 0 {
             let days = days_of_civil(civil.year, 1, 1) + i64::from(self.day_of_year) - 1;
             let Civil { year, month, day, .. } = Civil::of_days(days);
             *civil = Civil { year, month, day, ..*civil };
         }
+
+        // An impossible month or day suggests that the fields are in the wrong order.
         if self.known & known::MONTH != 0 && !(1..=12).contains(&civil.month)
             || self.known & known::DAY != 0 && !(1..=31).contains(&civil.day)
         {

@@ -147,11 +147,14 @@ fn write_standard(interval: Interval, fields: &Fields, out: &mut String) {
     if !is_negative && !is_positive {
         return out.push('0');
     }
+
     let has_months = interval.months != 0;
     let has_time = interval.days != 0 || interval.micros != 0;
     let (years, months) = (fields.years.unsigned_abs(), fields.months.unsigned_abs());
     let (days, hours) = (fields.days.unsigned_abs(), fields.hours.unsigned_abs());
     let minutes = fields.minutes.unsigned_abs();
+
+    // The standard has no form for mixed signs, or for months together with days or time.
     if is_negative && is_positive || has_months && has_time {
         let sign = |is_negative: bool| if is_negative { '-' } else { '+' };
         let signs = parts.map(|part| sign(part < 0));
@@ -159,6 +162,8 @@ fn write_standard(interval: Interval, fields: &Fields, out: &mut String) {
         write!(out, "{}{hours}:{minutes:02}:", signs[2]).expect(TO_STRING);
         return write_seconds(fields.micros, true, out);
     }
+
+    // Otherwise one leading sign applies to all fields.
     if is_negative {
         out.push('-');
     }
@@ -420,6 +425,8 @@ fn amount(field: &str, unit: Unit, all_negative: bool) -> Step<(Unit, Amount)> {
         _ => whole.parse().map_err(|_| Fault::Range)?,
     };
     let sign = if is_negative || all_negative { -1 } else { 1 };
+
+    // `years-months` ignores the given unit.
     if let Some(months) = rest.strip_prefix('-') {
         let months: i64 = match months {
             "" => 0,
@@ -434,6 +441,7 @@ fn amount(field: &str, unit: Unit, all_negative: bool) -> Step<(Unit, Amount)> {
         let all = magnitude.checked_mul(MONTHS_PER_YEAR.into()).ok_or(Fault::Range)? + months;
         return Ok((Unit::Month, (sign * all, 0.0)));
     }
+
     let fraction: f64 = match rest {
         "" | "." => 0.0,
         _ if rest.starts_with('.') => rest.parse().map_err(|_| Fault::Format)?,
@@ -453,6 +461,8 @@ fn clock(field: &str, wanted: i32) -> Step<i64> {
             _ => Err(Fault::Format),
         }
     };
+
+    // Two parts are hours and minutes, unless there is a fraction or MINUTE TO SECOND.
     let parts: Vec<&str> = field.split(':').collect();
     let of_minutes = wanted == field::MINUTE | field::SECOND;
     let (hours, minutes, seconds) = match parts.as_slice() {
@@ -461,6 +471,7 @@ fn clock(field: &str, wanted: i32) -> Step<i64> {
         [hours, minutes, seconds] => (*hours, *minutes, *seconds),
         _ => return Err(Fault::Format),
     };
+
     let (seconds, fraction) = seconds.split_at(seconds.find('.').unwrap_or(seconds.len()));
     let fraction: f64 = match fraction {
         "" | "." => 0.0,
@@ -470,6 +481,7 @@ fn clock(field: &str, wanted: i32) -> Step<i64> {
     if minutes > 59 || seconds > 60 {
         return Err(Fault::Range);
     }
+
     let micros = (fraction * MICROS_PER_SECOND as f64).round_ties_even() as i64;
     let below = minutes * MICROS_PER_MINUTE + seconds * MICROS_PER_SECOND + micros;
     let hours = hours.checked_mul(MICROS_PER_HOUR).ok_or(Fault::Range)?;
@@ -486,6 +498,8 @@ fn decode_iso(text: &str) -> Step<Sum> {
             (rest, is_time, has_field) = (behind, true, false);
             continue;
         }
+
+        // A number without a unit letter begins the alternative format, which cannot be mixed in.
         let (amount, width, behind) = iso_number(rest)?;
         let unit = behind.chars().next();
         let is_alternative = matches!(unit, None | Some('-' | ':' | 'T'));
@@ -496,6 +510,8 @@ fn decode_iso(text: &str) -> Step<Sum> {
             rest = iso_alternative(&mut sum, is_time, (amount, width), rest)?;
             continue;
         }
+
+        // `M` means months before the `T`, and minutes after it.
         match (is_time, unit) {
             (false, Some('Y')) => sum.add_years(amount, 1)?,
             (false, Some('M')) => sum.add_months(amount)?,
@@ -523,6 +539,8 @@ fn iso_alternative<'a>(
     let (field, behind) = text.split_at(end);
     let separator = if is_time { ':' } else { '-' };
     let basic = if is_time { 6 } else { 8 };
+
+    // The basic format has no separators: YYYYMMDD or hhmmss.
     let whole_field = iso_number(field)?.2.is_empty();
     if whole_field && width == basic {
         let (first, second, third) = (whole / 10_000, whole / 100 % 100, whole % 100);
@@ -537,6 +555,8 @@ fn iso_alternative<'a>(
         }
         return Ok(behind);
     }
+
+    // The extended format has up to three separated numbers.
     let mut rest = field;
     for place in 0..3 {
         let (amount, _, after) = iso_number(rest)?;

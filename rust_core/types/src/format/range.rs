@@ -163,6 +163,7 @@ pub(super) fn read_text(
         )
         .with_detail(detail)
     };
+
     let trimmed = text.trim_matches(is_space);
     if let Some((_, rest)) =
         trimmed.split_at_checked(5).filter(|it| it.0.eq_ignore_ascii_case("empty"))
@@ -173,6 +174,8 @@ pub(super) fn read_text(
             Err(malformed("Junk after \"empty\" key word."))
         };
     }
+
+    // Split the literal. An omitted bound is infinite, unlike a quoted empty one.
     let mut letters = trimmed.chars().peekable();
     let open = letters
         .next_if(|it| "[(".contains(*it))
@@ -191,6 +194,7 @@ pub(super) fn read_text(
     if letters.next().is_some() {
         return Err(malformed("Junk after right parenthesis or bracket."));
     }
+
     let value =
         |text: Option<String>| text.map_or(Ok(Datum::Null), |it| read(subtype(ty), NO_TYPMOD, &it));
     pack(

@@ -204,6 +204,7 @@ fn read_base64(text: &str) -> Result<Vec<u8>> {
     let mut out = Vec::with_capacity(text.len() / 4 * 3);
     let (mut whole, mut digits, mut ends) = (0_u32, 0, 0);
     for c in text.chars().filter(|c| !matches!(c, ' ' | '\t' | '\n' | '\r')) {
+        // The position of the first `=` gives the number of bytes in its group.
         let digit = if c == '=' {
             if ends == 0 {
                 match digits {
@@ -221,6 +222,8 @@ fn read_base64(text: &str) -> Result<Vec<u8>> {
                 invalid(format!("invalid symbol \"{c}\" found while decoding base64 sequence"))
             })?
         };
+
+        // Four digits of six bits make up to three bytes.
         whole = whole << 6 | digit as u32;
         digits += 1;
         if digits == 4 {
@@ -229,6 +232,7 @@ fn read_base64(text: &str) -> Result<Vec<u8>> {
             (whole, digits) = (0, 0);
         }
     }
+
     if digits == 0 {
         return Ok(out);
     }

@@ -307,6 +307,8 @@ fn run<R: Kind>(
 ) -> Result<Column> {
     assert_eq!(nulls.len(), selection.of(), "a column of the batch");
     let mut made = R::made(selection.of());
+
+    // Charge variable-size results to the meter in chunks.
     let mut grown = 0;
     let mut measured = |value: R::Owned| -> Result<R::Owned> {
         if R::VARIES {
@@ -318,6 +320,8 @@ fn run<R: Kind>(
         }
         Ok(value)
     };
+
+    // A full batch without NULLs needs no padding for skipped rows.
     match selection {
         Selection::All(rows) if !nulls.any() => {
             for row in 0..rows {
@@ -332,6 +336,7 @@ fn run<R: Kind>(
             R::pad(&mut made, selection.of());
         }
     }
+
     meter.grow(grown)?;
     Ok(Column::from_parts(R::TYPE, R::values(made), nulls))
 }

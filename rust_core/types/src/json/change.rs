@@ -81,6 +81,8 @@ fn in_object(
         .filter(|(name, _)| *name != step)
         .map(|(name, value)| (name, value.bytes().to_vec()))
         .collect();
+
+    // Recurse until the last step. A missing key on the way changes nothing.
     let is_last = depth + 1 == path.len();
     let changed = match (found, wanted) {
         (Some(inner), _) if !is_last => Some(at_step(inner, path, (depth + 1, wanted))?),
@@ -96,6 +98,7 @@ fn in_object(
         }
         (_, Change::Remove) | (None, Change::Set(_, false)) => None,
     };
+
     kept.extend(changed.map(|value| (step, value)));
     Ok(object(kept))
 }

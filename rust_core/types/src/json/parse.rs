@@ -273,6 +273,8 @@ pub(crate) fn unquoted(quoted: &str) -> Result<String> {
     let mut characters = inner.chars();
     let mut high: Option<u32> = None;
     let lone = || wrong("Unicode low surrogate must follow a high surrogate.");
+
+    // `high` holds a high surrogate until its low one, which must follow directly.
     while let Some(c) = characters.next() {
         let escaped = if c == '\\' { characters.next() } else { None };
         if escaped != Some('u') && high.is_some() {

@@ -61,6 +61,8 @@ impl Numeric {
             )
         };
         let short = |_| crate::lexical::too_short();
+
+        // The header has four 16-bit fields.
         let count = reader.u16_be().map_err(short)?;
         let weight = reader.i16_be().map_err(short)?;
         let sign = reader.u16_be().map_err(short)?;
@@ -75,6 +77,8 @@ impl Numeric {
         if u32::from(scale) > SCALE_MAX {
             return Err(invalid("scale"));
         }
+
+        // The digits are consumed even for NaN and the infinities.
         let mut digits = Vec::new();
         for _ in 0..count {
             let digit = reader.u16_be().map_err(short)?;
@@ -83,6 +87,7 @@ impl Numeric {
             }
             digits.push(digit);
         }
+
         if let Some(special) = special {
             return Ok(special);
         }

@@ -47,6 +47,7 @@ impl Numeric {
     /// `self ^ exponent`. Fails with 2201F where there is no real result, 22003 where it is too
     /// long.
     pub fn power(&self, exponent: &Self, meter: &Meter) -> Result<Self> {
+        // As in POSIX, NaN ^ 0 and 1 ^ NaN are 1.
         if self.is_nan() {
             return Ok(if exponent.is_finite() && exponent.signum() == 0 {
                 Self::ONE
@@ -58,6 +59,7 @@ impl Numeric {
             let one = self.is_finite() && self.compare(&Self::ONE).is_eq();
             return Ok(if one { Self::ONE } else { Self::NAN });
         }
+
         if self.signum() == 0 && exponent.signum() < 0 {
             return Err(power_error("zero raised to a negative power is undefined"));
         }
@@ -69,6 +71,8 @@ impl Numeric {
         if !self.is_finite() || !exponent.is_finite() {
             return Ok(self.power_infinite(exponent));
         }
+
+        // An exponent that fits 32 bits needs no logarithm.
         let (base, power) = self.bigs(exponent);
         if power.is_integral()
             && let Some(whole) = exponent.trunc(0)?.as_i128().map(|(whole, _)| whole)
@@ -80,6 +84,8 @@ impl Numeric {
         if base.is_zero() {
             return Ok(Self::short(0, SIGNIFICANT_DIGITS_MIN as u32));
         }
+
+        // A negative base has an integer exponent here, whose parity gives the sign.
         let odd = power.is_integral() && power.digit(0) % 2 == 1;
         let result = real_power(&Big { negative: false, ..base }, &power, meter)?;
         Self::from_big(if self.signum() < 0 && odd { result.negate() } else { result })

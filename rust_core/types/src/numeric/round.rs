@@ -90,6 +90,8 @@ impl Numeric {
             }
             Parts::Short(..) | Parts::Long(_) => {}
         }
+
+        // Round first, since a carry can add a digit before the point.
         let fitted = self.to_scale(scale.into(), Mode::HalfAway)?;
         let before = match fitted.parts() {
             Parts::Short(0, _) => i32::MIN,
@@ -99,6 +101,7 @@ impl Numeric {
         if before <= precision - scale {
             return Ok(fitted);
         }
+
         let (power, digits) = match precision - scale {
             0 => ("", 1),
             digits => ("10^", digits),

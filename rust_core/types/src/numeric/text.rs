@@ -20,18 +20,22 @@ impl Numeric {
                 format!("invalid input syntax for type numeric: \"{text}\""),
             )
         };
+
         let trimmed = text.trim_matches(crate::lexical::is_space);
         let (negative, unsigned) = match trimmed.as_bytes().first() {
             Some(b'-') => (true, &trimmed[1..]),
             Some(b'+') => (false, &trimmed[1..]),
             _ => (false, trimmed),
         };
+
+        // Infinity may have a sign, but NaN may not.
         if unsigned.eq_ignore_ascii_case("infinity") || unsigned.eq_ignore_ascii_case("inf") {
             return Ok(if negative { Self::NEGATIVE_INFINITY } else { Self::INFINITY });
         }
         if trimmed.eq_ignore_ascii_case("nan") {
             return Ok(Self::NAN);
         }
+
         let (mantissa, exponent) = match unsigned.find(['e', 'E']) {
             None => (unsigned, 0),
             Some(at) => (&unsigned[..at], exponent(&unsigned[at + 1..]).ok_or_else(invalid)?),

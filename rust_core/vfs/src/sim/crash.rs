@@ -51,6 +51,8 @@ impl Survival {
         copies: &mut Map<NodeId, NodeId>,
     ) {
         let Some(Node::Dir(dir)) = disk.nodes.get(&from) else { return };
+
+        // A file with several names is copied only once.
         let mut names = Map::new();
         for (name, node) in self.surviving_names(dir) {
             let copy = match disk.nodes.get(&node) {
@@ -71,6 +73,8 @@ impl Survival {
             copies.insert(node, copy);
             names.insert(name, copy);
         }
+
+        // Whatever has survived the crash is durable.
         if let Some(Node::Dir(dir)) = after.nodes.get_mut(&to) {
             dir.durable.clone_from(&names);
             dir.view = names;

@@ -143,6 +143,8 @@ pub fn read_startup(input: &[u8]) -> Result<Option<(Startup, usize)>, Error> {
         return Err(Malformed("invalid length of startup packet".into()).into());
     }
     let Some(message) = input.get(..length) else { return Ok(None) };
+
+    // Reserved version numbers mark SSLRequest, GSSENCRequest and a cancel request.
     let mut reader = Reader::new(message.get(4..).unwrap_or_default());
     let startup = match reader.u32_be().map_err(Malformed::from)? {
         0x04D2_162F | 0x04D2_1630 => Startup::Encrypt,
@@ -395,6 +397,7 @@ pub fn write_error(out: &mut Vec<u8>, error: &Error, encoding: Encoding) {
         } else {
             (place.line.to_string(), place.shown_routine())
         };
+
         let fields: [(u8, &str); 16] = [
             (b'S', error.severity.as_str()),
             (b'V', error.severity.as_str()),
@@ -413,6 +416,8 @@ pub fn write_error(out: &mut Vec<u8>, error: &Error, encoding: Encoding) {
             (b'L', &line),
             (b'R', &routine),
         ];
+
+        // Empty fields are omitted, except for the message.
         for (field, text) in fields {
             if !text.is_empty() || field == b'M' {
                 out.push(field);

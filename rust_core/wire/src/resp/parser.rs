@@ -35,6 +35,7 @@ impl Parser {
         input: &mut &[u8],
         is_authenticated: bool,
     ) -> Result<Option<Command>, ParseError> {
+        // Between commands, read an array's header or a whole inline command.
         while self.missing == 0 {
             match input.first() {
                 None => return Ok(None),
@@ -58,12 +59,15 @@ impl Parser {
                 }
             }
         }
+
+        // Complete arguments are kept across calls.
         while self.missing > 0 {
             let Some(argument) = self.argument(input, is_authenticated)? else { return Ok(None) };
             self.size_bytes += argument.len();
             self.arguments.push(argument.to_vec());
             self.missing -= 1;
         }
+
         self.size_bytes = 0;
         Ok(Some(std::mem::take(&mut self.arguments)))
     }

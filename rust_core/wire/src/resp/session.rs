@@ -201,6 +201,8 @@ impl RespSession {
         if let Some(failed) = self.finish_statement(context) {
             return Some(failed);
         }
+
+        // Run queued commands until one must wait or the output is full.
         self.parse(context.mode.role.is_some());
         while matches!(self.state, State::Ready) && self.out.len() < FLOODED_BYTES {
             let Some(command) = self.pop() else {
@@ -220,6 +222,8 @@ impl RespSession {
                     context.shared.usage.commands.add(1);
                 }
                 Some(plain) => {
+                    // Batch the command with those after it, and combine writes across clients if
+                    // possible.
                     let shard = context.shard_of_set(&plain, &command);
                     let shard = shard.filter(|_| self.should_combine(context));
                     let batch = self.join(Batch::new(plain, command), context);

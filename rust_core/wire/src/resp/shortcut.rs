@@ -203,6 +203,8 @@ fn text(shape: Shape, database: u8, keys: usize) -> String {
     let list: Vec<String> = (1..=keys).map(|number| format!("${number}")).collect();
     let by_id =
         if keys == 1 { "id = $1".to_owned() } else { format!("id IN ({})", list.join(", ")) };
+
+    // All writes but DELETE share this upsert.
     let mut upsert =
         format!("INSERT INTO {table} AS k (id, kind, value, expires, version) VALUES ");
     for row in 0..keys {
@@ -212,6 +214,7 @@ fn text(shape: Shape, database: u8, keys: usize) -> String {
     }
     _ = write!(upsert, " ON CONFLICT (id) DO UPDATE SET {AS_STRING}");
     let replace = "value = excluded.value, expires = excluded.expires";
+
     match shape {
         Shape::Select => format!(
             "SELECT id, kind = 1, value, expires - phantom.clock() FROM {table} \

@@ -149,6 +149,8 @@ pub fn schema_put(object: &Object) -> RowPut {
 /// `3F000` or `42704` if one was dropped after the statement was bound.
 fn held(catalog: &CatalogSnapshot, objects: &OwnObjects) -> Result<Vec<RowPut>> {
     let changed = || objects.iter().filter_map(|(_, object)| object.as_ref());
+
+    // Each object's schema must exist, or be created by this change.
     let makes = |name: &str| {
         changed().any(|it| matches!(it, Object::Namespace(it) if it.name == name && !it.is_dropped))
     };
@@ -157,6 +159,8 @@ fn held(catalog: &CatalogSnapshot, objects: &OwnObjects) -> Result<Vec<RowPut>> 
         let message = format!("schema \"{schema}\" does not exist");
         return Err(Error::new(sqlstate::INVALID_SCHEMA_NAME, message));
     }
+
+    // Collect only the schemas and dependencies that are new to an object.
     let of_schema = |name: &str| catalog.namespace(name).map(|it| it.oid);
     let mut held: Set<u32> = Set::new();
     for object in changed() {
@@ -174,6 +178,8 @@ fn held(catalog: &CatalogSnapshot, objects: &OwnObjects) -> Result<Vec<RowPut>> 
             held.extend(found.schema().and_then(of_schema));
         }
     }
+
+    // A row that the change writes needs no separate lock.
     let is_written = |oid: &u32| objects.iter().any(|(written, _)| written == oid);
     let held = held.into_iter().filter(|oid| !is_written(oid)).filter_map(|oid| {
         let RowPut { relation, key, value, .. } = schema_put(&catalog.object_by_oid(oid)?);

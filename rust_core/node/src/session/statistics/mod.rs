@@ -120,10 +120,13 @@ impl Statistics {
         execution: &Execution,
         (took_ns, rows): (Nanos, Option<u64>),
     ) {
+        // After a schema change, the same text may mean another statement.
         if self.catalog_version != catalog.version() {
             self.catalog_version = catalog.version();
             self.aliases.clear();
         }
+
+        // A hash of role, database and text finds the entry of a repeated statement.
         let names = xxh3_64(pg.settings().role().as_bytes());
         let names = xxh3_64_with_seed(pg.database().as_bytes(), names);
         let text = execution.text.as_bytes();
@@ -131,6 +134,7 @@ impl Statistics {
         let known = alias.and_then(|alias| self.aliases.get(&alias).copied());
         let key = known.unwrap_or_else(|| self.admit(pg, &catalog.snapshot(), execution, alias));
         let entry = self.entries.get_mut(&key).expect("an eviction clears the aliases");
+
         entry.min_ns = if entry.calls == 0 { took_ns } else { entry.min_ns.min(took_ns) };
         entry.max_ns = entry.max_ns.max(took_ns);
         entry.calls += 1;

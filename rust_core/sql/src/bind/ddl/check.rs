@@ -35,6 +35,9 @@ pub(super) fn new_checks(
         let (condition, shown) = kept_condition(binder, table, node)?;
         let (name, is_not_valid) = (constraint.conname.clone(), constraint.skip_validation);
         let mut check = Check { oid: 0, name, condition, shown, is_not_valid };
+
+        // Generate a name as PostgreSQL does: the table, the column if there is only one, and a
+        // number if needed.
         let is_taken = |name: &str| checks.iter().any(|other| other.name == name);
         if check.name.is_empty() {
             let names = check.columns();
@@ -59,6 +62,7 @@ pub(super) fn new_checks(
             let message = format!("check constraint \"{}\" already exists", check.name);
             return Err(Error::new(sqlstate::DUPLICATE_OBJECT, message));
         }
+
         checks.push(check);
     }
     Ok(checks)
@@ -71,6 +75,8 @@ pub(super) fn kept_condition(
     node: &Node,
 ) -> Result<(String, String)> {
     let table = Arc::new(table.clone());
+
+    // The condition must not depend on the session or on parameters.
     let asked = std::mem::take(&mut binder.dependencies.asks_session);
     checks::check_condition(binder, &table, node)?;
     if std::mem::replace(&mut binder.dependencies.asks_session, asked) {
@@ -80,6 +86,8 @@ pub(super) fn kept_condition(
     if !binder.parameters.is_empty() {
         return Err(binder.unsupported(location_of(node), "a parameter in a CHECK constraint"));
     }
+
+    // Print it with column numbers, which survive a rename.
     let bound = with_keywords(binder, |binder| checks::check_condition(binder, &table, node))?;
     let names = |expr: &Expr| match expr.kind {
         ExprKind::Column { attnum, .. } => format!("${attnum}"),
@@ -92,6 +100,8 @@ pub(super) fn kept_condition(
         shown: shown(&bound, true, &names),
         is_not_valid: false,
     };
+
+    // Bind the stored text again, since later writes will evaluate that.
     if checks::bound_check(binder, &table, &check).is_err() {
         return Err(binder.unsupported(
             location_of(node),
@@ -137,12 +147,15 @@ pub(super) fn validating(
             _ => {}
         }
     }
+
     let mut steps = Vec::new();
     for check in &table.checks {
         let is_affected = check.columns().iter().any(|column| retyped.contains(column));
         if is_affected {
             checks::bound_check(binder, table, check)?;
         }
+
+        // A constraint without an OID is new.
         let is_due = if check.is_not_valid {
             validated.contains(&&check.name)
         } else {

@@ -83,6 +83,8 @@ pub(in crate::bind) fn alter_composite(
         ));
     };
     binder.rest_on(old.ty());
+
+    // Refuse a type that is nested in another type.
     let (mut columns, is_own) =
         (old.columns.clone(), |it: &Column| it.ty.user_type() == Some(old.ty()));
     if let Some(user) = catalog.user_types().find(|it| it.columns.iter().any(is_own)) {
@@ -91,6 +93,8 @@ pub(in crate::bind) fn alter_composite(
             user.name
         )));
     }
+
+    // Apply the commands to a copy of the attributes.
     for command in &alter.cmds {
         let Some(Node::AlterTableCmd(command)) = inner(Some(command)) else { continue };
         let new = match inner(command.def.as_deref()) {
@@ -112,6 +116,7 @@ pub(in crate::bind) fn alter_composite(
             (Some(at), None) => drop(columns.remove(at)),
         }
     }
+
     if columns.iter().any(is_own) {
         let message = format!("composite type {} cannot be made a member of itself", old.name);
         return Err(Error::new(sqlstate::INVALID_TABLE_DEFINITION, message));

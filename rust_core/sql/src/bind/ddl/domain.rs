@@ -120,6 +120,7 @@ pub(in crate::bind) fn domain_statement(
     binder: &mut Binder<'_>,
     node: &Node,
 ) -> Result<Option<Body>> {
+    // Statements other than CREATE and ALTER are bound as their TYPE equivalents.
     let mut body = match (node, as_of_type(node)) {
         (Node::CreateDomainStmt(create), _) => create_domain(binder, create),
         (Node::AlterDomainStmt(alter), _) => alter_domain(binder, alter),
@@ -129,6 +130,8 @@ pub(in crate::bind) fn domain_statement(
         _ => return Ok(None),
     }
     .map_err(|error| error.with_position(0))?;
+
+    // Each named type that exists must be a domain.
     let Body::Schema(SchemaChange::UserType(change)) = &mut body else {
         return Ok(Some(body));
     };
@@ -156,6 +159,8 @@ fn create_domain(binder: &mut Binder<'_>, create: &protobuf::CreateDomainStmt) -
         let message = "\"void\" is not a valid base type for a domain";
         return Err(Error::new(sqlstate::DATATYPE_MISMATCH, message));
     }
+
+    // The base type and collation are bound like those of a column.
     let definition = protobuf::ColumnDef {
         colname: name.1.clone(),
         type_name: Some(type_name.clone()),
@@ -164,6 +169,8 @@ fn create_domain(binder: &mut Binder<'_>, create: &protobuf::CreateDomainStmt) -
     };
     let mut base =
         column::column_definition(binder, &definition, "", &mut Constraints::default())?.column;
+
+    // The default and NOT NULL go into that column, and checks into a list.
     let (mut checks, mut seen) = (Vec::new(), Vec::new());
     for constraint in constraints_of(&create.constraints) {
         let kind = constraint.contype();
@@ -191,6 +198,7 @@ fn create_domain(binder: &mut Binder<'_>, create: &protobuf::CreateDomainStmt) -
         }
         seen.push(kind);
     }
+
     let action = UserTypeAction::CreateDomain(Box::new(base), checks);
     Ok(change(vec![(name, words.join("."))], action))
 }

@@ -32,6 +32,7 @@ pub(super) fn generation(
     column: &Column,
     node: &Node,
 ) -> Result<Formula> {
+    // Bind the expression, and note whether it reads the session.
     let asked = std::mem::take(&mut binder.dependencies.asks_session);
     let (bound, settled) = row_scope::over_table(binder, table, |binder| {
         let mut bound = formulas::over_row(binder, node, CLAUSE)?;
@@ -42,12 +43,15 @@ pub(super) fn generation(
         Ok((bound.clone(), formulas::settled(binder, bound)?.0))
     })?;
     let asks_session = std::mem::replace(&mut binder.dependencies.asks_session, asked);
+
+    // Print it with column numbers, which survive a rename.
     let names = |expr: &Expr| match expr.kind {
         ExprKind::Column { attnum, .. } => format!("${attnum}"),
         _ => String::new(),
     };
     let formula =
         Formula { text: shown(&bound, false, &names), shown: shown(&bound, true, &names) };
+
     refuse_nested(binder, table, &formula, node)?;
     if asks_session || !settled.is_immutable() {
         let message = "generation expression is not immutable";
@@ -56,6 +60,8 @@ pub(super) fn generation(
     if !can_coerce(bound.ty, column.ty, Context::Assignment) {
         return Err(defaults::wrong_default_type(binder, column, bound.ty));
     }
+
+    // Bind the stored text again, since later writes will evaluate that.
     if generation::generated_value(binder, table, column, &formula).is_err() {
         let what = "an expression that cannot be read again in a generated column";
         return Err(binder.unsupported(location_of(node), what));

@@ -35,6 +35,8 @@ pub(super) fn set_identity(
     let Some(Node::List(list)) = inner(command.def.as_deref()) else {
         return Err(Error::internal("ALTER COLUMN has no options"));
     };
+
+    // Separate GENERATED, which belongs to the column, from the sequence's options.
     let (mut identity, mut options) = (None, Vec::new());
     for item in &list.items {
         match inner(Some(item)) {
@@ -54,6 +56,8 @@ pub(super) fn set_identity(
             _ => options.push(item.clone()),
         }
     }
+
+    // The latter become an ALTER SEQUENCE statement.
     let table = binder.context.catalog.table(schema, name);
     let sequence = table.and_then(|table| identity_sequence(binder, table, &command.name));
     let sequence = added.map(|it| (schema, it)).or(sequence.map(|it| (&it.schema, &it.name)));

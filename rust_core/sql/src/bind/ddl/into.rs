@@ -55,15 +55,20 @@ fn table_of_query(
         ..protobuf::CreateStmt::default()
     };
     refuse_absent_options(&like)?;
+
+    // The query is bound here only for its columns.
     binder.tracks_domains = true;
     let Selected { columns, .. } = binder.inner_select(query, true)?;
     if !binder.parameters.is_empty() && !binder.routines.has_variables() {
         return Err(Error::unsupported("a parameter in CREATE TABLE AS"));
     }
+
     let name = (table::creation_schema(binder, range)?, range.relname.clone());
     let on_commit = on_commit(into.on_commit(), &name.0)?;
     let is_there = binder.context.catalog.table(&name.0, &name.1).is_some();
     let is_passed_over = is_there && if_not_exists;
+
+    // Derive the table's columns. Explicit names replace the leading ones.
     let renamed = strings_of(&into.col_names);
     if renamed.len() > columns.len() {
         let message = "too many column names were specified";
@@ -88,12 +93,15 @@ fn table_of_query(
         }
         made.push(Column { typmod, collation, domain, ..Column::new(name, ty) });
     }
+
+    // A later step fills the table with INSERT.
     let mut steps = Vec::new();
     if !into.skip_data && !is_passed_over {
         let text = query_text(binder)?;
         let text = format!("INSERT INTO {}.{} {text}", quoted(&name.0), quoted(&name.1));
         steps.push(Step::of(text));
     }
+
     Ok(Body::Schema(SchemaChange::CreateTable(CreateTable {
         prefixes: phantom_query::catalog::KeyPrefixes::default(),
         search_mapping: None,

@@ -50,6 +50,8 @@ pub(in crate::bind) fn like(
     found: &mut Constraints,
 ) -> Result<Like> {
     let range = clause.relation.as_ref().expect("LIKE names a table");
+
+    // The source may be a view, but not a sequence.
     let source = match binder.relation(&range.schemaname, &range.relname) {
         Some(other) if other.kind() != "table" => other,
         _ => binder.look_up(range)?,
@@ -61,6 +63,8 @@ pub(in crate::bind) fn like(
             .error(sqlstate::WRONG_OBJECT_TYPE, range.location, message)
             .with_detail("This operation is not supported for sequences."));
     }
+
+    // Append its columns, with the properties that INCLUDING selects.
     binder.dependencies.relations.push(Arc::clone(&source));
     table.like.push((source.schema.clone(), source.name.clone()));
     let like = Like { source, options: clause.options, offset: table.columns.len() };
@@ -69,6 +73,7 @@ pub(in crate::bind) fn like(
         add_column(table, like.column(column), identity)?;
         table.comments.extend(like.comment((CLASSES, like.source.oid, attnum), 0));
     }
+
     if like.has(Including::Indexes) && !like.source.primary_key.is_empty() {
         let columns = like.source.primary_key.iter().map(|at| like.name(*at)).collect();
         found.keys.push(Key { columns, location: -1, is_primary: true, ..Key::default() });

@@ -154,6 +154,7 @@ pub(super) fn retyped_keys(
     (kept, after): (&Table, &Table),
     actions: &[Action],
 ) -> Result<Vec<(Action, Step)>> {
+    // Find the retyped columns. A plain cast between integer types keeps the values.
     let (mut retyped, mut changed) = (Vec::new(), Vec::new());
     for action in actions {
         let Action::SetType(new) = action else { continue };
@@ -163,6 +164,8 @@ pub(super) fn retyped_keys(
         retyped.push(attnum);
         changed.extend((!new.keeps_rows && (!is_integer || new.using.is_some())).then_some(attnum));
     }
+
+    // Check the table's own foreign keys, and those that reference it.
     let catalog = binder.context.catalog;
     let table = |oid| {
         if oid == kept.oid { Some(after) } else { catalog.table_by_oid(oid).map(|it| &**it) }
@@ -186,6 +189,8 @@ pub(super) fn retyped_keys(
                     check_types(&key.name, column, referenced, catalog)?;
                 }
             }
+
+            // A valid key must be validated again if its values may change.
             if !key.is_not_valid && used.iter().any(|it| changed.contains(it)) {
                 let (schema, name, constraint) =
                     (quoted(&child.schema), quoted(&child.name), quoted(&key.name));

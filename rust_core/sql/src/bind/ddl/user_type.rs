@@ -119,6 +119,8 @@ pub(in crate::bind) fn drop_types(binder: &Binder<'_>, drop: &protobuf::DropStmt
             let message = format!("cannot drop type {what} because {by}");
             Error::new(sqlstate::DEPENDENT_OBJECTS_STILL_EXIST, message)
         };
+
+        // IF EXISTS also covers a missing schema.
         let found = match (changed(binder, &words), words.as_slice()) {
             (Err(error), [.., schema, name])
                 if drop.missing_ok && error.sqlstate == sqlstate::INVALID_SCHEMA_NAME =>
@@ -127,6 +129,8 @@ pub(in crate::bind) fn drop_types(binder: &Binder<'_>, drop: &protobuf::DropStmt
             }
             (found, _) => found?,
         };
+
+        // Built-in types, row types and array types cannot be dropped on their own.
         names.push(match found {
             Found::Named(name) => name,
             Found::Systems(ty) => {
@@ -146,6 +150,7 @@ pub(in crate::bind) fn drop_types(binder: &Binder<'_>, drop: &protobuf::DropStmt
             }
         });
     }
+
     let cascades = drop.behavior() == DropBehavior::DropCascade;
     let if_exists = drop.missing_ok;
     Ok(change(names, UserTypeAction::Drop { if_exists, cascades }))

@@ -403,11 +403,15 @@ impl<'l> Symbolic<'l> {
                         self.value(binder, condition, Some((TypeId::BOOL, NO_TYPMOD)))?;
                     binder.assign_each([&mut condition])?;
                     fold::fold(&mut condition, binder.context.eval)?;
+
+                    // A constant condition selects one branch.
                     let (yes, no) = if *when { (*to, at) } else { (at, *to) };
                     if matches!(condition.kind, ExprKind::Const(_)) {
                         at = if is_true(&condition) { yes } else { no };
                         continue;
                     }
+
+                    // Otherwise run both. The condition is copied, so it must not be volatile.
                     if condition.draws() {
                         return Err(too_complex());
                     }

@@ -253,6 +253,7 @@ impl Binder<'_> {
                 (only, None) => Ok(only),
             }
         };
+
         let source = option("as")?;
         let source =
             source.ok_or_else(|| Error::new(sqlstate::SYNTAX_ERROR, "no inline code specified"))?;
@@ -267,6 +268,8 @@ impl Binder<'_> {
                 return Err(Error::new(sqlstate::UNDEFINED_OBJECT, message));
             }
         }
+
+        // The block runs as a routine without arguments.
         let callee = Callee::new(Code::Block(source.into()), Vec::new(), Fields::default(), true);
         let call = Op::Call { callee: Arc::new(callee), arguments: Vec::new(), into: RESULT };
         let staged = Staged::of(Verb::Do, vec![call]);

@@ -149,6 +149,8 @@ impl Binder<'_> {
             sources.push(source);
             Expr { kind: ExprKind::Param((sources.len() - 1) as u16), ty, typmod }
         };
+
+        // A row takes one parameter per field, and one that says whether it is present.
         let mut held = |(slot, shape): (usize, &Shape)| match shape {
             Shape::Unassigned => Held::Unassigned,
             Shape::Scalar(ty, typmod) => {
@@ -164,12 +166,15 @@ impl Binder<'_> {
             }
         };
         let values = environment.shapes.iter().enumerate().map(&mut held).collect();
+
+        // Each transition table is one parameter, which holds its packed rows.
         let Environment { names, positional, conflict, tables, .. } = environment;
         let mut variables = Variables::new(names, values, *positional, *conflict);
         for (at, (name, fields)) in tables.iter().enumerate() {
             let packed = parameter(Source::Table(at), TypeId::BYTEA, NO_TYPMOD);
             variables.tables.push((name.clone(), Arc::clone(fields), packed));
         }
+
         if sources.len() > PARAMETERS_MAX {
             let message =
                 format!("a routine can have at most {PARAMETERS_MAX} variables and fields");
@@ -193,6 +198,8 @@ impl Binder<'_> {
             (Node::SelectStmt(select), _) => only_value(select),
             _ => None,
         };
+
+        // A row expression selects its fields, or no row if it is NULL.
         let is_expression = *usage == Usage::Expression;
         if let Some(value) = value.filter(|_| is_expression)
             && let Some(row) = self.row_expression(value)?
@@ -200,6 +207,8 @@ impl Binder<'_> {
             let filter = Some(row.presence.clone()).filter(|_| !row.is_present());
             return Ok((self.select_values(row.values, filter)?, true));
         }
+
+        // A lone call is bound directly, since its result may be a row.
         if let Some(Node::FuncCall(call)) =
             value.filter(|_| is_expression || *usage == Usage::Perform)
             && let Some(resolved) = self.routine_call(call, None)?
@@ -214,6 +223,8 @@ impl Binder<'_> {
                 }
             });
         }
+
+        // Anything else is an ordinary statement.
         let (body, columns) = self.statement(node)?;
         if is_expression && columns.len() != 1 {
             let message = format!("query returned {} columns", columns.len());

@@ -173,6 +173,8 @@ impl Binder<'_> {
             ty: callee.columns[0].ty,
             typmod: NO_TYPMOD,
         };
+
+        // If the body inlines to an immutable expression, one RETURN is enough.
         if let Some(mut value) = self.inlined(callee, &variables, true)
             && volatility_of(&value) == Volatility::Immutable
             && !value.has_subquery()
@@ -189,11 +191,15 @@ impl Binder<'_> {
                 ..empty(routine)
             }));
         }
+
+        // Otherwise translate it instruction by instruction.
         self.routines.inlining.push(routine.oid);
         let loaded = self.load(callee, None)?;
         let mut body = Lowering::new(self, &loaded)?;
         body.lower_all()?;
         let Lowering { code, types, volatility, reads_clock, .. } = body;
+
+        // Trust a declared IMMUTABLE, unless the body is volatile or reads the clock.
         let is_immutable = routine.volatility == Volatility::Immutable;
         if is_immutable && (volatility == Volatility::Volatile || reads_clock) {
             return Err(not_pure());
@@ -476,6 +482,7 @@ impl<'b, 'a, 'l> Lowering<'b, 'a, 'l> {
         let count = |value| Expr::constant(Datum::Int8(value), TypeId::INT8);
         let state = match over {
             Over::Range { from, to, by, reverse } => {
+                // Evaluate the bounds once, as bigint, so that the counter cannot overflow.
                 let mut slots = [0; 3];
                 let bounds = [
                     (Some(from), "lower bound"),
@@ -512,6 +519,8 @@ impl<'b, 'a, 'l> Lowering<'b, 'a, 'l> {
             }
             _ => return Err(not_pure()),
         };
+
+        // FOUND is set from this flag when the loop ends.
         let has_run = self.hidden(Expr::constant(Datum::Bool(false), TypeId::BOOL));
         self.loops.insert(number, (state, has_run));
         Ok(())
@@ -520,6 +529,8 @@ impl<'b, 'a, 'l> Lowering<'b, 'a, 'l> {
     fn advance_loop(&mut self, number: usize, targets: &[Target], exit: usize) -> Result<()> {
         let (state, has_run) = *self.loops.get(&number).ok_or_else(not_pure)?;
         let [target] = targets else { return Err(not_pure()) };
+
+        // Exit if the range or the array is exhausted.
         let (value, counter, operator, step) = match state {
             Loop::Range([next, last, step], reverse) => {
                 let is_over = self.counters(
@@ -545,6 +556,8 @@ impl<'b, 'a, 'l> Lowering<'b, 'a, 'l> {
                 (variable(slot, ty), index, "+", Expr::constant(Datum::Int8(1), TypeId::INT8))
             }
         };
+
+        // Assign the loop variable, and advance the hidden counter.
         self.assign(plain(target)?, value)?;
         let value = self.counters(counter, operator, step)?;
         self.code.push(PureOp::Set { slot: counter, value });

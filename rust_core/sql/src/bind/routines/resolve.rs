@@ -451,6 +451,8 @@ impl Binder<'_> {
         location: i32,
     ) -> Result<(Arc<Callee>, Vec<Expr>)> {
         let routine = &chosen.routine;
+
+        // Match the arguments to their parameters, and add defaults for the rest.
         let mut given: Vec<(usize, TypeId, Argument)> = Vec::new();
         for ((place, ty), argument) in chosen.places.iter().zip(&chosen.types).zip(arguments) {
             given.push((*place, *ty, argument));
@@ -462,6 +464,8 @@ impl Binder<'_> {
             let ty = scalar_type(parameter.declared, self.context.catalog).unwrap_or(ROW);
             given.push((place, ty, Argument { value, location }));
         }
+
+        // Resolve polymorphic types, and coerce the values in declared order.
         let (wanted, types): (Vec<TypeId>, Vec<TypeId>) =
             given.iter().map(|(_, ty, it)| (*ty, it.ty())).unzip();
         let concrete = |ty| polymorphic::resolve((&wanted, ty), &types).map(|(_, ty)| ty);
@@ -474,6 +478,7 @@ impl Binder<'_> {
             parameters.push(shape);
             values.extend(own.into_iter().filter(|_| parameter.mode.is_input()));
         }
+
         let (columns, is_row) =
             self.result_of(routine, &parameters, defined, &concrete).map_err(|it| {
                 if routine.result == Declared::Trigger { it } else { self.located(location, it) }
@@ -497,6 +502,8 @@ impl Binder<'_> {
                 Given::Row(given) => row = Some(given),
             }
         }
+
+        // A row is one value for a composite parameter, and is otherwise passed field by field.
         let is_composite =
             scalar_type(declared, self.context.catalog).is_some_and(TypeId::is_composite);
         values.extend(row.take_if(|_| is_composite).map(|row| (row.record(), -1)));
@@ -508,6 +515,8 @@ impl Binder<'_> {
             };
             return Ok((Shape::Row(Arc::clone(&fields)), self.row_arguments(row, &fields)?));
         };
+
+        // Coerce scalar arguments, and collect variadic ones into an array.
         let ty = concrete(ty)?;
         let each =
             if is_spread { ty.element().expect("a variadic parameter is an array") } else { ty };
@@ -541,6 +550,8 @@ impl Binder<'_> {
             .zip(parameters)
             .filter(|(it, _)| it.mode.is_output())
             .collect();
+
+        // Only a record result without output parameters takes its columns from the call.
         let needs_list = routine.result == Declared::Record && outputs.is_empty();
         match (defined, needs_list) {
             (Some(defined), true) => return Ok((defined, true)),
@@ -553,6 +564,7 @@ impl Binder<'_> {
                 return Err(Error::new(sqlstate::SYNTAX_ERROR, message));
             }
         }
+
         match routine.result {
             Declared::Trigger => Err(Error::new(
                 sqlstate::FEATURE_NOT_SUPPORTED,

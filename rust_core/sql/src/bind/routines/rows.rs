@@ -118,12 +118,16 @@ impl Binder<'_> {
             return Ok(None);
         };
         self.check_clauses(call)?;
+
+        // The base row determines the result's columns.
         let (mut columns, mut fields) = (Vec::new(), Vec::new());
         for (name, value) in self.row(base)?.values {
             let value = self.settle(value, call.location)?;
             columns.push(column(&name, value.ty, value.typmod));
             fields.push(Visible { name, value });
         }
+
+        // The arguments are the base row, the source, and each column's name and modifier.
         let source = self.child(Some(source))?;
         let mut arguments = vec![
             named_row(fields),

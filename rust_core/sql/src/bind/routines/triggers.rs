@@ -224,6 +224,8 @@ impl Binder<'_> {
         };
         let old =
             if watched.event == Event::Update { row(OLD) } else { RowValue::null(&watched.fields) };
+
+        // Run each trigger symbolically, on the NEW that the previous one returned.
         let (given, mut new) = (row(NEW), row(NEW));
         for firing in watched.before_rows() {
             firing.callee.routine().filter(|it| it.settings.is_empty())?;
@@ -252,6 +254,8 @@ impl Binder<'_> {
             })?;
             new.values.iter_mut().zip(values).for_each(|((_, value), new)| *value = new);
         }
+
+        // Keep the columns whose expression has changed, except generated ones.
         let changed = watched
             .fields
             .iter()
@@ -304,6 +308,8 @@ fn key_action(table: &Arc<Table>, key: &ForeignKey) -> KeyAction {
     let each = |text: fn(&String) -> String, between| {
         names.iter().map(text).collect::<Vec<_>>().join(between)
     };
+
+    // Both statements find their rows by the old values of the key.
     let target = format!(
         "{}.{} AS \"{REFERENCING}\"",
         always_quoted(&table.schema),
@@ -311,6 +317,7 @@ fn key_action(table: &Arc<Table>, key: &ForeignKey) -> KeyAction {
     );
     let filter = each(|it| format!("\"{REFERENCING}\".{it} = old.{it}"), " AND ");
     let assignments = each(|it| format!("{it} = new.{it}"), ", ");
+
     let callee = |text: String| {
         Arc::new(Callee::new(
             Code::Action(text.into(), Arc::clone(table)),
@@ -371,6 +378,8 @@ fn apply(watched: &Watched, changed: &[(u16, Expr)], write: &mut Query) -> bool 
         }
         Some(values)
     };
+
+    // INSERT is rewritten row by row. UPDATE and DO UPDATE continue below.
     let assignments = match (&mut write.command, watched.event) {
         (Command::Insert(insert), Event::Insert) => {
             return insert.rows.iter_mut().all(|row| {
@@ -392,6 +401,8 @@ fn apply(watched: &Watched, changed: &[(u16, Expr)], write: &mut Query) -> bool 
         (Command::Update { assignments }, Event::Update) => assignments,
         _ => return true,
     };
+
+    // OLD is the stored column, and NEW is the assigned value if there is one.
     let mut given = Values::new();
     for field in watched.fields.iter() {
         let old = Expr {
@@ -405,6 +416,8 @@ fn apply(watched: &Watched, changed: &[(u16, Expr)], write: &mut Query) -> bool 
             .map_or(&old, |(_, it)| it);
         given.extend([((NEW, field.attnum), new.clone()), ((OLD, field.attnum), old)]);
     }
+
+    // The triggers' values replace the statement's own.
     let Some(values) = with(&given) else { return false };
     assignments.retain(|(attnum, _)| values.iter().all(|(other, _)| other != attnum));
     assignments.extend(values);

@@ -29,6 +29,7 @@ pub fn write_part(fragment: &Fragment, with_rows: bool, out: &mut Out<'_>) -> Wr
 /// Encodes the lock timeout, grant, intents and session fields, omitting trailing ones that are
 /// unset.
 pub fn write_locks(fragment: &Fragment, out: &mut Out<'_>) -> Written {
+    // Fields are positional, so writing one requires all those before it.
     let has_visit = fragment.visit != Visit::Untracked;
     let has_term = fragment.in_term > ANY_TERM || has_visit;
     let has_session = fragment.pid > 0 || has_term;
@@ -36,6 +37,7 @@ pub fn write_locks(fragment: &Fragment, out: &mut Out<'_>) -> Written {
     let has_intents = !fragment.intents.is_empty() || is_held;
     let fields = 2 + u64::from(has_intents) + u64::from(is_held) + u64::from(has_session);
     let fields = fields + u64::from(has_term) + u64::from(has_visit);
+
     out.array(fields)?.u32(fragment.lock_timeout_ms)?;
     match fragment.grant {
         Some(grant) => write_grant(grant, out)?,

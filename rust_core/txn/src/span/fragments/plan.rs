@@ -195,6 +195,7 @@ fn read_fragment(input: &mut Decoder<'_>, statement: &Query) -> Read<FragmentPla
 /// Encodes the facts that the planner needs about a statement. `rows` has the estimated row counts
 /// of its tables.
 pub fn encode_facts(planned: &Planned, rows: &[u64]) -> Vec<u8> {
+    // Classify the functions that the query calls. An unknown one counts as volatile.
     let mut called = Set::new();
     functions_called(&planned.query, &mut called);
     let of_operators = |names: &[&'static str]| -> Vec<u32> {
@@ -213,6 +214,7 @@ pub fn encode_facts(planned: &Planned, rows: &[u64]) -> Vec<u8> {
     let distances = called.iter().copied().filter(is_distance).collect();
     let (listing, extremes) = (listing_aggregates().collect(), extreme_aggregates().collect());
     let (equalities, comparisons) = (of_operators(&["="]), of_operators(&["<", "<=", ">", ">="]));
+
     let mut bytes = Vec::new();
     let out = &mut Encoder::new(&mut bytes);
     let write = || -> Written {

@@ -133,6 +133,7 @@ impl Pages {
         let Cache { pages, usage, .. } = &mut *self.cache.lock();
         let first = || Usage { requests: 0, has_hit: false, page_bytes: PAGE_BYTES_FIRST };
         let usage = usage.entry(relation.number).or_insert_with(first);
+
         let cached = if is_backward {
             pages.range(..range.1.clone()).next_back().filter(|(_, it)| it.range.1 >= range.1)
         } else {
@@ -142,6 +143,8 @@ impl Pages {
             usage.has_hit = true;
             return Wanted::Cached(Arc::clone(page));
         }
+
+        // Read ahead after repeated misses. Pages grow while they are used, and shrink otherwise.
         usage.requests += 1;
         let reads_ahead = usage.requests > EXACT_REQUESTS && !is_backward;
         if std::mem::take(&mut usage.has_hit) || goes_on {
@@ -152,6 +155,7 @@ impl Pages {
         if reads_ahead {
             range.1 = relation.end().to_vec();
         }
+
         let kind = ReadKind::Rows { is_backward, bytes: usage.page_bytes };
         Wanted::Requested { slot: self.request(range.clone(), kind), range, is_backward }
     }

@@ -234,6 +234,8 @@ impl Scan {
         let start = self.left.0.clone().max(page.range.0.clone());
         let end = self.left.1.clone().min(page.range.1.clone());
         self.positions = page.position(&start)..page.position(&end);
+
+        // Merge the transaction's own writes over the stored rows.
         let mut own = self.overlay.span(&start, &end).peekable();
         self.rows = if own.peek().is_none() {
             Rows::Stored(page)
@@ -253,6 +255,8 @@ impl Scan {
             self.positions = 0..rows.len();
             Rows::Merged(rows.into_values().collect())
         };
+
+        // Remove the page from the range that is left to scan.
         if self.is_backward {
             self.left.1 = start;
         } else {

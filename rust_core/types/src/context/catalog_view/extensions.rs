@@ -47,6 +47,8 @@ pub(super) fn qualify_calls(
         9575..=9590 => Some(PG_TRGM_MARKER),
         _ => None,
     };
+
+    // A function's name precedes `(`, and a type's name follows `::`.
     let (mut qualified, mut quote) = (String::with_capacity(text.len()), None);
     for word in text.split_inclusive(|c: char| !c.is_alphanumeric() && c != '_' && c != '.') {
         if quote.is_none() && word.strip_suffix('(').and_then(marker).is_some_and(&is_installed) {
@@ -59,6 +61,8 @@ pub(super) fn qualify_calls(
             qualified += "public.";
         }
         qualified += word;
+
+        // Track quotes, so that literals and quoted names stay unchanged.
         let last = word.chars().next_back().filter(|last| ['\'', '"'].contains(last));
         if quote.is_none() {
             quote = last;

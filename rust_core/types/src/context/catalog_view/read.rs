@@ -16,6 +16,8 @@ pub(crate) fn read(ty: TypeId, text: &str, catalog_view: &CatalogView) -> Result
     if ty.is_enum() {
         return read_label(ty, text, catalog_view);
     }
+
+    // A dash or a number is an OID, and needs no look-up.
     if text == "-" {
         return Ok(0);
     }
@@ -25,6 +27,8 @@ pub(crate) fn read(ty: TypeId, text: &str, catalog_view: &CatalogView) -> Result
             Error::new(sqlstate::NUMERIC_VALUE_OUT_OF_RANGE, message)
         });
     }
+
+    // Types and signatures have their own syntax.
     if ty == TypeId::REGTYPE {
         let found = read_type(text, catalog_view)
             .map(TypeId::shown_oid)
@@ -34,6 +38,8 @@ pub(crate) fn read(ty: TypeId, text: &str, catalog_view: &CatalogView) -> Result
     if ty == TypeId::REGPROCEDURE {
         return catalog_view.read_routine(text);
     }
+
+    // All other objects have a name with an optional schema.
     let shown = names(text)?.join(".");
     let (schema, name) = qualified(text, catalog_view)?;
     let (schema, name) = (schema.as_deref(), name.as_str());

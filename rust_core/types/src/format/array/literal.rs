@@ -62,12 +62,16 @@ pub(crate) fn read_text(
     mut read: impl FnMut(&str) -> Result<Datum>,
 ) -> Result<Array> {
     let mut elements = Column::new(element_of(ty));
+
+    // `int2vector` and `oidvector` are separated by spaces, without braces.
     if ty.is_vector() {
         for word in text.split(is_space).filter(|word| !word.is_empty()) {
             elements.push(&read(word)?);
         }
         return Ok(Array::list(ty, elements));
     }
+
+    // Parse the optional bounds and the braces.
     let mut parser = Parser { text, rest: text, lengths: Vec::new(), elements: Vec::new() };
     let declared = parser.bounds()?;
     if !parser.rest.starts_with('{') {
@@ -81,6 +85,8 @@ pub(crate) fn read_text(
     if !parser.rest.trim_start_matches(is_space).is_empty() {
         return Err(parser.malformed("Junk after closing right brace."));
     }
+
+    // Explicit bounds must match the contents.
     let found: Vec<i32> = if parser.elements.is_empty() {
         Vec::new()
     } else {
@@ -94,6 +100,7 @@ pub(crate) fn read_text(
         return Err(parser.malformed("Specified array dimensions do not match array contents."));
     };
     count(&dimensions)?;
+
     for element in parser.elements {
         match element {
             None => elements.push_null(),
@@ -178,6 +185,8 @@ impl Parser<'_> {
         if self.lengths.len() == depth {
             self.lengths.push(None);
         }
+
+        // Only the outermost braces may be empty.
         self.rest = &self.rest[1..];
         self.skip_spaces();
         if depth == 0
@@ -186,6 +195,8 @@ impl Parser<'_> {
             self.rest = rest;
             return Ok(());
         }
+
+        // The first item decides whether this level holds subarrays or elements.
         let is_nested = self.rest.starts_with('{');
         let mut length = 0;
         loop {
@@ -215,6 +226,8 @@ impl Parser<'_> {
             self.rest = rest.as_str();
             self.skip_spaces();
         }
+
+        // All subarrays at one depth must have the same length.
         self.rest = &self.rest[1..];
         match self.lengths[depth].replace(length) {
             Some(other) if other != length => Err(self.malformed(

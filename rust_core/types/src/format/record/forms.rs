@@ -109,6 +109,7 @@ pub(crate) fn read_text(
         let message = format!("malformed record literal: \"{text}\"");
         Error::new(sqlstate::INVALID_TEXT_REPRESENTATION, message).with_detail(detail)
     };
+
     let mut letters = text.trim_start_matches(is_blank).chars().peekable();
     letters.next_if_eq(&'(').ok_or_else(|| malformed("Missing left parenthesis."))?;
     let mut values = Vec::with_capacity(attributes.len());
@@ -116,6 +117,8 @@ pub(crate) fn read_text(
         if !values.is_empty() {
             letters.next_if_eq(&',').ok_or_else(|| malformed("Too few columns."))?;
         }
+
+        // An omitted field is NULL, unlike a quoted empty one.
         values.push(if matches!(letters.peek(), Some(',' | ')')) {
             Datum::Null
         } else {
@@ -124,6 +127,7 @@ pub(crate) fn read_text(
             read(attribute.ty, attribute.typmod, &field)?
         });
     }
+
     letters.next_if_eq(&')').ok_or_else(|| malformed("Too many columns."))?;
     if !letters.all(is_blank) {
         return Err(malformed("Junk after right parenthesis."));

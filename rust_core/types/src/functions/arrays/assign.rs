@@ -63,6 +63,8 @@ pub(crate) const SLICE: Kernel = Kernel::scalar(|arguments, cx| {
 /// dimensions.
 fn assigned(whole: &Array, place: &[Dimension], values: &Column, meter: &Meter) -> Result<Datum> {
     let wanted = count(place)?;
+
+    // Only an empty or one-dimensional array can grow.
     let dimensions = match (whole.dimensions(), place) {
         ([], _) => place.to_vec(),
         ([own], [new]) => vec![between(own.lower.min(new.lower), own.upper().max(new.upper()))?],
@@ -81,6 +83,8 @@ fn assigned(whole: &Array, place: &[Dimension], values: &Column, meter: &Meter) 
         return Err(wrong("source array too small"));
     }
     meter.afford(length * size_of::<Datum>())?;
+
+    // Fill the result in row-major order, from `values` inside the slice.
     let (mut elements, mut taken) = (Column::with_capacity(whole.elements().ty(), length), 0);
     let mut at: Vec<i32> = dimensions.iter().map(|it| it.lower).collect();
     for _ in 0..length {
@@ -90,6 +94,8 @@ fn assigned(whole: &Array, place: &[Dimension], values: &Column, meter: &Meter) 
         } else {
             elements.push(&whole.element(&at));
         }
+
+        // Advance the subscripts, the last one fastest.
         for (subscript, dimension) in at.iter_mut().zip(&dimensions).rev() {
             if *subscript < dimension.upper() {
                 *subscript += 1;

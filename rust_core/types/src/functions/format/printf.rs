@@ -62,6 +62,8 @@ impl<'a> Writer<'a> {
             out.push('%');
             return Ok(rest);
         }
+
+        // A leading number is the argument's position if `$` follows, and otherwise the width.
         let (first, mut rest) = number(text)?;
         let (mut place, mut width) = (None, first);
         if let (Some(at), Some(after)) = (first, rest.strip_prefix('$')) {
@@ -71,6 +73,8 @@ impl<'a> Writer<'a> {
             }
             (place, width, rest) = (Some(at - 1), None, after);
         }
+
+        // Read the flags and the width. `*` takes the width from an argument.
         let mut is_left = false;
         if width.is_none() {
             while let Some(after) = rest.strip_prefix('-') {
@@ -96,6 +100,8 @@ impl<'a> Writer<'a> {
                 (width, rest) = number(rest)?;
             }
         }
+
+        // Format the value by its type letter, and pad it.
         let mut letters = rest.chars();
         let letter = letters.next().ok_or_else(unterminated)?;
         if !matches!(letter, 's' | 'I' | 'L') {

@@ -208,6 +208,8 @@ fn is_numeric(piece: &Piece) -> bool {
 pub(super) fn read(text: &str, template: &str) -> Result<Fields> {
     let mut reader =
         Reader { whole: text, rest: text, skipped: 0, name: String::new(), is_open: false };
+
+    // FX turns off the skipping of blanks.
     let is_fixed = template.starts_with("FX") || template.starts_with("fx");
     let (mut fields, pieces) = (Fields::default(), pieces(template));
     for (at, piece) in pieces.iter().enumerate() {
@@ -225,6 +227,8 @@ pub(super) fn read(text: &str, template: &str) -> Result<Fields> {
                     Case::Lower => word.to_ascii_lowercase(),
                     Case::Title => format!("{}{}", &word[..1], word[1..].to_ascii_lowercase()),
                 };
+
+                // A field's width is enforced only if another number follows it directly.
                 reader.is_open =
                     *is_tight || ending.is_some() || !pieces.get(at + 1).is_some_and(is_numeric);
                 fields.choose_convention(*field)?;

@@ -138,6 +138,8 @@ fn parts(text: &str) -> Result<Parts<'_>> {
         Token::Sign('[') => false,
         _ => return Ok(Parts::Scalar),
     };
+
+    // Skip over each value and keep its original text, which `json` must preserve.
     let mut next = tokens.next()?;
     while !matches!(next, Token::Sign('}' | ']')) {
         let mut name = None;
@@ -158,6 +160,7 @@ fn parts(text: &str) -> Result<Parts<'_>> {
             next = tokens.next()?;
         }
     }
+
     Ok(if is_object { Parts::Object(members) } else { Parts::Array(elements) })
 }
 
@@ -515,6 +518,8 @@ fn built_object(arguments: &[Datum], cx: &EvalContext, is_jsonb: bool) -> Result
             format!("The arguments of {name}() must consist of alternating keys and values.");
         return Err(invalid("argument list must have even number of elements").with_hint(hint));
     }
+
+    // Both types are built as text, with PostgreSQL's spacing for `json`.
     let mut out = String::from("{");
     for (at, pair) in arguments.chunks(2).enumerate() {
         let (key, value) = (&pair[0], &pair[1]);
@@ -529,6 +534,7 @@ fn built_object(arguments: &[Datum], cx: &EvalContext, is_jsonb: bool) -> Result
             }
             _ => {}
         }
+
         if at > 1 {
             out.push_str(", ");
         }

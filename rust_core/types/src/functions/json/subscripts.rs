@@ -52,6 +52,8 @@ fn assigned(
     meter: &Meter,
 ) -> Result<Vec<u8>> {
     let step = &path[depth];
+
+    // A missing container is an array if the next step is an integer.
     let inner = |found: Option<Json<'_>>| match (found, path.get(depth + 1)) {
         (_, None) => Ok(value.to_vec()),
         (Some(found), Some(_)) => assigned(found, (path, depth + 1), value, meter),
@@ -62,6 +64,7 @@ fn assigned(
             meter,
         ),
     };
+
     match whole.view() {
         View::Object(members) => {
             let new = inner(members.get(step))?;
@@ -79,6 +82,8 @@ fn assigned(
                     format!("{place} is not an integer: \"{step}\""),
                 )
             })?;
+
+            // A negative index counts from the end.
             let at = i64::from(number) + if number < 0 { items.len() as i64 } else { 0 };
             let length = usize::try_from(at)
                 .map_err(|_| invalid(format!("{place} is out of range: {number}")))?

@@ -71,6 +71,8 @@ pub(super) fn rows(
     let mut last = Last::default();
     let mut out = Column::with_capacity(ty, selection.of());
     let mut values = vec![Datum::Null; arguments.len()];
+
+    // Rows that are not selected, or have a NULL argument, yield NULL.
     for at in selection.iter() {
         while out.len() < at {
             out.push_null();
@@ -82,11 +84,13 @@ pub(super) fn rows(
             out.push_null();
             continue;
         }
+
         cx.meter.spend(values.iter().map(Datum::heap_bytes).sum())?;
         let value = row(&values, &mut last, cx)?;
         cx.meter.grow(value.heap_bytes())?;
         out.push(&value);
     }
+
     while out.len() < selection.of() {
         out.push_null();
     }

@@ -404,6 +404,8 @@ impl Writer<'_> {
                 self.out.push_str("\\n");
             }
         }
+
+        // A `]` in first position is a literal.
         let mut is_first = true;
         loop {
             let next = self.rest.next().ok_or_else(unbalanced)?;
@@ -412,6 +414,8 @@ impl Writer<'_> {
                 return Ok(());
             }
             is_first = false;
+
+            // A `-` makes a range, unless it comes last.
             let Some(from) = self.member(next)? else { continue };
             let mut ahead = self.rest.clone();
             let is_range = ahead.next() == Some('-') && ahead.next().is_some_and(|c| c != ']');

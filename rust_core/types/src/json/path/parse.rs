@@ -83,10 +83,13 @@ impl Parser<'_> {
                 _ if self.is_at("like_regex") => "like_regex",
                 _ => break,
             };
+
+            // Logical operators take predicates, and all others take values.
             let Some(own) = priority(operator).filter(|it| *it >= least) else { break };
             self.require(left.is_predicate() == (own < COMPARISON))?;
             count(&mut self.parts)?;
             self.tokens.take()?;
+
             left = match operator {
                 "like_regex" => Expr::Like(left.into(), self.string()?, self.flags()?),
                 "starts with" => {
@@ -102,6 +105,7 @@ impl Parser<'_> {
                 }
             };
         }
+
         self.depth -= 1;
         Ok(left)
     }
@@ -139,6 +143,8 @@ impl Parser<'_> {
         if let Token::Symbol(sign @ ("+" | "-")) = self.tokens.next {
             self.tokens.take()?;
             let operand = self.operand(SIGN, false)?;
+
+            // The sign of a number becomes part of the literal.
             if let Expr::Literal(bytes) = &operand
                 && let View::Number(number) = Json::new(bytes).view()
             {
@@ -150,6 +156,7 @@ impl Parser<'_> {
             }
             return Ok(Expr::Sign(sign, operand.into()));
         }
+
         if self.skip("!")? {
             return Ok(Expr::Not(
                 if self.is_at("exists") { self.prefixed() } else { self.bracketed(true) }?.into(),
@@ -158,6 +165,8 @@ impl Parser<'_> {
         if self.skip("exists")? {
             return Ok(Expr::Exists(self.bracketed(false)?.into()));
         }
+
+        // Without a prefix: a primary, then `is unknown` or any number of accessors.
         let (first, mut steps) = (self.primary()?, Vec::new());
         if first.is_predicate() && self.skip("is")? {
             return self.expect("unknown").map(|()| Expr::IsUnknown(first.into()));
@@ -205,6 +214,8 @@ impl Parser<'_> {
         if !self.skip(".")? {
             return Ok(None);
         }
+
+        // After a dot, a method's name without parentheses is an ordinary member.
         let (near, method) = (self.tokens.near, METHODS.into_iter().find(|it| self.is_at(it)));
         Ok(Some(match (self.tokens.take()?, method) {
             (_, Some(method)) if self.skip("(")? => {

@@ -26,6 +26,8 @@ impl Array {
             (own, _) if own.len() == subscripts.len() => own.to_vec(),
             _ => return Err(wrong("wrong number of array subscripts")),
         };
+
+        // Compute the element's position in row-major order.
         let (added, mut row) = (count(&dimensions)? - self.len(), 0);
         for (dimension, at) in dimensions.iter().zip(&subscripts) {
             if !(dimension.lower..=dimension.upper()).contains(at) {
@@ -34,6 +36,8 @@ impl Array {
             row = row * dimension.length.unsigned_abs() as usize
                 + at.abs_diff(dimension.lower) as usize;
         }
+
+        // Grow with NULLs, at the front if the new element comes first.
         if added > 0 {
             may_add(added)?;
             let mut rest = Column::constant(self.elements.ty(), &Datum::Null, added);
@@ -43,6 +47,7 @@ impl Array {
             }
             self.elements.append(&rest);
         }
+
         let freed = self.elements.datum(row).heap_bytes();
         self.element_bytes = self.element_bytes.saturating_sub(freed) + value.heap_bytes();
         self.elements.set(row, value);

@@ -467,6 +467,7 @@ fn without_backslashes(raw: &[u8]) -> Cow<'_, [u8]> {
     if !raw.contains(&b'\\') {
         return raw.into();
     }
+
     let mut value = Vec::with_capacity(raw.len());
     let mut bytes = raw.iter().copied().peekable();
     while let Some(byte) = bytes.next() {
@@ -474,10 +475,14 @@ fn without_backslashes(raw: &[u8]) -> Cow<'_, [u8]> {
             value.push(byte);
             continue;
         }
+
+        // A backslash at the very end stands for itself.
         let Some(meant) = bytes.next() else {
             value.push(b'\\');
             break;
         };
+
+        // A numeric escape has up to three octal or two hexadecimal digits.
         let is_hex = bytes.peek().is_some_and(u8::is_ascii_hexdigit);
         let mut digits = |first: u32, radix: u32, most: usize| {
             let mut number = first;
@@ -508,6 +513,7 @@ fn csv_fields(line: &[u8], form: &CopyForm) -> Result<Fields<'static>> {
     let mut fields = Vec::new();
     let (mut value, mut was_quoted, mut is_quoted) = (Vec::new(), false, false);
     let mut bytes = line.iter().copied().peekable();
+
     loop {
         let byte = bytes.next();
         match byte {
@@ -526,6 +532,7 @@ fn csv_fields(line: &[u8], form: &CopyForm) -> Result<Fields<'static>> {
             Some(byte) if byte == form.quote => (is_quoted, was_quoted) = (true, true),
             Some(byte) if byte != form.delimiter => value.push(byte),
             _ => {
+                // The field ends here. Only an unquoted one can be NULL.
                 let is_null = !was_quoted && value == form.null.as_bytes();
                 let value = std::mem::take(&mut value);
                 fields.push((!is_null).then_some(value.into()));

@@ -29,6 +29,8 @@ pub fn write_row(
         }
         return Ok(());
     }
+
+    // Text and CSV are written in UTF-8, and the whole line is then converted.
     let start = out.len();
     let mut text = String::new();
     for (at, column) in batch.columns().iter().enumerate() {
@@ -44,6 +46,7 @@ pub fn write_row(
             ValueRef::Text(value) => text.push_str(value),
             value => format::write_text(value, session, &mut text),
         }
+
         if quoted.get(at) == Some(&true) {
             write_quoted(form, &text, out);
         } else if form.format == CopyFormat::Csv {
@@ -52,6 +55,7 @@ pub fn write_row(
             write_escaped(form, &text, out);
         }
     }
+
     out.push(b'\n');
     encode_tail(encoding, None, out, start)
 }

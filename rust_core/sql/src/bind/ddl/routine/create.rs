@@ -83,6 +83,8 @@ fn standard_body(body: &Node, edit: &dyn Fn(String) -> Result<String>) -> Result
         plain.push(text);
         own.push(shown);
     }
+
+    // A lone RETURN needs no BEGIN ATOMIC.
     if matches!(body, Node::ReturnStmt(_)) {
         return Ok((plain.concat(), own.concat()));
     }
@@ -181,6 +183,7 @@ pub(super) fn create_routine(binder: &mut Binder<'_>, create: &CreateFunctionStm
     let parameters = signature::routine_parameters(binder, create, &mut notices)?;
     let result = signature::routine_result(binder, create, &parameters, &mut notices)?;
     let (source, standard_body) = body_of(create, language)?;
+
     let mut routine = Box::new(Routine {
         oid: 0,
         version: 1,
@@ -202,6 +205,8 @@ pub(super) fn create_routine(binder: &mut Binder<'_>, create: &CreateFunctionStm
         hints: RoutineHints::default(),
         standard_body,
     });
+
+    // Validate the signature and the body.
     check_pseudo_types(&routine)?;
     let checks_body = binder.context.settings.show("check_function_bodies")? == "on";
     let position = check_body(binder, &routine, checks_body)?;
@@ -209,6 +214,8 @@ pub(super) fn create_routine(binder: &mut Binder<'_>, create: &CreateFunctionStm
         bind_standard_body(&mut routine, body, checks_body, binder.context)?;
         binder.dependencies.is_single_use = true;
     }
+
+    // Find the routine that this one replaces. A new body requires rebuilding its indexes.
     let overloads = binder.context.catalog.routines(&routine.schema, &routine.name);
     let overloads: Vec<_> = overloads.cloned().collect();
     let same = overloads.iter().filter(|it| it.unique_name() == routine.unique_name());
@@ -216,6 +223,7 @@ pub(super) fn create_routine(binder: &mut Binder<'_>, create: &CreateFunctionStm
     let changed = targets.first().filter(|it| create.replace && it.source != routine.source);
     let rebuilt = changed.map(|old| rebuilding(binder, old.oid)).transpose()?;
     let consulted: Consulted = vec![((routine.schema.clone(), routine.name.clone()), overloads)];
+
     let tag = if create.is_procedure { "CREATE PROCEDURE" } else { "CREATE FUNCTION" };
     let replaces = create.replace;
     let action =

@@ -45,11 +45,14 @@ pub(super) fn routine_options(
             let code = sqlstate::INVALID_FUNCTION_DEFINITION;
             return Err(binder.error(code, option.location, message));
         }
+
+        // Only SET may be repeated.
         if name != "set" && seen.contains(&name) {
             let message = "conflicting or redundant options";
             return Err(binder.error(sqlstate::SYNTAX_ERROR, option.location, message));
         }
         seen.push(name);
+
         match (name, inner(option.arg.as_deref())) {
             ("as" | "language", _) => {}
             (_, Some(Node::VariableSetStmt(set))) => bound.push(routine_setting(binder, set)?),

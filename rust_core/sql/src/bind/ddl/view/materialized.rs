@@ -88,6 +88,8 @@ pub(in crate::bind) fn refresh(
     let table = trigger::triggered(binder, refresh.relation.as_ref())?;
     let owner = binder.context.catalog.role_by_oid(table.access.owner).map_or("", |it| &it.name);
     let refused = |message: &str| Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
+
+    // CONCURRENTLY updates the existing rows, and a plain refresh replaces them.
     let steps = match (table.is_populated, refresh.concurrent, refresh.skip_data) {
         (None, ..) => {
             return refused(&format!("\"{}\" is not a materialized view", table.name));
@@ -109,6 +111,7 @@ pub(in crate::bind) fn refresh(
             vec![Step { emptied: Some(table.oid), ..filling(&name_of(&table), owner) }]
         }
     };
+
     binder.dependencies.is_single_use = true;
     let action =
         Action::Refresh { is_populated: !refresh.skip_data, keeps_rows: refresh.concurrent };

@@ -84,11 +84,15 @@ impl Binder<'_> {
         if self.routines.is_used {
             collation::strip(&mut query);
         }
+
+        // Plain EXPLAIN ignores the triggers and checks that the session would run.
         if self.routines.is_explained {
             watched.clear();
             actions.clear();
             for_all_queries(&mut query, &mut |it| it.checks.retain(|it| !is_session_check(it)));
         }
+
+        // If nothing must run in the session, an ordinary plan is enough.
         let has_checks = query.writes().any(|it| it.checks.iter().any(is_session_check));
         let has_calls = !self.routines.callees.is_empty() && query_has_call(&query);
         if watched.is_empty() && actions.is_empty() && !has_calls && !has_checks {
@@ -98,6 +102,8 @@ impl Binder<'_> {
         if self.cluster_call.is_some() {
             return Err(Error::unsupported("a function of the cluster beside a routine"));
         }
+
+        // Otherwise emit the operations of a staged plan.
         let outputs = self.routines.outputs.take();
         let verb = match query.command {
             Command::Insert(_) => Verb::Write(Event::Insert),

@@ -83,6 +83,7 @@ pub(super) fn materialize_while(
     query: &mut Query,
     is_due: &dyn Fn(&Common) -> bool,
 ) -> Result<()> {
+    // The rows of WITH queries do not add to the statement's row count.
     let counts = std::mem::replace(&mut emitter.counts, false);
     while query.with.first().is_some_and(is_due) {
         let Common { number, query: own, recursion } = query.with.remove(0);
@@ -95,6 +96,8 @@ pub(super) fn materialize_while(
         } else {
             write::emit(emitter, own, into)?;
         }
+
+        // Point each reference at the buffered rows.
         if crate::simplify::references(query, number) == 0 {
             continue;
         }
@@ -112,6 +115,7 @@ pub(super) fn materialize_while(
             }
         });
     }
+
     emitter.counts = counts;
     Ok(())
 }
@@ -152,6 +156,8 @@ fn materialize_tree(emitter: &mut Emitter<'_, '_>, tree: &mut JoinTree) -> Resul
         JoinTree::Derived(derived) if is_due => derived,
         _ => return Ok(()),
     };
+
+    // Buffer as little as possible: single arms of a set operation, or only a built-in's arguments.
     match &mut derived.rows {
         Rows::Set { of, .. } => {
             for side in of.iter_mut().filter(|side| query_has_call(side)) {

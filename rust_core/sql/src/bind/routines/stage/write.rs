@@ -185,16 +185,21 @@ fn fire(
         new: new.first().map(slot_of),
         to: 0,
     };
+
     for watched in before_rows(emitter, write, event) {
         let partition = Arc::clone(&emitter.watched[watched].table);
         if partition.oid == table.oid {
             skips.push(emitter.forward(before(watched, old, new)));
             continue;
         }
+
+        // A partition's triggers fire only for rows within its bound.
         let [own_old, own_new] = [old, new].map(|row| converted(row, &table, &partition));
         let row = row_of(0, if old.is_empty() { &own_new } else { &own_old }.clone());
         let bound = emitter.binder.partition_bound(&partition)?.map(|it| substituted(it, &row));
         let elsewhere = lift::unless(emitter, bound)?;
+
+        // They see the partition's column order, so convert NEW back afterwards.
         let (own_old, own_new) = (emitter.compute(own_old)?, emitter.compute(own_new)?);
         skips.push(emitter.forward(before(watched, &own_old, &own_new)));
         if let Some(first) = new.first() {
@@ -203,6 +208,7 @@ fn fire(
         ends.push(emitter.jump(When::Always));
         emitter.land(elsewhere);
     }
+
     emitter.land(ends);
     check_policies(emitter, write, event, new).map(|()| skips)
 }
@@ -302,6 +308,8 @@ fn insert(emitter: &mut Emitter<'_, '_>, mut write: Query, into: Buffer) -> Resu
     };
     let source =
         new_rows(emitter, std::mem::take(&mut insert.rows), std::mem::take(&mut write.from));
+
+    // DO UPDATE becomes a separate step if it needs the session.
     let key = conflict_columns(&emitter.table(write.target), &insert.arbiters)
         .filter(|_| insert.update.is_some());
     let needs_session = |expr: &Expr| has_call(expr) || key.is_some() && expr.has_subquery();
@@ -309,6 +317,8 @@ fn insert(emitter: &mut Emitter<'_, '_>, mut write: Query, into: Buffer) -> Resu
         updates_by_row
             || it.assignments.iter().map(|(_, value)| value).chain(&it.filter).any(needs_session)
     });
+
+    // For each row: compute its values, fire BEFORE triggers, and write it.
     for_each_input(emitter, source, &mut |emitter, mut row| {
         if inserts_by_row || key.is_some() || upsert.is_some() || row.iter().any(Expr::has_subquery)
         {
@@ -327,6 +337,8 @@ fn insert(emitter: &mut Emitter<'_, '_>, mut write: Query, into: Buffer) -> Resu
             Some(update) => insert_or_update(emitter, one, (update, row.clone()), into)?,
             None => whole(emitter, one, into)?,
         }
+
+        // DO UPDATE must not affect one key twice.
         if let Some(columns) = &key {
             let slots = columns.iter().map(|attnum| slot_of(&row[usize::from(*attnum) - 1]));
             emitter.push(Op::WrittenOnce(slots.collect()));
@@ -509,6 +521,8 @@ impl RowChange {
                 .zip(values)
                 .for_each(|(attnum, value)| new[usize::from(*attnum) - 1] = value);
             new = evaluate(emitter, new)?;
+
+            // Also assign the columns that a trigger may change.
             let mut columns: Set<u16> = assigned.iter().copied().collect();
             for watched in
                 before_rows(emitter, &write, *event).into_iter().map(|at| &emitter.watched[at])
@@ -525,9 +539,12 @@ impl RowChange {
             generation::add_affected(&mut assignments, table);
             write.command = Command::Update { assignments };
         }
+
         let skip = fire(emitter, (&write, *event), old, &new)?;
         write.from = vec![JoinTree::Relation(write.target)];
         replace_in(&mut write, joined);
+
+        // The write reports its row from any partition, for `Op::Verify` to check.
         let tree = emitter.binder.context.catalog.partition_tree(table);
         let tables: Vec<Arc<Table>> = tree.into_iter().cloned().collect();
         emitter.reported.extend(tables.iter().map(|it| it.oid));

@@ -202,6 +202,8 @@ impl Evaluation<'_> {
 
     fn step(&self, step: &Step, item: Json<'_>, scope: Scope<'_>, out: Sink<'_>) -> Flow {
         let is_lax = !self.path.is_strict;
+
+        // A step that fits the item returns here. The other arms describe the mismatch.
         let (code, what, kind) = match (step, item.view()) {
             (Step::Member(name), View::Object(members)) => {
                 return match members.get(name) {
@@ -236,6 +238,7 @@ impl Evaluation<'_> {
             (Step::Method("size"), _) => ("22039", "item method .size()", "array"),
             (Step::Method(name), _) => return self.method(name, item, out),
         };
+
         if scope.is_lenient {
             Ok(())
         } else {
@@ -264,6 +267,8 @@ impl Evaluation<'_> {
                 Ok,
             )
         };
+
+        // In lenient mode, a range is clipped to the array instead of failing.
         for (from, to) in all {
             let from = index(from)?;
             let to = to.as_ref().map_or(Ok(from), index)?;

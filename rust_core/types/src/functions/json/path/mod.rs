@@ -37,6 +37,8 @@ fn evaluated<T>(
             ));
         }
     };
+
+    // The memory that the evaluation uses is released even if it fails.
     let (path, held) = (&Path::parse(text_of(&arguments[1]))?, cx.meter.held());
     let result = run(&Evaluation {
         path,
@@ -46,6 +48,8 @@ fn evaluated<T>(
         meter: &cx.meter,
     });
     cx.meter.settle(held);
+
+    // Silent mode suppresses only errors in the data.
     match result {
         Ok(value) => Ok(Some(value)),
         Err(Halt::Data(_)) if is_silent(arguments) => Ok(None),
