@@ -269,7 +269,7 @@ class Formation:
             for number, (address, c) in enumerate(sorted(candidates.items()), start=1)
         ]
         form = Form(self._random.randbytes(16), self._hash, members)
-        assert self._take(form), "the lowest node is one of its own members"
+        assert self._take(form), "the lowest node is in its own member list"
         async with trio.open_nursery() as nursery:
             for address in candidates:
                 if address != self._own.peer:

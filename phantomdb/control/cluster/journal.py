@@ -69,7 +69,7 @@ class Journal:
 
         Raises as `Node.read_rows` does, and `Corrupted` if the hash chain is broken.
         """
-        assert 0 < count <= PAGE_MAX, f"{count} entries at once"
+        assert 0 < count <= PAGE_MAX, f"page size {count} is out of range"
         [heads] = await self.node.read_rows(SYSTEM_GROUP, [RowSpan(self.relation, [0])])
         newest = json.loads(heads[0].value)["id"] if heads else 0
         last = newest if upto is None else min(upto, newest)

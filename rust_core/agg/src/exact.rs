@@ -214,7 +214,7 @@ impl ExactSum {
 }
 
 #[cfg(test)]
-#[allow(clippy::float_cmp, reason = "exactness is the claim")]
+#[allow(clippy::float_cmp, reason = "the results must be exactly equal")]
 mod tests {
     use super::*;
 

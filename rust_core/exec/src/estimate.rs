@@ -9,7 +9,7 @@
 #![expect(
     clippy::cast_precision_loss,
     clippy::cast_sign_loss,
-    reason = "rows are counted as far as a number has digits, and estimates are no more exact"
+    reason = "row estimates need no more precision than a float has"
 )]
 
 use phantom_base::Map;

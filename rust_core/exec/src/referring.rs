@@ -82,10 +82,11 @@ pub(crate) fn following(
 ) -> Result<Vec<Datum>> {
     let mut new = old.to_vec();
     for (column, of) in foreign_key.columns.iter().zip(&foreign_key.parent_columns) {
-        let value = parent.get(usize::from(*of) - 1).expect("a column of the parent");
-        let its = its.column(*of).expect("a column of the parent");
+        let value =
+            parent.get(usize::from(*of) - 1).expect("the column is in the referenced table");
+        let its = its.column(*of).expect("the column is in the referenced table");
         let at = usize::from(*column) - 1;
-        let column = table.column(*column).expect("a column of the child");
+        let column = table.column(*column).expect("the column is in the referencing table");
         *new.get_mut(at).expect("a row has all columns") = assigned(column, (value, its), eval)?;
     }
     Ok(new)

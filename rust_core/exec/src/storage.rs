@@ -301,7 +301,7 @@ pub struct NoStorage;
 
 impl Storage for NoStorage {
     fn get(&self, table: &Table, _key: &[u8]) -> Result<Option<StoredRow>> {
-        Err(Error::internal(format!("table {} is read where no rows are", table.name)))
+        Err(Error::internal(format!("table {} was read without storage", table.name)))
     }
 
     fn get_cached(&self, table: &Table, key: &[u8]) -> Result<Fetch> {
@@ -314,7 +314,7 @@ impl Storage for NoStorage {
         _start: Option<&[u8]>,
         _end: Option<&[u8]>,
     ) -> Result<Box<dyn RowSource>> {
-        Err(Error::internal(format!("table {} is read where no rows are", table.name)))
+        Err(Error::internal(format!("table {} was read without storage", table.name)))
     }
 
     fn scan_back(

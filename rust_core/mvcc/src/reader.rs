@@ -185,8 +185,8 @@ impl RowIter {
 
     /// The next row.
     #[inline(always)]
-    #[expect(clippy::inline_always, reason = "called, it hands each row over through memory")]
-    #[expect(clippy::should_implement_trait, reason = "it lends what it returns")]
+    #[expect(clippy::inline_always, reason = "unless inlined, it returns each row through memory")]
+    #[expect(clippy::should_implement_trait, reason = "the result borrows from the iterator")]
     pub fn next(&mut self) -> Result<Option<Entry<'_>>, phantom_base::Error> {
         let Some(version) = self.iter.next().map_err(|error| answer(&error))? else {
             return Ok(None);
@@ -205,7 +205,7 @@ pub struct WrittenKeys {
 
 impl WrittenKeys {
     /// The next whole key.
-    #[expect(clippy::should_implement_trait, reason = "it lends what it returns")]
+    #[expect(clippy::should_implement_trait, reason = "the result borrows from the iterator")]
     pub fn next(&mut self) -> Result<Option<&[u8]>, phantom_base::Error> {
         Ok(self.iter.next().map_err(|error| answer(&error))?.map(|version| version.key))
     }

@@ -83,7 +83,9 @@ impl Reactor {
 
         thread::Reactor::start(listening, limits, security.0.clone(), world, &RealSpawner)
             .map(Self)
-            .map_err(|error| CoreError::new_err(("58030", format!("the reactor: {error}"))))
+            .map_err(|error| {
+                CoreError::new_err(("58030", format!("cannot start the reactor: {error}")))
+            })
     }
 
     fn attach(&self, core: &NodeCore) -> PyResult<()> {

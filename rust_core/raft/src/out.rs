@@ -102,7 +102,10 @@ impl Out {
 
     /// Keeps `act` until `batch` is durable.
     pub fn hold(&mut self, batch: Batch, act: DurableAction) {
-        assert!(batch > self.durable && batch <= self.batch, "{batch:?} is under way");
+        assert!(
+            batch > self.durable && batch <= self.batch,
+            "{batch:?} is already durable, or has not begun"
+        );
         let acts = self.held.entry(batch).or_default();
         match (acts.last_mut(), act) {
             (

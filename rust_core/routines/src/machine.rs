@@ -204,7 +204,9 @@ impl Machine {
             Stop::Call(_) if self.depth >= DEPTH_MAX => {
                 let error =
                     Error::new(sqlstate::STATEMENT_TOO_COMPLEX, "stack depth limit exceeded")
-                        .with_hint(format!("Routines can call each other {DEPTH_MAX} deep."));
+                        .with_hint(format!(
+                            "Routine calls can be nested at most {DEPTH_MAX} deep."
+                        ));
                 return Ok(Err(Stop::Fail(error)));
             }
             Stop::Call(invocation) => {

@@ -270,7 +270,7 @@ impl StatementFrame {
 
         // Fire AFTER triggers.
         let Phase::After(queue) = &mut self.phase else {
-            unreachable!("the other phases are over")
+            unreachable!("only the AFTER phase remains")
         };
         queue.fire(&reply, &staged.watched, &self.events)
     }

@@ -15,7 +15,7 @@ use phantom_base::bytes::{Reader, Truncated};
 use phantom_base::{Error, Result};
 use phantom_types::{Batch, Column, NO_TYPMOD, Nulls, TextVector, TypeId, Values, format};
 
-const HAS_ROW: &str = "a row of the batch";
+const HAS_ROW: &str = "the row is in the batch";
 
 /// Appends some rows of a batch.
 pub fn encode(batch: &Batch, rows: &[usize], out: &mut Vec<u8>) {

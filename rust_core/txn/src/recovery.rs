@@ -41,7 +41,7 @@ fn span_of(group: GroupId) -> KeySpan {
 }
 
 fn collected(group: GroupId) -> Error {
-    let message = format!("group {} no longer has its versions of that time", group.0);
+    let message = format!("group {} no longer has the row versions of that time", group.0);
     Error::new(sqlstate::SNAPSHOT_TOO_OLD, message)
 }
 

@@ -223,9 +223,9 @@ fn is_half_way(text: &str, value: f64) -> bool {
 
 /// The magnitudes just above and just below that of a number in scientific notation.
 fn beside(text: &str) -> (String, String) {
-    let (mantissa, exponent) = text.split_once('e').expect("scientific form");
+    let (mantissa, exponent) = text.split_once('e').expect("scientific notation has an exponent");
     let digits = mantissa.trim_start_matches('-').replace('.', "");
-    let exponent: i32 = exponent.parse().expect("an exponent that was printed");
+    let exponent: i32 = exponent.parse().expect("a printed exponent is an integer");
     let scale = exponent - (digits.len() as i32 - 1);
     // The shortest digits never end in 0, but padded ones may. The decrement then borrows from an
     // earlier digit.
@@ -237,8 +237,8 @@ fn beside(text: &str) -> (String, String) {
 
 /// Rewrites a number in scientific notation as C's `%g` would with `digits_max` digits.
 fn write_scientific(text: &str, digits_max: i32, out: &mut String) {
-    let (mantissa, exponent) = text.split_once('e').expect("scientific form");
-    let exponent: i32 = exponent.parse().expect("an exponent that was printed");
+    let (mantissa, exponent) = text.split_once('e').expect("scientific notation has an exponent");
+    let exponent: i32 = exponent.parse().expect("a printed exponent is an integer");
     let (negative, mantissa) = match mantissa.strip_prefix('-') {
         Some(rest) => (true, rest),
         None => (false, mantissa),

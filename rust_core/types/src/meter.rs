@@ -200,7 +200,7 @@ impl Meter {
             return Error::new(sqlstate::QUERY_CANCELED, message);
         }
         self.ran_out.set(true);
-        Error::internal("an evaluation was left to a worker, and no worker took it")
+        Error::internal("an evaluation was deferred to a worker, but never ran")
     }
 
     #[cold]

@@ -132,7 +132,7 @@ impl SideEffects {
                 bytes = 0;
             }
             bytes += event.size_bytes();
-            parts.last_mut().expect("one was just added").events.push(event);
+            parts.last_mut().expect("the list has a last part").events.push(event);
         }
         parts
     }

@@ -157,7 +157,7 @@ class EventHistory:
 def _asked_for(elected: Entry, recent: list[Entry]) -> Entry:
     """Return the reason of the switchover that has led to an election, if one has."""
     term = elected["term"]
-    assert isinstance(term, int), "it was noted here"
+    assert isinstance(term, int), "an election entry has an integer term"
     for entry in reversed(recent):
         if (entry["kind"], entry["subject"], entry.get("term")) == (
             "switchover",

@@ -131,7 +131,7 @@ class Controller:
         rules = Rules(balances=balances)
         if moves := cluster.plan(rules):
             state = jobs.begin(state, cluster, moves, rules, AUTOMATIC)
-            assert state.job is not None, "it has just begun"
+            assert state.job is not None, "begin() creates a job"
             await self._survey.commit(self._survey.store.writes(state), decision_of(state.job))
             logger.info("job_started %s", [state.job.id, state.job.kind, len(moves)])
             return True

@@ -43,7 +43,7 @@ class Path:
             found, key = find_step(step, among, text)
             if not found.has_buckets or (key is None and not found.has_one_bucket):
                 raise illegal(
-                    f"[{found.name}] in the path [{values.shown(text)}] is no single bucket"
+                    f"[{found.name}] in the path [{values.shown(text)}] is not a single bucket"
                 )
             self._steps.append((found, key))
             among = found.children

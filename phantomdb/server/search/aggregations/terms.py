@@ -65,7 +65,7 @@ class Ordered(OfField):
             for member in child.members if isinstance(child, Metric) else ():
                 if path == f"{child.name}.{member}" or (path, member) == (child.name, "value"):
                     return member, at
-        raise illegal(f"Invalid aggregation order path [{values.shown(path)}]: it is no metric")
+        raise illegal(f"Invalid aggregation order path [{values.shown(path)}]: not a metric")
 
     async def best(self, buckets: dict[Any, Bucket], size: int, round_: Round) -> list[Any]:
         """Return the first `size` keys in the order."""

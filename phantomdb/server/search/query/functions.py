@@ -63,7 +63,7 @@ def _function(leaves: Leaves, given: Json) -> Json:
         case [] if "weight" in given:
             field, formula = None, {"type": "one"}
         case ["script_score"]:
-            raise unsupported("[script_score]", "scripts are absent")
+            raise unsupported("[script_score]", "scripting is not implemented")
         case ["random_score"]:
             field, formula = _random(leaves, given["random_score"])
         case ["field_value_factor"]:

@@ -33,7 +33,7 @@ def _analyzer_of(body: Json, definition: Definition) -> Analyzer:
     if field is None or field.type == "text":
         return analysis.analyzer(field.mapping.get("analyzer", "default") if field else "default")
     if not field.has_terms:
-        raise illegal(f"cannot analyze [{field.name}]: it is no text or keyword field")
+        raise illegal(f"cannot analyze [{field.name}]: not a text or keyword field")
     return field.normalizer or analysis.composed({})
 
 

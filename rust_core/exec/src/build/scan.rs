@@ -80,7 +80,7 @@ impl Builder<'_> {
         if let (Some(nearest), Some(wanted)) = (plan.nearest, &plan.wanted) {
             let index =
                 table.indexes.get(nearest.index).expect("the planned index exists").storage_id;
-            #[expect(clippy::cast_sign_loss, reason = "it is a LIMIT")]
+            #[expect(clippy::cast_sign_loss, reason = "a LIMIT is not negative")]
             let wanted = (wanted.rows as usize, wanted.presorted.clone());
             let vector = self.single_value(nearest.vector)?;
             return Ok((Box::new(NearestScan::new((parts, access), index, wanted, vector)), shape));

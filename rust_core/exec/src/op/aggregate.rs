@@ -110,7 +110,8 @@ impl Aggregator {
         // If no row is selected, the empty `groups` is a valid list.
         let is_one = groups.is_empty() && !selection.is_empty();
         let of = if is_one { Groups::One(0) } else { Groups::Each(groups) };
-        let arguments = batch.columns().get(..self.arguments).expect("arguments come first");
+        let arguments =
+            batch.columns().get(..self.arguments).expect("the leading columns are the arguments");
         self.states.accumulate(of, arguments, selection, &cx.eval.format)
     }
 
@@ -122,7 +123,7 @@ impl Aggregator {
                 let (rows, mut operands) = (batch.rows(), batch.into_columns());
                 let Some((_, Values::Oid(groups), _)) = operands.pop().map(Column::into_parts)
                 else {
-                    unreachable!("the groups come last");
+                    unreachable!("the last column holds the group numbers");
                 };
                 self.accumulate(Batch::new(operands, rows), &groups, None, cx)?;
                 return Ok(FeedProgress::Some);
@@ -148,7 +149,8 @@ impl Aggregator {
             return Ok(FeedProgress::Nothing);
         }
         let (batch, groups) = ordered.take(rows);
-        let arguments = batch.columns().get(..self.arguments).expect("arguments come first");
+        let arguments =
+            batch.columns().get(..self.arguments).expect("the leading columns are the arguments");
         let groups = Groups::Each(&groups);
         self.states.accumulate(groups, arguments, batch.selection(), &cx.eval.format)?;
         Ok(FeedProgress::Some)

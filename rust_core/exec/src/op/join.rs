@@ -172,8 +172,9 @@ impl HashJoin {
                 self.chains.push((number, number));
                 continue;
             }
-            let (_, last) = self.chains.get_mut(chain as usize).expect("a chain for each key");
-            *self.next.get_mut(*last as usize).expect("a link for each row") = number;
+            let (_, last) =
+                self.chains.get_mut(chain as usize).expect("each key has a chain of rows");
+            *self.next.get_mut(*last as usize).expect("each row has a chain link") = number;
             *last = number;
         }
         self.built.push(batch);
@@ -354,11 +355,11 @@ impl HashJoin {
     /// Marks the rows of these pairs as matched, and returns the pairs if the join outputs them.
     fn keep(&mut self, probe: &mut Probe, (lefts, rights): &Pairs) -> Batch {
         for left in lefts {
-            *probe.matched.get_mut(*left as usize).expect("a flag for each row") = true;
+            *probe.matched.get_mut(*left as usize).expect("each row has a flag") = true;
         }
         if self.marks_right_rows() {
             for right in rights {
-                *self.partnered.get_mut(*right as usize).expect("a flag for each row") = true;
+                *self.partnered.get_mut(*right as usize).expect("each row has a flag") = true;
             }
         }
         if !self.keeps_pairs() {
@@ -420,7 +421,7 @@ impl HashJoin {
         let columns = self.parts.output.iter().map(|side| match side {
             Side::Left(at) => probe.batch.column(*at).gather(&rows),
             Side::Right(at) => {
-                let ty = self.parts.right_types.get(*at).expect("a type for each column");
+                let ty = self.parts.right_types.get(*at).expect("each column has a type");
                 Column::constant(*ty, &Datum::Null, rows.len())
             }
         });
@@ -444,12 +445,15 @@ impl HashJoin {
             }
             let columns = self.parts.output.iter().map(|side| match side {
                 Side::Left(at) => {
-                    let ty = self.parts.left_types.get(*at).expect("a type for each column");
+                    let ty = self.parts.left_types.get(*at).expect("each column has a type");
                     Column::constant(*ty, &Datum::Null, rows.len())
                 }
-                Side::Right(at) => {
-                    self.built.columns().get(*at).expect("a column of the right side").gather(&rows)
-                }
+                Side::Right(at) => self
+                    .built
+                    .columns()
+                    .get(*at)
+                    .expect("the column is in the join's right side")
+                    .gather(&rows),
             });
             return Progress::Batch(Batch::new(columns.collect(), rows.len()));
         }
@@ -589,7 +593,7 @@ fn pair_columns(
     let column = |side: &Side| match side {
         Side::Left(at) => left.column(*at).gather(lefts),
         Side::Right(at) => {
-            right.columns().get(*at).expect("a column of the right side").gather(rights)
+            right.columns().get(*at).expect("the column is in the join's right side").gather(rights)
         }
     };
     sides.iter().map(column).collect()

@@ -271,7 +271,7 @@ fn check_relations(query: &Query, tables: usize) -> Result<()> {
                 JoinTree::Derived(derived) => (derived.relation, derived.relation >= DERIVED),
             };
             if !is_there || !seen.insert(relation) {
-                let message = format!("FROM names relation {relation} wrongly");
+                let message = format!("invalid reference to relation {relation} in FROM");
                 return Err(Error::internal(message));
             }
         }
@@ -395,7 +395,7 @@ fn next_item<'q>(
     let at = open.iter().filter_map(connected).filter(&is_ready).min();
     // An item that needs a missing relation is rejected when it is compiled.
     let at = at.or_else(|| items.keys().copied().find(&is_ready));
-    let at = at.or_else(|| items.keys().next().copied()).expect("an item is left");
+    let at = at.or_else(|| items.keys().next().copied()).expect("a FROM item remains to be joined");
     items.remove(&at).expect("the item exists")
 }
 

@@ -124,8 +124,9 @@ impl PointPlan {
             .flat_map(|table| touched.keys.iter().map(move |it| (table, it, false)));
         let entries = touched.entries.iter();
         let parents = touched.parents.iter();
-        let parent =
-            |at: usize| &self.parents.get(at).expect("a parent of the plan").place.relation;
+        let parent = |at: usize| {
+            &self.parents.get(at).expect("the plan has the referenced table").place.relation
+        };
         rows.chain(entries.map(|(at, key)| (&self.indexes.get(*at).relation, key, false)))
             .chain(parents.map(move |(at, key)| (parent(*at), key, true)))
     }
@@ -270,7 +271,7 @@ impl PointRun<'_> {
         }
         let stored = found.iter().skip(touched.keys.len() + touched.entries.len());
         for ((at, key), found) in touched.parents.iter().zip(stored) {
-            let parent = self.plan.parents.get(*at).expect("a parent of the plan");
+            let parent = self.plan.parents.get(*at).expect("the plan has the referenced table");
             let relation = parent.place.relation.oid;
             let is_it = |write: &RowWrite| write.table.oid == relation && write.key == *key;
             if found.is_some() || effect.writes.iter().any(is_it) {

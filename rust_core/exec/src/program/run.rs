@@ -326,7 +326,7 @@ fn booleans(rows: Selection<'_>, mut f: impl FnMut(usize) -> Option<bool>) -> Co
     let mut nulls = Nulls::none(rows.of());
     for row in rows.iter() {
         match f(row) {
-            Some(value) => *values.get_mut(row).expect("a row of the batch") = value,
+            Some(value) => *values.get_mut(row).expect("the row is in the batch") = value,
             None => nulls.set(row),
         }
     }

@@ -28,7 +28,7 @@ pub(crate) struct SortedRuns {
     merged: Vec<Run>,
     writer: Option<RunWriter>,
     /// The runs that are being merged; the one with the next row is last.
-    #[expect(clippy::vec_box, reason = "each row moves some of them")]
+    #[expect(clippy::vec_box, reason = "the heads are reordered for each row")]
     heads: Vec<Box<Head>>,
     /// The largest average size of rows that were written, in bytes.
     row_bytes: usize,

@@ -147,7 +147,7 @@ impl<F: Format> Refresh<F> {
                 }
             }
             Source::Scan(rows, next) => {
-                let Some(row) = rows.as_mut().expect("opened by begin").next()? else {
+                let Some(row) = rows.as_mut().expect("`begin` has opened the scan").next()? else {
                     return Ok(false);
                 };
                 let (_, key) = RelationId::parse(row.key).expect("the key has a relation prefix");

@@ -77,7 +77,8 @@ impl<B> Segment<B> {
     }
 
     fn entry(&self, row: usize, offset: usize) -> u64 {
-        word(&self.bytes, HEADER_BYTES + row * ENTRY_BYTES + offset).expect("checked when opened")
+        word(&self.bytes, HEADER_BYTES + row * ENTRY_BYTES + offset)
+            .expect("the segment was validated when it was opened")
     }
 
     /// The version of a row.

@@ -6,7 +6,7 @@
 
 #![expect(
     clippy::inline_always,
-    reason = "called, they find an entry's value for who wants its key"
+    reason = "unless inlined, they decode the value even if only the key is used"
 )]
 
 mod deleted;

@@ -49,7 +49,7 @@ impl Iter {
     }
 
     /// The next key and its value.
-    #[expect(clippy::should_implement_trait, reason = "it lends what it returns")]
+    #[expect(clippy::should_implement_trait, reason = "the result borrows from the iterator")]
     pub fn next(&mut self) -> Result<Option<(&[u8], &[u8])>> {
         match self.direction {
             Direction::Forward => self.forward(),

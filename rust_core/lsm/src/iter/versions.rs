@@ -84,7 +84,7 @@ impl VersionIter {
 
     /// The next key, in its newest visible version.
     #[inline]
-    #[expect(clippy::should_implement_trait, reason = "it lends what it returns")]
+    #[expect(clippy::should_implement_trait, reason = "the result borrows from the iterator")]
     pub fn next(&mut self) -> Result<Option<Version<'_>>> {
         match self.scope.direction {
             Direction::Forward => self.forward(),

@@ -30,7 +30,7 @@ impl Writes {
     }
 
     /// The next write.
-    #[expect(clippy::should_implement_trait, reason = "it lends what it returns")]
+    #[expect(clippy::should_implement_trait, reason = "the result borrows from the iterator")]
     pub fn next(&mut self) -> Result<Option<Op<'_>>> {
         while let Some((key, _, _)) = self.merge.entry().filter(|it| *it.0 >= *self.start) {
             self.key.clear();

@@ -58,7 +58,10 @@ impl TableCursor {
 
     /// The current entry: key, tag and value.
     #[inline(always)]
-    #[expect(clippy::inline_always, reason = "called, it finds the value for who wants the key")]
+    #[expect(
+        clippy::inline_always,
+        reason = "unless inlined, it decodes the value even if only the key is used"
+    )]
     pub fn entry(&self) -> Option<(&[u8], u64, &[u8])> {
         let (_, block) = self.block.as_ref().filter(|_| self.valid)?;
         Some((&self.place.key, self.place.tag, block.bytes(self.place.value.clone())))

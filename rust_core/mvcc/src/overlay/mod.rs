@@ -408,7 +408,7 @@ impl ViewIter {
     /// # Errors
     /// Any error from storage.
     #[inline]
-    #[expect(clippy::should_implement_trait, reason = "it lends what it returns")]
+    #[expect(clippy::should_implement_trait, reason = "the result borrows from the iterator")]
     pub fn next(&mut self) -> Result<Option<Entry<'_>>, Error> {
         if self.merged.is_none() { self.stored.next() } else { self.next_of_both() }
     }

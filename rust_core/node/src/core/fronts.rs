@@ -41,8 +41,9 @@ impl Fronts {
     ) -> Result<Self, Error> {
         let mut runtimes = vec![Arc::clone(core_runtime)];
         for _ in 0..settings.session_threads {
-            let failed =
-                |error| Error::new(sqlstate::IO_ERROR, format!("a session thread: {error}"));
+            let failed = |error| {
+                Error::new(sqlstate::IO_ERROR, format!("cannot start a session thread: {error}"))
+            };
             runtimes.push(Arc::new(core_runtime.with_own_waker().map_err(failed)?));
         }
         leaders.keys_in_flight = (settings.session_threads > 0).then(|| KeyTable::new(KEY_SLOTS));

@@ -27,7 +27,7 @@ use super::transaction::{Snapshot, Transaction, ViewRead, Views};
 use super::{Protocol, SessionEvent, SessionId};
 
 /// One session.
-#[allow(clippy::struct_excessive_bools, reason = "each is a fact of its own, and no state")]
+#[allow(clippy::struct_excessive_bools, reason = "the flags are independent")]
 pub struct Session {
     pub id: SessionId,
     pub pg: PgSession,

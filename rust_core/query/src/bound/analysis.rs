@@ -7,7 +7,7 @@ use super::Query;
 
 /// The options of EXPLAIN, for a query that returns its plan instead of its rows.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[expect(clippy::struct_excessive_bools, reason = "each is an option of its own, and no state")]
+#[expect(clippy::struct_excessive_bools, reason = "the options are independent")]
 pub struct Analysis {
     /// The names of the query's relations.
     pub names: RelationNames,

@@ -459,7 +459,11 @@ impl CatalogSnapshot {
     /// The snapshot after some changes of descriptors: `None` is a removed row.
     #[must_use]
     pub fn with<O: Into<Object>>(&self, version: u64, changes: Vec<(u32, Option<O>)>) -> Self {
-        assert!(version > self.version, "catalog {} was shown after {version}", self.version);
+        assert!(
+            version > self.version,
+            "catalog version {version} is not newer than {}",
+            self.version
+        );
         let mut next = self.clone();
         next.version = version;
         for (oid, change) in counted(changes.into_iter()) {

@@ -68,7 +68,7 @@ impl CatalogSnapshot {
 }
 
 impl Known {
-    #[expect(clippy::cast_precision_loss, reason = "it is a guess")]
+    #[expect(clippy::cast_precision_loss, reason = "the value is an estimate")]
     fn guessed(table: &Table, stored_bytes: u64) -> Self {
         /// The bytes of a row's key and version, and of a value of variable length.
         const UNKNOWN_BYTES: u64 = 16;

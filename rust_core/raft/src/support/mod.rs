@@ -200,7 +200,7 @@ impl Support {
             *given = PromisedSupport { epoch, until, older_until, withdrawn: given.withdrawn };
         }
         given.until = given.until.max(until);
-        assert!(given.until <= self.bound, "{given:?} is promised beyond {:?}", self.bound);
+        assert!(given.until <= self.bound, "promise {given:?} exceeds the bound {:?}", self.bound);
         Some(Promise { epoch: given.epoch, until: given.until })
     }
 
@@ -303,7 +303,7 @@ impl Support {
     pub fn check(&self) -> Vec<String> {
         let is_over = |given: &&PromisedSupport| given.until > self.bound;
         let over = self.given.values().filter(is_over);
-        over.map(|given| format!("{given:?} is promised beyond {:?}", self.bound)).collect()
+        over.map(|given| format!("promise {given:?} exceeds the bound {:?}", self.bound)).collect()
     }
 }
 

@@ -234,7 +234,10 @@ impl Socket {
         self.unsent.is_away = false;
         let mut rest = net.take_back(self.id);
         if !rest.is_empty() {
-            assert_eq!(self.unsent.sent, 0, "bytes overtook a send in flight");
+            assert_eq!(
+                self.unsent.sent, 0,
+                "bytes were written before an earlier send had completed"
+            );
             rest.append(&mut self.unsent.bytes);
             self.unsent.bytes = rest;
         }

@@ -211,7 +211,8 @@ impl RealNet {
             if token == INTAKE {
                 self.has_intake_event = true;
             } else if token.0 >= LISTENERS {
-                let number = u32::try_from(token.0 - LISTENERS).expect("given by `listen`");
+                let number =
+                    u32::try_from(token.0 - LISTENERS).expect("a listener's number fits 32 bits");
                 into.push(Ready::Accept(ListenerId(number)));
             } else if let Some(conn) = self.sockets.at(token.0) {
                 into.push(Ready::Conn {
@@ -291,7 +292,7 @@ impl Net for RealNet {
     fn dial(&mut self, to: &str) -> io::Result<ConnId> {
         // The caller resolves host names, because that blocks.
         let to: SocketAddr = to.parse().map_err(|_| {
-            io::Error::new(io::ErrorKind::InvalidInput, format!("{to} is no numeric address"))
+            io::Error::new(io::ErrorKind::InvalidInput, format!("{to} is not a numeric address"))
         })?;
         let stream = TcpStream::connect(to)?;
         prepare(&stream)?;

@@ -144,10 +144,10 @@ pub enum BadFrame {
     #[error("unknown section kind {0}")]
     SectionKind(u8),
     /// A parcel does not decode.
-    #[error("a message: {0}")]
+    #[error("malformed message: {0}")]
     Parcel(#[from] phantom_raft::MalformedParcel),
     /// A Raft message failed validation.
-    #[error("a message: {0}")]
+    #[error("malformed message: {0}")]
     Contradiction(#[from] phantom_raft::Contradiction),
     /// An entry that this release could never apply.
     #[error("malformed entry in a message: {0}")]

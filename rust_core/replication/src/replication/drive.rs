@@ -307,7 +307,7 @@ impl Replication {
             if mutant!("released_above_the_flushed_position") {
                 flushed = self.marks.get(&gid).map_or(flushed, |mark| mark.index);
             }
-            let all_have = self.machine.all_have(gid).expect("a group of this node");
+            let all_have = self.machine.all_have(gid).expect("the group has a local replica");
             let upto = if too_long { flushed } else { flushed.min(all_have) };
             // Tables may hold entries that the worker has not reported yet.
             let upto = upto.min(self.marks.get(&gid).map_or(upto, |mark| mark.index));

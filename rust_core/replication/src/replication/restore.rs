@@ -53,7 +53,7 @@ impl Restorer {
     pub fn create(fs: Arc<dyn Vfs>, dir: &Path, name: [u8; 16], kept: Vec<u32>) -> Result<Self> {
         let engine = Engine::open(fs, dir, EngineOptions::new(name, Arc::new(NoClock)))?;
         if engine.log().node_state(node_slot::FORMATION).is_some() {
-            return Err(Error::BadFormation("cannot be restored over"));
+            return Err(Error::BadFormation("already exists in the directory to restore into"));
         }
         Ok(Self { engine: Arc::new(engine), kept })
     }

@@ -145,5 +145,5 @@ pub(super) fn fetch(fetch: &protobuf::FetchStmt) -> Result<Utility> {
 
 pub(super) fn text_of(statement: &Node) -> Result<String> {
     let text = statement.deparse(DeparseOptions::default());
-    text.map_err(|error| Error::internal(format!("the text of a statement: {error}")))
+    text.map_err(|error| Error::internal(format!("cannot deparse a statement: {error}")))
 }

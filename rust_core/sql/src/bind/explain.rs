@@ -54,7 +54,9 @@ pub(super) fn explain(
         prepare_node(text, (node, !options.analyzes), parameter_types, context)?;
     let Body::Query(planned) = &prepared.body else {
         return Err(Error::unsupported(match prepared.body {
-            Body::Staged(_) => "EXPLAIN of a statement whose routines or triggers the session runs",
+            Body::Staged(_) => {
+                "EXPLAIN of a statement with routines or triggers that cannot be inlined"
+            }
             _ => "EXPLAIN of this statement",
         }));
     };

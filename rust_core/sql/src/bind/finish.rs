@@ -95,7 +95,7 @@ impl Binder<'_> {
         query.dependents = self.dependents(&query)?;
         let tables = query.relations.iter().map(|relation| {
             let table = self.context.catalog.table_by_oid(relation.table);
-            table.cloned().expect("the binder found it in this snapshot")
+            table.cloned().expect("a bound table is in the catalog snapshot")
         });
         let tables = tables.collect();
         Ok((Planned::new(query, tables), plan_error))

@@ -80,7 +80,7 @@ impl Splitter {
     /// since it would otherwise be quadratic in the number of statements.
     fn characters_before(&mut self, at: usize) -> u32 {
         let (counted, characters) = self.counted;
-        assert!(counted <= at, "statements come one after the other");
+        assert!(counted <= at, "statements are in text order");
         let characters =
             characters + self.text.get(counted..at).unwrap_or_default().chars().count();
         self.counted = (at, characters);

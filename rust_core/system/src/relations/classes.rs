@@ -63,7 +63,7 @@ pub(super) fn schema(catalog: &CatalogSnapshot, table: &Table) -> u32 {
 }
 
 /// An index as the catalogs show it. The primary key appears as an ordinary index.
-#[expect(clippy::struct_excessive_bools, reason = "each is a column of its own, and no state")]
+#[expect(clippy::struct_excessive_bools, reason = "the flags are independent columns")]
 pub(super) struct ShownIndex<'t> {
     pub oid: u32,
     pub name: &'t str,

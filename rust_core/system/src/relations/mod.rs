@@ -142,7 +142,7 @@ pub fn rows(catalog: &CatalogSnapshot, request: RowRequest<'_>) -> Result<Encode
     }
     if is_live(&relation.table) {
         // A session supplies these rows only to the queries that it runs itself.
-        return Err(Error::unsupported(format!("{} in this place", relation.table.name)));
+        return Err(Error::unsupported(format!("reading {} in this context", relation.table.name)));
     }
 
     let mut rows = Rows::for_request(relation, request);

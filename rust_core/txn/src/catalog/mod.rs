@@ -44,7 +44,8 @@ use sizes::SizeCache;
 pub use own::OwnObjects;
 pub use placement::{Placement, SYSTEM_SET, ShardSizes};
 
-const _: () = assert!(RelationId::STATISTICS.number == STATISTICS, "both crates mean one relation");
+const _: () =
+    assert!(RelationId::STATISTICS.number == STATISTICS, "the statistics relation has two IDs");
 
 /// Changes of table statistics, by OID; `None` removes them.
 pub type KnownTables = Vec<(u32, Option<Arc<Statistics>>)>;
@@ -338,7 +339,7 @@ impl Catalog {
     /// The group that has the catalog itself.
     #[inline]
     pub fn group(&self) -> GroupId {
-        self.group_of(RelationId::TABLES.set).expect("a formation has a group for it")
+        self.group_of(RelationId::TABLES.set).expect("the catalog belongs to a group")
     }
 
     /// The placement as CBOR.

@@ -42,7 +42,7 @@ fn decode_objects(rows: Vec<Row<'_>>) -> Result<OwnObjects> {
                 Some(oid) if object.as_ref().is_none_or(|object| object.oid() == oid) => {
                     Ok((oid, object))
                 }
-                _ => Err(Error::internal("a descriptor stands under a key that is not its own")),
+                _ => Err(Error::internal("a descriptor's OID does not match its key")),
             }
         })
         .collect()

@@ -75,7 +75,7 @@ fn converted(
     options: &[Datum],
     cx: &EvalContext,
 ) -> Result<Column> {
-    let procedure = super::procedure(oid).expect("a cast's procedure is there");
+    let procedure = super::procedure(oid).expect("the cast's function exists");
     let options = options.iter().take(procedure.args.len() - 1).map(Argument::Constant);
     let arguments: Vec<Argument<'_>> =
         std::iter::once(Argument::Column(elements)).chain(options).collect();

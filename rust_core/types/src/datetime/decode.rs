@@ -319,13 +319,13 @@ impl<'a> Decoder<'a> {
         }
     }
 
-    #[allow(clippy::unnecessary_wraps, reason = "an arm of `word`")]
+    #[allow(clippy::unnecessary_wraps, reason = "the signature matches the other cases of `word`")]
     fn whole(&mut self, special: Special) -> Step<u32> {
         self.special = Some(special);
         Ok(known::SPECIAL)
     }
 
-    #[allow(clippy::unnecessary_wraps, reason = "an arm of `word`")]
+    #[allow(clippy::unnecessary_wraps, reason = "the signature matches the other cases of `word`")]
     fn day_from_today(&mut self, days: i64) -> Step<u32> {
         let (civil, _) = self.today.civil();
         self.special = None;

@@ -202,7 +202,7 @@ fn in_library(micros: i64) -> jiff::Timestamp {
     } else {
         second
     };
-    jiff::Timestamp::from_second(inside).expect("between the library's first second and its last")
+    jiff::Timestamp::from_second(inside).expect("the second was moved into jiff's range")
 }
 
 /// The abbreviation of a POSIX zone that has one offset all year, and its seconds west.

@@ -93,7 +93,7 @@ impl Eq for Cut {}
 pub(crate) type Bounds = Option<[Cut; 2]>;
 
 fn subtype(ty: TypeId) -> TypeId {
-    ty.subtype().expect("it is a range type")
+    ty.subtype().expect("the type is a range type")
 }
 
 /// Makes a range, and fails with `22000` if its bounds are reversed.

@@ -305,7 +305,7 @@ fn run<R: Kind>(
     meter: &Meter,
     f: impl Fn(usize) -> Result<R::Owned>,
 ) -> Result<Column> {
-    assert_eq!(nulls.len(), selection.of(), "a column of the batch");
+    assert_eq!(nulls.len(), selection.of(), "the column is as long as the batch");
     let mut made = R::made(selection.of());
 
     // Charge variable-size results to the meter in chunks.

@@ -23,16 +23,17 @@ const PG_NOTIFY: Kernel = Kernel::scalar(|args, cx| {
 /// `nextval(regclass)`
 const NEXTVAL: Kernel = Kernel::scalar(|args, cx| match args {
     [Datum::Registered(_, sequence)] => cx.draws.sequences.next_value(*sequence).map(Datum::Int8),
-    other => unreachable!("nextval of {other:?}"),
+    other => unreachable!("unexpected nextval argument {other:?}"),
 });
 /// The fallback for `currval` and `lastval` if the session has not rewritten the call.
-const CURRVAL: Kernel =
-    Kernel::scalar(|_, _| Err(Error::unsupported("the current value of a sequence in this place")));
+const CURRVAL: Kernel = Kernel::scalar(|_, _| {
+    Err(Error::unsupported("calling currval() or lastval() in this context"))
+});
 /// The rewritten form of `currval` and `lastval`. Arguments: the sequence (NULL for any), the
 /// session's last value or NULL, and the error message to use if there is no value.
 const DRAWN: Kernel = Kernel::scalar(|args, cx| {
     let [sequence, known, Datum::Text(why)] = args else {
-        unreachable!("the last value of {args:?}")
+        unreachable!("unexpected currval arguments {args:?}")
     };
     let sequence = match sequence {
         Datum::Registered(_, sequence) => Some(*sequence),
@@ -59,7 +60,7 @@ const SETVAL: Kernel = Kernel::scalar(|args, cx| match args {
         cx.draws.sequences.set(*oid, *value, is_called);
         Ok(Datum::Int8(*value))
     }
-    other => unreachable!("setval of {other:?}"),
+    other => unreachable!("unexpected setval arguments {other:?}"),
 });
 /// The columns `last_value` and `is_called` of a sequence that is read as a relation.
 const LAST_VALUE: Kernel = Kernel::scalar(|args, cx| Ok(Datum::Int8(state(args, cx)?.0)));
@@ -68,7 +69,7 @@ const IS_CALLED: Kernel = Kernel::scalar(|args, cx| Ok(Datum::Bool(state(args, c
 fn state(args: &[Datum], cx: &EvalContext) -> Result<(i64, bool)> {
     match args {
         [Datum::Registered(_, sequence)] => cx.draws.sequences.state(*sequence),
-        other => unreachable!("the state of {other:?}"),
+        other => unreachable!("expected a sequence, got {other:?}"),
     }
 }
 

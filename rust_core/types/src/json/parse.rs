@@ -289,7 +289,8 @@ pub(crate) fn unquoted(quoted: &str) -> Result<String> {
             Some('t') => out.push('\t'),
             Some('u') => {
                 let digits: String = characters.by_ref().take(4).collect();
-                let code = u32::from_str_radix(&digits, 16).expect("the digits were looked at");
+                let code =
+                    u32::from_str_radix(&digits, 16).expect("the lexer validated the digits");
                 match (high.take(), code) {
                     (Some(_), 0xD800..=0xDBFF) => {
                         let detail = "Unicode high surrogate must not follow a high surrogate.";
@@ -298,7 +299,9 @@ pub(crate) fn unquoted(quoted: &str) -> Result<String> {
                     (None, 0xD800..=0xDBFF) => high = Some(code),
                     (Some(high), 0xDC00..=0xDFFF) => {
                         let code = 0x10000 + ((high - 0xD800) << 10) + (code - 0xDC00);
-                        out.push(char::from_u32(code).expect("a pair is a character"));
+                        out.push(
+                            char::from_u32(code).expect("a surrogate pair is a valid character"),
+                        );
                     }
                     (Some(_), _) | (None, 0xDC00..=0xDFFF) => return Err(lone()),
                     (None, 0) => {
@@ -306,7 +309,9 @@ pub(crate) fn unquoted(quoted: &str) -> Result<String> {
                         let error = Error::new(sqlstate::UNTRANSLATABLE_CHARACTER, message);
                         return Err(error.with_detail("\\u0000 cannot be converted to text."));
                     }
-                    (None, code) => out.push(char::from_u32(code).expect("it is no surrogate")),
+                    (None, code) => out.push(
+                        char::from_u32(code).expect("a code point outside the surrogates is valid"),
+                    ),
                 }
             }
             Some(other) => out.push(other),

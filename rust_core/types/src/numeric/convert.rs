@@ -45,7 +45,7 @@ impl Numeric {
             Parts::NegativeInfinity => f64::NEG_INFINITY,
             Parts::Short(coefficient, 0) => coefficient as f64,
             Parts::Short(..) | Parts::Long(_) => {
-                self.to_string().parse().expect("a numeric's text is a float's")
+                self.to_string().parse().expect("a numeric's text parses as a float")
             }
         }
     }
@@ -69,7 +69,8 @@ impl Numeric {
         }
         // As C's `%g`: `digits` significant digits, without trailing zeros.
         let printed = format!("{value:.*e}", digits - 1);
-        let (mantissa, exponent) = printed.split_once('e').expect("scientific form");
+        let (mantissa, exponent) =
+            printed.split_once('e').expect("scientific notation has an exponent");
         let mantissa = mantissa.trim_end_matches('0').trim_end_matches('.');
         Self::parse(&format!("{mantissa}e{exponent}"))
     }

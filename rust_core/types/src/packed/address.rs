@@ -219,7 +219,8 @@ pub(crate) fn read_mac(text: &str) -> Result<Vec<u8>> {
             })
         }
         (1 | 2, ':' | '-') | (3, '.' | '-') if is_even => {
-            let number = u64::from_str_radix(&groups.concat(), 16).expect("it has twelve digits");
+            let number =
+                u64::from_str_radix(&groups.concat(), 16).expect("a MAC address has twelve digits");
             Ok(number.to_be_bytes()[8 - MAC_BYTES..].to_vec())
         }
         _ => Err(invalid_input(TypeId::MACADDR, text)),

@@ -49,7 +49,7 @@ mod tests {
     #[test]
     fn types_and_their_arrays_find_each_other() {
         for array in TypeId::ALL.into_iter().filter(|ty| ty.is_array()) {
-            let element = array.element().expect("what it is of");
+            let element = array.element().expect("an array type has an element type");
             let is_its_own = element.array() == Some(array);
             assert_eq!(is_its_own, !array.is_vector(), "{array}");
             assert!(!element.is_array());

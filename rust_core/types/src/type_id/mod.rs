@@ -120,7 +120,7 @@ impl TypeId {
     pub const RECORD_ARRAY: Self = Self(2287);
 
     fn known(self) -> &'static Record {
-        self.record().unwrap_or_else(|| panic!("type {} is not one of ours", self.0))
+        self.record().unwrap_or_else(|| panic!("type {} is not a known type", self.0))
     }
 
     /// The OID that clients see. Drivers take any below 10,000 for one of PostgreSQL's own types, but descriptors

@@ -62,7 +62,7 @@ impl Element for [u8; 4] {
 
 #[inline]
 fn sum<E: Element>(a: &[f32], b: &[E], term: impl Fn(f32, f32) -> f32) -> f32 {
-    assert_eq!(a.len(), b.len(), "vectors of one length");
+    assert_eq!(a.len(), b.len(), "vectors must have the same length");
     let ((a, a_rest), (b, b_rest)) = (a.as_chunks::<LANES>(), b.as_chunks::<LANES>());
     let mut lanes = [0.0; LANES];
     for (a, b) in a.iter().zip(b) {

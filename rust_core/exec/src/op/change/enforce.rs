@@ -70,7 +70,7 @@ impl Enforce {
                 return Err(Error::internal("stored row has no key"));
             };
             for (to, from) in &self.parts.columns {
-                *values.get_mut(*to).expect("a column of the table") =
+                *values.get_mut(*to).expect("the column is in the table") =
                     batch.column(*from).datum(row);
             }
             for (key, parent, place) in &self.parts.parents {

@@ -326,7 +326,7 @@ impl InsertRows {
         }
         for (column, program) in assignments {
             let value = program.run(both.columns(), both.selection(), cx.eval)?.datum(0);
-            *new.get_mut(*column).expect("a column of the table") = value;
+            *new.get_mut(*column).expect("the column is in the table") = value;
         }
 
         // Validate the row and its key.

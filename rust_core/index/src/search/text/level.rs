@@ -96,7 +96,8 @@ impl Level {
     /// Opens the level at the start of `rest`, and removes its bytes.
     pub(super) fn open(rest: &mut Bytes, layout: Layout, field_count: usize) -> Result<Self> {
         let bytes = take(rest, layout.files.iter().map(|it| it.1).sum())?;
-        let files = InMemory::split(&bytes, layout.files).expect("the bytes have their length");
+        let files =
+            InMemory::split(&bytes, layout.files).expect("the slice has the requested length");
         let reader = Index::open(files)
             .map_err(failed)?
             .reader_builder()

@@ -205,8 +205,7 @@ impl<'a> Compiler<'a> {
 
         // Text is searched as a range of terms.
         if field.is_textual() {
-            let term =
-                |(term, _): (Option<Term>, u64)| term.expect("the operands of text are text");
+            let term = |(term, _): (Option<Term>, u64)| term.expect("a text field has text bounds");
             let low = if low == Bound::Unbounded {
                 Bound::Included(term_of(range.field, ""))
             } else {

@@ -27,7 +27,7 @@ impl Session {
         let (name, role) = (call.function.shown(), self.pg.settings().role());
         if planned.tables.iter().any(|table| table.colocation != NO_COLOCATION && !table.is_view())
         {
-            return Err(Error::unsupported(format!("{name} beside other tables")));
+            return Err(Error::unsupported(format!("{name} in a query that reads other tables")));
         }
         if call.function.is_action && !catalog.is_superuser(role_of(catalog, role)) {
             let message = format!("must be superuser to execute {name}");

@@ -28,9 +28,13 @@ pub fn puts(
         let version = old.as_ref().map_or(0, Object::version);
         let follows = |new: &Object| new.oid() == oid && new.version() == version + 1;
         if !object.as_ref().map_or(old.is_some(), follows) {
-            return Err(Error::internal(format!("no change of object {oid} was asked for")));
+            return Err(Error::internal(format!("unexpected change of object {oid}")));
         }
-        let set = object.as_ref().or(old.as_ref()).expect("one of them is there").colocation();
+        let set = object
+            .as_ref()
+            .or(old.as_ref())
+            .expect("a change has an old or a new object")
+            .colocation();
         let expected = Expected::Row(old.as_ref().map(schema_value));
         let schema = object.as_ref().map(schema_value);
         puts.push(put(RelationId::schema(set), number_key(oid), schema, expected));

@@ -410,7 +410,7 @@ impl Table {
         let format = input.u32()?;
         if format > FORMAT_MATERIALIZED {
             let what = format!(
-                "table descriptor of format {format}; this release reads {FORMAT_MATERIALIZED}, it"
+                "table descriptor of format {format} (this release reads {FORMAT_MATERIALIZED})"
             );
             return Ok(Err(Error::unsupported(what)));
         }

@@ -92,7 +92,7 @@ impl CatalogSnapshot {
             if self.rights_of(role, &access, Right::OF_DATABASES) & Right::Create as u16 == 0 {
                 let message = format!("permission denied to set {name}");
                 return Err(Error::new(sqlstate::INSUFFICIENT_PRIVILEGE, message)
-                    .with_hint("It takes the CREATE privilege on the database."));
+                    .with_hint("The CREATE privilege on the database is required."));
             }
             self.check_overlap(table, name, prefix)?;
         }

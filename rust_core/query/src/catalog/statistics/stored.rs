@@ -119,7 +119,7 @@ fn row_of<'v>(ty: TypeId, values: impl IntoIterator<Item = &'v Valued>) -> Vec<u
     let values: Vec<Datum> = values.into_iter().map(|valued| valued.value.clone()).collect();
     let mut bytes = Vec::new();
     let layout = RowLayout::new(&vec![ty; values.len()]);
-    layout.encode(&values, &mut bytes).expect("only short values are kept, and few");
+    layout.encode(&values, &mut bytes).expect("statistics keep only a few short values");
     bytes
 }
 

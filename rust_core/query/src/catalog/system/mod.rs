@@ -147,7 +147,7 @@ fn paragraphs() -> Vec<Vec<&'static str>> {
 }
 
 fn read(lines: &[&'static str]) -> ((&'static str, &'static str), Relation) {
-    const FORM: &str = "the list has this form";
+    const FORM: &str = "the built-in list is well-formed";
     let (head, rest) = lines.split_first().expect(FORM);
     let mut head = head.split(' ');
     let mut word = || head.next().expect(FORM);

@@ -38,7 +38,7 @@ fn decode(bytes: &[u8]) -> std::result::Result<Features, Truncated> {
 /// Reads the stored announcements.
 pub fn read_features(log: &Log) -> Result<Features> {
     let Some(bytes) = log.node_state(node_slot::FEATURES) else { return Ok(Features::new()) };
-    decode(&bytes).map_err(|_| Error::Damaged("what members can read".into()))
+    decode(&bytes).map_err(|_| Error::Damaged("invalid list of the members' features".into()))
 }
 
 impl Replication {

@@ -63,7 +63,7 @@ impl Peers {
         Encoder::new(&mut bytes)
             .array(3)
             .and_then(|out| out.u64(self.version)?.encode(nodes)?.bytes(&self.record))
-            .expect("a Vec takes every write");
+            .expect("writing to a Vec cannot fail");
         bytes
     }
 

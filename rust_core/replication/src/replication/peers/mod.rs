@@ -185,7 +185,7 @@ impl Replication {
         bytes: Vec<u8>,
     ) -> Result<(), QueueFull> {
         let own = [Section::Requests, Section::Replies, Section::Control];
-        assert!(own.contains(&section), "{section:?} is the machine's");
+        assert!(own.contains(&section), "{section:?} is reserved for Raft messages");
         self.links.get_mut(&peer).ok_or(QueueFull)?.send(stream, section, bytes)
     }
 

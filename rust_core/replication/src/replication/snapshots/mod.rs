@@ -226,7 +226,7 @@ impl Replication {
             mark: Mark { index: LogIndex(index), ..Mark::default() },
             floor: self.hlc(),
             total_bytes: 0,
-            members: self.committed_members(gid).expect("the offer was made").clone(),
+            members: self.committed_members(gid).expect("the offered group is local").clone(),
         });
 
         // A new snapshot replaces an earlier one of this group for the same node.

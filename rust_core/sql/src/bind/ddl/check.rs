@@ -57,7 +57,7 @@ pub(super) fn new_checks(
             let mut free = names.filter(|name| {
                 !is_taken(name) && !table.has_constraint(name) && !is_taken_in_schema(name)
             });
-            check.name = free.next().expect("some number is free");
+            check.name = free.next().expect("some numbered name is unused");
         } else if is_taken(&check.name) {
             let message = format!("check constraint \"{}\" already exists", check.name);
             return Err(Error::new(sqlstate::DUPLICATE_OBJECT, message));
@@ -80,7 +80,7 @@ pub(super) fn kept_condition(
     let asked = std::mem::take(&mut binder.dependencies.asks_session);
     checks::check_condition(binder, &table, node)?;
     if std::mem::replace(&mut binder.dependencies.asks_session, asked) {
-        let what = "the role or the schema of a session in a CHECK constraint";
+        let what = "the session's role or schema in a CHECK constraint";
         return Err(binder.unsupported(location_of(node), what));
     }
     if !binder.parameters.is_empty() {
@@ -103,10 +103,9 @@ pub(super) fn kept_condition(
 
     // Bind the stored text again, since later writes will evaluate that.
     if checks::bound_check(binder, &table, &check).is_err() {
-        return Err(binder.unsupported(
-            location_of(node),
-            "a condition that cannot be read again in a CHECK constraint",
-        ));
+        return Err(
+            binder.unsupported(location_of(node), "storing this condition in a CHECK constraint")
+        );
     }
     Ok((check.condition, check.shown))
 }
@@ -234,7 +233,7 @@ mod tests {
 
     #[test]
     fn session_dependent_check_constraints_are_refused() {
-        let what = "the role or the schema of a session in a CHECK constraint is not supported";
+        let what = "the session's role or schema in a CHECK constraint is not supported";
         for condition in ["a <> current_user", "a = current_schema()"] {
             let (_, _, message) = refused(&format!("create table t (a text check ({condition}))"));
             assert_eq!(message, what);

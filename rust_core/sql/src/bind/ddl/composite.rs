@@ -28,7 +28,7 @@ pub(super) fn create_composite(
     binder: &mut Binder<'_>,
     create: &protobuf::CompositeTypeStmt,
 ) -> Result<Body> {
-    let range = create.typevar.as_ref().expect("CREATE TYPE names one");
+    let range = create.typevar.as_ref().expect("CREATE TYPE has a name");
     let words = words_of(range);
     let name = user_type::new_type_name(binder, &words)?;
     check_count(create.coldeflist.len())?;
@@ -71,7 +71,7 @@ pub(in crate::bind) fn alter_composite(
     alter: &protobuf::AlterTableStmt,
 ) -> Result<Body> {
     let (range, catalog) =
-        (alter.relation.as_ref().expect("ALTER TYPE names one"), binder.context.catalog);
+        (alter.relation.as_ref().expect("ALTER TYPE has a name"), binder.context.catalog);
     let name = user_type::changed_type(binder, &words_of(range), |it| {
         format!("\"{it}\" is not a composite type")
     })?;

@@ -124,9 +124,8 @@ pub(in crate::bind) fn domain_statement(
     let mut body = match (node, as_of_type(node)) {
         (Node::CreateDomainStmt(create), _) => create_domain(binder, create),
         (Node::AlterDomainStmt(alter), _) => alter_domain(binder, alter),
-        (_, Some(of_type)) => {
-            Ok(super::schema_statement(binder, &of_type)?.expect("it changes a type"))
-        }
+        (_, Some(of_type)) => Ok(super::schema_statement(binder, &of_type)?
+            .expect("a TYPE statement is a schema change")),
         _ => return Ok(None),
     }
     .map_err(|error| error.with_position(0))?;
@@ -236,7 +235,8 @@ fn domain_check(
     let labels = (0..).map(|n| if n == 0 { "check".to_owned() } else { format!("check{n}") });
     let generated = labels.map(|label| object_name(&base.name, "", &label));
     let mut names = [constraint.conname.clone()].into_iter().chain(generated);
-    let name = names.find(|it| !it.is_empty() && !is_taken(it)).expect("some number is free");
+    let name =
+        names.find(|it| !it.is_empty() && !is_taken(it)).expect("some numbered name is unused");
     Ok(Check { oid: 0, name, condition, shown, is_not_valid: constraint.skip_validation })
 }
 

@@ -63,7 +63,7 @@ pub(super) fn generation(
 
     // Bind the stored text again, since later writes will evaluate that.
     if generation::generated_value(binder, table, column, &formula).is_err() {
-        let what = "an expression that cannot be read again in a generated column";
+        let what = "storing this expression in a generated column";
         return Err(binder.unsupported(location_of(node), what));
     }
     Ok(formula)

@@ -70,8 +70,9 @@ pub(super) fn set_identity(
         };
         let alter = protobuf::AlterSeqStmt { sequence: Some(range), options, ..Default::default() };
         let text = Node::AlterSeqStmt(alter).deparse(DeparseOptions::default());
-        steps
-            .push(Step::of(text.map_err(|error| Error::internal(format!("a sequence: {error}")))?));
+        steps.push(Step::of(text.map_err(|error| {
+            Error::internal(format!("cannot deparse ALTER SEQUENCE: {error}"))
+        })?));
     }
     Ok(Action::SetIdentity(command.name.clone(), identity))
 }

@@ -138,5 +138,5 @@ fn query_text(binder: &mut Binder<'_>) -> Result<String> {
     };
     let query = query.ok_or_else(|| Error::internal("CREATE TABLE AS has no query"))?;
     let text = query.deparse(DeparseOptions::default());
-    text.map_err(|error| Error::internal(format!("a query: {error}")))
+    text.map_err(|error| Error::internal(format!("cannot deparse a query: {error}")))
 }

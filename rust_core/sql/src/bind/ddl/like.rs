@@ -103,7 +103,7 @@ impl Like {
     fn number(&self, attnum: u16) -> u16 {
         let up_to = self.source.columns.iter().take(attnum.into());
         let number = self.offset + up_to.filter(|column| !column.is_dropped).count();
-        u16::try_from(number).expect("two tables have fewer columns")
+        u16::try_from(number).expect("the columns of two tables fit 16 bits")
     }
 
     fn column(&self, column: &Column) -> Column {

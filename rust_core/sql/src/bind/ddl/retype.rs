@@ -31,7 +31,7 @@ pub(super) fn new_type(
     column: &str,
     (schema, table): &TableName,
 ) -> Result<NewType> {
-    let specified = definition.type_name.as_ref().expect("SET DATA TYPE names one");
+    let specified = definition.type_name.as_ref().expect("SET DATA TYPE has a type");
     // PostgreSQL reports a position only for errors in USING.
     let of_type =
         domain::column_of_type(binder, specified).map_err(|error| error.with_position(0))?;

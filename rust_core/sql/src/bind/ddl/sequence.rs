@@ -131,7 +131,7 @@ pub(in crate::bind) fn create_sequence(
     binder: &mut Binder<'_>,
     create: &protobuf::CreateSeqStmt,
 ) -> Result<Body> {
-    let range = create.sequence.as_ref().expect("CREATE SEQUENCE names one");
+    let range = create.sequence.as_ref().expect("CREATE SEQUENCE has a name");
     let name = (table::creation_schema(binder, range)?, range.relname.clone());
     let sequence = sequence_options(binder, &create.options, None)?;
     let create = CreateSequence { name, sequence, if_not_exists: create.if_not_exists };
@@ -143,7 +143,7 @@ pub(in crate::bind) fn alter_sequence(
     binder: &mut Binder<'_>,
     alter: &protobuf::AlterSeqStmt,
 ) -> Result<Body> {
-    let range = alter.sequence.as_ref().expect("ALTER SEQUENCE names one");
+    let range = alter.sequence.as_ref().expect("ALTER SEQUENCE has a name");
     let name = alter::changed_name(binder, range)?;
     let specified = given_options(binder, &alter.options, None)?;
     let found = binder.context.catalog.table(&name.0, &name.1).cloned();
@@ -244,7 +244,8 @@ fn sequence_option(
     specified: &mut Options,
 ) -> Result<bool> {
     let value = inner(option.arg.as_deref());
-    let number = || number_of(value).ok_or_else(|| Error::internal("a number of a sequence"));
+    let number =
+        || number_of(value).ok_or_else(|| Error::internal("sequence option is not a number"));
     let limit = || if value.is_some() { number().map(Limit::At) } else { Ok(Limit::OfType) };
     Ok(match option.defname.as_str() {
         "as" => match value {

@@ -147,7 +147,8 @@ pub(in crate::bind) fn copy_statement(
                 return Err(Error::unsupported(format!("COPY of {}", function.tag())));
             }
             let text = query.deparse(DeparseOptions::default());
-            let text = text.map_err(|error| Error::internal(format!("a query: {error}")))?;
+            let text =
+                text.map_err(|error| Error::internal(format!("cannot deparse a query: {error}")))?;
             CopyWith::Query(text)
         }
         (None, query) => {

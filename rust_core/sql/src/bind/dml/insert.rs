@@ -202,7 +202,7 @@ impl Binder<'_> {
             let found = || self.ranges.get(&relation).map(|range| range.column(relation, own));
             let value = value.or_else(found).expect("the relation is in scope");
             let bound = self.inserted(Some((value, location)), table, *attnum, insert)?;
-            *row.get_mut(usize::from(*attnum) - 1).expect("a column of the table") = bound;
+            *row.get_mut(usize::from(*attnum) - 1).expect("the column is in the table") = bound;
         }
         Ok((vec![row], vec![JoinTree::Derived(Box::new(derived))]))
     }
@@ -296,7 +296,7 @@ impl Binder<'_> {
             let mut row = defaults.clone().expect("the defaults are bound");
             for (value, attnum) in bound.into_iter().zip(wanted) {
                 let bound = self.inserted(value, table, *attnum, insert)?;
-                *row.get_mut(usize::from(*attnum) - 1).expect("a column of the table") = bound;
+                *row.get_mut(usize::from(*attnum) - 1).expect("the column is in the table") = bound;
             }
             rows.push(row);
         }

@@ -238,7 +238,8 @@ impl Binder<'_> {
 
 /// Requires the privileges for the rows of a DO NOTHING, which no write reads.
 fn require_reads(binder: &mut Binder<'_>, rows: &protobuf::Node, with: &[Common]) -> Result<()> {
-    let query = binder.inner_select(inner(Some(rows)).expect("it is a SELECT"), true)?.query;
+    let query =
+        binder.inner_select(inner(Some(rows)).expect("the statement is a SELECT"), true)?.query;
     let mut query = Query { with: with.to_vec(), relations: binder.relations.clone(), ..query };
     forget_unnamed(&mut query);
     let seen = Seen { owners: binder.seen.owners.clone(), ..Seen::default() };

@@ -194,7 +194,9 @@ impl Binder<'_> {
 
     fn literal(&mut self, value: Expr, (ty, typmod): (TypeId, i32), location: i32) -> Result<Expr> {
         let location = if value.typmod >= 0 { value.typmod } else { location };
-        let ExprKind::Const(datum) = value.kind else { unreachable!("the caller matched it") };
+        let ExprKind::Const(datum) = value.kind else {
+            unreachable!("the caller matched the variant")
+        };
         let Datum::Text(text) = datum else { return Ok(Expr::constant(Datum::Null, ty)) };
         if ty == TypeId::TEXT {
             return Ok(Expr::constant(Datum::Text(text), ty)); // It is one already.
@@ -324,7 +326,8 @@ impl Binder<'_> {
             .filter(|ty| *ty != TypeId::UNKNOWN && !ty.is_pseudo() && !ty.is_of_extension());
         let mut found = found.or_else(|| self.type_of_user(schema, word, name.location));
         if let Some(domain) = found.filter(|ty| ty.is_domain()) {
-            let what = format!("domain {} in this place", self.type_name(domain));
+            let what =
+                format!("domain {} outside a column, cast or routine", self.type_name(domain));
             let hint =
                 "Columns, casts and routines can use a domain. Elsewhere, use its base type.";
             return Err(self.unsupported(name.location, what).with_hint(hint));

@@ -81,7 +81,7 @@ impl Binder<'_> {
 
     /// Binds `ROW(..)`. Untyped fields stay so, until a cast gives them types.
     pub(super) fn row_constructor(&mut self, node: &Node) -> Result<Expr> {
-        let fields = self.row_value(Some(node))?.expect("the caller matched it");
+        let fields = self.row_value(Some(node))?.expect("the caller matched the variant");
         if fields.len() > FIELDS_MAX {
             let message = format!("ROW expressions can have at most {FIELDS_MAX} entries");
             return Err(self.error(sqlstate::TOO_MANY_COLUMNS, location_of(node), message));

@@ -256,7 +256,7 @@ impl Folder<'_> {
     /// not folded.
     fn connective(&self, expr: &mut Expr, decides: bool) -> Result<()> {
         let (ExprKind::And(of) | ExprKind::Or(of)) = &mut expr.kind else {
-            unreachable!("the caller matched it");
+            unreachable!("the caller matched the variant");
         };
 
         // Flatten nested uses of the same operator, and drop constants that do not decide.
@@ -304,7 +304,7 @@ impl Folder<'_> {
     /// Folds CASE: drops WHENs that are never true, and everything after one that always is.
     fn case(&self, expr: &mut Expr) -> Result<()> {
         let ExprKind::Case { whens, otherwise } = &mut expr.kind else {
-            unreachable!("the caller matched it");
+            unreachable!("the caller matched the variant");
         };
 
         let mut at = 0;
@@ -340,7 +340,7 @@ impl Folder<'_> {
     /// Folds COALESCE: drops NULLs, and everything after a constant.
     fn coalesce(&self, expr: &mut Expr) -> Result<()> {
         let ExprKind::Coalesce(of) = &mut expr.kind else {
-            unreachable!("the caller matched it");
+            unreachable!("the caller matched the variant");
         };
         let mut at = 0;
         while let Some(candidate) = of.get_mut(at) {

@@ -483,7 +483,7 @@ impl Binder<'_> {
         }
         let names: Vec<Datum> = names.into_iter().map(Datum::text).collect();
         let names = Column::from_datums(TypeId::NAME, &names);
-        let ty = TypeId::NAME.array().expect("names come in arrays");
+        let ty = TypeId::NAME.array().expect("type name has an array type");
         Expr::constant(Datum::Array(Array::list(ty, names).into()), ty)
     }
 
@@ -522,7 +522,7 @@ fn number(text: &str) -> Result<Expr> {
 
 /// The type of equally typed branches, and their modifier if they all share it.
 fn common_shape(of: &[Expr]) -> (TypeId, i32) {
-    let first = of.first().expect("the grammar wants at least one");
+    let first = of.first().expect("the expression has at least one branch");
     let same = of.iter().all(|other| other.typmod == first.typmod);
     (first.ty, if same { first.typmod } else { NO_TYPMOD })
 }

@@ -230,7 +230,7 @@ pub(in crate::bind) fn choose(given: &[TypeId], signatures: &[Vec<TypeId>]) -> O
     }
 
     // Prefer the most exact types, then the most preferred types.
-    let wanted = |at: &usize| signatures.get(*at).expect("an index of signatures");
+    let wanted = |at: &usize| signatures.get(*at).expect("the candidate has a signature");
     keep_best(&mut left, |at| {
         given.iter().zip(wanted(at)).filter(|(g, w)| g == w && **g != TypeId::UNKNOWN).count()
     });
@@ -301,7 +301,7 @@ fn by_unknown_categories(
 
     // Narrow the candidates, unless none would remain.
     let fits = |at: &usize| {
-        let signature = signatures.get(*at).expect("an index of signatures");
+        let signature = signatures.get(*at).expect("the candidate has a signature");
         signature.iter().zip(&wanted).all(|(ty, wanted)| {
             wanted.is_none_or(|(wanted, preferred)| {
                 let (category, is_preferred) = unsupported::category(*ty);

@@ -93,7 +93,7 @@ impl Binder<'_> {
         let ty = if first == TypeId::FLOAT8_ARRAY { values.ty } else { ty };
         let name = format!("{name} of an array");
         let procedure = catalog::procedures_named(&name).find(|it| it.args[0] == first);
-        let procedure = procedure.expect("each takes a fraction, an array of them, or none").oid;
+        let procedure = procedure.expect("each percentile overload has an array function").oid;
         let arguments = fraction.into_iter().chain([values]).collect();
         Ok(Expr { kind: ExprKind::Call(procedure, arguments), ty, typmod: NO_TYPMOD })
     }

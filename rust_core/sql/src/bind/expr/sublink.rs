@@ -60,7 +60,9 @@ impl Binder<'_> {
         }
         let Selected { query, columns } = self.inner_select(&listed, true)?;
         let is_one = |tree: &JoinTree| matches!(tree, JoinTree::Derived(of) if of.types.len() == 1);
-        let [column] = columns.as_slice() else { unreachable!("it is written above") };
+        let [column] = columns.as_slice() else {
+            unreachable!("the wrapper query has a fixed form")
+        };
         if !query.from.iter().all(is_one) {
             let message = "subquery must return only one column";
             return Err(self.error(sqlstate::SYNTAX_ERROR, link.location, message));

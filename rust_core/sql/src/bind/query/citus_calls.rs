@@ -130,7 +130,8 @@ pub(in crate::bind) fn refuse_misplaced(name: &str) -> Result<()> {
     } else {
         return Ok(());
     };
-    Err(Error::unsupported(format!("{name} in this place")).with_hint(hint))
+    Err(Error::unsupported(format!("calling {name} inside an expression or a larger query"))
+        .with_hint(hint))
 }
 
 /// Binds an argument for each parameter; NULL where none is given.

@@ -47,7 +47,7 @@ impl Binder<'_> {
         let name = name_of(call).unwrap_or_default();
         let Some(first) = functions_named(name).next() else { return Ok(false) };
         if self.cluster_call.is_some() {
-            let what = format!("{} beside another such function", first.shown());
+            let what = format!("combining {} with another cluster function", first.shown());
             return Err(self.unsupported(call.location, what));
         }
         let fitting = |function: &'static ClusterFunction| {
@@ -71,7 +71,11 @@ impl Binder<'_> {
         let call = Arc::new(ClusterCall { function, arguments: Vec::new() });
         let other = self.cluster_call.get_or_insert(call).function;
         if other != function {
-            return Err(Error::unsupported(format!("{} beside {}", table.name, other.shown())));
+            return Err(Error::unsupported(format!(
+                "combining {} with {}",
+                table.name,
+                other.shown()
+            )));
         }
         Ok(())
     }

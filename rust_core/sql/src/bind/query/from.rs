@@ -137,7 +137,7 @@ impl Binder<'_> {
     /// The table of one of the statement's relations.
     pub(in crate::bind) fn table_of(&self, relation: u16) -> Arc<Table> {
         let table = self.context.catalog.table_by_oid(self.relations[usize::from(relation)].table);
-        Arc::clone(table.expect("the binder found it in this snapshot"))
+        Arc::clone(table.expect("a bound table is in the catalog snapshot"))
     }
 
     /// Whether a relation is the table whose rows a step of a schema change copies or validates.
@@ -170,11 +170,13 @@ impl Binder<'_> {
         self.refuse_absent(of_system.unwrap_or("pg_catalog"), range)?;
         let table = self.relation(&range.schemaname, &range.relname);
         if table.as_ref().is_some_and(|table| table.sequence.is_some()) {
-            return Err(self.unsupported(range.location, "a sequence in the place of a table"));
+            return Err(
+                self.unsupported(range.location, "a sequence as the target of this statement")
+            );
         }
         if table.as_ref().is_some_and(|table| table.is_view() && table.colocation != NO_COLOCATION)
         {
-            return Err(self.unsupported(range.location, "a view in the place of a table"));
+            return Err(self.unsupported(range.location, "a view as the target of this statement"));
         }
 
         table.ok_or_else(|| {

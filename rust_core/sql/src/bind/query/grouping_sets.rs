@@ -282,7 +282,7 @@ impl Binder<'_> {
         if empty.is_empty() && calls.is_none() {
             return Ok(query);
         }
-        let grouping = query.grouping.as_mut().expect("the caller has grouped it");
+        let grouping = query.grouping.as_mut().expect("the query has a grouping");
         let having = grouping.having.take_if(|_| !empty.is_empty());
         let key_count = grouping.keys.len();
         let is_count = |oid: u32| builtin::aggregates("count").any(|row| row.oid == oid);

@@ -245,7 +245,7 @@ impl Binder<'_> {
                 return Err(self.unsupported(location_of(node), "an expression in ROWS FROM"));
             };
             if !is_set(node) {
-                return Err(self.unsupported(call.location, "a function of one row in ROWS FROM"));
+                return Err(self.unsupported(call.location, "a scalar function in ROWS FROM"));
             }
             let (call, names) = self.set_call(call)?;
             if names.is_empty() {
@@ -449,7 +449,7 @@ impl Binder<'_> {
     /// Moves the FROM, WHERE and grouping of a query into a subquery, whose columns are the keys and then the
     /// aggregates.
     pub(super) fn groups_as_subquery(&mut self, query: &mut Query) -> Result<Derived> {
-        let grouping = query.grouping.take().expect("the caller has grouped it");
+        let grouping = query.grouping.take().expect("the query has a grouping");
         if grouping.keys.len() + grouping.aggregates.len() > TARGETS_MAX {
             return Err(too_many_targets(TARGETS_MAX));
         }

@@ -127,7 +127,9 @@ impl Binder<'_> {
         self.level.no_sets_in = Some("this clause");
         let mut listed = self.take_listed();
         if listed.is_some() && !self.level.windows.is_empty() {
-            return Err(Error::unsupported("a set-returning function beside a window function"));
+            return Err(Error::unsupported(
+                "combining a set-returning function with a window function",
+            ));
         }
         let mut offset = self.limit(select.limit_offset.as_deref(), "OFFSET")?;
         let (mut limit, with_ties) = self.limit_clause(select)?;

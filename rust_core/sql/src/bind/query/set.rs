@@ -153,7 +153,7 @@ impl Binder<'_> {
 
     /// Coerces one column of a side to a type.
     fn coerce_column(&mut self, arm: &mut Arm, at: usize, ty: TypeId) -> Result<()> {
-        let column = arm.selected.columns.get_mut(at).expect("the caller counts columns");
+        let column = arm.selected.columns.get_mut(at).expect("the column is in range");
         if column.ty == ty {
             return Ok(());
         }

@@ -251,7 +251,7 @@ impl Binder<'_> {
         let inlined = self.at(call.location, inlined)?;
         let name = callee.columns[0].name.clone();
         let value = inlined.unwrap_or_else(|| {
-            let ty = callee.columns.first().expect("a function of values has one column").ty;
+            let ty = callee.columns.first().expect("a scalar function has one column").ty;
             let kind = ExprKind::Call(self.routines.number(callee), arguments);
             Expr { kind, ty, typmod: NO_TYPMOD }
         });

@@ -162,11 +162,12 @@ impl Binder<'_> {
                     );
                 }
                 self.dependencies.relations.extend(table.clone());
-                let fields = crate::routine::fields_of(&table.expect("`yields_row` has found it"));
+                let fields =
+                    crate::routine::fields_of(&table.expect("the row type's table exists"));
                 let operand = inner(cast.arg.as_deref()).filter(|it| !is_null(it));
                 let row = operand.map(|it| self.row(it)).transpose()?;
                 let mut values = self.row_arguments(row, &fields)?.into_iter();
-                let presence = values.next().expect("the presence comes first");
+                let presence = values.next().expect("a row begins with its presence flag");
                 Ok(RowValue {
                     presence,
                     values: fields.iter().map(|it| it.name.clone()).zip(values).collect(),
@@ -182,11 +183,12 @@ impl Binder<'_> {
                 let location = location_of(node);
                 let item = self.whole_row(Some(node)).cloned();
                 let item = item.ok_or_else(|| {
-                    self.unsupported(location, "a single value beside a row value")
+                    self.unsupported(location, "mixing a scalar value with a row value")
                 })?;
                 let values =
                     self.columns_of_row(&item, location)?.into_iter().map(|it| (it.name, it.value));
-                let presence = self.presence_of_row(Some(node))?.expect("it is a whole row");
+                let presence =
+                    self.presence_of_row(Some(node))?.expect("the node is a whole-row reference");
                 Ok(RowValue { presence, values: values.collect() })
             }
         }
@@ -224,7 +226,7 @@ impl Binder<'_> {
         let first = rows.iter().find(|row| !row.values.is_empty());
         let fields = first.map(RowValue::fields).unwrap_or_default();
         if conditions.iter().any(Expr::draws) {
-            return Err(Error::unsupported("a volatile choice between rows"));
+            return Err(Error::unsupported("choosing between row values by a volatile condition"));
         }
         let mut whens = vec![Vec::new(); fields.len() + 1];
         for (condition, row) in conditions.into_iter().zip(rows) {
@@ -242,7 +244,7 @@ impl Binder<'_> {
                 typmod: NO_TYPMOD,
             }
         });
-        let presence = cases.next().expect("the presence comes first");
+        let presence = cases.next().expect("a row begins with its presence flag");
         Ok(RowValue {
             presence,
             values: fields.iter().map(|it| it.name.clone()).zip(cases).collect(),

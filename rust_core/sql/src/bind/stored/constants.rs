@@ -229,7 +229,7 @@ pub(in crate::bind) fn stored_default<'a>(
         return Ok(text);
     }
     if has_types && !matches!(node, Node::AConst(_)) {
-        let what = "a DEFAULT with a user-defined type that cannot be read again";
+        let what = "storing this DEFAULT expression with a user-defined type";
         return Err(binder
             .unsupported(location_of(node), what)
             .with_hint("Compute it in a function."));

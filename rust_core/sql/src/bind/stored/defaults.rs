@@ -165,6 +165,7 @@ pub(in crate::bind) fn text_of(expression: &Node) -> Result<String> {
         ..protobuf::SelectStmt::default()
     };
     let text = Node::SelectStmt(Box::new(select)).deparse(DeparseOptions::default());
-    let text = text.map_err(|error| Error::internal(format!("an expression: {error}")))?;
+    let text =
+        text.map_err(|error| Error::internal(format!("cannot deparse an expression: {error}")))?;
     Ok(text.strip_prefix(SELECT).unwrap_or(&text).to_owned())
 }

@@ -221,7 +221,7 @@ fn check_limits(binder: &Binder<'_>, table: &Table) -> Result<()> {
         return Err(Error::new(sqlstate::INVALID_OBJECT_DEFINITION, message));
     }
     if binder.views.len() >= VIEWS_NESTED_MAX {
-        let message = format!("views can read each other {VIEWS_NESTED_MAX} deep");
+        let message = format!("views can be nested at most {VIEWS_NESTED_MAX} deep");
         return Err(Error::new(sqlstate::STATEMENT_TOO_COMPLEX, message));
     }
     let views = binder.views.iter().map(|it| &**it).chain([table]);

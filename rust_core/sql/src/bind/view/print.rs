@@ -55,7 +55,7 @@ impl<'a> Printer<'a> {
         let statement =
             parse::parse(&text)?.pop().ok_or_else(|| Error::internal("view text is empty"))?;
         let text = statement.node.deparse(DeparseOptions::default());
-        text.map_err(|error| Error::internal(format!("a view: {error}")))
+        text.map_err(|error| Error::internal(format!("cannot deparse a view: {error}")))
     }
 
     /// Rewrites each table in FROM, and chooses the names of its columns.
@@ -339,7 +339,7 @@ fn column_names(
         let numbered = (1..).map(|n| crate::schema::object_name(&column.name, "", &n.to_string()));
         let is_free = |name: &String| !taken.contains(name) && !names.values().any(|it| it == name);
         let name = std::iter::once(column.name.clone()).chain(numbered).find(is_free);
-        names.insert(attnum, name.expect("some number is free"));
+        names.insert(attnum, name.expect("some numbered name is unused"));
     }
     names
 }

@@ -35,7 +35,8 @@ pub(in crate::bind) struct Editor<'t> {
 impl<'t> Editor<'t> {
     pub fn new(text: &'t str) -> Result<Self> {
         let scanned = pg_query::scan_tokens(text);
-        let scanned = scanned.map_err(|error| Error::internal(format!("a view: {error}")))?;
+        let scanned =
+            scanned.map_err(|error| Error::internal(format!("cannot tokenize a view: {error}")))?;
         let offset = |at: i32| usize::try_from(at).unwrap_or(0);
         let tokens = scanned.iter().map(|token| offset(token.start)..offset(token.end)).collect();
         Ok(Self { text, tokens, edits: Map::new() })

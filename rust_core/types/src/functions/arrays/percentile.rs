@@ -51,7 +51,7 @@ fn percentiles(ty: TypeId, arguments: &[Datum], pick: Pick) -> Result<Datum> {
 }
 
 /// The first value whose position reaches the fraction.
-#[expect(clippy::unnecessary_wraps, reason = "it is a `Pick`")]
+#[expect(clippy::unnecessary_wraps, reason = "the signature is that of `Pick`")]
 fn discrete(values: &Column, fraction: f64) -> Result<Datum> {
     let position = (fraction * values.len() as f64).ceil() as usize;
     Ok(values.datum(position.saturating_sub(1)))

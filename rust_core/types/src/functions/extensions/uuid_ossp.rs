@@ -18,7 +18,7 @@ fn versioned(mut uuid: [u8; 16], version: u8) -> Datum {
 
 fn of_name(arguments: &[Datum], hash: Algorithm, version: u8) -> Datum {
     let [Datum::Uuid(namespace), Datum::Text(name)] = arguments else {
-        unreachable!("a UUID of {arguments:?}")
+        unreachable!("unexpected UUID arguments {arguments:?}")
     };
     let digest = hash.digest(&[namespace, name.as_bytes()]);
     versioned(*digest.first_chunk().expect("a digest has 16 bytes or more"), version)

@@ -46,7 +46,8 @@ pub(crate) const NOTHING: Kernel = Kernel::scalar(|_, _| Ok(Datum::Null));
 
 /// The fallback for `current_setting`, `set_config` and similar calls that the session has not
 /// already evaluated.
-const SETTING: Kernel = Kernel::scalar(|_, _| Err(Error::unsupported("a setting in this place")));
+const SETTING: Kernel =
+    Kernel::scalar(|_, _| Err(Error::unsupported("reading or changing a setting in this context")));
 
 /// `pg_tablespace_location(oid)`: there are only the built-in tablespaces, whose location is empty.
 const TABLESPACE_LOCATION: Kernel = Kernel::scalar(|_, _| Ok(Datum::text("")));
@@ -154,8 +155,9 @@ const DEFAULT_RIGHTS: Kernel = Kernel::scalar(|arguments, cx| {
 
 /// The fallback for a function that the session must run before the statement, if it has not done
 /// so.
-const INTERNAL_REQUEST: Kernel =
-    Kernel::scalar(|_, _| Err(Error::unsupported("a function that waits or locks in this place")));
+const INTERNAL_REQUEST: Kernel = Kernel::scalar(|_, _| {
+    Err(Error::unsupported("calling a sleep or lock function in this context"))
+});
 
 /// `pg_cancel_backend(pid)` and `pg_terminate_backend(pid)`. They take effect when the statement
 /// ends.
@@ -165,7 +167,8 @@ const END_SESSION: Kernel = Kernel::scalar(|arguments, cx| signal(arguments, cx,
 /// `pg_blocking_pids(pid)`
 const BLOCKING: Kernel = Kernel::scalar(|arguments, cx| {
     let pids = cx.draws.blocking(Int4::of(&arguments[0]).cast_unsigned());
-    let pids = pids.ok_or_else(|| Error::unsupported("pg_blocking_pids in this place"))?;
+    let pids =
+        pids.ok_or_else(|| Error::unsupported("calling pg_blocking_pids() in this context"))?;
     let pids: Vec<Datum> = pids.iter().map(|pid| Datum::Int4(pid.cast_signed())).collect();
     Ok(Datum::Array(Array::of(TypeId::INT4_ARRAY, &pids).into()))
 });
@@ -183,13 +186,16 @@ fn signal(arguments: &[Datum], cx: &EvalContext, ends: bool) -> Result<Datum> {
         }));
     }
     let is_there = cx.draws.signal(pid, ends);
-    let is_there =
-        is_there.ok_or_else(|| Error::unsupported("a signal to a session in this place"));
+    let is_there = is_there
+        .ok_or_else(|| Error::unsupported("canceling or terminating a session in this context"));
     is_there.map(Datum::Bool)
 }
 
 fn sizes(cx: &EvalContext) -> Result<&dyn Sizes> {
-    cx.format.names.sizes().ok_or_else(|| Error::unsupported("a size in this place"))
+    cx.format
+        .names
+        .sizes()
+        .ok_or_else(|| Error::unsupported("calling an object size function in this context"))
 }
 
 fn size(arguments: &[Datum], cx: &EvalContext, parts: &[Part]) -> Result<Datum> {
@@ -273,7 +279,7 @@ pub fn size_pretty(mut size: i128) -> Datum {
         size /= if at == 0 { 1 << 9 } else { 1 << 10 };
         is_halved = true;
     }
-    unreachable!("nothing is beyond the last unit")
+    unreachable!("the last unit fits any size")
 }
 
 /// `pg_is_wal_replay_paused()`: always false, since replay cannot be paused.

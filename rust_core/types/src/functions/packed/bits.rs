@@ -98,7 +98,7 @@ fn wanted_length(arguments: &[Datum], cx: &EvalContext) -> Result<Option<usize>>
 
 /// The last bits of an integer, with its sign extended.
 fn of_integer(arguments: &[Datum], cx: &EvalContext) -> Result<Datum> {
-    let number = arguments[0].as_i64().expect("it is an integer");
+    let number = arguments[0].as_i64().expect("the argument is an integer");
     let length = wanted_length(arguments, cx)?.unwrap_or(1);
     Ok(made((0..length).rev().map(|at| number >> at.min(63) & 1 == 1)))
 }

@@ -14,7 +14,7 @@ const REPETITIONS_MAX: u32 = 255;
 
 /// Matching options, from a flags argument or from a prefix such as `(?i)`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[expect(clippy::struct_excessive_bools, reason = "each is a letter of its own")]
+#[expect(clippy::struct_excessive_bools, reason = "the flags are independent")]
 pub(super) struct Flags {
     /// `i`: case-insensitive matching.
     pub ignores_case: bool,
@@ -279,7 +279,7 @@ impl Writer<'_> {
     }
 
     fn atom(&mut self, depth: usize) -> Result<Atom> {
-        let next = self.rest.next().expect("the caller looked at it");
+        let next = self.rest.next().expect("the caller peeked at a character");
         match next {
             '(' => return self.group(depth),
             '[' => self.bracket()?,

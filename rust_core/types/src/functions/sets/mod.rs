@@ -40,7 +40,10 @@ impl Whole {
     /// Rows from columns of equal length.
     pub fn of(columns: Vec<Column>) -> Box<dyn Rows> {
         let rows = columns.first().map_or(0, Column::len);
-        assert!(columns.iter().all(|column| column.len() == rows), "columns of one length");
+        assert!(
+            columns.iter().all(|column| column.len() == rows),
+            "columns must have the same length"
+        );
         Box::new(Self { columns, left: 0..rows })
     }
 }

@@ -63,7 +63,7 @@ pub(crate) const GENERATE_SERIES: RowsFn = |types, arguments, _| {
     if step == 0 {
         return Err(no_step());
     }
-    let stop = stop.ok_or_else(|| Error::internal("a series without an end"))?;
+    let stop = stop.ok_or_else(|| Error::internal("generate_series() has no stop value"))?;
     Ok(Box::new(Integers { ty: types[0], next: start, stop, step }))
 };
 

@@ -238,7 +238,7 @@ impl Column {
 
     /// Assembles a column. The parts must agree in type and length.
     pub fn from_parts(ty: TypeId, values: Values, nulls: Nulls) -> Self {
-        assert_eq!(values.len(), nulls.len(), "a bit for each value");
+        assert_eq!(values.len(), nulls.len(), "each value has a NULL bit");
         let template = Values::with_capacity(ty, 0);
         assert_eq!(
             std::mem::discriminant(&template),

@@ -111,7 +111,7 @@ impl Batch {
 
     /// The columns, by value; the selection is lost, so call `compact` first.
     pub fn into_columns(self) -> Vec<Column> {
-        assert!(self.selection.is_none(), "a selection would be lost");
+        assert!(self.selection.is_none(), "the batch must be compacted first");
         self.columns
     }
 

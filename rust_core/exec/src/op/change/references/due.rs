@@ -160,10 +160,12 @@ impl References {
                 let key = foreign_key_of(&table, foreign_key)?;
                 let mut left = vec![Datum::Null; parent.columns.len()];
                 for (column, of) in key.columns.iter().zip(&key.parent_columns) {
-                    let value =
-                        values.get(usize::from(*column) - 1).expect("a column of the child");
-                    *left.get_mut(usize::from(*of) - 1).expect("a column of the parent") =
-                        value.clone();
+                    let value = values
+                        .get(usize::from(*column) - 1)
+                        .expect("the column is in the referencing table");
+                    *left
+                        .get_mut(usize::from(*of) - 1)
+                        .expect("the column is in the referenced table") = value.clone();
                 }
                 return Err(still_referenced(&parent, &left, key, &table, &cx.eval.format));
             }

@@ -70,7 +70,9 @@ fn standard_body(body: &Node, edit: &dyn Fn(String) -> Result<String>) -> Result
             | Node::MergeStmt(_)
             | Node::DeleteStmt(_) => {
                 let text = statement.deparse(DeparseOptions::default());
-                let text = text.map_err(|error| Error::internal(format!("a body: {error}")))?;
+                let text = text.map_err(|error| {
+                    Error::internal(format!("cannot deparse a routine's body: {error}"))
+                })?;
                 let text = edit(text)?;
                 (text.clone(), text)
             }

@@ -113,7 +113,7 @@ impl<'b, 'a> Emitter<'b, 'a> {
     pub fn table(&self, relation: u16) -> Arc<Table> {
         let table =
             self.binder.context.catalog.table_by_oid(self.relations[usize::from(relation)].table);
-        Arc::clone(table.expect("the binder found it in this snapshot"))
+        Arc::clone(table.expect("a bound table is in the catalog snapshot"))
     }
 
     /// The callee of a function number, unless the function is built in.
@@ -222,7 +222,9 @@ impl<'b, 'a> Emitter<'b, 'a> {
             return Err(Error::new(sqlstate::TOO_MANY_COLUMNS, message));
         }
         if types.is_empty() {
-            return Err(Error::unsupported("a query without columns beside a call of a routine"));
+            return Err(Error::unsupported(
+                "a query without columns in a statement that calls routines",
+            ));
         }
         let packed = self.reduce(from, Reduction::Packed(types.to_vec()), TypeId::BYTEA)?;
         Ok(packed_rows(packed, types.to_vec(), counted))

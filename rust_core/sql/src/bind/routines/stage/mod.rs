@@ -100,7 +100,9 @@ impl Binder<'_> {
             return Ok((Body::Query(Arc::new(planned)), error));
         }
         if self.cluster_call.is_some() {
-            return Err(Error::unsupported("a function of the cluster beside a routine"));
+            return Err(Error::unsupported(
+                "combining a cluster function with a user-defined routine",
+            ));
         }
 
         // Otherwise emit the operations of a staged plan.

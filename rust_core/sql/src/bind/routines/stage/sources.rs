@@ -52,7 +52,7 @@ pub(super) fn buffered(emitter: &mut Emitter<'_, '_>, derived: &Derived) -> Resu
         Rows::Calls { of, .. } => {
             let Ok([call]) = <[SetCall; 1]>::try_from(of) else {
                 return Err(Error::unsupported(
-                    "a set-returning routine beside another set-returning function",
+                    "combining a set-returning routine with another set-returning function",
                 ));
             };
             let callee = emitter.callee(call.procedure).expect("the caller has found a routine");

@@ -304,7 +304,7 @@ fn insert(emitter: &mut Emitter<'_, '_>, mut write: Query, into: Buffer) -> Resu
     let [inserts_by_row, updates_by_row] =
         [Event::Insert, Event::Update].map(|it| acts_before(emitter, &write, it));
     let Command::Insert(mut insert) = std::mem::replace(&mut write.command, Command::Select) else {
-        unreachable!("the caller matched it");
+        unreachable!("the caller matched the variant");
     };
     let source =
         new_rows(emitter, std::mem::take(&mut insert.rows), std::mem::take(&mut write.from));
@@ -385,7 +385,7 @@ fn insert_or_update(
         unreachable!("the command is an INSERT")
     };
     let columns = conflict_columns(&table, arbiters).ok_or_else(|| {
-        Error::unsupported("ON CONFLICT on this index beside routines or BEFORE triggers")
+        Error::unsupported("ON CONFLICT on this index with routines or BEFORE triggers")
     })?;
     let conflict = has_values(emitter, target, &columns, &excluded)?;
     let top = emitter.here();

@@ -55,7 +55,7 @@ fn evaluated<T>(
         Err(Halt::Data(_)) if is_silent(arguments) => Ok(None),
         Err(Halt::Data(error) | Halt::Fatal(error)) => Err(error),
         Err(Halt::Found) => {
-            unreachable!("only a test of existence stops early, and it handles that")
+            unreachable!("only an existence test stops early, and it catches `Found`")
         }
     }
 }
