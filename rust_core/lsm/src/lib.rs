@@ -46,7 +46,7 @@ pub use error::{Error, Result};
 pub use iter::{History, Iter, Version, VersionIter, Writes};
 pub use key::OpKind;
 pub use options::{EngineOptions, Keyspace, KeyspaceOptions, Source, disk_reserve};
-pub use sight::Sight;
+pub use sight::Visibility;
 pub use stats::Stats;
 
 /// A key range: `start` is inclusive, `end` exclusive, and `None` unbounded. In a versioned

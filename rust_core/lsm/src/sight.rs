@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 /// The set of versions that a read of a versioned keyspace sees.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Sight {
+pub struct Visibility {
     /// The read timestamp: versions at or below it are visible.
     pub at: u64,
     /// Timestamps that are invisible even at or below `at`; sorted.
@@ -17,7 +17,7 @@ pub struct Sight {
     pub own: Arc<[u64]>,
 }
 
-impl Sight {
+impl Visibility {
     /// All versions at or below a timestamp.
     pub fn up_to(at: u64) -> Self {
         Self { at, ..Self::default() }
@@ -51,9 +51,9 @@ mod tests {
 
     #[test]
     fn hidden_versions_are_skipped_and_own_versions_are_always_visible() {
-        let sight = Sight { at: 10, hidden: [3, 5, 12].into(), own: [5, 14].into() };
+        let sight = Visibility { at: 10, hidden: [3, 5, 12].into(), own: [5, 14].into() };
         let seen: Vec<u64> = (0..20).filter(|timestamp| sight.sees(*timestamp)).collect();
         assert_eq!(seen, [0, 1, 2, 4, 5, 6, 7, 8, 9, 10, 14]);
-        assert_eq!((sight.newest(), Sight::up_to(7).newest()), (14, 7));
+        assert_eq!((sight.newest(), Visibility::up_to(7).newest()), (14, 7));
     }
 }

@@ -30,7 +30,7 @@ use std::collections::VecDeque;
 
 use phantom_base::sync::{Arc, Mutex};
 use phantom_base::{GroupId, Map, Set, Timestamp, mutant};
-use phantom_lsm::Sight;
+use phantom_lsm::Visibility;
 
 use crate::intents::{Fate, Records};
 
@@ -88,9 +88,9 @@ impl State {
     }
 
     /// The visibility of a read at `at` by a transaction with the sorted intents `own`.
-    fn sight(&self, group: GroupId, at: Timestamp, own: &Arc<[u64]>) -> Sight {
+    fn sight(&self, group: GroupId, at: Timestamp, own: &Arc<[u64]>) -> Visibility {
         let hidden = self.records.get(&group).map(|records| records.hidden(at));
-        Sight { at: at.0, hidden: hidden.unwrap_or_default(), own: Arc::clone(own) }
+        Visibility { at: at.0, hidden: hidden.unwrap_or_default(), own: Arc::clone(own) }
     }
 }
 
@@ -253,7 +253,7 @@ impl Horizon {
 
     /// The visibility for reading a group's newest versions as a transaction with the intents
     /// `own`, and the sorted list of all intents that are pending at that moment.
-    pub fn newest(&self, group: GroupId, own: &Arc<[u64]>) -> (Sight, Vec<Timestamp>) {
+    pub fn newest(&self, group: GroupId, own: &Arc<[u64]>) -> (Visibility, Vec<Timestamp>) {
         let state = self.0.lock();
         let open = state.records.get(&group).map_or_else(Vec::new, Records::pending);
         (state.sight(group, Timestamp::MAX, own), open)
@@ -310,7 +310,7 @@ impl Horizon {
 
     /// The visibility of the oldest possible read of a group. No read is registered, so the caller
     /// must keep collection from advancing while it uses the result.
-    pub fn oldest(&self, group: GroupId) -> Sight {
+    pub fn oldest(&self, group: GroupId) -> Visibility {
         let state = self.0.lock();
         state.sight(group, state.oldest(group), &Arc::default())
     }
@@ -344,7 +344,7 @@ pub struct Reading {
     at: Timestamp,
     /// The group, if this is a read at a follower's applied version.
     behind: Option<GroupId>,
-    sight: Sight,
+    sight: Visibility,
 }
 
 impl Reading {
@@ -377,7 +377,7 @@ impl Reading {
     }
 
     /// The versions that are visible to the read.
-    pub fn sight(&self) -> &Sight {
+    pub fn sight(&self) -> &Visibility {
         &self.sight
     }
 }

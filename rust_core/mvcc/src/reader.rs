@@ -2,7 +2,9 @@
 
 use phantom_base::sync::Arc;
 use phantom_base::{Timestamp, sqlstate};
-use phantom_lsm::{Cached, Direction, Engine, Keyspace, Sight, Slice, Snapshot, Span, VersionIter};
+use phantom_lsm::{
+    Cached, Direction, Engine, Keyspace, Slice, Snapshot, Span, VersionIter, Visibility,
+};
 
 use crate::horizon::Reading;
 use crate::key::{DATA, row_of};
@@ -13,7 +15,7 @@ use crate::key::{DATA, row_of};
 pub struct Reader {
     engine: Arc<Engine>,
     pinned: Arc<Pinned>,
-    sight: Sight,
+    sight: Visibility,
 }
 
 /// The state that a reader and its scans keep pinned.
@@ -59,17 +61,17 @@ impl Reader {
     }
 
     /// Takes an engine snapshot to read the newest versions that `sight` allows.
-    pub fn newest(engine: Arc<Engine>, sight: Sight) -> Self {
+    pub fn newest(engine: Arc<Engine>, sight: Visibility) -> Self {
         Self::pinned(engine, sight, None)
     }
 
-    fn pinned(engine: Arc<Engine>, sight: Sight, reading: Option<Reading>) -> Self {
+    fn pinned(engine: Arc<Engine>, sight: Visibility, reading: Option<Reading>) -> Self {
         let pinned = Arc::new(Pinned { snapshot: engine.snapshot(), reading });
         Self { engine, pinned, sight }
     }
 
     /// The versions that are visible to this reader.
-    pub fn sight(&self) -> &Sight {
+    pub fn sight(&self) -> &Visibility {
         &self.sight
     }
 
@@ -129,7 +131,7 @@ impl Reader {
         end: &[u8],
     ) -> Result<WrittenKeys, phantom_base::Error> {
         let span = Span { start: Some(start), end: Some(end) };
-        let (snapshot, all) = (&self.pinned.snapshot, Sight::up_to(u64::MAX));
+        let (snapshot, all) = (&self.pinned.snapshot, Visibility::up_to(u64::MAX));
         let iter =
             self.engine.scan_at(snapshot, Keyspace(DATA), span, all, Some(0), Direction::Forward);
         let iter = iter.map_err(|error| answer(&error))?;

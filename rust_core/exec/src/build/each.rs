@@ -4,12 +4,12 @@ use phantom_base::{Error, Result, Set};
 use phantom_query::bound::{Derived, Expr, Rows, SetCall};
 use phantom_query::equality::same_form;
 use phantom_types::TypeId;
-use phantom_types::catalog::{self, Meaning};
+use phantom_types::catalog::{self, ResolvedTypes};
 
 use super::derived::parameterized;
 use super::lock::{exported_by, identity_type};
 use super::{Builder, Built};
-use crate::build::rerun::{LateralCall, LateralJoin, LateralParts, Maker};
+use crate::build::rerun::{LateralCall, LateralJoin, LateralParts, LateralSource};
 use crate::memory::Memory;
 use crate::op::OneRow;
 use crate::plan::Plan;
@@ -52,7 +52,12 @@ impl Builder<'_> {
         Ok((Box::new(LateralJoin::new(parts, Memory::new(&self.inputs.memory))), shape))
     }
 
-    fn maker(&self, derived: &Derived, exported: &[Source], shape: &Shape) -> Result<Maker> {
+    fn maker(
+        &self,
+        derived: &Derived,
+        exported: &[Source],
+        shape: &Shape,
+    ) -> Result<LateralSource> {
         match &derived.rows {
             Rows::Calls { of, counted } => {
                 let types = of.iter().flat_map(|call| &call.types).copied();
@@ -63,7 +68,7 @@ impl Builder<'_> {
                     ));
                 }
                 let calls = of.iter().map(|call| self.set_call(call, shape));
-                Ok(Maker::Calls { of: calls.collect::<Result<_>>()?, counted: *counted })
+                Ok(LateralSource::Calls { of: calls.collect::<Result<_>>()?, counted: *counted })
             }
             Rows::Query(nested) => {
                 let outer = nested.outer.iter().map(|outer| &outer.value);
@@ -76,7 +81,7 @@ impl Builder<'_> {
                 }
                 let outer = self.compiler().compile_all(outer, shape)?;
                 let (inputs, exported) = (self.inputs.clone(), exported.to_vec());
-                Ok(Maker::Query { query: Box::new(query), inputs, outer, exported })
+                Ok(LateralSource::Query { query: Box::new(query), inputs, outer, exported })
             }
             _ => Err(Error::internal("lateral source is not a function or subquery")),
         }
@@ -88,7 +93,7 @@ impl Builder<'_> {
                 return call.arguments.len() == 1;
             }
             let given: Vec<TypeId> = call.arguments.iter().map(|of| of.ty).collect();
-            let Some(meaning) = Meaning::of(row.args, &given) else { return false };
+            let Some(meaning) = ResolvedTypes::of(row.args, &given) else { return false };
             let fits = |(wanted, given): (&TypeId, TypeId)| {
                 meaning.type_of(*wanted).is_some_and(|wanted| same_form(wanted, given))
             };

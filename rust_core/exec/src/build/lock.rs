@@ -9,7 +9,7 @@ use phantom_query::bound::{Derived, Rows, WhenTaken};
 use phantom_types::TypeId;
 
 use super::{Builder, Built};
-use crate::op::{LockRows, RowByRow, RowsOf, SkipLocked};
+use crate::op::{LockRows, LockedColumns, RowByRow, SkipLocked};
 use crate::operator::Operator;
 use crate::program::{Program, Shape, Source};
 
@@ -46,11 +46,11 @@ impl Builder<'_> {
     }
 
     /// Locates the identity columns of each locked relation. `place` maps a source to its column.
-    fn locked(&self, place: impl Fn(Source) -> Result<usize>) -> Result<Vec<RowsOf>> {
+    fn locked(&self, place: impl Fn(Source) -> Result<usize>) -> Result<Vec<LockedColumns>> {
         let mut rows = Vec::with_capacity(self.query.locks.len());
         for lock in &self.query.locks {
             let table = self.inputs.tables.get(usize::from(lock.relation));
-            rows.push(RowsOf {
+            rows.push(LockedColumns {
                 table: table.ok_or_else(|| Error::internal("locked table is missing"))?.clone(),
                 lock: *lock,
                 key: place(Source::Key(lock.relation))?,

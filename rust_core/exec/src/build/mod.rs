@@ -23,7 +23,7 @@ use phantom_query::bound::{Aggregate, Expr, Grouping, IndexFormulas, Query, Sort
 use phantom_query::catalog::Table;
 use phantom_query::equality::same_form;
 use phantom_query::statistics::Known;
-use phantom_types::catalog::Meaning;
+use phantom_types::catalog::ResolvedTypes;
 use phantom_types::{Batch, Column, Datum, EvalContext, QueryMemory, TypeId};
 pub(crate) use subquery::query_of;
 
@@ -456,7 +456,8 @@ fn aggregate_row(
         let takes =
             |(wanted, given): (&TypeId, &Expr)| wanted.is_pseudo() || same_form(*wanted, given.ty);
         let given: Vec<TypeId> = arguments.iter().map(|of| of.ty).collect();
-        let returned = Meaning::of(row.args, &given).and_then(|meaning| meaning.type_of(row.ret));
+        let returned =
+            ResolvedTypes::of(row.args, &given).and_then(|meaning| meaning.type_of(row.ret));
         row.args.len() == arguments.len()
             && row.args.iter().zip(arguments).all(takes)
             && returned.is_some_and(|returned| same_form(returned, ty))

@@ -26,9 +26,9 @@ mod window;
 pub(crate) use aggregate::{Aggregator, HashAggregate};
 pub(crate) use change::{
     Analyze, Change, ConflictAction, Enforce, EnforceParts, InsertParts, InsertRows, LockRows,
-    LockedRows, Modify, ModifyParts, NewRows, Part, PartitionWriter, PartitionedParts,
-    PartitionedWrite, QueuedRows, References, Returning, RowByRow, RowQueue, RowsOf, SeveralWrites,
-    SkipLocked,
+    LockedColumns, LockedRows, Modify, ModifyParts, NewRows, Part, PartitionWriter,
+    PartitionedParts, PartitionedWrite, QueuedRows, References, Returning, RowByRow, RowQueue,
+    SeveralWrites, SkipLocked,
 };
 pub use change::{Chunk, ChunkRows};
 pub(crate) use change::{LoadedBatches, LoadedRows};

@@ -5,7 +5,7 @@
 use phantom_base::{Error, Result};
 use phantom_query::bound::{Expr, ExprKind, Pure};
 use phantom_query::equality::{is_equality, same_form, same_keys};
-use phantom_types::catalog::{self, Meaning, Procedure, Volatility};
+use phantom_types::catalog::{self, Procedure, ResolvedTypes, Volatility};
 use phantom_types::{Datum, EvalContext, NO_TYPMOD, Selection, TypeId, codec, format};
 
 use super::{InSet, Instruction, Keep, Op, Operand, Program, Shape, Source};
@@ -589,7 +589,7 @@ fn procedure_of(oid: u32, types: &[TypeId], ret: TypeId) -> Result<&'static Proc
     let wanted = |at: usize| procedure.args.get(at).or_else(|| procedure.args.last()).copied();
     let wanted: Vec<TypeId> = (0..types.len()).map_while(wanted).collect();
     let takes = |(wanted, ty): (&TypeId, &TypeId)| wanted.is_pseudo() || same_form(*wanted, *ty);
-    let returns = |meaning: Meaning| match meaning.type_of(procedure.ret) {
+    let returns = |meaning: ResolvedTypes| match meaning.type_of(procedure.ret) {
         // Some casts receive their result type from the call.
         Some(returned) => returned == TypeId::ANY || same_form(returned, ret),
         // If no argument determines the result type, any array type is allowed.
@@ -597,7 +597,7 @@ fn procedure_of(oid: u32, types: &[TypeId], ret: TypeId) -> Result<&'static Proc
     };
     let fits = counted
         && wanted.iter().zip(types).all(takes)
-        && Meaning::of(&wanted, types).is_some_and(returns);
+        && ResolvedTypes::of(&wanted, types).is_some_and(returns);
     if !fits {
         let message = format!("function {oid} ({}) is called with {types:?}", procedure.name);
         return Err(Error::internal(message));

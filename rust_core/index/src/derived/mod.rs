@@ -22,7 +22,7 @@ mod tests;
 
 use phantom_base::sync::Arc;
 use phantom_base::{Nanos, Result, Timestamp};
-use phantom_lsm::Sight;
+use phantom_lsm::Visibility;
 use phantom_mvcc::Reader;
 
 pub(crate) use self::maintain::fitting;
@@ -118,12 +118,12 @@ impl<B: Send + Sync> Index<B> {
     }
 
     /// The generation, if a reader with this sight sees the same rows. The sight must have been taken before the call.
-    pub fn current(&self, sight: &Sight) -> Option<&Arc<Generation<B>>> {
+    pub fn current(&self, sight: &Visibility) -> Option<&Arc<Generation<B>>> {
         self.generation.as_ref().filter(|_| !self.is_refreshing && !self.notes.has_changes(sight))
     }
 
     /// Whether a refresh could start, and has a reason to.
-    pub fn wants_refresh(&self, sight: &Sight) -> bool {
+    pub fn wants_refresh(&self, sight: &Visibility) -> bool {
         !self.is_refreshing && (self.replacement.is_some() || self.current(sight).is_none())
     }
 

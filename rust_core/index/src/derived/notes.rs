@@ -5,7 +5,7 @@
 
 use phantom_base::sync::Mutex;
 use phantom_base::{Map, Timestamp};
-use phantom_lsm::Sight;
+use phantom_lsm::Visibility;
 
 /// Beyond this many bytes of keys, they are dropped and the next refresh compares all rows.
 const BYTES_MAX: usize = 16 << 20;
@@ -79,7 +79,12 @@ impl Notes {
 
     /// The keys of the versions that just one of two readers sees, unsorted. `None` if some are unknown, or if they
     /// are more than `count_max`.
-    pub fn between(&self, a: &Sight, b: &Sight, count_max: usize) -> Option<Vec<Vec<u8>>> {
+    pub fn between(
+        &self,
+        a: &Visibility,
+        b: &Visibility,
+        count_max: usize,
+    ) -> Option<Vec<Vec<u8>>> {
         let state = self.0.lock();
         let history = state.history.as_ref()?;
         let (oldest, differs) = (a.at.min(b.at), |at: &u64| a.sees(*at) != b.sees(*at));
@@ -126,14 +131,14 @@ impl Notes {
     }
 
     /// Whether a reader may see a version that no refresh has taken.
-    pub(super) fn has_changes(&self, sight: &Sight) -> bool {
+    pub(super) fn has_changes(&self, sight: &Visibility) -> bool {
         let state = self.0.lock();
         let mut unseen = state.keys.keys().chain(&state.lost_intents);
         state.lost_until.is_some() || unseen.any(|at| sight.sees(*at))
     }
 
     /// Takes the keys of the versions that a reader sees, sorted; `None` if not all of them are known.
-    pub(super) fn take(&self, sight: &Sight, aborted: &[u64]) -> Option<Vec<Vec<u8>>> {
+    pub(super) fn take(&self, sight: &Visibility, aborted: &[u64]) -> Option<Vec<Vec<u8>>> {
         let mut state = self.0.lock();
         let is_open = |at: &u64| !sight.sees(*at) && aborted.binary_search(at).is_err();
         let mut keys = Vec::new();

@@ -20,7 +20,7 @@ use crate::key::{self, Target};
 use crate::memtable::{MemCursor, Memtable, Position};
 use crate::table::{Access, Block, Found, Table, TableCursor, Version};
 use crate::version::{LEVELS, View};
-use crate::{Direction, Error, Keyspace, Result, Sight, Span};
+use crate::{Direction, Error, Keyspace, Result, Span, Visibility};
 
 /// The bytes of a value, pinned in a cached block or a memtable.
 #[derive(Clone)]
@@ -154,7 +154,7 @@ impl Engine {
         at: &Snapshot,
         k: Keyspace,
         key: &[u8],
-        sight: &Sight,
+        sight: &Visibility,
     ) -> Result<Option<(u64, Slice)>> {
         self.inner.seen(at, k, key, sight, Access::Fill).map(|found| existing(found.hit()))
     }
@@ -165,7 +165,7 @@ impl Engine {
         at: &Snapshot,
         k: Keyspace,
         key: &[u8],
-        sight: &Sight,
+        sight: &Visibility,
     ) -> Result<Cached<Option<(u64, Slice)>>> {
         let misses = self.inner.injected_misses.load(Ordering::Relaxed);
         if misses != 0 {
@@ -218,7 +218,7 @@ impl Engine {
         at: &Snapshot,
         k: Keyspace,
         span: Span<'_>,
-        sight: Sight,
+        sight: Visibility,
         since: Option<u64>,
         direction: Direction,
     ) -> Result<VersionIter> {
@@ -380,7 +380,7 @@ impl Inner {
         at: &Snapshot,
         k: Keyspace,
         logical: &[u8],
-        sight: &Sight,
+        sight: &Visibility,
         access: Access,
     ) -> Result<Cached<Newest>> {
         self.count_keys(1);

@@ -7,7 +7,7 @@ use phantom_base::mutant;
 use super::Merge;
 use super::empty::{EmptySpans, Evidence, after};
 use crate::version::View;
-use crate::{Direction, Result, Sight, Span, key};
+use crate::{Direction, Result, Span, Visibility, key};
 
 /// The cost of a run, in deleted keys, from which it is recorded.
 const RECORDED_FROM: u32 = 64;
@@ -42,7 +42,7 @@ pub(crate) struct Scope {
     pub tree: Arc<dyn Tree>,
     pub keyspace: usize,
     pub seq: u64,
-    pub sight: Sight,
+    pub sight: Visibility,
     pub direction: Direction,
     pub start: Option<Vec<u8>>,
     pub end: Option<Vec<u8>>,

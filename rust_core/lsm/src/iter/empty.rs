@@ -17,7 +17,7 @@ use std::sync::Arc;
 use phantom_base::sync::Mutex;
 use phantom_base::{Map, mutant};
 
-use crate::{Direction, Sight};
+use crate::{Direction, Visibility};
 
 /// The most spans of a keyspace. Beyond that, the half that was used least recently is dropped.
 const SPANS_MAX: usize = 4_096;
@@ -38,7 +38,7 @@ pub(crate) struct Evidence {
 
 impl Evidence {
     /// Whether a reader sees all tombstones of the span.
-    fn holds_for(&self, seq: u64, sight: &Sight) -> bool {
+    fn holds_for(&self, seq: u64, sight: &Visibility) -> bool {
         let mut hidden = sight.hidden.iter().take_while(|at| **at <= self.newest);
         (seq >= self.seq || mutant!("empty_span_skipped_by_an_older_snapshot"))
             && (sight.at >= self.newest || mutant!("empty_span_skipped_at_an_older_timestamp"))
@@ -130,7 +130,7 @@ impl EmptySpans {
         &self,
         key: &[u8],
         direction: Direction,
-        (seq, sight): (u64, &Sight),
+        (seq, sight): (u64, &Visibility),
     ) -> Option<(Vec<u8>, u64)> {
         let State { spans, runs, .. } = &mut *self.0.lock();
         let (start, _) = containing(spans, key)?;
@@ -279,7 +279,7 @@ mod tests {
     }
 
     fn skipped(spans: &EmptySpans, key: &[u8], direction: Direction) -> Option<Vec<u8>> {
-        spans.skip(key, direction, (1, &Sight::up_to(u64::MAX))).map(|(bound, _)| bound)
+        spans.skip(key, direction, (1, &Visibility::up_to(u64::MAX))).map(|(bound, _)| bound)
     }
 
     #[test]
@@ -306,7 +306,8 @@ mod tests {
             claim.confirm(&end.to_be_bytes(), &evidence(end));
         }
         assert!(spans.0.lock().spans.len() as u64 <= MERGE_AGE + 2);
-        let older = spans.skip(&5_u64.to_be_bytes(), Direction::Forward, (1, &Sight::up_to(990)));
+        let older =
+            spans.skip(&5_u64.to_be_bytes(), Direction::Forward, (1, &Visibility::up_to(990)));
         assert_eq!(older, Some((990_u64.to_be_bytes().to_vec(), 990)));
     }
 

@@ -7,8 +7,8 @@ use std::time::Duration;
 use phantom_base::{Lsn, Random, SeededRandom};
 use phantom_log::{Entry, Level, Record, Stream};
 use phantom_lsm::{
-    Batch, Cached, Durability, Engine, EngineOptions, Error, Keyspace, KeyspaceOptions, Sight,
-    Source, Span,
+    Batch, Cached, Durability, Engine, EngineOptions, Error, Keyspace, KeyspaceOptions, Source,
+    Span, Visibility,
 };
 use phantom_vfs::{Crash, RealFs, SimFs, Vfs};
 
@@ -84,7 +84,7 @@ fn a_cached_read_never_touches_the_disk() {
     let calls = fs.calls();
     assert!(matches!(engine.get_cached(None, PLAIN, b"k").unwrap(), Cached::Miss));
     assert!(matches!(
-        engine.get_at_cached(&at, Keyspace(11), b"row", &Sight::up_to(9)).unwrap(),
+        engine.get_at_cached(&at, Keyspace(11), b"row", &Visibility::up_to(9)).unwrap(),
         Cached::Miss
     ));
     assert!(matches!(engine.newest_cached(&at, Keyspace(11), b"row").unwrap(), Cached::Miss));
@@ -92,10 +92,10 @@ fn a_cached_read_never_touches_the_disk() {
     assert_eq!(fs.calls(), calls);
 
     assert_eq!(engine.get(None, PLAIN, b"k").unwrap().as_deref(), Some(&b"v"[..]));
-    assert!(engine.get_at(&at, Keyspace(11), b"row", &Sight::up_to(9)).unwrap().is_some());
+    assert!(engine.get_at(&at, Keyspace(11), b"row", &Visibility::up_to(9)).unwrap().is_some());
     let calls = fs.calls();
     assert!(matches!(engine.get_cached(None, PLAIN, b"k").unwrap(), Cached::Hit(Some(_))));
-    let hit = engine.get_at_cached(&at, Keyspace(11), b"row", &Sight::up_to(9)).unwrap();
+    let hit = engine.get_at_cached(&at, Keyspace(11), b"row", &Visibility::up_to(9)).unwrap();
     assert!(matches!(hit, Cached::Hit(Some((7, value))) if *value == *b"seven"));
     assert_eq!(fs.calls(), calls);
 }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use phantom_base::{Lsn, Map, Random, SeededRandom};
-use phantom_lsm::{Batch, Direction, Engine, Keyspace, Sight, Snapshot, Span};
+use phantom_lsm::{Batch, Direction, Engine, Keyspace, Snapshot, Span, Visibility};
 use phantom_vfs::SimFs;
 
 use crate::oracle::{self, tiny};
@@ -27,7 +27,12 @@ fn filled(fs: &SimFs) -> Engine {
 }
 
 /// The keys of a recording scan in ascending order, and the entries that it has skipped.
-fn scan(engine: &Engine, at: &Snapshot, sight: &Sight, direction: Direction) -> (Vec<u16>, u64) {
+fn scan(
+    engine: &Engine,
+    at: &Snapshot,
+    sight: &Visibility,
+    direction: Direction,
+) -> (Vec<u16>, u64) {
     let mut iter =
         engine.scan_at(at, DATA, Span::default(), sight.clone(), None, direction).unwrap();
     iter.record_deleted_runs();
@@ -39,7 +44,7 @@ fn scan(engine: &Engine, at: &Snapshot, sight: &Sight, direction: Direction) -> 
     (keys, iter.skipped())
 }
 
-fn count(engine: &Engine, sight: &Sight) -> usize {
+fn count(engine: &Engine, sight: &Visibility) -> usize {
     let counts = BOTH.map(|direction| scan(engine, &engine.snapshot(), sight, direction).0.len());
     assert_eq!(counts[0], counts[1]);
     counts[0]
@@ -50,7 +55,7 @@ fn the_second_scan_of_a_deleted_run_seeks_past_it() {
     for (first, second) in BOTH.into_iter().flat_map(|first| BOTH.map(|second| (first, second))) {
         let engine = filled(&SimFs::new(1));
         write(&engine, 1..999, 2, false);
-        let scan = |direction| scan(&engine, &engine.snapshot(), &Sight::up_to(2), direction);
+        let scan = |direction| scan(&engine, &engine.snapshot(), &Visibility::up_to(2), direction);
         let ((keys, walked), (again, skipped)) = (scan(first), scan(second));
         assert!(keys == [0, 999] && again == keys);
         assert!(walked > 1_000 && skipped < 20, "{walked}, then {skipped}");
@@ -64,7 +69,7 @@ fn reading_the_head_of_a_queue_visits_a_bounded_number_of_keys() {
         let at = u64::from(done) + 2;
         write(&engine, done..=done, at, false);
         let (keys, skipped) =
-            scan(&engine, &engine.snapshot(), &Sight::up_to(at), Direction::Forward);
+            scan(&engine, &engine.snapshot(), &Visibility::up_to(at), Direction::Forward);
         assert!(keys[0] == done + 1 && skipped < 300, "{skipped} entries after {done} jobs");
     }
 }
@@ -73,9 +78,9 @@ fn reading_the_head_of_a_queue_visits_a_bounded_number_of_keys() {
 fn a_key_that_is_written_again_is_found() {
     let engine = filled(&SimFs::new(1));
     write(&engine, 0..1_000, 2, false);
-    assert_eq!(count(&engine, &Sight::up_to(2)), 0);
+    assert_eq!(count(&engine, &Visibility::up_to(2)), 0);
     write(&engine, 500..501, 3, true);
-    assert_eq!(count(&engine, &Sight::up_to(3)), 1);
+    assert_eq!(count(&engine, &Visibility::up_to(3)), 1);
 }
 
 #[test]
@@ -84,16 +89,19 @@ fn readers_that_do_not_see_the_deletes_find_the_rows() {
     write(&engine, 0..100, 2, false);
     let before = engine.snapshot();
     write(&engine, 100..1_000, 4, false);
-    assert_eq!(count(&engine, &Sight::up_to(5)), 0);
-    assert_eq!(scan(&engine, &before, &Sight::up_to(5), Direction::Forward).0.len(), 900);
-    assert_eq!(count(&engine, &Sight::up_to(3)), 900);
-    assert_eq!(count(&engine, &Sight { at: 5, hidden: [4].into(), ..Sight::default() }), 900);
+    assert_eq!(count(&engine, &Visibility::up_to(5)), 0);
+    assert_eq!(scan(&engine, &before, &Visibility::up_to(5), Direction::Forward).0.len(), 900);
+    assert_eq!(count(&engine, &Visibility::up_to(3)), 900);
+    assert_eq!(
+        count(&engine, &Visibility { at: 5, hidden: [4].into(), ..Visibility::default() }),
+        900
+    );
 }
 
 #[test]
 fn deletes_that_are_rolled_back_leave_no_empty_span() {
-    let hiding = Sight { at: 4, hidden: [3].into(), ..Sight::default() };
-    for sight in [Sight { own: [3].into(), ..hiding.clone() }, hiding.clone()] {
+    let hiding = Visibility { at: 4, hidden: [3].into(), ..Visibility::default() };
+    for sight in [Visibility { own: [3].into(), ..hiding.clone() }, hiding.clone()] {
         let engine = filled(&SimFs::new(1));
         write(&engine, 0..100, 2, false);
         write(&engine, 100..1_000, 3, false);
@@ -124,7 +132,7 @@ fn drawn_writes_and_readers_agree_with_a_model() {
             for _ in 0..3 {
                 let back = random.below(snapshots.len().min(6) as u64) as usize;
                 let (snapshot, written, hidden) = &snapshots[snapshots.len() - 1 - back];
-                let sight = Sight {
+                let sight = Visibility {
                     at: at - random.below(at.min(3)),
                     hidden: hidden.clone(),
                     own: [].into(),

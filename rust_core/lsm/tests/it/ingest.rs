@@ -3,7 +3,7 @@
 use phantom_base::Lsn;
 use phantom_log::{Entry, Record, Stream};
 use phantom_lsm::{
-    Batch, Direction, Engine, EngineOptions, Error, Keyspace, Sight, Snapshot, Span,
+    Batch, Direction, Engine, EngineOptions, Error, Keyspace, Snapshot, Span, Visibility,
 };
 use phantom_vfs::{Crash, SimFs};
 
@@ -33,7 +33,7 @@ fn ingest(engine: &Engine, ops: &Batch) {
 }
 
 /// The keys that a scan sees, with their timestamps.
-fn scan(engine: &Engine, at: &Snapshot, sight: Sight) -> Vec<(Vec<u8>, u64)> {
+fn scan(engine: &Engine, at: &Snapshot, sight: Visibility) -> Vec<(Vec<u8>, u64)> {
     let mut rows =
         engine.scan_at(at, DATA, Span::default(), sight, None, Direction::Forward).unwrap();
     rows.record_deleted_runs();
@@ -41,7 +41,7 @@ fn scan(engine: &Engine, at: &Snapshot, sight: Sight) -> Vec<(Vec<u8>, u64)> {
 }
 
 fn count(engine: &Engine) -> usize {
-    scan(engine, &engine.snapshot(), Sight::up_to(ALL)).len()
+    scan(engine, &engine.snapshot(), Visibility::up_to(ALL)).len()
 }
 
 fn tables(engine: &Engine) -> Vec<usize> {
@@ -84,8 +84,8 @@ fn an_older_snapshot_sees_no_ingested_row_even_after_compactions() {
     let before = engine.snapshot();
     ingest(&engine, &puts(b'a', 0..100, 1));
     let sees_nothing = || {
-        let found = engine.get_at(&before, DATA, &key(b'a', 7), &Sight::up_to(ALL)).unwrap();
-        found.is_none() && scan(&engine, &before, Sight::up_to(ALL)).is_empty()
+        let found = engine.get_at(&before, DATA, &key(b'a', 7), &Visibility::up_to(ALL)).unwrap();
+        found.is_none() && scan(&engine, &before, Visibility::up_to(ALL)).is_empty()
     };
     assert!(sees_nothing());
     // This rewrites the table, since its newest versions are void.
@@ -169,7 +169,7 @@ fn load(engine: &Engine) -> Result<(), Error> {
 
 #[test]
 fn a_crash_at_any_change_of_the_disk_loses_and_doubles_no_row() {
-    let rows = |engine: &Engine| scan(engine, &engine.snapshot(), Sight::up_to(ALL));
+    let rows = |engine: &Engine| scan(engine, &engine.snapshot(), Visibility::up_to(ALL));
     let fs = SimFs::new(1);
     let engine = open(&fs).unwrap();
     load(&engine).unwrap();

@@ -10,8 +10,8 @@ use std::sync::Arc;
 use phantom_base::{Clock, Map, Nanos, Random, SeededRandom};
 use phantom_log::{Entry, Level, Record, Stream};
 use phantom_lsm::{
-    Batch, Direction, Durability, Engine, EngineOptions, Error, Keyspace, KeyspaceOptions, Sight,
-    Snapshot, Source, Span,
+    Batch, Direction, Durability, Engine, EngineOptions, Error, Keyspace, KeyspaceOptions,
+    Snapshot, Source, Span, Visibility,
 };
 use phantom_vfs::SimFs;
 
@@ -73,7 +73,7 @@ pub struct Oracle {
 }
 
 impl Oracle {
-    fn version(&self, i: usize, key: &[u8], sight: &Sight) -> Option<(u64, &Option<Vec<u8>>)> {
+    fn version(&self, i: usize, key: &[u8], sight: &Visibility) -> Option<(u64, &Option<Vec<u8>>)> {
         let mut versions = self.versions[i].get(key)?.iter().rev();
         versions.find(|(ts, _)| sight.sees(**ts)).map(|(ts, value)| (*ts, value))
     }
@@ -177,7 +177,7 @@ pub fn compare(engine: &Engine, at: &Snapshot, oracle: &Oracle, random: &mut See
 }
 
 /// A random visibility: a read timestamp, often with hidden and own timestamps.
-fn sight(oracle: &Oracle, random: &mut SeededRandom) -> Sight {
+fn sight(oracle: &Oracle, random: &mut SeededRandom) -> Visibility {
     let at = random.below(oracle.clock + 2);
     let mut some = || -> Arc<[u64]> {
         let count = if random.one_in(2) { 0 } else { random.below(60) };
@@ -185,7 +185,7 @@ fn sight(oracle: &Oracle, random: &mut SeededRandom) -> Sight {
         some.sort_unstable();
         some.into()
     };
-    Sight { at, hidden: some(), own: some() }
+    Visibility { at, hidden: some(), own: some() }
 }
 
 fn compare_versions(
@@ -223,7 +223,7 @@ fn compare_versions(
         let wanted = oracle.version(i, &key, &sight).and_then(|(ts, v)| Some((ts, v.as_deref()?)));
         assert_eq!(found.as_ref().map(|(ts, v)| (*ts, &**v)), wanted, "{key:?} {sight:?}");
         let newest = engine.newest(at, VERSIONED[i], &key).unwrap();
-        assert_eq!(newest, oracle.version(i, &key, &Sight::up_to(u64::MAX)).map(|(ts, _)| ts));
+        assert_eq!(newest, oracle.version(i, &key, &Visibility::up_to(u64::MAX)).map(|(ts, _)| ts));
     }
 }
 
@@ -325,7 +325,7 @@ pub fn observe(engine: &Engine) -> Result<Oracle, Error> {
             &at,
             VERSIONED[i],
             Span::default(),
-            Sight::up_to(u64::MAX),
+            Visibility::up_to(u64::MAX),
             Some(0),
             Direction::Backward,
         )?;
@@ -341,7 +341,7 @@ pub fn observe(engine: &Engine) -> Result<Oracle, Error> {
                     &at,
                     VERSIONED[i],
                     span,
-                    Sight::up_to(ts),
+                    Visibility::up_to(ts),
                     Some(0),
                     Direction::Forward,
                 )?;

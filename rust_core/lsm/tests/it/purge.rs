@@ -1,7 +1,7 @@
 //! Purges, and the scan of all versions that copies a span.
 
 use phantom_base::Lsn;
-use phantom_lsm::{Batch, Engine, Keyspace, OpKind, Sight};
+use phantom_lsm::{Batch, Engine, Keyspace, OpKind, Visibility};
 use phantom_vfs::{Crash, SimFs};
 
 use crate::oracle::{self, tiny};
@@ -55,7 +55,7 @@ fn a_purge_durably_empties_its_span_alone_while_older_reads_keep_their_rows() {
     let mut is_done = || (0..3).any(|_| engine.run_jobs().is_ok() && purge.advance());
     assert!(is_done());
     assert_eq!(versions(&engine, b'b'), []);
-    assert!(engine.get_at(&reading, DATA, b"b\x07", &Sight::up_to(1)).unwrap().is_some());
+    assert!(engine.get_at(&reading, DATA, b"b\x07", &Visibility::up_to(1)).unwrap().is_some());
     let mut kept = engine.writes(&reading, DATA, (b"b", b"c")).unwrap();
     assert_eq!(std::iter::from_fn(|| kept.next().unwrap().map(drop)).count(), 600);
     let reopened = open(&fs.crash(1, Crash::LoseAll));

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use phantom_base::{Random, SeededRandom};
-use phantom_lsm::{Engine, EngineOptions, Sight, Span};
+use phantom_lsm::{Engine, EngineOptions, Span, Visibility};
 use phantom_vfs::{Crash, SimFs};
 
 use crate::oracle::{GROUP, Oracle, Run, batch, compare, open, reapply, replicate, tiny};
@@ -135,7 +135,7 @@ fn collected_versions_are_gone_and_no_read_above_the_timestamp_sees_it() {
         let at = engine.snapshot();
         for ts in [below, below + 3, oracle.clock] {
             for (key, versions) in &oracle.versions[1] {
-                let found = engine.get_at(&at, Keyspace(11), key, &Sight::up_to(ts)).unwrap();
+                let found = engine.get_at(&at, Keyspace(11), key, &Visibility::up_to(ts)).unwrap();
                 let wanted = versions.range(..=ts).next_back();
                 let wanted = wanted.and_then(|(ts, v)| Some((*ts, v.as_deref()?)));
                 assert_eq!(found.as_ref().map(|(ts, v)| (*ts, &**v)), wanted, "{key:?} at {ts}");
@@ -175,7 +175,8 @@ fn compaction_removes_unwanted_spans_and_keeps_all_other_data() {
         engine.flush().unwrap();
         engine.run_jobs().unwrap();
         let at = engine.snapshot();
-        let newest = |key: &[u8]| engine.get_at(&at, Keyspace(11), key, &Sight::up_to(below + 1));
+        let newest =
+            |key: &[u8]| engine.get_at(&at, Keyspace(11), key, &Visibility::up_to(below + 1));
         assert_eq!(newest(&again).unwrap().map(|(ts, _)| ts), Some(below + 1));
         for key in keys[..from].iter().chain(&keys[to..]) {
             let wanted = oracle.versions[1][key].range(..=below).next_back();

@@ -9,7 +9,9 @@
 
 use phantom_base::Timestamp;
 use phantom_base::sync::Arc;
-use phantom_lsm::{Batch, Engine, History, KeySpan, Keyspace, OpKind, Result, Sight, Snapshot};
+use phantom_lsm::{
+    Batch, Engine, History, KeySpan, Keyspace, OpKind, Result, Snapshot, Visibility,
+};
 
 pub use crate::horizon::IntentCommits;
 use crate::horizon::Reading;
@@ -135,7 +137,7 @@ impl ChangeScan {
         &self,
         history: &mut History,
         key: &[u8],
-        lower: &Sight,
+        lower: &Visibility,
         ops: &mut Batch,
     ) -> Result<Option<u64>> {
         let (versions, is_cut) = match self.all_versions(history, key, lower.at)? {
@@ -221,11 +223,11 @@ impl ChangeScan {
     }
 
     /// The visibility of a read at a timestamp between `from` and `to`.
-    fn sight_at(&self, at: u64) -> Sight {
+    fn sight_at(&self, at: u64) -> Visibility {
         let undecided = self.upper.sight().hidden.iter().copied();
         let mut hidden: Vec<u64> = undecided.chain(self.intents_after(at)).collect();
         hidden.sort_unstable();
-        Sight { at, hidden: hidden.into(), own: Arc::default() }
+        Visibility { at, hidden: hidden.into(), own: Arc::default() }
     }
 }
 

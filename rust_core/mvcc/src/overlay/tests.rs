@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use phantom_base::{Clock, Lsn, Nanos, Random, SeededRandom};
-use phantom_lsm::{Batch, Engine, EngineOptions, Keyspace, KeyspaceOptions, Sight, Source};
+use phantom_lsm::{Batch, Engine, EngineOptions, Keyspace, KeyspaceOptions, Source, Visibility};
 use phantom_vfs::SimFs;
 
 use super::*;
@@ -81,8 +81,10 @@ fn a_transaction_sees_its_own_rows_in_key_order() {
                 None => drop(model.remove(&key)),
             }
         }
-        let view =
-            View::new(Reader::newest(engine(&stored), Sight::up_to(u64::MAX)), &Arc::new(overlay));
+        let view = View::new(
+            Reader::newest(engine(&stored), Visibility::up_to(u64::MAX)),
+            &Arc::new(overlay),
+        );
         for _ in 0..10 {
             let (start, end) = (key(&mut random), key(&mut random));
             let between = model.iter().filter(|(key, _)| **key >= start && **key < end);

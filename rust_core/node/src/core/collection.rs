@@ -17,7 +17,7 @@ use std::sync::OnceLock;
 
 use phantom_base::sync::Arc;
 use phantom_base::{GroupId, Lsn, Map, Nanos, NodeId, Timestamp, mark};
-use phantom_lsm::{Batch, KeySpan, Keyspace, Sight, Span};
+use phantom_lsm::{Batch, KeySpan, Keyspace, Span, Visibility};
 use phantom_mvcc::key::{DATA, RelationId, group_of_set};
 use phantom_mvcc::{Horizon, Reader, intents};
 use phantom_replication::Replication;
@@ -197,7 +197,7 @@ impl NodeCore {
         let results = Arc::clone(self.collection.search.insert(Arc::default()));
         let search = move || {
             let reader = |sight| Reader::newest(Arc::clone(&engine), sight);
-            let (catalog, newest) = (reader(catalog_sight), reader(Sight::up_to(u64::MAX)));
+            let (catalog, newest) = (reader(catalog_sight), reader(Visibility::up_to(u64::MAX)));
             let found = due.into_iter().filter_map(|(set, at, sight)| {
                 let spans = if group_of_set(set) == catalog_group {
                     Catalog::unnamed(set, &catalog, &newest).ok()?

@@ -82,7 +82,7 @@ enum Connective {
 
 /// The parent of an expression.
 #[derive(Clone, Copy)]
-enum Around {
+enum ParentExpr {
     /// An operator's name, and whether the expression is its left operand.
     Operator(Option<&'static str>, bool),
     Connective(Connective),
@@ -111,7 +111,7 @@ impl Printer<'_> {
             ExprKind::Pure(pure, arguments) => self.routine(pure, arguments),
             ExprKind::CastByText(of) | ExprKind::Relabel(of) => self.cast(of, expr),
             ExprKind::Collate(collate, of) => self.bracketed(|printer| {
-                printer.inside(of, Around::Other);
+                printer.inside(of, ParentExpr::Other);
                 printer.put(format_args!(" COLLATE {}", quoted(collate.collation.name())));
             }),
             ExprKind::And(of) => self.connective(of, Connective::And),
@@ -119,7 +119,7 @@ impl Printer<'_> {
             ExprKind::Not(of) => self.negated(of),
             ExprKind::Is(test, of) => self.test(*test, of, ""),
             ExprKind::Distinct(_, left, right) => {
-                self.infix(left, "IS DISTINCT FROM", right, Around::Other, Around::Other);
+                self.infix(left, "IS DISTINCT FROM", right, ParentExpr::Other, ParentExpr::Other);
             }
             ExprKind::Case { whens, otherwise } => self.case(whens, otherwise.as_deref(), expr),
             ExprKind::Coalesce(of) => self.listed("COALESCE", of),
@@ -152,7 +152,7 @@ impl Printer<'_> {
 
     /// Prints an operand. In brief mode, adds parentheses if it needs them; otherwise it prints its
     /// own.
-    fn inside(&mut self, expr: &Expr, around: Around) {
+    fn inside(&mut self, expr: &Expr, around: ParentExpr) {
         if self.brief && !is_simple(expr, around) {
             self.out.push('(');
             self.expr(expr);
@@ -171,7 +171,14 @@ impl Printer<'_> {
         self.out.push(')');
     }
 
-    fn infix(&mut self, left: &Expr, name: &str, right: &Expr, first: Around, second: Around) {
+    fn infix(
+        &mut self,
+        left: &Expr,
+        name: &str,
+        right: &Expr,
+        first: ParentExpr,
+        second: ParentExpr,
+    ) {
         self.bracketed(|printer| {
             printer.inside(left, first);
             printer.put(format_args!(" {name} "));
@@ -242,7 +249,7 @@ impl Printer<'_> {
             ExprKind::Const(value) if of.ty == to.ty && of.typmod == NO_TYPMOD => {
                 self.constant(value, of, false);
             }
-            _ => self.bracketed(|printer| printer.inside(of, Around::Other)),
+            _ => self.bracketed(|printer| printer.inside(of, ParentExpr::Other)),
         }
         self.put(format_args!("::{}", type_name(to.ty, to.typmod)));
     }
@@ -314,12 +321,12 @@ impl Printer<'_> {
             },
             (_, [left, right]) if operator_name(oid, 2).is_some() => {
                 let name = operator_name(oid, 2);
-                let around = |is_left| Around::Operator(name, is_left);
+                let around = |is_left| ParentExpr::Operator(name, is_left);
                 self.infix(left, name.unwrap_or_default(), right, around(true), around(false));
             }
             (_, [of]) if operator_name(oid, 1).is_some() => self.bracketed(|printer| {
                 printer.put(format_args!("{} ", operator_name(oid, 1).unwrap_or_default()));
-                printer.inside(of, Around::Operator(None, true));
+                printer.inside(of, ParentExpr::Operator(None, true));
             }),
             _ => self.function(oid, arguments),
         }
@@ -342,9 +349,9 @@ impl Printer<'_> {
             }
             ("timezone", [zone, time]) => {
                 self.out.push('(');
-                self.inside(time, Around::Other);
+                self.inside(time, ParentExpr::Other);
                 self.out += " AT TIME ZONE ";
-                self.inside(zone, Around::Other);
+                self.inside(zone, ParentExpr::Other);
                 self.out.push(')');
             }
             (name, _) if name.starts_with("phantom.") => self.listed(name, arguments),
@@ -402,7 +409,7 @@ impl Printer<'_> {
                 if at > 0 {
                     printer.out += word;
                 }
-                printer.inside(operand, Around::Connective(kind));
+                printer.inside(operand, ParentExpr::Connective(kind));
             }
         });
     }
@@ -419,7 +426,7 @@ impl Printer<'_> {
             }
             _ => self.bracketed(|printer| {
                 printer.out += "NOT ";
-                printer.inside(of, Around::Connective(Connective::Not));
+                printer.inside(of, ParentExpr::Connective(Connective::Not));
             }),
         }
     }
@@ -432,7 +439,7 @@ impl Printer<'_> {
             Test::Unknown => "UNKNOWN",
         };
         self.bracketed(|printer| {
-            printer.inside(of, Around::Other);
+            printer.inside(of, ParentExpr::Other);
             printer.put(format_args!(" IS {not}{what}"));
         });
     }
@@ -464,9 +471,9 @@ impl Printer<'_> {
 
     fn quantified(&mut self, needle: &Expr, (name, quantor): (&str, &str), array: &Expr) {
         self.bracketed(|printer| {
-            printer.inside(needle, Around::Other);
+            printer.inside(needle, ParentExpr::Other);
             printer.put(format_args!(" {name} {quantor} ("));
-            printer.inside(array, Around::Other);
+            printer.inside(array, ParentExpr::Other);
             printer.out.push(')');
         });
     }
@@ -524,11 +531,11 @@ fn form(expr: &Expr) -> Form<'_> {
 }
 
 /// Whether an expression needs no brackets where it stands (PostgreSQL's `isSimpleNode`).
-fn is_simple(expr: &Expr, around: Around) -> bool {
+fn is_simple(expr: &Expr, around: ParentExpr) -> bool {
     match (form(expr), around) {
-        (Form::Word, _) | (Form::Operator(_) | Form::Test, Around::Connective(_)) => true,
-        (Form::Cast(of), _) => is_simple(of, Around::Other),
-        (Form::Operator(own), Around::Operator(outer, is_left)) => {
+        (Form::Word, _) | (Form::Operator(_) | Form::Test, ParentExpr::Connective(_)) => true,
+        (Form::Cast(of), _) => is_simple(of, ParentExpr::Other),
+        (Form::Operator(own), ParentExpr::Operator(outer, is_left)) => {
             let rank = |name: Option<&str>| match name {
                 Some("+" | "-") => Some(1),
                 Some("*" | "/" | "%") => Some(2),
@@ -538,7 +545,7 @@ fn is_simple(expr: &Expr, around: Around) -> bool {
                 .zip(rank(outer))
                 .is_some_and(|(own, outer)| own > outer || own == outer && is_left)
         }
-        (Form::Connective(own), Around::Connective(outer)) => match own {
+        (Form::Connective(own), ParentExpr::Connective(outer)) => match own {
             Connective::And | Connective::Not => outer != Connective::Not,
             Connective::Or => outer == Connective::Or,
         },

@@ -30,7 +30,7 @@ struct Run {
 }
 
 /// The values of one column in a sample.
-struct Met {
+struct ColumnSample {
     rows: usize,
     nulls: usize,
     /// Values that are too long to be kept.
@@ -40,7 +40,7 @@ struct Met {
     found: Vec<(Vec<u8>, usize, usize)>,
 }
 
-impl Met {
+impl ColumnSample {
     fn of(values: &Column) -> Self {
         let mut met = Self { rows: values.len(), nulls: 0, long: 0, bytes: 0, found: Vec::new() };
         for row in 0..values.len() {
@@ -159,7 +159,7 @@ pub fn figures(
     rows: f64,
 ) -> ColumnStatistics {
     assert!(!values.is_empty(), "the sample is empty");
-    let met = Met::of(values);
+    let met = ColumnSample::of(values);
     let length = i32::from(column.ty.length());
     let there = met.rows - met.nulls;
     let width = if length > 0 { length } else { (met.bytes / there.max(1)) as i32 };
@@ -187,7 +187,7 @@ pub fn figures(
     let common = met.common(&runs, (distinct, rows));
     let frequency = |run: &Run| (run.count as f64 / met.rows as f64) as f32;
     figures.common = common.iter().map(|run| (value(run.first), frequency(run))).collect();
-    figures.bounds = Met::bounds(&runs, &common).into_iter().map(value).collect();
+    figures.bounds = ColumnSample::bounds(&runs, &common).into_iter().map(value).collect();
     figures.correlation = met.correlation();
     figures
 }

@@ -9,7 +9,9 @@ use std::sync::Arc;
 
 use phantom_base::{GroupId, LogIndex, Lsn, NodeId, Term, Timestamp};
 use phantom_log::{Level, Record, Stream};
-use phantom_lsm::{Batch, Engine, EngineOptions, Keyspace, OpKind, Ops, Sight, decompress_ops};
+use phantom_lsm::{
+    Batch, Engine, EngineOptions, Keyspace, OpKind, Ops, Visibility, decompress_ops,
+};
 use phantom_mvcc::Reader;
 use phantom_mvcc::key::{RelationId, SYSTEM_SET, value_of};
 use phantom_raft::{HardState, Members};
@@ -82,7 +84,7 @@ impl Restorer {
 
     /// The rows of a relation that have been written so far.
     pub fn rows(&self, relation: u64) -> phantom_base::Result<Vec<Vec<u8>>> {
-        let reader = Reader::newest(Arc::clone(&self.engine), Sight::up_to(u64::MAX));
+        let reader = Reader::newest(Arc::clone(&self.engine), Visibility::up_to(u64::MAX));
         let relation = relation_of(relation);
         let (mut scan, mut rows) = (reader.scan(&relation.prefix(), &relation.end())?, Vec::new());
         while let Some(entry) = scan.next()? {

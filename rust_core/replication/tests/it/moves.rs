@@ -9,7 +9,7 @@
 use std::sync::Arc;
 
 use phantom_base::{GroupId, Map, Nanos, NodeId, Random};
-use phantom_lsm::{Direction, Keyspace, Sight, Span};
+use phantom_lsm::{Direction, Keyspace, Span, Visibility};
 use phantom_raft::{Members, RoleName, Step};
 use phantom_replication::entry::NewEntry;
 use phantom_replication::{Replication, SnapshotReply, Status, records_span};
@@ -227,7 +227,7 @@ impl Run {
                 found.push((key.to_vec(), value.to_vec()));
             }
         }
-        let ((start, end), sight) = (rows_span(gid), Sight::up_to(u64::MAX));
+        let ((start, end), sight) = (rows_span(gid), Visibility::up_to(u64::MAX));
         let span = Span { start: Some(&start), end: Some(&end) };
         let mut rows =
             engine.scan_at(&at, Keyspace::DATA, span, sight, None, Direction::Forward).unwrap();

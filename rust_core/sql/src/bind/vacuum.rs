@@ -34,7 +34,7 @@ impl Options {
 
 /// The notices and steps for the statement's tables.
 #[derive(Default)]
-struct Meant {
+struct MaintenancePlan {
     notices: Vec<Error>,
     steps: Vec<Step>,
 }
@@ -42,7 +42,7 @@ struct Meant {
 /// Binds VACUUM or ANALYZE.
 pub(super) fn vacuum(binder: &mut Binder<'_>, vacuum: &VacuumStmt) -> Result<BoundStatement> {
     let options = vacuum_options(binder, vacuum)?;
-    let mut meant = Meant::default();
+    let mut meant = MaintenancePlan::default();
     for relation in &vacuum.rels {
         let Some(Node::VacuumRelation(relation)) = inner(Some(relation)) else { continue };
         let columns = strings_of(&relation.va_cols);
@@ -66,7 +66,7 @@ pub(super) fn vacuum(binder: &mut Binder<'_>, vacuum: &VacuumStmt) -> Result<Bou
     }
     // The tables and their owners can change, so the plan must not be cached.
     binder.dependencies.is_single_use = true;
-    let Meant { notices, steps } = meant;
+    let MaintenancePlan { notices, steps } = meant;
     let tag = if vacuum.is_vacuumcmd { "VACUUM" } else { "ANALYZE" };
     let utility = Utility::Vacuum { tag, notices, steps };
     Ok((Bound::Other(Box::new(Body::Utility(utility))), Vec::new()))
@@ -77,7 +77,7 @@ fn maintain_named(
     range: &protobuf::RangeVar,
     columns: &[&str],
     options: &Options,
-    meant: &mut Meant,
+    meant: &mut MaintenancePlan,
 ) -> Result<()> {
     if !range.schemaname.is_empty() && binder.schema_meant(&range.schemaname) == range.schemaname {
         binder.check_schema(&range.schemaname)?;
@@ -123,7 +123,12 @@ fn maintain_named(
 }
 
 /// Whether the role owns the table or its database. If not, adds a warning.
-fn may_maintain(binder: &Binder<'_>, table: &Table, options: &Options, meant: &mut Meant) -> bool {
+fn may_maintain(
+    binder: &Binder<'_>,
+    table: &Table,
+    options: &Options,
+    meant: &mut MaintenancePlan,
+) -> bool {
     let catalog = binder.context.catalog;
     if is_temporary(&table.schema) && *table.schema != **binder.context.settings.temporary_schema()
     {
@@ -148,7 +153,7 @@ fn analyze(
 ) -> BoundStatement {
     let catalog = binder.context.catalog;
     let table = range.relname.parse().ok().and_then(|oid| catalog.table_by_oid(oid)).cloned();
-    let (options, mut unreported) = (Options::default(), Meant::default());
+    let (options, mut unreported) = (Options::default(), MaintenancePlan::default());
     let table: Option<Arc<Table>> =
         table.filter(|table| may_maintain(binder, table, &options, &mut unreported));
     let Some(table) = table else {
@@ -216,7 +221,7 @@ fn worker_count(binder: &Binder<'_>, option: &protobuf::DefElem) -> Result<i32> 
     }
 }
 
-impl Meant {
+impl MaintenancePlan {
     fn skip(&mut self, name: &str, why: &str) {
         let message = format!("skipping \"{name}\" --- {why}");
         let warning = Error::new(sqlstate::WARNING, message).with_severity(Severity::Warning);

@@ -21,7 +21,7 @@ use std::sync::OnceLock;
 
 use phantom_base::sync::{Arc, AtomicBool, Mutex, Ordering, RwLock};
 use phantom_base::{GroupId, Map};
-use phantom_lsm::{Engine, Keyspace, OpKind, Ops, Sight};
+use phantom_lsm::{Engine, Keyspace, OpKind, Ops, Visibility};
 use phantom_mvcc::key::{DATA, FIRST_SET, RelationId, group_of_set, row_of, set_of_group};
 use phantom_mvcc::{Overlay, Reader};
 use phantom_query::catalog::{
@@ -53,7 +53,7 @@ pub type KnownTables = Vec<(u32, Option<Arc<Statistics>>)>;
 /// The newest applied catalog, shared between the apply worker and the binders.
 #[derive(Clone, Default)]
 pub struct Catalog {
-    shown: Arc<RwLock<Shown>>,
+    shown: Arc<RwLock<PublishedCatalog>>,
     /// The database from which names are seen, if that is not the first.
     database: Option<u32>,
     /// The descriptor version in each table's schema key, by OID.
@@ -76,12 +76,12 @@ pub struct Catalog {
 /// The whole applied catalog, and a lazily built view per database. With one database no view is
 /// needed.
 #[derive(Clone, Default)]
-struct Shown {
+struct PublishedCatalog {
     all: Arc<CatalogSnapshot>,
     of: Map<u32, Arc<CatalogSnapshot>>,
 }
 
-impl Shown {
+impl PublishedCatalog {
     /// Applies changes of objects and statistics.
     fn change(&mut self, version: u64, changes: &OwnObjects, known: &KnownTables) {
         for (database, seen) in &mut self.of {
@@ -287,7 +287,7 @@ impl Catalog {
             return Arc::clone(seen);
         }
         drop(shown);
-        let Shown { all, of } = &mut *self.shown.write();
+        let PublishedCatalog { all, of } = &mut *self.shown.write();
         let seen = of.entry(database).or_insert_with(|| Arc::new(all.of_database(database)));
         Arc::clone(seen)
     }
@@ -354,7 +354,7 @@ impl Catalog {
     /// `XX001` for rows that do not decode.
     pub fn load(&self, engine: &Arc<Engine>) -> phantom_base::Result<()> {
         self.engine.get_or_init(|| Arc::clone(engine));
-        let reader = Reader::newest(engine.clone(), Sight::up_to(u64::MAX));
+        let reader = Reader::newest(engine.clone(), Visibility::up_to(u64::MAX));
         for set in self.sets().into_iter().filter(|set| *set > FIRST_SET) {
             self.load_shard(&reader, set)?;
         }
@@ -408,7 +408,7 @@ impl Catalog {
         *self.schema.lock() = schema;
         *self.former.lock() = former;
         let loaded = CatalogSnapshot::default().with(version, changes).with_statistics(known);
-        *self.shown.write() = Shown { all: Arc::new(loaded), of: Map::new() };
+        *self.shown.write() = PublishedCatalog { all: Arc::new(loaded), of: Map::new() };
         Ok(())
     }
 
@@ -444,7 +444,7 @@ impl Observer for CatalogWatcher {
 
     fn reload(&mut self, replaced: &Replaced<'_>) -> phantom_base::Result<()> {
         let (catalog, set) = (&self.catalog, set_of_group(replaced.gid));
-        let reader = Reader::newest(Arc::clone(replaced.engine), Sight::up_to(u64::MAX));
+        let reader = Reader::newest(Arc::clone(replaced.engine), Visibility::up_to(u64::MAX));
         match set {
             SYSTEM_SET => catalog.has_new_ranges.store(true, Ordering::Relaxed),
             FIRST_SET => self.is_partial = false,

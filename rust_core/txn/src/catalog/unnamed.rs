@@ -107,7 +107,7 @@ mod tests {
     use std::path::Path;
 
     use phantom_base::sync::Arc;
-    use phantom_lsm::{Batch, Engine, EngineOptions, Keyspace, Sight};
+    use phantom_lsm::{Batch, Engine, EngineOptions, Keyspace, Visibility};
     use phantom_mvcc::key::{DATA, value_of};
     use phantom_query::catalog::Table;
     use phantom_runtime::real::RealClock;
@@ -129,7 +129,7 @@ mod tests {
             engine.apply(&[batch.bytes()], &[(1, at)], engine.log().durable()).unwrap();
         };
         let is_collected = || {
-            let reader = Reader::newest(engine.clone(), Sight::up_to(u64::MAX));
+            let reader = Reader::newest(engine.clone(), Visibility::up_to(u64::MAX));
             let key = RelationId { set: 1, number: table.storage_id }.key(&[7]);
             let spans = Catalog::unnamed(1, &reader, &reader).unwrap();
             spans.iter().any(|(start, end)| *start <= key && key < *end)

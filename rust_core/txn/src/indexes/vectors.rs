@@ -13,7 +13,7 @@ use phantom_index::derived::{
     Files, Format, Generation, Index, Notes, Part, Replacement, remove_files_except,
 };
 use phantom_index::vectors::{Build, Options, Query, VectorBody, Vectors};
-use phantom_lsm::Sight;
+use phantom_lsm::Visibility;
 use phantom_mvcc::key::{RelationId, group_of_set};
 use phantom_mvcc::{Overlay, Reader, View};
 use phantom_query::catalog::{self, Table, Term, layout_of};
@@ -35,7 +35,7 @@ type Id = (RelationId, u32);
 /// A generation that statements can search.
 pub(super) struct Published {
     generation: Arc<Generation<VectorBody>>,
-    sight: Sight,
+    sight: Visibility,
     options: Options,
 }
 
@@ -314,7 +314,7 @@ impl Open {
     /// Takes the result of a refresh, and returns the data to publish.
     fn finish_refresh(
         &mut self,
-        sight: &Sight,
+        sight: &Visibility,
         result: Option<Generation<VectorBody>>,
         now: Nanos,
     ) -> Option<Published> {

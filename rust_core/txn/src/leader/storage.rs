@@ -5,7 +5,7 @@ use phantom_base::{Map, Result, Timestamp};
 use phantom_exec::{
     Fetch, KeySpan, Neighbours, RowSource, RowWrite, ScannedRow, Storage, StoredRow, VectorSearch,
 };
-use phantom_lsm::{Cached, Direction, Sight};
+use phantom_lsm::{Cached, Direction, Visibility};
 use phantom_mvcc::key::RelationId;
 use phantom_mvcc::{Mode, OWN, Seen, View, ViewIter};
 use phantom_query::bound::LockStrength;
@@ -44,7 +44,7 @@ pub struct GroupStorage {
     is_snapshot: bool,
     /// For the newest rows beside a snapshot: the versions that the snapshot sees, and whether `get` has returned
     /// any other.
-    beside: Option<(Sight, AtomicBool)>,
+    beside: Option<(Visibility, AtomicBool)>,
     /// For deferred constraints, which read the newest rows: the transaction's snapshot, and whether `get` has
     /// missed a row that it has.
     earlier: Option<(View, AtomicBool)>,

@@ -17,7 +17,7 @@ use crate::leader::work::{KeyRange, ShardReply, ShardWork, Work};
 type Waiters = Vec<(GroupId, RequestId)>;
 
 /// An answer that the replica has to catch up with.
-struct Answered {
+struct PendingCatchUp {
     waiters: Waiters,
     answer: Result<(LogIndex, Timestamp)>,
     give_up: Nanos,
@@ -30,7 +30,7 @@ pub struct ReferenceReads {
     next: Option<(Waiters, KeyRange)>,
     /// Those of the request in flight.
     sent: Option<Waiters>,
-    answered: VecDeque<Answered>,
+    answered: VecDeque<PendingCatchUp>,
 }
 
 impl ReferenceReads {
@@ -64,7 +64,7 @@ impl ReferenceReads {
             _ => Err(Error::internal("unexpected reply to a fence request")),
         };
         let waiters = self.sent.take().unwrap_or_default();
-        self.answered.push_back(Answered { waiters, answer, give_up: now + LEADER_WAIT_NS });
+        self.answered.push_back(PendingCatchUp { waiters, answer, give_up: now + LEADER_WAIT_NS });
     }
 
     /// Takes the next statements whose wait has ended, with the timestamp that they may read at.

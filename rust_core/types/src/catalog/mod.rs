@@ -23,7 +23,7 @@ pub use crate::signature::{
 };
 pub use casts::CASTS;
 pub use operators::OPERATORS;
-pub use polymorphic::{Meaning, is_polymorphic};
+pub use polymorphic::{ResolvedTypes, is_polymorphic};
 pub use procedures::{
     PROCEDURES, Procedure, SetProcedure, asks_catalog, is_of_extension, of_ascii, procedure,
     procedures_named, set_procedure, set_procedures_named, signature, signatures, sql_body,

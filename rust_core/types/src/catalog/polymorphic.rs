@@ -27,9 +27,9 @@ pub fn is_polymorphic(ty: TypeId) -> bool {
 
 /// The resolved polymorphic types of a call: the element type of each family.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Meaning([Option<TypeId>; 2]);
+pub struct ResolvedTypes([Option<TypeId>; 2]);
 
-impl Meaning {
+impl ResolvedTypes {
     /// Resolves the declared types `wanted` against the actual types `given`; `None` if they
     /// conflict. Arguments of unknown type are ignored.
     pub fn of(wanted: &[TypeId], given: &[TypeId]) -> Option<Self> {
@@ -81,17 +81,17 @@ mod tests {
     fn the_types_of_a_call_fit_each_other() {
         use TypeId as T;
         let append = [T::ANYCOMPATIBLEARRAY, T::ANYCOMPATIBLE];
-        let meaning = Meaning::of(&append, &[T::INT4_ARRAY, T::INT4]).unwrap();
+        let meaning = ResolvedTypes::of(&append, &[T::INT4_ARRAY, T::INT4]).unwrap();
         assert_eq!(meaning.type_of(T::ANYCOMPATIBLEARRAY), Some(T::INT4_ARRAY));
         assert_eq!(meaning.type_of(T::ANYELEMENT), None);
         assert_eq!(meaning.type_of(T::BOOL), Some(T::BOOL));
-        assert_eq!(Meaning::of(&append, &[T::INT4_ARRAY, T::TEXT]), None);
-        assert_eq!(Meaning::of(&append, &[T::INT4, T::INT4]), None);
-        assert_eq!(Meaning::of(&[T::ANYNONARRAY], &[T::INT4_ARRAY]), None);
-        assert!(Meaning::of(&append, &[T::INT4_ARRAY, T::UNKNOWN]).is_some());
+        assert_eq!(ResolvedTypes::of(&append, &[T::INT4_ARRAY, T::TEXT]), None);
+        assert_eq!(ResolvedTypes::of(&append, &[T::INT4, T::INT4]), None);
+        assert_eq!(ResolvedTypes::of(&[T::ANYNONARRAY], &[T::INT4_ARRAY]), None);
+        assert!(ResolvedTypes::of(&append, &[T::INT4_ARRAY, T::UNKNOWN]).is_some());
         let label = T(crate::FIRST_USER_OID);
-        assert!(Meaning::of(&[T::ANYENUM], &[label]).is_some());
-        assert_eq!(Meaning::of(&[T::ANYENUM], &[T::UNKNOWN]), None);
-        assert_eq!(Meaning::of(&[T::ANYENUM], &[T::TEXT]), None);
+        assert!(ResolvedTypes::of(&[T::ANYENUM], &[label]).is_some());
+        assert_eq!(ResolvedTypes::of(&[T::ANYENUM], &[T::UNKNOWN]), None);
+        assert_eq!(ResolvedTypes::of(&[T::ANYENUM], &[T::TEXT]), None);
     }
 }

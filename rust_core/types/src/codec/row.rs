@@ -178,7 +178,7 @@ impl RowLayout {
     }
 
     /// Splits rows into runs of equal shape. Usually there is a single run.
-    fn alike<'r, 'a>(&self, rows: &'r [&'a [u8]]) -> Result<Vec<Alike<'r, 'a>>> {
+    fn alike<'r, 'a>(&self, rows: &'r [&'a [u8]]) -> Result<Vec<RowRun<'r, 'a>>> {
         let mut found = Vec::new();
         let mut left = rows;
         while let Some(first) = left.first() {
@@ -187,7 +187,7 @@ impl RowLayout {
             let is_other =
                 |row: &&[u8]| row.first_chunk::<HEAD_BYTES>() != head || row.len() < shape.data;
             let (rows, rest) = left.split_at(left.iter().position(is_other).unwrap_or(left.len()));
-            found.push(Alike { shape, rows });
+            found.push(RowRun { shape, rows });
             left = rest;
         }
         Ok(found)
@@ -196,7 +196,7 @@ impl RowLayout {
     /// Decodes one column of many rows, dispatching on the type once.
     fn decode_column(
         &self,
-        rows: &[Alike<'_, '_>],
+        rows: &[RowRun<'_, '_>],
         column: usize,
         default: &Datum,
         count: usize,
@@ -218,7 +218,7 @@ impl RowLayout {
 
         // Otherwise go row by row. A row older than the column takes the default.
         let mut out = Column::with_capacity(ty, count);
-        for Alike { shape, rows } in rows {
+        for RowRun { shape, rows } in rows {
             for bytes in *rows {
                 let row = Row { layout: self, bytes, shape: *shape };
                 if column >= shape.columns {
@@ -239,12 +239,12 @@ impl RowLayout {
     fn variables_of(
         &self,
         ty: TypeId,
-        rows: &[Alike<'_, '_>],
+        rows: &[RowRun<'_, '_>],
         (column, index): (usize, usize),
         count: usize,
     ) -> Result<Option<Values>> {
         let malformed = || corrupt(&format!("has an invalid {ty} value"));
-        let rows = rows.iter().flat_map(|Alike { shape, rows }| {
+        let rows = rows.iter().flat_map(|RowRun { shape, rows }| {
             rows.iter().map(|bytes| Row { layout: self, bytes, shape: *shape })
         });
 
@@ -285,7 +285,7 @@ struct Shape {
 }
 
 /// A run of consecutive rows with the same shape.
-struct Alike<'r, 'a> {
+struct RowRun<'r, 'a> {
     shape: Shape,
     rows: &'r [&'a [u8]],
 }
@@ -372,7 +372,7 @@ fn is_null(row: &[u8], column: usize) -> bool {
 }
 
 /// The null bitmap of a column that all rows have.
-fn nulls_of(rows: &[Alike<'_, '_>], column: usize, count: usize) -> Nulls {
+fn nulls_of(rows: &[RowRun<'_, '_>], column: usize, count: usize) -> Nulls {
     let mut nulls = Nulls::none(count);
     if !rows.iter().any(|alike| alike.rows.iter().any(|row| is_null(row, column))) {
         return nulls;
@@ -386,7 +386,7 @@ fn nulls_of(rows: &[Alike<'_, '_>], column: usize, count: usize) -> Nulls {
 }
 
 /// The values of a column that all rows have, if its type is stored as a plain number.
-fn numbers_of(ty: TypeId, rows: &[Alike<'_, '_>], offset: usize) -> Option<Values> {
+fn numbers_of(ty: TypeId, rows: &[RowRun<'_, '_>], offset: usize) -> Option<Values> {
     Some(match ty {
         TypeId::BOOL => Values::Bool(fixed(rows, offset, |[byte]| byte != 0)),
         TypeId::CHAR => Values::Char(fixed(rows, offset, u8::from_le_bytes)),
@@ -405,12 +405,12 @@ fn numbers_of(ty: TypeId, rows: &[Alike<'_, '_>], offset: usize) -> Option<Value
 
 /// Reads the fixed-width field at `offset` from each row.
 fn fixed<T, const N: usize>(
-    rows: &[Alike<'_, '_>],
+    rows: &[RowRun<'_, '_>],
     offset: usize,
     read: impl Fn([u8; N]) -> T,
 ) -> Vec<T> {
     let mut out = Vec::with_capacity(rows.iter().map(|rows| rows.rows.len()).sum());
-    for Alike { shape, rows } in rows {
+    for RowRun { shape, rows } in rows {
         let at = shape.fixed + offset;
         out.extend(rows.iter().map(|row| {
             let bytes = row[at..].first_chunk();

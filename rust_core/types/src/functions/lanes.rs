@@ -23,7 +23,7 @@ pub(crate) trait Kind {
     /// An owned result value.
     type Owned;
     /// A vector of result values.
-    type Made;
+    type Results;
 
     const TYPE: TypeId;
     /// Whether values vary in size, so that the meter must count their bytes.
@@ -33,11 +33,11 @@ pub(crate) trait Kind {
     fn lane(values: &Values) -> Self::Lane<'_>;
     fn at(lane: Self::Lane<'_>, row: usize) -> Self::Ref<'_>;
     fn datum(value: Self::Owned) -> Datum;
-    fn made(rows: usize) -> Self::Made;
-    fn put(made: &mut Self::Made, value: Self::Owned);
+    fn made(rows: usize) -> Self::Results;
+    fn put(made: &mut Self::Results, value: Self::Owned);
     /// Appends placeholder values for skipped rows, until the length is `rows`.
-    fn pad(made: &mut Self::Made, rows: usize);
-    fn values(made: Self::Made) -> Values;
+    fn pad(made: &mut Self::Results, rows: usize);
+    fn values(made: Self::Results) -> Values;
     fn bytes(_value: &Self::Owned) -> usize {
         0
     }
@@ -51,7 +51,7 @@ macro_rules! native {
             type Ref<'a> = $native;
             type Lane<'a> = &'a [$native];
             type Owned = $native;
-            type Made = Vec<$native>;
+            type Results = Vec<$native>;
 
             const TYPE: TypeId = TypeId::$type;
 
@@ -126,7 +126,7 @@ macro_rules! lent {
             type Ref<'a> = &'a $owned;
             type Lane<'a> = &'a [$owned];
             type Owned = $owned;
-            type Made = Vec<$owned>;
+            type Results = Vec<$owned>;
 
             const TYPE: TypeId = TypeId::$type;
             const VARIES: bool = true;
@@ -192,7 +192,7 @@ macro_rules! texts {
             type Ref<'a> = &'a str;
             type Lane<'a> = &'a TextVector;
             type Owned = String;
-            type Made = TextVector;
+            type Results = TextVector;
 
             const TYPE: TypeId = TypeId::$type;
             const VARIES: bool = true;

@@ -16,7 +16,7 @@ use crate::row_store::RowStore;
 
 /// The producer of the rows for one input row.
 #[expect(clippy::large_enum_variant, reason = "an operator has one, in its box")]
-pub(crate) enum Maker {
+pub(crate) enum LateralSource {
     /// Set-returning functions, side by side. `counted` adds the column of WITH ORDINALITY.
     Calls { of: Vec<LateralCall>, counted: bool },
     /// A query whose last parameters are its outer references. The `exported` row identities follow
@@ -35,7 +35,7 @@ pub(crate) struct LateralCall {
 /// The configuration of a `LateralJoin`.
 pub(crate) struct LateralParts {
     pub input: Box<dyn Operator>,
-    pub maker: Maker,
+    pub maker: LateralSource,
     /// The types of the input's columns.
     pub left_types: Vec<TypeId>,
     /// The column types of the produced rows.
@@ -75,7 +75,7 @@ struct Run {
 impl LateralParts {
     /// Whether the produced rows can be returned unchanged.
     fn is_alone(&self) -> bool {
-        let is_called = matches!(self.maker, Maker::Calls { .. });
+        let is_called = matches!(self.maker, LateralSource::Calls { .. });
         is_called
             && self.left_types.is_empty()
             && self.conditions.is_empty()
@@ -99,8 +99,10 @@ impl LateralJoin {
 
     fn begin(&mut self, batch: Batch, cx: &StepContext<'_>) -> Result<()> {
         let programs: Vec<&mut Program> = match &mut self.parts.maker {
-            Maker::Calls { of, .. } => of.iter_mut().flat_map(|call| &mut call.arguments).collect(),
-            Maker::Query { outer, .. } => outer.iter_mut().collect(),
+            LateralSource::Calls { of, .. } => {
+                of.iter_mut().flat_map(|call| &mut call.arguments).collect()
+            }
+            LateralSource::Query { outer, .. } => outer.iter_mut().collect(),
         };
         let mut arguments = Vec::with_capacity(programs.len());
         for program in programs {
@@ -121,7 +123,7 @@ impl LateralJoin {
     fn made(&self, left: &OuterBatch, cx: &StepContext<'_>) -> Result<Box<dyn Operator>> {
         let mut values = left.arguments.iter().map(|column| column.datum(left.row));
         match &self.parts.maker {
-            Maker::Calls { of, counted } => {
+            LateralSource::Calls { of, counted } => {
                 let mut calls = Vec::with_capacity(of.len());
                 for call in of {
                     let values: Vec<Datum> = values.by_ref().take(call.arguments.len()).collect();
@@ -136,7 +138,7 @@ impl LateralJoin {
                 let held = Reservation::new("A function in FROM");
                 Ok(Box::new(CallRows { calls, counted: counted.then_some(0), held }))
             }
-            Maker::Query { query, inputs, exported, .. } => {
+            LateralSource::Query { query, inputs, exported, .. } => {
                 let inputs = inputs.with_row(&left.arguments, left.row);
                 Builder { query, inputs: &inputs, eval: cx.eval }.subquery_rows(exported)
             }

@@ -30,7 +30,7 @@ struct LockSet {
 }
 
 /// Locates the rows of one locked table in a batch.
-pub(crate) struct RowsOf {
+pub(crate) struct LockedColumns {
     pub table: Arc<Table>,
     pub lock: RowLock,
     /// The columns that have their keys and their versions.
@@ -73,7 +73,7 @@ impl LockedRows {
     }
 }
 
-impl RowsOf {
+impl LockedColumns {
     fn identity(&self, batch: &Batch, row: usize) -> Result<(Arc<[u8]>, Timestamp)> {
         let version = batch.column(self.version).datum(row).as_i64();
         match (batch.column(self.key).datum(row), version) {
@@ -86,12 +86,12 @@ impl RowsOf {
 /// The operator of SKIP LOCKED, which drops the rows that other transactions have locked.
 pub(crate) struct SkipLocked {
     input: Box<dyn Operator>,
-    of: Vec<RowsOf>,
+    of: Vec<LockedColumns>,
 }
 
 impl SkipLocked {
     /// A joined row is dropped if any of its source rows is locked.
-    pub fn new(input: Box<dyn Operator>, mut of: Vec<RowsOf>) -> Self {
+    pub fn new(input: Box<dyn Operator>, mut of: Vec<LockedColumns>) -> Self {
         of.retain(|rows| rows.lock.taken == WhenTaken::Skip);
         Self { input, of }
     }
@@ -131,7 +131,7 @@ impl Operator for SkipLocked {
 /// Records the rows to lock, and returns the leading columns of its input.
 pub(crate) struct LockRows {
     input: Box<dyn Operator>,
-    of: Vec<RowsOf>,
+    of: Vec<LockedColumns>,
     /// The number of columns returned.
     width: usize,
     into: LockedRows,
@@ -139,7 +139,12 @@ pub(crate) struct LockRows {
 
 impl LockRows {
     /// The first `width` columns of `input`.
-    pub fn new(input: Box<dyn Operator>, of: Vec<RowsOf>, width: usize, into: LockedRows) -> Self {
+    pub fn new(
+        input: Box<dyn Operator>,
+        of: Vec<LockedColumns>,
+        width: usize,
+        into: LockedRows,
+    ) -> Self {
         Self { input, of, width, into }
     }
 

@@ -17,7 +17,7 @@ pub(crate) use enforce::{Enforce, EnforceParts};
 pub(crate) use insert::{ConflictAction, InsertParts, InsertRows, NewRows};
 pub use loaded::{Chunk, ChunkRows};
 pub(crate) use loaded::{LoadedBatches, LoadedRows};
-pub(crate) use lock::{LockRows, LockedRows, RowByRow, RowsOf, SkipLocked};
+pub(crate) use lock::{LockRows, LockedColumns, LockedRows, RowByRow, SkipLocked};
 pub(crate) use modify::{Change, Modify, ModifyParts};
 pub(crate) use partitioned::{
     PartitionWriter, PartitionedParts, PartitionedWrite, QueuedRows, RowQueue,

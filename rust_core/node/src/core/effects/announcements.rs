@@ -10,7 +10,7 @@
 //! Routes are sent when they change and on every new link. The others are repeated.
 
 use minicbor::Decoder;
-use minicbor::decode::Error as Wrong;
+use minicbor::decode::Error as DecodeError;
 use phantom_base::{GroupId, LogIndex, Map, Nanos, NodeId, Set, Term, Timestamp};
 use phantom_mvcc::key::set_of_group;
 use phantom_replication::Route;
@@ -210,7 +210,7 @@ impl NodeCore {
                     self.replication.note_frontier(GroupId(group), LogIndex(index), Timestamp(at));
                 }
             }
-            kind => return Err(Wrong::message(format!("announcement {kind}"))),
+            kind => return Err(DecodeError::message(format!("announcement {kind}"))),
         }
         Ok(())
     }

@@ -11,7 +11,7 @@
 //! ```
 
 use minicbor::Decoder;
-use minicbor::decode::Error as Wrong;
+use minicbor::decode::Error as DecodeError;
 use phantom_base::panics::contain;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, GroupId, Timestamp, sqlstate};
@@ -60,7 +60,7 @@ impl NodeCore {
             "row" => row_at(input.u64()?, input.u32()?, Timestamp(input.u64()?)),
             "size" => survey(self.read_group(input)?, input.u64()?, ReadKind::Size),
             "split" => survey(self.read_group(input)?, input.u64()?, ReadKind::Split(input.u32()?)),
-            name => return Err(Wrong::message(format!("unknown command {name}"))),
+            name => return Err(DecodeError::message(format!("unknown command {name}"))),
         };
         self.submit_work(token, group, Work::Shard(work));
         Ok(())
@@ -69,7 +69,7 @@ impl NodeCore {
     fn read_group(&self, input: &mut Decoder<'_>) -> Read<GroupId> {
         let number = input.u32()?;
         let group = number.checked_sub(1).and_then(|set| self.catalog.group_of(set).ok());
-        group.ok_or_else(|| Wrong::message(format!("invalid group number {number}")))
+        group.ok_or_else(|| DecodeError::message(format!("invalid group number {number}")))
     }
 
     fn start_text(&mut self, token: u64, input: &mut Decoder<'_>) -> Read<()> {

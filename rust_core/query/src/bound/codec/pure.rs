@@ -9,7 +9,7 @@
 //! A time zone implies `ignores session`, which is then written as false. A node below release level 1 reads no
 //! zone, and so uses the session's. That is the same zone, until an index or a column can store another.
 
-use minicbor::decode::Error as Wrong;
+use minicbor::decode::Error as DecodeError;
 use minicbor::{Decoder, Encoder};
 use phantom_base::SqlState;
 use phantom_base::sync::Arc;
@@ -75,11 +75,11 @@ pub(super) fn of_call(
     volatility: Volatility,
     mut arguments: Vec<Expr>,
     depth: usize,
-) -> Result<ExprKind, Wrong> {
+) -> Result<ExprKind, DecodeError> {
     let Some(ExprKind::Const(Datum::Bytes(body))) =
         (!arguments.is_empty()).then(|| arguments.remove(0).kind)
     else {
-        return Err(Wrong::message("a pure call without a body"));
+        return Err(DecodeError::message("a pure call without a body"));
     };
     // The interpreter's frames are larger than those of an operator.
     let mut reader = Reader { input: Decoder::new(&body), depth: depth + 8 };
@@ -89,8 +89,9 @@ pub(super) fn of_call(
     let (is_strict, ignores_session, slots) = (input.bool()?, input.bool()?, input.u16()?);
     let count = input.array()?.unwrap_or(0);
     let code = (0..count).map(|_| read_op(&mut reader)).collect::<Result<_, _>>()?;
-    let named =
-        |name| TimeZone::from_setting(name).ok_or_else(|| Wrong::message("invalid time zone"));
+    let named = |name| {
+        TimeZone::from_setting(name).ok_or_else(|| DecodeError::message("invalid time zone"))
+    };
     let zone = has_zone.then(|| reader.input.str().and_then(named)).transpose()?;
     Ok(ExprKind::Pure(
         Arc::new(Pure {
@@ -107,7 +108,7 @@ pub(super) fn of_call(
     ))
 }
 
-fn read_op(reader: &mut Reader<'_>) -> Result<PureOp, Wrong> {
+fn read_op(reader: &mut Reader<'_>) -> Result<PureOp, DecodeError> {
     let input = &mut reader.input;
     input.array()?;
     Ok(match input.u8()? {
@@ -126,7 +127,7 @@ fn read_op(reader: &mut Reader<'_>) -> Result<PureOp, Wrong> {
         3 => PureOp::Return(reader.expr()?),
         4 => {
             let code = SqlState::parse(input.str()?)
-                .ok_or_else(|| Wrong::message("an invalid SQLSTATE"))?;
+                .ok_or_else(|| DecodeError::message("an invalid SQLSTATE"))?;
             PureOp::Raise(code, Box::new([reader.expr()?, reader.expr()?, reader.expr()?]))
         }
         5 => {
@@ -134,6 +135,6 @@ fn read_op(reader: &mut Reader<'_>) -> Result<PureOp, Wrong> {
         }
         6 => PureOp::EndTry,
         7 => PureOp::Reraise(input.u16()?),
-        other => return Err(Wrong::message(format!("unknown instruction kind {other}"))),
+        other => return Err(DecodeError::message(format!("unknown instruction kind {other}"))),
     })
 }

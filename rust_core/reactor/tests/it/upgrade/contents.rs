@@ -6,7 +6,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use phantom_log::{Log, Stream};
-use phantom_lsm::{Direction, Engine, EngineOptions, Keyspace, Ops, Sight, Snapshot, Span};
+use phantom_lsm::{Direction, Engine, EngineOptions, Keyspace, Ops, Snapshot, Span, Visibility};
 use phantom_replication::entry::{Decoded, decode_entry};
 use phantom_sim::NodeClock;
 use phantom_vfs::Vfs;
@@ -100,7 +100,7 @@ fn write_versions(engine: &Engine, at: &Snapshot, out: &mut String) {
     let scan = |start: Option<&[u8]>, ts| {
         let span = Span { start, end: None };
         engine
-            .scan_at(at, Keyspace::DATA, span, Sight::up_to(ts), Some(0), Direction::Forward)
+            .scan_at(at, Keyspace::DATA, span, Visibility::up_to(ts), Some(0), Direction::Forward)
             .unwrap()
     };
     let (mut keys, mut rows) = (Vec::new(), scan(None, u64::MAX));

@@ -90,7 +90,7 @@ impl Binder<'_> {
         }
 
         // Otherwise bind the listed columns, expressions and predicate.
-        let mut wanted = Wanted { fits: true, ..Wanted::default() };
+        let mut wanted = ConflictTarget { fits: true, ..ConflictTarget::default() };
         for element in &infer.index_elems {
             let Some(Node::IndexElem(element)) = inner(Some(element)) else { continue };
             self.add_wanted(element, (infer, table), &mut wanted)?;
@@ -126,7 +126,7 @@ impl Binder<'_> {
         &mut self,
         element: &protobuf::IndexElem,
         (infer, table): (&protobuf::InferClause, &Table),
-        wanted: &mut Wanted,
+        wanted: &mut ConflictTarget,
     ) -> Result<()> {
         let clauses = [
             ("ASC/DESC", element.ordering != SortByDir::SortbyDefault as i32),
@@ -171,7 +171,7 @@ impl Binder<'_> {
 
 /// The conflict target, from which arbiter indexes are inferred.
 #[derive(Default)]
-struct Wanted {
+struct ConflictTarget {
     columns: Set<u16>,
     expressions: Vec<Expr>,
     /// The target's WHERE condition.
@@ -180,7 +180,7 @@ struct Wanted {
     fits: bool,
 }
 
-impl Wanted {
+impl ConflictTarget {
     /// Whether an index on the target's columns also matches in its expressions and predicate.
     fn is_met_by(&self, formulas: &IndexFormulas) -> bool {
         let constant = |value: &Expr| match &value.kind {

@@ -5,7 +5,7 @@
 
 use phantom_base::{Error, Result, sqlstate};
 use phantom_types::TypeId;
-use phantom_types::catalog::{Meaning, is_polymorphic};
+use phantom_types::catalog::{ResolvedTypes, is_polymorphic};
 
 use super::coerce::{Context, can_coerce, common_of};
 
@@ -16,7 +16,7 @@ fn plain(ty: TypeId) -> TypeId {
 }
 
 /// Resolves the polymorphic types of a signature; `None` if the argument types conflict.
-fn meaning(wanted: &[TypeId], given: &[TypeId]) -> Option<Meaning> {
+fn meaning(wanted: &[TypeId], given: &[TypeId]) -> Option<ResolvedTypes> {
     let is_compatible =
         |ty: &TypeId| matches!(*ty, TypeId::ANYCOMPATIBLE | TypeId::ANYCOMPATIBLEARRAY);
     let mut elements = Vec::new();
@@ -30,7 +30,7 @@ fn meaning(wanted: &[TypeId], given: &[TypeId]) -> Option<Meaning> {
             elements.push(if is_array { given.element()? } else { given });
         }
     }
-    let meaning = Meaning::of(wanted, &exact)?;
+    let meaning = ResolvedTypes::of(wanted, &exact)?;
     if !wanted.iter().any(is_compatible) {
         return Some(meaning);
     }

@@ -17,7 +17,7 @@ use phantom_types::{Datum, NO_TYPMOD, TypeId};
 use super::nested::only_value;
 use super::rows::RowValue;
 use super::stage::has_call;
-use super::variables::{Held, Variables, is_true};
+use super::variables::{VariableValue, Variables, is_true};
 use crate::bind::expr::coerce::Context;
 use crate::bind::expr::{fold, is_null_test};
 use crate::bind::query::rows::rewrite;
@@ -111,7 +111,7 @@ impl Binder<'_> {
             for (slot, argument) in loaded.inputs.iter().zip(arguments) {
                 let mut argument = argument.clone();
                 rewrite(&mut argument, &as_column);
-                body.values[*slot] = Held::Scalar(argument);
+                body.values[*slot] = VariableValue::Scalar(argument);
             }
             let value = if loaded.is_sql {
                 binder.sql_body(&body, ty)?
@@ -256,7 +256,7 @@ pub(super) fn either(condition: Expr, yes: Expr, no: Expr) -> Expr {
 pub(super) struct Symbolic<'l> {
     loaded: &'l Loaded,
     /// The value of each slot.
-    pub values: Vec<Held>,
+    pub values: Vec<VariableValue>,
     /// The instructions that all paths together may still run.
     budget: std::rc::Rc<std::cell::Cell<usize>>,
 }
@@ -268,13 +268,13 @@ impl<'l> Symbolic<'l> {
     /// A body whose variables are all NULL.
     pub fn new(loaded: &'l Loaded) -> Self {
         let null = |shape: &Option<Shape>| match shape {
-            Some(Shape::Scalar(ty, _)) => Held::Scalar(Expr::null(*ty)),
-            Some(Shape::Row(fields)) => Held::Row(RowValue::null(fields)),
-            _ => Held::Unassigned,
+            Some(Shape::Scalar(ty, _)) => VariableValue::Scalar(Expr::null(*ty)),
+            Some(Shape::Row(fields)) => VariableValue::Row(RowValue::null(fields)),
+            _ => VariableValue::Unassigned,
         };
-        let mut values: Vec<Held> = loaded.declared.iter().map(null).collect();
+        let mut values: Vec<VariableValue> = loaded.declared.iter().map(null).collect();
         if let Some(found) = loaded.program.special("found") {
-            values[found] = Held::Scalar(Expr::constant(Datum::Bool(false), TypeId::BOOL));
+            values[found] = VariableValue::Scalar(Expr::constant(Datum::Bool(false), TypeId::BOOL));
         }
         Self { loaded, values, budget: std::rc::Rc::new(INSTRUCTIONS_MAX.into()) }
     }
@@ -287,9 +287,9 @@ impl<'l> Symbolic<'l> {
                 Expr { kind: SPENT, ty: value.ty, typmod: value.typmod }
             }
         };
-        let held = |held: &Held| match held {
-            Held::Scalar(value) => Held::Scalar(readable(value)),
-            Held::Row(row) => Held::Row(RowValue {
+        let held = |held: &VariableValue| match held {
+            VariableValue::Scalar(value) => VariableValue::Scalar(readable(value)),
+            VariableValue::Row(row) => VariableValue::Row(RowValue {
                 presence: row.presence.clone(),
                 values: row
                     .values
@@ -297,7 +297,7 @@ impl<'l> Symbolic<'l> {
                     .map(|(name, value)| (name.clone(), readable(value)))
                     .collect(),
             }),
-            Held::Unassigned => Held::Unassigned,
+            VariableValue::Unassigned => VariableValue::Unassigned,
         };
         let (program, values) = (&self.loaded.program, self.values.iter().map(held).collect());
         Variables::new(
@@ -360,8 +360,8 @@ impl<'l> Symbolic<'l> {
             return Err(too_complex());
         }
         match (&mut self.values[*slot], at) {
-            (Held::Row(row), Some(at)) if row.is_present() => row.values[at].1 = value,
-            (held, None) => *held = Held::Scalar(value),
+            (VariableValue::Row(row), Some(at)) if row.is_present() => row.values[at].1 = value,
+            (held, None) => *held = VariableValue::Scalar(value),
             _ => return Err(too_complex()),
         }
         Ok(())
@@ -377,7 +377,7 @@ impl<'l> Symbolic<'l> {
         let slot = self.loaded.program.visible(sql.scope).into_iter().find(|(it, _)| *it == name);
         let is_special = |slot: &usize| Some(*slot) == self.loaded.program.special(&name);
         match slot.and_then(|(_, slot)| slot).filter(is_special).map(|slot| &self.values[slot]) {
-            Some(Held::Row(row)) if row.is_present() => {
+            Some(VariableValue::Row(row)) if row.is_present() => {
                 Ok(row.values.iter().map(|(_, it)| it.clone()).collect())
             }
             _ => Err(too_complex()),

@@ -13,7 +13,7 @@ use phantom_types::{EvalContext, Meter, NO_TYPMOD, TypeId};
 use super::Resolved;
 use super::rows::RowValue;
 use super::stage::compact_parameters;
-use super::variables::{Held, Variables};
+use super::variables::{VariableValue, Variables};
 use crate::bind::expr::coerce::{self, can_coerce};
 use crate::bind::query::nested::Selected;
 use crate::bind::query::rows::column;
@@ -152,9 +152,9 @@ impl Binder<'_> {
 
         // A row takes one parameter per field, and one that says whether it is present.
         let mut held = |(slot, shape): (usize, &Shape)| match shape {
-            Shape::Unassigned => Held::Unassigned,
+            Shape::Unassigned => VariableValue::Unassigned,
             Shape::Scalar(ty, typmod) => {
-                Held::Scalar(parameter(Source::Scalar(slot), *ty, *typmod))
+                VariableValue::Scalar(parameter(Source::Scalar(slot), *ty, *typmod))
             }
             Shape::Row(fields) => {
                 let presence = parameter(Source::Presence(slot), TypeId::BOOL, NO_TYPMOD);
@@ -162,7 +162,7 @@ impl Binder<'_> {
                 let values = values.map(|(at, it)| {
                     (it.name.clone(), parameter(Source::Field(slot, at), it.ty, it.typmod))
                 });
-                Held::Row(RowValue { presence, values: values.collect() })
+                VariableValue::Row(RowValue { presence, values: values.collect() })
             }
         };
         let values = environment.shapes.iter().enumerate().map(&mut held).collect();

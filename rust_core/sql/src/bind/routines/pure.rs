@@ -14,7 +14,7 @@ use phantom_types::{Datum, EvalContext, NO_TYPMOD, TimeZone, TypeId, catalog, qu
 
 use super::inline::{expression_of, is_repeatable, needs_session};
 use super::stage::has_call;
-use super::variables::{Held, Variables};
+use super::variables::{VariableValue, Variables};
 use crate::bind::calls::builtin::call_by_name;
 use crate::bind::expr::{collation, fold, is_null_test};
 use crate::bind::{Binder, Context};
@@ -362,8 +362,8 @@ impl<'b, 'a, 'l> Lowering<'b, 'a, 'l> {
     /// Binds a SELECT of one value, in the scope of `sql`.
     fn bind_text(&mut self, select: &str, sql: &Sql) -> Result<Expr> {
         let held = |(slot, shape): (u16, &Option<(TypeId, i32)>)| {
-            shape.map_or(Held::Unassigned, |(ty, typmod)| {
-                Held::Scalar(Expr { typmod, ..variable(slot, ty) })
+            shape.map_or(VariableValue::Unassigned, |(ty, typmod)| {
+                VariableValue::Scalar(Expr { typmod, ..variable(slot, ty) })
             })
         };
         let (program, values) = (&self.loaded.program, (0..).zip(&self.types).map(held).collect());

@@ -34,11 +34,11 @@ pub(in crate::bind) enum Resolved {
 
 /// An argument as it was written.
 struct Argument {
-    value: Given,
+    value: ArgumentValue,
     location: i32,
 }
 
-enum Given {
+enum ArgumentValue {
     Value(Expr),
     Row(RowValue),
 }
@@ -60,8 +60,8 @@ const ROW: TypeId = TypeId::BOOL;
 impl Argument {
     fn ty(&self) -> TypeId {
         match &self.value {
-            Given::Value(value) => value.ty,
-            Given::Row(_) => ROW,
+            ArgumentValue::Value(value) => value.ty,
+            ArgumentValue::Row(_) => ROW,
         }
     }
 }
@@ -106,10 +106,12 @@ impl Candidate {
         for (at, argument) in matching.places.iter().zip(arguments) {
             let (place, parameter) = parameters[*at];
             let ty = match (scalar_type(parameter.declared, catalog), &argument.value) {
-                (Some(ty), Given::Value(_)) => matching.argument_type(*at, ty),
-                (Some(ty), Given::Row(_)) if ty.is_composite() => ROW,
-                (None | Some(TypeId::ANYELEMENT), Given::Row(_))
-                | (None, Given::Value(Expr { kind: ExprKind::Const(Datum::Null), .. })) => ROW,
+                (Some(ty), ArgumentValue::Value(_)) => matching.argument_type(*at, ty),
+                (Some(ty), ArgumentValue::Row(_)) if ty.is_composite() => ROW,
+                (None | Some(TypeId::ANYELEMENT), ArgumentValue::Row(_))
+                | (None, ArgumentValue::Value(Expr { kind: ExprKind::Const(Datum::Null), .. })) => {
+                    ROW
+                }
                 _ => return None,
             };
             places.push(place);
@@ -149,8 +151,8 @@ fn is_replaced(procedure: &catalog::Signature, routines: &[Arc<Routine>]) -> boo
 /// A call with the types of its arguments, for errors.
 fn shown_call(binder: &Binder<'_>, site: &CallSite<'_>, arguments: &[Argument]) -> String {
     let type_name = |argument: &Argument| match &argument.value {
-        Given::Value(value) => binder.type_name(value.ty),
-        Given::Row(_) => "record".to_owned(),
+        ArgumentValue::Value(value) => binder.type_name(value.ty),
+        ArgumentValue::Row(_) => "record".to_owned(),
     };
     site.shown(arguments.iter().map(type_name).collect())
 }
@@ -229,8 +231,8 @@ impl Binder<'_> {
         let arguments = self.given_arguments(call)?;
         let Some(chosen) = self.choose_routine(call, &routines, &arguments, false)? else {
             let value = |argument: Argument| match argument.value {
-                Given::Value(value) => value,
-                Given::Row(_) => unreachable!("no built-in function is chosen for a row"),
+                ArgumentValue::Value(value) => value,
+                ArgumentValue::Row(_) => unreachable!("no built-in function is chosen for a row"),
             };
             let arguments = arguments.into_iter().map(value).collect();
             let site = CallSite::of(self, call)?;
@@ -346,8 +348,8 @@ impl Binder<'_> {
         for value in call.args.iter().filter_map(|node| inner(Some(value_of(node)))) {
             let location = location_of(value);
             let value = match self.row_expression(value)? {
-                Some(row) => Given::Row(row),
-                None => Given::Value(self.expr(value)?),
+                Some(row) => ArgumentValue::Row(row),
+                None => ArgumentValue::Value(self.expr(value)?),
             };
             arguments.push(Argument { value, location });
         }
@@ -367,7 +369,7 @@ impl Binder<'_> {
         let words = &site.words;
         let types: Vec<TypeId> = arguments.iter().map(Argument::ty).collect();
         let mut signatures: Vec<Vec<TypeId>> = match words[..] {
-            [name] if arguments.iter().all(|it| matches!(it.value, Given::Value(_))) => {
+            [name] if arguments.iter().all(|it| matches!(it.value, ArgumentValue::Value(_))) => {
                 let visible =
                     catalog::procedures_named(name).filter(|it| !is_replaced(it, routines));
                 builtin::overloads(&site, &types, visible).into_iter().map(|it| it.wanted).collect()
@@ -460,7 +462,7 @@ impl Binder<'_> {
         for (place, parameter) in supplied(routine).filter(|(at, _)| !chosen.places.contains(at)) {
             let text = parameter.default.as_deref().expect("a candidate has all other arguments");
             let value = constants::bind_parameter_default(self, text);
-            let value = Given::Value(value?);
+            let value = ArgumentValue::Value(value?);
             let ty = scalar_type(parameter.declared, self.context.catalog).unwrap_or(ROW);
             given.push((place, ty, Argument { value, location }));
         }
@@ -498,8 +500,8 @@ impl Binder<'_> {
         let (mut values, mut row) = (Vec::new(), None);
         for Argument { value, location } in arguments {
             match value {
-                Given::Value(value) => values.push((value, location)),
-                Given::Row(given) => row = Some(given),
+                ArgumentValue::Value(value) => values.push((value, location)),
+                ArgumentValue::Row(given) => row = Some(given),
             }
         }
 

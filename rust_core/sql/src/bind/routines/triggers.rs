@@ -12,7 +12,7 @@ use phantom_types::{TypeId, always_quoted};
 
 use super::inline::{Symbolic, either, is_repeatable};
 use super::rows::RowValue;
-use super::variables::{Held, Variables};
+use super::variables::{VariableValue, Variables};
 use crate::bind::Binder;
 use crate::bind::rewrite::REFERENCING;
 use crate::bind::stored::constants::bind_stored;
@@ -239,7 +239,7 @@ impl Binder<'_> {
                         continue;
                     };
                     if let Some(value) = firing.variable(&variable.name, watched) {
-                        body.values[slot] = Held::Scalar(Expr::constant(value, *ty));
+                        body.values[slot] = VariableValue::Scalar(Expr::constant(value, *ty));
                     }
                 }
                 for (name, row) in [("new", &new), ("old", &old)] {
@@ -247,7 +247,7 @@ impl Binder<'_> {
                         .program
                         .special(name)
                         .into_iter()
-                        .for_each(|it| body.values[it] = Held::Row(row.clone()));
+                        .for_each(|it| body.values[it] = VariableValue::Row(row.clone()));
                 }
                 let values = body.run(binder, 0)?;
                 binder.under_condition(firing, [&new, &old], values)
@@ -284,7 +284,7 @@ impl Binder<'_> {
             return Ok(values);
         };
         let names = [("new".to_owned(), Some(0)), ("old".to_owned(), Some(1))];
-        let rows = vec![Held::Row(new.clone()), Held::Row(old.clone())];
+        let rows = vec![VariableValue::Row(new.clone()), VariableValue::Row(old.clone())];
         let variables = Variables::new(&names, rows, 0, Conflict::Error);
         let condition =
             self.isolated(Some(variables), |binder| bind_stored(binder, text, Binder::expr))?;

@@ -18,7 +18,7 @@ use crate::routine::program::Conflict;
 
 /// The value of a variable.
 #[derive(Clone, Debug)]
-pub(super) enum Held {
+pub(super) enum VariableValue {
     Scalar(Expr),
     Row(RowValue),
     /// A record that has no fields yet.
@@ -29,7 +29,7 @@ pub(super) enum Held {
 #[derive(Default)]
 pub(in crate::bind) struct Variables {
     /// The value of each slot.
-    values: Vec<Held>,
+    values: Vec<VariableValue>,
     /// The slots by label and name. An unqualified name has the empty label.
     slots: Map<(String, String), usize>,
     /// The number of leading slots that `$1`, `$2`, .. refer to.
@@ -45,7 +45,7 @@ impl Variables {
     /// See `Environment` for the arguments.
     pub(super) fn new(
         names: &[(String, Option<usize>)],
-        values: Vec<Held>,
+        values: Vec<VariableValue>,
         positional: usize,
         conflict: Conflict,
     ) -> Self {
@@ -75,8 +75,8 @@ impl Variables {
         }
         self.slots.insert(key, slot);
         let row = match self.values.get(slot) {
-            Some(Held::Row(row)) if label.is_empty() => row.clone(),
-            Some(Held::Unassigned) if label.is_empty() => RowValue::null(&[]),
+            Some(VariableValue::Row(row)) if label.is_empty() => row.clone(),
+            Some(VariableValue::Unassigned) if label.is_empty() => RowValue::null(&[]),
             _ => return,
         };
         self.scope.items.push(Item {
@@ -92,7 +92,7 @@ impl Variables {
         });
     }
 
-    fn named(&self, label: &str, name: &str) -> Option<&Held> {
+    fn named(&self, label: &str, name: &str) -> Option<&VariableValue> {
         self.values.get(*self.slots.get(&(label.to_owned(), name.to_owned()))?)
     }
 
@@ -101,7 +101,9 @@ impl Variables {
         let (row, name, field) = match *words {
             [name] => return self.named("", name)?.scalar().map(Ok),
             [first, second] => match self.named("", first) {
-                Some(row @ (Held::Row(_) | Held::Unassigned)) => (row, first, second),
+                Some(row @ (VariableValue::Row(_) | VariableValue::Unassigned)) => {
+                    (row, first, second)
+                }
                 _ => return self.named(first, second)?.scalar().map(Ok),
             },
             [label, name, field] => (self.named(label, name)?, name, field),
@@ -118,7 +120,7 @@ impl Variables {
     }
 }
 
-impl Held {
+impl VariableValue {
     fn scalar(&self) -> Option<Expr> {
         if let Self::Scalar(value) = self { Some(value.clone()) } else { None }
     }

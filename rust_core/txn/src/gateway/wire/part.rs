@@ -1,7 +1,7 @@
 //! The CBOR encoding of a request's transaction state: isolation level, snapshot, writes and locks.
 
 use minicbor::Decoder;
-use minicbor::decode::Error as Wrong;
+use minicbor::decode::Error as DecodeError;
 use phantom_base::sync::Arc;
 use phantom_base::{Term, Timestamp};
 use phantom_mvcc::{Overlay, Own};
@@ -80,7 +80,7 @@ pub fn write_stamps(stamps: impl ExactSizeIterator<Item = u64>, out: &mut Out<'_
 pub fn read_stamps(input: &mut Decoder<'_>) -> Read<Vec<u64>> {
     let stamps = list(input, stamp)?;
     if !stamps.is_sorted() {
-        return Err(Wrong::message("timestamps out of order"));
+        return Err(DecodeError::message("timestamps out of order"));
     }
     Ok(stamps)
 }
@@ -93,7 +93,7 @@ fn stamp(input: &mut Decoder<'_>) -> Read<u64> {
 pub fn read_locks(fragment: &mut Fragment, input: &mut Decoder<'_>) -> Read<()> {
     let fields = counted(input)?;
     if !(2..=7).contains(&fields) {
-        return Err(Wrong::message(format!("invalid locks with {fields} fields")));
+        return Err(DecodeError::message(format!("invalid locks with {fields} fields")));
     }
     fragment.lock_timeout_ms = input.u32()?;
     fragment.grant = maybe(input, read_grant)?;
@@ -103,8 +103,10 @@ pub fn read_locks(fragment: &mut Fragment, input: &mut Decoder<'_>) -> Read<()> 
     if fields > 3 {
         fragment.held = maybe(input, |input| {
             expect_fields(input, 2)?;
-            let txn =
-                input.bytes()?.try_into().map_err(|_| Wrong::message("invalid transaction ID"))?;
+            let txn = input
+                .bytes()?
+                .try_into()
+                .map_err(|_| DecodeError::message("invalid transaction ID"))?;
             Ok(Held { txn, grant: read_grant(input)? })
         })?;
     }
@@ -158,7 +160,7 @@ pub fn read_part(fragment: Fragment, input: &mut Decoder<'_>) -> Read<Fragment> 
         0 => Level::ReadCommitted,
         1 => Level::RepeatableRead,
         2 => Level::Serializable,
-        other => return Err(Wrong::message(format!("unknown isolation level {other}"))),
+        other => return Err(DecodeError::message(format!("unknown isolation level {other}"))),
     };
     let read_ts = maybe(input, |input| Ok(Timestamp(input.u64()?)))?;
     let finish = if input.bool()? { Finish::Keep } else { Finish::Commit };
@@ -170,7 +172,7 @@ pub fn read_part(fragment: Fragment, input: &mut Decoder<'_>) -> Read<Fragment> 
     let mut overlay = Overlay::default();
     for (key, Own { row, seen }) in rows {
         if overlay.get(&key).is_some() || !overlay.allows(&key, seen) {
-            return Err(Wrong::message("inconsistent uncommitted rows"));
+            return Err(DecodeError::message("inconsistent uncommitted rows"));
         }
         overlay.write(key, row, seen);
     }

@@ -2,7 +2,7 @@
 
 use minicbor::Decoder;
 use minicbor::data::Type;
-use minicbor::decode::Error as Wrong;
+use minicbor::decode::Error as DecodeError;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, ErrorFields, Place, Severity, SqlState};
 use phantom_query::catalog::Database;
@@ -100,7 +100,7 @@ pub fn write_eval(
 pub fn read_eval(input: &mut Decoder<'_>) -> Read<EvalContext> {
     let fields = counted(input)?;
     if ![6, 8, 9, 10, 11, 12, 13].contains(&fields) {
-        return Err(Wrong::message(format!("invalid settings with {fields} fields")));
+        return Err(DecodeError::message(format!("invalid settings with {fields} fields")));
     }
 
     // Every release sends these fields.
@@ -110,31 +110,31 @@ pub fn read_eval(input: &mut Decoder<'_>) -> Read<EvalContext> {
         1 => DateOutput::Sql,
         2 => DateOutput::Postgres,
         3 => DateOutput::German,
-        other => return Err(Wrong::message(format!("unknown date style {other}"))),
+        other => return Err(DecodeError::message(format!("unknown date style {other}"))),
     };
     let date_order = match input.u8()? {
         0 => DateOrder::Mdy,
         1 => DateOrder::Dmy,
         2 => DateOrder::Ymd,
-        other => return Err(Wrong::message(format!("unknown date order {other}"))),
+        other => return Err(DecodeError::message(format!("unknown date order {other}"))),
     };
     let zone = input.str()?;
     let time_zone = TimeZone::from_setting(zone)
-        .ok_or_else(|| Wrong::message(format!("unknown time zone {zone}")))?;
+        .ok_or_else(|| DecodeError::message(format!("unknown time zone {zone}")))?;
     let extra_float_digits = input.i32()?;
 
     // Later fields are optional, and have defaults.
     let bytea_output = match if fields > 6 { input.u8()? } else { 0 } {
         0 => BytesOutput::Hex,
         1 => BytesOutput::Escape,
-        other => return Err(Wrong::message(format!("unknown bytea output {other}"))),
+        other => return Err(DecodeError::message(format!("unknown bytea output {other}"))),
     };
     let interval_output = match if fields > 6 { input.u8()? } else { 0 } {
         0 => IntervalOutput::Postgres,
         1 => IntervalOutput::PostgresVerbose,
         2 => IntervalOutput::SqlStandard,
         3 => IntervalOutput::Iso8601,
-        other => return Err(Wrong::message(format!("unknown interval style {other}"))),
+        other => return Err(DecodeError::message(format!("unknown interval style {other}"))),
     };
     let has_path = fields > 8 && input.datatype()? != Type::Null;
     let path = if has_path {
@@ -228,7 +228,7 @@ pub fn read_error(input: &mut Decoder<'_>) -> Read<Error> {
     let has_place = match counted(input)? {
         11 => false,
         14 => true,
-        found => return Err(Wrong::message(format!("invalid error with {found} fields"))),
+        found => return Err(DecodeError::message(format!("invalid error with {found} fields"))),
     };
     let severity = match input.u8()? {
         0 => Severity::Notice,
@@ -236,11 +236,11 @@ pub fn read_error(input: &mut Decoder<'_>) -> Read<Error> {
         2 => Severity::Error,
         3 => Severity::Fatal,
         4 => Severity::Info,
-        other => return Err(Wrong::message(format!("severity {other}"))),
+        other => return Err(DecodeError::message(format!("severity {other}"))),
     };
     let code = input.str()?;
     let sqlstate =
-        SqlState::parse(code).ok_or_else(|| Wrong::message(format!("SQLSTATE {code}")))?;
+        SqlState::parse(code).ok_or_else(|| DecodeError::message(format!("SQLSTATE {code}")))?;
     Ok(Error::from_fields(ErrorFields {
         severity,
         sqlstate,

@@ -3,7 +3,7 @@
 
 use minicbor::Decoder;
 use minicbor::data::Type;
-use minicbor::decode::Error as Wrong;
+use minicbor::decode::Error as DecodeError;
 use phantom_base::Term;
 use phantom_base::sync::Arc;
 use phantom_mvcc::Mode;
@@ -109,8 +109,8 @@ pub fn read_work(input: &mut Decoder<'_>) -> Read<Work> {
     Ok(match (input.u8()?, fields) {
         (0, 6 | 7) => Work::Query(Box::new(read_query(input, fields)?)),
         (30, 3) => {
-            let table =
-                Table::decode(input.bytes()?).map_err(|error| Wrong::message(&error.message))?;
+            let table = Table::decode(input.bytes()?)
+                .map_err(|error| DecodeError::message(&error.message))?;
             expect_fields(input, 6)?;
             input.u8()?;
             Work::Query(Box::new(Query { built: Some(Arc::new(table)), ..read_query(input, 6)? }))
@@ -135,7 +135,7 @@ pub fn read_work(input: &mut Decoder<'_>) -> Read<Work> {
         (6, 2) => Work::Ask(Term(input.u64()?)),
         (4, 3) => {
             let beside = maybe(input, |input| Ok(input.bytes()?.try_into()))?.transpose();
-            let beside = beside.map_err(|_| Wrong::message("invalid transaction ID"))?;
+            let beside = beside.map_err(|_| DecodeError::message("invalid transaction ID"))?;
             let ask = match counted(input)? {
                 3 => AdvisoryAsk::Take {
                     key: input.bytes()?.to_vec(),
@@ -145,18 +145,22 @@ pub fn read_work(input: &mut Decoder<'_>) -> Read<Work> {
                 1 => AdvisoryAsk::Leave(read_left(input)?),
                 4 => AdvisoryAsk::Tables(read_table_locks(input)?),
                 fields => {
-                    return Err(Wrong::message(format!("invalid locks with {fields} fields")));
+                    return Err(DecodeError::message(format!(
+                        "invalid locks with {fields} fields"
+                    )));
                 }
             };
             Work::Advisory(Advisory { beside, ask })
         }
-        (tag, _) => return Err(Wrong::message(format!("unknown work {tag} with {fields} fields"))),
+        (tag, _) => {
+            return Err(DecodeError::message(format!("unknown work {tag} with {fields} fields")));
+        }
     })
 }
 
 fn read_query(input: &mut Decoder<'_>, fields: u64) -> Read<Query> {
     let is_point = input.bool()?;
-    let hash = input.bytes()?.try_into().map_err(|_| Wrong::message("invalid plan hash"))?;
+    let hash = input.bytes()?.try_into().map_err(|_| DecodeError::message("invalid plan hash"))?;
     let hash = u128::from_be_bytes(hash);
     let tree = maybe(input, |input| input.bytes().map(Arc::from))?;
     let value = |input: &mut Decoder<'_>| maybe(input, |input| Ok(input.bytes()?.to_vec()));
@@ -192,7 +196,7 @@ fn read_expected(input: &mut Decoder<'_>) -> Read<Expected> {
             input.null()?;
             Ok(Expected::Held(row))
         }
-        _ => Err(Wrong::message(format!("invalid precondition with {fields} fields"))),
+        _ => Err(DecodeError::message(format!("invalid precondition with {fields} fields"))),
     }
 }
 

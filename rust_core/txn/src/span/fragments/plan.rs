@@ -15,7 +15,7 @@
 //! Queries and values are in the codec of bound queries. The key column is the distribution column,
 //! or the first column of a local table's primary key, or 0.
 
-use minicbor::decode::Error as Wrong;
+use minicbor::decode::Error as DecodeError;
 use minicbor::{Decoder, Encoder};
 use phantom_base::Set;
 use phantom_base::panics::contain;
@@ -148,9 +148,10 @@ fn sets_of(table: &Table, values: &[(Expr, bool)], scope: &Scope<'_>) -> Option<
 
 /// Reads a part of a statement, which shares the statement's tables and parameters.
 fn read_query(input: &mut Decoder<'_>, statement: &Query) -> Read<Query> {
-    let query = codec::decode(input.bytes()?).map_err(|it| Wrong::message(it.message.clone()))?;
+    let query =
+        codec::decode(input.bytes()?).map_err(|it| DecodeError::message(it.message.clone()))?;
     if query.is_write() || query.has_locks() {
-        return Err(Wrong::message("fragment plan writes or locks"));
+        return Err(DecodeError::message("fragment plan writes or locks"));
     }
     Ok(Query {
         relations: statement.relations.clone(),
@@ -164,13 +165,13 @@ fn read_query(input: &mut Decoder<'_>, statement: &Query) -> Read<Query> {
 fn read_relation(input: &mut Decoder<'_>, statement: &Query) -> Read<u16> {
     let relation = input.u16()?;
     let is_table = usize::from(relation) < statement.relations.len();
-    is_table.then_some(relation).ok_or_else(|| Wrong::message(format!("relation {relation}")))
+    is_table.then_some(relation).ok_or_else(|| DecodeError::message(format!("relation {relation}")))
 }
 
 fn read_pinned(input: &mut Decoder<'_>) -> Read<(Expr, bool)> {
     expect_fields(input, 2)?;
     let value = codec::decode_expr(input.bytes()?);
-    Ok((value.map_err(|it| Wrong::message(it.message.clone()))?, input.bool()?))
+    Ok((value.map_err(|it| DecodeError::message(it.message.clone()))?, input.bool()?))
 }
 
 fn read_fragment(input: &mut Decoder<'_>, statement: &Query) -> Read<FragmentPlan> {

@@ -12,7 +12,7 @@
 //!
 //! Only members that have announced the feature `FRAGMENTS` receive them.
 
-use minicbor::decode::Error as Wrong;
+use minicbor::decode::Error as DecodeError;
 use minicbor::{Decoder, Encoder};
 use phantom_base::{Error, GroupId, LogIndex, Timestamp};
 use phantom_types::EvalContext;
@@ -134,7 +134,9 @@ impl Request {
             (3, 1) => Self::Fence(list(&mut input, read_fence)?),
             (1, 1) => Self::Credit(input.decode()?),
             (2, 0) => Self::Cancel,
-            other => return Err(Wrong::message(format!("unknown fragment request {other:?}"))),
+            other => {
+                return Err(DecodeError::message(format!("unknown fragment request {other:?}")));
+            }
         };
         Ok((id, request))
     }
@@ -200,7 +202,7 @@ impl Reply {
             (4, 1) => Self::RowsRead(input.u64()?),
             (6, 1) => Self::Queued(input.bool()?),
             (3, 1) => Self::Failed(read_error(&mut input)?),
-            other => return Err(Wrong::message(format!("unknown fragment reply {other:?}"))),
+            other => return Err(DecodeError::message(format!("unknown fragment reply {other:?}"))),
         };
         Ok((id, reply))
     }
@@ -210,7 +212,7 @@ fn read_fence(input: &mut Decoder<'_>) -> Read<(GroupId, ShardWork)> {
     expect_fields(input, 2)?;
     match (GroupId(input.u64()?), read_request(input)?) {
         fence @ (_, ShardWork::Fence(_)) => Ok(fence),
-        _ => Err(Wrong::message("a bundle may contain only fences")),
+        _ => Err(DecodeError::message("a bundle may contain only fences")),
     }
 }
 

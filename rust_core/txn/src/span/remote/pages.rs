@@ -9,7 +9,7 @@ use std::sync::OnceLock;
 
 use phantom_base::sync::{Arc, JobMutex};
 use phantom_base::{GroupId, Map, Result, Timestamp};
-use phantom_lsm::Sight;
+use phantom_lsm::Visibility;
 use phantom_mvcc::key::RelationId;
 use phantom_types::Share;
 
@@ -36,7 +36,7 @@ pub struct Page {
 }
 
 /// A page that is cached, or has been requested.
-pub enum Wanted {
+pub enum PageLookup {
     Cached(Arc<Page>),
     Requested { slot: Slot, range: KeyRange, is_backward: bool },
 }
@@ -90,7 +90,7 @@ pub struct Pages {
     snapshot: Timestamp,
     intents: Arc<[u64]>,
     /// The snapshot's visibility information, known from the first page on.
-    sight: Arc<OnceLock<Sight>>,
+    sight: Arc<OnceLock<Visibility>>,
     cache: JobMutex<Cache>,
 }
 
@@ -129,7 +129,7 @@ impl Pages {
         mut range: KeyRange,
         is_backward: bool,
         goes_on: bool,
-    ) -> Wanted {
+    ) -> PageLookup {
         let Cache { pages, usage, .. } = &mut *self.cache.lock();
         let first = || Usage { requests: 0, has_hit: false, page_bytes: PAGE_BYTES_FIRST };
         let usage = usage.entry(relation.number).or_insert_with(first);
@@ -141,7 +141,7 @@ impl Pages {
         };
         if let Some((_, page)) = cached {
             usage.has_hit = true;
-            return Wanted::Cached(Arc::clone(page));
+            return PageLookup::Cached(Arc::clone(page));
         }
 
         // Read ahead after repeated misses. Pages grow while they are used, and shrink otherwise.
@@ -157,14 +157,14 @@ impl Pages {
         }
 
         let kind = ReadKind::Rows { is_backward, bytes: usage.page_bytes };
-        Wanted::Requested { slot: self.request(range.clone(), kind), range, is_backward }
+        PageLookup::Requested { slot: self.request(range.clone(), kind), range, is_backward }
     }
 
     /// Waits for a page, if it has been requested.
-    pub(super) fn take(&self, wanted: Wanted) -> Result<Arc<Page>> {
+    pub(super) fn take(&self, wanted: PageLookup) -> Result<Arc<Page>> {
         let (slot, mut range, is_backward) = match wanted {
-            Wanted::Cached(page) => return Ok(page),
-            Wanted::Requested { slot, range, is_backward } => (slot, range, is_backward),
+            PageLookup::Cached(page) => return Ok(page),
+            PageLookup::Requested { slot, range, is_backward } => (slot, range, is_backward),
         };
         let RowPage { mut rows, has_more, .. } = self.receive(&slot)?;
         match rows.last().filter(|_| has_more) {
@@ -200,7 +200,7 @@ impl Pages {
             return Err(unexpected_reply());
         };
         let (hidden, own) = (page.hidden.as_slice(), Arc::clone(&self.intents));
-        self.sight.get_or_init(|| Sight { at: self.snapshot.0, hidden: hidden.into(), own });
+        self.sight.get_or_init(|| Visibility { at: self.snapshot.0, hidden: hidden.into(), own });
         Ok(*page)
     }
 

@@ -8,7 +8,7 @@ use phantom_mvcc::{OWN, Overlay};
 use phantom_query::bound::LockStrength;
 use phantom_query::catalog::Table;
 
-use super::pages::{Page, Pages, RequestedSpans, Wanted, key_after};
+use super::pages::{Page, PageLookup, Pages, RequestedSpans, key_after};
 use super::{Fetcher, unexpected_reply};
 use crate::catalog::schema_value;
 use crate::leader::work::{KeyRange, PageRow, ReadKind, ShardReply};
@@ -221,7 +221,7 @@ struct Scan {
     is_backward: bool,
     /// The keys beyond `rows`.
     left: KeyRange,
-    first: Option<Wanted>,
+    first: Option<PageLookup>,
     rows: Rows,
     /// The rows that have not been returned.
     positions: std::ops::Range<usize>,

@@ -19,9 +19,9 @@ use syntax::Flags;
 
 /// The last compiled patterns, which the next row usually reuses.
 #[derive(Default)]
-pub(super) struct Last(Vec<(Box<str>, Flags, Pattern)>);
+pub(super) struct PatternCache(Vec<(Box<str>, Flags, Pattern)>);
 
-impl Last {
+impl PatternCache {
     /// The number of patterns that are kept. A `jsonpath` may have several.
     const KEPT: usize = 4;
 
@@ -59,7 +59,7 @@ impl Last {
 }
 
 /// Evaluates a regular expression function for one row.
-type Row = fn(&[Datum], &mut Last, &EvalContext) -> Result<Datum>;
+type Row = fn(&[Datum], &mut PatternCache, &EvalContext) -> Result<Datum>;
 
 /// Evaluates the rows of a batch with a shared pattern cache.
 pub(super) fn rows(
@@ -68,7 +68,7 @@ pub(super) fn rows(
     selection: Selection<'_>,
     cx: &EvalContext,
 ) -> Result<Column> {
-    let mut last = Last::default();
+    let mut last = PatternCache::default();
     let mut out = Column::with_capacity(ty, selection.of());
     let mut values = vec![Datum::Null; arguments.len()];
 
@@ -101,7 +101,7 @@ pub(super) fn rows(
 macro_rules! pattern_kernels {
     ($($name:ident -> $ty:ident = $row:expr;)+) => { $(
         pub(crate) const $name: Kernel = Kernel::vector(
-            |arguments, cx| $row(arguments, &mut Last::default(), cx),
+            |arguments, cx| $row(arguments, &mut PatternCache::default(), cx),
             |arguments, selection, cx| $crate::functions::regex::rows(($row, TypeId::$ty), arguments, selection, cx),
         );
     )+ };
@@ -156,7 +156,7 @@ fn flags(arguments: &[Datum], at: usize, function: &str) -> Result<Flags> {
     })
 }
 
-fn matches(arguments: &[Datum], last: &mut Last, flags: Flags) -> Result<Datum> {
+fn matches(arguments: &[Datum], last: &mut PatternCache, flags: Flags) -> Result<Datum> {
     let pattern = last.pattern(text(&arguments[1]), flags)?;
     Ok(Datum::Bool(pattern.is_match(text(&arguments[0]))))
 }
@@ -173,7 +173,7 @@ fn part(text: &str, found: &Found, at: usize) -> Datum {
 }
 
 /// `substring(text FROM pattern)`: the first capture group, or else the whole match.
-fn substring(arguments: &[Datum], last: &mut Last, _: &EvalContext) -> Result<Datum> {
+fn substring(arguments: &[Datum], last: &mut PatternCache, _: &EvalContext) -> Result<Datum> {
     let whole = Text::of(&arguments[0]);
     let pattern = last.pattern(Text::of(&arguments[1]), Flags::default())?;
     let found = pattern.find(whole, 0)?;
@@ -181,7 +181,7 @@ fn substring(arguments: &[Datum], last: &mut Last, _: &EvalContext) -> Result<Da
 }
 
 /// `regexp_match(text, pattern[, flags])`
-fn captured(arguments: &[Datum], last: &mut Last, _: &EvalContext) -> Result<Datum> {
+fn captured(arguments: &[Datum], last: &mut PatternCache, _: &EvalContext) -> Result<Datum> {
     let flags = flags(arguments, 2, "regexp_match")?;
     let whole = Text::of(&arguments[0]);
     let pattern = last.pattern(Text::of(&arguments[1]), flags)?;
@@ -241,7 +241,7 @@ fn each(
 }
 
 /// `regexp_replace(text, pattern, replacement[, flags])`
-fn replace(arguments: &[Datum], last: &mut Last, cx: &EvalContext) -> Result<Datum> {
+fn replace(arguments: &[Datum], last: &mut PatternCache, cx: &EvalContext) -> Result<Datum> {
     let given = arguments.get(3).map_or("", |flags| Text::of(flags));
     if given.starts_with(|c: char| c.is_ascii_digit()) {
         let message = format!("invalid regular expression option: \"{}\"", &given[..1]);
@@ -294,7 +294,7 @@ fn write_replacement(whole: &str, replacement: &str, found: &Found, out: &mut St
 }
 
 /// `regexp_split_to_array(text, pattern[, flags])`; an empty match at an end splits nothing.
-fn split(arguments: &[Datum], last: &mut Last, cx: &EvalContext) -> Result<Datum> {
+fn split(arguments: &[Datum], last: &mut PatternCache, cx: &EvalContext) -> Result<Datum> {
     let flags = flags(arguments, 2, "regexp_split_to_array")?;
     let whole = Text::of(&arguments[0]);
     let pattern = last.pattern(Text::of(&arguments[1]), flags)?;
@@ -312,7 +312,7 @@ fn split(arguments: &[Datum], last: &mut Last, cx: &EvalContext) -> Result<Datum
 }
 
 /// `regexp_count(text, pattern[, start[, flags]])`
-fn count(arguments: &[Datum], last: &mut Last, cx: &EvalContext) -> Result<Datum> {
+fn count(arguments: &[Datum], last: &mut PatternCache, cx: &EvalContext) -> Result<Datum> {
     let flags = flags(arguments, 3, "regexp_count")?;
     let whole = Text::of(&arguments[0]);
     let start = arguments.get(2).map_or(1, Int4::of);

@@ -5,7 +5,7 @@ use std::cell::RefCell;
 use phantom_base::{Error, SqlState, sqlstate};
 
 use crate::float::parse_float;
-use crate::functions::regex::Last;
+use crate::functions::regex::PatternCache;
 use crate::json::path::{Expr, LAST_LEVEL, Path, Step};
 use crate::json::{self, Json, Members, View, scalar};
 use crate::{Meter, Numeric};
@@ -51,7 +51,7 @@ pub(super) struct Evaluation<'a> {
     pub root: Json<'a>,
     /// Without them, every variable is null.
     pub variables: Option<Members<'a>>,
-    pub regex: RefCell<&'a mut Last>,
+    pub regex: RefCell<&'a mut PatternCache>,
     pub meter: &'a Meter,
 }
 

@@ -9,7 +9,7 @@ use phantom_base::{Error, Result, SqlState};
 
 use super::{invalid, jsonb, made};
 use crate::functions::definition::{Function, function, set_function};
-use crate::functions::regex::{Last, pattern_kernels};
+use crate::functions::regex::{PatternCache, pattern_kernels};
 use crate::functions::sets::{RowsFn, Whole};
 use crate::json::path::Path;
 use crate::json::{self, Json, View};
@@ -24,7 +24,7 @@ fn is_silent(arguments: &[Datum]) -> bool {
 /// Parses the path and runs `run`. `None` is a silent error.
 fn evaluated<T>(
     arguments: &[Datum],
-    last: &mut Last,
+    last: &mut PatternCache,
     cx: &EvalContext,
     run: impl FnOnce(&Evaluation<'_>) -> std::result::Result<T, Halt>,
 ) -> Result<Option<T>> {
@@ -61,13 +61,13 @@ fn evaluated<T>(
 }
 
 /// The items of a path, up to a silent error.
-fn items(arguments: &[Datum], last: &mut Last, cx: &EvalContext) -> Result<Vec<Vec<u8>>> {
+fn items(arguments: &[Datum], last: &mut PatternCache, cx: &EvalContext) -> Result<Vec<Vec<u8>>> {
     let mut items = Vec::new();
     evaluated(arguments, last, cx, |it| it.collect(&mut items))?;
     Ok(items)
 }
 
-fn matches(arguments: &[Datum], last: &mut Last, cx: &EvalContext) -> Result<Datum> {
+fn matches(arguments: &[Datum], last: &mut PatternCache, cx: &EvalContext) -> Result<Datum> {
     let items = items(arguments, last, cx)?;
     match items.first().filter(|_| items.len() == 1).map(|it| Json::new(it).view()) {
         Some(View::Bool(value)) => Ok(Datum::Bool(value)),
@@ -77,7 +77,7 @@ fn matches(arguments: &[Datum], last: &mut Last, cx: &EvalContext) -> Result<Dat
     }
 }
 
-fn exists(arguments: &[Datum], last: &mut Last, cx: &EvalContext) -> Result<Datum> {
+fn exists(arguments: &[Datum], last: &mut PatternCache, cx: &EvalContext) -> Result<Datum> {
     let found = evaluated(arguments, last, cx, |it| it.exists(&it.path.expr, it.outermost()))?;
     Ok(found.map_or(Datum::Null, Datum::Bool))
 }
@@ -94,7 +94,7 @@ pattern_kernels! {
 
 const QUERY: RowsFn = |_, arguments, cx| {
     let items: Vec<Datum> =
-        items(arguments, &mut Last::default(), cx)?.into_iter().map(made).collect();
+        items(arguments, &mut PatternCache::default(), cx)?.into_iter().map(made).collect();
     Ok(Whole::of(vec![Column::from_datums(TypeId::JSONB, &items)]))
 };
 
