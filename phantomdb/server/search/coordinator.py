@@ -349,9 +349,7 @@ def _compile(
     if index and search.collapse:
         field = fields.get(search.collapse.field)
         if field is None or not field.has_column or field.type in ("date", "boolean"):
-            raise misfit(
-                f"cannot collapse by [{search.collapse.field}]: not a keyword or number"
-            )
+            raise misfit(f"cannot collapse by [{search.collapse.field}]: not a keyword or number")
     if post_filter is not None:
         request["post_filter"] = post_filter
     if details and details.for_core:

@@ -31,10 +31,10 @@ mod key;
 mod manifest;
 mod memtable;
 mod options;
-mod sight;
 mod stats;
 mod table;
 mod version;
+mod visibility;
 
 pub use batch::{
     BATCH_BYTES_MAX, Batch, KEY_BYTES_MAX, Op, Ops, VALUE_BYTES_MAX, compress_ops, decompress_ops,
@@ -46,8 +46,8 @@ pub use error::{Error, Result};
 pub use iter::{History, Iter, Version, VersionIter, Writes};
 pub use key::OpKind;
 pub use options::{EngineOptions, Keyspace, KeyspaceOptions, Source, disk_reserve};
-pub use sight::Visibility;
 pub use stats::Stats;
+pub use visibility::Visibility;
 
 /// A key range: `start` is inclusive, `end` exclusive, and `None` unbounded. In a versioned
 /// keyspace the bounds have no timestamps.

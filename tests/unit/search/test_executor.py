@@ -208,7 +208,7 @@ class TestOneRequestForEachNode:
     async def test_an_older_release_is_asked_for_each_shard_and_then_no_longer_for_all(self):
         nodes = Scripted(self.SHARDS, [[1]] * 4)
         for topic in ("search_all", "search_many"):
-            nodes.errors[topic] = by_sqlstate("0A000", f"this node has no handler for {topic}")
+            nodes.errors[topic] = by_sqlstate("0A000", f"nothing serves {topic}")
         for count in (5, 9):
             await self.check(nodes)
             assert len(nodes.asked) == count

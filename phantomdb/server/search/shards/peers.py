@@ -102,7 +102,7 @@ class Peers:
 
     async def _handle(self, topic: str, body: Json) -> Any:
         if topic not in self.handlers:
-            raise by_sqlstate("34000" if topic == "scroll" else "0A000", f"this node has no handler for {topic}")
+            raise by_sqlstate("34000" if topic == "scroll" else "0A000", f"no handler for {topic}")
         return await self.handlers[topic](body)
 
     async def _serve(self, peer: int, token: int, request: bytes) -> None:

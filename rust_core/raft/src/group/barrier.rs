@@ -208,7 +208,7 @@ impl Group {
         cx: &mut Context<'_>,
     ) {
         let found = self.barriers.asks.iter().position(|ask| ask.request == request);
-        let Some(at) = found else { return }; // Answered before: questions are repeated.
+        let Some(at) = found else { return }; // A duplicate reply to a resent request.
         let ask = self.barriers.asks.remove(at);
         let term = self.term;
         let openings = ask.tokens.into_iter().map(|token| Opening { token, index, stamp, term });

@@ -294,7 +294,7 @@ impl Group {
             entries = self.log.read(self.gid, follower.next, cx.limits.append_bytes, source);
             entries.retain(|entry| entry.index <= end);
             if entries.is_empty() && !probing {
-                return false; // The log cannot give them now; a heartbeat's answer tries again.
+                return false; // The entries are not readable yet; a heartbeat reply retries.
             }
         }
 

@@ -169,7 +169,7 @@ impl Group {
         // A promise made before the restart still binds this replica.
         group.fortified = group.restored_promise(hard.lead, hard.lead_epoch);
         if group.is_alone() {
-            group.deadline = cx.now; // It waits for nobody.
+            group.deadline = cx.now; // A sole voter campaigns at once.
         } else {
             group.reset_deadline(cx);
         }

@@ -399,7 +399,7 @@ impl Encoded<'_> {
     }
 }
 
-/// One record of the machine; entries over `RECORD_BYTES` become several.
+/// Encodes a Raft log record. An append of over `RECORD_BYTES` is split into several.
 fn encode_record<'a>(record: &'a LogRecord) -> Vec<Encoded<'a>> {
     match record {
         LogRecord::Support(state) => vec![Encoded::Support(encode_support(state))],

@@ -237,7 +237,7 @@ impl Settings {
         };
 
         if self.transaction.set(&lower, &value) {
-            return Ok(()); // It ends with the transaction.
+            return Ok(()); // The value lasts only until the transaction ends.
         }
         self.keep(lower, value);
         self.read_again();

@@ -279,7 +279,7 @@ fn word(known: &Setting, words: &[&'static str], value: &str) -> Result<String> 
     if known.name == "client_min_messages" && wanted.eq_ignore_ascii_case("info") {
         return Ok("info".to_owned());
     }
-    // These are values that PostgreSQL takes and that would change what statements mean.
+    // PostgreSQL accepts these values, but ignoring them would change the meaning of statements.
     let lower = wanted.to_ascii_lowercase();
     let is_absent = match known.name {
         "backslash_quote" => matches!(lower.as_str(), "off" | "false" | "no" | "0"),

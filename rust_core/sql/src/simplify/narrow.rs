@@ -55,7 +55,7 @@ fn into_tree(tree: &mut JoinTree, conditions: &mut Vec<Expr>, own: &Set<u16>) {
     }
 }
 
-/// Copies a condition into a derived relation. Returns whether it is then needed outside no more.
+/// Copies a condition into a derived relation. Returns whether the original can be dropped.
 fn into_derived(derived: &mut Derived, condition: &Expr, own: &Set<u16>) -> bool {
     let relation = derived.relation;
 

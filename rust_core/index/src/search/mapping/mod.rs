@@ -72,7 +72,7 @@ impl Mapping {
     /// Parses the JSON of a table's `phantom.search_mapping`.
     ///
     /// # Errors
-    /// `22023` if it is no mapping.
+    /// `22023` if the text is not a valid mapping.
     pub fn parse(text: &str) -> Result<Self> {
         let invalid = |error| bad_request(format!("invalid search mapping: {error}"));
         let Stored { fields, objects, ignored, nested, analyzers } =

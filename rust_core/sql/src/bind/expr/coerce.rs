@@ -199,7 +199,7 @@ impl Binder<'_> {
         };
         let Datum::Text(text) = datum else { return Ok(Expr::constant(Datum::Null, ty)) };
         if ty == TypeId::TEXT {
-            return Ok(Expr::constant(Datum::Text(text), ty)); // It is one already.
+            return Ok(Expr::constant(Datum::Text(text), ty)); // The literal needs no parsing.
         }
         if ty.user_type().is_some_and(TypeId::is_enum) {
             let label = self.label(ty, &text, false);

@@ -483,7 +483,7 @@ impl Binder<'_> {
 
     /// Adds the grouping to a query, and rewrites its targets as expressions over groups.
     ///
-    /// Also returns those of the `listed` set-returning functions that are no grouping keys: they run once
+    /// Also returns those of the `listed` set-returning functions that are not grouping keys: they run once
     /// per group.
     fn group(
         &mut self,

@@ -98,7 +98,7 @@ impl Binder<'_> {
         if self.yields_row(node) { self.row(node).map(Some) } else { Ok(None) }
     }
 
-    /// Binds `json_populate_record` or one of its kin, if the first argument is a row that is bound field by field.
+    /// Binds `json_populate_record` or a related function, if the first argument is a row that is bound field by field.
     pub(super) fn populated_row(&mut self, call: &protobuf::FuncCall) -> Result<Option<Resolved>> {
         let words = strings_of(&call.funcname);
         let ([name] | ["pg_catalog" | "public", name], [base, source]) =

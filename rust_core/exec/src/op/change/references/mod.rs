@@ -213,7 +213,7 @@ impl References {
         let (from, has_left) = (rows.came_from.get(&key), rows.now_at.contains_key(&key));
         let Some((row, seen)) = rows.by_key.get(&key) else { return Ok(()) };
         if row.is_none() && has_left {
-            return Ok(()); // It is handled under its new key.
+            return Ok(()); // A moved row is checked under its new key.
         }
         let new = row.as_deref().map(|row| rows.values(row)).transpose()?;
         let before = match (from, seen) {
