@@ -443,6 +443,8 @@ impl HashJoin {
             if rows.is_empty() {
                 continue;
             }
+
+            // The left side's columns are NULL.
             let columns = self.parts.output.iter().map(|side| match side {
                 Side::Left(at) => {
                     let ty = self.parts.left_types.get(*at).expect("each column has a type");

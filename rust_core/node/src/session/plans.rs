@@ -120,6 +120,8 @@ impl Sessions {
         let prepared = self.prepared.clone();
         session.preparing += 1;
         let preparing = session.preparing;
+
+        // Copy the session's state, since binding runs on a worker.
         let mut eval = session.pg.eval();
         let names = &mut Arc::make_mut(&mut eval.format).names;
         *names = std::mem::take(names).measured(Arc::clone(&self.sizes));
@@ -130,6 +132,7 @@ impl Sessions {
             eval,
             source: self.logins.source.fork(),
         };
+
         let again = session.rebinding.as_ref().map(|again| again.statement.clone());
         let (text, text_work): (Arc<str>, _) = match &wanted {
             Wanted::Split(text, shape) => {
@@ -152,6 +155,8 @@ impl Sessions {
             Wanted::Renewed(old) => bound_anew(old),
             Wanted::Again => bound_anew(&again.expect("a statement waits to be bound again")),
         };
+
+        // The job runs in steps, and stops between them if the session abandons it.
         let given_up = Arc::new(AtomicBool::new(false));
         session.given_up = Arc::clone(&given_up);
         let is_long = text.len() > CHUNK_BYTES;
@@ -191,8 +196,10 @@ impl Sessions {
         let id = prepared.session;
         let Some(session) = self.live.get_mut(id) else { return };
         if session.preparing != prepared.preparing {
-            return; // The session has given it up.
+            return; // The session has abandoned this request.
         }
+
+        // A missing object or privilege may be due to a stale catalog, so catch up and retry once.
         let unknown = match &prepared.result {
             Ok(bound) => {
                 bound.statement().is_some_and(|it| refuses_role(session.pg.settings(), it))
@@ -203,12 +210,14 @@ impl Sessions {
             self.wait_for_catalog(id, Awaited::Text(prepared.wanted));
             return;
         }
+
         match (prepared.wanted, prepared.result) {
             (Wanted::Again, Ok(Bound::Statement(statement))) => {
                 self.run_again(services, id, statement);
             }
             (Wanted::Again, Err(error)) => self.fail_running(services, id, error),
             (wanted, Ok(bound)) => {
+                // Cache the result only if the catalog has not changed meanwhile.
                 let version = prepared.catalog_version;
                 if version == self.catalog.snapshot().version() {
                     self.cache.keep(session.pg.settings(), &wanted, &bound);
@@ -250,7 +259,7 @@ impl Sessions {
     ) {
         let Some(session) = self.live.get(wait.session) else { return };
         if session.preparing != wait.preparing {
-            return; // The session has given it up.
+            return; // The session has abandoned this request.
         }
         let id = wait.session;
         if !self.keeps_tables(id) {

@@ -178,6 +178,7 @@ impl Sessions {
     }
 
     fn serve_own(&mut self, services: &mut TxnServices<'_>, id: SessionId, output: &mut OwnOutput) {
+        // Exchange bytes with the session until no input is left.
         let mut called = None;
         loop {
             while let Some(out) = self.take_out(id, TAKE_BYTES) {
@@ -193,11 +194,14 @@ impl Sessions {
             }
             output.has_moved = true;
         }
+
+        // A call ends with its reply, or when the session closes.
         output.asked.extend(self.next_event(id).map(|event| (id, event)));
         let is_closing = self.is_closing(id);
         let own = self.own.open.get_mut(&id).expect("the session is open");
         let called = called.or_else(|| is_closing.then(|| own.caller.abandon()));
         let Some(called) = called else { return };
+
         match own.recipient.take() {
             Some(Recipient::Statement(token)) => {
                 output.ended.push((token, control::encode_outcome(&called)));

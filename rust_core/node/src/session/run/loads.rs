@@ -88,6 +88,7 @@ impl Sessions {
         id: SessionId,
         (statement, parameters): (&Arc<Prepared>, &mut Arc<[Datum]>),
     ) -> Result<Arc<Prepared>, LoadEnd> {
+        // Every member must support bulk loads, and the plan must qualify.
         let features = services.leaders.common_features();
         let is_supported = |planned: &Arc<Planned>| {
             (LOADS | planned.additions) & !features == 0 && is_loadable(planned)
@@ -95,6 +96,8 @@ impl Sessions {
         if statement.plan_error.is_some() || !statement.query().is_some_and(is_supported) {
             return Err(LoadEnd::Unsupported);
         }
+
+        // These obstacles may pass, so they only postpone the load.
         let begun = PendingStatement {
             statement: Arc::clone(statement),
             parameters: Arc::clone(parameters),
@@ -109,6 +112,7 @@ impl Sessions {
         {
             return Err(LoadEnd::Postponed);
         }
+
         let runs = self.with_settings(services, id, (statement, parameters), true);
         let runs = runs.map_err(|_| LoadEnd::Postponed)?;
         let constraints = self.live[id].pg.settings().constraints();

@@ -77,6 +77,8 @@ impl Sessions {
         planned: &Arc<Planned>,
     ) -> bool {
         let Some(query) = plannable(planned) else { return false };
+
+        // A query on local tables needs a plan only to run in parallel.
         let session = &mut self.live[id];
         let (is_distributed, is_too_large) =
             (is_distributed(query), query.encoded.len() > TREE_BYTES_MAX);
@@ -85,6 +87,7 @@ impl Sessions {
         {
             return false;
         }
+
         let reason = if session.pg.settings().has_pushdown() {
             is_too_large.then_some("the statement is too large to plan")
         } else {
@@ -93,6 +96,8 @@ impl Sessions {
         if let Some(reason) = reason {
             return self.run_plan(services, id, query, Arc::new(Plan::spanning(reason)));
         }
+
+        // Reuse a cached plan.
         let catalog = self.catalogs.of(session);
         let rows = || self.catalog.estimated_rows(&query.tables);
         let cached = session
@@ -101,6 +106,8 @@ impl Sessions {
         if let Some(plan) = cached.flatten() {
             return self.run_plan(services, id, query, plan);
         }
+
+        // Small local tables are not worth parallel work. Cache that decision too.
         let rows = rows();
         if !is_distributed && rows.iter().all(|rows| *rows < PARALLEL_ROWS_MIN) {
             if session.plans_are_shared() {
@@ -109,6 +116,8 @@ impl Sessions {
             }
             return false;
         }
+
+        // Request a plan from the control plane.
         session.timing.wait(services.now, Some(Wait::Decision));
         self.routes.count_request();
         self.ask(
@@ -130,6 +139,8 @@ impl Sessions {
         let running = self.live.running(id);
         let Some(planned) = running.and_then(Running::query).cloned() else { return };
         let query = planned.explained.as_ref().unwrap_or(&planned);
+
+        // An invalid answer does not fail the query, which then runs without pushdown.
         let plan = Arc::new(Plan::decode(encoded, &query.query).unwrap_or_else(|error| {
             Plan::spanning(&format!("the planner's answer is invalid: {error}"))
         }));
@@ -145,6 +156,7 @@ impl Sessions {
             );
             self.routes.keep(query, &catalog, route);
         }
+
         if !self.run_plan(services, id, query, plan) {
             let group = route.group.filter(|_| planned.explained.is_none());
             self.follow(services, id, Route { group });

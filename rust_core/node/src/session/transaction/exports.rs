@@ -95,6 +95,8 @@ impl Session {
             let message = "SET TRANSACTION SNAPSHOT must be called before any query";
             return Err(Error::new(sqlstate::ACTIVE_SQL_TRANSACTION, message));
         }
+
+        // Share the exporter's read timestamp and snapshot.
         let share =
             |(at, snapshot): &(_, Option<Snapshot>)| (*at, snapshot.as_ref().map(Snapshot::again));
         let Some((read_ts, snapshot)) = exports.lock().get(name).map(share) else {

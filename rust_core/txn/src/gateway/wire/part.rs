@@ -97,6 +97,8 @@ pub fn read_locks(fragment: &mut Fragment, input: &mut Decoder<'_>) -> Read<()> 
     }
     fragment.lock_timeout_ms = input.u32()?;
     fragment.grant = maybe(input, read_grant)?;
+
+    // The writer omits trailing fields that are unset.
     if fields > 2 {
         fragment.intents = read_stamps(input)?.into();
     }

@@ -147,6 +147,8 @@ impl References {
         let Some(mut all) = self.all.take() else { return Ok(()) };
         let Some(row) = all.source.next()? else { return Ok(()) };
         let (of, foreign_key) = (all.table, all.foreign_key);
+
+        // The transaction's own rows get the ordinary check for a parent.
         if cx.storage.is_own(row.version) {
             let row = row.key.into();
             self.check(&ParentCheck { table: of, foreign_key, row, left: None }, cx)?;
@@ -157,6 +159,7 @@ impl References {
             if let Some(under) = place.converted_key(&values, cx.eval)?
                 && cx.storage.get(&place.relation, &under)?.is_none()
             {
+                // An older row has lost its parent. Rebuild the parent's key for the error.
                 let key = foreign_key_of(&table, foreign_key)?;
                 let mut left = vec![Datum::Null; parent.columns.len()];
                 for (column, of) in key.columns.iter().zip(&key.parent_columns) {
@@ -170,6 +173,7 @@ impl References {
                 return Err(still_referenced(&parent, &left, key, &table, &cx.eval.format));
             }
         }
+
         self.all = Some(all);
         Ok(())
     }

@@ -215,6 +215,8 @@ impl References {
         if row.is_none() && has_left {
             return Ok(()); // A moved row is checked under its new key.
         }
+
+        // The old values are stored under the key that the row had before the statement.
         let new = row.as_deref().map(|row| rows.values(row)).transpose()?;
         let before = match (from, seen) {
             (Some(from), _) => Some(from),
@@ -226,6 +228,8 @@ impl References {
             row.map(|row| rows.values(&row.bytes)).transpose()
         };
         let old = stored(before)?;
+
+        // A stored row that this one replaces is checked as a delete.
         if let Some(deleted) = stored(Some(&key).filter(|_| is_replaced && !has_left))? {
             self.queue_checks(ChangedRow {
                 table: target,
