@@ -54,9 +54,13 @@ fn parse<T: FromStr + Neg<Output = T> + Copy>(
     let Some(value) = trimmed.parse::<T>().ok().or_else(as_c) else {
         return Err(invalid_input(ty, text));
     };
+
+    // Infinity and NaN are valid when spelled out.
     if unsigned.starts_with(|c: char| c.is_ascii_alphabetic()) {
         return Ok(value);
     }
+
+    // A written number must not overflow to infinity or underflow to zero.
     let exponent: &[char] = if unsigned.starts_with("0x") || unsigned.starts_with("0X") {
         &['p', 'P']
     } else {
@@ -219,9 +223,9 @@ fn is_half_way(text: &str, value: f64) -> bool {
 
 /// The magnitudes just above and just below that of a number in scientific notation.
 fn beside(text: &str) -> (String, String) {
-    let (mantissa, exponent) = text.split_once('e').expect("scientific form");
+    let (mantissa, exponent) = text.split_once('e').expect("scientific notation has an exponent");
     let digits = mantissa.trim_start_matches('-').replace('.', "");
-    let exponent: i32 = exponent.parse().expect("an exponent that was printed");
+    let exponent: i32 = exponent.parse().expect("a printed exponent is an integer");
     let scale = exponent - (digits.len() as i32 - 1);
     // The shortest digits never end in 0, but padded ones may. The decrement then borrows from an
     // earlier digit.
@@ -233,8 +237,8 @@ fn beside(text: &str) -> (String, String) {
 
 /// Rewrites a number in scientific notation as C's `%g` would with `digits_max` digits.
 fn write_scientific(text: &str, digits_max: i32, out: &mut String) {
-    let (mantissa, exponent) = text.split_once('e').expect("scientific form");
-    let exponent: i32 = exponent.parse().expect("an exponent that was printed");
+    let (mantissa, exponent) = text.split_once('e').expect("scientific notation has an exponent");
+    let exponent: i32 = exponent.parse().expect("a printed exponent is an integer");
     let (negative, mantissa) = match mantissa.strip_prefix('-') {
         Some(rest) => (true, rest),
         None => (false, mantissa),
@@ -242,6 +246,8 @@ fn write_scientific(text: &str, digits_max: i32, out: &mut String) {
     if negative {
         out.push('-');
     }
+
+    // Keep the exponent only for very small or large values. Otherwise move the point.
     let (first, rest) = mantissa.split_at(1);
     let rest = rest.trim_start_matches('.').trim_end_matches('0');
     if exponent < -4 || exponent >= digits_max {

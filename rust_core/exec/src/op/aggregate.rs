@@ -110,18 +110,20 @@ impl Aggregator {
         // If no row is selected, the empty `groups` is a valid list.
         let is_one = groups.is_empty() && !selection.is_empty();
         let of = if is_one { Groups::One(0) } else { Groups::Each(groups) };
-        let arguments = batch.columns().get(..self.arguments).expect("arguments come first");
+        let arguments =
+            batch.columns().get(..self.arguments).expect("the leading columns are the arguments");
         self.states.accumulate(of, arguments, selection, &cx.eval.format)
     }
 
     /// Accumulates the rows that were spilled or buffered for sorting, after the input has ended.
     fn feed(&mut self, cx: &mut StepContext<'_>) -> Result<FeedProgress> {
+        // First the spilled rows, whose last column holds their group numbers.
         match self.seen.as_mut().map(|seen| seen.rest(cx)).transpose()? {
             Some(Progress::Batch(batch)) => {
                 let (rows, mut operands) = (batch.rows(), batch.into_columns());
                 let Some((_, Values::Oid(groups), _)) = operands.pop().map(Column::into_parts)
                 else {
-                    unreachable!("the groups come last");
+                    unreachable!("the last column holds the group numbers");
                 };
                 self.accumulate(Batch::new(operands, rows), &groups, None, cx)?;
                 return Ok(FeedProgress::Some);
@@ -129,6 +131,8 @@ impl Aggregator {
             Some(Progress::Yield) => return Ok(FeedProgress::Nothing),
             Some(Progress::Done) | None => {}
         }
+
+        // Then the buffered rows, which must be fully sorted before any is used.
         let Some(ordered) = &mut self.ordered else { return Ok(FeedProgress::All) };
         if !ordered.sort(cx) {
             return Ok(FeedProgress::Nothing);
@@ -138,12 +142,15 @@ impl Aggregator {
             ordered.clear();
             return Ok(FeedProgress::All);
         }
+
+        // Accumulate one batch, without the sort keys.
         let rows = cx.take(left.min(BATCH_ROWS));
         if rows == 0 {
             return Ok(FeedProgress::Nothing);
         }
         let (batch, groups) = ordered.take(rows);
-        let arguments = batch.columns().get(..self.arguments).expect("arguments come first");
+        let arguments =
+            batch.columns().get(..self.arguments).expect("the leading columns are the arguments");
         let groups = Groups::Each(&groups);
         self.states.accumulate(groups, arguments, batch.selection(), &cx.eval.format)?;
         Ok(FeedProgress::Some)

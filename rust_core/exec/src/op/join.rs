@@ -172,8 +172,9 @@ impl HashJoin {
                 self.chains.push((number, number));
                 continue;
             }
-            let (_, last) = self.chains.get_mut(chain as usize).expect("a chain for each key");
-            *self.next.get_mut(*last as usize).expect("a link for each row") = number;
+            let (_, last) =
+                self.chains.get_mut(chain as usize).expect("each key has a chain of rows");
+            *self.next.get_mut(*last as usize).expect("each row has a chain link") = number;
             *last = number;
         }
         self.built.push(batch);
@@ -200,6 +201,8 @@ impl HashJoin {
         let held = cx.eval.meter.held();
         while let Some(spill) = &mut self.spill {
             cx.eval.meter.settle(held);
+
+            // Take the next batch. `is_built` is set once the right side is exhausted.
             let progress = if self.is_built {
                 self.parts.left.step(cx)?
             } else if self.built.len() == 0 {
@@ -216,6 +219,8 @@ impl HashJoin {
                 self.clear(cx)?;
                 continue;
             };
+
+            // Distribute its rows by the join keys of its side.
             match progress {
                 Progress::Batch(batch) => {
                     let (programs, partitions) = if self.is_built {
@@ -350,11 +355,11 @@ impl HashJoin {
     /// Marks the rows of these pairs as matched, and returns the pairs if the join outputs them.
     fn keep(&mut self, probe: &mut Probe, (lefts, rights): &Pairs) -> Batch {
         for left in lefts {
-            *probe.matched.get_mut(*left as usize).expect("a flag for each row") = true;
+            *probe.matched.get_mut(*left as usize).expect("each row has a flag") = true;
         }
         if self.marks_right_rows() {
             for right in rights {
-                *self.partnered.get_mut(*right as usize).expect("a flag for each row") = true;
+                *self.partnered.get_mut(*right as usize).expect("each row has a flag") = true;
             }
         }
         if !self.keeps_pairs() {
@@ -416,7 +421,7 @@ impl HashJoin {
         let columns = self.parts.output.iter().map(|side| match side {
             Side::Left(at) => probe.batch.column(*at).gather(&rows),
             Side::Right(at) => {
-                let ty = self.parts.right_types.get(*at).expect("a type for each column");
+                let ty = self.parts.right_types.get(*at).expect("each column has a type");
                 Column::constant(*ty, &Datum::Null, rows.len())
             }
         });
@@ -438,14 +443,19 @@ impl HashJoin {
             if rows.is_empty() {
                 continue;
             }
+
+            // The left side's columns are NULL.
             let columns = self.parts.output.iter().map(|side| match side {
                 Side::Left(at) => {
-                    let ty = self.parts.left_types.get(*at).expect("a type for each column");
+                    let ty = self.parts.left_types.get(*at).expect("each column has a type");
                     Column::constant(*ty, &Datum::Null, rows.len())
                 }
-                Side::Right(at) => {
-                    self.built.columns().get(*at).expect("a column of the right side").gather(&rows)
-                }
+                Side::Right(at) => self
+                    .built
+                    .columns()
+                    .get(*at)
+                    .expect("the column is in the join's right side")
+                    .gather(&rows),
             });
             return Progress::Batch(Batch::new(columns.collect(), rows.len()));
         }
@@ -477,6 +487,8 @@ impl HashJoin {
     /// Joins the current sides, or partitions them.
     fn join_sides(&mut self, cx: &mut StepContext<'_>) -> Result<Progress> {
         let held = cx.eval.meter.held();
+
+        // Build the hash table from the right side, until it ends or spills.
         while !self.is_built && self.spill.is_none() {
             cx.eval.meter.settle(held);
             match self.parts.right.step(cx)? {
@@ -488,10 +500,14 @@ impl HashJoin {
         if self.spill.is_some() {
             return Ok(if self.partition(cx)? { Progress::Done } else { Progress::Yield });
         }
+
+        // Skip the left side if an empty right side leaves no result.
         let needs_right = matches!(self.parts.kind, JoinKind::Inner | JoinKind::Semi);
         if self.built.len() == 0 && (needs_right || self.parts.is_turned) {
             return Ok(Progress::Done);
         }
+
+        // Probe with the left side, one batch at a time.
         loop {
             cx.eval.meter.settle(held);
             if let Some(progress) = self.pairs(cx)? {
@@ -579,7 +595,7 @@ fn pair_columns(
     let column = |side: &Side| match side {
         Side::Left(at) => left.column(*at).gather(lefts),
         Side::Right(at) => {
-            right.columns().get(*at).expect("a column of the right side").gather(rights)
+            right.columns().get(*at).expect("the column is in the join's right side").gather(rights)
         }
     };
     sides.iter().map(column).collect()

@@ -20,7 +20,7 @@ use crate::key::{self, Target};
 use crate::memtable::{MemCursor, Memtable, Position};
 use crate::table::{Access, Block, Found, Table, TableCursor, Version};
 use crate::version::{LEVELS, View};
-use crate::{Direction, Error, Keyspace, Result, Sight, Span};
+use crate::{Direction, Error, Keyspace, Result, Span, Visibility};
 
 /// The bytes of a value, pinned in a cached block or a memtable.
 #[derive(Clone)]
@@ -154,7 +154,7 @@ impl Engine {
         at: &Snapshot,
         k: Keyspace,
         key: &[u8],
-        sight: &Sight,
+        sight: &Visibility,
     ) -> Result<Option<(u64, Slice)>> {
         self.inner.seen(at, k, key, sight, Access::Fill).map(|found| existing(found.hit()))
     }
@@ -165,7 +165,7 @@ impl Engine {
         at: &Snapshot,
         k: Keyspace,
         key: &[u8],
-        sight: &Sight,
+        sight: &Visibility,
     ) -> Result<Cached<Option<(u64, Slice)>>> {
         let misses = self.inner.injected_misses.load(Ordering::Relaxed);
         if misses != 0 {
@@ -218,7 +218,7 @@ impl Engine {
         at: &Snapshot,
         k: Keyspace,
         span: Span<'_>,
-        sight: Sight,
+        sight: Visibility,
         since: Option<u64>,
         direction: Direction,
     ) -> Result<VersionIter> {
@@ -345,9 +345,12 @@ impl Inner {
         if options.versioned {
             return Err(Error::InvalidArgument { what: format!("{k:?} needs a read timestamp") });
         }
+
         let view = self.view_at(at.map_or(u64::MAX, |at| at.seq().0));
         let seq = at.map_or_else(|| self.visible.load(Ordering::Acquire), |at| at.seq().0);
         let tag = key::read_tag(seq);
+
+        // Search from newest to oldest. The first entry decides, even if it is a tombstone.
         for memtable in view.memtables() {
             let list = &memtable.lists[keyspace];
             let position = list.seek(key, tag);
@@ -356,6 +359,7 @@ impl Inner {
                 return Ok(Cached::Hit((!key::is_delete(entry.tag)).then(|| Slice(pinned()))));
             }
         }
+
         let hash = key::filter_hash(key);
         for table in candidates(&view, keyspace, key, hash) {
             match table.get(&self.cache, (key, tag), access)? {
@@ -376,7 +380,7 @@ impl Inner {
         at: &Snapshot,
         k: Keyspace,
         logical: &[u8],
-        sight: &Sight,
+        sight: &Visibility,
         access: Access,
     ) -> Result<Cached<Newest>> {
         self.count_keys(1);
@@ -492,6 +496,8 @@ impl Tree for Inner {
                 sources.push(Source::Mem(MemCursor::new(memtable.clone(), keyspace)));
             }
         }
+
+        // Tables of level 0 may overlap, so each needs its own cursor.
         let inside = |table: &&Arc<Table>| {
             let (first, last) = table.logical_bounds();
             span.start.is_none_or(|start| start <= last) && span.end.is_none_or(|end| first < end)
@@ -501,6 +507,8 @@ impl Tree for Inner {
             let cursor = TableCursor::new(table.clone(), self.cache.clone(), Access::Fill);
             sources.push(Source::Table(cursor));
         }
+
+        // Each deeper level is one sorted run.
         for level in 1..LEVELS {
             let tables = levels.tables(level);
             if tables.iter().any(|table| inside(&table)) {

@@ -9,7 +9,9 @@
 
 use phantom_base::Timestamp;
 use phantom_base::sync::Arc;
-use phantom_lsm::{Batch, Engine, History, KeySpan, Keyspace, OpKind, Result, Sight, Snapshot};
+use phantom_lsm::{
+    Batch, Engine, History, KeySpan, Keyspace, OpKind, Result, Snapshot, Visibility,
+};
 
 pub use crate::horizon::IntentCommits;
 use crate::horizon::Reading;
@@ -82,14 +84,20 @@ impl ChangeScan {
         let (mut ops, mut key) = (Batch::behind(Vec::with_capacity(capacity)), Vec::new());
         let lower = from.map(|from| self.sight_at(from.0));
         let (holds, mut keys, mut next) = (RelationId::HOLDS.prefix(), 0, None);
+
         while let Some(version) = history.current() {
             key.clear();
             key.extend_from_slice(version.key);
             keys += 1;
+
+            // A full page ends before this key.
             if ops.buffer_bytes() >= *bytes as usize || keys > KEYS_MAX {
                 next = Some((key, Timestamp::MIN));
                 break;
             }
+
+            // Emit the key's row, or its changes since `from`. The first key may have been cut by
+            // the previous page.
             let cut = match &lower {
                 _ if key.starts_with(&holds) => None,
                 None => self.add_row(&mut history, &key, &mut ops).map(|()| None)?,
@@ -98,6 +106,8 @@ impl ChangeScan {
                 }
                 Some(lower) => self.add_changes(&mut history, &key, lower, &mut ops)?,
             };
+
+            // The page can also fill up between two versions of a key.
             if let Some(last) = cut {
                 next = Some((key, Timestamp(last)));
                 break;
@@ -127,7 +137,7 @@ impl ChangeScan {
         &self,
         history: &mut History,
         key: &[u8],
-        lower: &Sight,
+        lower: &Visibility,
         ops: &mut Batch,
     ) -> Result<Option<u64>> {
         let (versions, is_cut) = match self.all_versions(history, key, lower.at)? {
@@ -213,11 +223,11 @@ impl ChangeScan {
     }
 
     /// The visibility of a read at a timestamp between `from` and `to`.
-    fn sight_at(&self, at: u64) -> Sight {
+    fn sight_at(&self, at: u64) -> Visibility {
         let undecided = self.upper.sight().hidden.iter().copied();
         let mut hidden: Vec<u64> = undecided.chain(self.intents_after(at)).collect();
         hidden.sort_unstable();
-        Sight { at, hidden: hidden.into(), own: Arc::default() }
+        Visibility { at, hidden: hidden.into(), own: Arc::default() }
     }
 }
 

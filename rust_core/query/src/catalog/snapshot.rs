@@ -459,13 +459,19 @@ impl CatalogSnapshot {
     /// The snapshot after some changes of descriptors: `None` is a removed row.
     #[must_use]
     pub fn with<O: Into<Object>>(&self, version: u64, changes: Vec<(u32, Option<O>)>) -> Self {
-        assert!(version > self.version, "catalog {} was shown after {version}", self.version);
+        assert!(
+            version > self.version,
+            "catalog version {version} is not newer than {}",
+            self.version
+        );
         let mut next = self.clone();
         next.version = version;
         for (oid, change) in counted(changes.into_iter()) {
             next.forget(oid);
             let Some(object) = change.map(Into::into) else { continue };
             assert_eq!(object.oid(), oid, "a descriptor is stored under its own OID");
+
+            // Index the object by its names, its parts and its terms.
             for key in object.names() {
                 next.names.insert_mut(key, oid);
             }
@@ -473,6 +479,7 @@ impl CatalogSnapshot {
                 next.owners.insert_mut(part, oid);
             }
             next.terms.insert(&object);
+
             match object {
                 Object::Table(table) => {
                     next.tables.insert_mut(oid, Arc::new(table));

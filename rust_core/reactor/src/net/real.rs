@@ -182,12 +182,15 @@ impl RealNet {
     /// # Errors
     /// Any operating system error.
     pub fn wait(&mut self, at_most: Option<Duration>, into: &mut Vec<Ready>) -> io::Result<()> {
+        // Block only if the sender thread has no signal pending.
         let sleeps =
             at_most != Some(Duration::ZERO) && self.sender_thread.waker().prepare_to_sleep();
         let polled = self.poll.poll(&mut self.events, if sleeps { at_most } else { NO_TIME });
         if sleeps {
             self.sender_thread.waker().mark_awake();
         }
+
+        // Report completed sends, even if the poll was interrupted.
         for (conn, rest) in self.sender_thread.sent() {
             if let Some(found) = self.sockets.get_mut(conn) {
                 found.rest = rest;
@@ -198,6 +201,8 @@ impl RealNet {
             Err(error) if error.kind() == io::ErrorKind::Interrupted => return Ok(()),
             other => other?,
         }
+
+        // A token identifies the waker, the intake, a listener or a connection.
         for event in &self.events {
             let token = event.token();
             if token == WAKER {
@@ -206,7 +211,8 @@ impl RealNet {
             if token == INTAKE {
                 self.has_intake_event = true;
             } else if token.0 >= LISTENERS {
-                let number = u32::try_from(token.0 - LISTENERS).expect("given by `listen`");
+                let number =
+                    u32::try_from(token.0 - LISTENERS).expect("a listener's number fits 32 bits");
                 into.push(Ready::Accept(ListenerId(number)));
             } else if let Some(conn) = self.sockets.at(token.0) {
                 into.push(Ready::Conn {
@@ -286,7 +292,7 @@ impl Net for RealNet {
     fn dial(&mut self, to: &str) -> io::Result<ConnId> {
         // The caller resolves host names, because that blocks.
         let to: SocketAddr = to.parse().map_err(|_| {
-            io::Error::new(io::ErrorKind::InvalidInput, format!("{to} is no numeric address"))
+            io::Error::new(io::ErrorKind::InvalidInput, format!("{to} is not a numeric address"))
         })?;
         let stream = TcpStream::connect(to)?;
         prepare(&stream)?;

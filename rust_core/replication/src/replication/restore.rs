@@ -9,7 +9,9 @@ use std::sync::Arc;
 
 use phantom_base::{GroupId, LogIndex, Lsn, NodeId, Term, Timestamp};
 use phantom_log::{Level, Record, Stream};
-use phantom_lsm::{Batch, Engine, EngineOptions, Keyspace, OpKind, Ops, Sight, decompress_ops};
+use phantom_lsm::{
+    Batch, Engine, EngineOptions, Keyspace, OpKind, Ops, Visibility, decompress_ops,
+};
 use phantom_mvcc::Reader;
 use phantom_mvcc::key::{RelationId, SYSTEM_SET, value_of};
 use phantom_raft::{HardState, Members};
@@ -53,7 +55,7 @@ impl Restorer {
     pub fn create(fs: Arc<dyn Vfs>, dir: &Path, name: [u8; 16], kept: Vec<u32>) -> Result<Self> {
         let engine = Engine::open(fs, dir, EngineOptions::new(name, Arc::new(NoClock)))?;
         if engine.log().node_state(node_slot::FORMATION).is_some() {
-            return Err(Error::BadFormation("cannot be restored over"));
+            return Err(Error::BadFormation("already exists in the directory to restore into"));
         }
         Ok(Self { engine: Arc::new(engine), kept })
     }
@@ -82,7 +84,7 @@ impl Restorer {
 
     /// The rows of a relation that have been written so far.
     pub fn rows(&self, relation: u64) -> phantom_base::Result<Vec<Vec<u8>>> {
-        let reader = Reader::newest(Arc::clone(&self.engine), Sight::up_to(u64::MAX));
+        let reader = Reader::newest(Arc::clone(&self.engine), Visibility::up_to(u64::MAX));
         let relation = relation_of(relation);
         let (mut scan, mut rows) = (reader.scan(&relation.prefix(), &relation.end())?, Vec::new());
         while let Some(entry) = scan.next()? {
@@ -108,6 +110,8 @@ impl Restorer {
                 None => ops.delete_at(Keyspace::DATA, &key, at.0),
             };
         }
+
+        // Give each group a single member, and a log that begins after the restored state.
         let mark = Mark { index: INDEX, newest: at, ..Mark::default() }.encode();
         let members = Members::founding(&[FOUNDER], &[]).encode();
         let hard =
@@ -124,6 +128,8 @@ impl Restorer {
                 Record::Release { stream, index: INDEX.0, term: TERM.0 },
             ]);
         }
+
+        // The log must be durable before the tables that refer to it.
         let log = self.engine.log();
         let end = log.push(&records)?;
         log.commit(end, Level::Durable)?;

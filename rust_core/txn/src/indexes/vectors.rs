@@ -13,7 +13,7 @@ use phantom_index::derived::{
     Files, Format, Generation, Index, Notes, Part, Replacement, remove_files_except,
 };
 use phantom_index::vectors::{Build, Options, Query, VectorBody, Vectors};
-use phantom_lsm::Sight;
+use phantom_lsm::Visibility;
 use phantom_mvcc::key::{RelationId, group_of_set};
 use phantom_mvcc::{Overlay, Reader, View};
 use phantom_query::catalog::{self, Table, Term, layout_of};
@@ -35,7 +35,7 @@ type Id = (RelationId, u32);
 /// A generation that statements can search.
 pub(super) struct Published {
     generation: Arc<Generation<VectorBody>>,
-    sight: Sight,
+    sight: Visibility,
     options: Options,
 }
 
@@ -165,6 +165,8 @@ impl VectorIndexes {
             self.tables =
                 (catalog.version(), catalog.tables_with(Term::VectorIndex).cloned().collect());
         }
+
+        // Keep an open index, unless its options have changed or it is no longer watched.
         let mut before = std::mem::take(&mut self.open);
         for table in &self.tables.1 {
             for index in table.indexes.iter().filter(|index| index.method.hnsw().is_some()) {
@@ -186,6 +188,8 @@ impl VectorIndexes {
                 }
             }
         }
+
+        // Close the remaining ones, and remove their files on a worker.
         for id in before.keys() {
             watcher.unwatch_vectors(*id);
         }
@@ -310,7 +314,7 @@ impl Open {
     /// Takes the result of a refresh, and returns the data to publish.
     fn finish_refresh(
         &mut self,
-        sight: &Sight,
+        sight: &Visibility,
         result: Option<Generation<VectorBody>>,
         now: Nanos,
     ) -> Option<Published> {

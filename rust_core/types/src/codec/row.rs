@@ -93,6 +93,8 @@ impl RowLayout {
     pub fn encode(&self, values: &[Datum], out: &mut Vec<u8>) -> Result<()> {
         assert_eq!(values.len(), self.types.len(), "a value for each column");
         let start = out.len();
+
+        // Sort the values into the NULL bitmap, the fixed part and the variable part.
         let mut variable = Vec::new();
         let mut ends = Vec::with_capacity(self.sums.last().map_or(0, |sum| sum.1));
         let mut fixed = Vec::with_capacity(self.sums.last().map_or(0, |sum| sum.0));
@@ -110,6 +112,8 @@ impl RowLayout {
                 }
             }
         }
+
+        // Write the parts. End offsets take four bytes only if two are not enough.
         let wide = variable.len() > usize::from(u16::MAX);
         out.push(FORMAT | if wide { WIDE } else { 0 });
         out.extend_from_slice(&(values.len() as u16).to_le_bytes());
@@ -123,6 +127,7 @@ impl RowLayout {
             }
         }
         out.extend_from_slice(&variable);
+
         let len = out.len() - start;
         if len > ROW_BYTES_MAX {
             return Err(Error::new(
@@ -173,7 +178,7 @@ impl RowLayout {
     }
 
     /// Splits rows into runs of equal shape. Usually there is a single run.
-    fn alike<'r, 'a>(&self, rows: &'r [&'a [u8]]) -> Result<Vec<Alike<'r, 'a>>> {
+    fn alike<'r, 'a>(&self, rows: &'r [&'a [u8]]) -> Result<Vec<RowRun<'r, 'a>>> {
         let mut found = Vec::new();
         let mut left = rows;
         while let Some(first) = left.first() {
@@ -182,7 +187,7 @@ impl RowLayout {
             let is_other =
                 |row: &&[u8]| row.first_chunk::<HEAD_BYTES>() != head || row.len() < shape.data;
             let (rows, rest) = left.split_at(left.iter().position(is_other).unwrap_or(left.len()));
-            found.push(Alike { shape, rows });
+            found.push(RowRun { shape, rows });
             left = rest;
         }
         Ok(found)
@@ -191,12 +196,14 @@ impl RowLayout {
     /// Decodes one column of many rows, dispatching on the type once.
     fn decode_column(
         &self,
-        rows: &[Alike<'_, '_>],
+        rows: &[RowRun<'_, '_>],
         column: usize,
         default: &Datum,
         count: usize,
     ) -> Result<Column> {
         let ty = self.types[column];
+
+        // Common types are decoded in bulk, if every row stores the column.
         let has_all = rows.iter().all(|rows| column < rows.shape.columns);
         if let (Place::Fixed(offset, _), true) = (self.places[column], has_all)
             && let Some(values) = numbers_of(ty, rows, offset)
@@ -208,8 +215,10 @@ impl RowLayout {
         {
             return Ok(Column::from_parts(ty, values, nulls_of(rows, column, count)));
         }
+
+        // Otherwise go row by row. A row older than the column takes the default.
         let mut out = Column::with_capacity(ty, count);
-        for Alike { shape, rows } in rows {
+        for RowRun { shape, rows } in rows {
             for bytes in *rows {
                 let row = Row { layout: self, bytes, shape: *shape };
                 if column >= shape.columns {
@@ -230,14 +239,15 @@ impl RowLayout {
     fn variables_of(
         &self,
         ty: TypeId,
-        rows: &[Alike<'_, '_>],
+        rows: &[RowRun<'_, '_>],
         (column, index): (usize, usize),
         count: usize,
     ) -> Result<Option<Values>> {
         let malformed = || corrupt(&format!("has an invalid {ty} value"));
-        let rows = rows.iter().flat_map(|Alike { shape, rows }| {
+        let rows = rows.iter().flat_map(|RowRun { shape, rows }| {
             rows.iter().map(|bytes| Row { layout: self, bytes, shape: *shape })
         });
+
         if ty == TypeId::NUMERIC {
             let mut values = Vec::with_capacity(count);
             for row in rows {
@@ -252,6 +262,8 @@ impl RowLayout {
         if !ty.is_text() && ty != TypeId::BPCHAR {
             return Ok(None);
         }
+
+        // Concatenate the texts, so that UTF-8 is validated in one call.
         let (mut bytes, mut ends) = (Vec::with_capacity(count * 16), Vec::with_capacity(count));
         for row in rows {
             bytes.extend_from_slice(row.variable(index)?);
@@ -273,7 +285,7 @@ struct Shape {
 }
 
 /// A run of consecutive rows with the same shape.
-struct Alike<'r, 'a> {
+struct RowRun<'r, 'a> {
     shape: Shape,
     rows: &'r [&'a [u8]],
 }
@@ -360,7 +372,7 @@ fn is_null(row: &[u8], column: usize) -> bool {
 }
 
 /// The null bitmap of a column that all rows have.
-fn nulls_of(rows: &[Alike<'_, '_>], column: usize, count: usize) -> Nulls {
+fn nulls_of(rows: &[RowRun<'_, '_>], column: usize, count: usize) -> Nulls {
     let mut nulls = Nulls::none(count);
     if !rows.iter().any(|alike| alike.rows.iter().any(|row| is_null(row, column))) {
         return nulls;
@@ -374,7 +386,7 @@ fn nulls_of(rows: &[Alike<'_, '_>], column: usize, count: usize) -> Nulls {
 }
 
 /// The values of a column that all rows have, if its type is stored as a plain number.
-fn numbers_of(ty: TypeId, rows: &[Alike<'_, '_>], offset: usize) -> Option<Values> {
+fn numbers_of(ty: TypeId, rows: &[RowRun<'_, '_>], offset: usize) -> Option<Values> {
     Some(match ty {
         TypeId::BOOL => Values::Bool(fixed(rows, offset, |[byte]| byte != 0)),
         TypeId::CHAR => Values::Char(fixed(rows, offset, u8::from_le_bytes)),
@@ -393,12 +405,12 @@ fn numbers_of(ty: TypeId, rows: &[Alike<'_, '_>], offset: usize) -> Option<Value
 
 /// Reads the fixed-width field at `offset` from each row.
 fn fixed<T, const N: usize>(
-    rows: &[Alike<'_, '_>],
+    rows: &[RowRun<'_, '_>],
     offset: usize,
     read: impl Fn([u8; N]) -> T,
 ) -> Vec<T> {
     let mut out = Vec::with_capacity(rows.iter().map(|rows| rows.rows.len()).sum());
-    for Alike { shape, rows } in rows {
+    for RowRun { shape, rows } in rows {
         let at = shape.fixed + offset;
         out.extend(rows.iter().map(|row| {
             let bytes = row[at..].first_chunk();

@@ -202,9 +202,10 @@ impl<'a> Compiler<'a> {
             Ok(if excluded.is_some() { Bound::Excluded(value) } else { Bound::Included(value) })
         };
         let (low, high) = (bound(&range.gte, &range.gt)?, bound(&range.lte, &range.lt)?);
+
+        // Text is searched as a range of terms.
         if field.is_textual() {
-            let term =
-                |(term, _): (Option<Term>, u64)| term.expect("the operands of text are text");
+            let term = |(term, _): (Option<Term>, u64)| term.expect("a text field has text bounds");
             let low = if low == Bound::Unbounded {
                 Bound::Included(term_of(range.field, ""))
             } else {
@@ -215,6 +216,8 @@ impl<'a> Compiler<'a> {
                 Some(range.field),
             ));
         }
+
+        // Numbers are searched in their column, with both bounds made inclusive.
         let included = |bound, step, unbounded| match bound {
             Bound::Included((_, bits)) => Some(bits),
             Bound::Excluded((_, bits)) => u64::checked_add_signed(bits, step),

@@ -28,7 +28,7 @@ pub(super) fn create_composite(
     binder: &mut Binder<'_>,
     create: &protobuf::CompositeTypeStmt,
 ) -> Result<Body> {
-    let range = create.typevar.as_ref().expect("CREATE TYPE names one");
+    let range = create.typevar.as_ref().expect("CREATE TYPE has a name");
     let words = words_of(range);
     let name = user_type::new_type_name(binder, &words)?;
     check_count(create.coldeflist.len())?;
@@ -71,7 +71,7 @@ pub(in crate::bind) fn alter_composite(
     alter: &protobuf::AlterTableStmt,
 ) -> Result<Body> {
     let (range, catalog) =
-        (alter.relation.as_ref().expect("ALTER TYPE names one"), binder.context.catalog);
+        (alter.relation.as_ref().expect("ALTER TYPE has a name"), binder.context.catalog);
     let name = user_type::changed_type(binder, &words_of(range), |it| {
         format!("\"{it}\" is not a composite type")
     })?;
@@ -83,6 +83,8 @@ pub(in crate::bind) fn alter_composite(
         ));
     };
     binder.rest_on(old.ty());
+
+    // Refuse a type that is nested in another type.
     let (mut columns, is_own) =
         (old.columns.clone(), |it: &Column| it.ty.user_type() == Some(old.ty()));
     if let Some(user) = catalog.user_types().find(|it| it.columns.iter().any(is_own)) {
@@ -91,6 +93,8 @@ pub(in crate::bind) fn alter_composite(
             user.name
         )));
     }
+
+    // Apply the commands to a copy of the attributes.
     for command in &alter.cmds {
         let Some(Node::AlterTableCmd(command)) = inner(Some(command)) else { continue };
         let new = match inner(command.def.as_deref()) {
@@ -112,6 +116,7 @@ pub(in crate::bind) fn alter_composite(
             (Some(at), None) => drop(columns.remove(at)),
         }
     }
+
     if columns.iter().any(is_own) {
         let message = format!("composite type {} cannot be made a member of itself", old.name);
         return Err(Error::new(sqlstate::INVALID_TABLE_DEFINITION, message));

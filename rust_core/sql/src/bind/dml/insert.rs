@@ -48,6 +48,8 @@ impl Binder<'_> {
         let table = self.range_variable(range)?;
         let (target, scope) = self.table_scope(&table, range)?;
         let with = self.with_clause(insert.with_clause.as_ref())?;
+
+        // Bind the source: DEFAULT VALUES, a VALUES list or a query.
         let wanted = self.insert_columns(&insert.cols, &table)?;
         let (rows, from) = match inner(insert.select_stmt.as_deref()) {
             None => (vec![self.default_row(&table, &[])?], Vec::new()),
@@ -64,6 +66,8 @@ impl Binder<'_> {
                 self.insert_found(node, &wanted, &table, insert)?
             }
         };
+
+        // The target table is in scope only for ON CONFLICT and RETURNING.
         self.level.scope = scope;
         let Conflicts { is_skipped, arbiters, update } = match &insert.on_conflict_clause {
             None => Conflicts::default(),
@@ -142,6 +146,8 @@ impl Binder<'_> {
                 format!("cannot insert a non-DEFAULT value into column \"{}\"", column.name);
             return Err(generation::not_writable(message, column));
         }
+
+        // OVERRIDING matters only for identity columns.
         let Some(ColumnDefault::Sequence(_, identity)) = column.default else {
             return self.assignment(value, table, attnum);
         };
@@ -199,7 +205,7 @@ impl Binder<'_> {
             let found = || self.ranges.get(&relation).map(|range| range.column(relation, own));
             let value = value.or_else(found).expect("the relation is in scope");
             let bound = self.inserted(Some((value, location)), table, *attnum, insert)?;
-            *row.get_mut(usize::from(*attnum) - 1).expect("a column of the table") = bound;
+            *row.get_mut(usize::from(*attnum) - 1).expect("the column is in the table") = bound;
         }
         Ok((vec![row], vec![JoinTree::Derived(Box::new(derived))]))
     }
@@ -222,11 +228,14 @@ impl Binder<'_> {
             };
             (protobuf::Node { node: Some(Node::ResTarget(Box::new(target))) }, *attnum)
         };
+
+        // A column with DEFAULT is omitted, which gives it its default.
         let given = values
             .iter()
             .zip(wanted)
             .filter(|(it, _)| !matches!(it.node, Some(Node::SetToDefault(_))));
         let (target_list, wanted): (Vec<_>, Vec<u16>) = given.map(target).unzip();
+
         let select = protobuf::SelectStmt {
             target_list,
             op: SetOperation::SetopNone.into(),
@@ -290,7 +299,7 @@ impl Binder<'_> {
             let mut row = defaults.clone().expect("the defaults are bound");
             for (value, attnum) in bound.into_iter().zip(wanted) {
                 let bound = self.inserted(value, table, *attnum, insert)?;
-                *row.get_mut(usize::from(*attnum) - 1).expect("a column of the table") = bound;
+                *row.get_mut(usize::from(*attnum) - 1).expect("the column is in the table") = bound;
             }
             rows.push(row);
         }

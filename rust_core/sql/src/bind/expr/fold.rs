@@ -256,8 +256,10 @@ impl Folder<'_> {
     /// not folded.
     fn connective(&self, expr: &mut Expr, decides: bool) -> Result<()> {
         let (ExprKind::And(of) | ExprKind::Or(of)) = &mut expr.kind else {
-            unreachable!("the caller matched it");
+            unreachable!("the caller matched the variant");
         };
+
+        // Flatten nested uses of the same operator, and drop constants that do not decide.
         let mut pending: Vec<Expr> = std::mem::take(of);
         pending.reverse();
         let mut has_null = false;
@@ -286,6 +288,8 @@ impl Folder<'_> {
                 },
             }
         }
+
+        // One NULL must stay: it is the result if no other operand decides.
         if has_null {
             of.push(Expr::constant(Datum::Null, TypeId::BOOL));
         }
@@ -300,8 +304,9 @@ impl Folder<'_> {
     /// Folds CASE: drops WHENs that are never true, and everything after one that always is.
     fn case(&self, expr: &mut Expr) -> Result<()> {
         let ExprKind::Case { whens, otherwise } = &mut expr.kind else {
-            unreachable!("the caller matched it");
+            unreachable!("the caller matched the variant");
         };
+
         let mut at = 0;
         while let Some((condition, value)) = whens.get_mut(at) {
             self.fold(condition)?;
@@ -310,6 +315,8 @@ impl Folder<'_> {
                 continue;
             }
             self.fold(value)?;
+
+            // The value of a WHEN that always holds becomes the ELSE.
             if is_true(condition) {
                 *otherwise = Some(Box::new(value.clone()));
                 whens.truncate(at);
@@ -320,6 +327,7 @@ impl Folder<'_> {
             }
             at += 1;
         }
+
         if let Some(otherwise) = otherwise {
             self.fold(otherwise)?;
         }
@@ -332,7 +340,7 @@ impl Folder<'_> {
     /// Folds COALESCE: drops NULLs, and everything after a constant.
     fn coalesce(&self, expr: &mut Expr) -> Result<()> {
         let ExprKind::Coalesce(of) = &mut expr.kind else {
-            unreachable!("the caller matched it");
+            unreachable!("the caller matched the variant");
         };
         let mut at = 0;
         while let Some(candidate) = of.get_mut(at) {

@@ -34,11 +34,11 @@ pub(in crate::bind) enum Resolved {
 
 /// An argument as it was written.
 struct Argument {
-    value: Given,
+    value: ArgumentValue,
     location: i32,
 }
 
-enum Given {
+enum ArgumentValue {
     Value(Expr),
     Row(RowValue),
 }
@@ -60,8 +60,8 @@ const ROW: TypeId = TypeId::BOOL;
 impl Argument {
     fn ty(&self) -> TypeId {
         match &self.value {
-            Given::Value(value) => value.ty,
-            Given::Row(_) => ROW,
+            ArgumentValue::Value(value) => value.ty,
+            ArgumentValue::Row(_) => ROW,
         }
     }
 }
@@ -106,10 +106,12 @@ impl Candidate {
         for (at, argument) in matching.places.iter().zip(arguments) {
             let (place, parameter) = parameters[*at];
             let ty = match (scalar_type(parameter.declared, catalog), &argument.value) {
-                (Some(ty), Given::Value(_)) => matching.argument_type(*at, ty),
-                (Some(ty), Given::Row(_)) if ty.is_composite() => ROW,
-                (None | Some(TypeId::ANYELEMENT), Given::Row(_))
-                | (None, Given::Value(Expr { kind: ExprKind::Const(Datum::Null), .. })) => ROW,
+                (Some(ty), ArgumentValue::Value(_)) => matching.argument_type(*at, ty),
+                (Some(ty), ArgumentValue::Row(_)) if ty.is_composite() => ROW,
+                (None | Some(TypeId::ANYELEMENT), ArgumentValue::Row(_))
+                | (None, ArgumentValue::Value(Expr { kind: ExprKind::Const(Datum::Null), .. })) => {
+                    ROW
+                }
                 _ => return None,
             };
             places.push(place);
@@ -149,8 +151,8 @@ fn is_replaced(procedure: &catalog::Signature, routines: &[Arc<Routine>]) -> boo
 /// A call with the types of its arguments, for errors.
 fn shown_call(binder: &Binder<'_>, site: &CallSite<'_>, arguments: &[Argument]) -> String {
     let type_name = |argument: &Argument| match &argument.value {
-        Given::Value(value) => binder.type_name(value.ty),
-        Given::Row(_) => "record".to_owned(),
+        ArgumentValue::Value(value) => binder.type_name(value.ty),
+        ArgumentValue::Row(_) => "record".to_owned(),
     };
     site.shown(arguments.iter().map(type_name).collect())
 }
@@ -229,8 +231,8 @@ impl Binder<'_> {
         let arguments = self.given_arguments(call)?;
         let Some(chosen) = self.choose_routine(call, &routines, &arguments, false)? else {
             let value = |argument: Argument| match argument.value {
-                Given::Value(value) => value,
-                Given::Row(_) => unreachable!("no built-in function is chosen for a row"),
+                ArgumentValue::Value(value) => value,
+                ArgumentValue::Row(_) => unreachable!("no built-in function is chosen for a row"),
             };
             let arguments = arguments.into_iter().map(value).collect();
             let site = CallSite::of(self, call)?;
@@ -251,7 +253,7 @@ impl Binder<'_> {
         let inlined = self.at(call.location, inlined)?;
         let name = callee.columns[0].name.clone();
         let value = inlined.unwrap_or_else(|| {
-            let ty = callee.columns.first().expect("a function of values has one column").ty;
+            let ty = callee.columns.first().expect("a scalar function has one column").ty;
             let kind = ExprKind::Call(self.routines.number(callee), arguments);
             Expr { kind, ty, typmod: NO_TYPMOD }
         });
@@ -346,8 +348,8 @@ impl Binder<'_> {
         for value in call.args.iter().filter_map(|node| inner(Some(value_of(node)))) {
             let location = location_of(value);
             let value = match self.row_expression(value)? {
-                Some(row) => Given::Row(row),
-                None => Given::Value(self.expr(value)?),
+                Some(row) => ArgumentValue::Row(row),
+                None => ArgumentValue::Value(self.expr(value)?),
             };
             arguments.push(Argument { value, location });
         }
@@ -367,7 +369,7 @@ impl Binder<'_> {
         let words = &site.words;
         let types: Vec<TypeId> = arguments.iter().map(Argument::ty).collect();
         let mut signatures: Vec<Vec<TypeId>> = match words[..] {
-            [name] if arguments.iter().all(|it| matches!(it.value, Given::Value(_))) => {
+            [name] if arguments.iter().all(|it| matches!(it.value, ArgumentValue::Value(_))) => {
                 let visible =
                     catalog::procedures_named(name).filter(|it| !is_replaced(it, routines));
                 builtin::overloads(&site, &types, visible).into_iter().map(|it| it.wanted).collect()
@@ -451,6 +453,8 @@ impl Binder<'_> {
         location: i32,
     ) -> Result<(Arc<Callee>, Vec<Expr>)> {
         let routine = &chosen.routine;
+
+        // Match the arguments to their parameters, and add defaults for the rest.
         let mut given: Vec<(usize, TypeId, Argument)> = Vec::new();
         for ((place, ty), argument) in chosen.places.iter().zip(&chosen.types).zip(arguments) {
             given.push((*place, *ty, argument));
@@ -458,10 +462,12 @@ impl Binder<'_> {
         for (place, parameter) in supplied(routine).filter(|(at, _)| !chosen.places.contains(at)) {
             let text = parameter.default.as_deref().expect("a candidate has all other arguments");
             let value = constants::bind_parameter_default(self, text);
-            let value = Given::Value(value?);
+            let value = ArgumentValue::Value(value?);
             let ty = scalar_type(parameter.declared, self.context.catalog).unwrap_or(ROW);
             given.push((place, ty, Argument { value, location }));
         }
+
+        // Resolve polymorphic types, and coerce the values in declared order.
         let (wanted, types): (Vec<TypeId>, Vec<TypeId>) =
             given.iter().map(|(_, ty, it)| (*ty, it.ty())).unzip();
         let concrete = |ty| polymorphic::resolve((&wanted, ty), &types).map(|(_, ty)| ty);
@@ -474,6 +480,7 @@ impl Binder<'_> {
             parameters.push(shape);
             values.extend(own.into_iter().filter(|_| parameter.mode.is_input()));
         }
+
         let (columns, is_row) =
             self.result_of(routine, &parameters, defined, &concrete).map_err(|it| {
                 if routine.result == Declared::Trigger { it } else { self.located(location, it) }
@@ -493,10 +500,12 @@ impl Binder<'_> {
         let (mut values, mut row) = (Vec::new(), None);
         for Argument { value, location } in arguments {
             match value {
-                Given::Value(value) => values.push((value, location)),
-                Given::Row(given) => row = Some(given),
+                ArgumentValue::Value(value) => values.push((value, location)),
+                ArgumentValue::Row(given) => row = Some(given),
             }
         }
+
+        // A row is one value for a composite parameter, and is otherwise passed field by field.
         let is_composite =
             scalar_type(declared, self.context.catalog).is_some_and(TypeId::is_composite);
         values.extend(row.take_if(|_| is_composite).map(|row| (row.record(), -1)));
@@ -508,6 +517,8 @@ impl Binder<'_> {
             };
             return Ok((Shape::Row(Arc::clone(&fields)), self.row_arguments(row, &fields)?));
         };
+
+        // Coerce scalar arguments, and collect variadic ones into an array.
         let ty = concrete(ty)?;
         let each =
             if is_spread { ty.element().expect("a variadic parameter is an array") } else { ty };
@@ -541,6 +552,8 @@ impl Binder<'_> {
             .zip(parameters)
             .filter(|(it, _)| it.mode.is_output())
             .collect();
+
+        // Only a record result without output parameters takes its columns from the call.
         let needs_list = routine.result == Declared::Record && outputs.is_empty();
         match (defined, needs_list) {
             (Some(defined), true) => return Ok((defined, true)),
@@ -553,6 +566,7 @@ impl Binder<'_> {
                 return Err(Error::new(sqlstate::SYNTAX_ERROR, message));
             }
         }
+
         match routine.result {
             Declared::Trigger => Err(Error::new(
                 sqlstate::FEATURE_NOT_SUPPORTED,

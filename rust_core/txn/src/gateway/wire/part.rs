@@ -1,7 +1,7 @@
 //! The CBOR encoding of a request's transaction state: isolation level, snapshot, writes and locks.
 
 use minicbor::Decoder;
-use minicbor::decode::Error as Wrong;
+use minicbor::decode::Error as DecodeError;
 use phantom_base::sync::Arc;
 use phantom_base::{Term, Timestamp};
 use phantom_mvcc::{Overlay, Own};
@@ -29,6 +29,7 @@ pub fn write_part(fragment: &Fragment, with_rows: bool, out: &mut Out<'_>) -> Wr
 /// Encodes the lock timeout, grant, intents and session fields, omitting trailing ones that are
 /// unset.
 pub fn write_locks(fragment: &Fragment, out: &mut Out<'_>) -> Written {
+    // Fields are positional, so writing one requires all those before it.
     let has_visit = fragment.visit != Visit::Untracked;
     let has_term = fragment.in_term > ANY_TERM || has_visit;
     let has_session = fragment.pid > 0 || has_term;
@@ -36,6 +37,7 @@ pub fn write_locks(fragment: &Fragment, out: &mut Out<'_>) -> Written {
     let has_intents = !fragment.intents.is_empty() || is_held;
     let fields = 2 + u64::from(has_intents) + u64::from(is_held) + u64::from(has_session);
     let fields = fields + u64::from(has_term) + u64::from(has_visit);
+
     out.array(fields)?.u32(fragment.lock_timeout_ms)?;
     match fragment.grant {
         Some(grant) => write_grant(grant, out)?,
@@ -78,7 +80,7 @@ pub fn write_stamps(stamps: impl ExactSizeIterator<Item = u64>, out: &mut Out<'_
 pub fn read_stamps(input: &mut Decoder<'_>) -> Read<Vec<u64>> {
     let stamps = list(input, stamp)?;
     if !stamps.is_sorted() {
-        return Err(Wrong::message("timestamps out of order"));
+        return Err(DecodeError::message("timestamps out of order"));
     }
     Ok(stamps)
 }
@@ -91,18 +93,22 @@ fn stamp(input: &mut Decoder<'_>) -> Read<u64> {
 pub fn read_locks(fragment: &mut Fragment, input: &mut Decoder<'_>) -> Read<()> {
     let fields = counted(input)?;
     if !(2..=7).contains(&fields) {
-        return Err(Wrong::message(format!("invalid locks with {fields} fields")));
+        return Err(DecodeError::message(format!("invalid locks with {fields} fields")));
     }
     fragment.lock_timeout_ms = input.u32()?;
     fragment.grant = maybe(input, read_grant)?;
+
+    // The writer omits trailing fields that are unset.
     if fields > 2 {
         fragment.intents = read_stamps(input)?.into();
     }
     if fields > 3 {
         fragment.held = maybe(input, |input| {
             expect_fields(input, 2)?;
-            let txn =
-                input.bytes()?.try_into().map_err(|_| Wrong::message("invalid transaction ID"))?;
+            let txn = input
+                .bytes()?
+                .try_into()
+                .map_err(|_| DecodeError::message("invalid transaction ID"))?;
             Ok(Held { txn, grant: read_grant(input)? })
         })?;
     }
@@ -156,7 +162,7 @@ pub fn read_part(fragment: Fragment, input: &mut Decoder<'_>) -> Read<Fragment> 
         0 => Level::ReadCommitted,
         1 => Level::RepeatableRead,
         2 => Level::Serializable,
-        other => return Err(Wrong::message(format!("unknown isolation level {other}"))),
+        other => return Err(DecodeError::message(format!("unknown isolation level {other}"))),
     };
     let read_ts = maybe(input, |input| Ok(Timestamp(input.u64()?)))?;
     let finish = if input.bool()? { Finish::Keep } else { Finish::Commit };
@@ -168,7 +174,7 @@ pub fn read_part(fragment: Fragment, input: &mut Decoder<'_>) -> Read<Fragment> 
     let mut overlay = Overlay::default();
     for (key, Own { row, seen }) in rows {
         if overlay.get(&key).is_some() || !overlay.allows(&key, seen) {
-            return Err(Wrong::message("inconsistent uncommitted rows"));
+            return Err(DecodeError::message("inconsistent uncommitted rows"));
         }
         overlay.write(key, row, seen);
     }

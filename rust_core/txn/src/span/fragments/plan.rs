@@ -15,7 +15,7 @@
 //! Queries and values are in the codec of bound queries. The key column is the distribution column,
 //! or the first column of a local table's primary key, or 0.
 
-use minicbor::decode::Error as Wrong;
+use minicbor::decode::Error as DecodeError;
 use minicbor::{Decoder, Encoder};
 use phantom_base::Set;
 use phantom_base::panics::contain;
@@ -148,9 +148,10 @@ fn sets_of(table: &Table, values: &[(Expr, bool)], scope: &Scope<'_>) -> Option<
 
 /// Reads a part of a statement, which shares the statement's tables and parameters.
 fn read_query(input: &mut Decoder<'_>, statement: &Query) -> Read<Query> {
-    let query = codec::decode(input.bytes()?).map_err(|it| Wrong::message(it.message.clone()))?;
+    let query =
+        codec::decode(input.bytes()?).map_err(|it| DecodeError::message(it.message.clone()))?;
     if query.is_write() || query.has_locks() {
-        return Err(Wrong::message("fragment plan writes or locks"));
+        return Err(DecodeError::message("fragment plan writes or locks"));
     }
     Ok(Query {
         relations: statement.relations.clone(),
@@ -164,13 +165,13 @@ fn read_query(input: &mut Decoder<'_>, statement: &Query) -> Read<Query> {
 fn read_relation(input: &mut Decoder<'_>, statement: &Query) -> Read<u16> {
     let relation = input.u16()?;
     let is_table = usize::from(relation) < statement.relations.len();
-    is_table.then_some(relation).ok_or_else(|| Wrong::message(format!("relation {relation}")))
+    is_table.then_some(relation).ok_or_else(|| DecodeError::message(format!("relation {relation}")))
 }
 
 fn read_pinned(input: &mut Decoder<'_>) -> Read<(Expr, bool)> {
     expect_fields(input, 2)?;
     let value = codec::decode_expr(input.bytes()?);
-    Ok((value.map_err(|it| Wrong::message(it.message.clone()))?, input.bool()?))
+    Ok((value.map_err(|it| DecodeError::message(it.message.clone()))?, input.bool()?))
 }
 
 fn read_fragment(input: &mut Decoder<'_>, statement: &Query) -> Read<FragmentPlan> {
@@ -195,6 +196,7 @@ fn read_fragment(input: &mut Decoder<'_>, statement: &Query) -> Read<FragmentPla
 /// Encodes the facts that the planner needs about a statement. `rows` has the estimated row counts
 /// of its tables.
 pub fn encode_facts(planned: &Planned, rows: &[u64]) -> Vec<u8> {
+    // Classify the functions that the query calls. An unknown one counts as volatile.
     let mut called = Set::new();
     functions_called(&planned.query, &mut called);
     let of_operators = |names: &[&'static str]| -> Vec<u32> {
@@ -213,6 +215,7 @@ pub fn encode_facts(planned: &Planned, rows: &[u64]) -> Vec<u8> {
     let distances = called.iter().copied().filter(is_distance).collect();
     let (listing, extremes) = (listing_aggregates().collect(), extreme_aggregates().collect());
     let (equalities, comparisons) = (of_operators(&["="]), of_operators(&["<", "<=", ">", ">="]));
+
     let mut bytes = Vec::new();
     let out = &mut Encoder::new(&mut bytes);
     let write = || -> Written {

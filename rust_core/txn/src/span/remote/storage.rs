@@ -8,7 +8,7 @@ use phantom_mvcc::{OWN, Overlay};
 use phantom_query::bound::LockStrength;
 use phantom_query::catalog::Table;
 
-use super::pages::{Page, Pages, RequestedSpans, Wanted, key_after};
+use super::pages::{Page, PageLookup, Pages, RequestedSpans, key_after};
 use super::{Fetcher, unexpected_reply};
 use crate::catalog::schema_value;
 use crate::leader::work::{KeyRange, PageRow, ReadKind, ShardReply};
@@ -221,7 +221,7 @@ struct Scan {
     is_backward: bool,
     /// The keys beyond `rows`.
     left: KeyRange,
-    first: Option<Wanted>,
+    first: Option<PageLookup>,
     rows: Rows,
     /// The rows that have not been returned.
     positions: std::ops::Range<usize>,
@@ -234,6 +234,8 @@ impl Scan {
         let start = self.left.0.clone().max(page.range.0.clone());
         let end = self.left.1.clone().min(page.range.1.clone());
         self.positions = page.position(&start)..page.position(&end);
+
+        // Merge the transaction's own writes over the stored rows.
         let mut own = self.overlay.span(&start, &end).peekable();
         self.rows = if own.peek().is_none() {
             Rows::Stored(page)
@@ -253,6 +255,8 @@ impl Scan {
             self.positions = 0..rows.len();
             Rows::Merged(rows.into_values().collect())
         };
+
+        // Remove the page from the range that is left to scan.
         if self.is_backward {
             self.left.1 = start;
         } else {

@@ -14,7 +14,7 @@ const REPETITIONS_MAX: u32 = 255;
 
 /// Matching options, from a flags argument or from a prefix such as `(?i)`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[expect(clippy::struct_excessive_bools, reason = "each is a letter of its own")]
+#[expect(clippy::struct_excessive_bools, reason = "the flags are independent")]
 pub(super) struct Flags {
     /// `i`: case-insensitive matching.
     pub ignores_case: bool,
@@ -279,7 +279,7 @@ impl Writer<'_> {
     }
 
     fn atom(&mut self, depth: usize) -> Result<Atom> {
-        let next = self.rest.next().expect("the caller looked at it");
+        let next = self.rest.next().expect("the caller peeked at a character");
         match next {
             '(' => return self.group(depth),
             '[' => self.bracket()?,
@@ -404,6 +404,8 @@ impl Writer<'_> {
                 self.out.push_str("\\n");
             }
         }
+
+        // A `]` in first position is a literal.
         let mut is_first = true;
         loop {
             let next = self.rest.next().ok_or_else(unbalanced)?;
@@ -412,6 +414,8 @@ impl Writer<'_> {
                 return Ok(());
             }
             is_first = false;
+
+            // A `-` makes a range, unless it comes last.
             let Some(from) = self.member(next)? else { continue };
             let mut ahead = self.rest.clone();
             let is_range = ahead.next() == Some('-') && ahead.next().is_some_and(|c| c != ']');
