@@ -411,6 +411,10 @@ class Node:
         changed = [[oid, it] for oid, it in objects.items()]
         self._core.resume(session, event, cbor2.dumps([1, changed, fields]))
 
+    def request_lookups(self, session: int, event: int, lookups: Sequence[object]) -> None:
+        """Answer a `SchemaWanted` with look-ups. The core repeats it with their results."""
+        self._core.resume(session, event, cbor2.dumps([9, cbor2.dumps(lookups)]))
+
     def answer_call(
         self,
         session: int,

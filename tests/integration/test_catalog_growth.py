@@ -41,12 +41,17 @@ MIGRATION = [
     "ALTER TABLE step DROP remark",
     "CREATE VIEW steps AS SELECT id FROM step",
     "SELECT attname FROM pg_attribute WHERE attrelid = 'steps'::regclass",
+    "GRANT SELECT ON step TO PUBLIC",
+    "GRANT SELECT ON ALL TABLES IN SCHEMA few TO PUBLIC",
+    "ALTER TABLE step OWNER TO migrator",
+    "REASSIGN OWNED BY migrator TO postgres",
     "TRUNCATE step RESTART IDENTITY",
     "DROP TABLE step CASCADE",
 ]
 
 
 def prepare(db):
+    db.execute("DROP ROLE IF EXISTS migrator; CREATE ROLE migrator")
     db.execute(f"{SUBJECT}; CREATE SCHEMA few; CREATE TABLE few.one (id int)")
     db.execute("CREATE FUNCTION one() RETURNS int RETURN 1")
 

@@ -57,3 +57,11 @@ SELECT attname, attstattarget, attstorage, attcompression, 'n_distinct=-0.5' = A
 CREATE TABLE hinted_copy WITH (fillfactor = 30) AS SELECT 1 AS k
 
 SELECT reloptions FROM pg_class WHERE relname = 'hinted_copy'
+
+CREATE TABLE hints_reset (id int)
+
+ALTER TABLE hints_reset ALTER nosuch RESET (unknown)
+
+CREATE TABLE IF NOT EXISTS hints_reset () WITH (unknown = 1)
+
+DROP TABLE hints_reset

@@ -217,3 +217,26 @@ RESET ROLE
 ALTER SCHEMA schemas_b OWNER TO postgres
 
 DROP SCHEMA schemas_b
+
+# A renamed schema keeps its OID, and so its default privileges.
+CREATE SCHEMA schemas_before
+
+ALTER DEFAULT PRIVILEGES IN SCHEMA schemas_before GRANT SELECT ON TABLES TO PUBLIC
+
+CREATE TEMP TABLE schemas_oid AS SELECT oid AS kept FROM pg_namespace WHERE nspname = 'schemas_before'
+
+ALTER SCHEMA schemas_before RENAME TO schemas_after
+
+CREATE SCHEMA schemas_before
+
+SELECT kept::regnamespace::text FROM schemas_oid
+
+CREATE VIEW schemas_after.v AS SELECT 1
+
+SELECT relacl::text FROM pg_class WHERE oid = 'schemas_after.v'::regclass
+
+DROP VIEW schemas_after.v
+
+DROP SCHEMA schemas_before, schemas_after
+
+DROP TABLE schemas_oid

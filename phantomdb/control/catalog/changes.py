@@ -2,22 +2,23 @@
 
 A change arrives with the descriptors of the objects that it names, as its transaction sees them,
 and is decided from those alone. The core writes the decision in the transaction if the descriptors
-are unchanged, and otherwise sends the change again. `rust_core/statements/src/schema/write.rs`
+are unchanged, and otherwise sends the change again. `rust_core/statements/src/schema/message`
 writes what `decode` reads. Sequences share the namespace of tables.
 """
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
-from typing import Any, ClassVar
+from typing import ClassVar, get_origin
 
 import cbor2
 
 from phantomdb.base.errors import Notice
-from phantomdb.control.catalog import domains, enumerations, namespaces
+from phantomdb.control.catalog import domains, enumerations, inheritance, namespaces, statements
 from phantomdb.control.catalog.alter import AlterTable, Truncate
 from phantomdb.control.catalog.alter.rules import check_documents
 from phantomdb.control.catalog.decisions import (
     SUCCESS,
+    Change,
     Decision,
     DependentObjectsExist,
     DuplicateTable,
@@ -25,20 +26,14 @@ from phantomdb.control.catalog.decisions import (
     WrongObjectType,
 )
 from phantomdb.control.catalog.descriptors import (
+    PG_CLASS,
     SERIAL,
-    Check,
-    Column,
     Comment,
     Descriptor,
-    Enumeration,
-    Hint,
-    Namespace,
-    Partitioning,
     SequenceOptions,
     Table,
-    decode_any,
+    UserType,
 )
-from phantomdb.control.catalog.distribution import extension
 from phantomdb.control.catalog.distribution import tables as distribution
 from phantomdb.control.catalog.foreign_keys import (
     MANY,
@@ -50,8 +45,8 @@ from phantomdb.control.catalog.foreign_keys import (
 )
 from phantomdb.control.catalog.indexes import CreateIndex, DropIndex, NewIndex, RenameIndex
 from phantomdb.control.catalog.keys import FIRST_SET
-from phantomdb.control.catalog.roles import changes as roles
-from phantomdb.control.catalog.roles import databases, grants
+from phantomdb.control.catalog.messages import Message, call, parameters_of
+from phantomdb.control.catalog.parameters import with_checked_hints
 from phantomdb.control.catalog.routines import changes as routines
 from phantomdb.control.catalog.routines.bodies import SyntaxCheck
 from phantomdb.control.catalog.routines.dependents import Subject, WithMovedRoutines, WithRoutines
@@ -59,9 +54,6 @@ from phantomdb.control.catalog.routines.descriptor import Routine
 from phantomdb.control.catalog.routines.triggers import ChangeTrigger
 from phantomdb.control.catalog.temporary import ClearSchema, WithSchema
 from phantomdb.control.catalog.views import CreateView, dependent_views
-
-#: The OID of `pg_class`.
-_PG_CLASS = 1259
 
 
 def _decide_duplicate(name: str, *, if_not_exists: bool) -> Decision:
@@ -76,7 +68,7 @@ def _with_object_oid(comment: Comment, table: Table) -> Comment:
     """Replace the object's position in a comment that LIKE has copied with the object's OID."""
     if comment.column:
         return replace(comment, oid=table.oid)
-    parts = table.indexes if comment.class_oid == _PG_CLASS else table.checks
+    parts = table.indexes if comment.class_oid == PG_CLASS else table.checks
     return replace(comment, oid=parts[comment.oid - 1].oid)
 
 
@@ -135,8 +127,15 @@ class CreateTable:
             tables[number] = _sequence(number, self.table.schema, own.name, options)
         checks = tuple(replace(check, oid=next(unused)) for check in self.table.checks)
         made = replace(
-            self.table, oid=oid, storage_id=storage_id, columns=tuple(columns), checks=checks
+            with_checked_hints(self.table),
+            oid=oid,
+            version=1,
+            storage_id=storage_id,
+            colocation=FIRST_SET,
+            columns=tuple(columns),
+            checks=checks,
         )
+        check_documents(made)
         for index in self.indexes:
             made = index.added_to(made, unused)
         for key in self.foreign_keys:
@@ -264,55 +263,99 @@ class Drop:
                 raise DependentObjectsExist(message, hint=f"You can drop {of} instead.")
 
 
-Change = (
-    CreateTable
-    | CreateSequence
-    | AlterSequence
-    | CreateIndex
-    | AlterTable
-    | RenameIndex
-    | Truncate
-    | Drop
-    | DropIndex
-    | namespaces.NamespaceChange
-    | ClearSchema
-    | CreateView
-    | roles.RoleChange
-    | databases.DatabaseChange
-    | grants.GrantRights
-    | enumerations.CreateType
-    | domains.CreateOfColumns
-    | domains.AlterDomain
-    | domains.SetAttributes
-    | enumerations.AlterType
-    | enumerations.DropTypes
-    | distribution.Distribute
-    | extension.CreateExtension
-    | extension.DropExtension
-    | routines.RoutineChange
-    | ChangeTrigger
-    | WithRoutines
-    | WithMovedRoutines
-)
+#: The dataclass or function that takes each kind of message.
+_CHANGES: dict[str, Callable[..., Change]] = {
+    "create_table": CreateTable,
+    "alter_table": AlterTable,
+    "truncate": Truncate,
+    "distribute": distribution.distribute,
+    "create_view": CreateView,
+    "create_sequence": CreateSequence,
+    "alter_sequence": AlterSequence,
+    "create_index": CreateIndex,
+    "rename_index": RenameIndex,
+    "drop_index": DropIndex,
+    "drop": Drop,
+    "create_schema": namespaces.CreateSchema,
+    "rename_schema": namespaces.RenameSchema,
+    "own_schema": namespaces.OwnSchema,
+    "drop_schema": namespaces.DropSchema,
+    "clear_schema": ClearSchema,
+    "create_enum": enumerations.CreateType,
+    "create_composite": domains.create_composite,
+    "create_domain": domains.create_domain,
+    "set_attributes": domains.SetAttributes,
+    "alter_domain": domains.AlterDomain,
+    "alter_type": enumerations.AlterType,
+    "drop_types": enumerations.DropTypes,
+    "create_routine": routines.CreateRoutine,
+    "alter_routine": routines.AlterRoutine,
+    "drop_routines": routines.DropRoutines,
+    "change_trigger": ChangeTrigger,
+}
 
 
-def decode(encoded: bytes, check_syntax: SyntaxCheck | None = None) -> Change | WithSchema:
-    """Decode a change, with the descriptors of the objects that it names.
+@dataclass(frozen=True, slots=True)
+class ReachedRoutine:
+    """A routine, and its signature for messages."""
 
-    `check_syntax` checks the SQL in the body of a new routine.
+    routine: Routine
+    signature: str
+
+
+@dataclass(frozen=True, slots=True)
+class Request:
+    """A bound change, with the descriptors that it may reach."""
+
+    change: Message
+    #: The object that has each of its names. The name of an index finds its table.
+    existing: tuple[Descriptor | None, ...] = ()
+    #: Those tables, and the tables that foreign keys, partitions and views connect with them.
+    related: tuple[Table, ...] = ()
+    #: The types that it moves or drops, and the types that are made of those.
+    types: tuple[UserType, ...] = ()
+    foreign_keys: tuple[NewForeignKey, ...] = ()
+    #: The temporary schema that it must create.
+    new_schema: str | None = None
+    routines: tuple[ReachedRoutine, ...] = ()
+    #: The OIDs of the routines that it names.
+    target_routines: tuple[int, ...] = ()
+    inherited: tuple[inheritance.Inherited, ...] = ()
+
+
+def decode(encoded: bytes, check_syntax: SyntaxCheck | None = None) -> Change:
+    """Decode a bound change, or interpret a delegated statement.
+
+    `check_syntax` checks the SQL in the body of a new routine. Raises `LookupsNeeded`, or the
+    statement's error.
     """
-    (kind, *fields), found, connected, keys, schema, *more = cbor2.loads(encoded)
-    reached = tuple(Routine.decode(*it) for listed in more for it in listed)
-    others = map(decode_any, connected) if reached else ()
-    related = tuple(it for it in others if isinstance(it, Table))
-    change: Change
-    if kind == "routine":
-        change = routines.decode(fields, reached, related, check_syntax)
-    else:
-        change = _decode([[kind, *fields], found, connected, keys])
+    message = cbor2.loads(encoded)
+    if "tree" in message:
+        return statements.interpret(message)
+    request = call(Request, message)
+    reached = {
+        it.routine.oid: replace(it.routine, signature=it.signature) for it in request.routines
+    }
+    existing = request.existing or tuple(reached[oid] for oid in request.target_routines)
+
+    # A change takes all named objects as `existing`, or else the first, and the others as `taken`.
+    target = _CHANGES[request.change.kind]
+    takes_all = get_origin(parameters_of(target).get("existing")) is tuple
+    change = call(
+        target,
+        request.change.fields,
+        existing=existing if takes_all else next(iter(existing), None),
+        taken=existing[1:],
+        related=request.related,
+        types=request.types,
+        foreign_keys=request.foreign_keys,
+        check_syntax=check_syntax,
+    )
+    inheritance.check(change, request.inherited)
+
     if reached:
-        change = _with_routines(change, related, reached)
-    return change if schema is None else WithSchema(change, schema)
+        change = _with_routines(change, request.related, tuple(reached.values()))
+    return change if request.new_schema is None else WithSchema(change, request.new_schema)
 
 
 def _with_routines(
@@ -336,117 +379,15 @@ def _with_routines(
         case enumerations.DropTypes():
             names, types = [f"type {name}" for name in change.names], change.existing
         case namespaces.DropSchema():
-            names, types = [f"schema {name}" for name in change.names], change.types
+            names, types = [f"schema {name}" for name in change.names], change.types_inside
             schemas = change.names
         case _:
             return change
-    dropped = [it for it in types if isinstance(it, Enumeration)]
+    dropped = [it for it in types if isinstance(it, UserType)]
     named = [(it.oid + at, shown(it) + "[]" * at) for it in dropped for at in (1, 0)]
     subject = Subject(names[0] if len(names) == 1 else MANY, change.cascades)
     forced = replace(change, cascades=True)
     return WithRoutines(change, forced, subject, related, reached, schemas, tuple(named))
-
-
-def _decode(encoded: list[Any]) -> Change:
-    (kind, *fields), encoded_tables, encoded_related, encoded_keys = encoded
-    of_roles = roles.decode(kind, fields, encoded_related)
-    if of_roles is not None:
-        return of_roles
-    of_databases = databases.decode(kind, fields, encoded_tables)
-    if of_databases is not None:
-        return of_databases
-    if kind == "grant" and fields[0] == "database":
-        return grants.decode(fields, [databases.read(it) for it in encoded_tables])
-    found = tuple(None if it is None else decode_any(it) for it in encoded_tables)
-    connected = [decode_any(it) for it in encoded_related]
-    related = tuple(it for it in connected if isinstance(it, Table))
-    types = tuple(it for it in connected if isinstance(it, Enumeration))
-    other = (
-        enumerations.decode(kind, fields, found, related, types)
-        or domains.decode(kind, fields, found, related)
-        or namespaces.decode(kind, fields, found, (related, types))
-        or extension.decode(kind, fields, found)
-    )
-    if other is not None:
-        return other
-    keys = tuple(NewForeignKey.read(key) for key in encoded_keys)
-    return _decode_of_relations([kind, *fields], found, related, keys)
-
-
-def _decode_of_relations(
-    change: list[Any],
-    found: tuple[Table | Namespace | Enumeration | Routine | None, ...],
-    related: tuple[Table, ...],
-    keys: tuple[NewForeignKey, ...],
-) -> Change:
-    kind, *fields = change
-    existing = tuple(it for it in found if it is None or isinstance(it, Table))
-    match kind:
-        case "create_table":
-            return replace(_create_table(fields, existing), related=related, foreign_keys=keys)
-        case "create_sequence":
-            schema, name, options, if_not_exists = fields
-            return CreateSequence(
-                schema, name, SequenceOptions.read(options), if_not_exists, existing[0]
-            )
-        case "alter_table":
-            names, actions, if_exists = fields
-            return AlterTable(tuple(names), tuple(actions), if_exists, existing, related, keys)
-        case "create_index":
-            name, index, if_not_exists = fields
-            return CreateIndex(name, NewIndex.read(index), if_not_exists, existing)
-        case "rename_index":
-            name, new, if_exists = fields
-            return RenameIndex(name, new, if_exists, existing)
-        case "alter_sequence":
-            name, options, restarts, if_exists = fields
-            return AlterSequence(
-                name, SequenceOptions.read(options), restarts, if_exists, existing[0]
-            )
-        case "truncate":
-            names, cascades, sequences = fields
-            restarted = tuple(map(Table.decode, sequences))
-            return Truncate(tuple(names), cascades, restarted, existing, related)
-        case "drop":
-            what, names, if_exists, cascades, owned = fields
-            if what == "index":
-                return DropIndex(tuple(names), if_exists, cascades, existing, related)
-            return Drop(what, tuple(names), if_exists, cascades, tuple(owned), existing, related)
-        case "create_view":
-            view, replaces, becomes_temporary, *more = fields
-            return CreateView(Table.decode(view), replaces, becomes_temporary, existing[0], *more)
-        case "grant":
-            return grants.decode(
-                fields, tuple(it for it in found if not isinstance(it, Enumeration))
-            )
-        case "trigger":
-            return ChangeTrigger(fields[0], fields[1], existing[0])
-        case "distribute":
-            return distribution.decode(fields, existing)
-        case "clear_schema":
-            return ClearSchema(fields[0], related)
-    raise AssertionError(f"unknown kind of schema change: {kind}")
-
-
-def _create_table(fields: list[Any], existing: tuple[Table | None, ...]) -> CreateTable:
-    schema, name, columns, key, key_name, sequences, indexes, checks = fields[:8]
-    if_not_exists, *options = fields[8:]
-    prefixes, mapping, comments, *more = options or ((None, None), None, ())
-    read = tuple(Column.read(column) for column in columns)
-    table = Table(0, 1, 0, FIRST_SET, schema, name, read, tuple(key), key_name)
-    table = replace(table, search_mapping=mapping, comments=tuple(map(Comment.read, comments)))
-    table = replace(
-        table, checks=tuple(Check.read(check) for check in checks), prefixes=tuple(prefixes)
-    )
-    table = replace(table, hints=tuple(Hint(*hint) for hints in more[:1] for hint in hints))
-    table = replace(table, partitioning=Partitioning.read(more[1]) if more[1:] else None)
-    check_documents(table)
-    own = tuple(
-        OwnSequence(column, identity, of, SequenceOptions.read(options))
-        for column, identity, of, options in sequences
-    )
-    new = tuple(NewIndex.read(index) for index in indexes)
-    return CreateTable(table, own, new, if_not_exists, existing[0], existing[1:])
 
 
 def _sequence(oid: int, schema: str, name: str, options: SequenceOptions) -> Table:

@@ -5,9 +5,10 @@ which takes those OIDs and returns a `Decision`.
 """
 
 from collections.abc import Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
+from typing import ClassVar, Protocol
 
-from phantomdb.base.errors import Notice, PhantomError
+from phantomdb.base.errors import Notice, NotSupported, PhantomError
 from phantomdb.control.catalog.descriptors import Descriptor
 
 #: The SQLSTATE of a plain notice.
@@ -58,10 +59,41 @@ class DependentObjectsExist(PhantomError, sqlstate="2BP01"):
 
 @dataclass(frozen=True, slots=True)
 class Decision:
-    """New descriptors by OID (`None` for a dropped object), and notices for the client."""
+    """New descriptors by OID (`None` for a dropped object), and notices for the client.
+
+    It is itself a change that needs no OIDs.
+    """
+
+    oids_needed: ClassVar[int] = 0
 
     objects: dict[int, Descriptor | None] = field(default_factory=dict)
     notices: tuple[Notice, ...] = ()
+
+    def decide(self, numbers: Sequence[int]) -> "Decision":
+        """Return itself."""
+        assert not numbers
+        return self
+
+
+class Change(Protocol):
+    """A schema change."""
+
+    @property
+    def oids_needed(self) -> int:
+        """The number of fresh OIDs needed."""
+
+    def decide(self, numbers: Sequence[int], /) -> Decision:
+        """Return the new descriptors."""
+
+
+def updated(*changed: Descriptor) -> Decision:
+    """Return the decision to write descriptors as the next versions of their objects."""
+    return Decision({it.oid: replace(it, version=it.version + 1) for it in changed})
+
+
+def unsupported(what: str, *, hint: str = "") -> NotSupported:
+    """Return the error for an absent feature."""
+    return NotSupported(f"{what} is not supported", hint=hint)
 
 
 def skipped(message: str) -> Notice:

@@ -13,7 +13,8 @@ import cbor2
 
 from phantomdb.control.catalog.keys import FIRST_SET
 from phantomdb.control.catalog.roles.access import FIRST_ROLE, Access
-from phantomdb.control.catalog.roles.descriptor import Database, Role
+from phantomdb.control.catalog.roles.descriptor import DATABASE, Database, Role
+from phantomdb.control.catalog.roles.descriptor import KIND as ROLE
 from phantomdb.control.catalog.routines.descriptor import ROUTINE, Routine, Trigger, named_in
 from phantomdb.control.catalog.stored_queries import RowSecurity, View
 
@@ -35,9 +36,11 @@ FORMAT_WITH_INVERTED = 9
 #: The formats of a table with row security, of one in a partition tree, and of a materialized view.
 FORMAT_WITH_POLICIES, FORMAT_WITH_PARTITIONS, FORMAT_MATERIALIZED = 10, 11, 12
 #: The number of the first access method that builds an inverted index.
-_FIRST_INVERTED_METHOD = 64
+FIRST_INVERTED_METHOD = 64
 #: The minimum number of fields in a descriptor that lists indexes and constraints.
 _FIELDS_WITH_RULES = 16
+#: The OID of `pg_class`.
+PG_CLASS = 1259
 #: The kinds of objects in descriptors.
 TABLE = 0
 SEQUENCE = 2
@@ -72,6 +75,11 @@ class Formula:
     text: str
     shown: str
 
+    @classmethod
+    def read(cls, fields: Sequence[Any]) -> "Formula":
+        """Decode the stored form."""
+        return cls(*fields[:2])
+
 
 @dataclass(frozen=True, slots=True)
 class Column:
@@ -102,7 +110,7 @@ class Column:
         collation, default, missing, is_dropped = [*more, *defaults[len(more) :]]
         default = tuple(default) if isinstance(default, list) else default
         own = (collation, default, missing, is_dropped)
-        generated = Formula(*fields[8][:2]) if fields[8:] and fields[8] else None
+        generated = Formula.read(fields[8]) if fields[8:] and fields[8] else None
         return cls(name, type_oid, typmod, not_null, *own, generated, *fields[9:10])
 
     def fields(self) -> list[Any]:
@@ -165,7 +173,7 @@ class KeyExpression:
     def read(cls, fields: Sequence[Any]) -> "KeyExpression":
         """Decode the stored form."""
         name, type_oid, collation, formula, is_call = fields[:5]
-        return cls(name, type_oid, collation, Formula(*formula[:2]), is_call)
+        return cls(name, type_oid, collation, Formula.read(formula), is_call)
 
     def fields(self) -> list[Any]:
         """Return the stored form."""
@@ -200,7 +208,7 @@ class Index:
         """Decode the stored form."""
         oid, storage_id, name, keys, *flags = fields[:7]
         plain = cls(oid, storage_id, name, tuple((key[0], key[1]) for key in keys), *flags)
-        expressions, condition = read_formulas(fields[7:9])
+        expressions, condition = _read_formulas(fields[7:9])
         method = tuple(fields[9]) if fields[9:] and fields[9] else None
         plain = replace(plain, included=tuple(fields[10]) if fields[10:] else ())
         return replace(plain, expressions=expressions, condition=condition, method=method)
@@ -208,7 +216,7 @@ class Index:
     @property
     def is_inverted(self) -> bool:
         """Whether the index is `gin`, `gist`, `hash` or `brin`."""
-        return self.method is not None and (self.method[0] or 0) >= _FIRST_INVERTED_METHOD
+        return self.method is not None and (self.method[0] or 0) >= FIRST_INVERTED_METHOD
 
     @property
     def is_plain(self) -> bool:
@@ -239,12 +247,12 @@ class Index:
         return [*plain, [expression.fields() for expression in self.expressions], condition, *more]
 
 
-def read_formulas(fields: Sequence[Any]) -> tuple[tuple[KeyExpression, ...], Formula | None]:
+def _read_formulas(fields: Sequence[Any]) -> tuple[tuple[KeyExpression, ...], Formula | None]:
     """Decode an index's key expressions and predicate, if the descriptor has them."""
     if not fields:
         return (), None
     expressions, condition = fields
-    return tuple(map(KeyExpression.read, expressions)), condition and Formula(*condition[:2])
+    return tuple(map(KeyExpression.read, expressions)), condition and Formula.read(condition)
 
 
 @dataclass(frozen=True, slots=True)
@@ -651,7 +659,7 @@ class Label:
 
 
 @dataclass(frozen=True, slots=True)
-class Enumeration:
+class UserType:
     """A user's type. Its OID is even and tells its kind, and that of its array type is the next."""
 
     oid: int
@@ -676,7 +684,7 @@ class Enumeration:
         """The type's name in stored expressions."""
         return f'pg_type."{self.oid}"'
 
-    def with_owner(self, owner: int) -> "Enumeration":
+    def with_owner(self, owner: int) -> "UserType":
         """Return a copy with a new owner."""
         return replace(self, access=self.access.with_owner(owner))
 
@@ -689,7 +697,7 @@ class Enumeration:
         return cbor2.dumps([*head, labels, self.comment, self.access.write(), *more])
 
     @classmethod
-    def decode(cls, encoded: bytes) -> "Enumeration":
+    def decode(cls, encoded: bytes) -> "UserType":
         """Decode a descriptor, ignoring fields that a newer release has appended."""
         values = cbor2.loads(encoded)
         _, oid, version, _, _, kind, schema, name, labels, comment, access = values[:11]
@@ -699,15 +707,22 @@ class Enumeration:
         return cls(oid, version, schema, name, read, comment, Access.read(access), *parts)
 
 
+#: The former name of `UserType`.
+Enumeration = UserType
+
 #: Any catalog descriptor.
-Descriptor = Table | Namespace | Role | Enumeration | Database | Routine
+Descriptor = Table | Namespace | Role | UserType | Database | Routine
 
 
-def decode_any(encoded: bytes) -> Table | Namespace | Enumeration | Routine:
-    """Decode the descriptor of a relation, schema, type or routine."""
-    kind = cbor2.loads(encoded)[5]
-    if kind == ROUTINE:
-        return Routine.decode(encoded)
-    if kind in _TYPE_KINDS.values():
-        return Enumeration.decode(encoded)
-    return Namespace.decode(encoded) if kind == NAMESPACE else Table.decode(encoded)
+_CLASSES: dict[int, type[Descriptor]] = {
+    NAMESPACE: Namespace,
+    ROLE: Role,
+    DATABASE: Database,
+    ROUTINE: Routine,
+    **dict.fromkeys(_TYPE_KINDS.values(), UserType),
+}
+
+
+def decode_any(encoded: bytes) -> Descriptor:
+    """Decode a descriptor of any kind."""
+    return _CLASSES.get(cbor2.loads(encoded)[5], Table).decode(encoded)

@@ -4,11 +4,12 @@ Rows store a label's position, which never changes and increases in label order.
 gaps, and a new label takes the middle of one.
 """
 
-from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
-from typing import Any, ClassVar
+from typing import ClassVar
 
 from phantomdb.base.errors import LimitExceeded, Notice, NotSupported, PhantomError, UsageError
+from phantomdb.control.catalog.actions import Rename, SetComment, SetOwner, SetSchema
 from phantomdb.control.catalog.alter import without_column
 from phantomdb.control.catalog.decisions import (
     Decision,
@@ -17,8 +18,9 @@ from phantomdb.control.catalog.decisions import (
     UndefinedObject,
     cascaded,
     skipped,
+    updated,
 )
-from phantomdb.control.catalog.descriptors import COMPOSITE, Descriptor, Enumeration, Label, Table
+from phantomdb.control.catalog.descriptors import COMPOSITE, Descriptor, Label, Table, UserType
 from phantomdb.control.catalog.foreign_keys import (
     CASCADE_HINT,
     MANY,
@@ -70,7 +72,7 @@ def _undefined(name: str) -> UndefinedObject:
 def check_name_free(name: str, taken: Iterable[Descriptor | None]) -> None:
     """Refuse a name that a type or a table has, since a table's row type shares its name."""
     for it in taken:
-        is_type = isinstance(it, Enumeration)
+        is_type = isinstance(it, UserType)
         if is_type or (isinstance(it, Table) and it.name == name and it.sequence is None):
             raise DuplicateObject(f'type "{name}" already exists')
 
@@ -105,11 +107,11 @@ class CreateType:
                 )
         positions = first_positions(len(self.labels))
         labels = map(Label, numbers[3:], positions, self.labels)
-        return Decision({oid: Enumeration(oid, 1, self.schema, self.name, tuple(labels))})
+        return Decision({oid: UserType(oid, 1, self.schema, self.name, tuple(labels))})
 
 
 def parts_using(
-    types: Iterable[Enumeration], dropped: Collection[Enumeration], *, cascades: bool
+    types: Iterable[UserType], dropped: Collection[UserType], *, cascades: bool
 ) -> Iterator[tuple[str, str]]:
     """Yield the domains and attributes that use a dropped type, each with that type.
 
@@ -131,31 +133,6 @@ def parts_using(
 
 
 @dataclass(frozen=True, slots=True)
-class AlterType:
-    """ALTER TYPE and COMMENT ON TYPE. `change` returns the new type, or only a notice.
-
-    `existing` is the type. `taken` has the objects that already use its new name, if it is renamed.
-    """
-
-    type_name: str
-    oids_needed: int
-    change: Callable[[Enumeration, Sequence[int]], Enumeration | Notice]
-    existing: Descriptor | None
-    taken: tuple[Descriptor | None, ...] = ()
-
-    def decide(self, numbers: Sequence[int]) -> Decision:
-        """Return the new descriptors. Raises `UndefinedObject`, or as `change` does."""
-        if not isinstance(self.existing, Enumeration):
-            raise _undefined(self.type_name)
-        changed = self.change(self.existing, numbers)
-        if isinstance(changed, Notice):
-            return Decision(notices=(changed,))
-        check_name_free(changed.name, self.taken)
-        changed = replace(changed, version=self.existing.version + 1)
-        return Decision({changed.oid: changed})
-
-
-@dataclass(frozen=True, slots=True)
 class AddLabel:
     """ADD VALUE: before or after `beside`, or at the end."""
 
@@ -164,7 +141,7 @@ class AddLabel:
     is_after: bool
     if_not_exists: bool
 
-    def __call__(self, of: Enumeration, numbers: Sequence[int]) -> Enumeration | Notice:
+    def __call__(self, of: UserType, numbers: Sequence[int]) -> UserType | Notice:
         """Return the type with the label.
 
         Raises `DuplicateObject`, `UsageError` or `TooManyLabels`.
@@ -197,13 +174,64 @@ def _label_index(texts: Sequence[str], text: str) -> int:
     return texts.index(text)
 
 
-def _rename_label(text: str, new: str, of: Enumeration) -> Enumeration:
+def _rename_label(text: str, new: str, of: UserType) -> UserType:
     texts = [label.text for label in of.labels]
     at = _label_index(texts, text)
     if new in texts:
         raise DuplicateObject(f'enum label "{new}" already exists')
     renamed = replace(of.labels[at], text=new)
     return replace(of, labels=(*of.labels[:at], renamed, *of.labels[at + 1 :]))
+
+
+@dataclass(frozen=True, slots=True)
+class RenameLabel:
+    """RENAME VALUE."""
+
+    text: str
+    new: str
+
+
+@dataclass(frozen=True, slots=True)
+class AlterType:
+    """ALTER TYPE and COMMENT ON TYPE.
+
+    `existing` is the type. `taken` has the objects that already use its new name, if it is renamed.
+    """
+
+    type_name: str
+    action: AddLabel | RenameLabel | Rename | SetSchema | SetOwner | SetComment
+    existing: Descriptor | None
+    taken: tuple[Descriptor | None, ...] = ()
+
+    @property
+    def oids_needed(self) -> int:
+        """The OIDs needed: one for a new label."""
+        return int(isinstance(self.action, AddLabel))
+
+    def decide(self, numbers: Sequence[int]) -> Decision:
+        """Return the new descriptors. Raises `UndefinedObject`, or the action's error."""
+        if not isinstance(self.existing, UserType):
+            raise _undefined(self.type_name)
+        changed = self._changed(self.existing, numbers)
+        if isinstance(changed, Notice):
+            return Decision(notices=(changed,))
+        check_name_free(changed.name, self.taken)
+        return updated(changed)
+
+    def _changed(self, old: UserType, numbers: Sequence[int]) -> UserType | Notice:
+        match self.action:
+            case AddLabel() as add:
+                return add(old, numbers)
+            case RenameLabel(text, new):
+                return _rename_label(text, new, old)
+            case Rename(name):
+                return replace(old, name=name)
+            case SetSchema(schema):
+                return replace(old, schema=schema)
+            case SetOwner(owner):
+                return old.with_owner(owner)
+            case SetComment(comment):
+                return replace(old, comment=comment)
 
 
 @dataclass(frozen=True, slots=True)
@@ -218,15 +246,15 @@ class DropTypes:
     existing: tuple[Descriptor | None, ...]
     related: tuple[Table, ...]
     #: The types that are made of these.
-    types: tuple[Enumeration, ...] = ()
+    types: tuple[UserType, ...] = ()
 
     def decide(self, numbers: Sequence[int]) -> Decision:
         """Return the new descriptors. Raises `UndefinedObject`, `DependentObjectsExist`."""
         assert not numbers
-        dropped: dict[int, Enumeration] = {}
+        dropped: dict[int, UserType] = {}
         notices = []
         for name, it in zip(self.names, self.existing, strict=True):
-            if isinstance(it, Enumeration):
+            if isinstance(it, UserType):
                 dropped[it.oid] = it
             elif self.if_exists:
                 notices.append(skipped(f'type "{name}" does not exist'))
@@ -251,7 +279,7 @@ class DropTypes:
 
 
 def drop_type_dependents(
-    draft: Draft, tables: Sequence[Table], of: Enumeration, *, cascades: bool
+    draft: Draft, tables: Sequence[Table], of: UserType, *, cascades: bool
 ) -> Iterator[tuple[str, str]]:
     """Drop a type's dependents in PostgreSQL's order, yielding each with its dependency.
 
@@ -344,37 +372,3 @@ def drop_views(
         if draft.get(view.oid) is not None:
             yield f"{view.kind} {shown(view)}", why
             draft.drop(view)
-
-
-def decode(
-    kind: str,
-    fields: Sequence[Any],
-    existing: tuple[Descriptor | None, ...],
-    related: tuple[Table, ...],
-    types: tuple[Enumeration, ...],
-) -> CreateType | AlterType | DropTypes | None:
-    """Decode a change from `rust_core/statements/src/schema/user_type.rs`, or return `None`."""
-    match kind, *fields:
-        case "create_type", schema, name, labels:
-            return CreateType(schema, name, tuple(labels), existing[1:])
-        case "drop_types", names, if_exists, cascades:
-            return DropTypes(tuple(names), if_exists, cascades, existing, related, types)
-        case "add_label", type_name, text, beside, is_after, if_not_exists:
-            return AlterType(
-                type_name, 1, AddLabel(text, beside, is_after, if_not_exists), existing[0]
-            )
-        case "rename_label", type_name, text, new:
-            return AlterType(type_name, 0, lambda it, _: _rename_label(text, new, it), existing[0])
-        case "rename_type", type_name, new:
-            return AlterType(
-                type_name, 0, lambda it, _: replace(it, name=new), existing[0], existing[1:]
-            )
-        case "move_type", type_name, new:
-            return AlterType(
-                type_name, 0, lambda it, _: replace(it, schema=new), existing[0], existing[1:]
-            )
-        case "own_type", type_name, owner:
-            return AlterType(type_name, 0, lambda it, _: it.with_owner(owner), existing[0])
-        case "comment_type", type_name, text:
-            return AlterType(type_name, 0, lambda it, _: replace(it, comment=text), existing[0])
-    return None

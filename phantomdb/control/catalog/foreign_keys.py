@@ -24,9 +24,9 @@ from phantomdb.control.catalog.descriptors import (
     NOT_VALID,
     SERIAL,
     Descriptor,
-    Enumeration,
     ForeignKey,
     Table,
+    UserType,
 )
 from phantomdb.control.catalog.partitions import check_partitioned
 from phantomdb.control.catalog.policies import without_policies
@@ -150,13 +150,6 @@ class NewForeignKey:
     #: The number of fresh OIDs needed.
     OIDS_NEEDED: ClassVar[int] = 1
 
-    @classmethod
-    def read(cls, fields: Sequence[Any]) -> "NewForeignKey":
-        """Decode the fields that `rust_core/statements/src/schema/foreign_keys.rs` writes."""
-        name, columns, parent, parent_columns, on_delete, on_update, set_columns, *others = fields
-        named = (name, tuple(columns), parent, tuple(parent_columns))
-        return cls(*named, on_delete, on_update, tuple(set_columns), *others)
-
     def added_to(self, table: Table, oid: int) -> Table:
         """Return `table` with this foreign key. Raises `UndefinedColumn`."""
         columns = []
@@ -180,7 +173,7 @@ class NewForeignKey:
         return replace(table, foreign_keys=(*table.foreign_keys, key))
 
 
-def shown(table: Table | Enumeration) -> str:
+def shown(table: Table | UserType) -> str:
     """Return an object's name for messages, qualified unless its schema is public or temporary."""
     is_usual = table.schema == "public" or table.schema.startswith(TEMPORARY)
     return table.name if is_usual else f"{table.schema}.{table.name}"

@@ -7,9 +7,10 @@ looking that name up yields the table.
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
-from typing import Any, ClassVar
+from typing import ClassVar
 
 from phantomdb.base.errors import NotSupported
+from phantomdb.control.catalog import parameters
 from phantomdb.control.catalog.decisions import (
     Decision,
     DependentObjectsExist,
@@ -27,21 +28,26 @@ from phantomdb.control.catalog.descriptors import (
     Index,
     KeyExpression,
     Table,
-    read_formulas,
 )
 from phantomdb.control.catalog.foreign_keys import Draft, drop_dependents, has_unique_key
 from phantomdb.control.catalog.partitions import check_partitioned
 
 
 @dataclass(frozen=True, slots=True)
-class NewIndex:
-    """An index to be created.
+class NewIndexKey:
+    """A key of a new index. `column` is empty for an expression."""
 
-    `keys` has each column's name with its flags, as in `Index`. An expression's name is empty.
-    """
+    column: str
+    descending: bool = False
+    nulls_first: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class NewIndex:
+    """An index to be created."""
 
     name: str
-    keys: tuple[tuple[str, int], ...]
+    keys: tuple[NewIndexKey, ...]
     is_unique: bool
     is_constraint: bool
     nulls_are_equal: bool
@@ -54,24 +60,15 @@ class NewIndex:
     #: The OIDs needed: one for the index, and one for its storage.
     OIDS_NEEDED: ClassVar[int] = 2
 
-    @classmethod
-    def read(cls, fields: Sequence[Any]) -> "NewIndex":
-        """Decode the fields that `rust_core/statements/src/schema/write.rs` writes."""
-        if isinstance(fields[-1], dict):
-            return replace(cls.read(fields[:-1]), parameters=tuple(fields[-1].items()))
-        name, keys, *flags = fields[:5]
-        plain = cls(name, tuple((column, of) for column, of in keys), *flags)
-        expressions, condition = read_formulas(fields[5:7])
-        method = tuple(fields[7]) if fields[7:] and fields[7] else None
-        plain = replace(plain, included=tuple(fields[8]) if fields[8:] else ())
-        return replace(plain, expressions=expressions, condition=condition, method=method)
-
     def added_to(self, table: Table, numbers: Iterator[int]) -> Table:
         """Return `table` with this index. Raises `UndefinedColumn` or `DuplicateTable`."""
         names = {table.name, *(index.name for index in table.indexes)}
         if self.name in names or (table.primary_key and self.name == table.primary_key_name):
             raise DuplicateTable(f'relation "{self.name}" already exists')
-        keys = [(self._number(table, name), flags) for name, flags in self.keys]
+        keys = [
+            (self._number(table, key.column), key.descending | key.nulls_first << 1)
+            for key in self.keys
+        ]
         index = Index(
             next(numbers),
             next(numbers),
@@ -85,7 +82,8 @@ class NewIndex:
             self.method,
             tuple(self._number(table, name) for name in self.included),
         )
-        hints = (Hint(index.oid, 0, *parameter) for parameter in self.parameters)
+        stored = parameters.checked(self.parameters, parameters.of_index(self.method))
+        hints = (Hint(index.oid, 0, name, value) for name, value in stored.items())
         return replace(table, indexes=(*table.indexes, index), hints=(*table.hints, *hints))
 
     def _number(self, table: Table, name: str) -> int:
@@ -134,6 +132,7 @@ class CreateIndex:
     index: NewIndex
     if_not_exists: bool
     existing: tuple[Table | None, ...]
+    is_concurrent: bool = False
 
     def decide(self, numbers: Sequence[int]) -> Decision:
         """Return the new descriptors.

@@ -6,11 +6,17 @@ database without a row. It gets one only to record a change, including that it w
 
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
-from typing import Any, ClassVar
+from typing import ClassVar
 
 from phantomdb.base.errors import Notice, PhantomError
-from phantomdb.control.catalog.decisions import Decision, DependentObjectsExist, cascaded, skipped
-from phantomdb.control.catalog.descriptors import Descriptor, Enumeration, Namespace, Table
+from phantomdb.control.catalog.decisions import (
+    Decision,
+    DependentObjectsExist,
+    cascaded,
+    skipped,
+    updated,
+)
+from phantomdb.control.catalog.descriptors import Descriptor, Namespace, Table, UserType
 from phantomdb.control.catalog.enumerations import drop_type_dependents, parts_using
 from phantomdb.control.catalog.foreign_keys import (
     CASCADE_HINT,
@@ -113,13 +119,17 @@ class OwnSchema:
 
 @dataclass(frozen=True, slots=True)
 class RenameSchema:
-    """ALTER SCHEMA .. RENAME. `existing` has the rows of both names, `inside` the contents."""
+    """ALTER SCHEMA .. RENAME. `existing` has the rows of both names.
+
+    The schema keeps its OID, unless either name is `public`, whose OID is fixed.
+    """
 
     oids_needed: ClassVar[int] = 2
 
     names: tuple[str, str]
     existing: tuple[Namespace | None, Namespace | None]
-    inside: tuple[Table | Enumeration, ...]
+    related: tuple[Table, ...]
+    types: tuple[UserType, ...]
 
     def decide(self, numbers: Sequence[int]) -> Decision:
         """Return the new descriptors. Raises `UndefinedSchema`, `DuplicateSchema`."""
@@ -127,11 +137,12 @@ class RenameSchema:
         _check_exists(old, row)
         if _exists(new, taken):
             raise DuplicateSchema(f'schema "{new}" already exists')
-        objects: dict[int, Descriptor | None] = {
-            it.oid: replace(it, version=it.version + 1, schema=new)
-            for it in self.inside
-            if it.schema == old
-        }
+        contents: list[Table | UserType] = [*self.related, *self.types]
+        moved = [replace(it, schema=new) for it in contents if it.schema == old]
+        if row is not None and PUBLIC not in self.names:
+            return updated(*moved, replace(row, name=new))
+
+        objects = updated(*moved).objects
         made = replace(_next_version(new, taken, numbers[:1]), is_dropped=False, comment=None)
         if row is not None:
             made = replace(made, comment=row.comment, access=row.access)
@@ -164,8 +175,12 @@ class DropSchema:
     existing: tuple[Namespace | None, ...]
     related: tuple[Table, ...]
     #: The types inside, and the types elsewhere that are made of them.
-    types: tuple[Enumeration, ...] = ()
-    other_types: tuple[Enumeration, ...] = ()
+    types: tuple[UserType, ...] = ()
+
+    @property
+    def types_inside(self) -> list[UserType]:
+        """The types in the dropped schemas."""
+        return [it for it in self.types if it.schema in self.names]
 
     @property
     def oids_needed(self) -> int:
@@ -193,7 +208,7 @@ class DropSchema:
         for table in inside:
             draft.drop(table)
         decision = draft.decision(notices)
-        dropped |= dict.fromkeys(it.oid for it in self.types)
+        dropped |= dict.fromkeys(it.oid for it in self.types_inside)
         return replace(decision, objects={**decision.objects, **dropped})
 
     def _drop_dependents(self, draft: Draft, inside: Sequence[Table]) -> list[Notice]:
@@ -221,7 +236,7 @@ class DropSchema:
             gone.append(f"{view.kind} {shown(view)}")
             why.append(f"{read.kind} {shown(read)}")
             draft.drop(view)
-        for of in self.types:
+        for of in self.types_inside:
             gone.append(f"type {of.schema}.{of.name}")
             why.append(f"schema {of.schema}")
             for description, other in drop_type_dependents(
@@ -229,7 +244,7 @@ class DropSchema:
             ):
                 gone.append(description)
                 why.append(other)
-        for what, cause in parts_using(self.other_types, self.types, cascades=self.cascades):
+        for what, cause in parts_using(self.types, self.types_inside, cascades=self.cascades):
             gone.append(what)
             why.append(cause)
 
@@ -242,31 +257,3 @@ class DropSchema:
             detail = "\n".join(f"{description} depends on {other}" for description, other in pairs)
             raise DependentObjectsExist(message, detail=detail, hint=CASCADE_HINT)
         return cascaded(gone)
-
-
-NamespaceChange = CreateSchema | CommentSchema | OwnSchema | RenameSchema | DropSchema
-
-
-def decode(
-    kind: str,
-    fields: Sequence[Any],
-    found: Sequence[Descriptor | None],
-    inside: tuple[tuple[Table, ...], tuple[Enumeration, ...]],
-) -> NamespaceChange | None:
-    """Decode a change from `rust_core/statements/src/schema/namespace.rs`, or return `None`."""
-    existing = tuple(it for it in found if it is None or isinstance(it, Namespace))
-    tables, types = inside
-    match kind, *fields:
-        case "create_schema", name, if_not_exists, owner:
-            return CreateSchema(name, if_not_exists, existing[0], owner)
-        case "comment_schema", name, text:
-            return CommentSchema(name, text, existing[0])
-        case "own_schema", name, owner, access:
-            return OwnSchema(name, owner, Access.read(access), existing[0])
-        case "rename_schema", old, new:
-            return RenameSchema((old, new), (existing[0], existing[1]), (*tables, *types))
-        case "drop_schema", names, if_exists, cascades:
-            own = tuple(it for it in types if it.schema in names)
-            others = tuple(it for it in types if it.schema not in names)
-            return DropSchema(tuple(names), if_exists, cascades, existing, tables, own, others)
-    return None

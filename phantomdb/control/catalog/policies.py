@@ -23,9 +23,9 @@ def without_policies(table: Table, gone: Collection[Policy]) -> Table:
     return with_security(replace(table, comments=comments), policies=policies)
 
 
-def put_policy(table: Table, fields: list[Any], oid: int = 0) -> tuple[Table, None]:
+def put_policy(table: Table, policy: Policy, oid: int = 0) -> tuple[Table, None]:
     """Add a policy under a new `oid`, or else replace one. Raises `DuplicateObject`."""
-    policy = Policy.read([oid or fields[0], *fields[1:]])
+    policy = replace(policy, oid=oid or policy.oid)
     others = [it for it in table.security.policies if it.oid != policy.oid]
     if any(it.name == policy.name for it in others):
         raise DuplicateObject(f'policy "{policy.name}" for table "{table.name}" already exists')
@@ -33,11 +33,7 @@ def put_policy(table: Table, fields: list[Any], oid: int = 0) -> tuple[Table, No
     return with_security(table, policies=tuple(policies)), None
 
 
-def drop_policy(
-    table: Table,
-    name: str,
-    if_exists: bool,  # noqa: FBT001 - a field of a message
-) -> tuple[Table, Notice | None]:
+def drop_policy(table: Table, name: str, *, if_exists: bool) -> tuple[Table, Notice | None]:
     """Remove a policy. Raises `UndefinedObject`."""
     if gone := [it for it in table.security.policies if it.name == name]:
         return without_policies(table, gone), None

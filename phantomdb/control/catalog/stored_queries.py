@@ -89,11 +89,6 @@ class Policy:
         tables = (it for query in self.queries for it in query.tables if it.oid == oid)
         return any(column is None or column in it.used for it in tables)
 
-    def spells(self, routine: str) -> bool:
-        """Whether a condition that is printed like a view calls a routine, and so has its name."""
-        conditions = filter(None, self.definition[3:5])
-        return any(routine in View.read(it[0]).text for it in conditions if it[1] is None)
-
     def names(self, stored_name: str) -> bool:
         """Whether a condition uses the type or routine that has this name in stored expressions."""
         types = (f'pg_type."{it.oid}"' for query in self.queries for it in query.types)

@@ -6,30 +6,19 @@ It is an ordinary schema that other sessions cannot see into. After the session 
 
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
-from typing import ClassVar, Protocol
+from typing import ClassVar
 
-from phantomdb.control.catalog.decisions import Decision
+from phantomdb.control.catalog.decisions import Change, Decision
 from phantomdb.control.catalog.descriptors import Namespace, Table
 from phantomdb.control.catalog.foreign_keys import Draft
 from phantomdb.control.catalog.roles.access import FIRST_ROLE, Access
-
-
-class Decidable(Protocol):
-    """A schema change."""
-
-    @property
-    def oids_needed(self) -> int:
-        """The number of fresh OIDs needed."""
-
-    def decide(self, numbers: Sequence[int]) -> Decision:
-        """Return the new descriptors."""
 
 
 @dataclass(frozen=True, slots=True)
 class WithSchema:
     """Wraps a change that creates an object in a temporary schema that does not exist yet."""
 
-    change: Decidable
+    change: Change
     schema: str
 
     @property

@@ -12,6 +12,7 @@ from phantomdb.base.errors import Notice, NotSupported
 from phantomdb.control.catalog.decisions import SUCCESS, Decision, DuplicateTable, WrongObjectType
 from phantomdb.control.catalog.descriptors import Table
 from phantomdb.control.catalog.keys import FIRST_SET
+from phantomdb.control.catalog.parameters import with_checked_hints
 from phantomdb.control.catalog.stored_queries import RETURNED
 
 
@@ -31,11 +32,12 @@ class CreateView:
     def decide(self, numbers: Sequence[int]) -> Decision:
         """Return the new descriptors. Raises `DuplicateTable`, `WrongObjectType`."""
         [oid] = numbers
-        name, existing = self.view.name, self.existing
+        view = with_checked_hints(self.view)
+        name, existing = view.name, self.existing
         notice = Notice(SUCCESS, f'view "{name}" will be a temporary view')
         notices = (notice,) if self.becomes_temporary else ()
         if existing is None:
-            made = replace(self.view, oid=oid, version=1, storage_id=oid, colocation=FIRST_SET)
+            made = replace(view, oid=oid, version=1, storage_id=oid, colocation=FIRST_SET)
             return Decision({oid: made}, notices)
         if self.if_not_exists:
             message = f'relation "{name}" already exists, skipping'
@@ -44,9 +46,8 @@ class CreateView:
             raise DuplicateTable(f'relation "{name}" already exists')
         if existing.kind != "view" or existing.name != name:
             raise WrongObjectType(f'"{name}" is not a view')
-        columns, view, version = self.view.columns, self.view.view, existing.version + 1
-        made = replace(existing, version=version, columns=columns, view=view, hints=self.view.hints)
-        return Decision({made.oid: made}, notices)
+        made = replace(existing, columns=view.columns, view=view.view, hints=view.hints)
+        return Decision({made.oid: replace(made, version=existing.version + 1)}, notices)
 
 
 def dependent_views(

@@ -12,11 +12,11 @@ from phantomdb.control.catalog.decisions import DependentObjectsExist
 from phantomdb.control.catalog.descriptors import (
     Check,
     Column,
-    Enumeration,
     Formula,
     Index,
     Label,
     Table,
+    UserType,
     decode_any,
 )
 from phantomdb.control.catalog.enumerations import (
@@ -31,7 +31,7 @@ from phantomdb.control.catalog.enumerations import (
 from phantomdb.control.catalog.roles.access import Access
 from phantomdb.control.catalog.stored_queries import View, ViewTable, ViewType
 
-MOOD = Enumeration(
+MOOD = UserType(
     20_002,
     3,
     "public",
@@ -48,9 +48,9 @@ def test_the_bytes_are_those_of_the_rust_half() -> None:
     assert decode_any(bytes.fromhex(written)) == MOOD
 
 
-def added(of: Enumeration, label: AddLabel) -> Enumeration:
-    [changed] = AlterType("mood", 1, label, of).decide([30_000]).objects.values()
-    assert isinstance(changed, Enumeration)
+def added(of: UserType, label: AddLabel) -> UserType:
+    [changed] = AlterType("mood", label, of).decide([30_000]).objects.values()
+    assert isinstance(changed, UserType)
     return changed
 
 
@@ -65,7 +65,7 @@ def test_positions_keep_the_order_of_labels_under_any_insertions(
     [made] = CreateType("public", "mood", tuple(texts), ()).decide(range(20_001, 21_000)).objects
     decision = CreateType("public", "mood", tuple(texts), ()).decide(range(20_001, 21_000))
     of = decision.objects[made]
-    assert isinstance(of, Enumeration)
+    assert isinstance(of, UserType)
     for number, (at, is_after) in enumerate(places):
         beside = texts[at % len(texts)] if texts and at else None
         try:

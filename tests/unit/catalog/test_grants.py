@@ -1,13 +1,12 @@
 """How GRANT and REVOKE change existing privileges."""
 
-import cbor2
 import pytest
 
-from phantomdb.control.catalog import changes
 from phantomdb.control.catalog.decisions import Decision, DependentObjectsExist
 from phantomdb.control.catalog.descriptors import Namespace, Table
 from phantomdb.control.catalog.roles.access import Access, Grant
 from phantomdb.control.catalog.roles.changes import Denied, InvalidGrant
+from phantomdb.control.catalog.roles.grants import GrantRights
 
 SELECT, INSERT, USAGE = 2, 1, 256
 OWNER, ADA, BOB, EVE = 10, 20_001, 20_002, 20_003
@@ -22,24 +21,15 @@ def decide(
     access: Access | None = None,
     kind: str = "table",
 ) -> Decision:
-    """Decide a GRANT, or a REVOKE, as it comes from the core; superusers act for all."""
+    """Decide a GRANT or a REVOKE."""
     said = [name in flags for name in ("option", "revoke", "cascade")]
     access = access or Access(OWNER)
     acts_for = [OWNER, caller] if caller == access.owner else [caller]
-    existing = BIRDS.encode() if kind == "table" else None
-    change = [
-        "grant",
-        kind,
-        ["birds"],
-        rights,
-        [grantee],
-        *said,
-        caller,
-        acts_for,
-        [access.write()],
-    ]
-    decoded = changes.decode(cbor2.dumps([change, [existing], [], [], None]))
-    return decoded.decide(range(30_000, 30_000 + decoded.oids_needed))
+    existing = BIRDS if kind == "table" else None
+    change = GrantRights(
+        kind, ("birds",), rights, (grantee,), *said, caller, acts_for, (access,), (existing,)
+    )
+    return change.decide(range(30_000, 30_000 + change.oids_needed))
 
 
 def access_after(*of: int, access: Access | None = None, flags: tuple[str, ...] = ()) -> Access:

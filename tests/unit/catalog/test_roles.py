@@ -1,14 +1,22 @@
 """Who may change roles, and what becomes of them."""
 
+from dataclasses import replace
 from pathlib import Path
 
-import cbor2
 import pytest
 
 from phantomdb.base.errors import InUse
-from phantomdb.control.catalog import changes
 from phantomdb.control.catalog.decisions import Decision, DependentObjectsExist, DuplicateObject
-from phantomdb.control.catalog.roles.changes import Denied, InvalidGrant
+from phantomdb.control.catalog.roles.changes import (
+    AlterRole,
+    CreateRole,
+    Denied,
+    DropRole,
+    GrantRole,
+    InvalidGrant,
+    Options,
+    Roles,
+)
 from phantomdb.control.catalog.roles.descriptor import Attribute, Membership, Role
 
 POSTGRES = Role(10, 0, "postgres", Attribute(127))
@@ -28,16 +36,15 @@ ADA = Role(
 TEAM = Role(20_002, 1, "team")
 ALL = (POSTGRES, MAKER, ADA, TEAM)
 #: Role options with nothing specified.
-SILENT = [0, 0, None, None, None]
+SILENT = Options(Attribute(0), Attribute(0), None, None, None)
 
 
 def decide(caller: Role, wanted: list[object], numbers: tuple[int, ...] = ()) -> Decision:
-    """Decide a change that a role wants, as it comes from the core."""
-    kind, *words = wanted
-    change = [kind, caller.name, caller.name, *words]
-    decoded = changes.decode(cbor2.dumps([change, [], [role.encode() for role in ALL], [], None]))
-    assert decoded.oids_needed == len(numbers)
-    return decoded.decide(numbers)
+    """Decide a change for a role. `wanted` has the class of the change, and its arguments."""
+    kind, *arguments = wanted
+    change = kind(Roles([*ALL, caller], caller.name, caller.name), *arguments)
+    assert change.oids_needed == len(numbers)
+    return change.decide(numbers)
 
 
 def test_the_bytes_are_those_of_the_core() -> None:
@@ -47,9 +54,9 @@ def test_the_bytes_are_those_of_the_core() -> None:
 
 
 def test_a_role_is_made_with_its_memberships() -> None:
-    options = [int(Attribute.LOGIN), 0, 3, None, "kept"]
+    options = replace(SILENT, enabled=Attribute.LOGIN, connection_limit=3, password="kept")
     words = ["eve", options, ["team"], ["ada"], []]
-    objects = decide(MAKER, ["create_role", *words], (20_009,)).objects
+    objects = decide(MAKER, [CreateRole, *words], (20_009,)).objects
     eve = objects[20_009]
     assert isinstance(eve, Role)
     assert (eve.version, eve.password, eve.connection_limit) == (1, "kept", 3)
@@ -57,49 +64,49 @@ def test_a_role_is_made_with_its_memberships() -> None:
     # Both roles of a membership are written, so that concurrent changes conflict.
     assert {20_001, 20_002, 20_009} == set(objects)
     with pytest.raises(DuplicateObject):
-        decide(MAKER, ["create_role", "ada", SILENT, [], [], []], (20_009,))
+        decide(MAKER, [CreateRole, "ada", SILENT, [], [], []], (20_009,))
 
 
 @pytest.mark.parametrize("attribute", ["SUPERUSER", "REPLICATION", "BYPASSRLS"])
 def test_only_a_superuser_gives_privileged_attributes(attribute: str) -> None:
-    options = [int(Attribute[attribute]), 0, None, None, None]
+    options = replace(SILENT, enabled=Attribute[attribute])
     with pytest.raises(Denied):
-        decide(MAKER, ["create_role", "eve", options, [], [], []], (20_009,))
+        decide(MAKER, [CreateRole, "eve", options, [], [], []], (20_009,))
     with pytest.raises(Denied):
-        decide(MAKER, ["alter_role", "ada", options])
-    assert decide(POSTGRES, ["alter_role", "ada", options]).objects
+        decide(MAKER, [AlterRole, "ada", options])
+    assert decide(POSTGRES, [AlterRole, "ada", options]).objects
 
 
 def test_a_role_without_createrole_changes_only_its_own_password() -> None:
-    changed = decide(ADA, ["alter_role", "ada", [0, 0, None, None, "new"]]).objects[ADA.oid]
+    changed = decide(ADA, [AlterRole, "ada", replace(SILENT, password="new")]).objects[ADA.oid]
     assert isinstance(changed, Role)
     assert (changed.password, changed.version) == ("new", 4)
     with pytest.raises(Denied):
-        decide(ADA, ["alter_role", "ada", [8, 0, None, None, "new"]])
+        decide(ADA, [AlterRole, "ada", replace(SILENT, enabled=Attribute.CREATEDB, password="new")])
     with pytest.raises(Denied):
-        decide(ADA, ["alter_role", "team", [0, 0, None, None, "new"]])
+        decide(ADA, [AlterRole, "team", replace(SILENT, password="new")])
     with pytest.raises(Denied):
-        decide(ADA, ["create_role", "eve", SILENT, [], [], []], (20_009,))
+        decide(ADA, [CreateRole, "eve", SILENT, [], [], []], (20_009,))
     with pytest.raises(Denied):
-        decide(ADA, ["drop_role", ["team"], False, [[]]])
+        decide(ADA, [DropRole, ["team"], False, [[]]])
 
 
 def test_no_role_is_a_member_of_itself_at_any_distance() -> None:
     for role, member in [("ada", "team"), ("ada", "ada")]:
         with pytest.raises(InvalidGrant, match="is a member of role"):
-            decide(POSTGRES, ["grant_role", [role], [member], False, False])
+            decide(POSTGRES, [GrantRole, [role], [member], False, False])
 
 
 def test_the_admin_option_allows_managing_members() -> None:
-    assert decide(ADA, ["grant_role", ["team"], ["maker"], False, False]).objects
+    assert decide(ADA, [GrantRole, ["team"], ["maker"], False, False]).objects
     with pytest.raises(Denied, match="must have admin option"):
-        decide(TEAM, ["grant_role", ["ada"], ["maker"], False, False])
+        decide(TEAM, [GrantRole, ["ada"], ["maker"], False, False])
     with pytest.raises(Denied, match="must be superuser"):
-        decide(MAKER, ["grant_role", ["postgres"], ["ada"], False, False])
+        decide(MAKER, [GrantRole, ["postgres"], ["ada"], False, False])
 
 
 def test_dropping_a_role_removes_its_memberships() -> None:
-    objects = decide(MAKER, ["drop_role", ["team"], False, [[]]]).objects
+    objects = decide(MAKER, [DropRole, ["team"], False, [[]]]).objects
     ada = objects[ADA.oid]
     assert isinstance(ada, Role)
     assert (objects[TEAM.oid], ada.member_of) == (None, ())
@@ -107,19 +114,17 @@ def test_dropping_a_role_removes_its_memberships() -> None:
 
 def test_no_role_drops_itself_or_the_first_role() -> None:
     with pytest.raises(InUse):
-        decide(POSTGRES, ["drop_role", ["postgres"], False, [[]]])
+        decide(POSTGRES, [DropRole, ["postgres"], False, [[]]])
     with pytest.raises(Denied):
-        decide(MAKER, ["drop_role", ["postgres"], False, [[]]])
+        decide(MAKER, [DropRole, ["postgres"], False, [[]]])
     with pytest.raises(InUse):
-        decide(MAKER, ["drop_role", ["maker"], False, [[]]])
+        decide(MAKER, [DropRole, ["maker"], False, [[]]])
     other = Role(20_005, 1, "other", Attribute.SUPERUSER)
-    change = ["drop_role", "other", "other", ["postgres"], False, [[]]]
-    encoded = cbor2.dumps([change, [], [role.encode() for role in (POSTGRES, other)], [], None])
     with pytest.raises(DependentObjectsExist, match="required by the database system"):
-        changes.decode(encoded).decide(())
+        decide(other, [DropRole, ["postgres"], False, [[]]])
 
 
 def test_somebody_is_always_a_superuser() -> None:
-    superuser = int(Attribute.SUPERUSER)
+    superuser = Attribute.SUPERUSER
     with pytest.raises(Denied, match="bootstrap user must be superuser"):
-        decide(POSTGRES, ["alter_role", "postgres", [0, superuser, None, None, None]])
+        decide(POSTGRES, [AlterRole, "postgres", replace(SILENT, disabled=superuser)])

@@ -60,6 +60,7 @@ from phantomdb.control.catalog.indexes import (
     renamed_index,
     without_index,
 )
+from phantomdb.control.catalog.messages import Message, call, convert
 from phantomdb.control.catalog.roles.access import FIRST_ROLE, Access
 from phantomdb.control.catalog.routines import triggers
 from phantomdb.control.catalog.views import (
@@ -80,7 +81,7 @@ class TooManyColumns(PhantomError, sqlstate="54011"):
 _ANY_RELATION_ACTIONS = frozenset(("comment", "rename", "set_schema", "set_owner"))
 
 #: The ALTER TABLE actions that also apply to indexes.
-_INDEX_ACTIONS = frozenset(("comment", "rename", "set_hint", "set_owner"))
+_INDEX_ACTIONS = frozenset(("comment", "rename", "set_parameters", "set_owner"))
 
 
 def _require_table(name: str, table: Table | None) -> Table:
@@ -101,7 +102,12 @@ def _require_alterable(name: str, table: Table | None, kinds: set[str]) -> Table
             table.view is not None and kinds == {"rename_column"}
         ):
             return table
-        if table.view is not None and kinds <= {"refresh", "set_hint"}:
+        if table.view is not None and kinds <= {
+            "refresh",
+            "set_hint",
+            "set_parameters",
+            "set_column_hint",
+        }:
             return table
         if table.view is not None and kinds == {"set_default"}:
             raise NotSupported("a DEFAULT of a view's column is not supported")
@@ -183,26 +189,26 @@ class Truncate:
 class AlterTable:
     """ALTER TABLE of `names[0]`. The other names are new ones, for the table or its indexes.
 
-    `actions` are as `rust_core/statements/src/schema/write.rs` writes them: a kind, then its
-    fields. New foreign keys come separately. `related` has the relations that are connected with
-    this table.
+    `_ACTIONS` has the function that takes the fields of each action. New foreign keys come
+    separately. `related` has the relations that are connected with this table.
     """
 
     names: tuple[str, ...]
-    actions: tuple[list[Any], ...]
+    actions: tuple[Message, ...]
     if_exists: bool
     existing: tuple[Table | None, ...]
     related: tuple[Table, ...] = ()
     foreign_keys: tuple[NewForeignKey, ...] = ()
+    is_only: bool = False
 
     @property
     def oids_needed(self) -> int:
         """The OIDs needed for the objects that the actions add."""
-        kinds = [kind for kind, *_ in self.actions]
+        kinds = [action.kind for action in self.actions]
         # Rewritten rows have new keys, so every index needs new storage.
         is_rewritten = "move_rows" in kinds or "refresh" in kinds
         moved = self.existing[0].indexes if is_rewritten and self.existing[0] else ()
-        return sum(_OIDS_NEEDED.get(kind, 0) for kind in kinds) + len(moved)
+        return sum(len(_NEW_OIDS.get(kind, ())) for kind in kinds) + len(moved)
 
     def decide(self, numbers: Sequence[int]) -> Decision:
         """Return the new descriptors. Raises the errors that PostgreSQL would, with its codes."""
@@ -211,13 +217,13 @@ class AlterTable:
             return Decision(notices=(skipped(f'relation "{name}" does not exist'),))
         if before is not None and not self.actions:
             return Decision()  # Nothing changes, whatever the kind of relation.
-        kinds = {kind for kind, *_ in self.actions}
+        kinds = {action.kind for action in self.actions}
         before = _require_alterable(name, before, kinds)
         if before.name != name and kinds == {"rename"}:
             return RenameIndex(name, self.names[1], self.if_exists, self.existing).decide(numbers)
         if before.name != name and "set_owner" in kinds:
             return self._index_with_owner(before, numbers)
-        if kinds & {"attach", "detach", "refresh"}:
+        if kinds & {"set_partition", "refresh"}:
             return self._lone_action(before, iter(numbers))
         # The table's own indexes may be dropped first, so the actions check those names.
         adds_keys = bool(kinds & {"add_index", "add_key", "use_index"})
@@ -228,23 +234,24 @@ class AlterTable:
     def _lone_action(self, table: Table, unused: Iterator[int]) -> Decision:
         """Decide ATTACH PARTITION, DETACH PARTITION or REFRESH, which the core has checked."""
         draft = Draft([*self.related, table])
-        match self.actions:
-            case [("refresh", _, True)]:
+        [action] = self.actions
+        match action.fields:
+            case {"keeps_rows": True}:
                 draft.put(table)  # The new version makes other refreshes wait.
-            case [("refresh", is_populated, _)]:
+            case {"is_populated": is_populated}:
                 emptied = replace(table, storage_id=next(unused), is_populated=is_populated)
                 draft.put(_with_new_entries(emptied, table.indexes, unused))
-            case [(_, oid, *place)]:
+            case {"child": oid, "bound": bound}:
                 child = next(it for it in self.related if it.oid == oid)
-                draft.set_partition(child, tuple(place[0]) if place else None)
+                draft.set_partition(child, convert(bound, tuple[Any, ...]))
         return draft.decision()
 
     def _index_with_owner(self, table: Table, numbers: Sequence[int]) -> Decision:
         """Ignore OWNER TO with a warning, since an index belongs to the owner of its table."""
         owner = (table.access or Access(FIRST_ROLE)).owner
-        others = tuple(it for it in self.actions if it[0] != "set_owner")
+        others = tuple(it for it in self.actions if it.kind != "set_owner")
         decision = replace(self, actions=others).decide(numbers)
-        if all(it[1] == owner for it in self.actions if it[0] == "set_owner"):
+        if all(it.fields["owner"] == owner for it in self.actions if it.kind == "set_owner"):
             return decision
         message = f'cannot change owner of index "{self.names[0]}"'
         hint = "Change the ownership of the index's table, instead."
@@ -259,26 +266,23 @@ class AlterTable:
         grouping: list[Table] = []
 
         # Each action sees the table as the previous one left it.
-        for kind, *fields in self.actions:
+        for action in self.actions:
+            kind, fields = action.kind, dict(action.fields)
             if kind == "key_is_used_by":
-                grouping = [it for it in self.related if it.oid in fields[0]]
+                grouping = [it for it in self.related if it.oid in fields["views"]]
                 continue
             if kind == "invalidate":
-                draft.put(invalidated(draft.get(fields[0]) or before, fields[1]))
+                draft.put(invalidated(draft.get(fields["table"]) or before, fields["key"]))
                 continue
-            table, notice = draft.get(before.oid) or before, None
-            # The last field of these actions concerns other tables, so it is handled here.
-            cascades = kind in ("drop_column", "drop_constraint") and fields.pop()
-            match kind:
-                case "add_index":
-                    now = NewIndex.read(fields[0]).added_to(table, unused)
-                case "add_foreign_key":
-                    now = next(keys).added_to(table, next(unused))
-                case _:
-                    own = [next(unused) for _ in range(_OIDS_NEEDED.get(kind, 0))]
-                    now, notice, *others = _ACTIONS[kind](table, *fields, *own)
-                    for other in others:
-                        changed |= other
+            table = draft.get(before.oid) or before
+            # These fields concern other tables, so the action's function does not take them.
+            cascades = fields.pop("cascades", False)
+            fields.pop("fills_rows", None)
+            oids = {name: next(unused) for name in _NEW_OIDS.get(kind, ())}
+            now, notice, *others = call(_ACTIONS[kind], fields, table=table, keys=keys, **oids)
+            for other in others:
+                changed |= other
+
             if kind == "move_rows":
                 now = _with_new_entries(now, before.indexes, unused)
             notices += [] if notice is None else [notice]
@@ -288,7 +292,7 @@ class AlterTable:
             draft.put(now)
             if kind in ("drop_column", "drop_constraint"):
                 notices += _drop_dependents(
-                    draft, self.related, table, kind, fields[0], grouping, cascades=cascades
+                    draft, self.related, table, kind, fields["name"], grouping, cascades=cascades
                 )
             if kind == "drop_column":
                 gone = [it for it in self.related if changed.get(it.oid, it) is None]
@@ -297,7 +301,7 @@ class AlterTable:
                     draft,
                     [it for it in self.related if it not in tree],
                     gone,
-                    f"column {fields[0]} of table {before.name}",
+                    f"column {fields['name']} of table {before.name}",
                 )
 
         rules.check_documents(draft.get(before.oid) or before, before)
@@ -322,12 +326,14 @@ def _views_of(related: Sequence[Table], table: Table, at: int) -> list[tuple[Tab
     return views + [(view, f"view {read.name}") for view, read in dependent_views(related, first)]
 
 
-def _check_readers(related: Sequence[Table], table: Table, kind: str, fields: list[Any]) -> None:
+def _check_readers(
+    related: Sequence[Table], table: Table, kind: str, fields: dict[str, Any]
+) -> None:
     """Refuse an action that would break a view or a policy."""
     if kind == "set_type":
-        _check_no_view_reads(related, table, fields[0])
+        _check_no_view_reads(related, table, fields["name"])
     elif kind == "rename_column":
-        check_column_renamable([*related, table], table, column_index(table, fields[0]) + 1)
+        check_column_renamable([*related, table], table, column_index(table, fields["name"]) + 1)
 
 
 def _check_no_view_reads(related: Sequence[Table], table: Table, name: str) -> None:
@@ -402,18 +408,20 @@ def _rename(table: Table, name: str) -> Altered:
     return replace(table, name=name), None
 
 
-def _set_schema(table: Table, schema: str, sequences: list[bytes], linked: str | None) -> Altered:
-    owned = map(Table.decode, sequences)
-    moved: Others = {it.oid: replace(it, version=it.version + 1, schema=schema) for it in owned}
+def _set_schema(
+    table: Table, schema: str, sequences: tuple[Table, ...], linked: str | None
+) -> Altered:
+    moved: Others = {it.oid: replace(it, version=it.version + 1, schema=schema) for it in sequences}
     if table.schema == schema:
         return table, None
     _check_not_owned(table, linked, "cannot move an owned sequence into another schema")
     return replace(table, schema=schema), None, moved
 
 
-def _set_owner(table: Table, owner: int, sequences: list[bytes], linked: str | None) -> Altered:
-    owned = map(Table.decode, sequences)
-    reowned: Others = {it.oid: _with_owner(it, owner, it.version + 1) for it in owned}
+def _set_owner(
+    table: Table, owner: int, sequences: tuple[Table, ...], linked: str | None
+) -> Altered:
+    reowned: Others = {it.oid: _with_owner(it, owner, it.version + 1) for it in sequences}
     if (table.access or Access(FIRST_ROLE)).owner != owner:
         _check_not_owned(table, linked, f'cannot change owner of sequence "{table.name}"')
     return _with_owner(table, owner, table.version), None, reowned
@@ -451,12 +459,9 @@ def _rename_column(table: Table, name: str, new: str) -> Altered:
 
 
 def _add_column(
-    table: Table,
-    column: list[Any],
-    missing: bytes | None,
-    if_not_exists: bool,  # noqa: FBT001 - a field of a message
+    table: Table, column: Column, missing: bytes | None, *, if_not_exists: bool
 ) -> Altered:
-    added = replace(Column.read(column), missing=missing)
+    added = replace(column, missing=missing)
     if table.find(added.name) is not None:
         message = f'column "{added.name}" of relation "{table.name}" already exists'
         if not if_not_exists:
@@ -467,11 +472,7 @@ def _add_column(
     return replace(table, columns=(*table.columns, added)), None
 
 
-def _drop_column(
-    table: Table,
-    name: str,
-    if_exists: bool,  # noqa: FBT001 - a field of a message
-) -> Altered:
+def _drop_column(table: Table, name: str, *, if_exists: bool) -> Altered:
     at = table.find(name)
     if at is None and if_exists:
         message = f'column "{name}" of relation "{table.name}" does not exist'
@@ -539,26 +540,22 @@ def _set_type(
     return with_column(hints.without_type_hints(table, at + 1), at, new), None
 
 
-def _move_rows(table: Table, old: str, number: int, storage_id: int) -> Altered:
+def _move_rows(table: Table, old: str, oid: int, storage_id: int) -> Altered:
     """Give the table new storage, and keep its old rows in a hidden table for the rewrite."""
-    rows = distribution.old_rows(table, old, number)
+    rows = distribution.old_rows(table, old, oid)
     columns = tuple(replace(column, missing=None) for column in table.columns)
-    return replace(table, storage_id=storage_id, columns=columns), None, {number: rows}
+    return replace(table, storage_id=storage_id, columns=columns), None, {oid: rows}
 
 
-def _add_check(table: Table, check: list[Any], oid: int) -> Altered:
-    added = replace(Check.read(check), oid=oid)
+def _add_check(table: Table, check: Check, oid: int) -> Altered:
+    added = replace(check, oid=oid)
     if has_constraint(table, added.name):
         message = f'constraint "{added.name}" for relation "{table.name}" already exists'
         raise DuplicateObject(message)
     return replace(table, checks=(*table.checks, added)), None
 
 
-def _drop_constraint(
-    table: Table,
-    name: str,
-    if_exists: bool,  # noqa: FBT001 - a field of a message
-) -> Altered:
+def _drop_constraint(table: Table, name: str, *, if_exists: bool) -> Altered:
     if table.primary_key and table.primary_key_name == name:
         return without_key(table), None
     index = find_index(table, name)
@@ -597,22 +594,27 @@ def _rename_constraint(table: Table, name: str, new: str) -> Altered:
     return renamed_index(table, name, new), None
 
 
-def _comment(table: Table, fields: list[Any]) -> Altered:
-    comment = Comment.read(fields)
-    of = (comment.class_oid, comment.oid, comment.column)
-    others = [other for other in table.comments if (other.class_oid, other.oid, other.column) != of]
-    return replace(table, comments=(*others, *([comment] if comment.text else []))), None
+def _comment(table: Table, comment: Comment) -> Altered:
+    return rules.with_comment(table, comment), None
 
 
-#: The number of OIDs that each action needs.
-_OIDS_NEEDED = {
-    "move_rows": 2,
-    "add_check": 1,
-    "create_policy": 1,
-    "refresh": 1,
-    "add_identity": 1,
-    "add_index": NewIndex.OIDS_NEEDED,
-    "add_foreign_key": NewForeignKey.OIDS_NEEDED,
+def _add_index(table: Table, index: NewIndex, oid: int, storage_id: int) -> Altered:
+    return index.added_to(table, iter((oid, storage_id))), None
+
+
+def _add_foreign_key(table: Table, keys: Iterator[NewForeignKey], oid: int) -> Altered:
+    return next(keys).added_to(table, oid), None
+
+
+#: The parameters of each action that take fresh OIDs.
+_NEW_OIDS = {
+    "move_rows": ("oid", "storage_id"),
+    "add_check": ("oid",),
+    "create_policy": ("oid",),
+    "refresh": ("storage_id",),
+    "add_identity": ("oid",),
+    "add_index": ("oid", "storage_id"),
+    "add_foreign_key": ("oid",),
 }
 
 _ACTIONS: dict[str, Callable[..., Altered]] = {
@@ -637,10 +639,14 @@ _ACTIONS: dict[str, Callable[..., Altered]] = {
     "add_key": rules.add_key,
     "use_index": rules.use_index,
     "set_hint": hints.set_hint,
+    "set_parameters": hints.set_parameters,
+    "set_column_hint": hints.set_column_hint,
+    "add_index": _add_index,
+    "add_foreign_key": _add_foreign_key,
     "set_firing": triggers.set_firing,
     "comment": _comment,
-    "enable_security": lambda table, on: (policies.with_security(table, is_enabled=on), None),
-    "force_security": lambda table, on: (policies.with_security(table, is_forced=on), None),
+    "enable_security": lambda table, is_on: (policies.with_security(table, is_enabled=is_on), None),
+    "force_security": lambda table, is_on: (policies.with_security(table, is_forced=is_on), None),
     "create_policy": policies.put_policy,
     "alter_policy": policies.put_policy,
     "drop_policy": policies.drop_policy,

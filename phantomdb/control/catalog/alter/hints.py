@@ -1,23 +1,89 @@
 """ALTER TABLE actions on hints: storage parameters, statistics targets and the like."""
 
-from dataclasses import replace
+from dataclasses import dataclass, replace
+from typing import Literal
 
+from phantomdb.base.errors import NotSupported, UsageError
 from phantomdb.control.catalog.alter.rules import Altered, column_index
 from phantomdb.control.catalog.decisions import UndefinedObject
 from phantomdb.control.catalog.descriptors import PRIMARY_KEY, TABLE_ITSELF, Hint, Table
 from phantomdb.control.catalog.indexes import find_index
+from phantomdb.control.catalog.parameters import (
+    OF_COLUMNS,
+    check_supported,
+    checked,
+    of_index,
+    of_relation,
+)
 
 #: The hint of CLUSTER ON, which at most one index has.
 _CLUSTER = "CLUSTER"
 #: The hints that a column loses with its type.
 _OF_TYPES = ("STORAGE", "COMPRESSION")
+#: The largest statistics target. Larger ones are lowered to it.
+_TARGET_MAX = 10_000
+#: The letters of `attstorage` and `attcompression`.
+_STORAGES = {"default": None, "plain": "p", "external": "e", "extended": "x", "main": "m"}
+_COMPRESSIONS = {"default": None, "pglz": "p", "lz4": "l"}
 
 
-def set_hint(table: Table, on: list[str | None], name: str, value: str | None) -> Altered:
-    """Set or remove a hint. `on` has the name of a column and of an index, or `None`."""
-    column, index = on
-    of = TABLE_ITSELF if index is None else _index_number(table, index)
-    attnum = 0 if column is None else column_index(table, column) + 1
+@dataclass(frozen=True, slots=True)
+class Hinted:
+    """The object of a hint: the table itself, or its column or index with this name."""
+
+    kind: Literal["table", "column", "index"]
+    name: str = ""
+
+
+def set_parameters(
+    table: Table, on: Hinted, parameters: tuple[tuple[str, str], ...], *, resets: bool
+) -> Altered:
+    """SET (..) or RESET (..). Raises `UsageError`, `NotSupported`."""
+    known = of_relation(table)
+    if on.kind == "column":
+        column_index(table, on.name)  # Refuses a missing column, whatever the parameters.
+        known = OF_COLUMNS
+    elif on.kind == "index":
+        index = find_index(table, on.name)
+        known = of_index(index.method if index else None)
+
+    for name, value in parameters if resets else checked(parameters, known).items():
+        check_supported(name, known)
+        # RESET takes any name, but must not remove a hint that is no parameter.
+        if name in known:
+            table = set_hint(table, on, name, None if resets else value)[0]
+    return table, None
+
+
+def set_column_hint(
+    table: Table, column: str, name: str, word: str, fixed_type: str | None
+) -> Altered:
+    """SET STORAGE, COMPRESSION or STATISTICS. `fixed_type` is any type of fixed length."""
+    match name:
+        case "STORAGE":
+            if word.lower() not in _STORAGES:
+                raise UsageError(f'invalid storage type "{word}"')
+            value = _STORAGES[word.lower()]
+            if fixed_type and value not in (None, "p"):
+                raise NotSupported(f"column data type {fixed_type} can only have storage PLAIN")
+        case "COMPRESSION":
+            if fixed_type and word != "default":
+                raise NotSupported(f"column data type {fixed_type} does not support compression")
+            if word not in _COMPRESSIONS:
+                raise UsageError(f'invalid compression method "{word}"')
+            value = _COMPRESSIONS[word]
+        case _:
+            target = -1 if word == "default" else int(word)
+            if target < -1:
+                raise UsageError(f"statistics target {target} is too low")
+            value = None if target == -1 else str(min(target, _TARGET_MAX))
+    return set_hint(table, Hinted("column", column), name, value)
+
+
+def set_hint(table: Table, on: Hinted, name: str, value: str | None) -> Altered:
+    """Set a hint, or remove it if there is no value."""
+    of = _index_number(table, on.name) if on.kind == "index" else TABLE_ITSELF
+    attnum = column_index(table, on.name) + 1 if on.kind == "column" else 0
 
     def is_replaced(hint: Hint) -> bool:
         return hint.name == name and (name == _CLUSTER or (hint.of, hint.column) == (of, attnum))

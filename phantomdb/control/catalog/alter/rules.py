@@ -1,7 +1,6 @@
 """ALTER TABLE actions on column defaults, identity, NOT NULL and keys."""
 
 from dataclasses import replace
-from typing import Any
 
 from phantomdb.base.errors import Notice, Refused
 from phantomdb.control.catalog.decisions import (
@@ -19,6 +18,7 @@ from phantomdb.control.catalog.descriptors import (
     PRIMARY_KEY,
     SERIAL,
     Column,
+    Comment,
     SequenceOptions,
     Table,
 )
@@ -49,6 +49,13 @@ def column_index(table: Table, name: str) -> int:
 def with_column(table: Table, at: int, column: Column) -> Table:
     """Return `table` with the column at index `at` replaced."""
     return replace(table, columns=(*table.columns[:at], column, *table.columns[at + 1 :]))
+
+
+def with_comment(table: Table, comment: Comment) -> Table:
+    """Return `table` with a comment in place of its object's old one. No text removes it."""
+    of = (comment.class_oid, comment.oid, comment.column)
+    others = [other for other in table.comments if (other.class_oid, other.oid, other.column) != of]
+    return replace(table, comments=(*others, *([comment] if comment.text else [])))
 
 
 def has_constraint(table: Table, name: str) -> bool:
@@ -86,7 +93,7 @@ def set_sequence(table: Table, name: str, sequence: int) -> Altered:
 
 
 def add_identity(
-    table: Table, name: str, identity: int, sequence_name: str, options: list[Any], number: int
+    table: Table, name: str, identity: int, sequence_name: str, options: SequenceOptions, oid: int
 ) -> Altered:
     """ADD GENERATED .. AS IDENTITY, with a new sequence."""
     at = column_index(table, name)
@@ -97,12 +104,10 @@ def add_identity(
         raise Refused(f"{of} is already an identity column")
     if column.default is not None or column.generated is not None:
         raise Refused(f"{of} already has a default value")
-    own = replace(SequenceOptions.read(options), owner=(table.oid, at + 1))
-    sequence = Table(
-        number, 1, number, table.colocation, table.schema, sequence_name, (), (), "", own
-    )
-    changed = with_column(table, at, replace(column, default=(number, identity)))
-    return changed, None, {number: sequence}
+    own = replace(options, owner=(table.oid, at + 1))
+    sequence = Table(oid, 1, oid, table.colocation, table.schema, sequence_name, (), (), "", own)
+    changed = with_column(table, at, replace(column, default=(oid, identity)))
+    return changed, None, {oid: sequence}
 
 
 def set_identity(table: Table, name: str, identity: int | None) -> Altered:
@@ -116,11 +121,7 @@ def set_identity(table: Table, name: str, identity: int | None) -> Altered:
     return with_column(table, at, replace(table.columns[at], default=(sequence, identity))), None
 
 
-def drop_identity(
-    table: Table,
-    name: str,
-    if_exists: bool,  # noqa: FBT001 - a field of a message
-) -> Altered:
+def drop_identity(table: Table, name: str, *, if_exists: bool) -> Altered:
     """DROP IDENTITY, which drops the sequence too."""
     at = column_index(table, name)
     sequence = _identity_sequence(table.columns[at])
@@ -133,7 +134,7 @@ def drop_identity(
     return table, skipped(message)
 
 
-def add_key(table: Table, name: str, columns: list[str]) -> Altered:
+def add_key(table: Table, name: str, columns: tuple[str, ...]) -> Altered:
     """ADD PRIMARY KEY. An earlier action has given the table empty storage."""
     if table.primary_key:
         raise InvalidDefinition(f'multiple primary keys for table "{table.name}" are not allowed')
@@ -168,12 +169,7 @@ def without_key(table: Table) -> Table:
     return replace(table, primary_key=(), primary_key_name="", hints=hints)
 
 
-def use_index(
-    table: Table,
-    index_name: str,
-    name: str,
-    is_primary: bool,  # noqa: FBT001 - a field of a message
-) -> Altered:
+def use_index(table: Table, index_name: str, name: str, *, is_primary: bool) -> Altered:
     """ADD CONSTRAINT .. USING INDEX. A primary key, which is added next, replaces its index."""
     index = find_index(table, index_name)
     if index is None:
@@ -194,11 +190,7 @@ def use_index(
     return replace(table, indexes=indexes), notice
 
 
-def drop_expression(
-    table: Table,
-    name: str,
-    if_exists: bool,  # noqa: FBT001 - a field of a message
-) -> Altered:
+def drop_expression(table: Table, name: str, *, if_exists: bool) -> Altered:
     """DROP EXPRESSION. The column keeps its values."""
     at = column_index(table, name)
     if table.columns[at].generated is not None:

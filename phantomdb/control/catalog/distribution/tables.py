@@ -6,13 +6,14 @@ before the descriptors are written. Otherwise a hidden table keeps the old rows 
 distribution until the statement's steps have copied them.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, Literal
 
 from phantomdb.base.errors import Notice, NotSupported
 from phantomdb.control.catalog.decisions import WARNING, Decision
 from phantomdb.control.catalog.descriptors import Descriptor, Reference, Sharding, Table
+from phantomdb.control.catalog.messages import call
 
 #: Types whose equal values have equal keys, and so equal hashes: integers; text and varchar.
 _HASH_FAMILIES = (frozenset({20, 21, 23}), frozenset({25, 1043}))
@@ -119,20 +120,15 @@ class Distribute:
         return Sharding(column, self.first_set, self.target.count)
 
 
-def decode(fields: Sequence[Any], existing: Sequence[Table | None]) -> Distribute:
-    """Read a change in the form that `DistributionChange::write` produces."""
-    changes, target = fields
-    tables = [table for table in existing if table is not None]
-    tables, children = tables[: len(changes)], tuple(tables[len(changes) :])
-    changed = tuple(Redistributed(it, *own) for it, own in zip(tables, changes, strict=True))
-    if isinstance(target, str):
-        return Distribute(
-            changed, Reference() if target == "reference" else None, children=children
-        )
-    count, type_oid, colocate_with, in_use, copies = target
-    colocations = tuple(Colocation(*it) for it in in_use)
-    request = ShardRequest(count, type_oid, colocate_with, colocations, copies)
-    return Distribute(changed, request, children=children)
+def distribute(
+    moves: tuple[Mapping[str, Any], ...],
+    target: ShardRequest | Reference | None,
+    existing: tuple[Table, ...],
+) -> Distribute:
+    """Return the change of the first tables of `existing`, each with the fields of its move."""
+    pairs = zip(moves, existing, strict=False)
+    tables = tuple(call(Redistributed, move, table=table) for move, table in pairs)
+    return Distribute(tables, target, children=existing[len(moves) :])
 
 
 def old_rows(table: Table, name: str, oid: int) -> Table:

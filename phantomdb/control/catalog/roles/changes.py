@@ -1,7 +1,6 @@
 """CREATE, ALTER and DROP ROLE, and GRANT of one role to another, with their permission checks.
 
-A change arrives with the roles that it names, all roles that those belong to, and the calling role.
-`rust_core/statements/src/schema/role.rs` writes what `decode` reads.
+A change holds the roles that it names, all roles that those belong to, and the calling role.
 
 - A membership is stored in the member. Changing one gives both roles a new version, so two
   concurrent changes cannot create a cycle.
@@ -12,7 +11,7 @@ A change arrives with the roles that it names, all roles that those belong to, a
 
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, replace
-from typing import Any, ClassVar, Literal
+from typing import ClassVar, Literal
 
 from phantomdb.base.errors import InUse, Notice, NotSupported, PhantomError
 from phantomdb.control.catalog.decisions import (
@@ -33,7 +32,7 @@ _DATABASE_OWNER = "pg_database_owner"
 #: The role whose members have all rights in the admin API.
 _ADMIN = "phantom_admin"
 #: The networks that a role may log in from. This is not a session setting.
-_LOGIN_FROM = "phantom.login_from"
+LOGIN_FROM = "phantom.login_from"
 #: The first OID of a user-created role. Lower ones are built in.
 _FIRST_OID = 16_384
 
@@ -59,12 +58,6 @@ class Options:
     connection_limit: int | None
     valid_until: int | None
     password: str | Literal[False] | None
-
-    @classmethod
-    def read(cls, fields: Sequence[Any]) -> "Options":
-        """Decode the fields that the core sends."""
-        enabled, disabled, *others = fields
-        return cls(Attribute(enabled), Attribute(disabled), *others)
 
     @property
     def named(self) -> Attribute:
@@ -242,7 +235,8 @@ def _remove(roles: Roles, name: str, members: Iterable[str], *, is_admin: bool) 
     return notices
 
 
-def _check_name(name: str) -> None:
+def check_name(name: str) -> None:
+    """Raise `Reserved` for a name that only built-in roles may have."""
     if name.startswith("pg_"):
         detail = 'Role names starting with "pg_" are reserved.'
         raise Reserved(f'role name "{name}" is reserved', detail=detail)
@@ -345,8 +339,8 @@ class RenameRole:
             raise NotSupported("session user cannot be renamed")
         if role == roles.caller:
             raise NotSupported("current user cannot be renamed")
-        _check_name(self.name)
-        _check_name(self.new)
+        check_name(self.name)
+        check_name(self.new)
         if roles.find(self.new) is not None:
             raise DuplicateObject(f'role "{self.new}" already exists')
         if role.has(Attribute.SUPERUSER):
@@ -376,13 +370,13 @@ class SetRole:
         roles = self.roles
         role = roles.named(self.name)
         # A role may change its own settings, but not where it may log in from.
-        is_own = role == roles.caller and self.setting != _LOGIN_FROM
+        is_own = role == roles.caller and self.setting != LOGIN_FROM
         if role.has(Attribute.SUPERUSER):
             roles.check(Attribute.SUPERUSER, "must be superuser to alter superusers")
         elif not is_own:
             roles.check(Attribute.CREATEROLE, "permission denied")
         roles.check_may_manage(role, "alter")
-        settings = {name: it for name, it in role.settings if self.setting or name == _LOGIN_FROM}
+        settings = {name: it for name, it in role.settings if self.setting or name == LOGIN_FROM}
         if self.value is not None:
             settings[self.setting] = self.value
         else:
@@ -477,35 +471,3 @@ class DropRole:
                 raise DependentObjectsExist(message, detail="\n".join(held))
             roles.drop(role)
         return roles.decision(notices)
-
-
-RoleChange = CreateRole | AlterRole | RenameRole | SetRole | CommentRole | GrantRole | DropRole
-
-
-def decode(kind: str, fields: Sequence[Any], encoded: Sequence[bytes]) -> RoleChange | None:
-    """Decode a role change with the roles that it involves, or return `None`."""
-    if not kind.endswith("_role"):
-        return None
-    caller, session, *words = fields
-    roles = Roles(map(Role.decode, encoded), caller, session)
-    match kind:
-        case "create_role":
-            name, options, *lists = words
-            member_of, members, admins = map(tuple, lists)
-            return CreateRole(roles, name, Options.read(options), member_of, members, admins)
-        case "alter_role":
-            name, options = words
-            return AlterRole(roles, name, Options.read(options))
-        case "rename_role":
-            return RenameRole(roles, *words)
-        case "set_role":
-            return SetRole(roles, *words)
-        case "comment_role":
-            return CommentRole(roles, *words)
-        case "grant_role":
-            names, members, is_admin, revokes = words
-            return GrantRole(roles, tuple(names), tuple(members), is_admin, revokes)
-        case "drop_role":
-            names, if_exists, held = words
-            return DropRole(roles, tuple(names), if_exists, tuple(map(tuple, held)))
-    raise AssertionError(f"unknown kind of role change: {kind}")

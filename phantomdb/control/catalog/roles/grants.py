@@ -1,12 +1,11 @@
 """GRANT and REVOKE of privileges on tables, sequences, schemas, databases and routines.
 
-A role that acts for the owner grants as the owner. Other roles need the grant option. The core
-supplies the caller's effective roles and the current privileges.
+A role that acts for the owner grants as the owner. Other roles need the grant option.
 """
 
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
-from typing import Any
+from enum import IntEnum
 
 from phantomdb.base.errors import Notice
 from phantomdb.control.catalog.decisions import (
@@ -18,23 +17,47 @@ from phantomdb.control.catalog.decisions import (
 from phantomdb.control.catalog.descriptors import Descriptor, Namespace, Table
 from phantomdb.control.catalog.roles.access import PUBLIC, Access, DependentGrants, Grant
 from phantomdb.control.catalog.roles.changes import Denied, InvalidGrant
-from phantomdb.control.catalog.roles.databases import UndefinedDatabase
 from phantomdb.control.catalog.roles.descriptor import Database
 from phantomdb.control.catalog.routines.descriptor import Routine
 
-_SELECT, _UPDATE, _EXECUTE, _USAGE, _CREATE, _TEMPORARY, _CONNECT = 2, 4, 128, 256, 512, 1024, 2048
+
+class Right(IntEnum):
+    """The bit of each privilege, by its keyword."""
+
+    INSERT = 1
+    SELECT = 2
+    UPDATE = 4
+    DELETE = 8
+    TRUNCATE = 16
+    REFERENCES = 32
+    TRIGGER = 64
+    EXECUTE = 128
+    USAGE = 256
+    CREATE = 512
+    TEMPORARY = 1024
+    CONNECT = 2048
+    TEMP = TEMPORARY
+
+
 #: The mask of all privileges on each kind of object.
 ALL_RIGHTS = {
     "table": 127,
     "view": 127,
     "materialized view": 127,
-    "sequence": _SELECT | _UPDATE | _USAGE,
-    "function": _EXECUTE,
-    "schema": _USAGE | _CREATE,
-    "database": _CREATE | _TEMPORARY | _CONNECT,
+    "sequence": Right.SELECT | Right.UPDATE | Right.USAGE,
+    "function": Right.EXECUTE,
+    "schema": Right.USAGE | Right.CREATE,
+    "database": Right.CREATE | Right.TEMPORARY | Right.CONNECT,
 }
 #: The SQLSTATEs of the warnings that some privileges were not granted, or not revoked.
 _NOT_GRANTED, _NOT_REVOKED = "01007", "01006"
+
+
+def initial_access(kind: str, owner: int) -> Access:
+    """Return the privileges on a kind of object before any GRANT or REVOKE."""
+    of_public = {"function": Right.EXECUTE, "database": Right.TEMPORARY | Right.CONNECT}
+    grants = [Grant(PUBLIC, owner, of_public[kind], 0)] if kind in of_public else []
+    return Access(owner, (*grants, Grant(owner, owner, ALL_RIGHTS[kind], 0)))
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,8 +88,7 @@ class GrantRights:
     def decide(self, numbers: Sequence[int]) -> Decision:
         """Return the new descriptors.
 
-        Raises `UndefinedTable`, `UndefinedDatabase`, `WrongObjectType`, `Denied`,
-        `InvalidGrant`.
+        Raises `UndefinedTable`, `WrongObjectType`, `Denied`, `InvalidGrant`.
         """
         if self.is_option and not self.revokes and PUBLIC in self.grantees:
             raise InvalidGrant("grant options can only be granted to roles")
@@ -78,8 +100,6 @@ class GrantRights:
                 kind = "function"
             elif isinstance(found, Database):
                 kind = "database"
-            elif self.kind == "database":
-                raise UndefinedDatabase(f'database "{name}" does not exist')
             elif isinstance(found, Table) or self.kind != "schema":
                 kind = self._kind(name, found)
             else:
@@ -154,24 +174,3 @@ class GrantRights:
     def _has_any(self, access: Access, all_rights: int) -> bool:
         own = (self.caller, PUBLIC, *self.acts_for)
         return any(it.rights for it in access.all_grants(all_rights) if it.grantee in own)
-
-
-def decode(
-    fields: Sequence[Any], existing: Sequence[Table | Namespace | Database | Routine | None]
-) -> GrantRights:
-    """Decode the fields that `rust_core/statements/src/schema/grant.rs` writes."""
-    kind, names, rights, grantees, *flags, caller, acts_for, accesses = fields
-    is_option, revokes, cascades = flags
-    return GrantRights(
-        kind,
-        tuple(names),
-        rights,
-        tuple(grantees),
-        is_option,
-        revokes,
-        cascades,
-        caller,
-        tuple(acts_for),
-        tuple(map(Access.read, accesses)),
-        tuple(existing),
-    )

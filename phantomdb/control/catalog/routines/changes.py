@@ -4,21 +4,26 @@ The core has resolved the names and types, and checked the privileges. A change 
 behaviour gives its callers' tables new versions, so that leaders refuse writers with the old one.
 """
 
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
-from typing import Any, ClassVar
+from typing import ClassVar
 
 from phantomdb.base.errors import Notice, NotSupported, PhantomError
-from phantomdb.control.catalog.decisions import SUCCESS, Decision
+from phantomdb.control.catalog.actions import SetComment, SetOwner
+from phantomdb.control.catalog.decisions import SUCCESS, Decision, updated
 from phantomdb.control.catalog.descriptors import Descriptor, Table
 from phantomdb.control.catalog.foreign_keys import shown
 from phantomdb.control.catalog.routines.bodies import SyntaxCheck, compiled
-from phantomdb.control.catalog.routines.definition import check_replacement, with_options
+from phantomdb.control.catalog.routines.definition import Option, check_replacement, with_options
 from phantomdb.control.catalog.routines.descriptor import Routine, named_in
 
 
 class DuplicateFunction(PhantomError, sqlstate="42723"):
     """A routine with that name and those input types already exists."""
+
+
+def _notices(messages: Sequence[str]) -> tuple[Notice, ...]:
+    return tuple(Notice(SUCCESS, message) for message in messages)
 
 
 def _with_callers(routine: Routine, tables: Sequence[Table]) -> dict[int, Descriptor | None]:
@@ -47,7 +52,7 @@ class CreateRoutine:
     """CREATE FUNCTION or PROCEDURE. `existing` is any routine with its name and input types."""
 
     routine: Routine
-    options: Sequence[Sequence[Any]]
+    options: tuple[Option, ...]
     replaces: bool
     #: The setting `check_function_bodies`.
     checks_body: bool
@@ -55,7 +60,7 @@ class CreateRoutine:
     position: int
     existing: Routine | None
     related: tuple[Table, ...] = ()
-    notices: tuple[Notice, ...] = ()
+    notices: tuple[str, ...] = ()
     check_syntax: SyntaxCheck | None = None
 
     @property
@@ -79,7 +84,7 @@ class CreateRoutine:
             raise DuplicateFunction(message)
         if new.language == "plpgsql":
             new = replace(new, program=self._program(new))
-        return Decision(_with_callers(new, self.related), self.notices)
+        return Decision(_with_callers(new, self.related), _notices(self.notices))
 
     def _program(self, routine: Routine) -> str | None:
         try:
@@ -91,30 +96,51 @@ class CreateRoutine:
 
 
 @dataclass(frozen=True, slots=True)
+class SetOptions:
+    """ALTER with options."""
+
+    options: tuple[Option, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class Move:
+    """RENAME TO or SET SCHEMA."""
+
+    schema: str
+    name: str
+    #: Whether a routine with that name and the same input types exists.
+    is_taken: bool
+    input_types: tuple[str, ...]
+
+
+@dataclass(frozen=True, slots=True)
 class AlterRoutine:
-    """ALTER and COMMENT. `change` returns the new routine, and `related` has its callers."""
+    """ALTER and COMMENT. `related` has the routine's callers."""
 
     oids_needed: ClassVar[int] = 0
 
     existing: Routine
-    change: Callable[[Routine], Routine]
+    action: SetOptions | Move | SetOwner | SetComment
     related: tuple[Table, ...] = ()
 
     def decide(self, numbers: Sequence[int]) -> Decision:
-        """Return the new descriptors. Raises as `change` does."""
+        """Return the new descriptors. Raises `DuplicateFunction`, `NotSupported`, `UsageError`."""
         assert not numbers
-        new = replace(self.change(self.existing), version=self.existing.version + 1)
-        _check_unindexed(self.existing, new, self.related)
-        views = [it for it in self.related if it.view and new.oid in it.routines]
-        if views and new.name != self.existing.name:
-            # The view's text may refer to a column that is named after the function.
-            subject = f"function {self.existing.signature}"
-            raise NotSupported(f"cannot rename {subject} because view {shown(views[0])} uses it")
-        for policy in (it for table in self.related for it in table.security.policies):
-            if new.name != self.existing.name and policy.spells(f'pg_proc."{new.oid}"'):
-                subject = f"function {self.existing.signature}"
-                raise NotSupported(f"cannot rename {subject} because policy {policy.name} uses it")
-        return Decision(_with_callers(new, self.related))
+        old = self.existing
+        match self.action:
+            case SetOptions(options):
+                new = replace(with_options(old, options), version=old.version + 1)
+                _check_unindexed(old, new, self.related)
+                return Decision(_with_callers(new, self.related))
+            case Move(schema, name, is_taken, input_types):
+                if is_taken:
+                    subject = f"function {name}({', '.join(input_types)})"
+                    raise DuplicateFunction(f'{subject} already exists in schema "{schema}"')
+                return updated(replace(old, schema=schema, name=name))
+            case SetOwner(owner):
+                return updated(replace(old, access=old.access.with_owner(owner)))
+            case SetComment(text):
+                return updated(replace(old, comment=text))
 
 
 @dataclass(frozen=True, slots=True)
@@ -125,51 +151,9 @@ class DropRoutines:
 
     existing: tuple[Routine, ...]
     cascades: bool
-    notices: tuple[Notice, ...] = ()
+    notices: tuple[str, ...] = ()
 
     def decide(self, numbers: Sequence[int]) -> Decision:
         """Return the removal of the routines."""
         assert not numbers
-        return Decision(dict.fromkeys(it.oid for it in self.existing), self.notices)
-
-
-def _moved(routine: Routine, fields: Sequence[Any]) -> Routine:
-    """Rename a routine or move it to another schema. Raises `DuplicateFunction`."""
-    schema, name, holder, types = fields
-    if holder is not None:
-        signature = f"{name}({', '.join(types)})"
-        raise DuplicateFunction(f'function {signature} already exists in schema "{schema}"')
-    return replace(routine, schema=schema, name=name)
-
-
-RoutineChange = CreateRoutine | AlterRoutine | DropRoutines
-
-
-def decode(
-    fields: Sequence[Any],
-    routines: Sequence[Routine],
-    related: tuple[Table, ...],
-    check_syntax: SyntaxCheck | None,
-) -> RoutineChange:
-    """Decode the fields that `rust_core/statements/src/schema/routine.rs` writes."""
-    oids, messages, (kind, *own) = fields
-    by_oid = {it.oid: it for it in routines}
-    targets = tuple(by_oid[oid] for oid in oids)
-    notices = tuple(Notice(SUCCESS, message) for message in messages)
-    match kind:
-        case "create":
-            encoded, options, replaces, checks_body, position = own
-            new = (Routine.decode(encoded), options, replaces, checks_body, position)
-            return CreateRoutine(*new, next(iter(targets), None), related, notices, check_syntax)
-        case "drop":
-            return DropRoutines(targets, own[0], notices)
-        case "alter":
-            return AlterRoutine(targets[0], lambda it: with_options(it, own[0]), related)
-        case "own":
-            access = targets[0].access.with_owner(own[0])
-            return AlterRoutine(targets[0], lambda it: replace(it, access=access))
-        case "move":
-            return AlterRoutine(targets[0], lambda it: _moved(it, own))
-        case "comment":
-            return AlterRoutine(targets[0], lambda it: replace(it, comment=own[0]))
-    raise AssertionError(f"unknown kind of routine change: {kind}")
+        return Decision(dict.fromkeys(it.oid for it in self.existing), _notices(self.notices))

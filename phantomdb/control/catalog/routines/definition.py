@@ -1,8 +1,7 @@
 """A routine's options, and the parts of its signature that OR REPLACE must keep."""
 
-from collections.abc import Iterable, Sequence
-from dataclasses import replace
-from typing import Any
+from collections.abc import Iterable
+from dataclasses import dataclass, replace
 
 from phantomdb.base.errors import PhantomError, UsageError
 from phantomdb.control.catalog.decisions import WrongObjectType
@@ -13,24 +12,49 @@ class InvalidFunctionDefinition(PhantomError, sqlstate="42P13"):
     """The routine's definition is invalid."""
 
 
-def with_options(routine: Routine, options: Iterable[Sequence[Any]]) -> Routine:
+@dataclass(frozen=True, slots=True)
+class Attribute:
+    """An attribute, under the grammar's name for it."""
+
+    name: str
+    value: str
+
+
+@dataclass(frozen=True, slots=True)
+class Setting:
+    """SET, or RESET if there is no value."""
+
+    name: str
+    value: str | None
+
+
+@dataclass(frozen=True, slots=True)
+class ResetAll:
+    """RESET ALL."""
+
+
+#: An option of CREATE or ALTER.
+Option = Attribute | Setting | ResetAll
+
+
+def with_options(routine: Routine, options: Iterable[Option]) -> Routine:
     """Apply the options of CREATE or ALTER. Raises `UsageError`."""
     for option in options:
         match option:
-            case "volatility", word:
+            case Attribute("volatility", word):
                 routine = replace(routine, volatility=word[0])
-            case "strict", flag:
+            case Attribute("strict", flag):
                 routine = replace(routine, is_strict=flag == "true")
-            case "security", flag:
+            case Attribute("security", flag):
                 routine = replace(routine, is_security_definer=flag == "true")
-            case "set", name, value:
+            case Setting(name, value):
                 settings = dict(routine.settings) | {name: value}
-                kept = tuple(it for it in settings.items() if it[1] is not None)
+                kept = tuple((key, it) for key, it in settings.items() if it is not None)
                 routine = replace(routine, settings=kept)
-            case ["reset_all"]:
+            case ResetAll():
                 routine = replace(routine, settings=())
-            case _:
-                routine = _with_hint(routine, *option)
+            case Attribute(name, word):
+                routine = _with_hint(routine, name, word)
     return routine
 
 

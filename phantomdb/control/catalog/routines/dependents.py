@@ -8,13 +8,18 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 
 from phantomdb.base.errors import Notice, NotSupported
-from phantomdb.control.catalog.decisions import Cascaded, Decision, DependentObjectsExist, cascaded
+from phantomdb.control.catalog.decisions import (
+    Cascaded,
+    Change,
+    Decision,
+    DependentObjectsExist,
+    cascaded,
+)
 from phantomdb.control.catalog.descriptors import Descriptor, Table
 from phantomdb.control.catalog.enumerations import drop_column, drop_expressions, drop_views
 from phantomdb.control.catalog.foreign_keys import CASCADE_HINT, MANY, Draft, shown
 from phantomdb.control.catalog.routines.descriptor import Routine, named_in
 from phantomdb.control.catalog.routines.triggers import described, without_triggers
-from phantomdb.control.catalog.temporary import Decidable
 
 
 class _Cascade:
@@ -90,8 +95,8 @@ class WithRoutines:
     `related` and `routines` have all that the drop can reach.
     """
 
-    change: Decidable
-    forced: Decidable
+    change: Change
+    forced: Change
     subject: Subject | None
     related: tuple[Table, ...]
     routines: tuple[Routine, ...]
@@ -160,7 +165,7 @@ def _with_cascaded(notices: Sequence[Notice], names: Sequence[str]) -> tuple[Not
 class WithMovedRoutines:
     """Wraps ALTER SCHEMA .. RENAME, and moves the routines of the schema `old` to `new`."""
 
-    change: Decidable
+    change: Change
     old: str
     new: str
     routines: tuple[Routine, ...]

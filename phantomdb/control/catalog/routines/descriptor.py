@@ -127,10 +127,10 @@ class Routine:
         return cbor2.dumps([*head, *signature, *attributes, *body, *last])
 
     @classmethod
-    def decode(cls, encoded: bytes, signature: str = "") -> "Routine":
+    def decode(cls, encoded: bytes) -> "Routine":
         """Decode a descriptor, ignoring fields that a newer release has appended."""
         _, oid, version, _, _, _, *own = cbor2.loads(encoded)[:23]
-        fields: dict[str, Any] = dict(zip(cls.__slots__[2:], [*own, signature], strict=True))
+        fields: dict[str, Any] = dict(zip(cls.__slots__[2:], [*own, ""], strict=True))
         fields["parameters"] = tuple(
             Parameter(name, mode, Declared(*declared), default)
             for name, mode, declared, default, *_ in fields["parameters"]
@@ -157,6 +157,11 @@ class Trigger:
     firing: str = "O"
     #: WHEN, with all parentheses and without redundant ones.
     when: tuple[str, str] | None = None
+
+    @property
+    def is_for_each_row(self) -> bool:
+        """Whether it fires for rows instead of statements."""
+        return bool(self.type_bits & 1)
 
     @property
     def condition(self) -> str:

@@ -2,9 +2,15 @@
 
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, replace
-from typing import Any
 
-from phantomdb.control.catalog.decisions import Decision, DuplicateObject, UndefinedObject, skipped
+from phantomdb.control.catalog.actions import Rename, SetComment
+from phantomdb.control.catalog.decisions import (
+    Decision,
+    DuplicateObject,
+    UndefinedObject,
+    skipped,
+    updated,
+)
 from phantomdb.control.catalog.descriptors import Comment, Table, columns_in
 from phantomdb.control.catalog.foreign_keys import shown
 from phantomdb.control.catalog.routines.descriptor import Trigger
@@ -60,42 +66,54 @@ def set_firing(table: Table, name: str | None, firing: str) -> tuple[Table, None
 
 
 @dataclass(frozen=True, slots=True)
-class ChangeTrigger:
-    """A change of one trigger.
+class CreateTrigger:
+    """CREATE TRIGGER. The trigger has no OID yet."""
 
-    `action` is as `rust_core/statements/src/schema/trigger.rs` writes it.
-    `table` is `None` only for DROP TRIGGER IF EXISTS.
-    """
+    trigger: Trigger
+    replaces: bool
+
+
+@dataclass(frozen=True, slots=True)
+class DropTrigger:
+    """DROP TRIGGER. With IF EXISTS, `notice` describes a missing trigger."""
+
+    notice: str | None
+
+
+@dataclass(frozen=True, slots=True)
+class ChangeTrigger:
+    """A change of one trigger. `existing` is its table, and `None` only for DROP .. IF EXISTS."""
 
     name: str
-    action: Sequence[Any]
-    table: Table | None
+    action: CreateTrigger | Rename | SetComment | DropTrigger
+    existing: Table | None
 
     @property
     def oids_needed(self) -> int:
         """The OIDs needed: one for a new trigger."""
-        return int(self.action[0] == "create")
+        return int(isinstance(self.action, CreateTrigger))
 
     def decide(self, numbers: Sequence[int]) -> Decision:
         """Return the table's new descriptor. Raises `UndefinedObject`, `DuplicateObject`."""
-        table, (kind, notice, *_) = self.table, self.action
-        if table is None or (kind == "drop" and notice and _find(table, self.name) is None):
+        table = self.existing
+        notice = self.action.notice if isinstance(self.action, DropTrigger) else None
+        if notice and (table is None or _find(table, self.name) is None):
             return Decision(notices=(skipped(notice),))
-        changed = replace(self._changed(table, numbers), version=table.version + 1)
-        return Decision({table.oid: changed})
+        assert table is not None, "the core has found the table"
+        return updated(self._changed(table, numbers))
 
     def _changed(self, table: Table, numbers: Sequence[int]) -> Table:
         match self.action:
-            case "create", fields, replaces:
+            case CreateTrigger(trigger, replaces):
                 old = _find(table, self.name) if replaces else None
                 oid = numbers[0] if old is None else old.oid
-                return _with_trigger(table, replace(Trigger.read(fields), oid=oid))
-            case "rename", new:
+                return _with_trigger(table, replace(trigger, oid=oid))
+            case Rename(new):
                 return _with_trigger(table, replace(_existing(table, self.name), name=new))
-            case "comment", text:
+            case SetComment(text):
                 oid = _existing(table, self.name).oid
                 others = (it for it in table.comments if it.oid != oid)
                 added = [Comment(_PG_TRIGGER, oid, 0, text)] if text else []
                 return replace(table, comments=(*others, *added))
-            case _:
+            case DropTrigger():
                 return without_triggers(table, [_existing(table, self.name)])

@@ -14,6 +14,7 @@ import trio
 from phantomdb.base.errors import PhantomError
 from phantomdb.control.catalog import changes
 from phantomdb.control.catalog.distribution.tables import Distribute, ShardRequest
+from phantomdb.control.catalog.statements.context import LookupsNeeded
 from phantomdb.control.planning import messages, route
 from phantomdb.control.planning.plan import Query
 from phantomdb.control.planning.session.numbers import ObjectNumbers
@@ -114,6 +115,9 @@ class Decisions:
             objects = {
                 oid: None if it is None else it.encode() for oid, it in decision.objects.items()
             }
+        except LookupsNeeded as needed:
+            self._node.request_lookups(session, event, needed.lookups)
+            return
         except PhantomError as error:
             self._node.fail_session(session, event, error)
             return

@@ -14,7 +14,7 @@ import cbor2
 from phantomdb.base.errors import by_sqlstate
 from phantomdb.base.groups import ROWS_GROUP
 from phantomdb.base.oids import FIRST_USER_OID, shown_type_oid
-from phantomdb.control.catalog.descriptors import TABLE, Column, Enumeration, Table
+from phantomdb.control.catalog.descriptors import TABLE, Column, Table, UserType
 from phantomdb.control.catalog.keys import FORMER_TABLES, TABLES
 from phantomdb.control.sharding.placement import Placement
 from phantomdb.core import Node
@@ -159,9 +159,9 @@ async def _has_renamed_label(
     for oid in sorted(it for it in types if it >= FIRST_USER_OID):
         if (found := await _descriptor(changes, oid, upto)) is None:
             raise by_sqlstate("42704", f"type {oid} does not exist at timestamp {upto}")
-        altered, new = found[0], Enumeration.decode(found[1])
+        altered, new = found[0], UserType.decode(found[1])
         old = await _descriptor(changes, oid, after) if altered > after else None
-        if old and not set(Enumeration.decode(old[1]).labels) <= set(new.labels):
+        if old and not set(UserType.decode(old[1]).labels) <= set(new.labels):
             return True
         if await _has_renamed_label(changes, new.columns, after, upto):
             return True

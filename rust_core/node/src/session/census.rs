@@ -100,17 +100,15 @@ impl Census {
     /// Refuses to drop or rename a database that sessions of this node use. Sessions of other nodes end once
     /// their database is gone.
     pub fn check_empty(&self, change: &SchemaChange, catalog: &CatalogSnapshot) -> Result<()> {
-        let SchemaChange::Database(change) = change else { return Ok(()) };
-        let database =
-            catalog.database_named(&change.name).filter(|_| change.requires_no_sessions());
-        let Some(database) = database.map(|it| it.oid) else { return Ok(()) };
+        let Some(name) = change.unused_database() else { return Ok(()) };
+        let Some(database) = catalog.database_named(name).map(|it| it.oid) else { return Ok(()) };
         let inside = self.sessions.iter().filter(|it| it.other_database == Some(database));
         let detail = match inside.count() {
             0 => return Ok(()),
             1 => "There is 1 other session using the database.".to_owned(),
             count => format!("There are {count} other sessions using the database."),
         };
-        let message = format!("database \"{}\" is being accessed by other users", change.name);
+        let message = format!("database \"{name}\" is being accessed by other users");
         Err(Error::new(sqlstate::OBJECT_IN_USE, message).with_detail(detail))
     }
 

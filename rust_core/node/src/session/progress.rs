@@ -21,7 +21,7 @@ pub fn of_change(change: &SchemaChange, catalog: &CatalogSnapshot) -> Option<Pro
     let SchemaChange::CreateIndex(create) = change else { return None };
     let table = catalog.table(&create.table.0, &create.table.1)?;
     let command =
-        if create.is_alone { Command::CreateIndexConcurrently } else { Command::CreateIndex };
+        if create.is_concurrent { Command::CreateIndexConcurrently } else { Command::CreateIndex };
     Some(Progress::new(command, (table.oid, &table.name), Phase::WaitingForWriters))
 }
 

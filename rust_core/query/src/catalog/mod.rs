@@ -40,11 +40,9 @@ pub use roles::access::{Access, Grant, PUBLIC_ROLE, rights_to};
 pub use roles::database::{Database, DefaultAccess, FIRST_DATABASE, PLACE_MARK, schema_shown};
 pub use roles::{Attribute, Membership, POSTGRES, Role};
 pub use routine::{Declared, Language, Mode, Parameter, Routine, RoutineHints};
-pub use rules::write_formulas;
 pub use rules::{
     Check, Comment, Deferral, ForeignKey, Formula, Index, IndexKey, KeyExpression, Referential,
 };
-pub use rules::{more_fields, write_more};
 pub use sequence::{NEXTVAL, SETVAL, STATE, Sequence};
 pub use snapshot::{CatalogSnapshot, counted, descriptors_visited};
 pub use statistics::{BY_OID, ColumnStatistics, STATISTICS, Statistics, Valued, place_of};

@@ -328,12 +328,12 @@ impl Index {
 }
 
 /// The number of fields that `write_more` writes.
-pub fn more_fields<T>(method: &Method, included: &[T]) -> u64 {
+fn more_fields<T>(method: &Method, included: &[T]) -> u64 {
     if included.is_empty() { u64::from(!method.is_ordered()) } else { 2 }
 }
 
 /// Writes the optional last fields of an index: its method, and INCLUDE.
-pub fn write_more<W: Write>(
+fn write_more<W: Write>(
     method: &Method,
     included: &[impl minicbor::Encode<()>],
     out: &mut Encoder<W>,
@@ -348,7 +348,7 @@ pub fn write_more<W: Write>(
 ///
 /// # Errors
 /// Errors from the encoder.
-pub fn write_formulas<W: Write>(
+fn write_formulas<W: Write>(
     expressions: &[KeyExpression],
     condition: Option<&Formula>,
     out: &mut Encoder<W>,

@@ -1,4 +1,4 @@
-//! The catalog's inverted index, which finds objects by name, schema, dependency or property.
+//! The catalog's inverted index, which finds objects by name, schema, owner, dependency or property.
 //!
 //! It exists so that no statement about one object has to visit all of them.
 
@@ -22,6 +22,8 @@ pub enum Term {
     Schema(String),
     /// The object depends on the relation, type or routine with this OID.
     DependsOn(u32),
+    /// The role with this OID owns the object.
+    Owner(u32),
     /// The OIDs of the table's column defaults are counted from this number.
     DefaultsFrom(u32),
     /// It is a distributed table or a reference table.
@@ -72,19 +74,25 @@ impl TermIndex {
 }
 
 fn terms_of(object: &Object) -> Vec<Term> {
-    let (names, dependencies) = match object {
-        Object::Table(table) => (names_of(table), dependencies_of(table)),
+    let (names, dependencies, owner) = match object {
+        Object::Table(table) => (names_of(table), dependencies_of(table), table.access.owner),
         Object::UserType(ty) => {
             let checks = ty.checks.iter().map(|check| &check.name);
-            (checks.chain([&ty.name]).collect(), ty.dependencies())
+            (checks.chain([&ty.name]).collect(), ty.dependencies(), ty.access.owner)
         }
-        Object::Routine(routine) => (vec![&routine.name], routine.dependencies()),
-        Object::Namespace(schema) => return vec![Term::name("", &schema.name)],
-        Object::Role(_) | Object::Database(_) => return Vec::new(),
+        Object::Routine(routine) => {
+            (vec![&routine.name], routine.dependencies(), routine.access.owner)
+        }
+        Object::Namespace(schema) => {
+            let owner = schema.access.iter().map(|it| Term::Owner(it.owner));
+            return owner.chain([Term::name("", &schema.name)]).collect();
+        }
+        Object::Database(database) => return vec![Term::Owner(database.access.owner)],
+        Object::Role(_) => return Vec::new(),
     };
 
     let schema = object.schema().unwrap_or_default();
-    let mut terms = vec![Term::Schema(schema.to_owned())];
+    let mut terms = vec![Term::Schema(schema.to_owned()), Term::Owner(owner)];
     terms.extend(names.into_iter().map(|name| Term::name(schema, name)));
     terms.extend(dependencies.into_iter().map(Term::DependsOn));
     if let Some(table) = object.table() {

@@ -132,7 +132,7 @@ pub(super) fn check_command(binder: &Binder<'_>, body: &Body) -> Result<()> {
             | SchemaChange::CreateIndex(_)
             | SchemaChange::RenameIndex { .. }
             | SchemaChange::Trigger(_)
-            | SchemaChange::Grant(_) => 1,
+            | SchemaChange::Delegated(_) => 1,
             _ => 0,
         };
         change

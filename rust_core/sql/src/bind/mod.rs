@@ -22,6 +22,7 @@ mod finish;
 mod hostile;
 mod locking_cursor;
 mod names;
+mod objects;
 mod query;
 mod relations;
 mod rewrite;

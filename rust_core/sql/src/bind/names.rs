@@ -9,6 +9,7 @@ use phantom_query::catalog::{NO_COLOCATION, Table, system};
 
 use super::scope::{Item, Scope};
 use super::{Binder, inner, strings_of, unsupported};
+use crate::schema::SchemaChange;
 use crate::statement::Body;
 
 /// PostgreSQL's system columns, which are unsupported here.
@@ -46,13 +47,15 @@ pub(super) fn refuse_system_writes(body: &Body) -> Result<()> {
             });
             locked.map_or(Ok(()), |what| Err(Error::unsupported(what)))
         }
-        Body::Schema(change) => {
+        // The handler of a delegated statement refuses them, after the errors that PostgreSQL reports.
+        Body::Schema(change) if !matches!(change, SchemaChange::Delegated(_)) => {
             let mut names = change.names().into_iter();
             let found = names.find(|(schema, name)| system::named(schema, name).is_some());
             found.map_or(Ok(()), |(_, name)| refused(&name))
         }
-        // These statements are bound separately when they run.
-        Body::Copy(_)
+        // The others are bound separately when they run.
+        Body::Schema(_)
+        | Body::Copy(_)
         | Body::Declare(_)
         | Body::Empty
         | Body::Lock(_)

@@ -328,14 +328,12 @@ fn errors_name_the_unsupported_feature() {
         ("create index on flights using spgist (flight)", "an index USING spgist"),
         ("drop text search parser p", "DROP TEXT SEARCH PARSER"),
         ("create aggregate a (int4) (sfunc = f, stype = int4)", "CREATE AGGREGATE"),
-        ("comment on database postgres is ''", "a change of the database postgres"),
         ("create type t as range (subtype = int4)", "CREATE TYPE .. AS RANGE"),
         ("move absolute 3 in c", "MOVE ABSOLUTE"),
         (
             "execute p (repeat('x', 1000000))",
             "EXECUTE with a large computed value or a sequence call",
         ),
-        ("/* a */ alter role all set x = 1", "ALTER ROLE ALL"),
         (
             "select sum(delay) over (order by day groups 1 preceding) from flights",
             "GROUPS in a window",

@@ -9,7 +9,7 @@ use phantom_base::{Error, Result, sqlstate};
 use phantom_types::{TypeId, quoted};
 
 use super::access::{check_checkpoint, check_owner};
-use super::{Binder, Bound, BoundStatement, inner, words};
+use super::{Binder, Bound, BoundStatement, inner, objects, words};
 use crate::statement::{
     Body, Discard, LockTables, ResultColumn, TableLockMode, TransactionVerb, Utility,
 };
@@ -96,8 +96,10 @@ fn reindex_statement(binder: &Binder<'_>, reindex: &protobuf::ReindexStmt) -> Re
                 return Err(Error::new(sqlstate::WRONG_OBJECT_TYPE, message));
             }
             let names = [range.schemaname.as_str(), range.relname.as_str()];
-            let (table, _) = binder
-                .commented_index(names.get(usize::from(names[0].is_empty())..).unwrap_or(&names))?;
+            let table = objects::indexed_table(
+                binder,
+                names.get(usize::from(names[0].is_empty())..).unwrap_or(&names),
+            )?;
             check_owner(binder, table.access.owner, "index", &range.relname)?;
         }
         (_, Some(range)) => {

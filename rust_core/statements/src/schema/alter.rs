@@ -7,6 +7,7 @@ use phantom_query::catalog::{
     Policy, Sequence, Table,
 };
 use phantom_types::TypeId;
+use serde::Serialize;
 
 use super::foreign_keys::NewForeignKey;
 use super::{Kind, NewIndex, NewIndexKey, Step, TableName};
@@ -26,13 +27,23 @@ pub struct AlterTable {
     pub steps: Vec<Step>,
     /// IF EXISTS.
     pub if_exists: bool,
+    /// ONLY: the table's partitions are not changed.
+    pub is_only: bool,
 }
 
 impl AlterTable {
     /// An ALTER TABLE with one action, which reads no rows.
     pub fn only(names: Vec<TableName>, bound: Option<Arc<Table>>, action: Action) -> Self {
         let (actions, steps) = (vec![action], Vec::new());
-        Self { specified: Kind::Table, names, bound, actions, steps, if_exists: false }
+        Self {
+            specified: Kind::Table,
+            names,
+            bound,
+            actions,
+            steps,
+            if_exists: false,
+            is_only: false,
+        }
     }
 
     /// The OID of the table, and whether its foreign keys are enabled, if TRIGGER ALL switches them.
@@ -183,6 +194,26 @@ pub enum Action {
     Invalidate(u32, u32),
     /// Sets a hint: its object, its name, and its value, or `None` to remove it.
     SetHint(Hinted, String, Option<String>),
+    /// SET or RESET of storage parameters, which the control plane checks.
+    SetParameters {
+        /// Their object.
+        on: Hinted,
+        /// Their names and values.
+        parameters: Vec<(String, String)>,
+        /// RESET.
+        resets: bool,
+    },
+    /// SET STATISTICS, SET STORAGE or SET COMPRESSION, which the control plane checks.
+    SetColumnHint {
+        /// The column.
+        column: String,
+        /// The name of the hint.
+        name: &'static str,
+        /// The value as written.
+        word: String,
+        /// The name of the column's type, if its values have a fixed length.
+        fixed_type: Option<String>,
+    },
     /// ENABLE or DISABLE TRIGGER.
     SetFiring {
         /// The trigger; `None` is all of the table's.
@@ -221,7 +252,8 @@ pub enum PolicyAction {
 }
 
 /// The object of a hint.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(tag = "kind", content = "name", rename_all = "snake_case")]
 pub enum Hinted {
     /// The table.
     Table,

@@ -18,9 +18,9 @@ use phantom_query::catalog::{
 };
 use phantom_query::scalar::{NoColumns, Scope};
 use phantom_types::{Datum, EvalContext, NO_TYPMOD, TypeId, format, is_temporary, quoted};
+use serde::Serialize;
 
-use super::write::Out;
-use super::{Step, TableName, Written};
+use super::{Step, TableName};
 
 /// A function of Citus that changes a distribution.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -158,14 +158,49 @@ enum Target {
     Hash { count: u32, ty: TypeId, colocation: Colocation },
 }
 
-#[derive(Clone, Copy, Debug, PartialEq)]
+#[derive(Clone, Copy, Debug, PartialEq, Serialize)]
+#[serde(rename_all = "snake_case")]
 enum Colocation {
     /// With other tables of the same shard count and column type.
     Default,
     /// With no other table.
+    #[serde(rename = "none")]
     Alone,
     /// In the shards that begin at this set.
+    #[serde(untagged)]
     At(u32),
+}
+
+#[derive(Serialize)]
+pub(super) struct DistributionMessage {
+    moves: Vec<MoveMessage>,
+    target: Option<TargetMessage>,
+}
+
+#[derive(Serialize)]
+struct MoveMessage {
+    column: u16,
+    hidden: Option<String>,
+    is_online: bool,
+}
+
+#[derive(Serialize)]
+enum TargetMessage {
+    Reference,
+    ShardRequest {
+        count: u32,
+        type_oid: u32,
+        colocate_with: Colocation,
+        in_use: Vec<ColocationMessage>,
+        copies: u32,
+    },
+}
+
+#[derive(Serialize)]
+struct ColocationMessage {
+    first_set: u32,
+    count: u32,
+    type_oid: u32,
 }
 
 type Changed = (Vec<(Arc<Table>, u16)>, Target);
@@ -250,31 +285,31 @@ impl DistributionChange {
         tables.map(|table| (table.schema.clone(), table.name.clone())).collect()
     }
 
-    /// Writes [`distribute`, [[column, hidden table | null, moves online]..], target]. The target is `local`,
-    /// `reference` or [shard count, column type, `default` | `none` | first set, [[first set, shard count,
-    /// column type]..], copies].
-    pub(super) fn write(&self, out: &mut Out<'_>) -> Written {
+    /// The message for the control plane.
+    pub(super) fn message(&self) -> DistributionMessage {
         let plan = self.plan.as_ref().expect("a call is resolved before it is decided");
-        out.array(3)?.str("distribute")?.array(plan.tables.len() as u64)?;
-        for (table, column) in &plan.tables {
-            let moves = plan.target.moves_rows_of(table);
-            let hidden = (moves && !plan.is_online).then(|| hidden_name(table));
-            out.array(3)?.u16(*column)?.encode(hidden)?.bool(moves && plan.is_online)?;
-        }
-        match plan.target {
-            Target::Local => out.str("local")?,
-            Target::Reference => out.str("reference")?,
-            Target::Hash { count, ty, colocation } => {
-                out.array(5)?.u32(count)?.u32(ty.0)?;
-                match colocation {
-                    Colocation::Default => out.str("default")?,
-                    Colocation::Alone => out.str("none")?,
-                    Colocation::At(first_set) => out.u32(first_set)?,
-                };
-                out.encode(plan.in_use.iter().collect::<Vec<_>>())?.u32(plan.shard_copies)?
-            }
+        let moves = plan.tables.iter().map(|(table, column)| {
+            let moves_rows = plan.target.moves_rows_of(table);
+            let hidden = (moves_rows && !plan.is_online).then(|| hidden_name(table));
+            MoveMessage { column: *column, hidden, is_online: moves_rows && plan.is_online }
+        });
+        let in_use = plan.in_use.iter().map(|&(first_set, count, type_oid)| ColocationMessage {
+            first_set,
+            count,
+            type_oid,
+        });
+        let target = match plan.target {
+            Target::Local => None,
+            Target::Reference => Some(TargetMessage::Reference),
+            Target::Hash { count, ty, colocation } => Some(TargetMessage::ShardRequest {
+                count,
+                type_oid: ty.0,
+                colocate_with: colocation,
+                in_use: in_use.collect(),
+                copies: plan.shard_copies,
+            }),
         };
-        Ok(())
+        DistributionMessage { moves: moves.collect(), target }
     }
 }
 

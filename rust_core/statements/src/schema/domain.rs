@@ -3,8 +3,7 @@
 use phantom_base::sync::Arc;
 use phantom_query::catalog::{CatalogSnapshot, Check, Table, UserType};
 
-use super::write::Out;
-use super::{Step, Written};
+use super::Step;
 
 /// ALTER DOMAIN.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -46,18 +45,5 @@ impl AlterDomain {
     pub(super) fn is_current(&self, catalog: &CatalogSnapshot) -> bool {
         catalog.user_type_by_oid(self.bound.oid) == Some(&self.bound)
             && Self::users_of(self.bound.oid, catalog).eq(&self.users)
-    }
-
-    /// Writes [`alter_domain`, name, [action, its fields..]].
-    pub(super) fn write(&self, name: &str, out: &mut Out<'_>) -> Written {
-        out.array(3)?.str("alter_domain")?.str(name)?;
-        match &self.action {
-            DomainAction::SetDefault(text) => out.encode(("default", text))?,
-            DomainAction::SetNotNull(is_set) => out.encode(("not_null", is_set))?,
-            DomainAction::AddCheck(check) => return check.write(out.array(2)?.str("add")?),
-            DomainAction::DropCheck(name, if_exists) => out.encode(("drop", name, if_exists))?,
-            DomainAction::Validate(name) => out.encode(("validate", name))?,
-        };
-        Ok(())
     }
 }

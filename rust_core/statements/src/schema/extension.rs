@@ -10,12 +10,13 @@ use phantom_types::functions::extensions::{
 };
 use phantom_types::inverted::Class;
 use phantom_types::{TypeId, vector};
+use serde::Serialize;
 
 /// The schema whose existence records that a database has the extension `citus`.
 pub const CITUS_SCHEMA: &str = "pg_citus";
 
 /// An extension.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug, PartialEq, Eq, Serialize)]
 pub struct Extension {
     /// Its name.
     pub name: &'static str,

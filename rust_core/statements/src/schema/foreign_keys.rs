@@ -3,13 +3,13 @@
 //! They are resolved when the schema change is decided, because the referenced table may have been
 //! created since the statement was bound.
 
-use minicbor::Encoder;
 use phantom_base::{Error, Result, Set, sqlstate};
 use phantom_query::catalog::{CatalogSnapshot, Column, Deferral, ForeignKey, Referential, Table};
 use phantom_query::equality::can_refer;
 use phantom_types::is_temporary;
+use serde::Serialize;
 
-use crate::schema::{Action, SchemaChange, Step, TableName, Written, object_name};
+use crate::schema::{Action, SchemaChange, Step, TableName, object_name};
 
 /// A FOREIGN KEY or REFERENCES.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -37,42 +37,18 @@ pub struct NewForeignKey {
 }
 
 /// A new foreign key whose table and columns have been resolved.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct ResolvedKey {
     /// The referenced table's OID; 0 for a self-reference, since the table may have no OID yet.
     pub parent: u32,
     name: String,
     columns: Vec<String>,
     parent_columns: Vec<u16>,
-    actions: [Referential; 2],
+    on_delete: u8,
+    on_update: u8,
     set_columns: Vec<u16>,
     /// See `ForeignKey::flags`.
     flags: u8,
-}
-
-impl ResolvedKey {
-    /// Writes [name, [column..], parent, [its column's number..], on delete, on update, [number of a column that
-    /// is set..], flags].
-    ///
-    /// # Errors
-    /// None: a `Vec` takes every write.
-    pub fn write(&self, out: &mut Encoder<&mut Vec<u8>>) -> Written {
-        out.array(8)?.str(&self.name)?.array(self.columns.len() as u64)?;
-        for column in &self.columns {
-            out.str(column)?;
-        }
-        out.u32(self.parent)?.array(self.parent_columns.len() as u64)?;
-        for column in &self.parent_columns {
-            out.u16(*column)?;
-        }
-        let [on_delete, on_update] = self.actions;
-        out.u8(on_delete as u8)?.u8(on_update as u8)?.array(self.set_columns.len() as u64)?;
-        for column in &self.set_columns {
-            out.u16(*column)?;
-        }
-        out.u8(self.flags)?;
-        Ok(())
-    }
 }
 
 /// The reserved pseudo-schema in which foreign keys are named by OID.
@@ -199,12 +175,20 @@ impl TableOutline {
         }
 
         self.taken.push(name.clone());
-        let actions = [key.on_delete, key.on_update];
         let columns = key.columns.clone();
         let NewForeignKey { deferral, is_full, is_not_valid, .. } = *key;
         let specified = ForeignKey { deferral, is_full, is_not_valid, ..ForeignKey::default() };
         let flags = specified.flags();
-        Ok(ResolvedKey { parent, name, columns, parent_columns, actions, set_columns, flags })
+        Ok(ResolvedKey {
+            parent,
+            name,
+            columns,
+            parent_columns,
+            on_delete: key.on_delete as u8,
+            on_update: key.on_update as u8,
+            set_columns,
+            flags,
+        })
     }
 
     /// The columns that ON DELETE sets, each once.

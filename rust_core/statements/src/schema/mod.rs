@@ -4,46 +4,43 @@
 //! them.
 
 mod alter;
-mod database;
+mod delegated;
 mod distribution;
 mod domain;
 mod extension;
 pub mod foreign_keys;
-mod grant;
 pub mod labels;
+pub mod message;
 mod namespace;
 mod rights;
-mod role;
 mod routine;
 mod step;
 mod trigger;
 mod user_type;
-mod write;
 
 use std::sync::Arc;
 
 use phantom_query::bound::IndexFormulas;
 use phantom_query::catalog::{
-    CatalogSnapshot, Check, Column, Comment, Database, Formula, Hint, Identity, KeyExpression,
-    KeyPrefixes, Sequence, Table, Term, View,
+    CatalogSnapshot, Check, Column, Comment, Formula, Hint, Identity, KeyExpression, KeyPrefixes,
+    Sequence, Table, Term, View,
 };
 use phantom_types::is_temporary;
+use serde::Serialize;
 
 use foreign_keys::NewForeignKey;
 
 pub use alter::{Action, AlterTable, Hinted, NewType, PolicyAction};
-pub use database::{DatabaseAction, DatabaseChange, DefaultGrant};
+pub use delegated::{Delegated, Password, Scope, SessionNames};
 pub use distribution::{CallContext, DistributionChange, DistributionFunction};
 pub use domain::{AlterDomain, DomainAction};
 pub use extension::{CITUS_SCHEMA, EXTENSIONS, Extension, PLPGSQL};
-pub use grant::{GrantChange, Granted};
 pub use namespace::NamespaceChange;
-pub use role::{Password, RoleAction, RoleChange, RoleOptions};
+pub use rights::Privilege;
 pub use routine::{RoutineAction, RoutineChange, RoutineOption, callers, index_calls, indexed_by};
 pub use step::{Exemptions, Step, StepKind, emptied_table_error};
 pub use trigger::{TriggerAction, TriggerChange};
 pub use user_type::{UserTypeAction, UserTypeChange};
-pub use write::Written;
 
 /// A schema and an object name. Schemas themselves are named under the empty schema.
 pub type TableName = (String, String);
@@ -79,14 +76,10 @@ pub enum SchemaChange {
     Namespace(NamespaceChange),
     /// CREATE VIEW.
     CreateView(Box<CreateView>),
-    /// CREATE, ALTER or DROP ROLE, or GRANT of one.
-    Role(Box<RoleChange>),
-    /// GRANT and REVOKE of rights.
-    Grant(Box<GrantChange>),
+    /// A statement that the control plane interprets from its syntax tree.
+    Delegated(Box<Delegated>),
     /// CREATE, ALTER or DROP TYPE.
     UserType(Box<UserTypeChange>),
-    /// CREATE, ALTER or DROP DATABASE.
-    Database(Box<DatabaseChange>),
     /// `create_distributed_table` or one of its siblings.
     Distribution(Box<DistributionChange>),
     /// CREATE, ALTER or DROP FUNCTION or PROCEDURE.
@@ -130,7 +123,7 @@ pub struct CreateIndex {
     /// IF NOT EXISTS.
     pub if_not_exists: bool,
     /// CONCURRENTLY: the statement cannot run inside a transaction block.
-    pub is_alone: bool,
+    pub is_concurrent: bool,
 }
 
 /// A new index, which may back a UNIQUE constraint.
@@ -196,7 +189,7 @@ impl NewIndex {
 }
 
 /// A column of an index.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct NewIndexKey {
     /// The column's name; empty for an expression.
     pub column: String,
@@ -356,7 +349,7 @@ pub struct Drop {
     /// IF EXISTS.
     pub if_exists: bool,
     /// CONCURRENTLY: the statement cannot run inside a transaction block.
-    pub is_alone: bool,
+    pub is_concurrent: bool,
     /// CASCADE.
     pub cascades: bool,
 }
@@ -381,11 +374,8 @@ impl SchemaChange {
             Self::CreateView(it) if it.filling.is_some() => "CREATE MATERIALIZED VIEW",
             Self::CreateView(_) => "CREATE VIEW",
             Self::Namespace(change) => change.tag(),
-            Self::Role(change) => change.tag(),
-            Self::Grant(change) if change.revokes => "REVOKE",
-            Self::Grant(_) => "GRANT",
+            Self::Delegated(statement) => statement.tag,
             Self::UserType(change) => change.tag(),
-            Self::Database(change) => change.tag(),
             Self::Distribution(change) => change.function.tag(),
             Self::Routine(change) => change.tag,
             Self::Trigger(change) => change.tag(),
@@ -446,8 +436,7 @@ impl SchemaChange {
             return catalog.table(&create.name.0, &create.name.1) == create.bound.as_ref();
         }
         match self {
-            Self::Grant(change) => return change.is_current(catalog),
-            Self::Database(change) => return change.is_current(catalog),
+            Self::Delegated(change) => return change.is_current(catalog),
             Self::Routine(change) => return change.is_current(catalog),
             Self::Trigger(change) => return change.is_current(catalog),
             Self::UserType(it) => return it.of_domain().is_none_or(|it| it.is_current(catalog)),
@@ -496,10 +485,9 @@ impl SchemaChange {
             Self::CreateView(create) => vec![create.name.clone()],
             Self::Namespace(change) => change.names(),
             Self::Trigger(change) => vec![change.table.clone()],
-            // These are looked up in their own namespaces.
-            Self::Role(_) | Self::Database(_) | Self::Routine(_) => Vec::new(),
-            Self::Grant(change) if change.to == Granted::Databases => Vec::new(),
-            Self::Grant(change) => change.names.clone(),
+            // Routines are looked up in their own namespace.
+            Self::Routine(_) => Vec::new(),
+            Self::Delegated(statement) => statement.names.clone(),
             Self::UserType(change) => change.names(),
             Self::Distribution(change) => change.names(),
         }
@@ -588,30 +576,23 @@ impl SchemaChange {
 
     /// Whether the change concerns cluster-wide objects: roles or databases.
     pub fn is_of_cluster(&self) -> bool {
-        matches!(self, Self::Role(_)) || self.databases_there(&CatalogSnapshot::default()).is_some()
+        matches!(self, Self::Delegated(it) if it.scope != Scope::Database)
     }
 
-    /// The existing databases with the names involved, if the change concerns databases.
-    pub fn databases_there<'c>(
-        &self,
-        catalog: &'c CatalogSnapshot,
-    ) -> Option<Vec<Option<&'c Database>>> {
+    /// The name of a database that must have no sessions during the change.
+    pub fn unused_database(&self) -> Option<&str> {
         match self {
-            Self::Database(change) => Some(change.there(catalog)),
-            Self::Grant(change) if change.to == Granted::Databases => {
-                let named = |(_, name): &TableName| catalog.database_named(name).map(|it| &**it);
-                Some(change.names.iter().map(named).collect())
-            }
+            Self::Delegated(statement) => statement.unused_database.as_deref(),
             _ => None,
         }
     }
 
     /// Whether the change cannot run inside a transaction block.
-    pub fn is_alone(&self) -> bool {
+    pub fn forbids_transaction_block(&self) -> bool {
         match self {
-            Self::CreateIndex(create) => create.is_alone,
-            Self::Drop(drop) => drop.is_alone,
-            Self::Database(change) => change.is_alone(),
+            Self::CreateIndex(create) => create.is_concurrent,
+            Self::Drop(drop) => drop.is_concurrent,
+            Self::Delegated(it) => it.scope == Scope::ClusterOutsideTransaction,
             Self::Distribution(call) => {
                 call.function == DistributionFunction::DistributeConcurrently
             }
@@ -620,7 +601,7 @@ impl SchemaChange {
     }
 
     /// The name of such a change in errors.
-    pub fn name_when_alone(&self) -> String {
+    pub fn command_name(&self) -> String {
         let has_keyword = matches!(self, Self::CreateIndex(_) | Self::Drop(_));
         format!("{}{}", self.tag(), if has_keyword { " CONCURRENTLY" } else { "" })
     }

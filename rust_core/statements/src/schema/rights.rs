@@ -1,14 +1,16 @@
 //! Privilege checks for schema changes: ownership of the object, or CREATE on the schema.
 //!
-//! The control plane checks changes to roles and grants, because it knows the grantors.
+//! The handler of a delegated statement names the privileges that it requires, and they are checked here.
+//! The control plane itself checks changes to roles and grants, because it knows the grantors.
 
 use phantom_base::{Error, Result, Set, sqlstate};
 use phantom_query::catalog::{Attribute, CatalogSnapshot, Sequence, Table};
 use phantom_types::{Right, is_temporary};
+use serde::Deserialize;
 
 use super::{
-    Action, AlterTable, DatabaseAction, DatabaseChange, Drop, Kind, NamespaceChange, RoutineAction,
-    RoutineChange, SchemaChange, TableName, TriggerAction, TriggerChange, Truncate, UserTypeAction,
+    Action, AlterTable, Delegated, Drop, Kind, NamespaceChange, RoutineAction, RoutineChange,
+    SchemaChange, TableName, TriggerAction, TriggerChange, Truncate, UserTypeAction,
     UserTypeChange,
 };
 use crate::schema::foreign_keys::NewForeignKey;
@@ -17,6 +19,56 @@ use crate::schema::foreign_keys::NewForeignKey;
 struct PrivilegeCheck<'c> {
     catalog: &'c CatalogSnapshot,
     role: u32,
+}
+
+/// A privilege that the handler of a delegated statement can require of the current role.
+#[derive(Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Privilege {
+    /// The privileges of a role.
+    ActsFor {
+        /// The role's OID.
+        role: u32,
+        /// The message of the error.
+        refusal: String,
+    },
+    /// Membership in this role.
+    MemberOf(String),
+    /// The right to change the settings of this role.
+    Configures(String),
+    /// CREATEDB, for the action with this description.
+    CreatesDatabases(String),
+    /// CREATE on the current database.
+    CreatesSchemas,
+    /// The right to give an object to a new owner.
+    Gives {
+        /// The object's schema.
+        schema: String,
+        /// The new owner.
+        owner: String,
+    },
+}
+
+impl Privilege {
+    /// # Errors
+    /// `42501` if the role lacks it.
+    pub(super) fn check(&self, catalog: &CatalogSnapshot, role: u32) -> Result<()> {
+        if catalog.is_superuser(role) {
+            return Ok(());
+        }
+        let asked = PrivilegeCheck { catalog, role };
+        match self {
+            Self::ActsFor { role: other, .. } if catalog.acts_for(role, *other) => Ok(()),
+            Self::ActsFor { refusal, .. } => {
+                Err(Error::new(sqlstate::INSUFFICIENT_PRIVILEGE, refusal.clone()))
+            }
+            Self::MemberOf(other) => asked.may_become(other),
+            Self::Configures(other) => asked.may_configure(other),
+            Self::CreatesDatabases(action) => asked.may_create_databases(action),
+            Self::CreatesSchemas => asked.may_make_schemas(),
+            Self::Gives { schema, owner } => asked.may_give(schema, owner),
+        }
+    }
 }
 
 impl SchemaChange {
@@ -65,26 +117,19 @@ impl SchemaChange {
             Self::Distribution(change) => {
                 change.names().iter().try_for_each(|name| asked.owns(Some(name), Kind::Table))
             }
-            Self::Namespace(NamespaceChange::CreateExtension { extension, .. })
-                if catalog.has_schema(extension.marker) =>
-            {
-                Ok(())
-            }
-            Self::Namespace(
-                NamespaceChange::Create { .. } | NamespaceChange::CreateExtension { .. },
-            ) => asked.may_make_schemas(),
+            Self::Namespace(NamespaceChange::Create { .. }) => asked.may_make_schemas(),
             Self::Namespace(NamespaceChange::SetOwner(name, owner)) => {
                 asked.owns_schema(name)?;
                 asked.may_become(owner)?;
                 asked.may_make_schemas()
             }
-            Self::Namespace(NamespaceChange::Clear(_)) | Self::Role(_) | Self::Grant(_) => Ok(()),
+            Self::Namespace(NamespaceChange::Clear(_)) => Ok(()),
             Self::Namespace(change) => {
                 let names = change.names();
                 names.iter().try_for_each(|(_, name)| asked.owns_schema(name))
             }
             Self::UserType(change) => asked.may_change_types(change),
-            Self::Database(change) => asked.may_change_database(change),
+            Self::Delegated(statement) => asked.may_count_sessions(statement),
             Self::Routine(change) => asked.may_change_routines(change),
             Self::Trigger(change) => asked.may_change_trigger(change),
         }
@@ -117,32 +162,27 @@ impl PrivilegeCheck<'_> {
         self.catalog.rights_of(self.role, &access, Right::OF_DATABASES) & right as u16 != 0
     }
 
-    fn may_change_database(&self, change: &DatabaseChange) -> Result<()> {
-        let role = self.catalog.role_by_oid(self.role);
-        let may_create = role.is_some_and(|role| role.has(Attribute::CreateDb));
-        let (what, owner) = match &change.action {
-            DatabaseAction::Create(owner) => ("create database", Some(owner)),
-            DatabaseAction::Rename(_) => ("rename database", None),
-            DatabaseAction::SetOwner(owner) => ("change owner of database", Some(owner)),
-            DatabaseAction::DefaultGrant(grant) => {
-                return grant.owners.iter().try_for_each(|it| self.may_become(it));
-            }
-            DatabaseAction::Set(Some(other), _) => return self.may_configure(other),
-            DatabaseAction::Set(None, _)
-            | DatabaseAction::Comment(_)
-            | DatabaseAction::Drop { .. } => ("", None),
+    /// Checks DROP DATABASE and its RENAME early, because the sessions are counted before the handler runs.
+    fn may_count_sessions(&self, statement: &Delegated) -> Result<()> {
+        let name = statement.unused_database.as_ref();
+        let Some(database) = name.and_then(|it| self.catalog.database_named(it)) else {
+            return Ok(());
         };
-        if let Some(database) = self.catalog.database_named(&change.name)
-            && !matches!(change.action, DatabaseAction::Create(_))
-            && !self.catalog.acts_for(self.role, database.access.owner)
-        {
-            return Err(no_owner("database", &change.name));
+        if !self.catalog.acts_for(self.role, database.access.owner) {
+            return Err(no_owner("database", &database.name));
         }
-        if !what.is_empty() && !may_create {
-            let message = format!("permission denied to {what}");
-            return Err(Error::new(sqlstate::INSUFFICIENT_PRIVILEGE, message));
+        if statement.tag == "ALTER DATABASE" {
+            self.may_create_databases("rename database")
+        } else {
+            Ok(())
         }
-        owner.map_or(Ok(()), |owner| self.may_become(owner))
+    }
+
+    fn may_create_databases(&self, action: &str) -> Result<()> {
+        if self.catalog.role_by_oid(self.role).is_some_and(|it| it.has(Attribute::CreateDb)) {
+            return Ok(());
+        }
+        Err(Error::new(sqlstate::INSUFFICIENT_PRIVILEGE, format!("permission denied to {action}")))
     }
 
     /// Checks that the role may change the settings of another.
@@ -179,7 +219,7 @@ impl PrivilegeCheck<'_> {
                 return Err(no_owner("type", name));
             }
             if let UserTypeAction::SetOwner(owner) = &change.action {
-                self.may_give(&(schema.clone(), name.clone()), owner)?;
+                self.may_give(schema, owner)?;
             }
         }
         Ok(())
@@ -200,7 +240,7 @@ impl PrivilegeCheck<'_> {
                 return Err(no_owner(routine.kind(), name.unwrap_or(&routine.name)));
             }
             if let RoutineAction::SetOwner(owner) = &change.action {
-                self.may_give(&(routine.schema.clone(), routine.name.clone()), owner)?;
+                self.may_give(&routine.schema, owner)?;
             }
         }
         Ok(())
@@ -303,10 +343,8 @@ impl PrivilegeCheck<'_> {
 
     fn may_alter(&self, alter: &AlterTable) -> Result<()> {
         let Some(name) = alter.names.first() else { return Ok(()) };
-        let is_of_part = matches!(&*alter.actions, [Action::Comment(comment)] if comment.column != 0)
-            || alter.tag() == "DROP POLICY";
         match self.owns(Some(name), Kind::Table) {
-            Err(_) if is_of_part => return Err(no_owner("relation", &name.1)),
+            Err(_) if alter.tag() == "DROP POLICY" => return Err(no_owner("relation", &name.1)),
             result => result?,
         }
         for action in &alter.actions {
@@ -317,7 +355,7 @@ impl PrivilegeCheck<'_> {
                     self.owns(self.catalog.relation_name(*oid).as_ref(), Kind::Table)?;
                 }
                 Action::AddForeignKey(key) => self.may_refer([key])?,
-                Action::SetOwner(owner) => self.may_give(name, owner)?,
+                Action::SetOwner(owner) => self.may_give(&name.0, owner)?,
                 _ => {}
             }
         }
@@ -326,7 +364,7 @@ impl PrivilegeCheck<'_> {
 
     /// Checks a change of owner: the caller must be a member of the new owner, which needs CREATE
     /// on the schema.
-    fn may_give(&self, (schema, _): &TableName, owner: &str) -> Result<()> {
+    fn may_give(&self, schema: &str, owner: &str) -> Result<()> {
         self.may_become(owner)?;
         let Some(new) = self.catalog.role(owner) else { return Ok(()) };
         PrivilegeCheck { catalog: self.catalog, role: new.oid }.may_create(schema)

@@ -6,8 +6,7 @@ use phantom_base::sync::Arc;
 use phantom_query::catalog::{CatalogSnapshot, Index, Routine, Table, Term};
 use phantom_types::kept_calls;
 
-use super::write::Out;
-use super::{Action, NamespaceChange, SchemaChange, Step, TableName, Written};
+use super::{Action, NamespaceChange, SchemaChange, Step, TableName};
 
 /// A change of routines.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -70,18 +69,6 @@ pub enum RoutineOption {
     ResetAll,
 }
 
-fn write_options(options: &[RoutineOption], out: &mut Out<'_>) -> Written {
-    out.array(options.len() as u64)?;
-    for option in options {
-        match option {
-            RoutineOption::Attribute(name, value) => out.encode((name, value))?,
-            RoutineOption::Set(name, value) => out.encode(("set", name, value))?,
-            RoutineOption::ResetAll => out.encode(("reset_all",))?,
-        };
-    }
-    Ok(())
-}
-
 impl RoutineChange {
     /// Whether its names still mean the same routines.
     pub(super) fn is_current(&self, catalog: &CatalogSnapshot) -> bool {
@@ -111,36 +98,6 @@ impl RoutineChange {
             RoutineAction::Move((schema, _)) => Some(schema),
             _ => None,
         }
-    }
-
-    /// Writes [`routine`, [target OID..], [notice..], action, its fields..].
-    pub(super) fn write(&self, catalog: &CatalogSnapshot, out: &mut Out<'_>) -> Written {
-        let targets: Vec<u32> = self.targets.iter().map(|it| it.oid).collect();
-        out.array(4)?.str("routine")?.encode(targets)?.encode(&self.notices)?;
-        match &self.action {
-            RoutineAction::Create { routine, options, replaces, checks_body, position, .. } => {
-                let encoded = phantom_query::catalog::Object::from((**routine).clone()).encode();
-                out.array(6)?.str("create")?.bytes(&encoded)?;
-                write_options(options, out)?;
-                out.bool(*replaces)?.bool(*checks_body)?.u32(*position)?;
-            }
-            RoutineAction::Alter(options) => write_options(options, out.array(2)?.str("alter")?)?,
-            RoutineAction::Move((schema, name)) => {
-                let target = self.targets.first().expect("ALTER has a target");
-                let moved = Routine { name: name.clone(), ..Routine::clone(target) };
-                let holder =
-                    catalog.routine_named(&Routine::names_of(schema), &moved.unique_name());
-                let types: Vec<String> =
-                    moved.inputs().map(|it| it.declared.name(catalog)).collect();
-                out.encode(("move", schema, name, holder.map(|it| it.oid), types))?;
-            }
-            RoutineAction::SetOwner(owner) => {
-                out.encode(("own", catalog.role(owner).map_or(0, |role| role.oid)))?;
-            }
-            RoutineAction::Comment(text) => drop(out.encode(("comment", text))?),
-            RoutineAction::Drop { cascades } => drop(out.encode(("drop", cascades))?),
-        }
-        Ok(())
     }
 }
 

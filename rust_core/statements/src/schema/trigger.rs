@@ -3,8 +3,7 @@
 use phantom_base::sync::Arc;
 use phantom_query::catalog::{CatalogSnapshot, Table, Trigger};
 
-use super::write::Out;
-use super::{TableName, Written};
+use super::TableName;
 
 /// A change of one trigger.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -54,20 +53,5 @@ impl TriggerChange {
             _ => true,
         };
         has_function && catalog.table(&self.table.0, &self.table.1) == self.bound.as_ref()
-    }
-
-    /// Writes [`trigger`, name, [action, its fields..]].
-    pub(super) fn write(&self, out: &mut Out<'_>) -> Written {
-        out.array(3)?.str("trigger")?.str(&self.name)?;
-        match &self.action {
-            TriggerAction::Create { trigger, replaces } => {
-                trigger.write(out.array(3)?.str("create")?)?;
-                out.bool(*replaces)?
-            }
-            TriggerAction::Rename(new) => out.encode(("rename", new))?,
-            TriggerAction::Comment(text) => out.encode(("comment", text))?,
-            TriggerAction::Drop(notice) => out.encode(("drop", notice))?,
-        };
-        Ok(())
     }
 }

@@ -4,8 +4,7 @@
 use phantom_base::{Error, Result, Set, sqlstate};
 use phantom_query::catalog::{CatalogSnapshot, Check, Column, Object, Table, Term, UserType};
 
-use super::write::Out;
-use super::{Action, AlterDomain, SchemaChange, TableName, Written};
+use super::{Action, AlterDomain, SchemaChange, TableName};
 
 /// A change of enumerated types.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -125,79 +124,6 @@ impl UserTypeChange {
         let found = self.names.iter().filter_map(|(schema, name)| catalog.user_type(schema, name));
         found.filter(move |_| reaches).map(|it| &**it)
     }
-
-    pub(super) fn write(&self, catalog: &CatalogSnapshot, out: &mut Out<'_>) -> Written {
-        let specified = self.specified.first().map_or("", String::as_str);
-        match &self.action {
-            UserTypeAction::Create(labels) => {
-                let (schema, name) = self.names.first().expect("CREATE TYPE has a name");
-                out.array(4)?.str("create_type")?.str(schema)?.str(name)?;
-                write_texts(labels, out)?;
-            }
-            UserTypeAction::CreateComposite(columns) => {
-                let (schema, name) = self.names.first().expect("CREATE TYPE has a name");
-                out.array(4)?.str("create_composite")?.str(schema)?.str(name)?;
-                out.array(columns.len() as u64)?;
-                columns.iter().try_for_each(|column| column.write(out))?;
-            }
-            UserTypeAction::SetAttributes(both) => {
-                out.array(3)?.str("set_attributes")?;
-                for columns in both {
-                    out.array(columns.len() as u64)?;
-                    columns.iter().try_for_each(|column| column.write(out))?;
-                }
-            }
-            UserTypeAction::CreateDomain(base, checks) => {
-                let (schema, name) = self.names.first().expect("CREATE DOMAIN has a name");
-                base.write(out.array(5)?.str("create_domain")?.str(schema)?.str(name)?)?;
-                out.array(checks.len() as u64)?;
-                checks.iter().try_for_each(|check| check.write(out))?;
-            }
-            UserTypeAction::AlterDomain(alter) => alter.write(specified, out)?,
-            UserTypeAction::AddLabel { label, beside, if_not_exists } => {
-                out.array(6)?.str("add_label")?.str(specified)?.str(label)?;
-                match beside {
-                    Some((other, is_after)) => out.str(other)?.bool(*is_after)?,
-                    None => out.null()?.bool(true)?,
-                };
-                out.bool(*if_not_exists)?;
-            }
-            UserTypeAction::RenameLabel([label, new]) => {
-                out.array(4)?.str("rename_label")?.str(specified)?.str(label)?.str(new)?;
-            }
-            UserTypeAction::Rename(new) => {
-                out.array(3)?.str("rename_type")?.str(specified)?.str(new)?;
-            }
-            UserTypeAction::SetSchema(schema) => {
-                out.array(3)?.str("move_type")?.str(specified)?.str(schema)?;
-            }
-            UserTypeAction::SetOwner(owner) => {
-                let owner = catalog.role(owner).map_or(0, |role| role.oid);
-                out.array(3)?.str("own_type")?.str(specified)?.u32(owner)?;
-            }
-            UserTypeAction::Comment(text) => {
-                out.array(3)?.str("comment_type")?.str(specified)?;
-                match text {
-                    Some(text) => out.str(text)?,
-                    None => out.null()?,
-                };
-            }
-            UserTypeAction::Drop { if_exists, cascades } => {
-                out.array(4)?.str("drop_types")?;
-                write_texts(&self.specified, out)?;
-                out.bool(*if_exists)?.bool(*cascades)?;
-            }
-        }
-        Ok(())
-    }
-}
-
-fn write_texts(texts: &[String], out: &mut Out<'_>) -> Written {
-    out.array(texts.len() as u64)?;
-    for text in texts {
-        out.str(text)?;
-    }
-    Ok(())
 }
 
 impl SchemaChange {

@@ -510,7 +510,7 @@ impl Prepared {
     /// verifier after binding.
     pub fn password_mut(&mut self) -> Option<&mut Password> {
         match &mut self.body {
-            Body::Schema(SchemaChange::Role(change)) => change.password_mut(),
+            Body::Schema(SchemaChange::Delegated(statement)) => statement.password.as_mut(),
             _ => None,
         }
     }

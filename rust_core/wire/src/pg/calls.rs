@@ -456,9 +456,9 @@ fn check_nested(statement: &Prepared) -> Result<()> {
                 statement.tag(0)
             )));
         }
-        Body::Schema(change) if change.is_alone() => (
+        Body::Schema(change) if change.forbids_transaction_block() => (
             sqlstate::ACTIVE_SQL_TRANSACTION,
-            format!("{} cannot be executed from a function", change.name_when_alone()),
+            format!("{} cannot be executed from a function", change.command_name()),
         ),
         Body::Utility(Utility::Vacuum { tag: "VACUUM", .. } | Utility::Discard(Discard::All)) => (
             sqlstate::ACTIVE_SQL_TRANSACTION,

@@ -267,11 +267,11 @@ impl PgSession {
             return Some(error);
         }
         if let Body::Schema(change) = &statement.body
-            && change.is_alone()
+            && change.forbids_transaction_block()
             && self.transaction.block != Block::None
         {
             let message =
-                format!("{} cannot run inside a transaction block", change.name_when_alone());
+                format!("{} cannot run inside a transaction block", change.command_name());
             return Some(Error::new(sqlstate::ACTIVE_SQL_TRANSACTION, message));
         }
         if matches!(statement.body, Body::Lock(_)) && self.transaction.block == Block::None {

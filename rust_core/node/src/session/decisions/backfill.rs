@@ -47,7 +47,9 @@ impl Filling {
 
     /// Whether a change of distribution moves these tables' rows online.
     pub fn moves_online(&self, change: &SchemaChange, tables: &[Arc<Table>]) -> bool {
-        self.is_allowed && self.is_first_write && (change.is_alone() || self.is_large(tables))
+        self.is_allowed
+            && self.is_first_write
+            && (change.forbids_transaction_block() || self.is_large(tables))
     }
 
     /// The storage that a backfill fills, and whether it does so online.
@@ -58,7 +60,7 @@ impl Filling {
         objects: &OwnObjects,
     ) -> (Vec<Fill>, bool) {
         let is_move = matches!(change, SchemaChange::Distribution(_));
-        let is_online = is_move || change.is_alone() && self.is_first_write;
+        let is_online = is_move || change.forbids_transaction_block() && self.is_first_write;
         let tables = || objects.iter().filter_map(|(_, object)| object.as_ref()?.table());
         let fill = |(oid, object): &(u32, Option<Object>)| {
             let Some(Object::Table(target)) = object else { return None };

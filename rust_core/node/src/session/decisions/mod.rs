@@ -5,6 +5,7 @@
 //! rows    the catalog rows that they write  distribution  calls that distribute a table
 //! calls   functions that the control plane runs
 //! change  the stages of a schema change
+//! lookups catalog look-ups of delegated statements
 //! cursors changes that open cursors forbid
 //! ```
 
@@ -15,7 +16,7 @@ pub mod change;
 mod cursors;
 mod distribution;
 mod key_casts;
-mod request;
+pub(super) mod lookups;
 pub mod routes;
 mod rows;
 mod schema;
@@ -26,6 +27,7 @@ use phantom_base::sync::Arc;
 use phantom_base::{Error, GroupId, Severity, SqlState, sqlstate};
 use phantom_query::bound::Command;
 use phantom_query::catalog::{NO_COLOCATION, Object, Table};
+use phantom_sql::schema::message::{Lookup, decode_lookups};
 use phantom_sql::statement::Planned;
 use phantom_txn::catalog::OwnObjects;
 
@@ -54,6 +56,8 @@ pub enum Answer {
     Plan(Route, Option<Vec<u8>>),
     /// The new descriptors of changed objects (`None` if dropped), and notices for the client.
     Change(OwnObjects, Vec<Error>),
+    /// The look-ups without which a delegated statement cannot be decided.
+    Lookups(Vec<Lookup>),
     /// The rows that a function returns, and notices for the client.
     Called(calls::TextRows, Vec<Error>),
     /// The program of a DO.
@@ -63,7 +67,7 @@ pub enum Answer {
 }
 
 /// Decodes an answer: [0, plan] | [1, [[oid, descriptor | null]..], [error..]] | [2, error] |
-/// [7, [[text | null..]..], [error..]] | [8, program]
+/// [7, [[text | null..]..], [error..]] | [8, program] | [9, look-ups]
 ///
 /// # Errors
 /// If the bytes are malformed.
@@ -81,6 +85,7 @@ pub fn decode_answer(bytes: &[u8]) -> Result<Answer, minicbor::decode::Error> {
         }
         7 => Answer::Called(input.decode()?, decode_notices(&mut input)?),
         8 => Answer::Compiled(input.str()?.to_owned()),
+        9 => Answer::Lookups(decode_lookups(input.bytes()?)?),
         2 => Answer::Failed(decode_error(&mut input)?),
         other => {
             return Err(minicbor::decode::Error::message(format!("unknown answer kind {other}")));

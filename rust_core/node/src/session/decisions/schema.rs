@@ -24,6 +24,7 @@ use phantom_replication::features::{
 };
 use phantom_replication::require_features;
 use phantom_sql::schema::SchemaChange;
+use phantom_sql::schema::message::encode_request;
 use phantom_sql::statement::{Body, Planned, Prepared};
 use phantom_txn::catalog::{Catalog, OwnObjects};
 use phantom_txn::leader::work::{Call, Query, RowPut, Work};
@@ -42,7 +43,6 @@ use super::super::{SessionId, Sessions, TxnServices};
 use super::backfill::{Filling, changed_tables};
 use super::change::{Change, ChangeStep, Enforcement};
 use super::cursors::check_unused;
-use super::request::encode;
 use super::rows::{emptied, puts, schema_put, shard_puts, table_locking};
 
 impl Sessions {
@@ -72,11 +72,9 @@ impl Sessions {
             running.procedure = Procedure::SchemaChange(Box::new(Change::locking_schemas()));
             return self.send_work(services, id, self.catalog.group(), Work::WriteRows(puts));
         }
-        let census = match change {
-            SchemaChange::Database(it) if it.requires_no_sessions() => {
-                self.census(id, Self::decide_change)
-            }
-            _ => Some(Census::default()),
+        let census = match change.unused_database() {
+            Some(_) => self.census(id, Self::decide_change),
+            None => Some(Census::default()),
         };
         let Some(census) = census else { return };
 
@@ -115,7 +113,7 @@ impl Sessions {
         let role = role_of(&catalog, session.pg.settings().role());
         let may =
             change.check_rights(&catalog, role).and_then(|()| census.check_empty(change, &catalog));
-        let encoded = may.and_then(|()| encode(change, &catalog));
+        let encoded = may.and_then(|()| encode_request(change, statement.step_kind(), &catalog));
         let body = match encoded {
             Ok(body) => body,
             Err(error) => return self.fail_running(services, id, error),

@@ -479,6 +479,10 @@ impl Sessions {
                 self.follow(services, id, route);
             }
             Answer::Change(tables, notices) => self.write_change(services, id, tables, &notices),
+            Answer::Lookups(wanted) => match super::decisions::lookups::answer(session, &wanted) {
+                Ok(body) => self.ask(id, "schema", body),
+                Err(error) => self.fail_running(services, id, error),
+            },
             Answer::Called(rows, notices) => {
                 // After a commit, this confirms that the other nodes have applied it, or warns of those that have not.
                 if let Some(change) = session.committed_change() {

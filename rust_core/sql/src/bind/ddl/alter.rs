@@ -17,7 +17,7 @@ use super::{
     check, generated, hints, key, partition, retype, table, table_options, trigger, user_type,
 };
 use crate::bind::stored::{defaults, domain_rules};
-use crate::bind::{Binder, inner, names, words};
+use crate::bind::{Binder, inner, names, objects, words};
 use crate::schema::{
     Action, AlterTable, Hinted, Kind, SchemaChange, TableName, Truncate, UserTypeAction,
 };
@@ -82,8 +82,7 @@ pub(in crate::bind) fn rename(
     rename: &protobuf::RenameStmt,
 ) -> Result<Body> {
     match (rename.rename_type(), &rename.relation) {
-        (ObjectType::ObjectSchema, _) => return Binder::rename_schema(rename),
-        (ObjectType::ObjectRole, _) => return Ok(binder.rename_role(rename)),
+        (ObjectType::ObjectSchema, _) => return super::namespace::rename_schema(rename),
         (ObjectType::ObjectType, _) => {
             let action = UserTypeAction::Rename(rename.newname.clone());
             return user_type::change_type(binder, rename.object.as_deref(), action);
@@ -217,8 +216,10 @@ pub(super) fn actions(
             Ok(vec![key::added_identity(binder, constraint, table, command.name.clone())?])
         }
         (At::AtChangeOwner, _) => {
-            key::known_role(binder, command.newowner.as_ref())?;
-            let owner = command.newowner.as_ref().map(|role| binder.role_name(role));
+            let owner = command
+                .newowner
+                .as_ref()
+                .map(|role| objects::existing_role(binder, role).map(|it| it.name.clone()));
             Ok(owner.transpose()?.map(Action::SetOwner).into_iter().collect())
         }
         (At::AtAlterColumnType, Some(Node::ColumnDef(definition))) => {
@@ -229,17 +230,16 @@ pub(super) fn actions(
             if table.is_view() =>
         {
             let has_values = command.subtype() == At::AtSetRelOptions;
-            let action =
-                |(name, value)| Action::SetHint(Hinted::Table, name, has_values.then_some(value));
-            Ok(hints::of_view(&list.items, has_values)?.into_iter().map(action).collect())
+            hints::actions(Hinted::Table, &list.items, has_values)
         }
         (kind @ (At::AtSetRelOptions | At::AtResetRelOptions), Some(Node::List(list))) => {
             let has_values = kind == At::AtSetRelOptions;
             let own = table_options::actions(&list.items, has_values)?;
-            Ok([own, hints::actions(&Hinted::Table, &list.items, has_values)?].concat())
+            let others = list.items.iter().filter(|it| !table_options::is_own(it));
+            Ok([own, hints::actions(Hinted::Table, others, has_values)?].concat())
         }
         (kind @ (At::AtSetOptions | At::AtResetOptions), Some(Node::List(list))) => hints::actions(
-            &Hinted::Column(command.name.clone()),
+            Hinted::Column(command.name.clone()),
             &list.items,
             kind == At::AtSetOptions,
         ),
@@ -298,7 +298,7 @@ fn action(
         At::AtValidateConstraint => Action::ValidateConstraint(name()),
         At::AtDropConstraint => Action::DropConstraint { name: name(), if_exists, cascades },
         At::AtSetStatistics | At::AtSetStorage | At::AtSetCompression => {
-            binder.column_hint(command, table)?
+            hints::of_column(binder, command, table)
         }
         At::AtClusterOn => {
             Action::SetHint(Hinted::Index(name()), Hint::CLUSTER.to_owned(), Some("t".to_owned()))
@@ -368,10 +368,13 @@ fn key_actions(binder: &mut Binder<'_>, found: Constraints, table: &Table) -> Ve
         let name =
             if key.name.is_empty() { key::free_name(binder, table, "", "pkey") } else { key.name };
         actions.push(Action::AddKey { name: name.clone(), columns: key.columns });
-        let hint = |(parameter, value)| {
-            Action::SetHint(Hinted::Index(name.clone()), parameter, Some(value))
-        };
-        actions.extend(key.parameters.into_iter().map(hint));
+        if !key.parameters.is_empty() {
+            actions.push(Action::SetParameters {
+                on: Hinted::Index(name),
+                parameters: key.parameters,
+                resets: false,
+            });
+        }
     }
     actions.extend(found.foreign_keys.into_iter().map(Action::AddForeignKey));
     actions

@@ -52,7 +52,7 @@ impl Key {
             is_primary: constraint.contype() == ConstrType::ConstrPrimary,
             nulls_are_equal: constraint.nulls_not_distinct,
             included: strings_of(&constraint.including).into_iter().map(str::to_owned).collect(),
-            parameters: super::hints::of_new_index(&constraint.options, None)?,
+            parameters: super::hints::parameters(&constraint.options, true)?,
         })
     }
 }

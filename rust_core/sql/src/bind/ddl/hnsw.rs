@@ -157,7 +157,12 @@ pub(super) fn create_hnsw(binder: &mut Binder<'_>, create: &protobuf::IndexStmt)
         method: Method::Hnsw(Hnsw { is_converted, ..hnsw }),
         ..NewIndex::default()
     };
-    let (if_not_exists, is_alone) = (create.if_not_exists, create.concurrent);
-    let create = CreateIndex { table, index, over: None, if_not_exists, is_alone };
+    let create = CreateIndex {
+        table,
+        index,
+        over: None,
+        if_not_exists: create.if_not_exists,
+        is_concurrent: create.concurrent,
+    };
     Ok(Body::Schema(SchemaChange::CreateIndex(create)))
 }

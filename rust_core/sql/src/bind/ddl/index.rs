@@ -84,7 +84,7 @@ pub(in crate::bind) fn create_index(
         method: inverted.map_or(Method::BTree, Method::Inverted),
         is_unique: create.unique,
         nulls_are_equal: create.nulls_not_distinct,
-        parameters: super::hints::of_new_index(&create.options, kind)?,
+        parameters: super::hints::parameters(&create.options, true)?,
         ..NewIndex::default()
     };
     // The operator classes depend on the table's columns, and on the extensions.
@@ -107,8 +107,13 @@ pub(in crate::bind) fn create_index(
     check_width(index.keys.len() + index.included.len())?;
     index.name_expressions();
     let over = table.filter(|_| !index.is_plain()).map(|table| (table, formulas));
-    let (if_not_exists, is_alone) = (create.if_not_exists, create.concurrent);
-    let create = CreateIndex { table: name, index, over, if_not_exists, is_alone };
+    let create = CreateIndex {
+        table: name,
+        index,
+        over,
+        if_not_exists: create.if_not_exists,
+        is_concurrent: create.concurrent,
+    };
     Ok(Body::Schema(SchemaChange::CreateIndex(create)))
 }
 

@@ -2,7 +2,8 @@
 //!
 //! A change of columns, or a drop, is repeated on each partition. After an addition, each partition gets the step
 //! `ALTER TABLE partition INHERIT parent`, whose own steps add whatever it lacks. Steps have steps in turn, so
-//! they reach all levels. Only steps may change the inherited parts of a partition.
+//! they reach all levels. The control plane refuses the changes that would make a partition differ from its parent
+//! (`phantomdb/control/catalog/inheritance.py`).
 
 use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, AlterTableCmd, AlterTableType as At, ConstrType};
@@ -91,14 +92,6 @@ fn dropping_trigger(name: &str, table: &Table) -> Step {
     Step::of(format!("DROP TRIGGER IF EXISTS {} ON {}", quoted(name), name_of(table)))
 }
 
-fn required_by(own: &str, parents: &str) -> Error {
-    Error::new(
-        sqlstate::DEPENDENT_OBJECTS_STILL_EXIST,
-        format!("cannot drop {own} because {parents} requires it"),
-    )
-    .with_hint(format!("You can drop {parents} instead."))
-}
-
 /// The steps for the partitions that a schema change concerns; `None` if it names no table of a partition tree.
 pub(in crate::bind) fn steps(
     binder: &mut Binder<'_>,
@@ -134,13 +127,10 @@ pub(in crate::bind) fn steps(
         };
         binder.dependencies.relations.extend(catalog.partition_tree(table).into_iter().cloned());
         binder.dependencies.is_single_use = true;
-        let guarded_by =
-            catalog.parent_of(table).map(|it| &**it).filter(|_| !binder.is_maintained(0));
-        let family =
-            Family { catalog, names: &binder.context.eval.format.names, table, guarded_by };
+        let family = Family { catalog, names: &binder.context.eval.format.names, table };
         found.get_or_insert_default().extend(match (change, node) {
             (SchemaChange::Drop(drop @ Drop { kind: Kind::Index, .. }), _) => {
-                family.drop_index(name, drop)?
+                family.drop_index(name, drop)
             }
             _ if at > 0 || table.name != *name => Vec::new(),
             (SchemaChange::AlterTable(alter), _) => family.alter(&alter.actions, node)?,
@@ -157,8 +147,6 @@ struct Family<'c> {
     catalog: &'c CatalogSnapshot,
     names: &'c CatalogView,
     table: &'c Table,
-    /// The parent, unless the change is a step.
-    guarded_by: Option<&'c Table>,
 }
 
 impl Family<'_> {
@@ -167,13 +155,6 @@ impl Family<'_> {
     }
 
     fn create_index(&self, create: &protobuf::IndexStmt) -> Result<Vec<Step>> {
-        if create.concurrent && self.table.partitioning.is_some() {
-            let message = format!(
-                "cannot create index on partitioned table \"{}\" concurrently",
-                self.table.name
-            );
-            return Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
-        }
         if create.relation.as_ref().is_some_and(|it| it.inh) {
             self.each(|it| Ok(inheriting(it, self.table)))
         } else {
@@ -181,10 +162,7 @@ impl Family<'_> {
         }
     }
 
-    fn drop_index(&self, name: &str, drop: &Drop) -> Result<Vec<Step>> {
-        if let Some(parents) = self.guarded_by.and_then(|it| it.name_like(self.table, name)) {
-            return Err(required_by(&format!("index {name}"), &format!("index {parents}")));
-        }
+    fn drop_index(&self, name: &str, drop: &Drop) -> Vec<Step> {
         let cascade = if drop.cascades { " CASCADE" } else { "" };
         let steps = self.catalog.partitions(self.table).into_iter().filter_map(|it| {
             Some(Step::of(format!(
@@ -193,7 +171,7 @@ impl Family<'_> {
                 quoted(it.name_like(self.table, name)?)
             )))
         });
-        Ok(steps.collect())
+        steps.collect()
     }
 
     fn trigger(
@@ -201,30 +179,15 @@ impl Family<'_> {
         TriggerChange { name, action, .. }: &TriggerChange,
         node: &Node,
     ) -> Result<Vec<Step>> {
-        let has_it = |table: &Table| row_triggers(table).any(|it| it.name == *name);
-        let on = |table: &Table| format!("trigger {name} on table {}", table.name);
-        match (action, self.guarded_by.filter(|it| has_it(it))) {
-            (TriggerAction::Drop(_), Some(parent)) => {
-                Err(required_by(&on(self.table), &on(parent)))
-            }
-            (
-                TriggerAction::Rename(_) | TriggerAction::Create { replaces: true, .. },
-                Some(parent),
-            ) => Err(Error::unsupported(format!("changing inherited {}", on(self.table)))
-                .with_hint(format!("Change {} instead.", on(parent)))),
-            (TriggerAction::Create { trigger, .. }, _)
-                if (trigger.old_table.is_some() || trigger.new_table.is_some())
-                    && self.table.partitioning.is_some() =>
-            {
-                Err(Error::unsupported("a transition table of a partitioned table"))
-            }
-            (TriggerAction::Create { trigger, .. }, _) if trigger.is_for_each_row => {
+        let is_row_trigger = row_triggers(self.table).any(|it| it.name == *name);
+        match action {
+            TriggerAction::Create { trigger, .. } if trigger.is_for_each_row => {
                 self.each(|it| repeated(node.clone(), it))
             }
-            (TriggerAction::Rename(_), _) if has_it(self.table) => {
+            TriggerAction::Rename(_) if is_row_trigger => {
                 self.each(|it| repeated(node.clone(), it))
             }
-            (TriggerAction::Drop(_) | TriggerAction::Create { .. }, _) if has_it(self.table) => {
+            TriggerAction::Drop(_) | TriggerAction::Create { .. } if is_row_trigger => {
                 self.each(|it| Ok(dropping_trigger(name, it)))
             }
             _ => Ok(Vec::new()),
@@ -232,7 +195,6 @@ impl Family<'_> {
     }
 
     fn alter(&self, actions: &[Action], node: &Node) -> Result<Vec<Step>> {
-        actions.iter().try_for_each(|it| self.check(it))?;
         let alter = match (actions, node) {
             ([Action::SetPartition(oid, place)], _) => {
                 let child = self.catalog.table_by_oid(*oid).expect("the binder found it");
@@ -261,16 +223,8 @@ impl Family<'_> {
                 .parent_of(self.table)
                 .map_or(Ok(Vec::new()), |it| self.missing_parts(it));
         }
-        if self.catalog.partitions(self.table).is_empty() {
-            return Ok(Vec::new());
-        }
         if alter.relation.as_ref().is_some_and(|it| !it.inh) {
-            return actions.iter().try_for_each(|it| self.check_only(it)).map(|()| Vec::new());
-        }
-        if actions.iter().any(|it| matches!(it, Action::AddIdentity { fills_rows: true, .. })) {
-            return Err(Error::unsupported(
-                "adding a serial or identity column to a table with partitions",
-            ));
+            return Ok(Vec::new());
         }
         let adds = actions.iter().any(|it| {
             matches!(
@@ -296,78 +250,6 @@ impl Family<'_> {
     fn is_inherited_by_name(&self, constraint: &str) -> bool {
         self.table.checks.iter().any(|it| it.name == constraint)
             || self.table.foreign_keys.iter().any(|it| it.name == constraint)
-    }
-
-    /// Refuses an action that would make a partition differ from its parent.
-    fn check(&self, action: &Action) -> Result<()> {
-        if matches!(action, Action::UseIndex { .. }) && self.table.partitioning.is_some() {
-            return Err(Error::unsupported("ADD CONSTRAINT .. USING INDEX on a partitioned table"));
-        }
-        let Some(parent) = self.guarded_by else { return Ok(()) };
-        let column = |name| parent.column(parent.attnum(name)?);
-        let is_inherited = |name| parent.name_like(self.table, name).is_some();
-        let message = match action {
-            Action::AddColumn { .. } => {
-                return Err(Error::new(
-                    sqlstate::WRONG_OBJECT_TYPE,
-                    "cannot add column to a partition",
-                ));
-            }
-            Action::DropColumn { name, .. } if column(name).is_some() => {
-                format!("cannot drop inherited column \"{name}\"")
-            }
-            Action::RenameColumn(name, _) if column(name).is_some() => {
-                format!("cannot rename inherited column \"{name}\"")
-            }
-            Action::SetType(new) => format!("cannot alter inherited column \"{}\"", new.column),
-            Action::DropExpression { .. } => {
-                "cannot drop generation expression from inherited column".to_owned()
-            }
-            Action::DropNotNull(name) if column(name).is_some_and(|it| it.not_null) => {
-                format!("column \"{name}\" is marked NOT NULL in parent table")
-            }
-            Action::DropConstraint { name, .. } if is_inherited(name) => format!(
-                "cannot drop inherited constraint \"{name}\" of relation \"{}\"",
-                self.table.name
-            ),
-            Action::RenameConstraint(name, _)
-                if self.is_inherited_by_name(name) && is_inherited(name) =>
-            {
-                format!("cannot rename inherited constraint \"{name}\"")
-            }
-            _ => return Ok(()),
-        };
-        Err(Error::new(sqlstate::INVALID_TABLE_DEFINITION, message))
-    }
-
-    /// Refuses an action of ALTER TABLE ONLY that the partitions would have to follow.
-    fn check_only(&self, action: &Action) -> Result<()> {
-        let is_nullable = |table: &Table, name| {
-            table.attnum(name).and_then(|it| table.column(it)).is_some_and(|it| !it.not_null)
-        };
-        let is_any_nullable =
-            |name| self.catalog.partitions(self.table).iter().any(|it| is_nullable(it, name));
-        let message = match action {
-            Action::AddColumn { .. } => "column must be added to child tables too",
-            Action::AddCheck(_) | Action::AddForeignKey(_) => {
-                "constraint must be added to child tables too"
-            }
-            Action::SetNotNull(name) if is_any_nullable(name) => {
-                "constraint must be added to child tables too"
-            }
-            Action::ValidateConstraint(_) => "constraint must be validated on child tables too",
-            Action::DropColumn { .. } | Action::SetType(_) | Action::DropExpression { .. } => {
-                "column must be changed in child tables too"
-            }
-            Action::DropConstraint { name, .. } if !self.is_inherited_by_name(name) => {
-                return Ok(());
-            }
-            Action::DropNotNull(_) | Action::DropConstraint { .. } => {
-                "cannot remove constraint from only the partitioned table when partitions exist"
-            }
-            _ => return Ok(()),
-        };
-        Err(Error::new(sqlstate::INVALID_TABLE_DEFINITION, message))
     }
 
     /// The command that a partition must repeat, if any.

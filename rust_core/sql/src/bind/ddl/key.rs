@@ -4,7 +4,7 @@
 
 use pg_query::protobuf;
 use pg_query::protobuf::node::Node;
-use phantom_base::{Error, Result, sqlstate};
+use phantom_base::{Result, sqlstate};
 use phantom_query::bound::{Expr, ExprKind};
 use phantom_query::catalog::{Column, Identity, NEXTVAL, Table};
 use phantom_types::{Datum, TEMPORARY, is_temporary};
@@ -154,18 +154,4 @@ pub(super) fn own_sequence(
     let place = table.and_then(|table| Some((table.oid, table.attnum(&column.name)?)));
     let owner = catalog.table_by_oid(*oid).and_then(|table| table.sequence?.owner);
     Ok((owner.is_some() && owner == place).then_some(*oid))
-}
-
-/// Refuses a role that does not exist.
-///
-/// # Errors
-/// `42704`
-pub(super) fn known_role(binder: &Binder<'_>, role: Option<&protobuf::RoleSpec>) -> Result<()> {
-    let Some(role) = role else { return Ok(()) };
-    let name = binder.role_name(role)?;
-    if binder.context.catalog.role(&name).is_some() {
-        return Ok(());
-    }
-    let message = format!("role \"{name}\" does not exist");
-    Err(Error::new(sqlstate::UNDEFINED_OBJECT, message))
 }

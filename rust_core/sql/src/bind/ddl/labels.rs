@@ -7,7 +7,7 @@ use phantom_query::bound::Expr;
 use phantom_query::catalog::Table;
 use phantom_types::{Datum, TypeId, quoted};
 
-use crate::bind::{Binder, inner, strings_of};
+use crate::bind::{Binder, inner, objects, strings_of};
 use crate::schema::labels::{Label, PROVIDER, colocations};
 use crate::schema::{DistributionChange, DistributionFunction, SchemaChange};
 use crate::statement::Body;
@@ -20,7 +20,7 @@ pub(in crate::bind) fn security_label(
     let (true, Some(Node::List(names))) = (is_ours, inner(statement.object.as_deref())) else {
         return Err(Error::unsupported("SECURITY LABEL"));
     };
-    let table = binder.commented(&strings_of(&names.items))?;
+    let table = objects::existing_relation(binder, &strings_of(&names.items))?;
     binder.dependencies.relations.push(table.clone());
     binder.dependencies.is_single_use = true;
     let invalid = || {

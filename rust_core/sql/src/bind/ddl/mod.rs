@@ -4,13 +4,10 @@ mod alter;
 mod check;
 pub(super) mod citus;
 mod column;
-mod comment;
 mod composite;
-mod database;
+mod delegated;
 mod domain;
-mod extension;
 mod generated;
-mod grant;
 mod hints;
 mod hnsw;
 mod identity;
@@ -27,7 +24,6 @@ mod passes;
 mod policy;
 mod retype;
 mod rewrite;
-mod role;
 mod routine;
 mod sequence;
 mod table;
@@ -41,7 +37,7 @@ use pg_query::protobuf::{DiscardMode, ObjectType};
 use phantom_base::Result;
 
 use super::Binder;
-use crate::schema::{NamespaceChange, SchemaChange};
+use crate::schema::{NamespaceChange, SchemaChange, UserTypeAction};
 use crate::statement::Body;
 use view::materialized;
 
@@ -62,8 +58,8 @@ pub(super) fn statement(binder: &mut Binder<'_>, node: &Node) -> Result<Option<B
 
 /// Binds a statement if it is a schema change.
 fn schema_statement(binder: &mut Binder<'_>, node: &Node) -> Result<Option<Body>> {
-    if let Some(of_database) = binder.database_statement(node)? {
-        return Ok(Some(of_database));
+    if let Some(body) = delegated::statement(binder, node)? {
+        return Ok(Some(body));
     }
     if let Some(of_routines) = routine::routine_statement(binder, node)? {
         return Ok(Some(of_routines));
@@ -85,28 +81,27 @@ fn schema_statement(binder: &mut Binder<'_>, node: &Node) -> Result<Option<Body>
         Node::CreateTableAsStmt(create) => into::create_table_as(binder, create),
         Node::CreateSeqStmt(create) => sequence::create_sequence(binder, create),
         Node::ViewStmt(create) => view::create_view(binder, create),
-        Node::CreateSchemaStmt(create) => binder.create_schema(create),
+        Node::CreateSchemaStmt(create) => namespace::create_schema(binder, create),
         Node::AlterSeqStmt(alter) => sequence::alter_sequence(binder, alter),
         Node::AlterTableStmt(alter) if alter.objtype() == ObjectType::ObjectType => {
             composite::alter_composite(binder, alter)
         }
         Node::AlterTableStmt(alter) => passes::alter_table(binder, alter),
-        Node::AlterObjectSchemaStmt(alter) => binder.set_schema(alter),
-        Node::AlterOwnerStmt(alter) => binder.set_owner(alter),
-        Node::CommentStmt(comment) => binder.comment(comment),
+        Node::AlterObjectSchemaStmt(alter) => namespace::set_schema(binder, alter),
+        Node::AlterOwnerStmt(alter) => namespace::set_owner(binder, alter),
+        Node::CommentStmt(comment) if comment.objtype() == ObjectType::ObjectType => {
+            let text = Some(comment.comment.clone()).filter(|text| !text.is_empty());
+            user_type::change_type(binder, comment.object.as_deref(), UserTypeAction::Comment(text))
+        }
         Node::RenameStmt(rename) => alter::rename(binder, rename),
         Node::TruncateStmt(truncate) => alter::truncate(binder, truncate),
         Node::DropStmt(drop) if drop.remove_type() == ObjectType::ObjectSchema => {
-            Binder::drop_schemas(drop)
+            namespace::drop_schemas(drop)
         }
         Node::DropStmt(drop) if drop.remove_type() == ObjectType::ObjectType => {
             user_type::drop_types(binder, drop)
         }
-        Node::DropStmt(drop) if drop.remove_type() == ObjectType::ObjectExtension => {
-            extension::drop(drop)
-        }
         Node::DropStmt(drop) => table::drop_table(binder, drop),
-        Node::CreateExtensionStmt(create) => extension::create(create),
         Node::DiscardStmt(discard)
             if discard.target() == DiscardMode::DiscardTemp
                 && binder.context.settings.uses_temporary() =>
@@ -114,10 +109,7 @@ fn schema_statement(binder: &mut Binder<'_>, node: &Node) -> Result<Option<Body>
             let schema = binder.context.settings.temporary_schema().to_string();
             Ok(Body::Schema(SchemaChange::Namespace(NamespaceChange::Clear(schema))))
         }
-        other => {
-            let of_types = user_type::type_statement(binder, other)?;
-            return if of_types.is_some() { Ok(of_types) } else { binder.role_statement(other) };
-        }
+        other => return user_type::type_statement(binder, other),
     };
     change.map(Some)
 }

@@ -8,109 +8,106 @@ use phantom_query::catalog::PLACE_MARK;
 use phantom_types::is_temporary;
 
 use super::alter::{self, altered_kind};
-use super::{key, user_type};
+use super::user_type;
 use crate::bind::temporary::refuse_moves;
-use crate::bind::{Binder, inner, string_of, words};
+use crate::bind::{Binder, inner, objects, string_of, words};
 use crate::schema::{Action, AlterTable, NamespaceChange, SchemaChange, UserTypeAction};
 use crate::statement::Body;
 
 /// The system schemas.
 const NEEDED: [&str; 3] = ["pg_catalog", "information_schema", "pg_toast"];
 
-impl Binder<'_> {
-    pub(in crate::bind) fn create_schema(
-        &self,
-        create: &protobuf::CreateSchemaStmt,
-    ) -> Result<Body> {
-        key::known_role(self, create.authrole.as_ref())?;
-        let owner = create.authrole.as_ref().map(|role| self.role_name(role)).transpose()?;
-        if !create.schema_elts.is_empty() {
-            return Err(Error::unsupported("CREATE SCHEMA with schema elements")
-                .with_hint("Create the schema first, then its tables."));
-        }
-        let name = owner.as_ref().filter(|_| create.schemaname.is_empty());
-        let name = name.unwrap_or(&create.schemaname).clone();
-        check_name(&name)?;
-        let if_not_exists = create.if_not_exists;
-        Ok(change(NamespaceChange::Create { name, if_not_exists, owner }))
+pub(super) fn create_schema(
+    binder: &Binder<'_>,
+    create: &protobuf::CreateSchemaStmt,
+) -> Result<Body> {
+    let owner = create
+        .authrole
+        .as_ref()
+        .map(|role| objects::existing_role(binder, role).map(|it| it.name.clone()))
+        .transpose()?;
+    if !create.schema_elts.is_empty() {
+        return Err(Error::unsupported("CREATE SCHEMA with schema elements")
+            .with_hint("Create the schema first, then its tables."));
     }
+    let name = owner.as_ref().filter(|_| create.schemaname.is_empty());
+    let name = name.unwrap_or(&create.schemaname).clone();
+    check_name(&name)?;
+    let if_not_exists = create.if_not_exists;
+    Ok(change(NamespaceChange::Create { name, if_not_exists, owner }))
+}
 
-    pub(super) fn rename_schema(rename: &protobuf::RenameStmt) -> Result<Body> {
-        let (old, new) = (&rename.subname, &rename.newname);
-        check_name(new)?;
-        if is_temporary(old) {
-            return Err(Error::unsupported("renaming a temporary schema"));
-        }
-        if NEEDED.contains(&old.as_str()) {
-            let message = format!("permission denied: \"{old}\" is a system schema");
-            return Err(Error::new(sqlstate::INSUFFICIENT_PRIVILEGE, message));
-        }
-        Ok(change(NamespaceChange::Rename([old.clone(), new.clone()])))
+pub(super) fn rename_schema(rename: &protobuf::RenameStmt) -> Result<Body> {
+    let (old, new) = (&rename.subname, &rename.newname);
+    check_name(new)?;
+    if is_temporary(old) {
+        return Err(Error::unsupported("renaming a temporary schema"));
     }
+    if NEEDED.contains(&old.as_str()) {
+        let message = format!("permission denied: \"{old}\" is a system schema");
+        return Err(Error::new(sqlstate::INSUFFICIENT_PRIVILEGE, message));
+    }
+    Ok(change(NamespaceChange::Rename([old.clone(), new.clone()])))
+}
 
-    /// ALTER SCHEMA and ALTER TYPE .. OWNER TO.
-    pub(in crate::bind) fn set_owner(&self, alter: &protobuf::AlterOwnerStmt) -> Result<Body> {
-        let kind = alter.object_type();
-        if let (ObjectType::ObjectType, Some(owner)) = (kind, &alter.newowner) {
-            key::known_role(self, Some(owner))?;
-            let action = UserTypeAction::SetOwner(self.role_name(owner)?);
-            return user_type::change_type(self, alter.object.as_deref(), action);
-        }
-        let (Some(Node::String(name)), Some(owner), ObjectType::ObjectSchema) =
-            (inner(alter.object.as_deref()), alter.newowner.as_ref(), kind)
-        else {
-            return Err(Error::unsupported(format!("ALTER {} .. OWNER TO", words::object(kind))));
-        };
-        key::known_role(self, Some(owner))?;
-        Ok(change(NamespaceChange::SetOwner(name.sval.clone(), self.role_name(owner)?)))
+/// ALTER SCHEMA and ALTER TYPE .. OWNER TO.
+pub(super) fn set_owner(binder: &Binder<'_>, alter: &protobuf::AlterOwnerStmt) -> Result<Body> {
+    let kind = alter.object_type();
+    if let (ObjectType::ObjectType, Some(owner)) = (kind, &alter.newowner) {
+        let action = UserTypeAction::SetOwner(objects::existing_role(binder, owner)?.name.clone());
+        return user_type::change_type(binder, alter.object.as_deref(), action);
     }
+    let (Some(Node::String(name)), Some(owner), ObjectType::ObjectSchema) =
+        (inner(alter.object.as_deref()), alter.newowner.as_ref(), kind)
+    else {
+        return Err(Error::unsupported(format!("ALTER {} .. OWNER TO", words::object(kind))));
+    };
+    Ok(change(NamespaceChange::SetOwner(
+        name.sval.clone(),
+        objects::existing_role(binder, owner)?.name.clone(),
+    )))
+}
 
-    /// ALTER TABLE and ALTER TYPE .. SET SCHEMA.
-    pub(in crate::bind) fn set_schema(
-        &self,
-        alter: &protobuf::AlterObjectSchemaStmt,
-    ) -> Result<Body> {
-        let kind = alter.object_type();
-        if kind == ObjectType::ObjectType {
-            let action = UserTypeAction::SetSchema(alter.newschema.clone());
-            return user_type::change_type(self, alter.object.as_deref(), action);
-        }
-        let (Some(range), Some(specified)) = (&alter.relation, altered_kind(kind)) else {
-            return Err(Error::unsupported(format!("ALTER {} .. SET SCHEMA", words::object(kind))));
-        };
-        let name = alter::changed_name(self, range)?;
-        alter::check_kind(self, &name, specified)?;
-        let schema = alter.newschema.clone();
-        refuse_moves(&name.0)?;
-        refuse_moves(&schema)?;
-        self.check_schema(&schema)?;
-        if NEEDED.contains(&schema.as_str()) {
-            let message = "cannot move objects into or out of system schemas";
-            return Err(Error::unsupported(message));
-        }
-        let bound = self.context.catalog.table(&name.0, &name.1).cloned();
-        let moved = (schema.clone(), name.1.clone());
-        let names = if moved == name { vec![name] } else { vec![name, moved] };
-        let (action, if_exists) = (Action::SetSchema(schema), alter.missing_ok);
-        let alter = AlterTable { specified, if_exists, ..AlterTable::only(names, bound, action) };
-        Ok(Body::Schema(SchemaChange::AlterTable(alter)))
+/// ALTER TABLE and ALTER TYPE .. SET SCHEMA.
+pub(super) fn set_schema(
+    binder: &Binder<'_>,
+    alter: &protobuf::AlterObjectSchemaStmt,
+) -> Result<Body> {
+    let kind = alter.object_type();
+    if kind == ObjectType::ObjectType {
+        let action = UserTypeAction::SetSchema(alter.newschema.clone());
+        return user_type::change_type(binder, alter.object.as_deref(), action);
     }
+    let (Some(range), Some(specified)) = (&alter.relation, altered_kind(kind)) else {
+        return Err(Error::unsupported(format!("ALTER {} .. SET SCHEMA", words::object(kind))));
+    };
+    let name = alter::changed_name(binder, range)?;
+    alter::check_kind(binder, &name, specified)?;
+    let schema = alter.newschema.clone();
+    refuse_moves(&name.0)?;
+    refuse_moves(&schema)?;
+    binder.check_schema(&schema)?;
+    if NEEDED.contains(&schema.as_str()) {
+        let message = "cannot move objects into or out of system schemas";
+        return Err(Error::unsupported(message));
+    }
+    let bound = binder.context.catalog.table(&name.0, &name.1).cloned();
+    let moved = (schema.clone(), name.1.clone());
+    let names = if moved == name { vec![name] } else { vec![name, moved] };
+    let (action, if_exists) = (Action::SetSchema(schema), alter.missing_ok);
+    let alter = AlterTable { specified, if_exists, ..AlterTable::only(names, bound, action) };
+    Ok(Body::Schema(SchemaChange::AlterTable(alter)))
+}
 
-    pub(in crate::bind) fn drop_schemas(drop: &protobuf::DropStmt) -> Result<Body> {
-        let names: Vec<String> =
-            drop.objects.iter().filter_map(string_of).map(str::to_owned).collect();
-        if let Some(name) = names.iter().find(|name| NEEDED.contains(&name.as_str())) {
-            let message =
-                format!("cannot drop schema {name} because it is required by the database system");
-            return Err(Error::new(sqlstate::DEPENDENT_OBJECTS_STILL_EXIST, message));
-        }
-        let cascades = drop.behavior() == DropBehavior::DropCascade;
-        Ok(change(NamespaceChange::Drop { names, if_exists: drop.missing_ok, cascades }))
+pub(super) fn drop_schemas(drop: &protobuf::DropStmt) -> Result<Body> {
+    let names: Vec<String> = drop.objects.iter().filter_map(string_of).map(str::to_owned).collect();
+    if let Some(name) = names.iter().find(|name| NEEDED.contains(&name.as_str())) {
+        let message =
+            format!("cannot drop schema {name} because it is required by the database system");
+        return Err(Error::new(sqlstate::DEPENDENT_OBJECTS_STILL_EXIST, message));
     }
-
-    pub(super) fn comment_on_schema(name: &str, text: Option<String>) -> Body {
-        change(NamespaceChange::Comment(name.to_owned(), text))
-    }
+    let cascades = drop.behavior() == DropBehavior::DropCascade;
+    Ok(change(NamespaceChange::Drop { names, if_exists: drop.missing_ok, cascades }))
 }
 
 fn change(change: NamespaceChange) -> Body {

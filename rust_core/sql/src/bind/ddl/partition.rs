@@ -19,7 +19,7 @@ use crate::bind::expr::coerce::{Context, can_coerce};
 use crate::bind::expr::location_of;
 use crate::bind::rewrite::bounds::KEY_CLAUSE;
 use crate::bind::stored::{formulas, parsed};
-use crate::bind::{Binder, inner, strings_of};
+use crate::bind::{Binder, inner, objects, strings_of};
 use crate::schema::Action;
 
 /// The greatest modulus of a hash partition. A statement lists the partition of every remainder.
@@ -313,7 +313,7 @@ pub(super) fn check_attached_index(
 ) -> Result<()> {
     let (schema, name) =
         alter::changed_name(binder, command.name.as_ref().expect("the grammar names an index"))?;
-    let (child, _) = binder.commented_index(&[&schema, &name])?;
+    let child = objects::indexed_table(binder, &[&schema, &name])?;
     let message = format!("cannot attach index \"{name}\" as a partition of index \"{index}\"");
     if child.partition.as_ref().is_none_or(|it| it.parent != parent.oid) {
         let detail = format!(

@@ -14,7 +14,7 @@ use super::alter::{self, absent_command, altered_kind};
 use super::retype::filling;
 use super::{check, hints, identity, partition, retype, rewrite};
 use crate::bind::{Binder, inner, words};
-use crate::schema::{Action, AlterTable, Kind, SchemaChange, Step, TableName};
+use crate::schema::{Action, AlterTable, Hinted, Kind, SchemaChange, Step, TableName};
 use crate::statement::Body;
 
 /// The passes, in order.
@@ -60,9 +60,10 @@ impl Pass {
     /// The pass of an action of a command in this pass. The constraints of a new column wait for their own.
     fn of_action(self, action: &Action) -> Self {
         match (self, action) {
-            (Self::Columns, Action::AddIndex(_) | Action::AddKey { .. } | Action::SetHint(..)) => {
-                Self::Indexes
-            }
+            (
+                Self::Columns,
+                Action::AddIndex(_) | Action::AddKey { .. } | Action::SetParameters { .. },
+            ) => Self::Indexes,
             (Self::Columns, Action::AddForeignKey(_)) => Self::Constraints,
             _ => self,
         }
@@ -117,7 +118,8 @@ pub(in crate::bind) fn alter_table(
     });
     let new = new.map(|new| (name.0.clone(), new.clone()));
     let (names, if_exists) = ([name.clone()].into_iter().chain(new).collect(), alter.missing_ok);
-    let alter = AlterTable { specified, names, bound, actions, steps, if_exists };
+    let is_only = alter.relation.as_ref().is_some_and(|it| !it.inh);
+    let alter = AlterTable { specified, names, bound, actions, steps, if_exists, is_only };
     Ok(Body::Schema(SchemaChange::AlterTable(alter)))
 }
 
@@ -184,7 +186,6 @@ fn index_actions(
     binder.dependencies.is_single_use = true;
     let method = table.indexes.iter().find(|index| index.name == name).map(|it| &it.method);
     let is_hnsw = method.is_some_and(|method| method.hnsw().is_some());
-    let inverted = method.and_then(|method| method.inverted()).map(|it| it.kind);
     let mut actions = Vec::new();
     for command in commands {
         actions.extend(match (command.subtype(), inner(command.def.as_deref())) {
@@ -193,7 +194,11 @@ fn index_actions(
                 return Err(error.with_hint("Drop the index, and create it again."));
             }
             (kind @ (At::AtSetRelOptions | At::AtResetRelOptions), Some(Node::List(list))) => {
-                hints::of_index((name, inverted), &list.items, kind == At::AtSetRelOptions)?
+                hints::actions(
+                    Hinted::Index(name.to_owned()),
+                    &list.items,
+                    kind == At::AtSetRelOptions,
+                )?
             }
             (At::AtChangeOwner | At::AtSetTableSpace, _) => {
                 alter::actions(binder, command, table, &mut Vec::new())?

@@ -9,11 +9,10 @@ use phantom_query::catalog::system::numbers::POLICIES;
 use phantom_query::catalog::{Comment, Formula, PUBLIC_ROLE, Policy, PolicyCondition, Table};
 
 use super::inherit::{name_of, statement_of};
-use super::key;
 use super::trigger::{self, trigger_name};
 use crate::bind::stored::constants::{keyword, with_keywords};
 use crate::bind::stored::defaults::text_of;
-use crate::bind::{Binder, inner, stored};
+use crate::bind::{Binder, inner, objects, stored};
 use crate::schema::{Action, AlterTable, PolicyAction, SchemaChange};
 use crate::statement::Body;
 
@@ -63,7 +62,7 @@ pub(in crate::bind) fn policy_statement(
         }
         Node::CommentStmt(it) if it.objtype() == ObjectType::ObjectPolicy => {
             let (words, name) = trigger_name(it.object.as_deref());
-            let table = binder.commented(&words)?;
+            let table = objects::existing_relation(binder, &words)?;
             let oid = existing(&table, name)?.oid;
             (
                 table,
@@ -127,8 +126,7 @@ fn bound_policy(
             policy.roles = vec![PUBLIC_ROLE];
             break;
         }
-        key::known_role(binder, Some(role))?;
-        policy.roles.extend(binder.context.catalog.role(&binder.role_name(role)?).map(|it| it.oid));
+        policy.roles.push(objects::existing_role(binder, role)?.oid);
     }
     binder.add_relation(table)?;
     binder.level.scope = binder.table_scope(table, range.expect("the grammar gives a table"))?.1;

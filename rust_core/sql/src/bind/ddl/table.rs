@@ -341,7 +341,7 @@ pub(in crate::bind) fn drop_table(binder: &Binder<'_>, drop: &protobuf::DropStmt
         });
     }
     let drop =
-        Drop { kind, names, if_exists: drop.missing_ok, is_alone: drop.concurrent, cascades };
+        Drop { kind, names, if_exists: drop.missing_ok, is_concurrent: drop.concurrent, cascades };
     Ok(Body::Schema(SchemaChange::Drop(drop)))
 }
 

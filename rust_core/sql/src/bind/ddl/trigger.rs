@@ -16,7 +16,7 @@ use crate::bind::names::qualified;
 use crate::bind::scope::{Range, Scope};
 use crate::bind::stored::constants::{keyword, with_keywords, written_text};
 use crate::bind::stored::parsed;
-use crate::bind::{Binder, inner, strings_of, unsupported};
+use crate::bind::{Binder, inner, objects, strings_of, unsupported};
 use crate::schema::{Action, SchemaChange, TriggerAction, TriggerChange};
 use crate::statement::Body;
 
@@ -172,7 +172,11 @@ pub(in crate::bind) fn trigger_statement(
         Node::CommentStmt(it) if it.objtype() == ObjectType::ObjectTrigger => {
             let (table, name) = trigger_name(it.object.as_deref());
             let text = Some(it.comment.clone()).filter(|text| !text.is_empty());
-            of_table(binder.commented(&table)?, name, TriggerAction::Comment(text))
+            of_table(
+                objects::existing_relation(binder, &table)?,
+                name,
+                TriggerAction::Comment(text),
+            )
         }
         Node::DropStmt(it) if it.remove_type() == ObjectType::ObjectTrigger => {
             drop_trigger(binder, it)?
@@ -195,7 +199,7 @@ fn drop_trigger(binder: &Binder<'_>, drop: &protobuf::DropStmt) -> Result<Trigge
     let (words, name) = trigger_name(drop.objects.first());
     let (schema, table) = qualified(&words, binder.database())?;
     let of_schema = schema.map_or(Ok(()), |it| binder.check_schema(binder.schema_meant(it)));
-    match of_schema.and_then(|()| binder.commented(&words)) {
+    match of_schema.and_then(|()| objects::existing_relation(binder, &words)) {
         Ok(table) => {
             let of = words.join(".");
             let notice = format!("trigger \"{name}\" for relation \"{of}\" does not exist");

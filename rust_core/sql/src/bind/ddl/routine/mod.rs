@@ -15,9 +15,8 @@ use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
 use phantom_query::catalog::Routine;
 
-use super::key;
 use crate::bind::temporary::refuse_moves;
-use crate::bind::{Binder, inner, strings_of};
+use crate::bind::{Binder, inner, objects, strings_of};
 use crate::schema::{RoutineAction, RoutineChange, SchemaChange};
 use crate::statement::Body;
 pub(super) use lookup::{Consulted, RoutineKind};
@@ -83,8 +82,7 @@ fn routine_action(
         }
         Node::AlterOwnerStmt(alter) => {
             let owner = alter.newowner.as_ref().expect("OWNER TO names one");
-            key::known_role(binder, Some(owner))?;
-            RoutineAction::SetOwner(binder.role_name(owner)?)
+            RoutineAction::SetOwner(objects::existing_role(binder, owner)?.name.clone())
         }
         Node::CommentStmt(it) => {
             RoutineAction::Comment(Some(it.comment.clone()).filter(|text| !text.is_empty()))

@@ -14,7 +14,7 @@ use crate::bind::stored::constants::{has_user_types, stored_default, written_tex
 use crate::bind::stored::defaults::typed_default;
 use crate::bind::stored::domain_rules;
 use crate::bind::stored::formulas;
-use crate::bind::{Binder, inner, strings_of};
+use crate::bind::{Binder, inner, objects, strings_of};
 
 /// PostgreSQL's limit on the input parameters of a routine.
 const INPUTS_MAX: usize = 100;
@@ -141,7 +141,7 @@ pub(super) fn declared_type(
 
 fn type_of_column(binder: &Binder<'_>, words: &[&str]) -> Result<Declared> {
     let (column, table) = words.split_last().expect("the grammar gives two names or more");
-    let table = binder.commented(table)?;
+    let table = objects::existing_relation(binder, table)?;
     let found = table.attnum(column).and_then(|attnum| table.column(attnum));
     found.map(|it| it.domain.map_or(Declared::Scalar(it.ty), Declared::Domain)).ok_or_else(|| {
         let message = format!("column \"{column}\" of relation \"{}\" does not exist", table.name);

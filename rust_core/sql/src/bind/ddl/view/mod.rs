@@ -80,7 +80,7 @@ fn new_view(binder: &mut Binder<'_>, create: &protobuf::ViewStmt) -> Result<Crea
         becomes_temporary,
         bound,
         filling: None,
-        hints: hints::on(Hint::TABLE, hints::of_view(&create.options, true)?).collect(),
+        hints: hints::on(Hint::TABLE, hints::parameters(&create.options, true)?).collect(),
         if_not_exists: false,
     })
 }

@@ -1,0 +1,148 @@
+"""Refuses the changes that would make a partition differ from its parent.
+
+The core repeats an accepted change on each partition, as a step
+(`rust_core/sql/src/bind/ddl/inherit.rs`). Only steps may change the inherited parts of a partition.
+"""
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+
+from phantomdb.base.errors import NotSupported
+from phantomdb.control.catalog.actions import Rename
+from phantomdb.control.catalog.alter import AlterTable
+from phantomdb.control.catalog.decisions import (
+    Change,
+    DependentObjectsExist,
+    InvalidDefinition,
+    WrongObjectType,
+    unsupported,
+)
+from phantomdb.control.catalog.descriptors import Table
+from phantomdb.control.catalog.indexes import CreateIndex, DropIndex
+from phantomdb.control.catalog.messages import Message
+from phantomdb.control.catalog.routines.triggers import ChangeTrigger, CreateTrigger, DropTrigger
+
+
+@dataclass(frozen=True, slots=True)
+class Inherited:
+    """The inherited parts of the partition with this OID."""
+
+    partition: int
+    parent: Table
+    #: For each inherited index and constraint, the name of the parent's.
+    names: Mapping[str, str]
+
+
+def check(change: Change, guarded: Sequence[Inherited]) -> None:
+    """Check a change. `guarded` has the partitions that it names, unless it is a step."""
+    inherited = {it.partition: it for it in guarded}
+    match change:
+        case AlterTable(existing=(Table() as table, *_)) if table.name == change.names[0]:
+            for action in change.actions:
+                if table.partitioning:
+                    _check_of_partitioned(change, table, action)
+                if table.oid in inherited:
+                    _check_of_partition(table, inherited[table.oid], action)
+        case CreateIndex(is_concurrent=True, existing=(Table() as table, *_)) if table.partitioning:
+            raise NotSupported(
+                f'cannot create index on partitioned table "{table.name}" concurrently'
+            )
+        case DropIndex():
+            for name, holder in zip(change.names, change.existing, strict=True):
+                if holder and (parts := inherited.get(holder.oid)) and name in parts.names:
+                    raise _required(f"index {name}", f"index {parts.names[name]}")
+        case ChangeTrigger(existing=Table() as table):
+            _check_trigger(change, table, inherited.get(table.oid))
+
+
+def _required(own: str, parents: str) -> DependentObjectsExist:
+    message = f"cannot drop {own} because {parents} requires it"
+    return DependentObjectsExist(message, hint=f"You can drop {parents} instead.")
+
+
+def _check_trigger(change: ChangeTrigger, table: Table, inherited: Inherited | None) -> None:
+    name, action = change.name, change.action
+    if inherited and any(
+        it.name == name and it.is_for_each_row for it in inherited.parent.triggers
+    ):
+        own, parents = (f"trigger {name} on table {it.name}" for it in (table, inherited.parent))
+        match action:
+            case DropTrigger():
+                raise _required(own, parents)
+            case Rename() | CreateTrigger(replaces=True):
+                raise unsupported(f"changing inherited {own}", hint=f"Change {parents} instead.")
+
+    new = action.trigger if isinstance(action, CreateTrigger) else None
+    if table.partitioning and new and (new.old_table or new.new_table):
+        raise unsupported("a transition table of a partitioned table")
+
+
+def _is_inherited_by_name(table: Table, name: str) -> bool:
+    """Return whether a constraint has the same name throughout a partition tree."""
+    return name in [it.name for it in table.checks] + [it.name for it in table.foreign_keys]
+
+
+def _check_of_partition(table: Table, inherited: Inherited, action: Message) -> None:
+    name = action.fields.get("name", "")
+    at = inherited.parent.find(name)
+    match action.kind:
+        case "add_column":
+            raise WrongObjectType("cannot add column to a partition")
+        case "drop_column" if at is not None:
+            message = f'cannot drop inherited column "{name}"'
+        case "rename_column" if at is not None:
+            message = f'cannot rename inherited column "{name}"'
+        case "set_type":
+            message = f'cannot alter inherited column "{name}"'
+        case "drop_expression":
+            message = "cannot drop generation expression from inherited column"
+        case "drop_not_null" if at is not None and inherited.parent.columns[at].not_null:
+            message = f'column "{name}" is marked NOT NULL in parent table'
+        case "drop_constraint" if name in inherited.names:
+            message = f'cannot drop inherited constraint "{name}" of relation "{table.name}"'
+        case "rename_constraint" if name in inherited.names and _is_inherited_by_name(table, name):
+            message = f'cannot rename inherited constraint "{name}"'
+        case _:
+            return
+    raise InvalidDefinition(message)
+
+
+def _check_of_partitioned(change: AlterTable, table: Table, action: Message) -> None:
+    if action.kind == "use_index":
+        raise unsupported("ADD CONSTRAINT .. USING INDEX on a partitioned table")
+    if not table.partitions:
+        return
+    if change.is_only:
+        _check_only(table, [it for it in change.related if it.oid in table.partitions], action)
+    elif action.kind == "add_identity" and action.fields["fills_rows"]:
+        raise unsupported("adding a serial or identity column to a table with partitions")
+
+
+def _is_nullable(table: Table, name: str) -> bool:
+    at = table.find(name)
+    return at is not None and not table.columns[at].not_null
+
+
+def _check_only(table: Table, partitions: Sequence[Table], action: Message) -> None:
+    """Refuse an action of ALTER TABLE ONLY that the partitions would have to follow."""
+    name = action.fields.get("name", "")
+    match action.kind:
+        case "add_column":
+            message = "column must be added to child tables too"
+        case "add_check" | "add_foreign_key":
+            message = "constraint must be added to child tables too"
+        case "set_not_null" if any(_is_nullable(it, name) for it in partitions):
+            message = "constraint must be added to child tables too"
+        case "validate_constraint":
+            message = "constraint must be validated on child tables too"
+        case "drop_column" | "set_type" | "drop_expression":
+            message = "column must be changed in child tables too"
+        case "drop_constraint" if not _is_inherited_by_name(table, name):
+            return
+        case "drop_not_null" | "drop_constraint":
+            message = (
+                "cannot remove constraint from only the partitioned table when partitions exist"
+            )
+        case _:
+            return
+    raise InvalidDefinition(message)

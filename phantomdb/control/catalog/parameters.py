@@ -1,0 +1,167 @@
+"""Checks storage parameters as PostgreSQL does.
+
+They are kept for the catalogs and for dumps. Only `security_invoker` and those of the automatic
+ANALYZE have an effect, since there are no heap pages or TOAST tables.
+"""
+
+import math
+import sys
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, replace
+
+from phantomdb.base.errors import UsageError
+from phantomdb.control.catalog.decisions import unsupported
+from phantomdb.control.catalog.descriptors import (
+    FIRST_INVERTED_METHOD,
+    PRIMARY_KEY,
+    TABLE_ITSELF,
+    Hint,
+    Table,
+)
+
+_INT_MAX = 2**31 - 1
+
+
+def _boolean(text: str) -> bool | None:
+    """Read a Boolean value, which may be abbreviated."""
+    spellings = {True: ("true", "yes", "on", "1"), False: ("false", "no", "off", "0")}
+    found = [
+        it for it, words in spellings.items() for word in words if word.startswith(text.lower())
+    ]
+    return found[0] if len(found) == 1 else None
+
+
+@dataclass(frozen=True, slots=True)
+class _Flag:
+    allows_auto: bool = False
+
+    def check(self, name: str, text: str) -> None:
+        if _boolean(text) is None and not (self.allows_auto and text.lower() == "auto"):
+            kind = "enum" if self.allows_auto else "boolean"
+            raise UsageError(f'invalid value for {kind} option "{name}": {text}')
+
+
+@dataclass(frozen=True, slots=True)
+class _Number:
+    """A range of integers if its bounds are integers, and otherwise of real numbers."""
+
+    low: float
+    high: float
+
+    def check(self, name: str, text: str) -> None:
+        is_integer = isinstance(self.low, int)
+        try:
+            number = float(text) if text.isascii() and "_" not in text else math.nan
+        except ValueError:
+            number = math.nan
+        if not math.isfinite(number):
+            kind = "integer" if is_integer else "floating point"
+            raise UsageError(f'invalid value for {kind} option "{name}": {text}')
+
+        if not self.low <= (round(number) if is_integer else number) <= self.high:
+            form = "d" if is_integer else "f"
+            raise UsageError(
+                f'value {text} out of bounds for option "{name}"',
+                detail=f'Valid values are between "{self.low:{form}}" and "{self.high:{form}}".',
+            )
+
+
+#: The parameters of one kind of object.
+Known = Mapping[str, _Flag | _Number]
+
+_COUNT = _Number(0, _INT_MAX)
+_FACTOR = _Number(0.0, 100.0)
+_FILLFACTOR = _Number(10, 100)
+_MIN_AGE = _Number(0, 1_000_000_000)
+_TABLE_AGE = _Number(0, 2_000_000_000)
+_DISTINCT = _Number(-1.0, sys.float_info.max)
+
+_OF_TABLES: Known = {
+    "autovacuum_analyze_scale_factor": _FACTOR,
+    "autovacuum_analyze_threshold": _COUNT,
+    "autovacuum_enabled": _Flag(),
+    "autovacuum_freeze_max_age": _Number(100_000, 2_000_000_000),
+    "autovacuum_freeze_min_age": _MIN_AGE,
+    "autovacuum_freeze_table_age": _TABLE_AGE,
+    "autovacuum_multixact_freeze_max_age": _Number(10_000, 2_000_000_000),
+    "autovacuum_multixact_freeze_min_age": _MIN_AGE,
+    "autovacuum_multixact_freeze_table_age": _TABLE_AGE,
+    "autovacuum_vacuum_cost_delay": _FACTOR,
+    "autovacuum_vacuum_cost_limit": _Number(1, 10_000),
+    "autovacuum_vacuum_insert_scale_factor": _FACTOR,
+    "autovacuum_vacuum_insert_threshold": _Number(-1, _INT_MAX),
+    "autovacuum_vacuum_scale_factor": _FACTOR,
+    "autovacuum_vacuum_threshold": _COUNT,
+    "fillfactor": _FILLFACTOR,
+    "log_autovacuum_min_duration": _Number(-1, _INT_MAX),
+    "parallel_workers": _Number(0, 1024),
+    "toast_tuple_target": _Number(128, 8160),
+    "user_catalog_table": _Flag(),
+    "vacuum_index_cleanup": _Flag(allows_auto=True),
+    "vacuum_truncate": _Flag(),
+}
+_OF_VIEWS: Known = {"security_invoker": _Flag()}
+_OF_BTREE: Known = {
+    "deduplicate_items": _Flag(),
+    "fillfactor": _FILLFACTOR,
+    "vacuum_cleanup_index_scale_factor": _Number(0.0, 1e10),
+}
+#: Those of gin, gist, hash and brin.
+_OF_INVERTED: tuple[Known, ...] = (
+    {"fastupdate": _Flag(), "gin_pending_list_limit": _Number(64, _INT_MAX)},
+    {"buffering": _Flag(allows_auto=True), "fillfactor": _FILLFACTOR},
+    {"fillfactor": _FILLFACTOR},
+    {"autosummarize": _Flag(), "pages_per_range": _Number(1, 131_072)},
+)
+OF_COLUMNS: Known = {"n_distinct": _DISTINCT, "n_distinct_inherited": _DISTINCT}
+
+
+def of_relation(table: Table) -> Known:
+    """Return the parameters of a table or a view."""
+    return _OF_VIEWS if table.kind == "view" else _OF_TABLES
+
+
+def of_index(method: tuple[int | None, ...] | None) -> Known:
+    """Return the parameters of an index with this access method."""
+    number = (method and method[0]) or 0
+    is_inverted = number >= FIRST_INVERTED_METHOD
+    return _OF_INVERTED[number - FIRST_INVERTED_METHOD] if is_inverted else _OF_BTREE
+
+
+def check_supported(name: str, known: Known) -> None:
+    """Raise `NotSupported` for an absent parameter that would change results."""
+    if known is _OF_VIEWS and name in ("security_barrier", "check_option"):
+        raise unsupported(f"the option {name} of a view")
+
+
+def checked(parameters: Iterable[tuple[str, str]], known: Known) -> dict[str, str]:
+    """Return the parameters to store. Raises `UsageError`, `NotSupported`.
+
+    Those of the TOAST table are checked and left out, as PostgreSQL does for a table without one.
+    """
+    stored = {}
+    for qualified, value in parameters:
+        namespace, _, name = qualified.rpartition(".")
+        check_supported(name, known)
+        if namespace and not (known is _OF_TABLES and namespace == "toast"):
+            raise UsageError(f'unrecognized parameter namespace "{namespace}"')
+        if name == "oids" and known is _OF_TABLES and _boolean(value) is False:
+            continue
+        if name not in known:
+            raise UsageError(f'unrecognized parameter "{name}"')
+        known[name].check(name, value)
+
+        if qualified in stored:
+            raise UsageError(f'parameter "{name}" specified more than once')
+        if not namespace:
+            stored[name] = value
+    return stored
+
+
+def with_checked_hints(table: Table) -> Table:
+    """Check the parameters of a new table or view, and of its primary key."""
+    hints = []
+    for of, known in ((TABLE_ITSELF, of_relation(table)), (PRIMARY_KEY, _OF_BTREE)):
+        written = ((hint.name, hint.value) for hint in table.hints if hint.of == of)
+        hints += [Hint(of, 0, name, value) for name, value in checked(written, known).items()]
+    return replace(table, hints=tuple(hints))

@@ -1,0 +1,88 @@
+"""COMMENT ON. A table stores the comments on its columns, constraints and indexes."""
+
+from phantomdb.control.catalog.alter.rules import column_index, with_comment
+from phantomdb.control.catalog.decisions import (
+    Change,
+    Decision,
+    UndefinedObject,
+    UndefinedTable,
+    WrongObjectType,
+    updated,
+)
+from phantomdb.control.catalog.descriptors import PG_CLASS, Comment, Table
+from phantomdb.control.catalog.indexes import find_index
+from phantomdb.control.catalog.namespaces import CommentSchema
+from phantomdb.control.catalog.roles.access import FIRST_ROLE, Access
+from phantomdb.control.catalog.roles.changes import CommentRole
+from phantomdb.control.catalog.statements import databases, extensions
+from phantomdb.control.catalog.statements.context import Context
+from phantomdb.control.catalog.statements.syntax import List, ObjectType, String
+
+#: The OID of `pg_constraint`.
+_PG_CONSTRAINT = 2606
+#: The bits that derive the OID of a primary key's index, and that of a key's constraint
+#: (`rust_core/query/src/catalog/system/numbers.rs`).
+_INDEX_BIT, _CONSTRAINT_BIT = 1 << 30, 1 << 29
+
+
+def comment_on(
+    context: Context, *, objtype: ObjectType, object_: String | List, comment: str
+) -> Change:
+    """COMMENT ON. An empty `comment` removes the old one."""
+    if isinstance(object_, List):
+        return _on_relation(context, objtype, object_.names[-1], comment)
+
+    name, text = object_.sval, comment or None
+    match objtype:
+        case ObjectType.ROLE:
+            return CommentRole(context.roles([name]), name, text)
+        case ObjectType.DATABASE:
+            return databases.comment_on(context, name, text)
+        case ObjectType.EXTENSION:
+            return extensions.comment_on(context, name, text)
+    [schema] = context.existing_schemas(name)
+    context.require_owner(schema.access, "schema", name)
+    return CommentSchema(name, text, schema.row)
+
+
+def _on_relation(context: Context, objtype: ObjectType, name: str, text: str) -> Change:
+    [table] = context.targets()
+    assert isinstance(table, Table), "the binder has resolved a relation"
+    owned = (objtype.word, name)
+    match objtype:
+        case ObjectType.COLUMN:
+            comment = Comment(PG_CLASS, table.oid, column_index(table, name) + 1, text)
+            owned = ("relation", table.name)
+        case ObjectType.TABCONSTRAINT:
+            comment = Comment(_PG_CONSTRAINT, _constraint_oid(table, name), 0, text)
+            owned = ("relation", table.name)
+        case ObjectType.INDEX:
+            comment = Comment(PG_CLASS, _index_oid(table, name), 0, text)
+        case _ if (table.kind, table.name) == (objtype.word, name):
+            comment = Comment(PG_CLASS, table.oid, 0, text)
+        case _:
+            raise WrongObjectType(f'"{name}" is not a {objtype.word}')
+
+    context.require_owner(table.access or Access(FIRST_ROLE), *owned)
+    commented = with_comment(table, comment)
+    return Decision() if commented == table else updated(commented)
+
+
+def _index_oid(table: Table, name: str) -> int:
+    if table.primary_key and table.primary_key_name == name:
+        return table.oid | _INDEX_BIT
+    index = find_index(table, name)
+    if index is None:
+        raise UndefinedTable(f'relation "{name}" does not exist')
+    return index.oid
+
+
+def _constraint_oid(table: Table, name: str) -> int:
+    oids = {it.name: it.oid | _CONSTRAINT_BIT for it in table.indexes if it.is_constraint}
+    oids |= {it.name: it.oid for it in table.foreign_keys}
+    oids |= {it.name: it.oid for it in table.checks}
+    if table.primary_key:
+        oids[table.primary_key_name] = table.oid | _CONSTRAINT_BIT
+    if name not in oids:
+        raise UndefinedObject(f'constraint "{name}" for table "{table.name}" does not exist')
+    return oids[name]

@@ -1,0 +1,133 @@
+"""CREATE, ALTER, DROP and COMMENT ON DATABASE. The core has already looked for open sessions."""
+
+from dataclasses import replace
+
+from phantomdb.base.errors import InUse, NotSupported, PhantomError
+from phantomdb.control.catalog.decisions import Change, Decision, skipped, unsupported, updated
+from phantomdb.control.catalog.roles.changes import LOGIN_FROM
+from phantomdb.control.catalog.roles.databases import CreateDatabase, DuplicateDatabase
+from phantomdb.control.catalog.roles.descriptor import Database, Role
+from phantomdb.control.catalog.statements.context import Context
+from phantomdb.control.catalog.statements.syntax import DefElem, RoleSpec, String, VariableSetStmt
+
+#: The database that every cluster has.
+_INITIAL = "postgres"
+#: PostgreSQL's template databases. Here every new database starts empty.
+_TEMPLATES = ("template0", "template1")
+#: Separates a stored schema name from the number of its database.
+_PLACE_MARK = "\x01"
+#: The supported values of the options of CREATE DATABASE, and the options that take any value.
+_SUPPORTED = {
+    "template": _TEMPLATES,
+    "encoding": ("utf8", "utf-8", "unicode", "6"),
+    "locale": ("C", "POSIX", "C.UTF-8"),
+    "lc_collate": ("C", "POSIX", "C.UTF-8"),
+    "lc_ctype": ("C", "C.UTF-8", "C.utf8"),
+    "locale_provider": ("libc",),
+    "connection_limit": ("-1",),
+    "is_template": ("false",),
+    "allow_connections": ("true",),
+}
+_UNRESTRICTED = ("strategy", "tablespace", "oid")
+
+
+class InvalidName(PhantomError, sqlstate="42602"):
+    """The name has a character that cannot be stored."""
+
+
+def _check_new_name(context: Context, name: str) -> None:
+    if _PLACE_MARK in name:
+        raise InvalidName("a name with a control character")
+    if name in _TEMPLATES or context.databases(name):
+        raise DuplicateDatabase(f'database "{name}" already exists')
+
+
+def _refuse_initial(name: str) -> None:
+    if name == _INITIAL:
+        raise unsupported(f"a change of the database {name}")
+
+
+def _owned(context: Context, name: str) -> Database:
+    """Return a database, which the current role must own."""
+    [database] = context.existing_databases(name)
+    context.require_owner(database.access, "database", name)
+    return database
+
+
+def create(context: Context, *, dbname: str, options: tuple[DefElem, ...]) -> Change:
+    """CREATE DATABASE."""
+    owner_name = context.session.role
+    for option in options:
+        name = option.defname
+        word = option.word.lower() if name == "encoding" else option.word
+        if name == "owner":
+            owner_name = word if option.arg else context.session.role
+        elif word and name not in _UNRESTRICTED and word not in _SUPPORTED.get(name, ()):
+            raise unsupported(f"CREATE DATABASE with {name.upper()} {option.word}")
+
+    owner = context.roles([owner_name]).named(owner_name)
+    context.require({"creates_databases": "create database"}, {"member_of": owner.name})
+    _check_new_name(context, dbname)
+    return CreateDatabase(dbname, owner.oid)
+
+
+def rename(context: Context, name: str, new: str) -> Change:
+    """ALTER DATABASE .. RENAME TO."""
+    if name == context.session.database:
+        raise NotSupported("current database cannot be renamed")
+    _refuse_initial(name)
+    database = _owned(context, name)
+    context.require({"creates_databases": "rename database"})
+    _check_new_name(context, new)
+    return updated(replace(database, name=new))
+
+
+def set_owner(context: Context, *, object_: String, newowner: RoleSpec) -> Change:
+    """ALTER DATABASE .. OWNER TO."""
+    [owner] = context.existing_roles([newowner])
+    database = _owned(context, object_.sval)
+    context.require({"creates_databases": "change owner of database"}, {"member_of": owner.name})
+    return updated(replace(database, access=database.access.with_owner(owner.oid)))
+
+
+def comment_on(context: Context, name: str, text: str | None) -> Change:
+    """COMMENT ON DATABASE."""
+    _refuse_initial(name)
+    return updated(replace(_owned(context, name), comment=text))
+
+
+def alter_setting(context: Context, *, dbname: str, setstmt: VariableSetStmt) -> Change:
+    """ALTER DATABASE .. SET or RESET."""
+    return set_in(context, dbname, None, setstmt)
+
+
+def set_in(context: Context, name: str, role: Role | None, clause: VariableSetStmt) -> Change:
+    """Change an initial setting of the sessions in a database, for one role or for all."""
+    setting = clause.setting
+    # Login rules belong to roles, and a database's owner must not choose other sessions' roles.
+    if setting in (LOGIN_FROM, "role", "session_authorization"):
+        raise unsupported(f'parameter "{setting}" for a database')
+    if role is None:
+        database = _owned(context, name)
+    else:
+        context.require({"configures": role.name})
+        [database] = context.existing_databases(name)
+
+    role_oid = role.oid if role else 0
+    kept = (it for it in database.settings if setting or it[0] != role_oid)
+    values = {it[:2]: it[2] for it in kept} | {(role_oid, setting): context.setting_value}
+    settings = tuple((*key, value) for key, value in values.items() if value is not None)
+    return updated(replace(database, settings=settings))
+
+
+def drop(context: Context, *, dbname: str, missing_ok: bool) -> Change:
+    """DROP DATABASE, with all its contents."""
+    if dbname == context.session.database:
+        raise InUse("cannot drop the currently open database")
+    _refuse_initial(dbname)
+    if missing_ok and not context.databases(dbname):
+        return Decision(notices=(skipped(f'database "{dbname}" does not exist'),))
+
+    database = _owned(context, dbname)
+    contents = context.look_up({"database_contents": database.oid}, tuple[int, ...])
+    return Decision(dict.fromkeys([*contents, database.oid]))

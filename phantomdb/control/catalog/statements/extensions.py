@@ -1,0 +1,110 @@
+"""CREATE, DROP and COMMENT ON EXTENSION.
+
+An extension's types, functions and views are built in. Creating it only records it, as a schema
+with a reserved name, which `pg_extension` then shows.
+"""
+
+from dataclasses import dataclass
+
+from phantomdb.base.errors import Notice, NotSupported
+from phantomdb.control.catalog.decisions import (
+    Change,
+    Decision,
+    DependentObjectsExist,
+    DuplicateObject,
+    UndefinedObject,
+    skipped,
+    unsupported,
+)
+from phantomdb.control.catalog.namespaces import CommentSchema, CreateSchema
+from phantomdb.control.catalog.statements.context import Context, Schema
+from phantomdb.control.catalog.statements.syntax import DefElem, String
+
+#: The extension that every database has.
+_PLPGSQL = "plpgsql"
+
+
+@dataclass(frozen=True, slots=True)
+class Extension:
+    """An available extension. A database has it if it has the schema `marker`."""
+
+    name: str
+    version: str
+    comment: str
+    marker: str
+    is_in_public: bool
+
+
+def _available(context: Context) -> dict[str, Extension]:
+    return {it.name: it for it in context.look_up("extensions", tuple[Extension, ...])}
+
+
+def _known(context: Context, command: str, name: str) -> Extension:
+    available = _available(context)
+    if name not in available:
+        names = ", ".join(it for it in available if it != _PLPGSQL)
+        raise unsupported(f'{command} EXTENSION "{name}"', hint=f"The extensions are {names}.")
+    return available[name]
+
+
+def _marker(context: Context, extension: Extension) -> Schema | None:
+    return context.schemas(extension.marker).get(extension.marker)
+
+
+def create(
+    context: Context, *, extname: str, if_not_exists: bool, options: tuple[DefElem, ...]
+) -> Change:
+    """CREATE EXTENSION."""
+    extension = _known(context, "CREATE", extname)
+    home = "public" if extension.is_in_public else "pg_catalog"
+    if any(it.defname == "schema" and it.word not in (home, "pg_catalog") for it in options):
+        raise NotSupported(f'extension "{extname}" must be installed in schema "{home}"')
+
+    if _marker(context, extension):
+        message = f'extension "{extname}" already exists'
+        if not if_not_exists:
+            raise DuplicateObject(message)
+        return Decision(notices=(Notice(DuplicateObject.sqlstate, f"{message}, skipping"),))
+    context.require("creates_schemas")
+    return CreateSchema(extension.marker, if_not_exists=False, existing=None)
+
+
+def drop(context: Context, *, objects: tuple[String, ...], missing_ok: bool) -> Change:
+    """DROP EXTENSION."""
+    if len(objects) > 1:
+        hint = "Drop each with a statement of its own."
+        raise unsupported("DROP EXTENSION of several extensions", hint=hint)
+    name = objects[0].sval
+    if name == _PLPGSQL:
+        raise unsupported("DROP EXTENSION plpgsql")
+
+    marker = _marker(context, _known(context, "DROP", name))
+    if marker is None:
+        message = f'extension "{name}" does not exist'
+        if not missing_ok:
+            raise UndefinedObject(message)
+        return Decision(notices=(skipped(message),))
+    context.require_owner(marker.access, "extension", name)
+
+    if dependent := context.look_up({"extension_dependent": name}, str):
+        undo = "call undistribute_table() on them" if name == "citus" else "their columns"
+        raise DependentObjectsExist(
+            f"cannot drop extension {name} because other objects depend on it",
+            detail=f"table {dependent} depends on extension {name}",
+            hint=f"Drop such tables, or {undo}.",
+        )
+    return Decision({marker.oid: None})
+
+
+def comment_on(context: Context, name: str, text: str | None) -> Change:
+    """COMMENT ON EXTENSION, which dumps contain."""
+    extension = _available(context).get(name)
+    if extension is None or (marker := _marker(context, extension)) is None:
+        raise UndefinedObject(f'extension "{name}" does not exist')
+    if name == _PLPGSQL:
+        # Older dumps repeat its comment.
+        if text != extension.comment:
+            raise unsupported("changing the comment on plpgsql")
+        return Decision()
+    context.require_owner(marker.access, "extension", name)
+    return CommentSchema(marker.name, text, marker.row)

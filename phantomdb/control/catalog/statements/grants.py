@@ -1,0 +1,150 @@
+"""GRANT and REVOKE of privileges, and ALTER DEFAULT PRIVILEGES. `roles.grants` finds grantors."""
+
+from collections.abc import Sequence
+
+from phantomdb.base.errors import NotSupported
+from phantomdb.control.catalog.decisions import Change, InvalidSyntax, unsupported
+from phantomdb.control.catalog.descriptors import Descriptor, Namespace, Table
+from phantomdb.control.catalog.foreign_keys import TEMPORARY
+from phantomdb.control.catalog.roles.access import FIRST_ROLE, PUBLIC, Access
+from phantomdb.control.catalog.roles.changes import Denied, InvalidGrant
+from phantomdb.control.catalog.roles.databases import AlterDefaultPrivileges
+from phantomdb.control.catalog.roles.descriptor import Database
+from phantomdb.control.catalog.roles.grants import ALL_RIGHTS, GrantRights, Right, initial_access
+from phantomdb.control.catalog.routines.descriptor import Routine
+from phantomdb.control.catalog.statements.context import Context
+from phantomdb.control.catalog.statements.syntax import (
+    DefElem,
+    DropBehavior,
+    GrantStmt,
+    GrantTargetType,
+    ObjectType,
+    RoleSpecType,
+)
+
+#: The letters of `pg_default_acl.defaclobjtype`.
+_DEFAULT_KINDS = {"table": "r", "sequence": "S", "function": "f", "schema": "n"}
+
+
+def _kind(objtype: ObjectType) -> str:
+    """Return the key in `ALL_RIGHTS`."""
+    return "function" if objtype in (ObjectType.PROCEDURE, ObjectType.ROUTINE) else objtype.word
+
+
+def _rights(node: GrantStmt) -> int:
+    """Return the mask of the named privileges; 0 means ALL."""
+    word, allowed = node.objtype.word, ALL_RIGHTS[_kind(node.objtype)]
+    if node.objtype is ObjectType.TABLE:
+        # A table may turn out to be a sequence.
+        word, allowed = "relation", allowed | ALL_RIGHTS["sequence"]
+
+    rights = 0
+    for privilege in node.privileges:
+        if privilege.cols:
+            raise unsupported("a column privilege")
+        name = privilege.priv_name.upper()
+        if name not in Right.__members__:
+            raise InvalidSyntax(f'unrecognized privilege type "{privilege.priv_name}"')
+        if not Right[name] & allowed:
+            raise InvalidGrant(f"invalid privilege type {name} for {word}")
+        rights |= Right[name]
+    return rights
+
+
+def _grantees(context: Context, node: GrantStmt) -> tuple[int, ...]:
+    named = [it for it in node.grantees if it.roletype is not RoleSpecType.PUBLIC]
+    roles = dict(zip(named, context.existing_roles(named), strict=True))
+    return tuple(roles[it].oid if it in roles else PUBLIC for it in node.grantees)
+
+
+def _is_among_all(found: Descriptor, objtype: ObjectType) -> bool:
+    """Return whether ALL TABLES, ALL FUNCTIONS or the like includes an object."""
+    if isinstance(found, Table):
+        return objtype is (ObjectType.SEQUENCE if found.sequence else ObjectType.TABLE)
+    return isinstance(found, Routine) and objtype.word in ("routine", found.kind)
+
+
+def _all_in(context: Context, names: Sequence[str], objtype: ObjectType) -> list[Table | Routine]:
+    contents = context.descriptors({"schema_contents": names})
+    found = [
+        it for it in contents if isinstance(it, Table | Routine) and _is_among_all(it, objtype)
+    ]
+    for schema in (it.schema for it in found if isinstance(it, Table)):
+        if schema.startswith(TEMPORARY) and schema != context.session.temporary_schema:
+            if not context.caller.is_superuser:
+                raise Denied(f"permission denied for schema {schema}")
+            raise NotSupported("cannot alter temporary tables of other sessions")
+    return found
+
+
+def grant(context: Context, node: GrantStmt) -> Change:
+    """GRANT or REVOKE of privileges."""
+    if node.grantor:
+        raise unsupported("GRANTED BY")
+    kind = _kind(node.objtype)
+    names = [it.sval for it in node.objects]
+    is_all = node.targtype is GrantTargetType.ALL_IN_SCHEMA
+    schemas = context.existing_schemas(*names) if is_all or kind == "schema" else []
+    databases = context.existing_databases(*names) if kind == "database" else []
+    rights = _rights(node)
+    grantees = _grantees(context, node)
+
+    # Find the objects, and their current privileges.
+    existing: Sequence[Table | Namespace | Database | Routine | None]
+    accesses: list[Access] = []
+    if kind == "schema":
+        existing = [it.row for it in schemas]
+        accesses = [it.access for it in schemas]
+    else:
+        found: Sequence[Table | Routine | Database] = databases or context.targets()
+        existing = found = _all_in(context, names, node.objtype) if is_all else found
+        names = [it.name for it in found]
+        for it in found:
+            access = it.access or Access(FIRST_ROLE)
+            has_public_default = access.grants is None and not isinstance(it, Table)
+            accesses.append(initial_access(kind, access.owner) if has_public_default else access)
+
+    caller = context.caller
+    return GrantRights(
+        kind,
+        tuple(names),
+        rights,
+        grantees,
+        is_option=node.grant_option,
+        revokes=not node.is_grant,
+        cascades=node.behavior is DropBehavior.CASCADE,
+        caller=caller.oid,
+        acts_for=tuple({it.owner for it in accesses}) if caller.is_superuser else caller.inherited,
+        accesses=tuple(accesses),
+        existing=tuple(existing),
+    )
+
+
+def alter_defaults(context: Context, *, options: tuple[DefElem, ...], action: GrantStmt) -> Change:
+    """ALTER DEFAULT PRIVILEGES, which the current database stores."""
+    kind = _kind(action.objtype)
+    rights = _rights(action)
+    grantees = _grantees(context, action)
+    owners = context.existing_roles(role for it in options for role in it.roles)
+    schemas = context.existing_schemas(*(name for it in options for name in it.names))
+
+    if kind == "schema" and schemas:
+        raise InvalidGrant("cannot use IN SCHEMA clause when using GRANT/REVOKE ON SCHEMAS")
+    if rights & ~ALL_RIGHTS[kind]:
+        raise InvalidGrant("invalid privilege type USAGE for relation")
+    if action.grant_option and action.is_grant and PUBLIC in grantees:
+        raise InvalidGrant("grant options can only be granted to roles")
+    owners = owners or [context.roles([]).named(context.session.role)]
+    context.require(*({"member_of": owner.name} for owner in owners))
+
+    [database] = context.existing_databases(context.session.database)
+    return AlterDefaultPrivileges(
+        database,
+        built_in=[initial_access(kind, owner.oid) for owner in owners],
+        kind=_DEFAULT_KINDS[kind],
+        schemas=[schema.oid for schema in schemas] or [0],
+        grantees=grantees,
+        rights=rights or ALL_RIGHTS[kind],
+        is_option=action.grant_option,
+        revokes=not action.is_grant,
+    )

@@ -1,0 +1,49 @@
+"""REASSIGN OWNED, which gives away the objects of the current database, and whole databases.
+
+Privileges that the old owners were granted, default privileges and policies are left as they are.
+"""
+
+from dataclasses import replace
+
+from phantomdb.base.oids import FIRST_USER_OID
+from phantomdb.control.catalog.decisions import Change, DependentObjectsExist, updated
+from phantomdb.control.catalog.descriptors import Descriptor, Namespace
+from phantomdb.control.catalog.roles.descriptor import Role
+from phantomdb.control.catalog.routines.descriptor import Routine
+from phantomdb.control.catalog.statements.context import Context, Variant
+from phantomdb.control.catalog.statements.syntax import RoleSpec
+
+
+def _acts_for(role: Role) -> Variant:
+    return {"acts_for": {"role": role.oid, "refusal": "permission denied to reassign objects"}}
+
+
+def reassign_owned(context: Context, *, roles: tuple[RoleSpec, ...], newrole: RoleSpec) -> Change:
+    """REASSIGN OWNED BY `roles` TO `newrole`."""
+    old = context.existing_roles(roles)
+    context.require(*map(_acts_for, old))
+    [new] = context.existing_roles([newrole])
+    context.require(_acts_for(new))
+    for role in old:
+        if role.oid < FIRST_USER_OID:
+            raise DependentObjectsExist(
+                f"cannot reassign ownership of objects owned by role {role.name} "
+                "because they are required by the database system"
+            )
+
+    # As in PostgreSQL, only schemas and routines need the privileges of ALTER .. OWNER TO.
+    # A schema with a reserved name records an extension.
+    owned = context.descriptors({"owned": [role.oid for role in old if role != new]})
+    schemas = {it.name for it in owned if isinstance(it, Namespace)}
+    if any(not name.startswith("pg_") for name in schemas):
+        context.require("creates_schemas")
+    others = sorted({it.schema for it in owned if isinstance(it, Routine)} - schemas)
+    context.require(*({"gives": {"schema": name, "owner": new.name}} for name in others))
+
+    return updated(*(_with_owner(it, new) for it in owned))
+
+
+def _with_owner(owned: Descriptor, owner: Role) -> Descriptor:
+    assert not isinstance(owned, Role), "a role has no owner"
+    assert owned.access is not None, "only a built-in role owns objects implicitly"
+    return replace(owned, access=owned.access.with_owner(owner.oid))

@@ -1,0 +1,220 @@
+//! Prepares the statements that the control plane interprets from their syntax trees.
+//!
+//! Most need only a line in `describe`. The binder still resolves names that depend on the search path, reads
+//! values that depend on settings, and removes passwords.
+
+use pg_query::protobuf::{self, GrantTargetType, ObjectType, VariableSetKind};
+use phantom_base::{Error, Result, sqlstate};
+use phantom_query::catalog::Routine;
+use phantom_types::{Datum, NO_TYPMOD, TypeId, format};
+
+use super::routine::{Consulted, RoutineKind, lookup};
+use crate::bind::access::check_usage;
+use crate::bind::utility::setting_words;
+use crate::bind::{Binder, Node, inner, objects, string_of, strings_of, words};
+use crate::schema::{Delegated, Password, SchemaChange, Scope, SessionNames, TableName, message};
+use crate::statement::Body;
+
+/// The command tag and the scope of a statement, if it is delegated.
+fn describe(node: &Node) -> Option<(&'static str, Scope)> {
+    use ObjectType as O;
+    use Scope::{Cluster, ClusterOutsideTransaction, Database};
+    Some(match node {
+        Node::CreateRoleStmt(_) => ("CREATE ROLE", Cluster),
+        Node::AlterRoleStmt(_) | Node::AlterRoleSetStmt(_) => ("ALTER ROLE", Cluster),
+        Node::RenameStmt(it) if it.rename_type() == O::ObjectRole => ("ALTER ROLE", Cluster),
+        Node::DropRoleStmt(_) => ("DROP ROLE", Cluster),
+        Node::GrantRoleStmt(it) if it.is_grant => ("GRANT ROLE", Cluster),
+        Node::GrantRoleStmt(_) => ("REVOKE ROLE", Cluster),
+
+        Node::GrantStmt(it) if it.is_grant => ("GRANT", Database),
+        Node::GrantStmt(_) => ("REVOKE", Database),
+        Node::AlterDefaultPrivilegesStmt(_) => ("ALTER DEFAULT PRIVILEGES", Database),
+        Node::ReassignOwnedStmt(_) => ("REASSIGN OWNED", Database),
+
+        Node::CreatedbStmt(_) => ("CREATE DATABASE", ClusterOutsideTransaction),
+        Node::AlterDatabaseSetStmt(_) => ("ALTER DATABASE", Cluster),
+        Node::RenameStmt(it) if it.rename_type() == O::ObjectDatabase => {
+            ("ALTER DATABASE", Cluster)
+        }
+        Node::AlterOwnerStmt(it) if it.object_type() == O::ObjectDatabase => {
+            ("ALTER DATABASE", Cluster)
+        }
+        Node::DropdbStmt(_) => ("DROP DATABASE", ClusterOutsideTransaction),
+
+        Node::CreateExtensionStmt(_) => ("CREATE EXTENSION", Database),
+        Node::DropStmt(it) if it.remove_type() == O::ObjectExtension => {
+            ("DROP EXTENSION", Database)
+        }
+        Node::CommentStmt(it) => match it.objtype() {
+            O::ObjectRole | O::ObjectDatabase => ("COMMENT", Cluster),
+            O::ObjectSchema
+            | O::ObjectExtension
+            | O::ObjectTable
+            | O::ObjectSequence
+            | O::ObjectIndex
+            | O::ObjectView
+            | O::ObjectMatview
+            | O::ObjectColumn
+            | O::ObjectTabconstraint => ("COMMENT", Database),
+            _ => return None,
+        },
+        _ => return None,
+    })
+}
+
+/// Binds a statement if it is delegated.
+pub(super) fn statement(binder: &mut Binder<'_>, node: &Node) -> Result<Option<Body>> {
+    let Some((tag, scope)) = describe(node) else { return Ok(None) };
+    let settings = binder.context.settings;
+    let database = binder.database();
+    let session = SessionNames {
+        role: binder.context.role.to_owned(),
+        session_role: settings.session_role().to_owned(),
+        database: database.to_owned(),
+        temporary_schema: settings.temporary_schema().to_string(),
+    };
+    let mut bound = Delegated { tag, scope, session, ..Delegated::default() };
+
+    // The handler refuses to drop or rename the current database.
+    let unless_current = |name: &str| (name != database).then(|| name.to_owned());
+    let mut tree = node.clone();
+    match &mut tree {
+        Node::CreateRoleStmt(it) => role_values(binder, &mut it.options, &mut bound)?,
+        Node::AlterRoleStmt(it) => role_values(binder, &mut it.options, &mut bound)?,
+        Node::AlterRoleSetStmt(it) => {
+            bound.setting_value = setting_value(binder, it.setstmt.as_ref())?;
+        }
+        Node::AlterDatabaseSetStmt(it) => {
+            bound.setting_value = setting_value(binder, it.setstmt.as_ref())?;
+        }
+        Node::GrantStmt(grant)
+        | Node::AlterDefaultPrivilegesStmt(protobuf::AlterDefaultPrivilegesStmt {
+            action: Some(grant),
+            ..
+        }) => {
+            bound.names = take_granted(binder, grant)?;
+        }
+        Node::CommentStmt(it) => bound.names.extend(commented_relation(binder, it)?),
+        // FORCE is the only option.
+        Node::DropdbStmt(it) if it.options.is_empty() => {
+            bound.unused_database = unless_current(&it.dbname);
+        }
+        Node::RenameStmt(it) if it.rename_type() == ObjectType::ObjectDatabase => {
+            bound.unused_database = unless_current(&it.subname);
+        }
+        _ => {}
+    }
+    bound.tree = message::encode(&tree);
+    Ok(Some(Body::Schema(SchemaChange::Delegated(Box::new(bound)))))
+}
+
+/// Reads VALID UNTIL, and moves the password out of the syntax tree.
+fn role_values(
+    binder: &mut Binder<'_>,
+    options: &mut [protobuf::Node],
+    bound: &mut Delegated,
+) -> Result<()> {
+    for option in options {
+        let Some(Node::DefElem(option)) = &mut option.node else { continue };
+        if option.defname == "password" {
+            // Neither the statement's plan nor its text may be cached.
+            binder.dependencies.is_single_use = true;
+            bound.password =
+                option.arg.take().as_deref().and_then(string_of).map(password).transpose()?;
+        } else if option.defname == "validUntil" {
+            let text = option.arg.as_deref().and_then(string_of).unwrap_or_default();
+            match format::read_text(TypeId::TIMESTAMPTZ, NO_TYPMOD, text, binder.context.eval)? {
+                Datum::TimestampTz(instant) => bound.valid_until = Some(instant),
+                other => unreachable!("expected a timestamptz, found {other:?}"),
+            }
+        }
+    }
+    Ok(())
+}
+
+fn password(text: &str) -> Result<Password> {
+    let digits = text.strip_prefix("md5").filter(|digits| digits.len() == 32);
+    if digits.is_some_and(|digits| digits.bytes().all(|byte| byte.is_ascii_hexdigit())) {
+        return Err(Error::unsupported("a password that was hashed with MD5")
+            .with_hint("Give the plain password; it is stored as SCRAM-SHA-256."));
+    }
+    // An empty password clears the old one, with a notice.
+    Ok(if text.is_empty() {
+        Password::Kept(String::new())
+    } else {
+        Password::Plaintext(text.to_owned())
+    })
+}
+
+/// The value of a setting that sessions begin with; `None` for RESET.
+fn setting_value(
+    binder: &Binder<'_>,
+    set: Option<&protobuf::VariableSetStmt>,
+) -> Result<Option<String>> {
+    let set = set.expect("the statement has SET");
+    let name = set.name.to_ascii_lowercase();
+    let value = match set.kind() {
+        VariableSetKind::VarResetAll => return Ok(None),
+        VariableSetKind::VarReset | VariableSetKind::VarSetDefault => None,
+        VariableSetKind::VarSetValue => Some(setting_words(set, &name)?.join(", ")),
+        _ => return Err(Error::unsupported("SET .. FROM CURRENT for a role or a database")),
+    };
+    // Report an unknown setting or an invalid value now, not at the next login.
+    binder.context.settings.check_for_role(&name, value.as_deref())?;
+    Ok(value)
+}
+
+/// Resolves the relations or routines that a GRANT names, and removes them from its syntax tree.
+fn take_granted(
+    binder: &mut Binder<'_>,
+    grant: &mut protobuf::GrantStmt,
+) -> Result<Vec<TableName>> {
+    let routine_kind = RoutineKind::of(grant.objtype());
+    match grant.objtype() {
+        ObjectType::ObjectSchema | ObjectType::ObjectDatabase => return Ok(Vec::new()),
+        ObjectType::ObjectTable | ObjectType::ObjectSequence => {}
+        _ if routine_kind.is_some() => {}
+        other => {
+            let verb = if grant.is_grant { "GRANT" } else { "REVOKE" };
+            return Err(Error::unsupported(format!("{verb} ON {}", words::object(other))));
+        }
+    }
+    if grant.targtype() == GrantTargetType::AclTargetAllInSchema {
+        strings_of(&grant.objects).into_iter().try_for_each(|it| check_usage(binder, it))?;
+        return Ok(Vec::new());
+    }
+
+    let resolve = |object: protobuf::Node| match (object.node, routine_kind) {
+        (Some(Node::ObjectWithArgs(name)), Some(kind)) => {
+            let routine = lookup::existing_routine(binder, &name, kind, &mut Consulted::new())?;
+            Ok((Routine::names_of(&routine.schema), routine.unique_name()))
+        }
+        (Some(Node::RangeVar(range)), _) => {
+            let table = binder.relation(&range.schemaname, &range.relname).ok_or_else(|| {
+                let message = format!("relation \"{}\" does not exist", range.relname);
+                Error::new(sqlstate::UNDEFINED_TABLE, message)
+            })?;
+            Ok((table.schema.clone(), table.name.clone()))
+        }
+        (other, _) => Err(Error::unsupported(words::of(other.as_ref()))),
+    };
+    std::mem::take(&mut grant.objects).into_iter().map(resolve).collect()
+}
+
+/// The table that stores a comment, if its object is a relation or a part of one.
+fn commented_relation(
+    binder: &Binder<'_>,
+    comment: &protobuf::CommentStmt,
+) -> Result<Option<TableName>> {
+    let Some(Node::List(list)) = inner(comment.object.as_deref()) else { return Ok(None) };
+    let mut names = strings_of(&list.items);
+    if matches!(comment.objtype(), ObjectType::ObjectColumn | ObjectType::ObjectTabconstraint) {
+        names.pop();
+    }
+    let table = match comment.objtype() {
+        ObjectType::ObjectIndex => objects::indexed_table(binder, &names)?,
+        _ => objects::existing_relation(binder, &names)?,
+    };
+    Ok(Some((table.schema.clone(), table.name.clone())))
+}

@@ -1,0 +1,98 @@
+"""Statements that the control plane interprets from their syntax trees, through a follower."""
+
+import psycopg
+import pytest
+from kit.cluster import ROWS_GROUP, leader_of
+from kit.databases import fresh_database
+
+
+@pytest.fixture
+def port(shared_cluster):
+    leader = leader_of(shared_cluster, ROWS_GROUP)
+    return next(node for node in shared_cluster.nodes if node is not leader).pg.port
+
+
+@pytest.fixture
+def db(port):
+    with fresh_database(port, "delegated") as database, database.connect() as db:
+        db.execute("DROP ROLE IF EXISTS giver, taker; CREATE ROLE giver; CREATE ROLE taker")
+        yield db
+
+
+def owner(db, table):
+    query = "SELECT tableowner FROM pg_tables WHERE tablename = %s"
+    return db.execute(query, [table]).fetchone()[0]
+
+
+def test_reassign_owned_reaches_other_databases_but_not_their_contents(db, port):
+    with fresh_database(port, "elsewhere") as database, database.connect() as other:
+        for session in (db, other):
+            session.execute("CREATE TABLE t (); ALTER TABLE t OWNER TO giver")
+        db.execute("ALTER DATABASE elsewhere OWNER TO giver")
+        db.execute("GRANT CREATE ON DATABASE delegated TO giver")
+        db.execute("SET ROLE giver; CREATE EXTENSION citext; RESET ROLE")
+        db.execute("REVOKE CREATE ON DATABASE delegated FROM giver")
+
+        db.execute("REASSIGN OWNED BY giver TO taker")
+        assert (owner(db, "t"), owner(other, "t")) == ("taker", "giver")
+        query = "SELECT datdba::regrole::text FROM pg_database WHERE datname = 'elsewhere'"
+        assert db.execute(query).fetchone() == ("taker",)
+        db.execute("SET ROLE taker; DROP EXTENSION citext; RESET ROLE")
+        with pytest.raises(psycopg.errors.DependentObjectsStillExist):
+            db.execute("DROP ROLE giver")
+
+        other.execute("REASSIGN OWNED BY giver TO taker")
+        db.execute("DROP ROLE giver")
+
+
+def test_reassign_owned_waits_for_writers_and_changes_all_or_nothing(db):
+    for table in ("a", "b"):
+        db.execute(f"CREATE TABLE {table} (n int); ALTER TABLE {table} OWNER TO giver")
+    with psycopg.connect(db.info.dsn) as writer:
+        writer.execute("INSERT INTO b VALUES (1)")
+        with pytest.raises(psycopg.errors.LockNotAvailable):
+            db.execute("SET LOCAL lock_timeout = 50; REASSIGN OWNED BY giver TO taker")
+        assert owner(db, "a") == "giver"
+    db.execute("REASSIGN OWNED BY giver TO taker")
+    assert (owner(db, "a"), owner(db, "b")) == ("taker", "taker")
+
+
+@pytest.mark.parametrize("statement", ["{}", "CALL repeated()"])
+def test_a_repeated_statement_follows_the_role_and_the_catalog(db, statement):
+    reassign = "REASSIGN OWNED BY giver TO CURRENT_USER"
+    db.execute(f"CREATE PROCEDURE repeated() LANGUAGE plpgsql AS 'BEGIN {reassign}; END'")
+    db.execute("GRANT giver TO taker")
+    for role in ("postgres", "taker"):
+        db.execute(f"CREATE TABLE {role} (); ALTER TABLE {role} OWNER TO giver; SET ROLE {role}")
+        db.execute(statement.format(reassign), prepare=True)
+        assert owner(db, role) == role
+
+    db.execute("RESET ROLE; REVOKE giver FROM taker; SET ROLE taker")
+    with pytest.raises(psycopg.errors.InsufficientPrivilege):
+        db.execute(statement.format(reassign), prepare=True)
+
+
+def test_an_error_position_counts_the_characters_of_the_whole_text(db):
+    text = "SELECT 'é'; CREATE ROLE rôle PASSWORD 'pässword' LOGIN NOLOGIN"
+    with pytest.raises(psycopg.errors.SyntaxError) as caught:
+        db.execute(text)
+    assert int(caught.value.diag.statement_position) == text.index("NOLOGIN") + 1
+
+
+def test_absent_forms_are_refused_by_name(db):
+    for statement, what in [
+        ("COMMENT ON DATABASE postgres IS ''", "a change of the database postgres"),
+        ("ALTER ROLE ALL SET work_mem = '1MB'", "ALTER ROLE ALL"),
+        ("ALTER ROLE giver USER taker LOGIN", "ALTER ROLE with USER and other options"),
+        ("COMMENT ON LANGUAGE sql IS ''", "COMMENT ON LANGUAGE"),
+    ]:
+        with pytest.raises(psycopg.errors.FeatureNotSupported, match=f"^{what} is not supported"):
+            db.execute(statement)
+
+
+@pytest.mark.parametrize("relation", ["pg_catalog.pg_authid", "information_schema.tables"])
+def test_a_system_relation_cannot_be_changed(db, relation):
+    with pytest.raises(psycopg.errors.InsufficientPrivilege, match="is a system catalog"):
+        db.execute(f"GRANT SELECT ON {relation} TO taker")
+    with pytest.raises(psycopg.errors.FeatureNotSupported, match="system catalog"):
+        db.execute(f"COMMENT ON TABLE {relation} IS 'mine'")
