@@ -36,8 +36,6 @@ pub enum Activity {
     Splitting,
     /// A statement of a simple query that is bound.
     Preparing {
-        /// Its offset in the text, in characters.
-        offset: u32,
         /// The statements after it.
         rest: VecDeque<Piece>,
     },

@@ -93,6 +93,8 @@ pub struct PgSession {
     pub(super) catalog_version: u64,
     /// Whether the latest statement is an EXECUTE, whose result must keep the columns that it was prepared with.
     pub(super) is_execute: bool,
+    /// The characters of a query string that precede its running statement, for error positions.
+    pub(super) piece_offset: u32,
     pub(super) portals: Portals,
     /// The last value of each sequence (`currval`), and the last sequence used (`lastval`).
     pub(super) drawn: (Map<u32, i64>, Option<u32>),
@@ -134,6 +136,7 @@ impl PgSession {
             statements: ByName::new(),
             catalog_version: 0,
             is_execute: false,
+            piece_offset: 0,
             portals: ByName::new(),
             drawn: (Map::new(), None),
             incoming: None,

@@ -22,21 +22,18 @@ impl PgSession {
         } else {
             self.portals.close_with_transaction(&mut self.requests); // They would end with this query's transaction, and none can be used.
         }
+        self.piece_offset = 0;
         self.ask(Request::Split(Arc::from(text)), Activity::Splitting);
     }
 
     pub(super) fn simple_outcome(&mut self, activity: Activity, outcome: Outcome) {
         match (activity, outcome) {
-            (Activity::Preparing { offset, .. }, Outcome::Failed(error)) => {
-                let error = self.transaction.failure_to_bind(error);
-                self.fail_simple(&error, offset);
-            }
             (_, Outcome::Failed(error)) => {
                 let error = self.transaction.failure_to_bind(error);
-                self.fail_simple(&error, 0);
+                self.fail_simple(&error, self.piece_offset);
             }
             (Activity::Splitting, Outcome::Text(pieces)) => self.begin_pieces(pieces),
-            (Activity::Preparing { rest, .. }, Outcome::Prepared(statement, _)) => {
+            (Activity::Preparing { rest }, Outcome::Prepared(statement, _)) => {
                 self.run_piece(&statement, Vec::new(), rest);
             }
             (Activity::Running { statement, rest }, Outcome::Rows(batch)) => {
@@ -89,12 +86,13 @@ impl PgSession {
         if self.transaction.block == Block::None && !pieces.is_empty() {
             self.transaction.block = Block::Implicit;
         }
+        self.piece_offset = piece.offset;
         if let Some(statement) = piece.prepared {
             self.run_piece(&statement, piece.values, pieces);
             return;
         }
         let request = Request::Prepare { text: piece.text, parameter_types: Vec::new() };
-        self.ask(request, Activity::Preparing { offset: piece.offset, rest: pieces });
+        self.ask(request, Activity::Preparing { rest: pieces });
     }
 
     /// Runs a statement of a query string; only a previously prepared statement has values.
