@@ -1,8 +1,10 @@
 """Statements that the control plane interprets from their syntax trees, through a follower."""
 
+from concurrent.futures import ThreadPoolExecutor
+
 import psycopg
 import pytest
-from kit.cluster import ROWS_GROUP, leader_of
+from kit.cluster import ROWS_GROUP, leader_of, wait_until
 from kit.databases import fresh_database
 
 
@@ -96,3 +98,27 @@ def test_a_system_relation_cannot_be_changed(db, relation):
         db.execute(f"GRANT SELECT ON {relation} TO taker")
     with pytest.raises(psycopg.errors.FeatureNotSupported, match="system catalog"):
         db.execute(f"COMMENT ON TABLE {relation} IS 'mine'")
+
+
+def test_a_role_is_not_dropped_while_it_receives_objects(shared_cluster, db):
+    db.execute("CREATE SCHEMA given AUTHORIZATION giver")
+    with psycopg.connect(db.info.dsn, autocommit=True) as other, ThreadPoolExecutor() as pool:
+        is_blocked = f"SELECT pg_blocking_pids({other.info.backend_pid}) <> '{{}}'"
+        with db.transaction():
+            db.execute("REASSIGN OWNED BY giver TO taker")
+            dropped = pool.submit(other.execute, "DROP ROLE taker")
+            wait_until(
+                shared_cluster.nodes[0],
+                "DROP ROLE waits or ends",
+                lambda: dropped.done() or db.execute(is_blocked).fetchone()[0],
+            )
+        with pytest.raises(psycopg.errors.DependentObjectsStillExist, match=r"schema given$"):
+            dropped.result(30)
+
+
+def test_a_key_of_only_the_parent_needs_partitions_without_nulls(db):
+    db.execute("CREATE TABLE p (i int) PARTITION BY LIST (i)")
+    db.execute("CREATE TABLE rest PARTITION OF p DEFAULT")
+    with pytest.raises(psycopg.errors.InvalidTableDefinition):
+        db.execute("ALTER TABLE ONLY p ADD PRIMARY KEY (i)")
+    db.execute("ALTER TABLE rest ALTER i SET NOT NULL; ALTER TABLE ONLY p ADD PRIMARY KEY (i)")

@@ -50,7 +50,9 @@ def test_a_call_fails_until_the_body_is_bound_to_the_new_names(db, change):
         "ALTER TABLE t RENAME b TO c",
         "ALTER TABLE t ALTER b TYPE text",
         "ALTER TABLE t ALTER k TYPE bigint, ALTER a TYPE smallint",
-        "ALTER TABLE t ADD wanted int DEFAULT 7",
+        "ALTER TABLE t DROP b; ALTER TABLE t ADD b int",
+        "ALTER FUNCTION lookup RENAME TO other; SELECT other(1);"
+        "ALTER FUNCTION other RENAME TO lookup",
         "SELECT create_distributed_table('t', 'k', shard_count => 2)",
     ],
 )
@@ -64,3 +66,25 @@ def test_the_functions_are_dropped_with_their_table(db):
         db.execute("DROP TABLE t")
     db.execute("DROP TABLE t CASCADE")
     assert db.execute("SELECT to_regproc('lookup'), to_regproc('store')").fetchone() == (None, None)
+
+
+SWAP = "ALTER TABLE t RENAME a TO c; ALTER TABLE t RENAME b TO a"
+
+
+@pytest.mark.parametrize(
+    ("query", "change"),
+    [
+        ("SELECT x FROM t", "ALTER TABLE t ADD x int"),
+        ("SELECT (SELECT y FROM t) FROM (SELECT 10 AS y) s", "ALTER TABLE t ADD y int"),
+        ("SELECT 10 FROM (SELECT 10 AS a) s JOIN t USING (a)", SWAP),
+        ("SELECT (t).a FROM t", SWAP),
+        ("SELECT a FROM (TABLE t UNION TABLE t) s", SWAP),
+        ("SELECT r.a", SWAP),
+    ],
+)
+def test_no_column_takes_the_place_of_another_value(db, query, change):
+    db.execute(f"CREATE FUNCTION f(x int, r t) RETURNS int RETURN ({query})")
+    assert db.execute("SELECT f(10, t) FROM t").fetchone() == (10,)
+    db.execute(change)
+    with pytest.raises(FeatureNotSupported, match="a changed name"):
+        db.execute("SELECT f(10, t) FROM t")

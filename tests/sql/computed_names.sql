@@ -38,6 +38,10 @@ SELECT pg_get_serial_sequence('computed_hidden.t', 'k')
 
 DO $$BEGIN CREATE TEMP TABLE copied AS TABLE computed_hidden.t WITH NO DATA; RAISE 'created'; EXCEPTION WHEN insufficient_privilege THEN END$$
 
+SELECT row_security_active('computed_hidden.t')
+
+GRANT SELECT ON computed_shown, computed_hidden.t TO PUBLIC
+
 RESET ROLE
 
 DROP FUNCTION computed_hidden.f

@@ -133,6 +133,10 @@ def _check_only(table: Table, partitions: Sequence[Table], action: Message) -> N
             message = "constraint must be added to child tables too"
         case "set_not_null" if any(_is_nullable(it, name) for it in partitions):
             message = "constraint must be added to child tables too"
+        case "add_key" if any(
+            _is_nullable(it, column) for it in partitions for column in action.fields["columns"]
+        ):
+            message = "constraint must be added to child tables too"
         case "validate_constraint":
             message = "constraint must be validated on child tables too"
         case "drop_column" | "set_type" | "drop_expression":

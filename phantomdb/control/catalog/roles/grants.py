@@ -129,12 +129,15 @@ class GrantRights:
 
     def _changed(self, name: str, kind: str, access: Access, notices: list[Notice]) -> Access:
         all_rights = ALL_RIGHTS[kind]
-        wanted = self.rights & all_rights or all_rights
+        wanted = (self.rights or all_rights) & all_rights
+        if kind == "sequence" and self.rights & ~all_rights:
+            message = f'sequence "{name}" only supports USAGE, SELECT, and UPDATE privileges'
+            notices.append(Notice(InvalidGrant.sqlstate, message))
         grantor, options = self._grantor(access, wanted, all_rights)
         if not options and not self._has_any(access, all_rights):
             raise Denied(f"permission denied for {kind} {name}")
         allowed = wanted & options
-        if allowed != wanted and (self.rights or not allowed):
+        if not allowed or (self.rights and allowed != wanted):
             code = _NOT_REVOKED if self.revokes else _NOT_GRANTED
             outcome = "could be revoked" if self.revokes else "were granted"
             what = "not all privileges" if allowed else "no privileges"

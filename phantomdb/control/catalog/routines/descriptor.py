@@ -21,7 +21,7 @@ RECORD, VOID, TRIGGER = 2249, 2278, 2279
 #: Matches a quoted string, a routine or type that is named by its OID, or a quoted name.
 _NAMED = re.compile(r"""'[^']*'|(pg_proc|pg_type)\."(\d+)"|"[^"]*\"""")
 #: Matches the comment that lists the tables and columns of a statement in a standard body.
-_BOUND_NAMES = re.compile(r"/\* names ((?:\d+\.\d+\.\d+ )+)\*/")
+_BOUND_NAMES = re.compile(r"/\* names ((?:\d+\.\d+\.\d+\?? )+)\*/")
 
 
 def named_in(text: str, catalog: str = "pg_proc") -> frozenset[int]:

@@ -1,6 +1,7 @@
 //! The tables and columns that a RETURN or BEGIN ATOMIC body names.
 //!
-//! Each stored statement of such a body begins with a comment that lists them, as `OID.ATTNUM.HASH`.
+//! Each stored statement of such a body begins with a comment that lists them, as `OID.ATTNUM.HASH`. A `?` follows
+//! a name that is only reserved.
 
 use phantom_types::codec::key::hash_encoded;
 
@@ -10,13 +11,14 @@ const OPENING: &str = "/* names ";
 const CLOSING: &str = " */ ";
 
 /// A table or a column, with the name that it had.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct BoundName {
     /// The table's OID.
     pub table: u32,
     /// The column's number; 0 for the table itself.
-    pub attnum: u16,
+    attnum: u16,
     hash: u64,
+    is_reserved: bool,
 }
 
 impl BoundName {
@@ -26,13 +28,38 @@ impl BoundName {
             0 => &format!("{}.{}", table.schema, table.name),
             _ => &table.column(attnum).filter(|it| !it.is_dropped)?.name,
         };
-        Some(Self { table: table.oid, attnum, hash: hash_encoded(name.as_bytes()) })
+        Some(Self {
+            table: table.oid,
+            attnum,
+            hash: hash_encoded(name.as_bytes()),
+            is_reserved: false,
+        })
+    }
+
+    /// A name that no other column of the table may take. The table need not have it, nor keep it.
+    pub fn reserved(table: &Table, name: &str) -> Self {
+        let attnum = table.attnum(name).unwrap_or_default();
+        Self { table: table.oid, attnum, hash: hash_encoded(name.as_bytes()), is_reserved: true }
+    }
+
+    /// Whether the name still has its meaning in this version of its table.
+    pub fn is_valid_in(self, table: &Table) -> bool {
+        if !self.is_reserved {
+            return Self::of(table, self.attnum) == Some(self);
+        }
+        let attnums = (1..).take(table.columns.len());
+        attnums
+            .filter_map(|attnum| Self::of(table, attnum))
+            .all(|column| column.hash != self.hash || column.attnum == self.attnum)
     }
 
     /// The comment that stores these names.
     pub fn comment(names: impl Iterator<Item = Self>) -> String {
-        let entries: Vec<_> =
-            names.map(|it| format!("{}.{}.{}", it.table, it.attnum, it.hash)).collect();
+        let entry = |name: Self| {
+            let mark = if name.is_reserved { "?" } else { "" };
+            format!("{}.{}.{}{mark}", name.table, name.attnum, name.hash)
+        };
+        let entries: Vec<String> = names.map(entry).collect();
         format!("{OPENING}{}{CLOSING}", entries.join(" "))
     }
 
@@ -44,7 +71,8 @@ impl BoundName {
             Some(Self {
                 table: table.parse().ok()?,
                 attnum: attnum.parse().ok()?,
-                hash: hash.parse().ok()?,
+                hash: hash.trim_end_matches('?').parse().ok()?,
+                is_reserved: hash.ends_with('?'),
             })
         })
     }

@@ -126,13 +126,14 @@ pub(super) fn check_command(binder: &Binder<'_>, body: &Body) -> Result<()> {
     if let Body::Schema(change) = body {
         // Any further names are new ones.
         let existing = match change {
-            SchemaChange::Drop(_) | SchemaChange::Truncate(_) => usize::MAX,
+            SchemaChange::Drop(_) | SchemaChange::Truncate(_) | SchemaChange::Delegated(_) => {
+                usize::MAX
+            }
             SchemaChange::AlterTable(_)
             | SchemaChange::AlterSequence(_)
             | SchemaChange::CreateIndex(_)
             | SchemaChange::RenameIndex { .. }
-            | SchemaChange::Trigger(_)
-            | SchemaChange::Delegated(_) => 1,
+            | SchemaChange::Trigger(_) => 1,
             _ => 0,
         };
         change

@@ -130,16 +130,11 @@ impl Binder<'_> {
         };
 
         // The name may also be that of a routine's variable, or of a whole row.
-        let is_column = bound.is_ok();
         let bound = self.column_or_variable(&fields, bound);
-        if self.routines.named_columns.is_some() && fields.len() == 1 && !is_column && bound.is_ok()
-        {
-            self.routines.bare_parameters.insert(column.location);
-        }
         let bound = bound.map_err(|error| self.unless_row(fields.last().copied(), error));
         let bound = self.at(column.location, bound)?;
         self.note_use(&bound, column.location);
-        bound_names::note_reference(self, &bound);
+        bound_names::note_reference(self, &fields, &bound);
         self.note_column(&fields, column.location, &bound);
         Ok(bound)
     }

@@ -8,7 +8,7 @@ use super::definition::{Function, function, set_function};
 use super::digest::lookup3;
 use super::names::oid_of;
 use super::sets::{RowsFn, Whole};
-use crate::context::catalog_view::read;
+use crate::context::catalog_view::read_checked;
 use crate::format::show_stored;
 use crate::{
     Addition, Batch, Column, Datum, Definition, EvalContext, Kernel, TypeId, codec, format, oids,
@@ -149,7 +149,7 @@ fn hash(value: &Datum) -> Result<u64> {
 /// `row_security_active`, by OID or name.
 const ROW_SECURITY_ACTIVE: Kernel = Kernel::scalar(|arguments, cx| {
     let oid = match &arguments[0] {
-        Datum::Text(name) => read(TypeId::REGCLASS, name, &cx.format.names)?,
+        Datum::Text(name) => read_checked(TypeId::REGCLASS, name, &cx.format.names)?,
         oid => oid_of(oid)?,
     };
     Ok(Datum::Bool(cx.format.names.table_facts(oid).is_restricted))

@@ -129,7 +129,9 @@ fn decode_notices(input: &mut Decoder<'_>) -> Result<Vec<Error>, minicbor::decod
     let mut notices = Vec::new();
     for _ in 0..input.array()?.unwrap_or(0) {
         let notice = decode_error(input)?;
-        let is_warning = notice.sqlstate.as_str().starts_with("01");
+        // Class 01 is for warnings. An invalid grant (0L) that does not fail its statement is one too.
+        let is_warning =
+            ["01", "0L"].iter().any(|class| notice.sqlstate.as_str().starts_with(class));
         let severity = if is_warning { Severity::Warning } else { Severity::Notice };
         notices.push(notice.with_severity(severity));
     }

@@ -6,6 +6,7 @@
 use minicbor::{Decode, Encode};
 use phantom_types::Right;
 
+use super::database::schema_shown;
 use super::{Attribute, POSTGRES};
 use crate::catalog::codec::never_omitted;
 use crate::catalog::{CatalogSnapshot, NO_COLOCATION, Table};
@@ -130,22 +131,25 @@ impl CatalogSnapshot {
             Some(grants) if grants.iter().any(|it| it.grantee == role) => Some("privileges for"),
             _ => None,
         };
+        let qualified = |schema: &str, name: &str| match schema_shown(schema) {
+            "public" => name.to_owned(),
+            schema => format!("{schema}.{name}"),
+        };
 
         // Objects that the role owns or has privileges on.
         let schemas = self.schemas().filter_map(|(oid, name)| {
-            Some((oid, format!("{} schema {name}", how(&self.access_of_schema(name))?)))
+            Some((
+                oid,
+                format!("{} schema {}", how(&self.access_of_schema(name))?, schema_shown(name)),
+            ))
         });
         let tables = self.tables().filter_map(|table| {
             let kind = table.kind();
-            let schema = if table.schema == "public" { "" } else { &*table.schema };
-            let dot = if schema.is_empty() { "" } else { "." };
-            let name = &table.name;
-            Some((table.oid, format!("{} {kind} {schema}{dot}{name}", how(&table.access)?)))
+            let name = qualified(&table.schema, &table.name);
+            Some((table.oid, format!("{} {kind} {name}", how(&table.access)?)))
         });
         let types = self.user_types().filter_map(|of| {
-            let schema = if of.schema == "public" { "" } else { &*of.schema };
-            let dot = if schema.is_empty() { "" } else { "." };
-            Some((of.oid, format!("{} type {schema}{dot}{}", how(&of.access)?, of.name)))
+            Some((of.oid, format!("{} type {}", how(&of.access)?, qualified(&of.schema, &of.name))))
         });
         let databases = self
             .databases()

@@ -113,7 +113,7 @@ impl Binder<'_> {
                 format!("column \"{}\" of relation \"{}\" does not exist", target.name, table.name);
             self.error(sqlstate::UNDEFINED_COLUMN, target.location, message)
         })?;
-        bound_names::note(self, table.oid, attnum);
+        bound_names::note_target(self, table, attnum);
         Ok(attnum)
     }
 

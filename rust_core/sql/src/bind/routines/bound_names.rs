@@ -1,44 +1,79 @@
-//! Detects that a table or column of a RETURN or BEGIN ATOMIC body has been renamed or dropped.
+//! Detects that a name in a RETURN or BEGIN ATOMIC body has lost its meaning.
 //!
 //! Such a body is stored as text. Another object may take an old name, so a call must fail rather than read that one.
 
 use phantom_base::{Error, Result, Set};
 use phantom_query::bound::{Expr, ExprKind};
-use phantom_query::catalog::{BoundName, CatalogSnapshot, FIRST_USER_OID, Routine};
+use phantom_query::catalog::{
+    BoundName, CatalogSnapshot, Declared, FIRST_USER_OID, Routine, Table,
+};
 
 use crate::bind::Binder;
 use crate::bind::stored::constants::Origin;
 
-/// The comment for the statement that has been bound.
-pub(in crate::bind) fn comment(binder: &Binder<'_>) -> String {
-    let mut named: Set<(u32, u16)> = binder.routines.named_columns.clone().unwrap_or_default();
-    named.extend(binder.read.iter().map(|table| (table.oid, 0)));
-    let user_tables = named.into_iter().filter(|(oid, _)| *oid >= FIRST_USER_OID);
-    BoundName::comment(user_tables.filter_map(|(oid, attnum)| {
-        BoundName::of(binder.context.catalog.table_by_oid(oid)?, attnum)
-    }))
+/// The comment for the statement of a routine that has been bound.
+pub(in crate::bind) fn comment(binder: &Binder<'_>, routine: &Routine) -> String {
+    let table = |oid| binder.context.catalog.table_by_oid(oid);
+    let mut names = binder.routines.bound_names.clone().unwrap_or_default();
+
+    // The table whose rows a function returns has no name in the text.
+    let written = binder.read.iter().filter(|it| !it.name.is_empty());
+    names.extend(written.filter_map(|it| BoundName::of(table(it.oid)?, 0)));
+
+    // USING, ON CONFLICT and the fields of rows also name columns, so reserve each name that occurs in the text.
+    let of_parameters = routine.inputs().filter_map(|it| match it.declared {
+        Declared::Row(oid) => Some(oid),
+        _ => None,
+    });
+    for table in binder.read.iter().map(|it| it.oid).chain(of_parameters).filter_map(table) {
+        let occurring = table.columns.iter().filter(|it| has_word(binder.text, &it.name));
+        names.extend(occurring.map(|it| BoundName::reserved(table, &it.name)));
+    }
+    BoundName::comment(names.into_iter().filter(|it| it.table >= FIRST_USER_OID))
 }
 
-/// Records a column that the statement's own text names, if it belongs to a standard body.
-pub(in crate::bind) fn note(binder: &mut Binder<'_>, table: u32, attnum: u16) {
-    if let Some(named) = &mut binder.routines.named_columns
-        && binder.views.is_empty()
-        && matches!(binder.origin, Origin::Definition(_))
-    {
-        named.insert((table, attnum));
+fn has_word(text: &str, word: &str) -> bool {
+    let is_part = |c: char| c.is_alphanumeric() || c == '_';
+    text.match_indices(word).any(|(at, _)| {
+        !text[..at].ends_with(is_part) && !text[at + word.len()..].starts_with(is_part)
+    })
+}
+
+/// The names so far, if the text being bound is that of a new standard body.
+fn recorded<'b>(binder: &'b mut Binder<'_>) -> Option<&'b mut Set<BoundName>> {
+    let is_own_text = binder.views.is_empty() && matches!(binder.origin, Origin::Definition(_));
+    binder.routines.bound_names.as_mut().filter(|_| is_own_text)
+}
+
+/// Records a column that a write assigns.
+pub(in crate::bind) fn note_target(binder: &mut Binder<'_>, table: &Table, attnum: u16) {
+    if let Some(names) = recorded(binder) {
+        names.extend(BoundName::of(table, attnum));
     }
 }
 
-/// The same for a column reference.
-pub(in crate::bind) fn note_reference(binder: &mut Binder<'_>, column: &Expr) {
-    if binder.routines.named_columns.is_some()
-        && let ExprKind::Column { relation, attnum } = column.kind
+/// Records a reference to a column or a parameter.
+pub(in crate::bind) fn note_reference(binder: &mut Binder<'_>, words: &[&str], value: &Expr) {
+    let Some((name, qualifiers)) = words.split_last().filter(|_| recorded(binder).is_some()) else {
+        return;
+    };
+    let mut found = Vec::new();
+    if let ExprKind::Column { relation, attnum } = value.kind
         && let Some(range) = binder.ranges.get(&relation)
         && let Some(column) = range.columns.get(usize::from(attnum) - 1)
+        && let Some(table) = binder.context.catalog.table_by_oid(column.origin.0)
     {
-        let (table, attnum) = column.origin;
-        note(binder, table, attnum);
+        found.extend(BoundName::of(table, column.origin.1));
     }
+
+    // A new column of a nearer table would hide the value.
+    let nearer =
+        binder.scopes().take_while(|scope| scope.visible.iter().all(|it| it.value != *value));
+    let ranges = nearer.flat_map(|scope| &scope.relations).filter_map(|it| binder.ranges.get(it));
+    for range in ranges.filter(|range| qualifiers.last().is_none_or(|it| *it == range.name)) {
+        found.extend(range.table.as_ref().map(|table| BoundName::reserved(table, name)));
+    }
+    binder.routines.bound_names.get_or_insert_default().extend(found);
 }
 
 /// # Errors
@@ -46,10 +81,10 @@ pub(in crate::bind) fn note_reference(binder: &mut Binder<'_>, column: &Expr) {
 pub(super) fn check(routine: &Routine, catalog: &CatalogSnapshot) -> Result<()> {
     for name in routine.bound_names() {
         if let Some(table) = catalog.table_by_oid(name.table)
-            && BoundName::of(table, name.attnum) != Some(name)
+            && !name.is_valid_in(table)
         {
             let detail = format!(
-                "The body of {} uses a former name of \"{}\", or of one of its columns.",
+                "The body of {} was bound before \"{}\" or its columns changed their names.",
                 routine.name, table.name
             );
             return Err(Error::unsupported("a changed name in an unquoted SQL function body")

@@ -63,10 +63,8 @@ pub(super) struct Routines {
     pub written: phantom_base::Map<i32, (usize, u32)>,
     /// The table and column behind each column of a function in FROM that returns a table's rows.
     pub table_columns: phantom_base::Map<(u16, u16), (u32, u16)>,
-    /// While a standard body is defined: the columns that it names, by table and number.
-    pub named_columns: Option<Set<(u32, u16)>>,
-    /// The locations at which it names a parameter without the routine's name.
-    pub bare_parameters: Set<i32>,
+    /// While a standard body is defined: the names that it relies on.
+    pub bound_names: Option<Set<phantom_query::catalog::BoundName>>,
     /// The variables that the text being bound can read.
     variables: Option<Variables>,
     /// The bodies being inlined, innermost last, and the count of all so far.

@@ -56,7 +56,7 @@ pub(super) fn bound_text(
     let node = parsed(text)?;
     let mut binder = Binder::new(text, &[], context)?;
     binder.see_variables(&parameters_of(&binder, routine)?)?;
-    binder.routines.named_columns = Some(Set::new());
+    binder.routines.bound_names = Some(Set::new());
     let (_, mut literals) = bind_definition(&mut binder, |binder| binder.statement(&node))?;
     check_named_tables(&binder)?;
 
@@ -87,13 +87,8 @@ pub(super) fn bound_text(
             editor.replace(tokens, format!("{prefix}.{}", quoted(&called.name)));
         }
     }
-    if matches!(calls, Calls::ByName) {
-        return Ok(editor.finish());
-    }
-
-    // A column that is added later must not hide a parameter.
-    for at in binder.routines.bare_parameters.iter().filter_map(|at| usize::try_from(*at).ok()) {
-        editor.insert(at, format!("{}.", quoted(&routine.name)));
-    }
-    Ok(bound_names::comment(&binder) + &editor.finish())
+    Ok(match calls {
+        Calls::ByOid => bound_names::comment(&binder, routine) + &editor.finish(),
+        Calls::ByName => editor.finish(),
+    })
 }
