@@ -134,14 +134,14 @@ pub(crate) fn still_referenced(
 
 /// The foreign key checks that a write needs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Concerns {
+pub struct ForeignKeyChecks {
     /// Whether the written rows may lack a parent.
     pub parents: bool,
     /// Whether other rows may lose their parent.
     pub children: bool,
 }
 
-impl Concerns {
+impl ForeignKeyChecks {
     /// The checks for one command on a table.
     pub fn of(table: &Table, command: &Command) -> Self {
         let has_keys = !table.foreign_keys.is_empty();

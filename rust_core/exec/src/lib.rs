@@ -44,7 +44,7 @@ mod testing;
 pub use backfill::{CatchUp, Copied, Fill, RowCopy};
 pub use errors::{changed_by_routine, concurrent_update, duplicate_key, merged_twice};
 pub use explain::PlainExplain;
-pub use foreign::Concerns;
+pub use foreign::ForeignKeyChecks;
 pub use fragment::{Finished, Fragment, FragmentInput, Step, StepBudget};
 pub use implied::{Premises, bare};
 pub use keys::key_of;

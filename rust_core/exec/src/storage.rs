@@ -3,7 +3,7 @@
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, Set, Timestamp};
-use phantom_query::bound::{LockStrength, WhenTaken};
+use phantom_query::bound::{LockStrength, WaitPolicy};
 use phantom_query::catalog::Table;
 use phantom_types::{Batch, TypeId};
 
@@ -215,7 +215,7 @@ pub struct LockedRow {
     /// The lock mode.
     pub strength: LockStrength,
     /// The action if another transaction holds the lock.
-    pub taken: WhenTaken,
+    pub taken: WaitPolicy,
 }
 
 /// What a statement saw under a key that it writes.

@@ -24,7 +24,7 @@ mod overlay;
 mod reader;
 pub mod run;
 
-pub use admission::{Admissions, Asked, Mode, Owner, Reads, RequestId, SortedKeys};
+pub use admission::{Admissions, LockOutcome, Mode, Owner, Reads, RequestId, SortedKeys};
 pub use horizon::{Horizon, Reading};
 pub use intents::Fate;
 pub use overlay::{

@@ -14,11 +14,11 @@ use phantom_replication::{Refused, Replication};
 use phantom_runtime::Mailbox;
 use phantom_txn::leader::work::{Fragment, Origin};
 use phantom_txn::leader::{
-    Context, Effect, GroupLeader, Input, Replica, RequestId, Shared, Worked,
+    Context, Effect, GroupLeader, Input, Replica, RequestId, Shared, TaskOutput,
 };
 
 /// A worker's result, with its group and request.
-pub type WorkerResult = (GroupId, RequestId, Worked);
+pub type WorkerResult = (GroupId, RequestId, TaskOutput);
 
 /// All leaders of a node.
 pub struct Leaders {

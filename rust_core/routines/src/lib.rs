@@ -27,4 +27,4 @@ pub use context::Cache;
 pub use host::{Action, Finished, Host, Input};
 pub use machine::Machine;
 pub use rows::Rows;
-pub use statement::Course;
+pub use statement::StatementShare;

@@ -10,7 +10,7 @@ use phantom_types::{Datum, RowEvent};
 use crate::context::{Cache, Context, Reply, Stop};
 use crate::host::{Action, Finished, Host, Input};
 use crate::routine::RoutineFrame;
-use crate::statement::{Course, FrameView, StatementFrame, has_effects};
+use crate::statement::{FrameView, StatementFrame, StatementShare, has_effects};
 
 /// The limit on routines that run inside each other.
 const DEPTH_MAX: usize = 1_000;
@@ -33,7 +33,7 @@ enum Waiting {
 pub struct Machine {
     /// The client's statement, with its parameters.
     statement: (Arc<Prepared>, Vec<Datum>),
-    course: Course,
+    course: StatementShare,
     frames: Vec<Frame>,
     waiting: Waiting,
     /// Whether the statement stands alone, outside any transaction block.
@@ -53,7 +53,7 @@ impl Machine {
     pub fn new(
         statement: Arc<Prepared>,
         parameters: Vec<Datum>,
-        (course, events): (Course, Vec<RowEvent>),
+        (course, events): (StatementShare, Vec<RowEvent>),
         is_alone: bool,
         view: u64,
     ) -> Self {
@@ -215,7 +215,8 @@ impl Machine {
                 Reply::None
             }
             Stop::Run(statement, parameters, _) if matches!(statement.body, Body::Staged(_)) => {
-                let course = if self.frames.is_empty() { self.course } else { Course::Whole };
+                let course =
+                    if self.frames.is_empty() { self.course } else { StatementShare::Whole };
                 let view = match self.frames.last() {
                     Some(Frame::Routine(caller)) if caller.shares_view() => FrameView::Shared,
                     _ => FrameView::Own(cx.host.next_view()),

@@ -19,7 +19,7 @@ use crate::triggers::{Queue, has_passed, perform_action};
 
 /// The share of a client's statement that one run of a staged plan does. COPY runs an INSERT for each batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Course {
+pub enum StatementShare {
     /// All of it.
     Whole,
     /// A batch, whose AFTER triggers are left for the end.
@@ -66,7 +66,7 @@ pub(crate) enum FrameView {
 /// A running staged statement.
 pub(crate) struct StatementFrame {
     staged: Arc<Staged>,
-    course: Course,
+    course: StatementShare,
     phase: Phase,
     at: usize,
     slots: Vec<Datum>,
@@ -94,7 +94,7 @@ impl StatementFrame {
     pub fn new(
         statement: &Prepared,
         mut slots: Vec<Datum>,
-        (course, events): (Course, Vec<RowEvent>),
+        (course, events): (StatementShare, Vec<RowEvent>),
         effects: u64,
         view: FrameView,
     ) -> Self {
@@ -104,8 +104,10 @@ impl StatementFrame {
         slots.resize(staged.slots, Datum::Null);
 
         // When a statement runs in batches, only the first fires BEFORE STATEMENT triggers.
-        let is_first =
-            !matches!(course, Course::Batch { is_first: false } | Course::End { is_first: false });
+        let is_first = !matches!(
+            course,
+            StatementShare::Batch { is_first: false } | StatementShare::End { is_first: false }
+        );
 
         // Keep the view only if the statement or one of its triggers may read through it.
         let mut firings = staged.watched.iter().flat_map(|it| &it.firings);
@@ -116,7 +118,7 @@ impl StatementFrame {
             staged: Arc::clone(staged),
             course,
             phase: Phase::Before(Queue::before(if is_first { &staged.watched } else { &[] })),
-            at: if matches!(course, Course::End { .. }) { staged.ops.len() } else { 0 },
+            at: if matches!(course, StatementShare::End { .. }) { staged.ops.len() } else { 0 },
             slots,
             buffers: std::iter::repeat_with(Rows::default).take(staged.buffers).collect(),
             count: 0,
@@ -139,8 +141,8 @@ impl StatementFrame {
     /// The frame's own view, if it has one.
     pub fn open_view(&self) -> Option<OpenView> {
         let FrameView::Own(number) = self.view else { return None };
-        let is_before_operations =
-            matches!(self.phase, Phase::Before(_)) || matches!(self.course, Course::Batch { .. });
+        let is_before_operations = matches!(self.phase, Phase::Before(_))
+            || matches!(self.course, StatementShare::Batch { .. });
         let mut firings = self.staged.watched.iter().flat_map(|it| &it.firings);
         let has_later_reads =
             self.staged.view_reads_end.is_some_and(|end| is_before_operations || self.at < end)
@@ -208,7 +210,7 @@ impl StatementFrame {
 
     /// The events whose triggers have not fired.
     pub fn into_events(self) -> Vec<RowEvent> {
-        if matches!(self.course, Course::Batch { .. }) { self.events } else { Vec::new() }
+        if matches!(self.course, StatementShare::Batch { .. }) { self.events } else { Vec::new() }
     }
 
     /// Continues until it must wait, or has ended.
@@ -253,7 +255,7 @@ impl StatementFrame {
                 self.at = self.operate(op, reply, cx)?.unwrap_or(self.at + 1);
             }
             self.release(cx);
-            if matches!(self.course, Course::Batch { .. })
+            if matches!(self.course, StatementShare::Batch { .. })
                 || staged.watched.is_empty() && staged.actions.is_empty()
             {
                 return Ok(());

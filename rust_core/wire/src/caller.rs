@@ -40,7 +40,7 @@ pub struct Rows {
 
 /// The end of a call.
 #[derive(Clone, Debug)]
-pub struct Called {
+pub struct CallOutcome {
     /// One result for each statement, or the first error.
     pub results: Result<Vec<Rows>>,
     /// Whether the session is now inside a transaction block, even a failed one.
@@ -138,7 +138,7 @@ impl Caller {
     }
 
     /// Parses output of the session. Returns the end of the call once it has arrived.
-    pub fn receive(&mut self, mut bytes: Vec<u8>) -> Option<Called> {
+    pub fn receive(&mut self, mut bytes: Vec<u8>) -> Option<CallOutcome> {
         if !self.partial.is_empty() {
             self.partial.append(&mut bytes);
             bytes = std::mem::take(&mut self.partial);
@@ -178,19 +178,19 @@ impl Caller {
         }
     }
 
-    fn end(&mut self, is_in_block: bool) -> Called {
+    fn end(&mut self, is_in_block: bool) -> CallOutcome {
         let results = std::mem::take(&mut self.results);
         (self.current, self.result_bytes) = (Rows::default(), 0);
         let Some(error) = self.error.take() else {
-            return Called { results: Ok(results), is_in_block };
+            return CallOutcome { results: Ok(results), is_in_block };
         };
         // The session has skipped every Parse after the error, and a statement may be outdated.
         self.prepared.clear();
-        Called { results: Err(error), is_in_block }
+        CallOutcome { results: Err(error), is_in_block }
     }
 
     /// Ends a call whose session has ended first. Its statements may have taken effect.
-    pub fn abandon(&mut self) -> Called {
+    pub fn abandon(&mut self) -> CallOutcome {
         let why = self.error.take().map_or_else(|| "no reason".to_owned(), |it| it.message.clone());
         let message = format!("the session ended during a statement: {why}");
         self.error = Some(Error::new(sqlstate::STATEMENT_COMPLETION_UNKNOWN, message));

@@ -5,7 +5,7 @@
 //! table's rows as extra columns.
 
 use phantom_base::{Error, Result, Set};
-use phantom_query::bound::{Derived, Rows, WhenTaken};
+use phantom_query::bound::{Derived, Rows, WaitPolicy};
 use phantom_types::TypeId;
 
 use super::{Builder, Built};
@@ -62,7 +62,7 @@ impl Builder<'_> {
 
     /// Adds the filter for SKIP LOCKED, if the query has that clause.
     pub(super) fn without_taken(&self, (input, shape): Built) -> Result<Built> {
-        if !self.query.locks.iter().any(|lock| lock.taken == WhenTaken::Skip) {
+        if !self.query.locks.iter().any(|lock| lock.taken == WaitPolicy::Skip) {
             return Ok((input, shape));
         }
         let rows = self.locked(|source| shape.find(source).map(|(at, _)| at))?;

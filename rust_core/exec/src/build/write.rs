@@ -8,7 +8,7 @@ use phantom_query::equality::same_form;
 
 use super::{Builder, Built, Inputs};
 use crate::entries::{EarlierWrites, Indexes};
-use crate::foreign::{Concerns, ParentKey};
+use crate::foreign::{ForeignKeyChecks, ParentKey};
 use crate::op::{
     Analyze, Change, ConflictAction, Enforce, EnforceParts, InsertParts, InsertRows, LoadedBatches,
     LoadedRows, Modify, ModifyParts, NewRows, Project, QueuedRows, References, Returning, RowQueue,
@@ -45,7 +45,7 @@ impl Builder<'_> {
                 builder.any_write((query, &[]), keys, &EarlierWrites::default())?
             }
         };
-        if !Concerns::of_statement(query, tables).any() {
+        if !ForeignKeyChecks::of_statement(query, tables).any() {
             return Ok(writer);
         }
         let how = (locked.clone(), *defers);

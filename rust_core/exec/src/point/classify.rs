@@ -1,7 +1,7 @@
 //! Decides which statements can run as point plans.
 
 use phantom_base::sync::Arc;
-use phantom_query::bound::{Command, Expr, ExprKind, JoinTree, Query, WhenTaken};
+use phantom_query::bound::{Command, Expr, ExprKind, JoinTree, Query, WaitPolicy};
 use phantom_query::catalog::{ForeignKey, Table, layout_of};
 use phantom_query::equality::is_equality;
 use phantom_types::TypeId;
@@ -10,7 +10,7 @@ use phantom_types::codec::row::RowLayout;
 
 use super::{KEYS_MAX, Parent, PointPlan, ROWS_MAX};
 use crate::entries::Indexes;
-use crate::foreign::{Concerns, ParentKey, is_deferred};
+use crate::foreign::{ForeignKeyChecks, ParentKey, is_deferred};
 
 /// The point plan of a query over the tables of its range table; `None` if it is not one.
 pub fn classify(query: &Arc<Query>, tables: &[Arc<Table>]) -> Option<PointPlan> {
@@ -30,7 +30,7 @@ pub fn classify(query: &Arc<Query>, tables: &[Arc<Table>]) -> Option<PointPlan> 
         return None;
     }
     // The foreign key checks for existing rows are unknown until those rows are read.
-    let concerns = tables.first().map(|table| Concerns::of(table, &query.command));
+    let concerns = tables.first().map(|table| ForeignKeyChecks::of(table, &query.command));
     let concerns = concerns.unwrap_or_default();
     if concerns.children || concerns.parents && !is_insert {
         return None;
@@ -87,7 +87,7 @@ pub fn classify(query: &Arc<Query>, tables: &[Arc<Table>]) -> Option<PointPlan> 
             let mut is_other = |it: &Expr| matches!(it.kind, ExprKind::Column { attnum, .. } if !table.primary_key.contains(&attnum));
             let is_listed = is_in_key_order(query, table, &keys)
                 && (query.locks.is_empty() || !filter.any(&mut is_other));
-            let skips = query.locks.iter().any(|lock| lock.taken == WhenTaken::Skip);
+            let skips = query.locks.iter().any(|lock| lock.taken == WaitPolicy::Skip);
             let is_key_list = is_composite || !is_plain;
             ((is_plain || is_listed) && !skips)
                 .then(|| PointPlan { is_key_list, ..made(Some(table), keys) })

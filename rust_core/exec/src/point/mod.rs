@@ -13,7 +13,7 @@ mod run;
 
 pub use classify::classify;
 pub use prefix::KeyPrefixes;
-pub use run::{Effect, PointRun, Touched};
+pub use run::{Effect, PointRun, TouchedKeys};
 
 use phantom_base::sync::Arc;
 use phantom_query::bound::{Expr, Query};

@@ -11,7 +11,7 @@ use phantom_types::codec;
 
 use super::KEYS_MAX;
 use super::classify::{equal_to, written};
-use crate::foreign::Concerns;
+use crate::foreign::ForeignKeyChecks;
 
 /// The values of leading key columns, for each alternative of a filter. None is empty.
 #[derive(Clone, Debug)]
@@ -36,7 +36,7 @@ impl KeyPrefixes {
         let has_other_rows = checks_other_rows
             || query.is_nested()
             || !query.with.is_empty()
-            || Concerns::of(table, &query.command).any();
+            || ForeignKeyChecks::of(table, &query.command).any();
         if has_other_rows {
             return None;
         }

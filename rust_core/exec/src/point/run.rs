@@ -29,7 +29,7 @@ pub struct PointRun<'a> {
 
 /// The keys that a point plan touches, which are known before any read.
 #[derive(Clone, Debug, Default)]
-pub struct Touched {
+pub struct TouchedKeys {
     keys: Vec<Vec<u8>>,
     /// For INSERT: its unique index entries with the positions of their indexes, sorted and
     /// distinct.
@@ -60,7 +60,7 @@ impl NewRow {
     }
 }
 
-impl Touched {
+impl TouchedKeys {
     /// Its keys, each once, sorted.
     pub fn keys(&self) -> &[Vec<u8>] {
         &self.keys
@@ -116,7 +116,7 @@ impl PointPlan {
     /// parent, which is only referenced.
     pub fn places<'t>(
         &'t self,
-        touched: &'t Touched,
+        touched: &'t TouchedKeys,
     ) -> impl Iterator<Item = (&'t Arc<Table>, &'t Vec<u8>, bool)> {
         let rows = self
             .table
@@ -138,7 +138,7 @@ impl PointRun<'_> {
     ///
     /// # Errors
     /// Errors from the key expressions. For a new row, `23502`, and `54000` for a key over 8 KiB.
-    pub fn touches(&self, hidden_keys: &[[u8; 12]], defers: bool) -> Result<Touched> {
+    pub fn touches(&self, hidden_keys: &[[u8; 12]], defers: bool) -> Result<TouchedKeys> {
         // The keys of the rows themselves.
         let rows = self.new_rows(hidden_keys)?;
         let mut keys = match &self.plan.query.command {
@@ -166,7 +166,7 @@ impl PointRun<'_> {
         parents.sort_unstable();
         parents.dedup();
 
-        Ok(Touched {
+        Ok(TouchedKeys {
             keys,
             entries,
             parents,
@@ -204,7 +204,7 @@ impl PointRun<'_> {
     ///
     /// # Errors
     /// Errors from its expressions; `23505` for an INSERT of a duplicate key.
-    pub fn effect(&self, touched: &Touched, found: &[Option<StoredRow>]) -> Result<Effect> {
+    pub fn effect(&self, touched: &TouchedKeys, found: &[Option<StoredRow>]) -> Result<Effect> {
         let places = touched.keys.len() + touched.entries.len() + touched.parents.len();
         assert_eq!(places, found.len(), "each key was looked up");
         let types: Vec<TypeId> =
@@ -255,7 +255,7 @@ impl PointRun<'_> {
     /// Checks that the new rows have parents, either stored or inserted by this statement.
     fn check_parents(
         &self,
-        touched: &Touched,
+        touched: &TouchedKeys,
         found: &[Option<StoredRow>],
         effect: &Effect,
     ) -> Result<()> {
@@ -398,7 +398,7 @@ impl PointRun<'_> {
 
     fn insert(
         &self,
-        touched: &Touched,
+        touched: &TouchedKeys,
         insert: &Insert,
         found: &[Option<StoredRow>],
         effect: &mut Effect,
@@ -438,7 +438,7 @@ impl PointRun<'_> {
     /// INSERT into a table with indexes.
     fn insert_with_entries(
         &self,
-        touched: &Touched,
+        touched: &TouchedKeys,
         insert: &Insert,
         found: &[Option<StoredRow>],
         effect: &mut Effect,
@@ -493,7 +493,7 @@ impl PointRun<'_> {
     /// index.
     fn wanted<'t>(
         &'t self,
-        touched: &'t Touched,
+        touched: &'t TouchedKeys,
         row: &'t NewRow,
     ) -> impl Iterator<Item = (usize, Option<&'t MaintainedIndex>)> {
         let own = touched.keys.binary_search(&row.key).expect("each row's key is listed");

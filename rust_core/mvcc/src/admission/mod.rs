@@ -82,7 +82,7 @@ pub enum Reads {
 
 /// The outcome of a lock request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Asked {
+pub enum LockOutcome {
     /// All locks were granted.
     Held,
     /// The request is queued. The call that later unblocks it returns its id.
@@ -207,7 +207,7 @@ impl Admissions {
         request: RequestId,
         owner: Owner,
         mut wanted: Vec<(Vec<u8>, Mode)>,
-    ) -> Asked {
+    ) -> LockOutcome {
         assert!(!self.reads.contains_key(&request), "request {request} is already a read");
         assert!(!self.waits.contains_key(&request), "request {request} is already waiting");
 
@@ -250,7 +250,7 @@ impl Admissions {
             }
         }
         if missing.is_empty() {
-            return Asked::Held;
+            return LockOutcome::Held;
         }
 
         // Record the wait, unless it would deadlock.
@@ -262,9 +262,9 @@ impl Admissions {
         if may_be_awaited && self.is_in_a_circle(request) {
             let freed = self.leave_queues(request);
             assert!(freed.is_empty(), "a new request cannot have blocked others");
-            return Asked::Deadlock;
+            return LockOutcome::Deadlock;
         }
-        Asked::Waits
+        LockOutcome::Waits
     }
 
     /// Takes a bulk latch (`bulk`) for a registered owner, in place of any earlier one. Returns false, and

@@ -12,7 +12,7 @@ impl Admissions {
         owner: Owner,
         keys: Vec<Vec<u8>>,
         mode: Mode,
-    ) -> Asked {
+    ) -> LockOutcome {
         self.lock(request, owner, keys.into_iter().map(|key| (key, mode)).collect())
     }
 
@@ -20,9 +20,9 @@ impl Admissions {
     pub fn write(&mut self, request: RequestId, keys: Vec<Vec<u8>>) -> bool {
         assert!(!self.owners.contains_key(&request), "request {request} is in use");
         match self.lock_all(request, request, keys, Mode::Update) {
-            Asked::Held => true,
-            Asked::Waits => false,
-            Asked::Deadlock => unreachable!("nobody waits for who has just come"),
+            LockOutcome::Held => true,
+            LockOutcome::Waits => false,
+            LockOutcome::Deadlock => unreachable!("nobody waits for who has just come"),
         }
     }
 }
@@ -168,11 +168,11 @@ fn lock_modes_conflict_as_in_postgresql() {
 #[test]
 fn a_transaction_keeps_its_locks_over_its_requests() {
     let (mut locks, transaction) = (Admissions::default(), 100);
-    assert_eq!(locks.lock_all(1, transaction, keys(&["a"]), Mode::NoKeyUpdate), Asked::Held);
-    assert_eq!(locks.lock_all(2, transaction, keys(&["a", "b"]), Mode::Update), Asked::Held);
+    assert_eq!(locks.lock_all(1, transaction, keys(&["a"]), Mode::NoKeyUpdate), LockOutcome::Held);
+    assert_eq!(locks.lock_all(2, transaction, keys(&["a", "b"]), Mode::Update), LockOutcome::Held);
     assert!(!locks.write(3, keys(&["b"])));
     let mark = locks.mark(transaction);
-    assert_eq!(locks.lock_all(5, transaction, keys(&["c"]), Mode::Update), Asked::Held);
+    assert_eq!(locks.lock_all(5, transaction, keys(&["c"]), Mode::Update), LockOutcome::Held);
     assert!(!locks.write(6, keys(&["c"])));
     assert_eq!(locks.finish_since(transaction, mark), [6]);
     assert_eq!(locks.finish(transaction), [3]);
@@ -182,10 +182,10 @@ fn a_transaction_keeps_its_locks_over_its_requests() {
 #[test]
 fn shared_locks_coexist_but_queue_behind_a_conflicting_waiter() {
     let mut locks = Admissions::default();
-    assert_eq!(locks.lock_all(1, 101, keys(&["a"]), Mode::Share), Asked::Held);
-    assert_eq!(locks.lock_all(2, 102, keys(&["a"]), Mode::KeyShare), Asked::Held);
-    assert_eq!(locks.lock_all(3, 103, keys(&["a"]), Mode::NoKeyUpdate), Asked::Waits);
-    assert_eq!(locks.lock_all(4, 104, keys(&["a"]), Mode::Share), Asked::Waits, "behind 3");
+    assert_eq!(locks.lock_all(1, 101, keys(&["a"]), Mode::Share), LockOutcome::Held);
+    assert_eq!(locks.lock_all(2, 102, keys(&["a"]), Mode::KeyShare), LockOutcome::Held);
+    assert_eq!(locks.lock_all(3, 103, keys(&["a"]), Mode::NoKeyUpdate), LockOutcome::Waits);
+    assert_eq!(locks.lock_all(4, 104, keys(&["a"]), Mode::Share), LockOutcome::Waits, "behind 3");
     assert_eq!(locks.finish(101), [3]);
     assert_eq!(locks.finish(103), [4]);
     assert_eq!(locks.check(), Vec::<String>::new());
@@ -195,20 +195,26 @@ fn shared_locks_coexist_but_queue_behind_a_conflicting_waiter() {
 fn a_request_that_would_deadlock_is_refused_without_waiting() {
     let mut locks = Admissions::default();
     for (owner, key) in [(101, "a"), (102, "b"), (103, "c")] {
-        assert_eq!(locks.lock_all(owner - 100, owner, keys(&[key]), Mode::Update), Asked::Held);
+        assert_eq!(
+            locks.lock_all(owner - 100, owner, keys(&[key]), Mode::Update),
+            LockOutcome::Held
+        );
     }
-    assert_eq!(locks.lock_all(11, 101, keys(&["b"]), Mode::Update), Asked::Waits);
-    assert_eq!(locks.lock_all(12, 102, keys(&["c"]), Mode::Update), Asked::Waits);
-    assert_eq!(locks.lock_all(13, 103, keys(&["a"]), Mode::Update), Asked::Deadlock);
+    assert_eq!(locks.lock_all(11, 101, keys(&["b"]), Mode::Update), LockOutcome::Waits);
+    assert_eq!(locks.lock_all(12, 102, keys(&["c"]), Mode::Update), LockOutcome::Waits);
+    assert_eq!(locks.lock_all(13, 103, keys(&["a"]), Mode::Update), LockOutcome::Deadlock);
     assert_eq!(locks.finish(103), [12]);
     assert_eq!(locks.finish(102), [11]);
     // Two owners share a row, and both try to upgrade.
     let mut locks = Admissions::default();
     for owner in [101, 102] {
-        assert_eq!(locks.lock_all(owner - 100, owner, keys(&["a"]), Mode::Share), Asked::Held);
+        assert_eq!(
+            locks.lock_all(owner - 100, owner, keys(&["a"]), Mode::Share),
+            LockOutcome::Held
+        );
     }
-    assert_eq!(locks.lock_all(11, 101, keys(&["a"]), Mode::Update), Asked::Waits);
-    assert_eq!(locks.lock_all(12, 102, keys(&["a"]), Mode::Update), Asked::Deadlock);
+    assert_eq!(locks.lock_all(11, 101, keys(&["a"]), Mode::Update), LockOutcome::Waits);
+    assert_eq!(locks.lock_all(12, 102, keys(&["a"]), Mode::Update), LockOutcome::Deadlock);
     assert_eq!(locks.finish(102), [11]);
 }
 
@@ -216,9 +222,9 @@ fn a_request_that_would_deadlock_is_refused_without_waiting() {
 #[test]
 fn a_write_of_two_keys_can_be_part_of_a_deadlock() {
     let mut locks = Admissions::default();
-    assert_eq!(locks.lock_all(1, 101, keys(&["a"]), Mode::Update), Asked::Held);
+    assert_eq!(locks.lock_all(1, 101, keys(&["a"]), Mode::Update), LockOutcome::Held);
     assert!(!locks.write(2, keys(&["a", "b"])));
-    assert_eq!(locks.lock_all(3, 101, keys(&["b"]), Mode::Update), Asked::Deadlock);
+    assert_eq!(locks.lock_all(3, 101, keys(&["b"]), Mode::Update), LockOutcome::Deadlock);
     assert_eq!(locks.finish(101), [2]);
 }
 
@@ -272,13 +278,13 @@ fn random_transactions_always_make_progress() {
                 let must_wait = wanted.iter().any(is_taken);
                 assert_eq!(must_wait, wanted.iter().any(|key| locks.is_taken(owner, key, mode)));
                 match locks.lock_all(request, owner, wanted, mode) {
-                    Asked::Held => assert!(!must_wait, "seed {seed}: it was taken"),
-                    Asked::Waits => {
+                    LockOutcome::Held => assert!(!must_wait, "seed {seed}: it was taken"),
+                    LockOutcome::Waits => {
                         assert!(must_wait, "seed {seed}: nobody had it");
                         waits += 1;
                         waiting.insert(request, owner);
                     }
-                    Asked::Deadlock => circles += 1,
+                    LockOutcome::Deadlock => circles += 1,
                 }
             }
             for request in ready {
@@ -305,23 +311,23 @@ fn companions_never_block_each_other_and_others_wait_for_both() {
     let mut locks = Admissions::default();
     let key = |name: &str| vec![(name.as_bytes().to_vec(), Mode::Update)];
     // A session's locks (1), and its transaction (2); another transaction (3).
-    assert_eq!(locks.lock(10, 1, key("a")), Asked::Held);
+    assert_eq!(locks.lock(10, 1, key("a")), LockOutcome::Held);
     locks.attach(2, 1);
-    assert_eq!(locks.lock(11, 2, key("b")), Asked::Held);
-    assert_eq!(locks.lock(12, 3, key("c")), Asked::Held);
-    assert_eq!(locks.lock(13, 3, key("a")), Asked::Waits);
+    assert_eq!(locks.lock(11, 2, key("b")), LockOutcome::Held);
+    assert_eq!(locks.lock(12, 3, key("c")), LockOutcome::Held);
+    assert_eq!(locks.lock(13, 3, key("a")), LockOutcome::Waits);
     assert_eq!(
         locks.lock(14, 2, key("a")),
-        Asked::Held,
+        LockOutcome::Held,
         "it comes before who waits for its session"
     );
     assert!(locks.check().is_empty(), "{:?}", locks.check());
     assert_eq!(
         locks.lock(15, 2, key("c")),
-        Asked::Deadlock,
+        LockOutcome::Deadlock,
         "3 waits for 1, which is the same session"
     );
-    assert_eq!(locks.lock(15, 1, key("c")), Asked::Deadlock);
+    assert_eq!(locks.lock(15, 1, key("c")), LockOutcome::Deadlock);
     // Both companions must release their locks.
     assert_eq!(locks.finish(1), []);
     assert_eq!(locks.finish(2), [13]);
@@ -333,9 +339,9 @@ fn companions_never_block_each_other_and_others_wait_for_both() {
 fn a_downgrade_unblocks_compatible_waiters() {
     let mut locks = Admissions::default();
     let a = b"a".as_slice();
-    assert_eq!(locks.lock_all(1, 1, keys(&["a", "b"]), Mode::Update), Asked::Held);
-    assert_eq!(locks.lock_all(2, 2, keys(&["a"]), Mode::Share), Asked::Waits);
-    assert_eq!(locks.lock_all(3, 3, keys(&["a"]), Mode::Update), Asked::Waits);
+    assert_eq!(locks.lock_all(1, 1, keys(&["a", "b"]), Mode::Update), LockOutcome::Held);
+    assert_eq!(locks.lock_all(2, 2, keys(&["a"]), Mode::Share), LockOutcome::Waits);
+    assert_eq!(locks.lock_all(3, 3, keys(&["a"]), Mode::Update), LockOutcome::Waits);
     assert_eq!(locks.lower(1, a, Some(Mode::Share)), [2]);
     assert!(locks.check().is_empty(), "{:?}", locks.check());
     assert_eq!(locks.lower(1, a, None), []);
@@ -351,11 +357,11 @@ fn a_downgrade_unblocks_compatible_waiters() {
 #[test]
 fn a_rollback_to_a_mark_restores_the_earlier_lock_modes() {
     let mut locks = Admissions::default();
-    assert_eq!(locks.lock_all(1, 1, keys(&["a"]), Mode::Share), Asked::Held);
+    assert_eq!(locks.lock_all(1, 1, keys(&["a"]), Mode::Share), LockOutcome::Held);
     let mark = locks.mark(1);
-    assert_eq!(locks.lock_all(1, 1, keys(&["a", "b"]), Mode::Update), Asked::Held);
-    assert_eq!(locks.lock_all(2, 2, keys(&["a", "b"]), Mode::KeyShare), Asked::Waits);
-    assert_eq!(locks.lock_all(3, 3, keys(&["a", "b"]), Mode::Share), Asked::Waits);
+    assert_eq!(locks.lock_all(1, 1, keys(&["a", "b"]), Mode::Update), LockOutcome::Held);
+    assert_eq!(locks.lock_all(2, 2, keys(&["a", "b"]), Mode::KeyShare), LockOutcome::Waits);
+    assert_eq!(locks.lock_all(3, 3, keys(&["a", "b"]), Mode::Share), LockOutcome::Waits);
     assert_eq!(locks.narrow(1, mark, |_| Some(Mode::NoKeyUpdate)), [2]);
     assert_eq!(locks.finish_since(1, mark), [3]);
     assert!(locks.holds(1, b"a", Mode::Share) && !locks.holds(1, b"b", Mode::KeyShare));
@@ -365,9 +371,9 @@ fn a_rollback_to_a_mark_restores_the_earlier_lock_modes() {
 #[test]
 fn a_request_that_conflicts_with_no_waiter_skips_the_queue() {
     let mut locks = Admissions::default();
-    assert_eq!(locks.lock_all(1, 1, keys(&["a"]), Mode::NoKeyUpdate), Asked::Held);
-    assert_eq!(locks.lock_all(2, 2, keys(&["a"]), Mode::NoKeyUpdate), Asked::Waits);
-    assert_eq!(locks.lock_all(3, 3, keys(&["a"]), Mode::KeyShare), Asked::Held);
-    assert_eq!(locks.lock_all(4, 4, keys(&["a"]), Mode::Update), Asked::Waits);
-    assert_eq!(locks.lock_all(5, 5, keys(&["a"]), Mode::KeyShare), Asked::Waits);
+    assert_eq!(locks.lock_all(1, 1, keys(&["a"]), Mode::NoKeyUpdate), LockOutcome::Held);
+    assert_eq!(locks.lock_all(2, 2, keys(&["a"]), Mode::NoKeyUpdate), LockOutcome::Waits);
+    assert_eq!(locks.lock_all(3, 3, keys(&["a"]), Mode::KeyShare), LockOutcome::Held);
+    assert_eq!(locks.lock_all(4, 4, keys(&["a"]), Mode::Update), LockOutcome::Waits);
+    assert_eq!(locks.lock_all(5, 5, keys(&["a"]), Mode::KeyShare), LockOutcome::Waits);
 }

@@ -17,7 +17,7 @@ use phantom_system::catalog_view;
 use phantom_txn::leader::{ReadClock, whole_key_of};
 use phantom_types::codec::row::RowLayout;
 use phantom_types::{Datum, Right, TypeId, codec};
-use phantom_wire::caller::{Called, Caller, Parameter};
+use phantom_wire::caller::{CallOutcome, Caller, Parameter};
 use phantom_wire::resp::{Binding, Entry, Mode, Store};
 
 use super::{Front, Host};
@@ -213,7 +213,7 @@ impl Store for KeyStore<'_> {
         sessions.call(&mut services, *id, Recipient::Connection, write).is_ok()
     }
 
-    fn take_result(&mut self) -> Option<Called> {
+    fn take_result(&mut self) -> Option<CallOutcome> {
         self.front.state.sessions.take_called(self.access.session()?)
     }
 

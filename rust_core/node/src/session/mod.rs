@@ -369,7 +369,7 @@ impl Sessions {
             }
             Request::PrepareStep(text, exemptions) => {
                 session.time_text(services.now, &text);
-                self.submit(id, plans::Wanted::Step(text, exemptions), false);
+                self.submit(id, plans::PreparePurpose::Step(text, exemptions), false);
             }
             Request::Renew(statement) => {
                 session.time_text(services.now, &statement.text);
@@ -388,7 +388,9 @@ impl Sessions {
             Request::Load { insert, chunks, writes } => {
                 self.load(services, id, &insert, chunks, writes);
             }
-            Request::Bind(binding) => self.submit(id, plans::Wanted::Nested(binding), false),
+            Request::Bind(binding) => {
+                self.submit(id, plans::PreparePurpose::Nested(binding), false)
+            }
             Request::Compile(source) => self.compile(services, id, &source),
             Request::Commit => self.commit(services, id),
             Request::Rollback => session.roll_back(services, &self.catalog),

@@ -13,7 +13,7 @@ use phantom_txn::leader::PLAN_BYTES_MAX;
 use phantom_wire::pg::Piece;
 
 use super::catalogs::SessionCatalogs;
-use super::plans::Wanted;
+use super::plans::PreparePurpose;
 use super::state::Session;
 use super::texts::{Bound, declared_types, is_valid};
 
@@ -104,9 +104,9 @@ impl PlanCache {
     }
 
     /// Caches a result of the parse pool. It must be bound to the catalog that is applied now.
-    pub fn keep(&mut self, settings: &Settings, wanted: &Wanted, bound: &Bound) {
+    pub fn keep(&mut self, settings: &Settings, wanted: &PreparePurpose, bound: &Bound) {
         let (text, types, statement) = match (wanted, bound) {
-            (Wanted::Split(text, shape), Bound::Pieces(pieces)) => {
+            (PreparePurpose::Split(text, shape), Bound::Pieces(pieces)) => {
                 let [Piece { prepared: Some(statement), offset: 0, values, .. }] =
                     pieces.as_slice()
                 else {
@@ -120,10 +120,10 @@ impl PlanCache {
                 }
                 (text, Vec::new(), statement)
             }
-            (Wanted::Statement(text, types), Bound::Statement(statement)) => {
+            (PreparePurpose::Statement(text, types), Bound::Statement(statement)) => {
                 (text, types.clone(), statement)
             }
-            (Wanted::Renewed(old), Bound::Statement(statement)) => {
+            (PreparePurpose::Renewed(old), Bound::Statement(statement)) => {
                 (&old.text, declared_types(old), statement)
             }
             _ => return,

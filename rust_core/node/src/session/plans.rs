@@ -28,7 +28,7 @@ pub(super) struct Prepared {
     session: SessionId,
     /// The session's request number, which identifies stale results.
     preparing: u64,
-    wanted: Wanted,
+    wanted: PreparePurpose,
     result: Result<Bound, Error>,
     /// The catalog that it was bound to.
     catalog_version: u64,
@@ -38,7 +38,7 @@ pub(super) struct Prepared {
 
 /// The purpose for which a text is prepared.
 #[derive(Clone)]
-pub(super) enum Wanted {
+pub(super) enum PreparePurpose {
     /// A simple query to split, with its shape unless that is known not to be shareable.
     Split(Arc<str>, Option<Arc<Shape>>),
     Statement(Arc<str>, Vec<u32>),
@@ -71,7 +71,7 @@ impl Sessions {
                 .map(|prepared| (prepared, Vec::new())),
         };
         let Some((prepared, values)) = found else {
-            self.submit(id, Wanted::Split(text, shape.map(Arc::new)), false);
+            self.submit(id, PreparePurpose::Split(text, shape.map(Arc::new)), false);
             return;
         };
         let is_write = prepared.is_write();
@@ -93,7 +93,7 @@ impl Sessions {
             let outcome = renewed_outcome(&old, renewed, snapshot.version());
             self.resume(id, outcome);
         } else {
-            self.submit(id, Wanted::Renewed(old), false);
+            self.submit(id, PreparePurpose::Renewed(old), false);
         }
     }
 
@@ -104,17 +104,17 @@ impl Sessions {
             self.resume(id, Outcome::Prepared(prepared, version));
             return;
         }
-        self.submit(id, Wanted::Statement(text, types), false);
+        self.submit(id, PreparePurpose::Statement(text, types), false);
     }
 
     /// Binds the text of a statement that runs again.
     pub(super) fn prepare_again(&mut self, services: &mut super::TxnServices<'_>, id: SessionId) {
         if !self.run_nested_again(services, id, false) {
-            self.submit(id, Wanted::Again, false);
+            self.submit(id, PreparePurpose::Again, false);
         }
     }
 
-    pub(super) fn submit(&mut self, id: SessionId, wanted: Wanted, is_second_try: bool) {
+    pub(super) fn submit(&mut self, id: SessionId, wanted: PreparePurpose, is_second_try: bool) {
         let session = &mut self.live[id];
         let catalog = self.catalogs.of(session);
         let prepared = self.prepared.clone();
@@ -135,16 +135,16 @@ impl Sessions {
 
         let again = session.rebinding.as_ref().map(|again| again.statement.clone());
         let (text, text_work): (Arc<str>, _) = match &wanted {
-            Wanted::Split(text, shape) => {
+            PreparePurpose::Split(text, shape) => {
                 (text.clone(), TextWork::Split(Splitter::new(text.clone()), shape.clone()))
             }
-            Wanted::Statement(text, types) => {
+            PreparePurpose::Statement(text, types) => {
                 (text.clone(), TextWork::Prepare(text.clone(), types.clone()))
             }
-            Wanted::Step(text, exemptions) => {
+            PreparePurpose::Step(text, exemptions) => {
                 (text.clone(), TextWork::Step(text.clone(), Arc::clone(exemptions)))
             }
-            Wanted::Nested(binding) => {
+            PreparePurpose::Nested(binding) => {
                 let text = if let Binding::Sql(text, ..) = &**binding {
                     text.clone()
                 } else {
@@ -152,8 +152,10 @@ impl Sessions {
                 };
                 (text, TextWork::Nested(Arc::clone(binding)))
             }
-            Wanted::Renewed(old) => bound_anew(old),
-            Wanted::Again => bound_anew(&again.expect("a statement waits to be bound again")),
+            PreparePurpose::Renewed(old) => bound_anew(old),
+            PreparePurpose::Again => {
+                bound_anew(&again.expect("a statement waits to be bound again"))
+            }
         };
 
         // The job runs in steps, and stops between them if the session abandons it.
@@ -212,10 +214,10 @@ impl Sessions {
         }
 
         match (prepared.wanted, prepared.result) {
-            (Wanted::Again, Ok(Bound::Statement(statement))) => {
+            (PreparePurpose::Again, Ok(Bound::Statement(statement))) => {
                 self.run_again(services, id, statement);
             }
-            (Wanted::Again, Err(error)) => self.fail_running(services, id, error),
+            (PreparePurpose::Again, Err(error)) => self.fail_running(services, id, error),
             (wanted, Ok(bound)) => {
                 // Cache the result only if the catalog has not changed meanwhile.
                 let version = prepared.catalog_version;
@@ -227,7 +229,7 @@ impl Sessions {
                         keep_text(&mut session.timing, &pieces);
                         Outcome::Text(pieces)
                     }
-                    (Bound::Statement(new), Wanted::Renewed(old)) => {
+                    (Bound::Statement(new), PreparePurpose::Renewed(old)) => {
                         renewed_outcome(old, new, version)
                     }
                     (Bound::Statement(new), _) => Outcome::Prepared(new, version),
@@ -266,8 +268,8 @@ impl Sessions {
             return;
         }
         match (wait.awaited, result) {
-            (Awaited::Text(Wanted::Again), Ok(())) if self.run_nested_again(services, id, true) => {
-            }
+            (Awaited::Text(PreparePurpose::Again), Ok(()))
+                if self.run_nested_again(services, id, true) => {}
             (Awaited::Text(wanted), Ok(())) => self.submit(id, wanted, true),
             (Awaited::Query(statement, route), result) => {
                 self.may_read_catalog(services, id, (statement, route), result);
@@ -279,7 +281,7 @@ impl Sessions {
             // The change is committed even if the barrier failed.
             (Awaited::Commit, _) => self.end_commit(services, id),
             (
-                Awaited::Text(Wanted::Again) | Awaited::Decision | Awaited::TableLocks,
+                Awaited::Text(PreparePurpose::Again) | Awaited::Decision | Awaited::TableLocks,
                 Err(error),
             ) => {
                 self.fail_running(services, id, error);
@@ -334,7 +336,7 @@ pub struct CatalogWait {
 /// The action to take once this node has the newest catalog.
 pub(super) enum Awaited {
     /// Bind a text whose tables were unknown.
-    Text(Wanted),
+    Text(PreparePurpose),
     /// Run a query that reads the catalog, given its statement number and route.
     Query(u64, Route),
     /// Have the control plane decide a schema change.

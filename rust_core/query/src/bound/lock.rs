@@ -12,7 +12,7 @@ pub struct RowLock {
     /// The lock mode.
     pub strength: LockStrength,
     /// The action for a row that another transaction has locked.
-    pub taken: WhenTaken,
+    pub taken: WaitPolicy,
 }
 
 /// The mode of a row lock. Each mode includes the ones before it.
@@ -31,7 +31,7 @@ pub enum LockStrength {
 /// The action for a row that another transaction has locked. If two clauses apply to one row, the
 /// later variant wins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum WhenTaken {
+pub enum WaitPolicy {
     /// The statement waits for the lock.
     Wait,
     /// SKIP LOCKED: the row is left out.

@@ -24,7 +24,7 @@ mod window;
 mod writes;
 
 pub use analysis::{Analysis, AnalysisMode, RelationNames};
-pub use lock::{LockStrength, RowLock, WhenTaken};
+pub use lock::{LockStrength, RowLock, WaitPolicy};
 pub use nested::{
     Common, DERIVED, Derived, Nested, Outer, Recursion, Rows, SetCall, SetOperation, Subquery,
     SubqueryKind,

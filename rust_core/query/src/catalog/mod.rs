@@ -47,7 +47,7 @@ pub use rules::{
 };
 pub use sequence::{NEXTVAL, SETVAL, STATE, Sequence};
 pub use snapshot::{CatalogSnapshot, counted, descriptors_visited};
-pub use statistics::{BY_OID, ColumnStatistics, STATISTICS, Statistics, Valued, place_of};
+pub use statistics::{BY_OID, ColumnStatistics, KeyedValue, STATISTICS, Statistics, place_of};
 pub use system::NO_COLOCATION;
 pub use terms::Term;
 pub use trigger::{Firing, Timing, Trigger};

@@ -14,7 +14,7 @@
 
 use phantom_types::{Column, TypeId, ValueRef, format};
 
-use crate::catalog::{self, ColumnStatistics, Valued};
+use crate::catalog::{self, ColumnStatistics, KeyedValue};
 
 /// The maximum number of common values, and of histogram buckets.
 const TARGET: usize = 100;
@@ -182,7 +182,7 @@ pub fn figures(
     figures.distinct = distinct as f32;
     let value = |at: usize| {
         let (key, _, row) = met.found.get(at).expect("a run is not empty");
-        Valued { value: values.datum(*row), key: key.clone() }
+        KeyedValue { value: values.datum(*row), key: key.clone() }
     };
     let common = met.common(&runs, (distinct, rows));
     let frequency = |run: &Run| (run.count as f64 / met.rows as f64) as f32;
@@ -225,7 +225,7 @@ mod tests {
         figures((1, &column), &Column::from_datums(TypeId::INT4, &values), rows)
     }
 
-    fn numbers(of: &[Valued]) -> Vec<i64> {
+    fn numbers(of: &[KeyedValue]) -> Vec<i64> {
         of.iter().filter_map(|valued| valued.value.as_i64()).collect()
     }
 

@@ -193,11 +193,11 @@ pub enum Action {
     /// Marks a foreign key as NOT VALID, until a step validates it again: the OIDs of its table and of the key.
     Invalidate(u32, u32),
     /// Sets a hint: its object, its name, and its value, or `None` to remove it.
-    SetHint(Hinted, String, Option<String>),
+    SetHint(HintTarget, String, Option<String>),
     /// SET or RESET of storage parameters, which the control plane checks.
     SetParameters {
         /// Their object.
-        on: Hinted,
+        on: HintTarget,
         /// Their names and values.
         parameters: Vec<(String, String)>,
         /// RESET.
@@ -254,7 +254,7 @@ pub enum PolicyAction {
 /// The object of a hint.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(tag = "kind", content = "name", rename_all = "snake_case")]
-pub enum Hinted {
+pub enum HintTarget {
     /// The table.
     Table,
     /// A column, by name.

@@ -30,7 +30,7 @@ use serde::Serialize;
 
 use foreign_keys::NewForeignKey;
 
-pub use alter::{Action, AlterTable, Hinted, NewType, PolicyAction};
+pub use alter::{Action, AlterTable, HintTarget, NewType, PolicyAction};
 pub use delegated::{Delegated, Password, Scope, SessionNames};
 pub use distribution::{CallContext, DistributionChange, DistributionFunction};
 pub use domain::{AlterDomain, DomainAction};

@@ -11,7 +11,7 @@ use std::borrow::Cow;
 
 use phantom_base::Error;
 use phantom_base::sync::Arc;
-use phantom_exec::Concerns;
+use phantom_exec::ForeignKeyChecks;
 use phantom_exec::point::{self, KeyPrefixes, PointPlan};
 use phantom_query::bound::{
     self, Command, Expr, ExprKind, IndexFormulas, JoinTree, Query, Relation, RowLock,
@@ -224,7 +224,7 @@ pub struct Planned {
     /// The sequences that it draws values from, each with its number of calls.
     pub sequences: Vec<(u32, u32)>,
     /// The state that it reads besides its tables.
-    pub asks: Asks,
+    pub asks: StateReads,
     /// Whether the session must perform requests before it runs.
     pub has_internal_requests: bool,
     /// Whether it involves other sessions: it signals them, or reads which ones block them.
@@ -242,7 +242,7 @@ pub struct Planned {
 
 /// The state that a query reads besides tables.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Asks {
+pub struct StateReads {
     /// The session's settings, or its last sequence values.
     pub session: bool,
     /// The catalog.
@@ -258,7 +258,7 @@ impl Planned {
 
     /// The OID of the first table that it reads with SKIP LOCKED.
     pub fn queue(&self) -> Option<u32> {
-        let lock = self.locks.iter().find(|lock| lock.taken == bound::WhenTaken::Skip)?;
+        let lock = self.locks.iter().find(|lock| lock.taken == bound::WaitPolicy::Skip)?;
         self.tables.get(usize::from(lock.relation)).map(|table| table.oid)
     }
 
@@ -345,7 +345,7 @@ impl Planned {
     /// The local and reference tables that it scans, and those that hold parents of the rows that it writes.
     pub fn read_references(&self) -> impl Iterator<Item = &Arc<Table>> {
         let checks_parents = self.tables.iter().any(|table| !table.is_distributed())
-            && Concerns::of_statement(&self.query, &self.tables).parents;
+            && ForeignKeyChecks::of_statement(&self.query, &self.tables).parents;
         let parents = self.tables.iter().filter(move |it| checks_parents && it.is_reference());
         self.scanned_references().chain(parents)
     }
@@ -386,7 +386,7 @@ fn sets_sequences(query: &Query) -> bool {
 #[derive(Default)]
 struct Calls {
     sequences: Vec<(u32, u32)>,
-    asks: Asks,
+    asks: StateReads,
     has_internal_requests: bool,
     signals_sessions: bool,
 }

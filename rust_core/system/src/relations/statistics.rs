@@ -3,7 +3,7 @@
 use phantom_base::Result;
 use phantom_base::sync::Arc;
 use phantom_query::catalog::system::rows::{Cell, Rows};
-use phantom_query::catalog::{CatalogSnapshot, Table, Valued};
+use phantom_query::catalog::{CatalogSnapshot, KeyedValue, Table};
 use phantom_types::{Right, SessionFormat, format};
 
 use super::selection::Selection;
@@ -22,7 +22,7 @@ pub fn pg_stats(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
         let Some(statistics) = catalog.statistics(table) else { continue };
         for (attnum, column) in (1..).zip(&table.columns) {
             let Some(of) = statistics.column(table, attnum) else { continue };
-            let (common, parts): (Vec<&Valued>, Vec<f32>) =
+            let (common, parts): (Vec<&KeyedValue>, Vec<f32>) =
                 of.common.iter().map(|(value, part)| (value, *part)).unzip();
             let common = list(common, &format);
             let bounds = list(of.bounds.iter().collect(), &format);
@@ -47,7 +47,7 @@ pub fn pg_stats(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
 }
 
 /// The values as the text of an array, which may itself hold arrays; `None` if there are no values.
-fn list(values: Vec<&Valued>, format: &SessionFormat) -> Option<String> {
+fn list(values: Vec<&KeyedValue>, format: &SessionFormat) -> Option<String> {
     let shown = values.into_iter().map(|valued| {
         let mut text = String::new();
         format::write_text(&valued.value, format, &mut text);

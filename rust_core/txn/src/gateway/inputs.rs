@@ -218,7 +218,7 @@ pub enum FlowEvent {
     /// Several groups are fenced, each at this index.
     Fenced(Vec<(GroupId, LogIndex)>),
     /// The result of a job that spans groups and leaves its transaction open.
-    Spanned(Box<Spanned>),
+    Spanned(Box<SpanResult>),
     /// The result of a step of a bulk load.
     Loaded(Box<Loaded>),
     /// A snapshot of all groups.
@@ -229,7 +229,7 @@ pub enum FlowEvent {
 
 /// The result of a job that spans groups, for its open transaction.
 #[derive(Debug)]
-pub struct Spanned {
+pub struct SpanResult {
     /// The rows returned or written.
     pub count: u64,
     /// The writes that each leader has accepted, in order.

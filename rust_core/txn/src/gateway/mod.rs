@@ -44,7 +44,7 @@ pub use self::flows::Delivery;
 use self::flows::Flow;
 use self::holders::Holder;
 pub use self::inputs::{
-    Context, Effect, FillPhase, FlowEvent, Input, Leaders, Owner, Part, Spanned, Start, TaskId,
+    Context, Effect, FillPhase, FlowEvent, Input, Leaders, Owner, Part, SpanResult, Start, TaskId,
     Transaction, Written,
 };
 pub use self::leaving::SILENCE_NS;

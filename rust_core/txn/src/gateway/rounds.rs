@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use phantom_base::{GroupId, Map};
 use phantom_types::{SequenceValues, Share, SideEffects};
 
-use super::Spanned;
+use super::SpanResult;
 use crate::leader::work::{RowLock, SortedRows};
 
 /// The share of a round that one request takes to a leader.
@@ -39,7 +39,7 @@ pub struct Round {
 #[derive(Debug)]
 pub struct Loaded {
     /// The writes of the earlier round; `None` if a leader has refused it.
-    pub written: Option<Spanned>,
+    pub written: Option<SpanResult>,
     /// The round of the step's chunks, with the size of input that the next one should have. `None` if
     /// there were no chunks, or if anything has failed.
     pub parsed: Option<(Box<Round>, usize)>,

@@ -3,7 +3,7 @@
 use phantom_base::read_gate::Raised;
 use phantom_base::sync::{Arc, AtomicBool, Ordering};
 use phantom_base::{Error, Nanos, Term, Timestamp};
-use phantom_exec::point::Touched;
+use phantom_exec::point::TouchedKeys;
 use phantom_exec::{StepBudget, StoredRow};
 use phantom_mvcc::{Mode, Overlay, Own, Reader, Reads, View};
 use phantom_query::catalog::Table;
@@ -413,11 +413,11 @@ pub enum Turn {
     /// The task needs another turn, and queues behind other tasks.
     Again(Task),
     /// The task has a result for the node's thread.
-    Done(Worked),
+    Done(TaskOutput),
 }
 
 /// The result of a `Task`.
-pub enum Worked {
+pub enum TaskOutput {
     /// The rows found, and the memory reserved for them.
     Fetched(Result<(Vec<Option<StoredRow>>, Share), Error>),
     /// Another transaction's intents, at this timestamp, cover one of the keys.
@@ -425,7 +425,7 @@ pub enum Worked {
     /// A key of a bulk load has a row or an intent.
     Occupied,
     /// The keys that a point statement touches.
-    Keys(Result<Touched, Error>),
+    Keys(Result<TouchedKeys, Error>),
     /// The result and writes of a point statement.
     Evaluated(Result<Evaluated, Error>),
     /// The result of one step of a query.
@@ -451,11 +451,11 @@ impl Task {
         Turn::Done(match self {
             Self::Fetch(Fetch { view, keys, checks, wanted, mut memory }) => {
                 match checks.run(&view, &keys) {
-                    Ok(Some(at)) => Worked::Taken(at),
-                    Err(error) => Worked::Fetched(Err(error)),
+                    Ok(Some(at)) => TaskOutput::Taken(at),
+                    Err(error) => TaskOutput::Fetched(Err(error)),
                     Ok(None) => {
                         let found = rows::fetch(&view, &keys, wanted, &mut memory);
-                        Worked::Fetched(found.map(|found| (found, memory)))
+                        TaskOutput::Fetched(found.map(|found| (found, memory)))
                     }
                 }
             }
@@ -464,19 +464,19 @@ impl Task {
                 match check.step(&fetch.view, &fetch.checks.open) {
                     Ok(Absence::Proven) => return Self::Fetch(task.1).turn(),
                     Ok(Absence::Open) => return Turn::Again(Self::Absence(task)),
-                    Ok(Absence::Refuted) => Worked::Occupied,
-                    Err(error) => Worked::Fetched(Err(error)),
+                    Ok(Absence::Refuted) => TaskOutput::Occupied,
+                    Err(error) => TaskOutput::Fetched(Err(error)),
                 }
             }
-            Self::Keys(job) => Worked::Keys(job.find_keys()),
-            Self::Evaluate(job, found) => Worked::Evaluated(job.evaluate(&found)),
+            Self::Keys(job) => TaskOutput::Keys(job.find_keys()),
+            Self::Evaluate(job, found) => TaskOutput::Evaluated(job.evaluate(&found)),
             Self::Step(running) => match running.step() {
-                Ok(stepped) => Worked::Stepped(Box::new(stepped)),
+                Ok(stepped) => TaskOutput::Stepped(Box::new(stepped)),
                 Err(yielded) => return Turn::Again(Self::Step(yielded)),
             },
-            Self::Scan(reader, spans) => Worked::SystemRows(rows::scan(&reader, &spans)),
-            Self::Read(read) => Worked::Read(read.run()),
-            Self::Changes(read) => Worked::Read(read.run()),
+            Self::Scan(reader, spans) => TaskOutput::SystemRows(rows::scan(&reader, &spans)),
+            Self::Read(read) => TaskOutput::Read(read.run()),
+            Self::Changes(read) => TaskOutput::Read(read.run()),
         })
     }
 }

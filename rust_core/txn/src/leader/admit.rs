@@ -5,11 +5,11 @@ use phantom_base::{Error, Term, Timestamp, mutant, sqlstate};
 use phantom_exec::{StoredRow, concurrent_update};
 use phantom_lsm::Cached;
 use phantom_mvcc::key::set_of_group;
-use phantom_mvcc::{Asked, Reader, Reads, View};
-use phantom_query::bound::WhenTaken;
+use phantom_mvcc::{LockOutcome, Reader, Reads, View};
+use phantom_query::bound::WaitPolicy;
 use phantom_types::Share;
 
-use super::active::{Answer, Blocker, Fetch, Job, Stage, Task, Worked};
+use super::active::{Answer, Blocker, Fetch, Job, Stage, Task, TaskOutput};
 use super::rows::{self, Checks, LookupData};
 use super::shards::{BulkAdmission, lost_registration};
 use super::shared::stale_schema;
@@ -393,7 +393,7 @@ impl GroupLeader {
         } else {
             match active.taken_row(&self.admissions) {
                 None => self.lock(context, request),
-                Some((WhenTaken::Skip, _)) => self.run_again(context, request),
+                Some((WaitPolicy::Skip, _)) => self.run_again(context, request),
                 Some((_, table)) => self.fail(context, request, not_available(&table.name)),
             }
         }
@@ -431,10 +431,10 @@ impl GroupLeader {
         }
         self.watches.note_locks(&wanted);
         match self.admissions.lock(request, owner, wanted) {
-            Asked::Held => self.latched(context, request),
-            Asked::Waits if is_prepare => self.fail(context, request, lost_registration()),
-            Asked::Waits => self.begin_to_wait(context, request),
-            Asked::Deadlock => self.on_deadlock(context, request),
+            LockOutcome::Held => self.latched(context, request),
+            LockOutcome::Waits if is_prepare => self.fail(context, request, lost_registration()),
+            LockOutcome::Waits => self.begin_to_wait(context, request),
+            LockOutcome::Deadlock => self.on_deadlock(context, request),
         }
     }
 
@@ -573,7 +573,12 @@ impl GroupLeader {
 
     /// Handles a worker's result. Discards it if the request was cancelled, or if its latches belong to an
     /// earlier term.
-    pub(super) fn worked(&mut self, context: &mut Context<'_>, request: RequestId, worked: Worked) {
+    pub(super) fn worked(
+        &mut self,
+        context: &mut Context<'_>,
+        request: RequestId,
+        worked: TaskOutput,
+    ) {
         let active = &mut self.active[request];
         if active.is_cancelled {
             self.fail(context, request, cancelled());
@@ -582,18 +587,20 @@ impl GroupLeader {
         let latched_in = active.latched_in;
         let has_outlived = latched_in.is_some() && latched_in != self.term;
         match worked {
-            Worked::Fetched(_) | Worked::Taken(_) | Worked::Evaluated(_) if has_outlived => {
+            TaskOutput::Fetched(_) | TaskOutput::Taken(_) | TaskOutput::Evaluated(_)
+                if has_outlived =>
+            {
                 self.outlived(context, request);
             }
-            Worked::Fetched(found) => self.fetched(context, request, found),
-            Worked::Taken(at) => self.wait_for_intents(context, request, at),
-            Worked::Occupied => self.send_verdict(context, request, Verdict::Changed),
-            Worked::Keys(keys) => self.keys_found(context, request, keys),
-            Worked::Evaluated(evaluated) => self.point_evaluated(context, request, evaluated),
-            Worked::Stepped(stepped) => self.stepped(context, request, *stepped),
-            Worked::SystemRows(rows) => self.system_rows(context, request, rows),
-            Worked::Read(Ok(reply)) => self.end_with(context, request, reply),
-            Worked::Read(Err(error)) => self.fail(context, request, error),
+            TaskOutput::Fetched(found) => self.fetched(context, request, found),
+            TaskOutput::Taken(at) => self.wait_for_intents(context, request, at),
+            TaskOutput::Occupied => self.send_verdict(context, request, Verdict::Changed),
+            TaskOutput::Keys(keys) => self.keys_found(context, request, keys),
+            TaskOutput::Evaluated(evaluated) => self.point_evaluated(context, request, evaluated),
+            TaskOutput::Stepped(stepped) => self.stepped(context, request, *stepped),
+            TaskOutput::SystemRows(rows) => self.system_rows(context, request, rows),
+            TaskOutput::Read(Ok(reply)) => self.end_with(context, request, reply),
+            TaskOutput::Read(Err(error)) => self.fail(context, request, error),
         }
     }
 }

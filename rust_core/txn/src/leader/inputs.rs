@@ -8,7 +8,7 @@ use phantom_raft::Outcome;
 use phantom_replication::entry::{NewEntry, TxnId};
 
 use super::work::{FlowId, Fragment, KeyRange, Origin, Reply, Staleness, ToLeader};
-use super::{NoSpace, RequestId, Shared, Task, Worked};
+use super::{NoSpace, RequestId, Shared, Task, TaskOutput};
 
 /// An event for the leader's state machine.
 pub enum Input {
@@ -51,7 +51,7 @@ pub enum Input {
     /// This node's replica of the local and reference tables may be read at this timestamp.
     References(RequestId, Result<Timestamp, Error>),
     /// A worker has finished a task.
-    Worked(RequestId, Worked),
+    Worked(RequestId, TaskOutput),
     /// The log has advanced, so the clock can issue timestamps again.
     Stamps,
     /// The current time, which expires lock waits and triggers housekeeping.
@@ -99,7 +99,7 @@ pub enum Effect {
     Resolve(GroupId),
     /// Make the group's lazy output urgent.
     Hurry(GroupId),
-    /// Run a task on a SQL worker. Answered by `Worked`.
+    /// Run a task on a SQL worker. Answered by `TaskOutput`.
     Work(GroupId, RequestId, Task),
     /// Catch up with the newest catalog. Answered by `CatalogIsNew`.
     Catalog(GroupId, RequestId),

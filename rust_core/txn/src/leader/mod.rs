@@ -71,7 +71,7 @@ use phantom_replication::entry::TxnId;
 
 pub(crate) use active::CREDIT_BYTES;
 use active::{Active, Answer, Job, Stage};
-pub use active::{Task, Turn, Worked};
+pub use active::{Task, TaskOutput, Turn};
 pub(crate) use admit::snapshot_too_old;
 pub(crate) use commit::own_of;
 pub use commit::{ENTRY_BYTES_MAX, unknown_outcome};

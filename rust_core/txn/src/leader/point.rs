@@ -9,7 +9,7 @@ use std::collections::VecDeque;
 use phantom_base::panics::contain;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, NodeId, Result, Set, Timestamp, sqlstate};
-use phantom_exec::point::{PointPlan, Touched};
+use phantom_exec::point::{PointPlan, TouchedKeys};
 use phantom_exec::{RowWrite, Seen, StoredRow, concurrent_update};
 use phantom_mvcc::{Admissions, Mode, Overlay, Reads};
 use phantom_query::bound::{Command, Insert, RowLock};
@@ -40,7 +40,7 @@ pub struct PointJob {
     parameters: Arc<[Datum]>,
     eval: EvalContext,
     hidden_keys: Vec<[u8; 12]>,
-    touched: Touched,
+    touched: TouchedKeys,
     /// Whether the gateway is on this node, so that rows need no encoding.
     is_local: bool,
     /// See `Query::defers`.
@@ -157,7 +157,7 @@ impl PointJob {
     }
 
     /// Computes the keys that the statement touches.
-    pub fn find_keys(&self) -> Result<Touched> {
+    pub fn find_keys(&self) -> Result<TouchedKeys> {
         contain("computation of keys", || {
             self.plan().run(&self.parameters, &self.eval).touches(&self.hidden_keys, self.defers)
         })
@@ -310,7 +310,7 @@ pub(super) fn query_job(
         parameters,
         eval,
         hidden_keys,
-        touched: Touched::default(),
+        touched: TouchedKeys::default(),
         is_local,
         defers,
         effort: Effort::Little,
@@ -488,7 +488,7 @@ impl GroupLeader {
         &mut self,
         context: &mut Context<'_>,
         request: RequestId,
-        touched: Result<Touched>,
+        touched: Result<TouchedKeys>,
     ) {
         match touched {
             Err(error) => self.fail(context, request, error),

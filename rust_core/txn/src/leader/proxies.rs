@@ -17,7 +17,7 @@
 use phantom_base::Timestamp;
 use phantom_mvcc::Mode;
 use phantom_mvcc::key::RelationId;
-use phantom_query::bound::WhenTaken;
+use phantom_query::bound::WaitPolicy;
 
 use super::work::RowLock;
 
@@ -35,16 +35,16 @@ pub fn is_proxy(key: &[u8]) -> bool {
 }
 
 /// The locks that keep a shard from adding children of these rows of a table.
-pub fn locks_of_removal(set: u32, table: u32, rows: &[(&[u8], WhenTaken)]) -> Vec<RowLock> {
+pub fn locks_of_removal(set: u32, table: u32, rows: &[(&[u8], WaitPolicy)]) -> Vec<RowLock> {
     // Expecting no row makes these ordinary locks, also for the leaders of older releases.
     let lock = |key: &[u8], mode, taken| RowLock {
         key: proxy(set, table, key),
         version: Some(Timestamp::MIN),
         mode,
         // SKIP LOCKED has to wait: its next run could not tell which row was taken.
-        taken: if taken == WhenTaken::Fail { taken } else { WhenTaken::Wait },
+        taken: if taken == WaitPolicy::Fail { taken } else { WaitPolicy::Wait },
     };
-    let taken = rows.first().map_or(WhenTaken::Wait, |(_, taken)| *taken);
+    let taken = rows.first().map_or(WaitPolicy::Wait, |(_, taken)| *taken);
     if rows.len() > ROWS_MAX {
         return vec![lock(&[], Mode::Update, taken)];
     }

@@ -56,7 +56,7 @@ pub use self::writes::tables_in;
 use crate::catalog::Catalog;
 use crate::cluster::Cluster;
 use crate::front::FrontId;
-use crate::gateway::{self, FlowEvent, Gateway, Input, LEADER_WAIT_NS, Owner, Spanned, Start};
+use crate::gateway::{self, FlowEvent, Gateway, Input, LEADER_WAIT_NS, Owner, SpanResult, Start};
 use crate::heavy::{HeavyQueue, Ticket, Waiter};
 use crate::leader::work::{FlowId, Held, Level, ShardReply, ShardWork, Work};
 use crate::leader::{Running, Shared, Stepped};
@@ -138,17 +138,17 @@ impl Query {
 
 /// A job.
 pub enum Request {
-    /// Runs a query. Ends as `Spanned`, or as `Finished` without a transaction.
+    /// Runs a query. Ends as `SpanResult`, or as `Finished` without a transaction.
     Query(Box<Query>),
     /// Takes a transaction's snapshot. Ends as `Snapshot`.
     Snapshot,
     /// Sends a request to each of several groups at once, and joins their answers.
     Each(Caller, Vec<(GroupId, Work)>),
-    /// Locks tables in all their groups. Ends as `Spanned`.
+    /// Locks tables in all their groups. Ends as `SpanResult`.
     Tables(Caller, TableLocking),
     /// Runs one step of a bulk load. Ends as `Loaded`.
     Load(Box<Load>),
-    /// Fills the new storage of a schema change, and locks its tables. Ends as `Spanned`.
+    /// Fills the new storage of a schema change, and locks its tables. Ends as `SpanResult`.
     Backfill(Caller, Box<Backfill>),
 }
 
@@ -234,8 +234,8 @@ struct Queues {
     rounds: ClockRounds,
     waiting: Map<u64, Wait>,
     stepped: Mailbox<(u64, Stepped)>,
-    loaded: Mailbox<(u64, Result<load::Worked>)>,
-    backfilled: Mailbox<(u64, backfill::Worked)>,
+    loaded: Mailbox<(u64, Result<load::TaskOutput>)>,
+    backfilled: Mailbox<(u64, backfill::TaskOutput)>,
     results: VecDeque<(Owner, FlowEvent)>,
     fragments: Fragments,
 }
@@ -377,8 +377,8 @@ enum Event {
     Resume,
     Answer(GroupId, FlowEvent),
     Stepped(Stepped),
-    Loaded(Result<load::Worked>),
-    Backfilled(backfill::Worked),
+    Loaded(Result<load::TaskOutput>),
+    Backfilled(backfill::TaskOutput),
     Credit(usize),
     Task(TaskEvent),
     Failed(Error),
@@ -420,7 +420,7 @@ impl Kind {
             (Self::Tables(it), Event::Start) => it.start(flows),
             (Self::Tables(it), Event::Answer(of, result)) => {
                 if let Some(kept) = it.answered(of, result, flows)? {
-                    flows.end(FlowEvent::Spanned(Box::new(Spanned { count: 1, kept })));
+                    flows.end(FlowEvent::Spanned(Box::new(SpanResult { count: 1, kept })));
                 }
             }
             (Self::Backfill(it), Event::Start) => it.start(flows),
@@ -447,7 +447,7 @@ fn join(joined: Option<FlowEvent>, group: GroupId, result: FlowEvent) -> Result<
     Ok(match (joined, result) {
         (_, FlowEvent::Failed(error)) => return Err(error),
         (None, FlowEvent::Uncommitted(kept)) => {
-            FlowEvent::Spanned(Box::new(Spanned { count: 0, kept: vec![(group, *kept)] }))
+            FlowEvent::Spanned(Box::new(SpanResult { count: 0, kept: vec![(group, *kept)] }))
         }
         (Some(FlowEvent::Spanned(mut all)), FlowEvent::Uncommitted(kept)) => {
             all.kept.push((group, *kept));

@@ -5,7 +5,7 @@ use phantom_base::{GroupId, Map, Set, mark, mutant};
 use phantom_exec::{LockedRow, RowWrite, Seen};
 use phantom_mvcc::Mode;
 use phantom_mvcc::key::group_of_set;
-use phantom_query::bound::{LockStrength, WhenTaken};
+use phantom_query::bound::{LockStrength, WaitPolicy};
 use phantom_query::catalog::{CatalogSnapshot, Table};
 use phantom_sql::statement::Planned;
 
@@ -38,9 +38,9 @@ pub fn lock_proxies(
         let locked = locks
             .iter()
             .filter(|row| row.table.oid == parent.oid && row.strength == LockStrength::Update);
-        let rows: Vec<(&[u8], WhenTaken)> = locked
+        let rows: Vec<(&[u8], WaitPolicy)> = locked
             .map(|row| (&*row.key, row.taken))
-            .chain(removed.map(|(write, _)| (write.key.as_slice(), WhenTaken::Wait)))
+            .chain(removed.map(|(write, _)| (write.key.as_slice(), WaitPolicy::Wait)))
             .collect();
         if rows.is_empty() {
             continue;

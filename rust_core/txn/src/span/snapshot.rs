@@ -13,7 +13,7 @@ use phantom_base::{
 };
 use phantom_mvcc::key::{RelationId, group_of_set, set_of_group};
 use phantom_mvcc::{Mode, Reader, View};
-use phantom_query::bound::{Command, WhenTaken};
+use phantom_query::bound::{Command, WaitPolicy};
 use phantom_query::catalog::{NO_COLOCATION, Table};
 use phantom_replication::entry::BoundTable;
 use phantom_replication::features::{KEY_LISTS, MEMBERS};
@@ -349,7 +349,7 @@ fn fence_of(planned: &Planned, set: u32, at: Timestamp) -> Fence {
         let global = table.indexes.iter().filter(|index| index.is_global(table));
         reads.extend(global.map(|index| range(RelationId { set, number: index.storage_id })));
     }
-    let skipped = planned.locks.iter().filter(|lock| lock.taken == WhenTaken::Skip);
+    let skipped = planned.locks.iter().filter(|lock| lock.taken == WaitPolicy::Skip);
     let skipped = skipped.filter_map(|lock| planned.tables.get(usize::from(lock.relation)));
     let mut skips: Vec<KeyRange> = skipped.filter_map(rows_of).collect();
     if planned.takes_locks() {

@@ -32,7 +32,7 @@ use super::snapshot::{Fences, check_schemas, groups_of};
 use super::storage::ShardedStorage;
 use super::writes::{Applying, empty, split};
 use super::{Flows, Query, TableLocking, Wait};
-use crate::gateway::{Delivery, FlowEvent, Spanned};
+use crate::gateway::{Delivery, FlowEvent, SpanResult};
 use crate::leader::work::{
     Apply, ApplyAction, FlowId, Level, Rows, ShardReply, ShardWork, UncommittedResult, Verdict,
     Work,
@@ -312,7 +312,7 @@ impl Statement {
                 self.end(finished, flows);
                 Ok(())
             }
-            _ => Err(Error::internal("a leader has answered another request of the statement")),
+            _ => Err(Error::internal("a leader's reply does not match the statement's stage")),
         }
     }
 
@@ -687,7 +687,7 @@ impl Statement {
         let mut kept = std::mem::take(&mut self.grants);
         kept.extend(run.kept);
         flows.end(match self.query.caller.transaction {
-            Some(_) => FlowEvent::Spanned(Box::new(Spanned { count: finished.count, kept })),
+            Some(_) => FlowEvent::Spanned(Box::new(SpanResult { count: finished.count, kept })),
             None => FlowEvent::Finished(finished.count, Timestamp::MIN),
         });
     }

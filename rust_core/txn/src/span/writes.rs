@@ -10,7 +10,7 @@ use phantom_base::sync::Arc;
 use phantom_base::{GroupId, Map};
 use phantom_exec::{LockedRow, RowWrite};
 use phantom_mvcc::key::{group_of_set, set_of_group};
-use phantom_query::bound::WhenTaken;
+use phantom_query::bound::WaitPolicy;
 use phantom_query::catalog::{NO_COLOCATION, Table};
 use phantom_replication::entry::BoundTable;
 
@@ -41,7 +41,7 @@ pub fn split(
     for row in locks {
         let group = group_of_set(row.table.set_of(&row.key));
         let apply = applies.entry(group).or_insert_with(|| new(group));
-        if row.taken == WhenTaken::Fail && apply.nowait_table.is_empty() {
+        if row.taken == WaitPolicy::Fail && apply.nowait_table.is_empty() {
             apply.nowait_table.clone_from(&row.table.name);
         }
         let (key, mode) = (whole_key_of(&row.table, &row.key), mode_of(row.strength));
@@ -117,7 +117,7 @@ impl Applying {
         let Some(next) = self.queue.pop_front() else {
             return Some((self.verdict, std::mem::take(&mut self.kept)));
         };
-        let apply = self.applies.remove(&next).expect("the queue holds their groups");
+        let apply = self.applies.remove(&next).expect("each queued group has a request");
         flows.send_part(next, Work::Shard(ShardWork::Apply(apply, true)));
         None
     }

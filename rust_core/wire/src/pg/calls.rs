@@ -7,7 +7,7 @@
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
-use phantom_routines::{Action, Cache, Course, Finished, Input, Machine, Rows};
+use phantom_routines::{Action, Cache, Finished, Input, Machine, Rows, StatementShare};
 use phantom_sql::needs;
 use phantom_sql::routine::Bound;
 use phantom_sql::routine::view::{OpenView, ViewUse};
@@ -35,7 +35,7 @@ pub(super) struct Calls {
     /// The changed rows that the running statement has reported.
     pub events: Vec<RowEvent>,
     /// The share of a COPY that the next machine runs, and the events of the batches before.
-    pub copy: Option<(Course, Vec<RowEvent>)>,
+    pub copy: Option<(StatementShare, Vec<RowEvent>)>,
     /// The time at which `statement_timeout` ends the outermost machine, in microseconds since 2000-01-01 UTC.
     deadline: Option<i64>,
     /// A cancellation that has come too late for a nested statement.
@@ -56,11 +56,11 @@ pub(super) struct ViewNumbers {
 
 impl ViewNumbers {
     /// The number of the view for a new machine.
-    pub fn view_for(&mut self, course: Course) -> u64 {
+    pub fn view_for(&mut self, course: StatementShare) -> u64 {
         self.last_view += 1;
         match course {
-            Course::Whole => self.last_view,
-            Course::Batch { is_first } | Course::End { is_first } => {
+            StatementShare::Whole => self.last_view,
+            StatementShare::Batch { is_first } | StatementShare::End { is_first } => {
                 if is_first {
                     self.copy_view = self.last_view;
                 }
@@ -189,8 +189,10 @@ impl PgSession {
         let is_alone =
             is_outermost && self.transaction.block == Block::None && self.steps.is_none();
         let course = self.calls.copy.take().filter(|_| matches!(caller, Activity::CopyingIn));
-        if let Some(incoming) =
-            self.incoming.as_mut().filter(|_| matches!(course, Some((Course::Batch { .. }, _))))
+        if let Some(incoming) = self
+            .incoming
+            .as_mut()
+            .filter(|_| matches!(course, Some((StatementShare::Batch { .. }, _))))
         {
             // The INSERT may have been bound again, with triggers that are new.
             incoming.last_insert = Some(Arc::clone(&statement));
@@ -198,14 +200,14 @@ impl PgSession {
 
         // Push an interpreter, which starts at the session's next step.
         let types = statement.columns.iter().map(|column| column.ty).collect();
-        let (course, events) = course.unwrap_or((Course::Whole, Vec::new()));
+        let (course, events) = course.unwrap_or((StatementShare::Whole, Vec::new()));
         let view = self.calls.views.view_for(course);
         let machine = Machine::new(statement, parameters, (course, events), is_alone, view);
         let steps = self.steps.take();
         self.calls.running.push(Call {
             machine,
             types,
-            is_batch: matches!(course, Course::Batch { .. }),
+            is_batch: matches!(course, StatementShare::Batch { .. }),
             caller,
             steps,
             rows: Rows::default(),

@@ -1,7 +1,7 @@
 //! The part of a session that a running routine may use: settings, savepoints and notices.
 
 use phantom_base::{Error, Result};
-use phantom_routines::{Course, Host};
+use phantom_routines::{Host, StatementShare};
 use phantom_sql::settings::{Replaced, Settings};
 use phantom_types::EvalContext;
 
@@ -39,7 +39,7 @@ impl Host for RoutineHost<'_> {
     }
 
     fn next_view(&mut self) -> u64 {
-        self.views.view_for(Course::Whole)
+        self.views.view_for(StatementShare::Whole)
     }
 
     fn savepoint(&mut self) -> Result<()> {

@@ -36,7 +36,7 @@ pub use phantom_types::functions::cache::key_id;
 pub use session::RespSession;
 pub use usage::Usage;
 
-use crate::caller::{Called, Parameter};
+use crate::caller::{CallOutcome, Parameter};
 
 /// A command's name and arguments.
 pub type Command = Vec<Vec<u8>>;
@@ -113,7 +113,7 @@ pub trait Store {
     /// Starts a statement as `role`. Returns false if it could not start.
     fn start(&mut self, role: &str, text: &str, parameters: &[Parameter<'_>]) -> bool;
     /// Takes the result of the statement, if it has ended.
-    fn take_result(&mut self) -> Option<Called>;
+    fn take_result(&mut self) -> Option<CallOutcome>;
     /// Looks up a key's row without a statement, and passes it to `found`. Returns false, without
     /// calling `found`, unless this node can give the newest version at once. The lookups of one
     /// step see one snapshot.

@@ -6,7 +6,7 @@
 
 use phantom_base::sync::{Arc, JobMutex};
 use phantom_base::{Error, Map, Result, Timestamp};
-use phantom_query::bound::{RowLock, WhenTaken};
+use phantom_query::bound::{RowLock, WaitPolicy};
 use phantom_query::catalog::Table;
 use phantom_types::{Batch, Datum};
 
@@ -92,7 +92,7 @@ pub(crate) struct SkipLocked {
 impl SkipLocked {
     /// A joined row is dropped if any of its source rows is locked.
     pub fn new(input: Box<dyn Operator>, mut of: Vec<LockedColumns>) -> Self {
-        of.retain(|rows| rows.lock.taken == WhenTaken::Skip);
+        of.retain(|rows| rows.lock.taken == WaitPolicy::Skip);
         Self { input, of }
     }
 }

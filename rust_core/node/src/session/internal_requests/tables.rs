@@ -14,7 +14,7 @@ use phantom_query::catalog::{NO_COLOCATION, Table};
 use phantom_replication::features::{TABLE_LOCKS, TABLE_QUEUES};
 use phantom_replication::require_features;
 use phantom_sql::statement::{Body, LockTables, TableLockMode};
-use phantom_txn::gateway::Spanned;
+use phantom_txn::gateway::SpanResult;
 use phantom_txn::leader::work::{Advisory, AdvisoryAsk, Work};
 use phantom_txn::leader::{WRITER, schema_key_in};
 use phantom_txn::span::{Request, TableLocking};
@@ -128,7 +128,7 @@ impl Sessions {
         &mut self,
         services: &mut TxnServices<'_>,
         id: SessionId,
-        answers: Spanned,
+        answers: SpanResult,
     ) {
         let session = &mut self.live[id];
         let running = session.running.as_mut().expect("a statement is running");

@@ -14,7 +14,7 @@ use minicbor::data::Type;
 use phantom_base::{Error, Result, sqlstate};
 use phantom_txn::cbor::{Out, Read, Written, counted, expect_fields, write_list};
 use phantom_types::TypeId;
-use phantom_wire::caller::{Called, Parameter, Rows};
+use phantom_wire::caller::{CallOutcome, Parameter, Rows};
 
 use super::super::{Sessions, TxnServices};
 use super::{Recipient, has_ended};
@@ -105,12 +105,12 @@ fn statement<'a>(input: &mut Decoder<'a>) -> Read<Statement<'a>> {
 }
 
 /// Encodes only whether a call has succeeded.
-pub fn encode_outcome(called: &Called) -> Vec<u8> {
+pub fn encode_outcome(called: &CallOutcome) -> Vec<u8> {
     called.results.as_ref().map_or_else(encode_failed, |_| encode_bool(true))
 }
 
 /// Encodes the result of a call.
-pub fn encode(called: &Called) -> Vec<u8> {
+pub fn encode(called: &CallOutcome) -> Vec<u8> {
     encode_ok(|out| {
         out.array(2)?.bool(called.is_in_block)?.array(2)?.bool(called.results.is_ok())?;
         match &called.results {

@@ -14,7 +14,7 @@ use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, NumberIndex, Result, sqlstate};
 use phantom_query::catalog::{FIRST_DATABASE, POSTGRES};
 use phantom_types::CatalogView;
-use phantom_wire::caller::{Called, Caller};
+use phantom_wire::caller::{CallOutcome, Caller};
 
 use super::{Protocol, SessionEvent, SessionId, Sessions, TxnServices};
 
@@ -40,7 +40,7 @@ struct InternalClient {
     caller: Caller,
     /// Set while a call runs.
     recipient: Option<Recipient>,
-    called: Option<Called>,
+    called: Option<CallOutcome>,
 }
 
 /// All internal sessions.
@@ -134,7 +134,7 @@ impl Sessions {
     }
 
     /// Takes the result of a connection's call, if it has ended.
-    pub fn take_called(&mut self, id: SessionId) -> Option<Called> {
+    pub fn take_called(&mut self, id: SessionId) -> Option<CallOutcome> {
         self.own.open.get_mut(&id)?.called.take()
     }
 

@@ -114,7 +114,7 @@ impl Sessions {
             session.rebinding =
                 Some(PendingStatement { statement, parameters, is_part, rebound: 1, values });
             session.timing.wait(services.now, Some(Wait::Text));
-            return self.wait_for_catalog(id, plans::Awaited::Text(plans::Wanted::Again));
+            return self.wait_for_catalog(id, plans::Awaited::Text(plans::PreparePurpose::Again));
         }
         if !is_current {
             session.rebinding =
@@ -548,7 +548,7 @@ impl Sessions {
             rebound: running.rebound + 1,
             ..running.take_pending(statement)
         });
-        self.wait_for_catalog(id, plans::Awaited::Text(plans::Wanted::Again));
+        self.wait_for_catalog(id, plans::Awaited::Text(plans::PreparePurpose::Again));
         true
     }
 

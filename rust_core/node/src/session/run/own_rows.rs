@@ -5,7 +5,7 @@
 
 use phantom_base::panics::contain;
 use phantom_exec::StoredRow;
-use phantom_exec::point::Touched;
+use phantom_exec::point::TouchedKeys;
 use phantom_mvcc::OWN;
 use phantom_mvcc::key::group_of_set;
 use phantom_sql::statement::Planned;
@@ -21,7 +21,7 @@ const BYTES_MAX: usize = 64 << 10;
 /// The keys of a query, and the rows under them.
 #[derive(Default)]
 pub struct OwnRows {
-    pub touched: Touched,
+    pub touched: TouchedKeys,
     pub found: Vec<Option<StoredRow>>,
 }
 

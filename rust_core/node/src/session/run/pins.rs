@@ -6,7 +6,7 @@
 
 use phantom_base::panics::contain;
 use phantom_base::sync::Arc;
-use phantom_exec::Concerns;
+use phantom_exec::ForeignKeyChecks;
 use phantom_query::bound::{self, Command, Expr, ExprKind};
 use phantom_query::catalog::{NEXTVAL, NO_COLOCATION, Table};
 use phantom_query::scalar::{NoColumns, Scope};
@@ -74,7 +74,7 @@ pub fn has_scans_to_pin(planned: &Planned) -> bool {
 /// Whether a write may be given only the shards to which its scans are pinned. Foreign keys and global
 /// indexes need the others too.
 pub fn may_narrow(planned: &Planned) -> bool {
-    !Concerns::of_statement(&planned.query, &planned.tables).any()
+    !ForeignKeyChecks::of_statement(&planned.query, &planned.tables).any()
         && !planned.tables.iter().any(|table| table.has_global_index())
 }
 
@@ -143,7 +143,7 @@ fn can_run_in_a_shard(planned: &Planned) -> bool {
 
 /// Whether the foreign keys that a statement checks have both of their sides in one shard, or proxies there.
 fn has_colocated_keys(planned: &Planned) -> bool {
-    let concerns = Concerns::of_statement(&planned.query, &planned.tables);
+    let concerns = ForeignKeyChecks::of_statement(&planned.query, &planned.tables);
     let stays = |child: &Arc<Table>| {
         let is_written = planned.written_tables().any(|table| table.oid == child.oid);
         child.foreign_keys.iter().all(|key| {

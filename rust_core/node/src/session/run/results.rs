@@ -2,7 +2,7 @@
 
 use phantom_base::{Error, Severity};
 use phantom_mvcc::Reading;
-use phantom_txn::gateway::{Delivery, FlowEvent, Input, Owner, Spanned};
+use phantom_txn::gateway::{Delivery, FlowEvent, Input, Owner, SpanResult};
 use phantom_wire::pg::Outcome;
 
 use super::views;
@@ -47,7 +47,7 @@ impl Sessions {
             FlowEvent::Uncommitted(kept)
                 if matches!(running.procedure, Procedure::LockTables(_)) =>
             {
-                let answers = Spanned { count: kept.count, kept: vec![(running.group, *kept)] };
+                let answers = SpanResult { count: kept.count, kept: vec![(running.group, *kept)] };
                 return self.on_table_lock(services, id, answers);
             }
             FlowEvent::Spanned(it) if matches!(running.procedure, Procedure::LockTables(_)) => {

@@ -23,7 +23,7 @@ use phantom_sql::schema::StepKind;
 use phantom_sql::settings::Isolation;
 use phantom_sql::statement::Planned;
 use phantom_txn::catalog::Catalog;
-use phantom_txn::gateway::{Input, Part, Spanned};
+use phantom_txn::gateway::{Input, Part, SpanResult};
 use phantom_txn::leader::work::{Level, UncommittedResult};
 use phantom_types::CatalogView;
 use phantom_wire::pg::Outcome;
@@ -115,11 +115,11 @@ impl Session {
     pub(super) fn keep_writes(&mut self, kept: UncommittedResult) -> Outcome {
         let running = self.running.as_ref();
         let group = running.expect("a statement is running").group;
-        self.keep_spanned(Spanned { count: kept.count, kept: vec![(group, kept)] })
+        self.keep_spanned(SpanResult { count: kept.count, kept: vec![(group, kept)] })
     }
 
     /// Like `keep_writes`, for a statement that any number of leaders took part in.
-    pub(super) fn keep_spanned(&mut self, Spanned { count, kept }: Spanned) -> Outcome {
+    pub(super) fn keep_spanned(&mut self, SpanResult { count, kept }: SpanResult) -> Outcome {
         let Session { transaction, running, .. } = self;
         let running = running.as_mut().expect("a statement is running");
         let transaction = transaction.as_mut().expect("a transaction is open");

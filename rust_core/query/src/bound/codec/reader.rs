@@ -11,7 +11,7 @@ use crate::bound::{
     Aggregate, Analysis, AnalysisMode, Checked, Command, Common, Dependent, Derived, Expr,
     ExprKind, Frame, FrameEnd, Grouping, IndexFormulas, Insert, JoinKind, JoinTree, LockStrength,
     Nested, Outer, Phase, Query, Recursion, Relation, RelationNames, RowLock, Rows, SetCall,
-    SetOperation, SortKey, Subquery, SubqueryKind, Target, Test, Upsert, WhenTaken, Window,
+    SetOperation, SortKey, Subquery, SubqueryKind, Target, Test, Upsert, WaitPolicy, Window,
     WindowCall,
 };
 
@@ -166,9 +166,9 @@ impl Reader<'_> {
             other => return Err(wrong(format!("unknown lock strength {other}"))),
         };
         let taken = match self.input.u8()? {
-            0 => WhenTaken::Wait,
-            1 => WhenTaken::Skip,
-            2 => WhenTaken::Fail,
+            0 => WaitPolicy::Wait,
+            1 => WaitPolicy::Skip,
+            2 => WaitPolicy::Fail,
             other => return Err(wrong(format!("unknown lock wait policy {other}"))),
         };
         Ok(RowLock { relation, strength, taken })

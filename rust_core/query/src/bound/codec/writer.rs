@@ -7,7 +7,7 @@ use super::{FORMAT, tag};
 use crate::bound::{
     Analysis, AnalysisMode, Checked, Command, Derived, Expr, ExprKind, FrameEnd, Grouping,
     JoinKind, JoinTree, LockStrength, Nested, Phase, Query, Rows, SetOperation, SortKey,
-    SubqueryKind, Target, Test, WhenTaken, Window,
+    SubqueryKind, Target, Test, WaitPolicy, Window,
 };
 
 type Written = Result<(), minicbor::encode::Error<std::convert::Infallible>>;
@@ -468,11 +468,11 @@ fn strength_number(strength: LockStrength) -> u8 {
     }
 }
 
-fn taken_number(taken: WhenTaken) -> u8 {
+fn taken_number(taken: WaitPolicy) -> u8 {
     match taken {
-        WhenTaken::Wait => 0,
-        WhenTaken::Skip => 1,
-        WhenTaken::Fail => 2,
+        WaitPolicy::Wait => 0,
+        WaitPolicy::Skip => 1,
+        WaitPolicy::Fail => 2,
     }
 }
 

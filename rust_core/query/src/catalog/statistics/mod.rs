@@ -51,23 +51,23 @@ pub struct ColumnStatistics {
     /// The number of distinct values. If negative, it is a fraction of the row count; 0 is unknown.
     pub distinct: f32,
     /// The most common values with their frequencies, in descending order of frequency.
-    pub common: Vec<(Valued, f32)>,
+    pub common: Vec<(KeyedValue, f32)>,
     /// The bounds of an equal-frequency histogram of the other values.
-    pub bounds: Vec<Valued>,
+    pub bounds: Vec<KeyedValue>,
     /// The correlation between row order and value order, from -1 to 1.
     pub correlation: Option<f32>,
 }
 
 /// A value with its key.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Valued {
+pub struct KeyedValue {
     /// The value.
     pub value: Datum,
     /// Its key.
     pub key: Vec<u8>,
 }
 
-impl From<Datum> for Valued {
+impl From<Datum> for KeyedValue {
     fn from(value: Datum) -> Self {
         let mut key = Vec::new();
         codec::key::encode_column(&value, &mut key);
@@ -115,5 +115,5 @@ pub fn place_of(table: &Table) -> (Arc<Table>, Vec<u8>) {
         name: BY_OID.to_owned(),
         ..Table::default()
     };
-    (Arc::new(relation), Valued::from(Datum::Int8(table.oid.into())).key)
+    (Arc::new(relation), KeyedValue::from(Datum::Int8(table.oid.into())).key)
 }

@@ -13,7 +13,7 @@ use phantom_base::{Error, Result, sqlstate};
 use phantom_types::codec::row::RowLayout;
 use phantom_types::{Datum, TypeId};
 
-use super::{ColumnStatistics, Statistics, Valued};
+use super::{ColumnStatistics, KeyedValue, Statistics};
 
 /// The only format so far. Statistics in a newer format are ignored.
 const FORMAT: u32 = 1;
@@ -115,7 +115,7 @@ fn maybe<'b, T>(
 }
 
 /// Values of one type as a row with a column for each.
-fn row_of<'v>(ty: TypeId, values: impl IntoIterator<Item = &'v Valued>) -> Vec<u8> {
+fn row_of<'v>(ty: TypeId, values: impl IntoIterator<Item = &'v KeyedValue>) -> Vec<u8> {
     let values: Vec<Datum> = values.into_iter().map(|valued| valued.value.clone()).collect();
     let mut bytes = Vec::new();
     let layout = RowLayout::new(&vec![ty; values.len()]);
@@ -123,7 +123,7 @@ fn row_of<'v>(ty: TypeId, values: impl IntoIterator<Item = &'v Valued>) -> Vec<u
     bytes
 }
 
-fn values_of(ty: TypeId, row: &[u8]) -> Read<Vec<Valued>> {
+fn values_of(ty: TypeId, row: &[u8]) -> Read<Vec<KeyedValue>> {
     let wrong = |_| minicbor::decode::Error::message("values that do not decode");
     // The number of columns follows the format byte.
     let count = row.get(1..3).and_then(|count| count.try_into().ok()).map_or(0, u16::from_le_bytes);
@@ -133,7 +133,7 @@ fn values_of(ty: TypeId, row: &[u8]) -> Read<Vec<Valued>> {
     }
     let layout = RowLayout::new(&vec![ty; count]);
     let values = layout.open(row).and_then(|row| row.values(layout.defaults())).map_err(wrong)?;
-    Ok(values.into_iter().map(Valued::from).collect())
+    Ok(values.into_iter().map(KeyedValue::from).collect())
 }
 
 #[cfg(test)]

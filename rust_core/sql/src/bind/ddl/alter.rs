@@ -19,7 +19,7 @@ use super::{
 use crate::bind::stored::{defaults, domain_rules};
 use crate::bind::{Binder, inner, names, objects, words};
 use crate::schema::{
-    Action, AlterTable, Hinted, Kind, SchemaChange, TableName, Truncate, UserTypeAction,
+    Action, AlterTable, HintTarget, Kind, SchemaChange, TableName, Truncate, UserTypeAction,
 };
 use crate::statement::{Body, Utility};
 
@@ -230,16 +230,16 @@ pub(super) fn actions(
             if table.is_view() =>
         {
             let has_values = command.subtype() == At::AtSetRelOptions;
-            hints::actions(Hinted::Table, &list.items, has_values)
+            hints::actions(HintTarget::Table, &list.items, has_values)
         }
         (kind @ (At::AtSetRelOptions | At::AtResetRelOptions), Some(Node::List(list))) => {
             let has_values = kind == At::AtSetRelOptions;
             let own = table_options::actions(&list.items, has_values)?;
             let others = list.items.iter().filter(|it| !table_options::is_own(it));
-            Ok([own, hints::actions(Hinted::Table, others, has_values)?].concat())
+            Ok([own, hints::actions(HintTarget::Table, others, has_values)?].concat())
         }
         (kind @ (At::AtSetOptions | At::AtResetOptions), Some(Node::List(list))) => hints::actions(
-            Hinted::Column(command.name.clone()),
+            HintTarget::Column(command.name.clone()),
             &list.items,
             kind == At::AtSetOptions,
         ),
@@ -300,10 +300,12 @@ fn action(
         At::AtSetStatistics | At::AtSetStorage | At::AtSetCompression => {
             hints::of_column(binder, command, table)
         }
-        At::AtClusterOn => {
-            Action::SetHint(Hinted::Index(name()), Hint::CLUSTER.to_owned(), Some("t".to_owned()))
-        }
-        At::AtDropCluster => Action::SetHint(Hinted::Table, Hint::CLUSTER.to_owned(), None),
+        At::AtClusterOn => Action::SetHint(
+            HintTarget::Index(name()),
+            Hint::CLUSTER.to_owned(),
+            Some("t".to_owned()),
+        ),
+        At::AtDropCluster => Action::SetHint(HintTarget::Table, Hint::CLUSTER.to_owned(), None),
         other => return Err(absent_command("TABLE", other)),
     })
 }
@@ -370,7 +372,7 @@ fn key_actions(binder: &mut Binder<'_>, found: Constraints, table: &Table) -> Ve
         actions.push(Action::AddKey { name: name.clone(), columns: key.columns });
         if !key.parameters.is_empty() {
             actions.push(Action::SetParameters {
-                on: Hinted::Index(name),
+                on: HintTarget::Index(name),
                 parameters: key.parameters,
                 resets: false,
             });

@@ -8,7 +8,7 @@ use phantom_query::catalog::{Hint, Table};
 
 use super::table_options::is_own;
 use crate::bind::{Binder, inner, strings_of};
-use crate::schema::{Action, Hinted};
+use crate::schema::{Action, HintTarget};
 
 fn word_of(value: Option<&protobuf::Node>) -> Option<String> {
     Some(match inner(value)? {
@@ -59,7 +59,7 @@ pub(super) fn of_new_table(options: &[protobuf::Node]) -> Result<Vec<Hint>> {
 
 /// The action of `SET (..)` if it `has_values`, and of `RESET (..)` otherwise; none without options.
 pub(super) fn actions<'a>(
-    on: Hinted,
+    on: HintTarget,
     options: impl IntoIterator<Item = &'a protobuf::Node>,
     has_values: bool,
 ) -> Result<Vec<Action>> {

@@ -14,7 +14,7 @@ use super::alter::{self, absent_command, altered_kind};
 use super::retype::filling;
 use super::{check, hints, identity, partition, retype, rewrite};
 use crate::bind::{Binder, inner, words};
-use crate::schema::{Action, AlterTable, Hinted, Kind, SchemaChange, Step, TableName};
+use crate::schema::{Action, AlterTable, HintTarget, Kind, SchemaChange, Step, TableName};
 use crate::statement::Body;
 
 /// The passes, in order.
@@ -195,7 +195,7 @@ fn index_actions(
             }
             (kind @ (At::AtSetRelOptions | At::AtResetRelOptions), Some(Node::List(list))) => {
                 hints::actions(
-                    Hinted::Index(name.to_owned()),
+                    HintTarget::Index(name.to_owned()),
                     &list.items,
                     kind == At::AtSetRelOptions,
                 )?

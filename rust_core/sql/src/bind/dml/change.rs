@@ -4,7 +4,7 @@ use pg_query::protobuf;
 use pg_query::protobuf::node::Node;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, Set, sqlstate};
-use phantom_exec::Concerns;
+use phantom_exec::ForeignKeyChecks;
 use phantom_query::bound::{Command, Dependent, Expr, JoinTree, Query, Relation, Target};
 use phantom_query::catalog::{ColumnDefault, Identity, Referential, Table};
 
@@ -183,7 +183,7 @@ impl Binder<'_> {
         let target = |write: &Query| {
             let table =
                 catalog.table_by_oid(self.relations.get(usize::from(write.target))?.table)?;
-            Some((table, Concerns::of(table, &write.command)))
+            Some((table, ForeignKeyChecks::of(table, &write.command)))
         };
         let targets: Vec<_> = query.writes().filter_map(target).collect();
         let mut found: Set<u32> = Set::new();
@@ -209,7 +209,7 @@ impl Binder<'_> {
         let catalog = self.context.catalog;
         let table = |relation: &Relation| catalog.table_by_oid(relation.table).cloned();
         let tables: Vec<Arc<Table>> = query.relations.iter().filter_map(table).collect();
-        if !Concerns::of_statement(query, &tables).children {
+        if !ForeignKeyChecks::of_statement(query, &tables).children {
             return Ok(Vec::new());
         }
         let sets = |how| matches!(how, Referential::SetNull | Referential::SetDefault);

@@ -3,7 +3,7 @@
 use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, LockClauseStrength, LockWaitPolicy};
 use phantom_base::{Error, Result, sqlstate};
-use phantom_query::bound::{JoinKind, JoinTree, LockStrength, Query, RowLock, Rows, WhenTaken};
+use phantom_query::bound::{JoinKind, JoinTree, LockStrength, Query, RowLock, Rows, WaitPolicy};
 
 use crate::bind::{Binder, inner, words};
 use crate::needs::Seen;
@@ -12,7 +12,7 @@ use crate::needs::Seen;
 #[derive(Clone, Copy)]
 struct SessionRequest {
     strength: LockStrength,
-    taken: WhenTaken,
+    taken: WaitPolicy,
 }
 
 impl SessionRequest {
@@ -24,9 +24,9 @@ impl SessionRequest {
             _ => LockStrength::Update,
         };
         let taken = match clause.wait_policy() {
-            LockWaitPolicy::LockWaitSkip => WhenTaken::Skip,
-            LockWaitPolicy::LockWaitError => WhenTaken::Fail,
-            _ => WhenTaken::Wait,
+            LockWaitPolicy::LockWaitSkip => WaitPolicy::Skip,
+            LockWaitPolicy::LockWaitError => WaitPolicy::Fail,
+            _ => WaitPolicy::Wait,
         };
         Self { strength, taken }
     }

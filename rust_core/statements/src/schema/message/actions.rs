@@ -6,7 +6,7 @@ use serde::Serialize;
 
 use super::Bytes;
 use super::relations::{IndexMessage, Names};
-use crate::schema::{Action, Hinted, PolicyAction};
+use crate::schema::{Action, HintTarget, PolicyAction};
 
 #[derive(Serialize)]
 #[serde(tag = "kind", content = "fields", rename_all = "snake_case")]
@@ -19,8 +19,8 @@ pub(super) enum ActionMessage<'a> {
     SetSearchMapping { text: Option<&'a str> },
     MoveRows { old: &'a str },
     Comment { comment: Bytes },
-    SetHint { on: &'a Hinted, name: &'a str, value: Option<&'a str> },
-    SetParameters { on: &'a Hinted, parameters: &'a [(String, String)], resets: bool },
+    SetHint { on: &'a HintTarget, name: &'a str, value: Option<&'a str> },
+    SetParameters { on: &'a HintTarget, parameters: &'a [(String, String)], resets: bool },
     SetColumnHint { column: &'a str, name: &'a str, word: &'a str, fixed_type: Option<&'a str> },
     SetFiring { name: Option<&'a str>, firing: &'a str },
     EnableSecurity { is_on: bool },

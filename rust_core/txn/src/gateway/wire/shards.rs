@@ -36,7 +36,7 @@ use phantom_base::{GroupId, LogIndex, Timestamp};
 use phantom_mvcc::Own;
 use phantom_mvcc::changes::{ChangePage, ChangeRead};
 use phantom_mvcc::run::Run;
-use phantom_query::bound::WhenTaken;
+use phantom_query::bound::WaitPolicy;
 use phantom_types::SequenceValues;
 
 use super::part::{read_grant, write_grant};
@@ -52,7 +52,7 @@ use crate::leader::work::{
     TableStep,
 };
 
-const WHEN_TAKEN: [WhenTaken; 3] = [WhenTaken::Wait, WhenTaken::Skip, WhenTaken::Fail];
+const WHEN_TAKEN: [WaitPolicy; 3] = [WaitPolicy::Wait, WaitPolicy::Skip, WaitPolicy::Fail];
 
 pub fn write_request(work: &ShardWork, out: &mut Out<'_>) -> Written {
     match work {

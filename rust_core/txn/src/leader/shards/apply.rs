@@ -4,7 +4,7 @@ use phantom_base::Timestamp;
 use phantom_base::sync::Arc;
 use phantom_exec::StoredRow;
 use phantom_mvcc::COVERED;
-use phantom_query::bound::WhenTaken;
+use phantom_query::bound::WaitPolicy;
 
 use crate::leader::active::{Active, Answer, Job, Stage};
 use crate::leader::proxies::is_proxy;
@@ -29,7 +29,7 @@ impl GroupLeader {
         let (apply, waits) = active.as_apply().expect("the job applies writes");
         let owner = active.scope.owner;
         let is_taken = |key: &[u8], mode| self.admissions.is_taken(owner, key, mode);
-        let mut impatient = apply.locks.iter().filter(|lock| lock.taken != WhenTaken::Wait);
+        let mut impatient = apply.locks.iter().filter(|lock| lock.taken != WaitPolicy::Wait);
         let refused = impatient.find(|lock| is_taken(&lock.key, lock.mode)).map(|lock| lock.taken);
         let is_busy = || {
             apply.compared().any(|(key, mode)| is_taken(key, mode))
@@ -39,7 +39,7 @@ impl GroupLeader {
                     .any(|(key, mode)| is_taken(key, *mode))
         };
         match refused {
-            Some(WhenTaken::Skip) => self.send_verdict(context, request, Verdict::Skipped),
+            Some(WaitPolicy::Skip) => self.send_verdict(context, request, Verdict::Skipped),
             Some(_) => self.fail(context, request, not_available(&apply.nowait_table)),
             None if !waits && is_busy() => self.send_verdict(context, request, Verdict::Busy),
             None => self.lock(context, request),

@@ -9,7 +9,7 @@ use phantom_base::read_gate::Raised;
 use phantom_base::sync::Arc;
 use phantom_base::{Map, Timestamp, mark, mutant};
 use phantom_mvcc::{Admissions, DecidedRows, Mode, Owner, View};
-use phantom_query::bound::WhenTaken;
+use phantom_query::bound::WaitPolicy;
 use phantom_replication::entry::TxnId;
 
 use crate::commit_records::{Part, Record};
@@ -172,7 +172,7 @@ impl PreparedParts {
         let is_impatient = match &active.job {
             Job::Advisory(Advisory { ask: AdvisoryAsk::Take { waits, .. }, .. }) => !waits,
             Job::Shard(ShardWork::Apply(apply, waits)) => {
-                !waits || apply.locks.iter().any(|lock| lock.taken != WhenTaken::Wait)
+                !waits || apply.locks.iter().any(|lock| lock.taken != WaitPolicy::Wait)
             }
             _ => active.taken_row(admissions).is_some(),
         };

@@ -14,7 +14,7 @@
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, GroupId, Set, Timestamp, mark, mutant, sqlstate};
-use phantom_mvcc::{Admissions, Asked, Mode, Owner};
+use phantom_mvcc::{Admissions, LockOutcome, Mode, Owner};
 use phantom_raft::Outcome;
 use phantom_replication::entry::{BoundTable, NewEntry, TxnId};
 use phantom_replication::features::TABLE_QUEUES;
@@ -245,7 +245,7 @@ impl GroupLeader {
             let locks =
                 if mutant!("prepared_locks_lost") { Vec::new() } else { part.locks.clone() };
             let locked = self.admissions.lock(request, owner, locks);
-            assert_eq!(locked, Asked::Held, "prepared parts do not conflict with each other");
+            assert_eq!(locked, LockOutcome::Held, "prepared parts do not conflict with each other");
             let is_wide = blocks_all_reads(part) || part.has_unlisted_locks();
             self.admissions.proposed(owner, prepared.record.stamp, is_wide);
             intents.extend(&part.intents);

@@ -11,7 +11,7 @@
 //! - Gates only order requests. The locks on schema keys exclude them.
 
 use phantom_base::{Map, Set, Timestamp, mark};
-use phantom_mvcc::{Admissions, Asked, Mode, Owner};
+use phantom_mvcc::{Admissions, LockOutcome, Mode, Owner};
 
 use super::began;
 use super::locks::lost_locks;
@@ -204,10 +204,10 @@ impl GroupLeader {
         let owner = self.active[request].scope.owner;
         let asked = self.admissions.lock(request, owner, locks);
         match asked {
-            Asked::Held => self.freed.push_back(request),
-            Asked::Waits => self.begin_to_wait(context, request),
-            Asked::Deadlock => self.on_deadlock(context, request),
+            LockOutcome::Held => self.freed.push_back(request),
+            LockOutcome::Waits => self.begin_to_wait(context, request),
+            LockOutcome::Deadlock => self.on_deadlock(context, request),
         }
-        asked == Asked::Waits
+        asked == LockOutcome::Waits
     }
 }

@@ -17,8 +17,8 @@ use phantom_exec::{RowWrite, concurrent_update};
 use phantom_lsm::Keyspace;
 use phantom_mvcc::key::{DATA, RelationId, value_of};
 use phantom_mvcc::run::Run;
-use phantom_mvcc::{Asked, Fate, Mode, Own, SortedKeys};
-use phantom_query::bound::WhenTaken;
+use phantom_mvcc::{Fate, LockOutcome, Mode, Own, SortedKeys};
+use phantom_query::bound::WaitPolicy;
 use phantom_query::catalog::FIRST_USER_OID;
 use phantom_raft::Outcome;
 use phantom_replication::entry::{BoundTable, NewEntry, TxnId};
@@ -117,12 +117,12 @@ impl Active {
     fn nowait_table(&self) -> Option<String> {
         match &self.job {
             Job::Point(job) => {
-                let is_nowait = job.lock().is_some_and(|lock| lock.taken == WhenTaken::Fail);
+                let is_nowait = job.lock().is_some_and(|lock| lock.taken == WaitPolicy::Fail);
                 let table = job.tables().first().filter(|_| is_nowait || job.watches_locks());
                 table.map(|table| table.name.clone())
             }
             Job::Steps(job) => {
-                let row = job.locks().iter().find(|row| row.taken == WhenTaken::Fail)?;
+                let row = job.locks().iter().find(|row| row.taken == WaitPolicy::Fail)?;
                 Some(row.table.name.clone())
             }
             Job::Shard(ShardWork::Apply(apply, _)) => {
@@ -322,7 +322,7 @@ impl GroupLeader {
         active.stage = Stage::Writing(written, then);
         context.shared.horizon.set_fate(group, at, Fate::Pending);
         let locked = self.admissions.lock(request, owner, vec![(key_of_intents(at), Mode::Update)]);
-        assert_eq!(locked, Asked::Held, "new intents cannot be locked already");
+        assert_eq!(locked, LockOutcome::Held, "new intents cannot be locked already");
         context.effects.push_back(Effect::Propose(group, request, entry));
     }
 

@@ -4,7 +4,7 @@ use phantom_base::sync::Arc;
 use phantom_base::{Error, GroupId, Nanos, sqlstate};
 use phantom_mvcc::key::set_of_group;
 use phantom_mvcc::{Admissions, Mode};
-use phantom_query::bound::{LockStrength, WhenTaken};
+use phantom_query::bound::{LockStrength, WaitPolicy};
 use phantom_query::catalog::Table;
 use phantom_sql::statement::Planned;
 
@@ -36,20 +36,20 @@ impl Active {
     pub(in crate::leader) fn taken_row(
         &self,
         admissions: &Admissions,
-    ) -> Option<(WhenTaken, Arc<Table>)> {
+    ) -> Option<(WaitPolicy, Arc<Table>)> {
         let owner = self.scope.owner;
         let is_taken = |table: &Table, key: &[u8], strength| {
             admissions.is_taken(owner, &whole_key_of(table, key), mode_of(strength))
         };
         match &self.job {
             Job::Point(job) => {
-                let lock = job.lock().filter(|lock| lock.taken == WhenTaken::Fail)?;
+                let lock = job.lock().filter(|lock| lock.taken == WaitPolicy::Fail)?;
                 let table = job.tables().first()?;
                 let is_taken = job.keys().iter().any(|key| is_taken(table, key, lock.strength));
                 is_taken.then(|| (lock.taken, Arc::clone(table)))
             }
             Job::Steps(job) => {
-                let mut locks = job.locks().iter().filter(|row| row.taken != WhenTaken::Wait);
+                let mut locks = job.locks().iter().filter(|row| row.taken != WaitPolicy::Wait);
                 let taken = locks.find(|row| is_taken(&row.table, &row.key, row.strength))?;
                 Some((taken.taken, Arc::clone(&taken.table)))
             }
@@ -65,7 +65,7 @@ impl Active {
         planned: &Planned,
     ) -> TakenRows {
         let owner = self.scope.owner;
-        let skips = planned.locks.iter().filter(|lock| lock.taken == WhenTaken::Skip);
+        let skips = planned.locks.iter().filter(|lock| lock.taken == WaitPolicy::Skip);
         let mut taken = TakenRows::new();
         for table in skips.filter_map(|lock| planned.tables.get(usize::from(lock.relation))) {
             let relation = relation_in(set_of_group(group), table);

@@ -5,7 +5,7 @@ use phantom_base::{GroupId, LogIndex, Timestamp};
 use phantom_mvcc::changes::{ChangePage, ChangeRead};
 use phantom_mvcc::run::Run;
 use phantom_mvcc::{COVERED, Mode, Own};
-use phantom_query::bound::WhenTaken;
+use phantom_query::bound::WaitPolicy;
 use phantom_replication::entry::{BoundTable, TxnId};
 use phantom_types::SequenceValues;
 
@@ -153,7 +153,7 @@ pub struct RowLock {
     /// The mode of the lock.
     pub mode: Mode,
     /// The action to take if another transaction holds the lock.
-    pub taken: WhenTaken,
+    pub taken: WaitPolicy,
 }
 
 impl RowLock {

@@ -68,7 +68,7 @@ use crate::intent_records::RecordWatcher;
 use crate::leader::work::{Grant, Held, Origin, Reply, Rows, UncommittedResult};
 use crate::leader::{
     ABORTS, Context, Effect, GroupLeader, Input, KEY_SLOTS, LeaseReads, READY, ReadClock, Replica,
-    Shared, Task, Turn, Worked, schema_key_in,
+    Shared, Task, TaskOutput, Turn, schema_key_in,
 };
 use words::{fragment, refusal, shown};
 
@@ -144,7 +144,7 @@ pub struct LeaderScene {
     replica: FakeReplica,
     effects: VecDeque<Effect>,
     tasks: Map<u64, Task>,
-    worked: Map<u64, Worked>,
+    worked: Map<u64, TaskOutput>,
     entries: Map<u64, NewEntry>,
     index: u64,
     term: u64,
@@ -444,7 +444,7 @@ fn batch_of(entry: &NewEntry) -> BatchBody<'_> {
 }
 
 /// Runs a task to its end; returns its result and its number of turns.
-fn ended(mut task: Task) -> (Worked, usize) {
+fn ended(mut task: Task) -> (TaskOutput, usize) {
     for turns in 1.. {
         match task.turn() {
             Turn::Again(rest) => task = rest,

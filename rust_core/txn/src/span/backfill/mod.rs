@@ -41,7 +41,7 @@ use self::pass::Pass;
 pub use self::switch::Switch;
 use self::switch::Switching;
 use super::{Flows, Wait};
-use crate::gateway::{FillPhase, FlowEvent, Spanned};
+use crate::gateway::{FillPhase, FlowEvent, SpanResult};
 use crate::leader::work::{
     Call, FlowId, Level, Query, RowCounts, ShardReply, ShardWork, UncommittedResult, Verdict, Work,
 };
@@ -71,7 +71,7 @@ enum Step {
 }
 
 /// The result of a job's work on a SQL worker.
-pub enum Worked {
+pub enum TaskOutput {
     /// A fill with its formulas.
     Bound(Result<Fill>),
     /// A pass that has consumed its pages, and the requests that it has made of them.
@@ -181,7 +181,7 @@ impl Backfill {
             self.steps.pop_front();
         }
         let kept = std::mem::take(&mut self.kept).into_iter().collect();
-        flows.end(FlowEvent::Spanned(Box::new(Spanned { count: 0, kept })));
+        flows.end(FlowEvent::Spanned(Box::new(SpanResult { count: 0, kept })));
     }
 
     /// Reports a step that has begun to the session.
@@ -217,7 +217,7 @@ impl Backfill {
         if is_needed {
             work(flows, move || {
                 let formulas = contain("binder", || index_formulas(&catalog, &fill.source));
-                Worked::Bound(formulas.map(|formulas| Fill { formulas, ..fill }))
+                TaskOutput::Bound(formulas.map(|formulas| Fill { formulas, ..fill }))
             });
         }
         is_needed
@@ -408,16 +408,16 @@ impl Backfill {
         let mut pass = self.pass.take().expect("a pass is active");
         work(flows, move || {
             let requests = contain("executor", || pass.run());
-            Worked::Passed(pass, requests)
+            TaskOutput::Passed(pass, requests)
         });
     }
 
     /// Takes a worker's result.
-    pub(super) fn worked(&mut self, worked: Worked, flows: &mut Flows<'_, '_>) -> Result<()> {
+    pub(super) fn worked(&mut self, worked: TaskOutput, flows: &mut Flows<'_, '_>) -> Result<()> {
         match (worked, self.steps.front()) {
-            (Worked::Bound(bound), Some(Step::Bind(fill))) => self.fills[*fill] = bound?,
-            (Worked::Bound(_), _) => unreachable!("a step waits for its worker"),
-            (Worked::Passed(pass, requests), _) => {
+            (TaskOutput::Bound(bound), Some(Step::Bind(fill))) => self.fills[*fill] = bound?,
+            (TaskOutput::Bound(_), _) => unreachable!("a step waits for its worker"),
+            (TaskOutput::Passed(pass, requests), _) => {
                 let rows = pass.rows();
                 flows.notify(FlowEvent::Progress(RowCounts {
                     group: 0,
@@ -443,7 +443,7 @@ fn read_at(flows: &mut Flows<'_, '_>, snapshot: Option<Timestamp>) {
 }
 
 /// Runs a task on a SQL worker, and passes its result to `Backfill::worked`.
-fn work(flows: &Flows<'_, '_>, task: impl FnOnce() -> Worked + Send + 'static) {
+fn work(flows: &Flows<'_, '_>, task: impl FnOnce() -> TaskOutput + Send + 'static) {
     let (id, results) = (flows.id, flows.queues.backfilled.clone());
     flows.context.node.runtime.submit(Pool::Sql, Box::new(move || results.post((id, task()))));
 }

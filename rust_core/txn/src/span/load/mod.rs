@@ -23,11 +23,11 @@ use phantom_exec::Chunk;
 use phantom_types::{SequenceValues, Share};
 
 use self::parsing::Parsing;
-pub(super) use self::parsing::Worked;
+pub(super) use self::parsing::TaskOutput;
 pub use self::parsing::split_off;
 use self::writing::Writing;
 use super::{Event, Flows, Query};
-use crate::gateway::{FlowEvent, Loaded, Round, Spanned};
+use crate::gateway::{FlowEvent, Loaded, Round, SpanResult};
 use crate::leader::is_stale_schema;
 use crate::leader::work::{ShardReply, ShardWork, Work};
 
@@ -65,7 +65,7 @@ pub struct Load {
     parsing: Option<Parsing>,
     parsed: Option<Round>,
     writing: Option<Writing>,
-    written: Option<Spanned>,
+    written: Option<SpanResult>,
 }
 
 impl Load {
@@ -82,7 +82,7 @@ impl Load {
             parsing: None,
             parsed: None,
             writing: None,
-            written: Some(Spanned { count: 0, kept: Vec::new() }),
+            written: Some(SpanResult { count: 0, kept: Vec::new() }),
         }
     }
 
@@ -142,15 +142,15 @@ impl Load {
         self.parsing = Some(Parsing::new(&self.query, chunks, values, memory));
     }
 
-    fn worked(&mut self, worked: Result<Worked>, flows: &Flows<'_, '_>) {
+    fn worked(&mut self, worked: Result<TaskOutput>, flows: &Flows<'_, '_>) {
         let Some(parsing) = &mut self.parsing else { return };
         match worked {
-            Ok(Worked::Encoded(position, chunk)) => {
+            Ok(TaskOutput::Encoded(position, chunk)) => {
                 // An entry may be twice as large as a write buffer.
                 let part_bytes = flows.context.node.intents_from_bytes / 2 * 3;
                 parsing.add((position, chunk), part_bytes.max(1), flows);
             }
-            Ok(Worked::Merged(round)) => (self.parsing, self.parsed) = (None, Some(round)),
+            Ok(TaskOutput::Merged(round)) => (self.parsing, self.parsed) = (None, Some(round)),
             Err(_) => {
                 mark!("a_chunk_of_a_load_has_failed");
                 self.parsing = None;

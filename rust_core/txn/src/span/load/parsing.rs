@@ -18,7 +18,7 @@ use crate::span::{Flows, Query, Wait};
 const CHUNKS_PER_WORKER: usize = 2;
 
 /// A worker's result.
-pub enum Worked {
+pub enum TaskOutput {
     /// The writes of the chunk at this position.
     Encoded(usize, Encoded),
     /// The writes of all chunks.
@@ -77,7 +77,9 @@ impl Parsing {
             let mut encoder = Encoder::new(input, chunk, Arc::clone(&self.storage));
             let position = self.submitted;
             self.submitted += 1;
-            self.run(flows, move || Ok(encoder.step()?.map(|it| Worked::Encoded(position, it))));
+            self.run(flows, move || {
+                Ok(encoder.step()?.map(|it| TaskOutput::Encoded(position, it)))
+            });
         }
     }
 
@@ -123,7 +125,7 @@ impl Parsing {
             self.submitted = 0;
             let chunks = std::mem::take(&mut self.encoded).into_values().collect();
             let mut merger = Merger::new(chunks, part_bytes, self.memory.share());
-            self.run(flows, move || Ok(merger.step()?.map(Worked::Merged)));
+            self.run(flows, move || Ok(merger.step()?.map(TaskOutput::Merged)));
         }
     }
 
@@ -131,7 +133,7 @@ impl Parsing {
     fn run(
         &self,
         flows: &Flows<'_, '_>,
-        mut step: impl FnMut() -> Result<Option<Worked>> + Send + 'static,
+        mut step: impl FnMut() -> Result<Option<TaskOutput>> + Send + 'static,
     ) {
         let (results, job) = (flows.queues.loaded.clone(), flows.id);
         let is_cancelled = Arc::clone(&self.is_cancelled);

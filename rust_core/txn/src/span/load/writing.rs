@@ -4,7 +4,7 @@ use phantom_base::sync::Arc;
 use phantom_base::{GroupId, Map};
 use phantom_mvcc::{Mode, Own, SortedKeys};
 
-use crate::gateway::{Round, RoundPart, Spanned};
+use crate::gateway::{Round, RoundPart, SpanResult};
 use crate::leader::work::{
     Apply, ApplyAction, FlowId, ShardWork, UncommittedResult, Verdict, Work,
 };
@@ -70,13 +70,13 @@ impl Writing {
     }
 
     /// Ends the round once no part is in flight. If a leader has refused one, undoes all and returns `None`.
-    pub fn finish(self, flows: &mut Flows<'_, '_>) -> Option<Spanned> {
+    pub fn finish(self, flows: &mut Flows<'_, '_>) -> Option<SpanResult> {
         if self.is_refused {
             flows.undo(self.first_flow);
             return None;
         }
         flows.report_sequences(self.round.drawn);
-        Some(Spanned { count: self.round.count, kept: self.kept })
+        Some(SpanResult { count: self.round.count, kept: self.kept })
     }
 }
 

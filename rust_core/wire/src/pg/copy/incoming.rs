@@ -4,7 +4,7 @@ use phantom_base::panics::contain;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, Set};
 use phantom_exec::Chunk;
-use phantom_routines::Course;
+use phantom_routines::StatementShare;
 use phantom_sql::copy::{Copy, CopyWith};
 use phantom_sql::schema::{Step, foreign_keys};
 use phantom_sql::settings::{Constraints, Settings};
@@ -70,14 +70,14 @@ pub(super) enum CopyAction {
     Insert {
         insert: Arc<Prepared>,
         values: Vec<Datum>,
-        course: Course,
+        course: StatementShare,
     },
     CheckKeys(Step),
     /// Fire the AFTER triggers of an INSERT, for all rows and for the statement.
     Fire {
         insert: Arc<Prepared>,
         events: Vec<RowEvent>,
-        course: Course,
+        course: StatementShare,
     },
     /// Report this number of rows.
     Finish(u64),
@@ -337,7 +337,7 @@ impl Incoming {
         self.inserted = Lines { first: self.inserted.last + 1, last: self.reader.lines() };
         let next = Vec::with_capacity(self.values.len());
         let values = std::mem::replace(&mut self.values, next);
-        CopyAction::Insert { insert, values, course: Course::Batch { is_first } }
+        CopyAction::Insert { insert, values, course: StatementShare::Batch { is_first } }
     }
 
     /// Enters the last stage. Only a staged INSERT has triggers.
@@ -351,7 +351,7 @@ impl Incoming {
         if !matches!(insert.body, Body::Staged(_)) {
             return self.advance(settings, times);
         }
-        let course = Course::End { is_first: self.inserted.last == 0 };
+        let course = StatementShare::End { is_first: self.inserted.last == 0 };
         Ok(CopyAction::Fire { insert, events: std::mem::take(&mut self.events), course })
     }
 

@@ -16,7 +16,7 @@ use std::collections::VecDeque;
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Result, Set};
-use phantom_query::bound::{Dependent, IndexFormulas, LockStrength, Query, WhenTaken};
+use phantom_query::bound::{Dependent, IndexFormulas, LockStrength, Query, WaitPolicy};
 use phantom_query::catalog::{ForeignKey, Index, Referential, Table};
 use phantom_query::equality::refers_directly;
 use phantom_query::scalar::{NoColumns, Scope};
@@ -28,7 +28,7 @@ use crate::entries::Holder;
 use crate::errors::{concurrent_update, duplicate_key};
 use crate::events::event;
 use crate::foreign::{
-    Concerns, ParentKey, is_deferred, missing_parent, mixed_nulls, still_referenced,
+    ForeignKeyChecks, ParentKey, is_deferred, missing_parent, mixed_nulls, still_referenced,
 };
 use crate::keys::updated_key;
 use crate::memory::Reservation;
@@ -129,7 +129,7 @@ impl References {
         let deferred = keys.filter(|key| defers && is_deferred(key, &query.switched));
         Self {
             writer,
-            affects_children: Concerns::of_statement(query, tables).children,
+            affects_children: ForeignKeyChecks::of_statement(query, tables).children,
             tables: tables.iter().map(|table| (table.oid, Arc::clone(table))).collect(),
             formulas: Arc::clone(formulas),
             dependents: query.dependents.iter().map(|of| (of.table, of.clone())).collect(),
@@ -615,7 +615,7 @@ impl References {
                 key: key.into(),
                 version: None,
                 strength: LockStrength::KeyShare,
-                taken: WhenTaken::Wait,
+                taken: WaitPolicy::Wait,
             });
         }
         Ok(is_stored)

@@ -7,7 +7,7 @@ use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, Set, sqlstate};
 use phantom_query::bound::{
     Command, Common, Expr, ExprKind, Insert, JoinTree, LockStrength, Query, ROW_KEY, RowLock, Rows,
-    Upsert, WhenTaken,
+    Upsert, WaitPolicy,
 };
 use phantom_query::catalog::Table;
 use phantom_types::TypeId;
@@ -470,7 +470,7 @@ impl RowChange {
     fn lock(&self, relation: u16) -> RowLock {
         let is_update = self.event == Event::Update;
         let strength = if is_update { LockStrength::NoKeyUpdate } else { LockStrength::Update };
-        RowLock { relation, strength, taken: WhenTaken::Wait }
+        RowLock { relation, strength, taken: WaitPolicy::Wait }
     }
 
     fn hidden_key(&self, target: u16) -> Option<Expr> {
