@@ -265,7 +265,7 @@ pub fn encode_clock(event: ClockEvent) -> Vec<u8> {
     let (what, ns) = match event {
         ClockEvent::Waits { wait_ns } => ("waits", wait_ns),
         ClockEvent::Starts { wait_ns } => ("starts", wait_ns),
-        ClockEvent::StateReads => ("asks", 0),
+        ClockEvent::Asks => ("asks", 0),
         ClockEvent::Settled => ("settled", 0),
         ClockEvent::Forward { by_ns } => ("forward", by_ns),
     };

@@ -319,7 +319,7 @@ impl<'a> Binder<'a> {
         }
         let message = "the statement is too complex";
         Err(Error::new(sqlstate::STATEMENT_TOO_COMPLEX, message)
-            .with_detail("Its IN, BETWEEN and CASE repeat operands that repeat theirs.")
+            .with_detail("Nested IN, BETWEEN and CASE expressions copy their operands too often.")
             .with_hint("Compare columns instead of such expressions."))
     }
 

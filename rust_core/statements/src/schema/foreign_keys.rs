@@ -247,7 +247,7 @@ impl TableOutline {
             let label = if n == 0 { "fkey".to_owned() } else { format!("fkey{n}") };
             object_name(table, &columns, &label)
         });
-        Ok(names.find(|name| !self.taken.contains(name)).expect("some number is free"))
+        Ok(names.find(|name| !self.taken.contains(name)).expect("some numbered name is unused"))
     }
 }
 

@@ -167,7 +167,7 @@ impl NewIndex {
             let numbered = (1..).map(|n| format!("{name}{n}"));
             let mut free =
                 [name.clone()].into_iter().chain(numbered).filter(|it| !names.contains(it));
-            let free = free.next().expect("some number is free");
+            let free = free.next().expect("some numbered name is unused");
             names.push(free);
         }
         names

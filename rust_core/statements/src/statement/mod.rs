@@ -575,12 +575,12 @@ impl Prepared {
     /// Whether it only computes expressions from its parameters, so that the interpreter can evaluate it itself.
     pub fn is_inline(&self) -> bool {
         let Body::Query(planned) = &self.body else { return false };
-        let is_alone = planned.tables.is_empty()
+        let is_self_contained = planned.tables.is_empty()
             && planned.sequences.is_empty()
             && self.cluster_call.is_none();
         let asks = planned.asks.session || planned.asks.catalog || planned.has_internal_requests;
         planned.point.is_some()
-            && is_alone
+            && is_self_contained
             && !asks
             && !planned.query.draws()
             && self.plan_error.is_none()

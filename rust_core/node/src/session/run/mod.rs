@@ -404,7 +404,8 @@ impl Sessions {
         let explained = planned.explained.as_ref().filter(|_| running.plan.is_some());
         let planned = explained.unwrap_or(planned);
         if let Some(table) = planned.tables.iter().find(|table| is_live(table)) {
-            let error = Error::unsupported(format!("{} beside other tables", table.name));
+            let error =
+                Error::unsupported(format!("{} in a query that reads other tables", table.name));
             return self.fail_running(services, id, error);
         }
         let call = Call::Local { planned: planned.clone(), parameters: running.parameters.clone() };

@@ -222,7 +222,7 @@ pub(super) fn index_formula(
         Formula { text: shown(&bound, false, &names), shown: shown(&bound, true, &names) };
     // Bind the stored text again, since later writes will evaluate that.
     let Ok(expr) = formulas::bound_formula(binder, table, &formula, clause) else {
-        let what = format!("an expression that cannot be read again in an {one}");
+        let what = format!("storing this expression in an {one}");
         return Err(binder.unsupported(location_of(node), what));
     };
     Ok(Over { expr, collation, is_call: is_call(&bound), formula })
@@ -262,7 +262,7 @@ fn check_collation(own: Collation, wanted: Collation) -> Result<()> {
     if own == wanted {
         return Ok(());
     }
-    Err(Error::unsupported("an index with a COLLATE of its own"))
+    Err(Error::unsupported("an index key whose collation differs from its column's"))
 }
 
 /// Finds a cast to text whose output depends on settings, although PostgreSQL treats it as

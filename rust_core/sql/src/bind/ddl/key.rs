@@ -30,7 +30,7 @@ pub(super) fn free_name(
     };
     let labels = [label.to_owned()].into_iter().chain((1..).map(|n| format!("{label}{n}")));
     let mut names = labels.map(|label| object_name(&draft.name, column, &label));
-    names.find(|name| !is_taken(name)).expect("some number is free")
+    names.find(|name| !is_taken(name)).expect("some numbered name is unused")
 }
 
 /// The table that a foreign key refers to. A bare name may mean the table that is being created.

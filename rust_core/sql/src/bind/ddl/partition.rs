@@ -266,7 +266,7 @@ pub(super) fn set_partition(
     parent: &Table,
 ) -> Result<Action> {
     let Some(Node::PartitionCmd(command)) = inner(command.def.as_deref()) else {
-        unreachable!("the grammar gives one")
+        unreachable!("the command names a partition")
     };
     let (catalog, of) = (binder.context.catalog, &parent.name);
     if parent.partitioning.is_none() {

@@ -39,8 +39,10 @@ pub(in crate::bind) fn policy_statement(
             let table = trigger::triggered(binder, it.table.as_ref())?;
             let command =
                 Policy::COMMANDS.iter().find(|(_, word)| word.eq_ignore_ascii_case(&it.cmd_name));
-            let (name, command) =
-                (it.policy_name.clone(), command.expect("the grammar has no other").0.to_owned());
+            let (name, command) = (
+                it.policy_name.clone(),
+                command.expect("a policy's command is known").0.to_owned(),
+            );
             let policy =
                 Policy { name, command, is_permissive: it.permissive, ..Policy::default() };
             let clauses =

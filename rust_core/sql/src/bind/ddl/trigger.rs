@@ -124,7 +124,8 @@ fn updated_columns(create: &CreateTrigStmt, table: &Table) -> Result<Vec<usize>>
 /// `None` for any other. It is the text as written, with numbers for the columns that it names.
 fn with_whole_rows(text: &str, table: &Table) -> Result<Option<Formula>> {
     let tokens = pg_query::scan_tokens(text);
-    let tokens = tokens.map_err(|error| Error::internal(format!("a condition: {error}")))?;
+    let tokens =
+        tokens.map_err(|error| Error::internal(format!("cannot deparse a condition: {error}")))?;
     let offset = |at: i32| usize::try_from(at).unwrap_or(0);
     let spans: Vec<_> = tokens.iter().map(|it| offset(it.start)..offset(it.end)).collect();
     let word = |at: usize| spans.get(at).and_then(|it| text.get(it.clone())).unwrap_or_default();
@@ -304,7 +305,7 @@ fn trigger_condition(
         }
         Some(formula) => formula,
         None if binder.dependencies.asks_session => {
-            let what = "the role or the schema of a session in a trigger's WHEN";
+            let what = "the session's role or schema in a trigger's WHEN";
             return Err(binder.unsupported(location, what).with_hint("Test it in the function."));
         }
         None => {
@@ -316,7 +317,7 @@ fn trigger_condition(
         .and_then(|it| over_old_and_new(binder, &it, table))
         .is_err()
     {
-        let what = "a condition that cannot be read again in a trigger's WHEN";
+        let what = "storing this condition in a trigger's WHEN";
         return Err(binder.unsupported(location, what));
     }
     Ok(formula)

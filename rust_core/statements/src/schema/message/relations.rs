@@ -272,7 +272,8 @@ impl<'a> Names<'a> {
         let mut free = names.filter(|name| {
             self.freed.contains(name) || self.catalog.relation_oid(schema, name).is_none()
         });
-        let free = free.find(|name| !self.taken.contains(name)).expect("some number is free");
+        let free =
+            free.find(|name| !self.taken.contains(name)).expect("some numbered name is unused");
         self.taken.push(free.clone());
         free
     }

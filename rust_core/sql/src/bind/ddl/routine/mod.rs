@@ -81,13 +81,13 @@ fn routine_action(
             )?)
         }
         Node::AlterOwnerStmt(alter) => {
-            let owner = alter.newowner.as_ref().expect("OWNER TO names one");
+            let owner = alter.newowner.as_ref().expect("OWNER TO has a role");
             RoutineAction::SetOwner(objects::existing_role(binder, owner)?.name.clone())
         }
         Node::CommentStmt(it) => {
             RoutineAction::Comment(Some(it.comment.clone()).filter(|text| !text.is_empty()))
         }
-        _ => unreachable!("the caller matched it"),
+        _ => unreachable!("the caller matched the variant"),
     })
 }
 

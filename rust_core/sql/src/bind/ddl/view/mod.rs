@@ -30,7 +30,7 @@ pub(in crate::bind) fn create_view(
 }
 
 fn new_view(binder: &mut Binder<'_>, create: &protobuf::ViewStmt) -> Result<CreateView> {
-    let range = create.view.as_ref().expect("CREATE VIEW names one");
+    let range = create.view.as_ref().expect("CREATE VIEW has a name");
     if create.with_check_option() > ViewCheckOption::NoCheckOption {
         return Err(Error::unsupported("WITH CHECK OPTION"));
     }
@@ -111,7 +111,7 @@ fn view_text(binder: &mut Binder<'_>, literals: &Literals) -> Result<String> {
     };
     let query = query.expect("the grammar gives a query");
     let text = query.deparse(DeparseOptions::default());
-    text.map_err(|error| Error::internal(format!("a query: {error}")))
+    text.map_err(|error| Error::internal(format!("cannot deparse a query: {error}")))
 }
 
 /// The bound statement with every table name qualified, because unqualified names could resolve
