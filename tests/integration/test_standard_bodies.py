@@ -51,8 +51,7 @@ def test_a_call_fails_until_the_body_is_bound_to_the_new_names(db, change):
         "ALTER TABLE t ALTER b TYPE text",
         "ALTER TABLE t ALTER k TYPE bigint, ALTER a TYPE smallint",
         "ALTER TABLE t DROP b; ALTER TABLE t ADD b int",
-        "ALTER FUNCTION lookup RENAME TO other; SELECT other(1);"
-        "ALTER FUNCTION other RENAME TO lookup",
+        "ALTER FUNCTION lookup RENAME TO f; SELECT f(1); ALTER FUNCTION f RENAME TO lookup",
         "SELECT create_distributed_table('t', 'k', shard_count => 2)",
     ],
 )

@@ -89,7 +89,7 @@ def check_calls(node):
 
 
 def check_system_relations(node):
-    """Join each system view that the node knows with a table; its leader may have another release."""
+    """Join each of a node's system views with a table, whose leader may have another release."""
     listing = "SELECT oid::regclass FROM pg_class WHERE relkind = 'v' AND oid < 16384"
     counts = Counter()
     with Frontend.connect(node.pg.port) as db, session(node) as other:
