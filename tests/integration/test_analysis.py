@@ -12,7 +12,7 @@ from phantomdb.tools.processes import Cluster, NodeProcess
 OPTIONS = "ANALYZE, TIMING OFF, SUMMARY OFF"
 
 
-@pytest.fixture(scope="module")
+@pytest.fixture
 def nodes(shared_cluster: Cluster) -> Iterator[list[NodeProcess]]:
     """Give three nodes with a table of 1,000 rows; one of them leads it."""
     with session(shared_cluster.nodes[0]) as db:

@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 from kit.cluster import running_cluster
+from kit.databases import fresh_database
 
 from phantomdb.tools.processes import NodeProcess
 
@@ -86,10 +87,12 @@ ASK = (
 )
 
 
-def run(program: str, port: int, *arguments: str, given: str | None = None) -> str:
+def run(
+    program: str, port: int, *arguments: str, given: str | None = None, database: str = "postgres"
+) -> str:
     """Run a client; returns what it prints, and fails with what it complains about."""
     connection = ["-h", "127.0.0.1", "-p", str(port), "-U", "postgres"]
-    command = [program, *connection, *arguments, "postgres"]
+    command = [program, *connection, *arguments, database]
     done = subprocess.run(
         command, input=given, check=False, capture_output=True, text=True, timeout=60
     )
@@ -97,15 +100,26 @@ def run(program: str, port: int, *arguments: str, given: str | None = None) -> s
     return done.stdout
 
 
-def psql(port: int, text: str) -> None:
+def psql(port: int, text: str, database: str = "postgres") -> None:
     """Run a script, which must not fail."""
-    run("psql", port, "-X", "-q", "-v", "ON_ERROR_STOP=1", "-o", "/dev/null", given=text)
+    run(
+        "psql",
+        port,
+        "-X",
+        "-q",
+        "-v",
+        "ON_ERROR_STOP=1",
+        "-o",
+        "/dev/null",
+        given=text,
+        database=database,
+    )
 
 
-def dump(port: int, *options: str) -> str:
+def dump(port: int, *options: str, database: str = "postgres") -> str:
     """Return a dump without what it says of versions."""
     of_this_run = ("-- Dumped", r"\restrict", r"\unrestrict")
-    lines = run("pg_dump", port, *options).splitlines()
+    lines = run("pg_dump", port, *options, database=database).splitlines()
     return "\n".join(line for line in lines if not line.startswith(of_this_run))
 
 
@@ -140,10 +154,8 @@ def test_a_dump_makes_the_same_database_elsewhere(
 
 
 def test_what_postgresql_has_dumped_is_restored(oracle: int, empty: int) -> None:
-    try:
-        psql(oracle, DATABASE)
-        dumped = dump(oracle)
-        psql(empty, dumped)
-        assert dump(empty) == dumped
-    finally:
-        psql(oracle, f"SET client_min_messages = error; {DROP.format('IF EXISTS')}")
+    with fresh_database(oracle) as database:
+        psql(oracle, DATABASE, database.name)
+        dumped = dump(oracle, database=database.name)
+    psql(empty, dumped)
+    assert dump(empty) == dumped
