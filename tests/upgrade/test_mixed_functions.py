@@ -29,7 +29,7 @@ NEWER = [
     "CREATE DOMAIN opening AS timetz",
     "ALTER TABLE mixed ALTER x SET DEFAULT to_number('1', '9')",
     "ALTER TABLE mixed ADD CHECK (to_number(name, 'L9') > 0) NOT VALID",
-    "CREATE VIEW amounts AS SELECT to_number(name, 'L9') FROM mixed",
+    "CREATE VIEW parsed_names AS SELECT to_number(name, 'L9') FROM mixed",
     "CREATE POLICY early ON mixed USING (CURRENT_TIME < '12:00+00')",
 ]
 #: These bind to calls that older nodes know.

@@ -133,11 +133,13 @@ class GrantRights:
         if kind == "sequence" and self.rights & ~all_rights:
             message = f'sequence "{name}" only supports USAGE, SELECT, and UPDATE privileges'
             notices.append(Notice(InvalidGrant.sqlstate, message))
+            if not wanted:
+                return access
         grantor, options = self._grantor(access, wanted, all_rights)
         if not options and not self._has_any(access, all_rights):
             raise Denied(f"permission denied for {kind} {name}")
         allowed = wanted & options
-        if not allowed or (self.rights and allowed != wanted):
+        if allowed != wanted and (self.rights or not allowed):
             code = _NOT_REVOKED if self.revokes else _NOT_GRANTED
             outcome = "could be revoked" if self.revokes else "were granted"
             what = "not all privileges" if allowed else "no privileges"
