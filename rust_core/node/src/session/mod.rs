@@ -389,7 +389,7 @@ impl Sessions {
                 self.load(services, id, &insert, chunks, writes);
             }
             Request::Bind(binding) => {
-                self.submit(id, plans::PreparePurpose::Nested(binding), false)
+                self.submit(id, plans::PreparePurpose::Nested(binding), false);
             }
             Request::Compile(source) => self.compile(services, id, &source),
             Request::Commit => self.commit(services, id),
