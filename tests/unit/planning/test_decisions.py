@@ -8,17 +8,25 @@ import pytest
 import trio
 from kit.fake_core import FakeCore
 from kit.fake_world import FakeWorld
+from kit.schema_messages import encoded, message
 from trio.testing import wait_all_tasks_blocked
 
+from phantomdb.control.catalog.descriptors import Column, Table
 from phantomdb.control.planning.plan import FORMAT
 from phantomdb.control.planning.session.decisions import Decisions
 from phantomdb.core.events import SessionRequest
 from phantomdb.core.session_events import PlanWanted, SchemaWanted
 
 SESSION = 4
-COLUMNS = [["n", 20, -1, True]]
-CREATE = ["create_table", "public", "birds", COLUMNS, [1], "birds_pkey", [], [], [], False]
-DROP = ["drop", "table", ["birds"], False, False, []]
+BIRDS = Table(
+    0, 0, 0, 1, "public", "birds", (Column("n", 20, -1, not_null=True),), (1,), "birds_pkey"
+)
+CREATE = message("create_table", table=BIRDS, sequences=[], indexes=[], if_not_exists=False)
+DROP = message("drop", kind="table", names=["birds"], if_exists=False, cascades=False, owned=[])
+
+
+def request(change):
+    return encoded({"change": change, "existing": [None]})
 
 
 class Fixture:
@@ -76,8 +84,8 @@ async def test_a_query_is_planned_with_the_placement_that_the_core_tells(fixture
 
 
 async def test_a_new_table_gets_unique_ids(fixture: Fixture) -> None:
-    fixture.want(SchemaWanted(9, cbor2.dumps([CREATE, [None], [], [], None])))
-    fixture.want(SchemaWanted(10, cbor2.dumps([CREATE, [None], [], [], None])))
+    fixture.want(SchemaWanted(9, request(CREATE)))
+    fixture.want(SchemaWanted(10, request(CREATE)))
     await fixture.answer("read_rows", [[[(20_000).to_bytes(8, "big"), 7]]])
     # Another node was faster.
     await fixture.fail("write_rows", "40001")
@@ -92,7 +100,7 @@ async def test_a_new_table_gets_unique_ids(fixture: Fixture) -> None:
 
 
 async def test_a_change_that_is_refused_is_answered_with_its_error(fixture: Fixture) -> None:
-    fixture.want(SchemaWanted(9, cbor2.dumps([DROP, [None], [], [], None])))
+    fixture.want(SchemaWanted(9, request(DROP)))
     await wait_all_tasks_blocked()
     assert fixture.answers() == [(9, [2, ["42P01", 'table "birds" does not exist', ""]])]
 
@@ -100,7 +108,7 @@ async def test_a_change_that_is_refused_is_answered_with_its_error(fixture: Fixt
 async def test_a_change_whose_ids_cannot_be_allocated_is_answered_with_the_reason(
     fixture: Fixture,
 ) -> None:
-    fixture.want(SchemaWanted(9, cbor2.dumps([CREATE, [None], [], [], None])))
+    fixture.want(SchemaWanted(9, request(CREATE)))
     await fixture.fail("read_rows", "57P03")
     assert fixture.answers() == [(9, [2, ["57P03", "it is refused", ""]])]
 
@@ -113,10 +121,10 @@ async def test_a_bug_fails_only_its_statement(
 
     with monkeypatch.context() as patched:
         patched.setattr("phantomdb.control.planning.session.decisions.changes.decode", mistaken)
-        fixture.want(SchemaWanted(9, cbor2.dumps([CREATE, [None], [], [], None])))
+        fixture.want(SchemaWanted(9, request(CREATE)))
         await wait_all_tasks_blocked()
     assert fixture.answers() == [(9, [2, ["XX000", "the schema change failed", ""]])]
-    fixture.want(SchemaWanted(10, cbor2.dumps([DROP, [None], [], [], None])))
+    fixture.want(SchemaWanted(10, request(DROP)))
     await wait_all_tasks_blocked()
     [(event, _)] = fixture.answers()
     assert event == 10
