@@ -28,46 +28,33 @@ impl Changes {
         Self { next_oid: FIRST_OID + life * 2 * TABLES_MAX, shards }
     }
 
-    /// Answers a session's schema change request: [change, [descriptor | null..]..]. The first
-    /// descriptor is of the changed object, and none of the other names may be taken.
+    /// Answers a session's request for a schema change. The first existing descriptor is of the changed object,
+    /// and none of the other names may be taken.
     pub fn decide(&mut self, body: &[u8]) -> Vec<u8> {
-        let mut input = Decoder::new(body);
-        input.array().unwrap();
-        let change = input.position();
-        input.skip().unwrap();
-        let names = input.array().unwrap().expect("as many as are named");
-        let found = (0..names).map(|_| {
-            let is_there = input.datatype().unwrap() != Type::Null;
-            if is_there {
-                return Some(Table::decode(input.bytes().unwrap()).expect("a descriptor"));
-            }
-            input.null().unwrap();
-            None
-        });
-        let mut found = found.collect::<Vec<_>>().into_iter();
-        let there = found.next().expect("a change names something");
-        if found.any(|other| other.is_some()) {
+        let request = Value(body);
+        let existing = request.field("existing").elements();
+        let (there, others) = existing.split_first().expect("a change names something");
+        if others.iter().any(|other| other.bytes().is_some()) {
             return refused(sqlstate::DUPLICATE_TABLE, "another is there");
         }
-        let mut input = Decoder::new(&body[change..]);
-        input.array().unwrap();
-        match (input.str().unwrap(), there) {
+
+        let (kind, change) = request.field("change").variant();
+        match (kind, there.table()) {
             ("create_table", None) => {
-                let table = self.table(&mut input, &body[change..]);
+                let table = self.numbered(change.field("table").table().unwrap());
                 decided(table.oid, Some(&table))
             }
             ("create_table", Some(_)) => refused(sqlstate::DUPLICATE_TABLE, "it is there"),
             (_, None) => refused(sqlstate::UNDEFINED_TABLE, "it is not there"),
-            ("drop", Some(table)) if input.str().unwrap() == "table" => decided(table.oid, None),
+            ("drop", Some(table)) => decided(table.oid, None),
             (kind, Some(mut table)) => {
                 match kind {
-                    "drop" => {
-                        input.array().unwrap();
-                        let name = input.str().unwrap();
+                    "drop_index" => {
+                        let name = change.field("names").elements()[0].text();
                         table.indexes.retain(|index| index.name != name);
                     }
-                    "create_index" => self.add_index(&mut input, &mut table),
-                    "alter_table" => alter(&mut input, &body[change..], &mut table),
+                    "create_index" => self.add_index(change.field("index"), &mut table),
+                    "alter_table" => alter(change, &mut table),
                     _ => panic!("a schema change of kind {kind}"),
                 }
                 table.version += 1;
@@ -76,40 +63,70 @@ impl Changes {
         }
     }
 
-    /// Adds an index: [name, [[column, flags]..], unique..] behind the table's name.
-    fn add_index(&mut self, input: &mut Decoder<'_>, table: &mut Table) {
+    fn add_index(&mut self, index: Value<'_>, table: &mut Table) {
         let oid = self.next_oid;
         self.next_oid += 2;
-        input.skip().unwrap();
-        input.array().unwrap();
-        let name = input.str().unwrap().to_owned();
-        let columns = input.array().unwrap().expect("as many as it has");
-        let key = |_| {
-            input.array().unwrap();
-            let column = place(table, input.str().unwrap()) as u16 + 1;
-            input.skip().unwrap();
+        let name = index.field("name").text().to_owned();
+        let key = |key: Value<'_>| {
+            let column = place(table, key.field("column").text()) as u16 + 1;
             IndexKey { column, descending: false, nulls_first: false }
         };
-        let keys = (0..columns).map(key).collect();
-        let (storage_id, is_unique) = (oid + 1, input.bool().unwrap());
+        let keys = index.field("keys").elements().into_iter().map(key).collect();
+        let is_unique = minicbor::decode(index.field("is_unique").0).unwrap();
+        let storage_id = oid + 1;
         table.indexes.push(Index { oid, storage_id, name, keys, is_unique, ..Index::default() });
     }
 
-    /// Builds the descriptor of the table that a session asks to create.
-    fn table(&mut self, input: &mut Decoder<'_>, body: &[u8]) -> Table {
+    /// Gives a new table its OID, storage and distribution.
+    fn numbered(&mut self, table: Table) -> Table {
         let oid = self.next_oid;
         self.next_oid += 2;
-        let mut descriptor = Vec::new();
-        let mut out = Encoder::new(&mut descriptor);
-        out.array(11).unwrap().u32(1).unwrap();
-        out.u32(oid).unwrap().u32(1).unwrap().u32(oid + 1).unwrap().u32(1).unwrap();
-        out.u8(0).unwrap();
-        // Schema, name, columns, key and the key's name are written as they were asked for.
-        let begin = input.position();
-        (0..5).for_each(|_| input.skip().unwrap());
-        descriptor.extend_from_slice(&body[begin..input.position()]);
-        let table = Table::decode(&descriptor).expect("a descriptor");
-        Table { distribution: distribution(self.shards), ..table }
+        let distribution = distribution(self.shards);
+        Table { oid, version: 1, storage_id: oid + 1, colocation: 1, distribution, ..table }
+    }
+}
+
+/// The CBOR value at the start of some bytes.
+#[derive(Clone, Copy)]
+struct Value<'a>(&'a [u8]);
+
+impl<'a> Value<'a> {
+    fn field(self, name: &str) -> Self {
+        let mut input = Decoder::new(self.0);
+        for _ in 0..input.map().unwrap().unwrap() {
+            if input.str().unwrap() == name {
+                return Self(&self.0[input.position()..]);
+            }
+            input.skip().unwrap();
+        }
+        panic!("the message has no field {name}")
+    }
+
+    fn variant(self) -> (&'a str, Self) {
+        (self.field("kind").text(), self.field("fields"))
+    }
+
+    fn elements(self) -> Vec<Self> {
+        let mut input = Decoder::new(self.0);
+        let mut elements = Vec::new();
+        for _ in 0..input.array().unwrap().unwrap() {
+            elements.push(Self(&self.0[input.position()..]));
+            input.skip().unwrap();
+        }
+        elements
+    }
+
+    fn text(self) -> &'a str {
+        Decoder::new(self.0).str().unwrap()
+    }
+
+    fn bytes(self) -> Option<&'a [u8]> {
+        let mut input = Decoder::new(self.0);
+        (input.datatype().unwrap() != Type::Null).then(|| input.bytes().unwrap())
+    }
+
+    fn table(self) -> Option<Table> {
+        self.bytes().map(|bytes| Table::decode(bytes).expect("a descriptor"))
     }
 }
 
@@ -118,33 +135,29 @@ fn place(table: &Table, column: &str) -> usize {
     table.columns.iter().position(is_it).expect("a column of the table")
 }
 
-/// ALTER TABLE with one action: `["add_column", column, value for older rows..]` or
-/// `["drop_column", name..]`.
-fn alter(input: &mut Decoder<'_>, body: &[u8], table: &mut Table) {
-    input.skip().unwrap();
-    assert_eq!(input.array().unwrap(), Some(1), "one action at a time");
-    input.array().unwrap();
-    if input.str().unwrap() == "drop_column" {
-        let at = place(table, input.str().unwrap());
+/// ALTER TABLE that adds or drops one column.
+fn alter(change: Value<'_>, table: &mut Table) {
+    let actions = change.field("actions").elements();
+    assert_eq!(actions.len(), 1, "one action at a time");
+    let (kind, action) = actions[0].variant();
+    if kind == "drop_column" {
+        let at = place(table, action.field("name").text());
         let column = &mut table.columns[at];
         column.name = format!("........pg.dropped.{}........", at + 1);
         (column.not_null, column.default, column.is_dropped) = (false, None, true);
         return;
     }
-    let begin = input.position();
-    input.skip().unwrap();
+
     // Columns are read as parts of tables.
     let mut descriptor = Vec::new();
     let mut out = Encoder::new(&mut descriptor);
     out.array(11).unwrap().u32(1).unwrap();
     out.u32(0).unwrap().u32(0).unwrap().u32(0).unwrap().u32(0).unwrap();
     out.u8(0).unwrap().str("").unwrap().str("").unwrap().array(1).unwrap();
-    descriptor.extend_from_slice(&body[begin..input.position()]);
+    descriptor.extend_from_slice(action.field("column").bytes().unwrap());
     Encoder::new(&mut descriptor).array(0).unwrap().str("").unwrap();
     let mut column = Table::decode(&descriptor).expect("a descriptor").columns.remove(0);
-    if input.datatype().unwrap() != Type::Null {
-        column.missing = Some(input.bytes().unwrap().to_vec());
-    }
+    column.missing = action.field("missing").bytes().map(<[u8]>::to_vec);
     table.columns.push(column);
 }
 
