@@ -20,7 +20,7 @@ SELECT pg_ts_config_is_visible(oid) FROM pg_ts_config WHERE cfgname = 'simple'
 
 SET ROLE computed_reader
 
-SELECT to_regclass('computed_shown'), to_regclass('pg_catalog.pg_class'), to_regclass('information_schema.tables'), to_regclass('absent.t')
+SELECT to_regclass('computed_shown')::text, to_regclass('pg_catalog.pg_class'), to_regclass('information_schema.tables'), to_regclass('absent.t')
 
 SELECT to_regclass('computed_hidden.t')
 

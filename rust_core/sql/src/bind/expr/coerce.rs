@@ -220,6 +220,8 @@ impl Binder<'_> {
         let (datum, is_single_use) = self.at(location, parsed)?;
         // Plans do not track the names of roles.
         self.dependencies.is_single_use |= is_single_use || ty == TypeId::REGROLE;
+        // A schema keeps its OID when it is renamed.
+        self.dependencies.follows_catalog |= ty.element().unwrap_or(ty) == TypeId::REGNAMESPACE;
         if let Datum::Registered(_, oid) = datum
             && oid >= FIRST_USER_OID
             && self.context.catalog.has_object(oid)
