@@ -62,6 +62,11 @@ def test_a_repeated_schema_change_evaluates_its_default_again(db: Connection) ->
         ("SET search_path = n3, public", "SELECT current_schema", "CREATE SCHEMA n3"),
         ("SET search_path = n4, public", "SELECT current_schemas(false)", "CREATE SCHEMA n4"),
         ("CREATE SCHEMA n5; SET search_path = n5", "SELECT current_schema", "DROP SCHEMA n5"),
+        (
+            "CREATE SCHEMA n1; SET search_path = n1",
+            "SELECT current_schema",
+            "ALTER SCHEMA n1 RENAME TO n2",
+        ),
         ("SET timezone = 'UTC'", "SELECT '2020-01-01'::timestamptz", "SET timezone = 'CET'"),
         ("SET datestyle = 'MDY'", "SELECT '01/02/2020'::date", "SET datestyle = 'DMY'"),
     ],
