@@ -1,6 +1,8 @@
 """A RETURN or BEGIN ATOMIC body never uses another object that has taken one of its names."""
 
 import pytest
+from kit.backups import back_up, restored
+from kit.cluster import running_cluster, session
 from kit.databases import fresh_database
 from psycopg.errors import DependentObjectsStillExist, FeatureNotSupported
 
@@ -87,3 +89,22 @@ def test_no_column_takes_the_place_of_another_value(db, query, change):
     db.execute(change)
     with pytest.raises(FeatureNotSupported, match="a changed name"):
         db.execute("SELECT f(10, t) FROM t")
+
+
+@pytest.mark.slow
+def test_a_restored_body_is_bound_to_the_restored_table(tmp_path):
+    with running_cluster(tmp_path / "first", nodes=1) as cluster, session(cluster.nodes[0]) as db:
+        db.execute("CREATE TABLE t AS SELECT 1 AS k, 10 AS a, 20 AS b")
+        db.execute(FUNCTIONS)
+        # The table and the function now depend on each other.
+        db.execute("ALTER TABLE t ALTER b SET DEFAULT lookup(1)")
+        back_up(cluster.nodes[0], tmp_path / "backups")
+
+    with restored(tmp_path / "backups", tmp_path / "new") as copy, session(copy.nodes[0]) as db:
+        assert results(db) == [10, 10]
+        assert db.execute("INSERT INTO t VALUES (2) RETURNING b").fetchone() == (10,)
+        db.execute(SWAP)
+        with pytest.raises(FeatureNotSupported, match="a changed name"):
+            results(db)
+        db.execute("DROP TABLE t CASCADE")
+        assert db.execute("SELECT to_regproc('lookup')").fetchone() == (None,)
