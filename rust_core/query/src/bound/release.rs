@@ -64,7 +64,7 @@ impl Expr {
         bits
     }
 
-    /// The same without its operands.
+    /// The feature bits that this node of an expression needs, apart from its operands.
     pub fn own_additions(&self) -> u64 {
         let of_kind = match &self.kind {
             ExprKind::Column { attnum: super::ROW_KEY, .. } => Addition::RowKeys.bit(),

@@ -27,11 +27,11 @@ pub enum Lookup {
     RoleDependents(Vec<u32>),
     /// The objects that these roles own.
     Owned(Vec<u32>),
-    /// Those of the named databases that exist.
+    /// The databases with these names. Unknown names are skipped.
     Databases(Vec<String>),
     /// The OIDs of a database's objects. This visits all descriptors.
     DatabaseContents(u32),
-    /// Those of the named schemas that exist.
+    /// The schemas with these names. Unknown names are skipped.
     Schemas(Vec<String>),
     /// The objects in these schemas.
     SchemaContents(Vec<String>),
