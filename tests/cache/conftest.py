@@ -2,7 +2,7 @@
 
 import pytest
 from kit.cluster import session
-from kit.resp import Raw, client
+from kit.resp import Raw, client, redis_server
 
 
 @pytest.fixture
@@ -23,3 +23,10 @@ def raw(cache_node, cache):  # noqa: ARG001 - it empties the cache
 def db(cache_node):
     with session(cache_node) as db:
         yield db
+
+
+@pytest.fixture(scope="module")
+def redis_port(tmp_path_factory):
+    # Redis looks at the timeouts of blocked clients only this often.
+    with redis_server(tmp_path_factory.mktemp("redis"), "--hz", "200") as server:
+        yield server.port

@@ -7,7 +7,7 @@ from random import Random
 import pytest
 from kit.cluster import running_cluster
 from kit.drawn_commands import FAMILIES, VALUES, draw, large_collections
-from kit.resp import Raw, redis_server
+from kit.resp import Raw
 
 from phantomdb.tools.processes import COMMAND
 
@@ -27,13 +27,6 @@ UNORDERED = {
 }
 RANDOM = {"HRANDFIELD", "ZRANDMEMBER"}
 SKETCHES = {name.encode() for name in VALUES["sketch"]}
-
-
-@pytest.fixture(scope="module")
-def redis_port(tmp_path_factory):
-    # Redis looks at the timeouts of blocked clients only this often.
-    with redis_server(tmp_path_factory.mktemp("redis"), "--hz", "200") as server:
-        yield server.port
 
 
 @pytest.fixture(scope="module", params=["shortcut", pytest.param("python", marks=pytest.mark.slow)])

@@ -23,9 +23,6 @@ def block(cache_node, cache):
         wait_until(
             cache_node, "it waits", lambda: cache.info("clients")["blocked_clients"] > before
         )
-        # Its first attempt may still be running. Reads and writes of one key keep their order.
-        for _ in range(3):
-            cache.pipeline().type("x").xack("none", "g", 0).execute()
         return waiting
 
     yield start

@@ -36,8 +36,8 @@ from phantomdb.server.redis.store.clock import ExpiryClock
 from phantomdb.server.redis.store.keyspace import Store
 from phantomdb.server.redis.store.runner import Runner
 from phantomdb.server.redis.store.tables import Tables
+from phantomdb.server.redis.store.waiters import Waiters
 from phantomdb.server.redis.topology import Listener, Topology
-from phantomdb.server.redis.waiters import Waiters
 
 logger = logging.getLogger("phantomdb.caching.service")
 
@@ -79,14 +79,12 @@ class CacheService:
             Bindings(pool, misses, is_upgraded),
             random,
             ExpiryClock(self._clock_lag_ms),
-            waiters.on_created,
-            waiters.on_appended,
             self._notify_removal,
             is_upgraded,
         )
 
         maintenance = Maintenance(node.resp, pool, store, peers)
-        runner, scripts = Runner(node, store), Library(pool, tables, peers)
+        runner, scripts = Runner(node, store, waiters), Library(pool, tables, peers)
         evaluator = Evaluator(scripts, {b"publish": broker, b"spublish": shard_broker}, node.now)
         self._server = Server(
             node,

@@ -23,7 +23,7 @@ class Database:
         bindings = SimpleNamespace(is_bound=lambda *_: True)
         random = SimpleNamespace(random=lambda: 0)
         self.runner = Runner(
-            self, SimpleNamespace(bindings=bindings, counts=Counts(), random=random)
+            self, SimpleNamespace(bindings=bindings, counts=Counts(), random=random), waiters=()
         )
 
     async def connect(self, _role, _timeout_s):

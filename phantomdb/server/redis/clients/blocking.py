@@ -1,7 +1,8 @@
 """Commands that wait: each attempt is a job, and the client holds no lock between two.
 
 A blocked command ends without effect once its client has gone. Locking a key costs a round of
-consensus, so a read looks first whether a write would succeed.
+consensus, so a read looks first whether a write would succeed. While the client waits, a writer
+on this node may run the command for it (`store/handoff.py`).
 """
 
 from collections.abc import Awaitable, Callable
@@ -21,12 +22,13 @@ from phantomdb.server.redis.commands.streams.reading import (
 )
 from phantomdb.server.redis.commands.table import READ, Args, Command
 from phantomdb.server.redis.replies import NULL_ARRAY, NullArray, Reply, ReplyError
-from phantomdb.server.redis.store.keyspace import Keyspace
-from phantomdb.server.redis.store.runner import Key
+from phantomdb.server.redis.store.keyspace import Databases, Keyspace
+from phantomdb.server.redis.store.runner import Job
 from phantomdb.server.redis.store.tables import Kind
+from phantomdb.server.redis.store.waiters import Waiter
 
-#: Takes whether the client has waited already. Returns a reply, or a missing one to wait on.
-_Attempt = Callable[[bool], Awaitable[Reply]]
+#: Returns a reply, or a missing one to wait on.
+_Attempt = Callable[[], Awaitable[Reply]]
 
 
 def may_block(command: Command[Keyspace], words: Args) -> bool:
@@ -41,24 +43,39 @@ async def run_blocking(client: Client, command: Command[Keyspace], words: Args) 
     return await (_read_streams if command.group == "stream" else _pop)(client, command, words)
 
 
-async def _repeat(
-    client: Client, keys: list[Key], patience_s: float, attempt: _Attempt, *, is_reader: bool
-) -> Reply:
-    deadline, has_waited = trio.current_time() + patience_s, False
+async def _repeat(client: Client, waiter: Waiter, patience_s: float, attempt: _Attempt) -> Reply:
+    deadline = trio.current_time() + patience_s
     client.flush()
+    client.waiter = waiter
     try:
-        with client.server.waiters.waiting(keys, is_reader=is_reader) as client.waiter:
-            while not client.has_ended:
-                reply = await attempt(has_waited)
-                if reply is not None and not isinstance(reply, NullArray):
+        with client.server.waiters.waiting(waiter):
+            while not client.has_ended and waiter.reply is None:
+                reply = _unless_missing(await attempt())
+                await waiter.settle()
+                if reply is not None and waiter.reply is None:
                     return reply
-                await client.server.waiters.wait(client.waiter, deadline)
-                has_waited = True
+                await client.server.waiters.wait(waiter, deadline)
                 if trio.current_time() >= deadline:
                     break
     finally:
         client.waiter = None
-    return NULL_ARRAY
+    return NULL_ARRAY if waiter.reply is None else waiter.reply
+
+
+async def _write(client: Client, waiter: Waiter, job: Job) -> Reply:
+    """Run a client's own attempt, unless a writer has served it."""
+    await waiter.settle()
+    if waiter.reply is not None or client.has_ended:
+        return None
+    waiter.is_writing = True
+    try:
+        return await run_alone(client, job)
+    finally:
+        waiter.is_writing = False
+
+
+def _unless_missing(reply: Reply) -> Reply:
+    return None if isinstance(reply, NullArray) else reply
 
 
 async def _pop(client: Client, command: Command[Keyspace], words: Args) -> Reply:
@@ -72,26 +89,33 @@ async def _pop(client: Client, command: Command[Keyspace], words: Args) -> Reply
     except ReplyError:
         return await run_alone(client, pop)  # The command knows which error comes first.
 
-    async def pop_own_type(db: Keyspace, args: Args) -> Reply:
-        """Pass over the keys that have got another type while the client was waiting."""
-        kind = Kind.LIST if command.group == "list" else Kind.ZSET
-        key = next((key for _, key in sources if db[key].kind is kind), None)
-        if key is None:
+    kind = Kind.LIST if command.group == "list" else Kind.ZSET
+
+    async def pop_from(databases: Databases, key: bytes) -> Reply:
+        """Pass over a key that has got another type while the client was waiting."""
+        if databases[client.database][key].kind is not kind:
             return None
         if command.counted_at:
-            return await command.run(db, [args[0], b"1", key, *args[2 + len(sources) :]])
-        return await command.run(db, args if is_move else [key, args[-1]])
+            narrowed = [*words[:2], b"1", key, *words[3 + len(sources) :]]
+        else:
+            narrowed = words if is_move else [words[0], key, words[-1]]
+        return await job_of(client, command, narrowed, client.database).run(databases)
 
-    again = job_of(client, replace(command, run=pop_own_type), words, client.database)
+    async def pop_from_any(db: Keyspace, _args: Args) -> Reply:
+        key = next((key for _, key in sources if db[key].kind is kind), None)
+        return None if key is None else await pop_from(db.databases, key)
 
-    async def attempt(has_waited: bool) -> Reply:  # noqa: FBT001 - as `_Attempt` has it
+    again = job_of(client, replace(command, run=pop_from_any), words, client.database)
+    waiter = Waiter(client.role, sources, kind, pop_from)
+
+    async def attempt() -> Reply:
         # The first attempt validates the options.
-        has_options = not has_waited and (is_move or bool(command.counted_at))
-        if has_options or (await run_alone(client, look) != 0 and not client.has_ended):
-            return await run_alone(client, again if has_waited else pop)
+        has_options = not waiter.is_blocked and (is_move or bool(command.counted_at))
+        if has_options or await run_alone(client, look) != 0:
+            return await _write(client, waiter, again if waiter.is_blocked else pop)
         return None
 
-    return await _repeat(client, sources, patience_s, attempt, is_reader=False)
+    return await _repeat(client, waiter, patience_s, attempt)
 
 
 async def _read_streams(client: Client, command: Command[Keyspace], words: Args) -> Reply:
@@ -107,13 +131,31 @@ async def _read_streams(client: Client, command: Command[Keyspace], words: Args)
         words = [*words[: -len(reading.ids)], *cast("Args", ids)]
     read = job_of(client, command, words, client.database)
 
-    async def attempt(has_waited: bool) -> Reply:  # noqa: FBT001 - as `_Attempt` has it
-        if has_waited and command.writes:
-            found = await look(has_undelivered)
-            if found is not True or client.has_ended:
-                return found if isinstance(found, ReplyError) else None
-        reply = await run_alone(client, read)
-        is_other_type = isinstance(reply, ReplyError) and reply.text.startswith(b"WRONGTYPE")
-        return None if has_waited and is_other_type else reply
+    count = len(reading.keys)
 
-    return await _repeat(client, list(read.keys), reading.timeout_s or 0, attempt, is_reader=True)
+    async def read_from(databases: Databases, key: bytes) -> Reply:
+        db = databases[client.database]
+        if command.writes:
+            try:
+                if not await has_undelivered(db, replace(reading, keys=[key])):
+                    return None
+            except ReplyError as error:
+                return error
+        elif db[key].kind is not Kind.STREAM:
+            return None
+        narrowed = [*words[: -2 * count], key, words[reading.keys.index(key) - count]]
+        return _unless_missing(await job_of(client, command, narrowed, db.number).run(databases))
+
+    line = reading.member[0] if command.writes else client
+    waiter = Waiter(client.role, read.keys, line, read_from)
+
+    async def attempt() -> Reply:
+        if waiter.is_blocked and command.writes:
+            found = await look(has_undelivered)
+            if found is not True:
+                return found if isinstance(found, ReplyError) else None
+        reply = await (_write(client, waiter, read) if command.writes else run_alone(client, read))
+        is_other_type = isinstance(reply, ReplyError) and reply.text.startswith(b"WRONGTYPE")
+        return None if waiter.is_blocked and is_other_type else reply
+
+    return await _repeat(client, waiter, reading.timeout_s or 0, attempt)

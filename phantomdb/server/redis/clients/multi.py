@@ -21,8 +21,8 @@ from phantomdb.server.redis.commands.table import ALL_KEYS, NO_KEY, Args, Comman
 from phantomdb.server.redis.limits import QUEUED_BYTES_MAX, QUEUED_MAX, WATCHED_MAX
 from phantomdb.server.redis.replies import NULL_ARRAY, OK, Reply, ReplyError, from_budget, from_sql
 from phantomdb.server.redis.reply_sizes import charged
-from phantomdb.server.redis.store.keyspace import Databases, Keyspace
-from phantomdb.server.redis.store.runner import Job, Key
+from phantomdb.server.redis.store.keyspace import Databases, Key, Keyspace
+from phantomdb.server.redis.store.runner import Job
 from phantomdb.server.redis.store.transaction import Access
 
 TABLE = Table[Client]("transaction", NO_KEY)

@@ -19,11 +19,11 @@ from phantomdb.server.redis.limits import LEFT_S
 from phantomdb.server.redis.maintenance import Maintenance
 from phantomdb.server.redis.replies import RESP2, Reply, encode_scalar, from_sql, pieces
 from phantomdb.server.redis.scripts.library import Library
-from phantomdb.server.redis.store.keyspace import Keyspace, Store
-from phantomdb.server.redis.store.runner import Key, Runner
+from phantomdb.server.redis.store.keyspace import Key, Keyspace, Store
+from phantomdb.server.redis.store.runner import Runner
 from phantomdb.server.redis.store.tables import KEYS_ROLE
+from phantomdb.server.redis.store.waiters import Waiter, Waiters
 from phantomdb.server.redis.topology import Topology
-from phantomdb.server.redis.waiters import Waiter, Waiters
 
 #: The version of Redis whose behaviour is followed.
 REDIS_VERSION = "7.0.15"
@@ -180,6 +180,7 @@ class Client:
         if self._reading is not None:
             self._reading.abandon(LEFT_S)
         if self.waiter is not None:
+            self.waiter.is_excluded = True
             self.waiter.woken.set()
 
     def kill(self) -> None:

@@ -23,13 +23,15 @@ from phantomdb.server.redis.store.entry import Entry, Items
 from phantomdb.server.redis.store.tables import HASH_BYTES, Kind, Tables, in_chunks, values_list
 from phantomdb.server.redis.store.transaction import Access, Restart, Transaction
 
+#: A database's number and a key.
+Key = tuple[int, bytes]
 _Row: TypeAlias = tuple[
     bytes, int, bytes | None, int | None, int, int | None, int | None, int | None, int | None, int
 ]
 
 #: The keys of one round trip.
 _READ_AT_ONCE_MAX = 512
-#: The wake-ups and messages after a commit, before other tasks run.
+#: The messages after a commit, before other tasks run.
 _EFFECTS_AT_ONCE = 128
 _STORED = ("kind", "value", "expires", "version", "generation", "count", "bytes", "head")
 _READ = f"id, {', '.join(_STORED)}, phantom.clock()"
@@ -69,10 +71,6 @@ class Store:
     bindings: Bindings
     random: Random
     clock: ExpiryClock
-    #: Called after a commit with the database and a list or sorted set that was created.
-    on_created: Callable[[int, bytes], None]
-    #: The same for a stream whose blocked readers should look again.
-    on_appended: Callable[[int, bytes], None]
     #: Called with the database, `expired` or `evicted`, and keys that were deleted for that reason.
     on_removed: Callable[[int, str, list[bytes]], None]
     #: Returns whether all nodes can read streams, long fields and ranks.
@@ -112,6 +110,8 @@ class Databases:
     def __init__(self, store: Store, transaction: Transaction) -> None:
         self.store = store
         self.transaction = transaction
+        #: The keys that blocked clients may now be served from, and whether each is a stream.
+        self.filled: dict[Key, bool] = {}
         self._keyspaces: dict[int, Keyspace] = {}
 
     def __getitem__(self, number: int) -> "Keyspace":
@@ -155,8 +155,6 @@ class Keyspace:
         self._hidden: set[bytes] = set()
         #: The keys that a writer has found expired. Its commit replaces or deletes their rows.
         self._expired: list[bytes] = []
-        #: The streams whose readers the commit wakes.
-        self._appended: set[bytes] = set()
         self._pacer: Pacer | None = None
 
     @property
@@ -232,7 +230,7 @@ class Keyspace:
                 entry, self.transaction, self.number, fresh, is_upgraded=is_upgraded
             )
         if not entry.count and self.transaction.writes and kind in (Kind.LIST, Kind.ZSET):
-            self.transaction.on_commit.append(lambda: self._announce(entry))
+            self.databases.filled.setdefault((self.number, key), False)
         self._opened.append(entry.items)
         return entry.items
 
@@ -242,10 +240,8 @@ class Keyspace:
         return self.items(key, kind)
 
     def wake_readers(self, key: bytes) -> None:
-        """Wake the clients that wait for a stream, after the commit."""
-        if key not in self._appended:
-            self._appended.add(key)
-            self.transaction.on_commit.append(partial(self.store.on_appended, self.number, key))
+        """Record a change of a stream that blocked clients may wait for."""
+        self.databases.filled[self.number, key] = True
 
     async def end_command(self) -> None:
         """Delete the collections that a command has left empty."""
@@ -339,7 +335,3 @@ class Keyspace:
             items.written_bytes = 0
         rest = (entry.generation, entry.count, entry.items_bytes, entry.head)
         return (entry.id, int(entry.kind), entry.value, entry.expires, version, *rest)
-
-    def _announce(self, entry: Entry) -> None:
-        if entry.exists:
-            self.store.on_created(self.number, entry.key)

@@ -25,12 +25,11 @@ from phantomdb.core.sql.pool import Pool
 from phantomdb.server.redis.limits import KEY_BYTES_MAX, ScriptOverrun
 from phantomdb.server.redis.replies import Reply, ReplyError, from_budget, from_sql
 from phantomdb.server.redis.store.entry import Entry
-from phantomdb.server.redis.store.keyspace import Databases, Store
+from phantomdb.server.redis.store.handoff import Handoff
+from phantomdb.server.redis.store.keyspace import Databases, Key, Store
 from phantomdb.server.redis.store.lanes import Lanes
 from phantomdb.server.redis.store.transaction import Access, Restart, Transaction, is_own_fault
-
-#: A database's number and a key.
-Key = tuple[int, bytes]
+from phantomdb.server.redis.store.waiters import Waiters
 
 #: How long a batch of unrelated keys waits for a lock, before each key goes on alone.
 SHARED_LOCK_TIMEOUT_MS = 100
@@ -38,6 +37,7 @@ SHARED_LOCK_TIMEOUT_MS = 100
 RETRY_S = 10.0
 #: A table or the schema was dropped.
 _DROPPED = ("42P01", "3F000")
+_IN_DOUBT = ReplyError("UNKNOWN outcome of the transaction that served this blocked command")
 
 
 @dataclass(slots=True, eq=False)
@@ -65,7 +65,8 @@ class _JobStopped(Exception):
 class Runner:
     """Runs the jobs of all clients of a node."""
 
-    def __init__(self, node: Node, store: Store) -> None:
+    def __init__(self, node: Node, store: Store, waiters: Waiters) -> None:
+        self._waiters = waiters
         self._node = node
         self._store = store
         #: By role and lock timeout.
@@ -168,18 +169,24 @@ class Runner:
     async def _attempt(self, session: SqlSession, access: Access, jobs: Sequence[Job]) -> None:
         transaction = Transaction(session, access)
         spent = [(it.budget, it.budget.charged_bytes, it.budget.reply_bytes) for it in jobs]
+        databases = Databases(self._store, transaction)
+        handoff = Handoff(self._waiters, databases)
         try:
-            databases = Databases(self._store, transaction)
-            await self._run_jobs(databases, jobs)
+            await self._run_jobs(databases, handoff, jobs)
             await databases.finish()
+            handoff.deliver()
         except (PhantomError, Restart, _JobStopped) as error:
             for budget, charged_bytes, reply_bytes in spent:
                 budget.charged_bytes, budget.reply_bytes = charged_bytes, reply_bytes
             if not isinstance(error, UnknownOutcome):
+                handoff.release()
                 await transaction.roll_back()
             raise
+        finally:
+            handoff.deliver(_IN_DOUBT)
+        await handoff.announce()
 
-    async def _run_jobs(self, databases: Databases, jobs: Sequence[Job]) -> None:
+    async def _run_jobs(self, databases: Databases, handoff: Handoff, jobs: Sequence[Job]) -> None:
         if len(jobs) > 1:
             try:
                 with Spending(Budget(trio.current_time)):
@@ -199,6 +206,8 @@ class Runner:
             except OverBudget as error:
                 job.overrun = error
                 raise _JobStopped from error
+            if databases.filled:
+                await handoff.serve()
 
     async def _load(self, databases: Databases, jobs: Sequence[Job]) -> None:
         if len(jobs) == len(jobs[0].keys) == 1:

@@ -51,6 +51,15 @@ SELECT table_name::text, shard_count::text FROM citus_tables
  WHERE table_name::text LIKE 'kv.keys%'"""
 _ROLES = "SELECT rolname::text FROM pg_roles WHERE rolname IN ($1, $2)"
 _USES_KEYS = f"SELECT pg_has_role($1::name, '{KEYS_ROLE}', 'USAGE')::text"
+_OPEN_TABLES = """
+SELECT 1 FROM pg_class c
+ WHERE c.oid = to_regclass($1) AND NOT relrowsecurity AND ($2::text = '' OR EXISTS (
+       SELECT FROM pg_roles r
+        WHERE rolname = $2::text AND has_schema_privilege(r.oid, c.relnamespace, 'USAGE')
+          AND has_table_privilege(r.oid, c.oid, 'SELECT')
+          AND has_table_privilege(r.oid, c.oid, 'INSERT')
+          AND has_table_privilege(r.oid, c.oid, 'UPDATE')
+          AND has_table_privilege(r.oid, c.oid, 'DELETE')))"""
 _SHARED = (
     "CREATE SCHEMA IF NOT EXISTS kv",
     "CREATE TABLE kv.settings (name text PRIMARY KEY, value text NOT NULL)",
@@ -107,6 +116,11 @@ class Tables:
             count = int(shards) if shards.isdecimal() else SHARDS
             await self._create(f"keys{number}", _definitions(number, count))
             await self.count_shards()
+
+    async def is_open_to(self, number: int, role: str) -> bool:
+        """Whether a role may read and write a database, and all roles see the same rows of it."""
+        checks = [(_OPEN_TABLES, (f"kv.{it}{number}", role)) for it in ("keys", "items")]
+        return all(result.rows for result in await self._pool.run(checks))
 
     async def count_shards(self) -> None:
         """Read the numbers of shards again, which `alter_distributed_table` may have changed."""

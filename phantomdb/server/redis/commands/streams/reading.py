@@ -135,7 +135,8 @@ async def has_undelivered(db: Keyspace, reading: ReadArguments) -> bool:
             raise ReplyError(
                 "NOGROUP the consumer group this client was blocked on no longer exists"
             )
-        if await deliveries.stream.ids(deliveries.group.delivered_id + 1, ID_MAX, 1):
+        stream = deliveries.stream
+        if await stream.ids(deliveries.group.delivered_id + 1, stream.header.last_id, 1):
             return True
     return False
 
