@@ -1,9 +1,9 @@
 """Splits long loops, so that other clients are served, and a request keeps to its deadline."""
 
 import math
-from collections.abc import Iterable
+from collections.abc import Awaitable, Callable, Coroutine, Iterable
 from itertools import islice
-from typing import Generic, Self, TypeVar
+from typing import Generic, Self, TypeVar, cast
 
 import trio
 
@@ -17,6 +17,35 @@ SLICE = 1_024
 SLICE_S = 0.003
 #: How long all users of a `Turn` together may compute.
 TURN_S = 0.005
+
+
+class _Scheduler:
+    """The clock and the pause of `Slices` and `Pacer` in this process."""
+
+    def __init__(self) -> None:
+        self.now: Callable[[], float] = trio.current_time
+        self.pause: Callable[[], Awaitable[None]] = trio.lowlevel.checkpoint
+
+
+_scheduler = _Scheduler()
+
+
+def do_without_event_loop(clock: Callable[[], float], on_pause: Callable[[], None]) -> None:
+    """Make each pause in this process a plain call, so that `run_blocking` can run paced code."""
+
+    async def pause() -> None:
+        on_pause()
+
+    _scheduler.now, _scheduler.pause = clock, pause
+
+
+def run_blocking(coroutine: Coroutine[object, None, _T]) -> _T:
+    """Return the result of a coroutine that never suspends."""
+    try:
+        coroutine.send(None)
+    except StopIteration as end:
+        return cast("_T", end.value)
+    raise AssertionError("a coroutine was suspended in a process without an event loop")
 
 
 class Slices(Generic[_T]):
@@ -38,7 +67,7 @@ class Slices(Generic[_T]):
         if not elements:
             raise StopAsyncIteration
         if not self._is_first:
-            await trio.lowlevel.checkpoint()
+            await _scheduler.pause()
             check_time()
         self._is_first = False
         return elements
@@ -49,14 +78,14 @@ class Pacer:
 
     def __init__(self, slice_s: float = SLICE_S) -> None:
         self._slice_s = slice_s
-        self._until = trio.current_time() + slice_s
+        self._until = _scheduler.now() + slice_s
 
     async def pause(self) -> None:
         """Yield to other tasks if the slice is used up. Cheap otherwise. Raises `OverBudget`."""
-        if trio.current_time() >= self._until:
-            await trio.lowlevel.checkpoint()
+        if _scheduler.now() >= self._until:
+            await _scheduler.pause()
             check_time()
-            self._until = trio.current_time() + self._slice_s
+            self._until = _scheduler.now() + self._slice_s
 
 
 class Turn:

@@ -177,3 +177,39 @@ def test_a_repeated_range_of_a_list_sees_the_writes_between(raw):
     first = ["LRANGE", "l", 0, 9]
     replies = raw.pipeline([first, ["LRANGE", "l", 1, 10], first, ["LPOP", "l"], first])
     assert [it[0] for it in replies if isinstance(it, list)] == [b"0", b"1", b"0", b"1"]
+
+
+def test_a_repeated_write_of_a_small_key_is_one_statement(cache_node, raw):
+    for words in (["HINCRBY", "h", "f", 1], ["RPUSH", "l", 1]):
+        counts = []
+        for total in range(1, 6):
+            before = metric(cache_node, "phantomdb_statements_total")
+            assert raw(*words) == f":{total}"
+            counts.append(metric(cache_node, "phantomdb_statements_total") - before)
+        assert min(counts) == 1
+
+
+def test_such_a_write_sees_what_has_happened_to_the_key_meanwhile(raw, db):
+    assert [raw("APPEND", "s", "a"), raw("SET", "s", "bb"), raw("APPEND", "s", "c")][2] == ":3"
+    assert [raw("GETDEL", "s"), raw("SET", "s", "bb"), raw("APPEND", "s", "c")][2] == ":3"
+    for change in ("DELETE FROM kv.keys0", "UPDATE kv.keys0 SET expires = 1"):
+        for words, reply in ((["RPUSH", "l", 1], ":1"), (["LPOP", "l", 9], "*-1")):
+            raw("RPUSH", "l", 1)
+            raw("RPUSH", "l", 1)
+            db.execute(change)
+            assert raw(*words) == reply
+
+
+def test_transactions_on_different_keys_of_a_shard_share_commits(cache_node, raw):
+    with ExitStack() as stack:
+        clients = [stack.enter_context(Raw(cache_node.resp.port)) for _ in range(30)]
+        for at, client in enumerate(clients):
+            client.pipeline([["MULTI"], ["SADD", f"a{at}", 1], ["SADD", f"b{at}", 1]])
+        before = commits(cache_node)
+        cache_node.pause()  # So that all arrive together.
+        for client in clients:
+            client.send("EXEC")
+        cache_node.resume()
+        assert [it.read() for it in clients] == [[":1", ":1"]] * 30
+    assert commits(cache_node) - before <= 10
+    assert raw("DBSIZE") == ":60"

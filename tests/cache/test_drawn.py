@@ -203,6 +203,12 @@ SCRIPTS = [
     "redis.call('xadd', 'x', '1-1', 'a', 1) return redis.call('xread', 'streams', 'x', 0)",
     "redis.setresp(3) return redis.call('xread', 'streams', 'x', 0)",
     "return redis.call('xread', 'block', 1, 'streams', 'x', 0)",
+    """local t = {'a', 'b'} redis.call('mset', 'a', 2, 'b', 1)
+    table.sort(t, function(x, y) return redis.call('get', x) < redis.call('get', y) end)
+    return {t, (('ab'):gsub('.', function(key) return redis.call('incr', key) end))}""",
+    "return setmetatable({}, {__index = function(_, key) return redis.call('get', key) end}).a",
+    "redis.call('del', 'a') local n = redis.call('dbsize') return {n, redis.call('incr', 'a')}",
+    "redis.call('set', 'a', ('x'):rep(2e6)) return #redis.call('getdel', 'a')",
     "return redis.call('spublish', 'c', 'm')",
 ]
 OTHERS = """

@@ -1,5 +1,6 @@
 """Scripts run in child processes, whose end harms no other script and no connection."""
 
+import select
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, suppress
 
@@ -68,12 +69,12 @@ def test_scripts_that_lose_their_process_run_again_and_count_once(cache_node, ra
         clients = [stack.enter_context(Raw(cache_node.resp.port)) for _ in range(count)]
         with db.transaction():
             db.execute("UPDATE kv.keys0 SET value = '0' WHERE id = phantom.kv_id('locked')")
-            # Scripts with two keys share no transaction, so each waits in a process.
+            # After the first lock timeout, each script has its own transaction.
             replies = [
                 pool.submit(it, "EVAL", script, 2, f"own{at}", f"other{at}")
                 for at, it in enumerate(clients)
             ]
-            wait_until(cache_node, "all run", lambda: started(cache_node) == before + count)
+            wait_until(cache_node, "all run", lambda: started(cache_node) >= before + count)
             wait_until(
                 cache_node, "all exist", lambda: lua_processes(cache_node)[PROCESSES_MAX - 1 :]
             )
@@ -99,3 +100,63 @@ def test_processes_start_on_demand_and_end_with_a_killed_node(tmp_path):
         assert processes
         _, alive = psutil.wait_procs(processes, timeout=15)
         wait_until(node, "they have ended", lambda: all(map(has_ended, alive)))
+
+
+def exchanges(node, raw, commands):
+    """Return the replies to a pipeline, and its round trips to Lua's processes."""
+    before = metric(node, "phantomdb_resp_script_exchanges_total")
+    replies = raw.pipeline(commands)
+    return replies, metric(node, "phantomdb_resp_script_exchanges_total") - before
+
+
+def test_a_batch_of_scripts_on_declared_keys_takes_one_exchange(cache_node, raw):
+    script = """for n = 1, 10 do
+        redis.call('hset', KEYS[1], n, cjson.encode{n}) redis.call('xadd', KEYS[2], '*', 'n', n)
+    end return redis.call('xlen', KEYS[2])"""
+    replies, count = exchanges(cache_node, raw, [["EVAL", script, 2, it, "x"] for it in range(9)])
+    assert replies == [f":{10 * it}" for it in range(1, 10)]
+    assert count <= 2  # A process that is kept waiting for the processor also reports its progress.
+
+
+@pytest.mark.parametrize(
+    "stem", ["KEYS[1]", "'job:' .. redis.call('incr', 'n')", "'job:' .. redis.call('rpop', 'l')"]
+)
+def test_the_keys_that_a_batch_builds_around_ids_are_locked_together(cache_node, raw, stem):
+    script = f"local job = {stem} redis.call('incr', job) return redis.call('incr', job .. ':lock')"
+    raw("LPUSH", "l", *range(1, 31))
+    calls = [["EVAL", script, 3, f"job:{it}", "n", "l"] for it in range(1, 21)]
+    replies, count = exchanges(cache_node, raw, calls)
+    assert (replies, len(raw("KEYS", "job:*"))) == ([":1"] * 20, 40)
+    assert count <= 4
+
+
+def test_scripts_and_commands_of_a_transaction_see_each_other_in_a_large_collection(raw):
+    raw("ZADD", "z", *(part for it in range(600) for part in (it, it)))
+    script = ["EVAL", "redis.call('zpopmin', 'z') return redis.call('zrank', 'z', 599)", 0]
+    commands = [["ZREM", "z", 7], script, script, ["ZRANK", "z", 599], ["ZADD", "z", 9, 7], script]
+    assert raw.pipeline([["MULTI"], *commands, ["EXEC"]])[-1] == [
+        f":{it}" for it in (1, 597, 596, 596, 1, 596)
+    ]
+    assert raw("ZRANGE", "z", 0, 0) == [b"3"]
+
+
+@pytest.mark.parametrize(
+    "excess", ["local t = {} t[1] = t return t", pytest.param(ENDLESS, marks=pytest.mark.slow)]
+)
+def test_only_the_script_at_fault_fails_in_a_batch(raw, excess):
+    count = ["EVAL", "return redis.call('incr', 'n')", 1, "n"]
+    first, failed, last = raw.pipeline(
+        [count, ["EVAL", f"redis.call('incr', 'n') {excess}", 1, "n"], count]
+    )
+    assert (first, failed.endswith("rolled back"), last) == (":1", True, ":2")
+
+
+@pytest.mark.slow
+def test_an_endless_script_holds_up_no_other_key_of_its_shard(cache_node, raw):
+    before = started(cache_node)
+    with Raw(cache_node.resp.port) as busy:
+        busy.send("EVAL", ENDLESS, 2, "a", "b")
+        wait_until(cache_node, "it runs", lambda: started(cache_node) > before)
+        assert raw("HSET", "h", "f", 1) == raw("EVAL", "return 1", 2, "c", "d") == ":1"
+        assert select.select([busy.socket], [], [], 0)[0] == []
+        assert busy.read().endswith("rolled back")

@@ -141,3 +141,11 @@ def test_only_a_role_that_may_use_keys_creates_the_tables_of_a_database(cache_no
     assert member[1].pipeline([["SELECT", 13], ["GET", "k"]]) == ["+OK", "$-1"]
     assert db.execute(exists).fetchone() == (True,)
     db.execute("DROP TABLE kv.keys13, kv.items13")
+
+
+def test_a_write_of_a_remembered_key_needs_the_right(cache_node, raw):
+    with login_role(cache_node) as login, Raw(cache_node.resp.port) as stranger:
+        assert authenticate(stranger, login["username"]) == "+OK"
+        for words in (["LPOP", "l", 9], ["RPUSH", "l", 1], ["LPOP", "l", 0], ["SADD", "l", 1]):
+            raw("RPUSH", "l", "private")
+            assert stranger(*words).startswith("-NOPERM"), words

@@ -33,7 +33,7 @@ from phantomdb.server.admin.reported import Reported
 from phantomdb.server.node.health import Starting
 from phantomdb.server.redis.clients.dispatch import COMMANDS as CLIENT_COMMANDS
 from phantomdb.server.redis.commands.execute import COMMANDS as KEY_COMMANDS
-from phantomdb.server.redis.scripts.evaluation import Evaluator
+from phantomdb.server.redis.scripts.evaluation import TABLE as SCRIPT_TABLE
 from phantomdb.server.redis.space.settings import Settings as RedisSettings
 
 DOCS = definitions.ROOT / "docs"
@@ -252,9 +252,8 @@ def settings_table() -> str:
 
 
 def redis_commands_table() -> str:
-    evaluator = Evaluator(*(Mock() for _ in inspect.signature(Evaluator).parameters))
     groups = defaultdict(list)
-    for command in (KEY_COMMANDS | evaluator.commands | CLIENT_COMMANDS).values():
+    for command in (KEY_COMMANDS | SCRIPT_TABLE.commands | CLIENT_COMMANDS).values():
         groups[command.group].append(command.name.upper().replace("|", " "))
     rows = [f"| {group} | {', '.join(sorted(names))} |" for group, names in groups.items()]
     return table(["Group", "Commands"], rows)

@@ -147,6 +147,7 @@ _RESP_COUNTERS = {
     "resp_dropped_fills": "Writes of keys that follow a table, dropped as possibly stale.",
     "resp_published": "PUBLISH commands received.",
     "resp_scripts": "Runs of Lua scripts, retries included.",
+    "resp_script_exchanges": "Round trips to Lua processes while scripts ran.",
 }
 #: The metrics of the serving process, which are 0 on a node that needs none.
 _SERVING_GAUGES = {

@@ -140,9 +140,11 @@ def encode(reply: Reply, protocol: int) -> bytes:
 
 
 def encode_scalar(reply: Reply) -> bytes | None:
-    """Encode a string or an integer, which most replies are, and nothing else."""
+    """Encode a string, an integer or OK, which most replies are, and nothing else."""
     if type(reply) is bytes:
         return b"$%d\r\n%b\r\n" % (len(reply), reply)
+    if reply is OK:
+        return b"+OK\r\n"
     return b":%d\r\n" % reply if type(reply) is int else None
 
 

@@ -4,6 +4,7 @@ import logging
 from collections.abc import Awaitable, Callable, Collection
 from contextlib import suppress
 from dataclasses import asdict
+from functools import partial
 
 import trio
 
@@ -28,14 +29,17 @@ from phantomdb.server.redis.commands import execute
 from phantomdb.server.redis.commands.table import Args
 from phantomdb.server.redis.maintenance import Maintenance
 from phantomdb.server.redis.peers import Peers
-from phantomdb.server.redis.replies import ReplyError, encode
+from phantomdb.server.redis.replies import ReplyError, encode, encode_scalar
+from phantomdb.server.redis.scripts import evaluation
 from phantomdb.server.redis.scripts.evaluation import Evaluator
 from phantomdb.server.redis.scripts.library import Library
 from phantomdb.server.redis.store.bindings import FILL_S, Bindings, Misses, select_json
 from phantomdb.server.redis.store.clock import ExpiryClock
+from phantomdb.server.redis.store.job import Job, Request
 from phantomdb.server.redis.store.keyspace import Store
 from phantomdb.server.redis.store.runner import Runner
 from phantomdb.server.redis.store.tables import Tables
+from phantomdb.server.redis.store.transaction import Access
 from phantomdb.server.redis.store.waiters import Waiters
 from phantomdb.server.redis.topology import Listener, Topology
 
@@ -47,6 +51,8 @@ RETRY_S = 1.0
 ROLES_S = 1.0
 #: The interval at which a node announces its address, and looks for a new primary.
 ANNOUNCE_S = 1.0
+#: A longer reply is encoded in a task of its own, so that its lane's task does not take long.
+_SHORT_REPLY_BYTES = 64 << 10
 
 
 class CacheService:
@@ -85,7 +91,7 @@ class CacheService:
 
         maintenance = Maintenance(node.resp, pool, store, peers)
         runner, scripts = Runner(node, store, waiters), Library(pool, tables, peers)
-        evaluator = Evaluator(scripts, {b"publish": broker, b"spublish": shard_broker}, node.now)
+        evaluator = Evaluator(scripts, {b"publish": broker, b"spublish": shard_broker}, waiters)
         self._server = Server(
             node,
             Topology(node, peers, *address, lambda: len(linked())),
@@ -97,8 +103,9 @@ class CacheService:
             shard_broker,
             waiters,
             scripts,
+            evaluator,
             maintenance,
-            execute.COMMANDS | evaluator.commands,
+            execute.COMMANDS | evaluation.TABLE.commands,
             dispatch.COMMANDS,
         )
         self._server.topology.on_switch = self._publish_switch
@@ -107,6 +114,7 @@ class CacheService:
         """Run until cancelled. Has started after one attempt to create and read the settings."""
         maintenance = self._server.maintenance
         async with trio.open_nursery() as self._nursery:
+            self._server.runner.start(self._nursery)
             await _has_run("read the cache's settings", maintenance.load)
             for what, step in (
                 ("read the cache's settings", maintenance.refresh),
@@ -135,10 +143,7 @@ class CacheService:
                 server.store.counts.connections += 1
                 self._nursery.start_soon(self._greet, client)
             case RespCommands():
-                server.budget.renew()  # The core's events have just been dispatched.
-                self._nursery.start_soon(
-                    self._serve, server.clients[event.connection], event.commands
-                )
+                self._start(server.clients[event.connection], event.commands)
             case RespEnded():
                 server.clients[event.connection].end()
             case RespClosed():
@@ -161,10 +166,31 @@ class CacheService:
             client.login = await self._server.logins.without_password(client.opened)
         self._node.resp.reply(client.number, b"", client.mode())
 
-    async def _serve(self, client: Client, batch: list[Args]) -> None:
+    def _start(self, client: Client, batch: list[Args]) -> None:
+        """Start a batch. A lone command on keys needs no task: that of its lane answers it."""
+        if (job := dispatch.lone_job(client, batch)) is None:
+            self._server.budget.renew()  # The core's events have just been dispatched.
+            self._serve_in_task(client, partial(dispatch.run_batch, client, batch))
+            return
+        request = Request([job], partial(self._answer, client, job))
+        budget = client.new_budget(writes=job.access is Access.WRITE)
+        self._server.runner.submit(client.role, request, budget)
+
+    def _answer(self, client: Client, job: Job) -> None:
+        is_long = isinstance(job.reply, bytes) and len(job.reply) > _SHORT_REPLY_BYTES
+        if not is_long and (encoded := encode_scalar(job.reply)):
+            self._node.resp.reply(client.number, encoded, client.mode())
+        else:
+            self._serve_in_task(client, partial(dispatch.write_reply, client, job.reply))
+
+    def _serve_in_task(self, client: Client, work: Callable[[], Awaitable[None]]) -> None:
+        assert self._nursery is not None, "the core admits clients only after `run` has started"
+        self._nursery.start_soon(self._serve, client, work, name="client")
+
+    async def _serve(self, client: Client, work: Callable[[], Awaitable[None]]) -> None:
         resp = self._node.resp
         try:
-            await dispatch.run_batch(client, batch)
+            await work()
         except Exception:
             # One client's command must not end the node.
             logger.exception("the Redis command %s failed", client.last_command)

@@ -7,8 +7,9 @@ import trio
 
 from phantomdb.base.budget import OverBudget
 from phantomdb.base.errors import by_sqlstate
+from phantomdb.server.redis.store.job import FunctionJob
 from phantomdb.server.redis.store.keyspace import Counts
-from phantomdb.server.redis.store.runner import Job, Runner
+from phantomdb.server.redis.store.runner import Runner
 from phantomdb.server.redis.store.transaction import Access
 
 
@@ -23,7 +24,9 @@ class Database:
         bindings = SimpleNamespace(is_bound=lambda *_: True)
         random = SimpleNamespace(random=lambda: 0)
         self.runner = Runner(
-            self, SimpleNamespace(bindings=bindings, counts=Counts(), random=random), waiters=()
+            self,
+            SimpleNamespace(bindings=bindings, counts=Counts(), random=random, draw=int),
+            waiters=(),
         )
 
     async def connect(self, _role, _timeout_s):
@@ -45,7 +48,7 @@ def a_write():
         await databases.transaction.write("UPDATE", ())
         return 1
 
-    return Job("incr", Access.WRITE, [(0, b"key")], run)
+    return FunctionJob("incr", Access.WRITE, [(0, b"key")], run)
 
 
 @pytest.mark.parametrize(
@@ -66,6 +69,7 @@ async def test_jobs_that_wait_for_one_key_share_a_commit(autojump_clock):
     del autojump_clock
     database, jobs = Database(), [a_write() for _ in range(50)]
     async with trio.open_nursery() as nursery:
+        database.runner.start(nursery)
         for job in jobs:
             nursery.start_soon(database.runner.run, "", [job])
     assert ([job.reply for job in jobs], database.commits) == ([1] * 50, 2)
@@ -76,7 +80,7 @@ def an_overrun(attempts):
         attempts.append(True)
         raise OverBudget
 
-    return Job("sunion", Access.WRITE, [(0, b"key")], run)
+    return FunctionJob("sunion", Access.WRITE, [(0, b"key")], run)
 
 
 async def test_a_job_over_its_budget_fails_once_and_its_batch_commits_without_it(autojump_clock):
@@ -84,6 +88,7 @@ async def test_a_job_over_its_budget_fails_once_and_its_batch_commits_without_it
     database, attempts = Database(), []
     jobs = [a_write(), a_write(), an_overrun(attempts), a_write()]
     async with trio.open_nursery() as nursery:
+        database.runner.start(nursery)
         for job in jobs:
             nursery.start_soon(database.runner.run, "", [job])
             await trio.sleep(0.01)

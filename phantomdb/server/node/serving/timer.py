@@ -26,6 +26,7 @@ _REQUEST_CODE = ("phantomdb.server.redis", "phantomdb.server.search")
 #: The modules among those that keep state for all requests.
 _SHARED_CODE = (
     "phantomdb.server.redis.peers",
+    "phantomdb.server.redis.scripts.processes",
     "phantomdb.server.redis.store.lanes",
     "phantomdb.server.search.indexes.sessions",
     "phantomdb.server.search.shards.layout",

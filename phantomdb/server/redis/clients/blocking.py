@@ -11,7 +11,7 @@ from typing import cast
 
 import trio
 
-from phantomdb.server.redis.clients.jobs import job_of, run_alone
+from phantomdb.server.redis.clients.jobs import CommandJob, run_alone
 from phantomdb.server.redis.clients.state import Client
 from phantomdb.server.redis.commands.arguments import timeout_s
 from phantomdb.server.redis.commands.streams.reading import (
@@ -22,8 +22,8 @@ from phantomdb.server.redis.commands.streams.reading import (
 )
 from phantomdb.server.redis.commands.table import READ, Args, Command
 from phantomdb.server.redis.replies import NULL_ARRAY, NullArray, Reply, ReplyError
+from phantomdb.server.redis.store.job import Job
 from phantomdb.server.redis.store.keyspace import Databases, Keyspace
-from phantomdb.server.redis.store.runner import Job
 from phantomdb.server.redis.store.tables import Kind
 from phantomdb.server.redis.store.waiters import Waiter
 
@@ -79,11 +79,11 @@ def _unless_missing(reply: Reply) -> Reply:
 
 
 async def _pop(client: Client, command: Command[Keyspace], words: Args) -> Reply:
-    pop = job_of(client, command, words, client.database)
+    pop = CommandJob(client, command, words, client.database)
     is_move = command.name in ("blmove", "brpoplpush")
     sources = list(pop.keys[:1] if is_move else pop.keys)
     exists = client.server.key_commands[b"exists"]
-    look = job_of(client, exists, [b"exists", *(key for _, key in sources)], client.database)
+    look = CommandJob(client, exists, [b"exists", *(key for _, key in sources)], client.database)
     try:
         patience_s = timeout_s(words[1 if command.counted_at else -1])
     except ReplyError:
@@ -99,13 +99,13 @@ async def _pop(client: Client, command: Command[Keyspace], words: Args) -> Reply
             narrowed = [*words[:2], b"1", key, *words[3 + len(sources) :]]
         else:
             narrowed = words if is_move else [words[0], key, words[-1]]
-        return await job_of(client, command, narrowed, client.database).run(databases)
+        return await CommandJob(client, command, narrowed, client.database).run(databases)
 
     async def pop_from_any(db: Keyspace, _args: Args) -> Reply:
         key = next((key for _, key in sources if db[key].kind is kind), None)
         return None if key is None else await pop_from(db.databases, key)
 
-    again = job_of(client, replace(command, run=pop_from_any), words, client.database)
+    again = CommandJob(client, replace(command, run=pop_from_any), words, client.database)
     waiter = Waiter(client.role, sources, kind, pop_from)
 
     async def attempt() -> Reply:
@@ -123,13 +123,13 @@ async def _read_streams(client: Client, command: Command[Keyspace], words: Args)
 
     async def look(function: Callable[[Keyspace, ReadArguments], Awaitable[Reply]]) -> Reply:
         looking = replace(command, flags=frozenset([READ]), run=lambda db, _: function(db, reading))
-        return await run_alone(client, job_of(client, looking, words, client.database))
+        return await run_alone(client, CommandJob(client, looking, words, client.database))
 
     if not command.writes and b"$" in reading.ids:
         if isinstance(ids := await look(last_ids), ReplyError):
             return ids
         words = [*words[: -len(reading.ids)], *cast("Args", ids)]
-    read = job_of(client, command, words, client.database)
+    read = CommandJob(client, command, words, client.database)
 
     count = len(reading.keys)
 
@@ -144,7 +144,9 @@ async def _read_streams(client: Client, command: Command[Keyspace], words: Args)
         elif db[key].kind is not Kind.STREAM:
             return None
         narrowed = [*words[: -2 * count], key, words[reading.keys.index(key) - count]]
-        return _unless_missing(await job_of(client, command, narrowed, db.number).run(databases))
+        return _unless_missing(
+            await CommandJob(client, command, narrowed, db.number).run(databases)
+        )
 
     line = reading.member[0] if command.writes else client
     waiter = Waiter(client.role, read.keys, line, read_from)

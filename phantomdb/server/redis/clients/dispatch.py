@@ -10,9 +10,9 @@ from phantomdb.server.redis.commands.execute import out_of_memory
 from phantomdb.server.redis.commands.table import Args, Command, wrong_arity
 from phantomdb.server.redis.limits import ARGUMENTS_MAX
 from phantomdb.server.redis.replies import RESP2, Reply, ReplyError, shown
+from phantomdb.server.redis.store.job import Job
 from phantomdb.server.redis.store.keyspace import Keyspace
 from phantomdb.server.redis.store.lanes import BATCH_MAX
-from phantomdb.server.redis.store.runner import Job
 from phantomdb.server.redis.store.transaction import Access
 
 _TABLES = (
@@ -30,6 +30,25 @@ _WHILE_SUBSCRIBED = frozenset(
     | {f"{kind}{verb}" for kind in ("", "p", "s") for verb in ("subscribe", "unsubscribe")}
 )
 _ECHOED_MAX = 128
+#: The words of a command that `lone_job` takes, since its caller cannot pause.
+_LONE_WORDS_MAX = 64
+
+
+def lone_job(client: Client, batch: list[Args]) -> Job | None:
+    """Return the job of a batch that is one command on keys, if it plainly passes all checks."""
+    words, services = batch[0], client.server
+    if len(batch) > 1 or len(words) > _LONE_WORDS_MAX or client.is_closing or not client.is_plain:
+        return None
+    command = services.key_commands.get(words[0].lower())
+    if command is None or "|" in command.name or "blocking" in command.flags:
+        return None
+    if client.login is None or services.store.is_full or not command.accepts(words):
+        return None
+    if (roles := roles_for(command.group, command.flags)) and not client.login.is_member(*roles):
+        return None
+    services.store.counts.commands += 1
+    client.last_command = command.name
+    return job_of(client, command, words, client.database)
 
 
 async def run_batch(client: Client, batch: list[Args]) -> None:
@@ -53,11 +72,11 @@ async def _dispatch(client: Client, words: Args, jobs: list[Job]) -> None:
         client.last_command = command.name
         await _admit(client, command)
         if client.queue is not None and command.name not in multi.NOT_QUEUED:
-            await _write(client, multi.enqueue(client.queue, command, words))
+            await write_reply(client, multi.enqueue(client.queue, command, words))
             return
     except ReplyError as error:
         await _finish(client, jobs)
-        await _write(client, _refuse(client, words, error))
+        await write_reply(client, _refuse(client, words, error))
         return
     name = command.name.encode()
     on_keys = client.server.key_commands.get(name)
@@ -77,7 +96,7 @@ async def _dispatch(client: Client, words: Args, jobs: list[Job]) -> None:
         reply = await multi.run_command(
             client, COMMANDS[name], words, client.new_budget(writes=False)
         )
-    await _write(client, reply)
+    await write_reply(client, reply)
 
 
 def _can_share(client: Client, job: Job) -> bool:
@@ -93,11 +112,12 @@ async def _finish(client: Client, jobs: list[Job]) -> None:
         # After a budget was spent, smaller groups keep the repeated work linear.
         at_once = await run_some(client, jobs[:at_once])
         for job in jobs[:at_once]:
-            await _write(client, job.reply)
+            await write_reply(client, job.reply)
         del jobs[:at_once]
 
 
-async def _write(client: Client, reply: Reply) -> None:
+async def write_reply(client: Client, reply: Reply) -> None:
+    """Buffer a command's reply."""
     client.server.store.counts.errors += isinstance(reply, ReplyError)
     await client.write(reply)
 

@@ -1,7 +1,6 @@
 """Turns a client's commands on keys into jobs."""
 
 from collections.abc import Sequence
-from functools import partial
 
 from phantomdb.server.redis.clients.state import Client
 from phantomdb.server.redis.commands.execute import execute
@@ -9,22 +8,43 @@ from phantomdb.server.redis.commands.prefetch import expected_fields
 from phantomdb.server.redis.commands.table import Args, Command
 from phantomdb.server.redis.replies import Reply
 from phantomdb.server.redis.reply_sizes import charged
+from phantomdb.server.redis.scripts.evaluation import ScriptJob
+from phantomdb.server.redis.store.entry import Entry
+from phantomdb.server.redis.store.job import Job, SingleJob
 from phantomdb.server.redis.store.keyspace import Databases, Keyspace
-from phantomdb.server.redis.store.runner import Job
 from phantomdb.server.redis.store.transaction import Access
 
 
+class CommandJob(SingleJob):
+    """One command on the database `number`, other than a script."""
+
+    def __init__(
+        self, client: Client, command: Command[Keyspace], words: Args, number: int
+    ) -> None:
+        self._client = client
+        self._command = command
+        self._words = words
+        self._number = number
+        self._named = command.keys(words)
+        access = Access.WRITE if command.writes else Access.READ
+        super().__init__(command.name, access, [(number, key) for key in self._named])
+
+    def expected_fields(self, entry: Entry, earlier: int, /) -> list[bytes]:
+        """Predict the fields from the command's words."""
+        return expected_fields(self.name, self._words, entry, earlier)
+
+    async def run(self, databases: Databases) -> Reply:
+        """Return the command's reply."""
+        databases.caller = self._client
+        db = databases[self._number]
+        return await charged(await execute(db, self._command, self._words, self._named))
+
+
 def job_of(client: Client, command: Command[Keyspace], words: Args, number: int) -> Job:
-    """Return the job of one command on the database `number`."""
-
-    async def run(databases: Databases) -> Reply:
-        databases.caller = client
-        return await charged(await execute(databases[number], command, words))
-
-    reading = Access.SNAPSHOT if command.group == "scripting" else Access.READ
-    keys = [(number, key) for key in command.keys(words)]
-    expects = partial(expected_fields, command.name, words)
-    return Job(command.name, Access.WRITE if command.writes else reading, keys, run, expects)
+    """Return the job of any command on the database `number`."""
+    if command.group == "scripting":
+        return ScriptJob(client.server.evaluator, client, command, words, number)
+    return CommandJob(client, command, words, number)
 
 
 async def run_alone(client: Client, job: Job) -> Reply:

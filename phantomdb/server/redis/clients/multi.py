@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from contextlib import suppress
 from typing import cast
 
-from phantomdb.base.budget import Budget, OverBudget, Spending
+from phantomdb.base.budget import Budget, OverBudget, Spending, current
 from phantomdb.base.errors import PhantomError
 from phantomdb.core.pacing import Slices
 from phantomdb.server.redis.clients.jobs import job_of, run_alone
@@ -21,8 +21,8 @@ from phantomdb.server.redis.commands.table import ALL_KEYS, NO_KEY, Args, Comman
 from phantomdb.server.redis.limits import QUEUED_BYTES_MAX, QUEUED_MAX, WATCHED_MAX
 from phantomdb.server.redis.replies import NULL_ARRAY, OK, Reply, ReplyError, from_budget, from_sql
 from phantomdb.server.redis.reply_sizes import charged
+from phantomdb.server.redis.store.job import FunctionJob, Job
 from phantomdb.server.redis.store.keyspace import Databases, Key, Keyspace
-from phantomdb.server.redis.store.runner import Job
 from phantomdb.server.redis.store.transaction import Access
 
 TABLE = Table[Client]("transaction", NO_KEY)
@@ -112,7 +112,7 @@ async def _watch(client: Client, args: Args) -> Reply:
             versions.update({key: await _version(databases, key) for key in some})
         return OK
 
-    reply = await run_alone(client, Job("watch", Access.READ, keys, read))
+    reply = await run_alone(client, FunctionJob("watch", Access.READ, keys, read))
     if reply == OK:
         client.watched = versions | client.watched
     return reply
@@ -172,11 +172,18 @@ def _transaction(jobs: Sequence[Job], watched: dict[Key, Version]) -> Job:
             for key in keys:
                 if await _version(databases, key) != watched[key]:
                     return NULL_ARRAY
-        async for some in Slices(jobs, 64):
-            for job in some:
-                job.reply = await job.run(databases)
+        budget = current()
+        assert budget is not None, "a job runs under its budget"
+        for job in jobs:
+            job.budget = budget
+        at = 0
+        while at < len(jobs):
+            await databases[0].pacer.pause()
+            at += await jobs[at].run_from(databases, jobs, at)
         return OK
 
     writes = any(job.access is Access.WRITE for job in jobs)
     keys = [*watched, *(key for job in jobs for key in job.keys)]
-    return Job("exec", Access.WRITE if writes else Access.SNAPSHOT, keys, run)
+    whole = FunctionJob("exec", Access.WRITE if writes else Access.SNAPSHOT, keys, run)
+    whole.has_scripts = any(job.has_scripts for job in jobs)
+    return whole

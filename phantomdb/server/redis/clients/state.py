@@ -18,6 +18,7 @@ from phantomdb.server.redis.commands.table import Args, Command
 from phantomdb.server.redis.limits import LEFT_S
 from phantomdb.server.redis.maintenance import Maintenance
 from phantomdb.server.redis.replies import RESP2, Reply, encode_scalar, from_sql, pieces
+from phantomdb.server.redis.scripts.evaluation import Evaluator
 from phantomdb.server.redis.scripts.library import Library
 from phantomdb.server.redis.store.keyspace import Key, Keyspace, Store
 from phantomdb.server.redis.store.runner import Runner
@@ -52,6 +53,7 @@ class Server:
     shard_broker: Broker
     waiters: Waiters
     scripts: Library
+    evaluator: Evaluator
     maintenance: Maintenance
     #: By lower-case name.
     key_commands: dict[bytes, Command[Keyspace]]
@@ -114,6 +116,11 @@ class Client:
         """The number of channels and patterns."""
         return len(self.channels) + len(self.patterns) + len(self.shard_channels)
 
+    @property
+    def is_plain(self) -> bool:
+        """Whether each command runs at once, and gets its reply."""
+        return self.queue is None and not self.subscriptions and not self.muted
+
     def topics(self, prefix: bytes) -> tuple[Topics, dict[bytes, None]]:
         """Return the node's subscriptions and its own, by the letter before SUBSCRIBE."""
         if prefix == b"s":
@@ -123,9 +130,8 @@ class Client:
 
     def mode(self) -> Mode:
         """Return what the core's shortcut must know of this connection."""
-        is_plain = self.queue is None and not self.subscriptions and not self.muted
         role = self.login.role if self.login else None
-        return _mode(role, self.database, self.protocol, is_plain and role is not None)
+        return _mode(role, self.database, self.protocol, self.is_plain and role is not None)
 
     async def require(self, command: str, *roles: str) -> None:
         """Raise NOPERM unless the client, which has logged in, is a member of one of `roles`."""

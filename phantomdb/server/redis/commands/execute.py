@@ -36,14 +36,21 @@ def out_of_memory() -> ReplyError:
     return ReplyError("OOM command not allowed when used memory > 'maxmemory'.")
 
 
-async def execute(db: Keyspace, command: Command[Keyspace], words: Args) -> Reply:
-    """Return a command's reply, which may be an error. A `PhantomError` ends the transaction."""
+def command_of(words: Args) -> Command[Keyspace] | None:
+    """Return the command on keys that some words start with."""
+    if b"|" in words[0]:
+        return None
+    return COMMANDS.get(words[0].lower()) or COMMANDS.get(b"|".join(words[:2]).lower())
+
+
+async def execute(db: Keyspace, command: Command[Keyspace], words: Args, named: Args) -> Reply:
+    """Return the reply, which may be an error, to a command whose keys are `named`.
+
+    A `PhantomError` ends the transaction.
+    """
     await db.pacer.pause()
-    named = command.keys(words)
     bindings = db.store.bindings
     try:
-        if command.group == "scripting":
-            return await command.run(db, words[1:])  # Its commands come here one by one.
         if bindings.bound and any(bindings.is_bound(db.number, key) for key in named):
             return await _with_rows(db, command, words)
         return await _on_keys(db, command, named, words[1:])

@@ -1,6 +1,10 @@
-"""Lua scripts. A script runs in a child process, and its commands in one transaction of the node.
+"""Lua scripts. They run in a child process together with their commands, on copies of their keys.
 
-in the node    evaluation, library, processes
-in the child   child, interpreter, values, sandbox.lua; functions, cmsgpack, structs for libraries
-between them   messages
+The transaction stays in the serving process, which locks keys, lends them, and commits the changes.
+So a child has no session and no role of its own, and its death commits nothing.
+
+    in the serving process   evaluation, lending, library, processes
+    in the child             child, calls, borrowed, read_ahead, interpreter, values, sandbox.lua;
+                             functions, cmsgpack and structs for Lua's libraries
+    between them             messages
 """

@@ -1,192 +1,201 @@
-"""EVAL and its relatives. `redis.call` runs the same functions as a client's command does.
-
-As in Redis, the writes before a script's error stay. Those of a script that exceeds a limit do not.
-"""
+"""EVAL and its relatives. Consecutive scripts of a transaction go to a Lua process together."""
 
 import logging
-from collections.abc import Callable
-from datetime import datetime
+from collections.abc import Container, Sequence
 from functools import partial
 
-import trio
-
-from phantomdb.base.budget import charge, check_time
+from phantomdb.base.budget import OverBudget, Spending, charge, check_time
 from phantomdb.server.redis.broker import Broker
-from phantomdb.server.redis.commands.arguments import check_names, check_values, database, integer
-from phantomdb.server.redis.commands.execute import COMMANDS, execute, out_of_memory
-from phantomdb.server.redis.commands.streams.reading import would_block
-from phantomdb.server.redis.commands.table import NO_KEY, READ, WRITE, Args, Table
-from phantomdb.server.redis.limits import (
-    ELEMENT_BYTES,
-    SCRIPT_MEMORY_BYTES_MAX,
-    SCRIPT_S_MAX,
-    ScriptOverrun,
-)
-from phantomdb.server.redis.replies import OK, Reply, ReplyError
+from phantomdb.server.redis.commands.arguments import integer
+from phantomdb.server.redis.commands.execute import command_of, execute
+from phantomdb.server.redis.commands.table import NO_KEY, READ, WRITE, Args, Command, Table
+from phantomdb.server.redis.limits import ELEMENT_BYTES, SCRIPT_MEMORY_BYTES_MAX, ScriptOverrun
+from phantomdb.server.redis.replies import Reply, ReplyError
 from phantomdb.server.redis.reply_sizes import size_of
+from phantomdb.server.redis.scripts.lending import conditions_of, lend, take_back
 from phantomdb.server.redis.scripts.library import Library
-from phantomdb.server.redis.scripts.messages import Call, Done, Log, Resume, Start
+from phantomdb.server.redis.scripts.messages import (
+    Answer,
+    Borrow,
+    Delegate,
+    Finished,
+    FromChild,
+    Log,
+    Publish,
+    Query,
+    Run,
+    Script,
+)
 from phantomdb.server.redis.scripts.processes import LuaProcess
-from phantomdb.server.redis.scripts.read_ahead import ReadAhead
-from phantomdb.server.redis.store.keyspace import Keyspace
+from phantomdb.server.redis.store.job import Job
+from phantomdb.server.redis.store.keyspace import Caller, Databases, Key, Keyspace
 from phantomdb.server.redis.store.tables import KEYS_ROLE
+from phantomdb.server.redis.store.transaction import Access
 
 logger = logging.getLogger("phantomdb.caching.scripts.evaluation")
 
-#: A script lets other tasks run at its first command after this time.
-_SLICE_S = 0.002
-#: The commands without keys that scripts may call, with the least and most words.
-_KEYLESS = {
-    b"ping": (1, 2),
-    b"echo": (2, 2),
-    b"time": (1, 1),
-    b"select": (2, 2),
-    b"publish": (3, 3),
-    b"spublish": (3, 3),
-}
-_FORBIDDEN = frozenset(
-    b"auth client config discard eval eval_ro evalsha evalsha_ro exec hello multi psubscribe "
-    b"punsubscribe quit reset role script ssubscribe subscribe sunsubscribe unsubscribe unwatch "
-    b"wait watch".split()
-)
+TABLE = Table[Keyspace]("scripting", NO_KEY)
+#: No further script joins a message once it has this many, or this many bytes of arguments.
+_SCRIPTS_AT_ONCE = 64
+_ARGUMENT_BYTES_AT_ONCE = 1 << 20
 _WARNING = 3
 
 
-class Evaluator:
-    """The commands that run scripts."""
+@TABLE.add("eval", -3, WRITE, counted_at=2)
+@TABLE.add("evalsha", -3, WRITE, counted_at=2)
+@TABLE.add("eval_ro", -3, READ, counted_at=2)
+@TABLE.add("evalsha_ro", -3, READ, counted_at=2)
+async def _evaluate(_db: Keyspace, _args: Args) -> Reply:
+    raise AssertionError("a script runs as a ScriptJob")
+
+
+class ScriptJob(Job):
+    """A command of `TABLE`."""
+
+    has_scripts = True
 
     def __init__(
-        self, library: Library, brokers: dict[bytes, Broker], now: Callable[[], datetime]
+        self,
+        evaluator: "Evaluator",
+        caller: Caller,
+        command: Command[Keyspace],
+        words: Args,
+        number: int,
     ) -> None:
-        """`brokers` are by the command that publishes through them."""
-        self._library = library
-        self.brokers = brokers
-        self.now = now
-        table = Table[Keyspace]("scripting", NO_KEY)
-        for name in ("eval", "evalsha", "eval_ro", "evalsha_ro"):
-            flags = READ if name.endswith("_ro") else WRITE
-            table.add(name, -3, flags, counted_at=2, command=name)(self._evaluate)
-        self.commands = table.commands
+        access = Access.WRITE if command.writes else Access.SNAPSHOT
+        super().__init__(command.name, access, [(number, key) for key in command.keys(words)])
+        self._evaluator = evaluator
+        self.caller = caller
+        self._words = words
+        self._number = number
 
-    async def _evaluate(self, db: Keyspace, args: Args, *, command: str) -> Reply:
-        count, rest = integer(args[1]), args[2:]
+    async def run_from(self, databases: Databases, jobs: Sequence[Job], at: int, /) -> int:
+        """Run this script, and those that directly follow it."""
+        scripts: dict[ScriptJob, Script] = {}
+        size_bytes = 0
+        for job in jobs[at : at + _SCRIPTS_AT_ONCE]:
+            if not isinstance(job, ScriptJob) or size_bytes > _ARGUMENT_BYTES_AT_ONCE:
+                break
+            try:
+                with Spending(job.budget):
+                    check_time()
+                    script = scripts[job] = await job.resolve()
+            except ReplyError as error:
+                job.reply = error
+                break
+            except OverBudget as error:
+                job.overrun = error
+                raise
+            size_bytes += sum(map(len, script.arguments)) + ELEMENT_BYTES * len(script.keys)
+        return await self._evaluator.run(databases, scripts) if scripts else 1
+
+    async def resolve(self) -> Script:
+        """Check the arguments, and find or store the script. Raises `ReplyError`."""
+        _, given, count_text, *rest = self._words
+        count = integer(count_text)
         if count > len(rest):
             raise ReplyError("ERR Number of keys can't be greater than number of args")
         if count < 0:
             raise ReplyError("ERR Number of keys can't be negative")
-        if command.startswith("evalsha"):
-            body = await self._library.find(args[0])
+        library = self._evaluator.library
+        if self.name.startswith("evalsha"):
+            body, name = await library.find(given), given.lower()
             if body is None:
                 raise ReplyError("NOSCRIPT No matching script. Please use EVAL.")
-            sha1 = args[0].decode().lower()
         else:
-            body, sha1 = args[0], await self._library.add(args[0])
-        db.store.counts.scripts += 1
-        with self._library.processes.lend() as (process, number):
-            start = Start(number, process.running, body, sha1, rest[:count], rest[count:])
-            return await _Run(self, db, may_write=not command.endswith("_ro")).run(process, start)
+            body, name = given, (await library.add(given)).encode()
+        may_write = self.access is Access.WRITE
+        return Script(body, name, self._number, rest[:count], rest[count:], may_write)
 
 
-class _Run:
-    """One run of a script."""
+class Evaluator:
+    """Sends scripts to a Lua process, and answers its requests."""
 
-    def __init__(self, evaluator: Evaluator, db: Keyspace, *, may_write: bool) -> None:
-        self._evaluator = evaluator
-        self._db = db
-        self._may_write = may_write
-        self._has_written = False
-        self._ahead = ReadAhead()
-        self._foreseen: list[tuple[Args, Reply]] = []
+    def __init__(
+        self, library: Library, brokers: dict[bytes, Broker], awaited: Container[Key]
+    ) -> None:
+        """`brokers` are by the command that publishes. `awaited` has blocked clients' keys."""
+        self.library = library
+        self._brokers = brokers
+        self._awaited = awaited
 
-    async def run(self, process: LuaProcess, start: Start) -> Reply:
-        paused_at = trio.current_time()
-        response = await process.ask(start)
-        # The clock starts after the first step, which may have waited for the process to start.
-        deadline = trio.current_time() + SCRIPT_S_MAX
-        while not isinstance(response, Done):
-            reply = await self._answer(response)
-            if (now := trio.current_time()) > deadline:
-                raise ScriptOverrun(f"script exceeded {SCRIPT_S_MAX:g} seconds")
-            if now > paused_at + _SLICE_S:
-                await trio.lowlevel.checkpoint()
-                check_time()
-                paused_at = trio.current_time()
-            foreseen, self._foreseen = self._foreseen, []
-            response = await process.ask(Resume(start.number, reply, foreseen))
-            for words, expected in foreseen[: response.taken]:
-                reply = await self._call(words)
-                assert reply == expected, "DEL must find the predicted keys, which are locked"
-        return response.reply
+    async def run(self, databases: Databases, scripts: dict[ScriptJob, Script]) -> int:
+        """Run at least the first of some scripts, as `Job.run_from` does."""
+        declared: dict[int, Args] = {}
+        for script in scripts.values():
+            declared.setdefault(script.database, []).extend(script.keys)
+        loans = [await lend(databases[it], declared[it], self._awaited) for it in declared]
+        run = Run(list(scripts.values()), conditions_of(databases), loans)
 
-    async def _answer(self, request: Call | Log) -> Reply:
-        if isinstance(request, Log):
-            level = logging.INFO if request.level >= _WARNING else logging.DEBUG
-            logger.log(level, "script: %r", request.text)
-            return None
+        jobs = list(scripts)
+        job = jobs[0]
         try:
-            reply = await self._call(request.words)
+            with await self.library.processes.acquire() as process:
+                databases.store.counts.scripts += 1
+                try:
+                    finished = await self._converse(process, databases, jobs, run)
+                finally:
+                    job = jobs[process.position]
+                    databases.store.counts.scripts += process.position
+            await take_back(databases, finished.changes)
+            for job, (reply, charged_bytes) in zip(jobs, finished.results, strict=False):
+                job.reply = reply
+                job.budget.charge(charged_bytes)
+                job.budget.charge_reply(await size_of(reply))
+        except OverBudget as error:
+            job.overrun = error
+            raise
+        return len(finished.results)
+
+    async def _converse(
+        self, process: LuaProcess, databases: Databases, jobs: list[ScriptJob], run: Run
+    ) -> Finished:
+        message: Run | Answer = run
+        while True:
+            databases.store.counts.script_exchanges += 1
+            await databases[0].pacer.pause()
+            request = await process.ask(message)
+            if isinstance(request, Finished):
+                return request
+            job = jobs[process.position]
+            databases.caller = job.caller
+            with Spending(job.budget):
+                check_time()
+                message = Answer(await self._answer(databases, request))
+
+    async def _answer(self, databases: Databases, request: FromChild) -> object:
+        match request:
+            case Borrow(number, keys):
+                await databases[number].load(keys)
+                return tuple(await lend(databases[number], keys, self._awaited))
+            case Query(statements):
+                return [it.rows for it in await databases.transaction.run(statements)]
+            case Delegate(number, words, changes):
+                await take_back(databases, changes)
+                return await _run_delegated(databases[number], words)
+            case Publish():
+                return await self._publish(databases, request)
+            case Log(level, text):
+                logger.log(logging.INFO if level >= _WARNING else logging.DEBUG, "script: %r", text)
+        return None
+
+    async def _publish(self, databases: Databases, request: Publish) -> Reply:
+        command, channel, message = request
+        try:
+            await databases.caller.require(command.decode(), KEYS_ROLE)
         except ReplyError as error:
             return error
-        if await size_of(reply) > SCRIPT_MEMORY_BYTES_MAX:
-            raise ScriptOverrun(f"script exceeded {SCRIPT_MEMORY_BYTES_MAX >> 20} MiB of memory")
-        return reply
+        charge(len(channel) + len(message) + ELEMENT_BYTES)
+        broker = self._brokers[command]
+        publish = partial(broker.publish_without_waiting, channel, message)
+        databases.transaction.on_commit.append(publish)
+        return broker.own_receivers(channel)
 
-    async def _call(self, words: Args) -> Reply:
-        if not words:
-            raise ReplyError("ERR Please specify at least one argument for this redis lib call")
-        name = words[0].lower()
-        command = COMMANDS.get(name) or COMMANDS.get(b"|".join(words[:2]).lower())
 
-        # Refuse the commands that scripts may not call.
-        is_stream = name in (b"xread", b"xreadgroup")
-        if is_stream and would_block(words):
-            given = words[0].decode()
-            raise ReplyError(f"ERR {given} command is not allowed with BLOCK option from scripts")
-        if name in _FORBIDDEN or (command and "blocking" in command.flags and not is_stream):
-            raise ReplyError("ERR This Redis command is not allowed from script")
-        wrong_count = ReplyError("ERR Wrong number of args calling Redis command from script")
-        if name in _KEYLESS:
-            least, most = _KEYLESS[name]
-            if not least <= len(words) <= most:
-                raise wrong_count
-            if name in self._evaluator.brokers:
-                await self._db.databases.caller.require(name.decode(), KEYS_ROLE)
-            return self._call_keyless(name, words[1:])
-        if command is None or b"|" in name:
-            raise ReplyError("ERR Unknown Redis command called from script")
-        if not command.accepts(words):
-            raise wrong_count
-        if command.writes and not self._may_write:
-            raise ReplyError("ERR Write commands are not allowed from read-only scripts.")
-        # A script that has begun to write may finish, as in Redis.
-        if self._db.store.is_full and "denyoom" in command.flags and not self._has_written:
-            raise out_of_memory()
-        self._has_written |= command.writes
-
-        # Run the command, loading the keys that the script is likely to use next.
-        ahead = await self._ahead.load(self._db, command.keys(words))
-        reply = await execute(self._db, command, words)
-        if ahead and command.name in ("del", "unlink"):
-            self._foreseen = [([words[0], key], int(self._db[key].exists)) for key in ahead]
-        self._ahead.note(reply)
-        return reply
-
-    def _call_keyless(self, name: bytes, args: Args) -> Reply:
-        match name:
-            case b"time":
-                now = self._evaluator.now()
-                return [b"%d" % now.timestamp(), b"%d" % now.microsecond]
-            case b"select":
-                self._db = self._db.databases[database(args[0])]
-                return OK
-            case b"publish" | b"spublish":
-                check_names(args[:1])
-                check_values(args)
-                charge(sum(map(len, args)) + ELEMENT_BYTES)
-                broker = self._evaluator.brokers[name]
-                self._db.transaction.on_commit.append(
-                    partial(broker.publish_without_waiting, *args)
-                )
-                return broker.own_receivers(args[0])
-            case _:
-                return args[0] if args else "PONG"
+async def _run_delegated(db: Keyspace, words: Args) -> Reply:
+    command = command_of(words)
+    assert command is not None, "a Lua process delegates only commands on keys"
+    reply = await execute(db, command, words, command.keys(words))
+    if await size_of(reply) > SCRIPT_MEMORY_BYTES_MAX:
+        raise ScriptOverrun(f"script exceeded {SCRIPT_MEMORY_BYTES_MAX >> 20} MiB of memory")
+    return reply

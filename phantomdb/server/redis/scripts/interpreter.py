@@ -8,11 +8,12 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import cache
 from importlib.resources import files
-from typing import Any, NoReturn, TypeAlias
+from typing import Any, NoReturn, Protocol, TypeAlias
 
 from lupa import lua51
 
 from phantomdb.server.redis.limits import (
+    ELEMENT_BYTES,
     SCRIPT_MEMORY_BYTES_MAX,
     SCRIPT_VALUES_MAX,
     ScriptOverrun,
@@ -32,18 +33,32 @@ Key: TypeAlias = bytes | float
 #: Lua's tables are read as dicts. Lists are written as tables that count from 1.
 Value: TypeAlias = "bytes | float | bool | Opaque | dict[Key, Value] | list[Value] | None"
 
-#: Takes the names of a library and a function, and the arguments. Raises `ScriptError`.
-Compute: TypeAlias = "Callable[[bytes, bytes, list[Value]], list[Value]]"
-
 _DEPTH_MAX = 100
 _COMPILED_MAX = 256
 #: Beyond the limit, for the stack of a call into Lua, where a failed allocation would abort.
 _HEADROOM_BYTES = 1 << 20
+#: A string of up to this size is passed to Lua under the limit, while half of that is free.
+_DIRECT_BYTES_MAX = 1 << 20
+#: The second result of a call from Lua, if the first is not its plain value; as in `sandbox.lua`.
+_BOXED, _FAILED, _STOPPED = 1, 2, 3
+_SCALARS = frozenset({int, float, bool, type(None)})
 _OUT_OF_MEMORY = f"script exceeded {SCRIPT_MEMORY_BYTES_MAX >> 20} MiB of memory"
 
 
 class ScriptError(Exception):
     """Becomes a Lua error, which the script may catch."""
+
+
+class Host(Protocol):
+    """Serves a script. Any error but those named here ends the script, which cannot catch it."""
+
+    def call(self, arguments: tuple[Value, ...]) -> Value:
+        """Run a command. Raises `ReplyError`."""
+        ...
+
+    def compute(self, library: bytes, name: bytes, arguments: list[Value]) -> list[Value]:
+        """Run a function of a library. Raises `ScriptError`."""
+        ...
 
 
 @cache
@@ -58,18 +73,21 @@ def _deny(*_: object) -> NoReturn:
 class Interpreter:
     """Runs one script at a time. After `ScriptOverrun` it must not be used again."""
 
-    def __init__(self, compute: Compute) -> None:
-        self._compute = compute
-        self._overrun: ScriptOverrun | None = None
+    _host: Host
+
+    def __init__(self) -> None:
+        #: The error that is ending the running script.
+        self._stop: BaseException | None = None
         self._lua: Any = lua51.LuaRuntime(
             encoding=None,
             register_eval=False,
             register_builtins=False,
             attribute_filter=_deny,
+            unpack_returned_tuples=True,
             max_memory=0,
         )
-        self._sandbox = self._lua.execute(_source("sandbox.lua"), self._call)
-        self._step: Callable[[], tuple[bytes, object, object]] = self._sandbox[b"step"]
+        self._sandbox = self._lua.execute(_source("sandbox.lua"), self._call, self._compute)
+        self._finish: Callable[[], tuple[bytes, object, int | None]] = self._sandbox[b"finish"]
         self._used_kib: Callable[[int], float] = self._sandbox[b"used"]
         self._null: object = self._sandbox[b"null"]
         self._compiled: dict[bytes, object] = {}
@@ -86,64 +104,99 @@ class Interpreter:
             self._compiled[body] = function
         return self._compiled[body]
 
-    def start(self, body: bytes, keys: Sequence[bytes], arguments: Sequence[bytes]) -> None:
-        """Prepare a script for its first `resume`."""
+    @property
+    def copied_bytes(self) -> int:
+        """About the size of the last script's result."""
+        values = SCRIPT_VALUES_MAX - self._values_left
+        return SCRIPT_MEMORY_BYTES_MAX - self._bytes_left + ELEMENT_BYTES * values
+
+    def run(
+        self, body: bytes, keys: Sequence[bytes], arguments: Sequence[bytes], host: Host
+    ) -> tuple[Value, int | None]:
+        """Return a script's result and `None`, or its error and the line of that.
+
+        Raises `ScriptOverrun`, `ReplyError` for a syntax error, or an error of the host.
+        """
         table = self._lua.table_from
         self._sandbox[b"start"](self.compile(body), table(keys), table(arguments))
-
-    def resume(self, result: Value = None, *, is_ok: bool = True) -> tuple[bytes, Value, Value]:
-        """Answer the script's request, and run it until the next.
-
-        Returns `suspended` with a request and its arguments, `dead` with the script's result, or
-        `failed` with its error and line. Raises `ScriptOverrun`.
-        """
+        self._check_memory()
+        self._host = host
+        self._limit_memory()
+        try:
+            state, value, line = self._finish()
+        except lua51.LuaError as error:
+            raise self._stop or ScriptOverrun(_OUT_OF_MEMORY) from error
+        finally:
+            self._lua.set_max_memory(0)
+            stop, self._stop = self._stop, None
+            del self._host
+        if stop or state == b"exceeded":
+            raise stop or ScriptOverrun(_OUT_OF_MEMORY)
         self._renew_budget()
-        self._sandbox[b"is_ok"], self._sandbox[b"result"] = is_ok, self._to_lua(result, 0)
+        return self._from_lua(value, 0), line
+
+    def _call(self, *arguments: Value) -> object:
+        """Serve `redis.call`. The host accepts only strings and numbers, which need no copy."""
+        try:
+            try:
+                value = self._host.call(arguments)
+            except ReplyError as error:
+                return self._copied({b"err": error.text}), _FAILED
+            is_small = (
+                len(value) <= _DIRECT_BYTES_MAX if type(value) is bytes else type(value) in _SCALARS
+            )
+            if is_small and self._lua.get_memory_used() <= SCRIPT_MEMORY_BYTES_MAX // 2:
+                return value
+            if isinstance(value, (list, dict)):
+                return self._copied(value)
+            return self._copied([value]), _BOXED
+        except BaseException as error:  # noqa: BLE001 - `run` raises it once Lua has unwound
+            self._stop = error
+            return None, _STOPPED
+
+    def _compute(self, library: bytes, name: bytes, *arguments: object) -> object:
+        """Serve a function of a library. Its results follow their number, in a table."""
+        try:
+            self._lua.set_max_memory(0)
+            self._renew_budget()
+            try:
+                given = [self._from_lua(it, 1) for it in arguments]
+                results = self._host.compute(library, name, given)
+            except ScriptError as error:
+                return self._copied([str(error).encode(errors="replace")]), _FAILED
+            return self._copied([len(results), *results])
+        except BaseException as error:  # noqa: BLE001 - the same
+            self._stop = error
+            return None, _STOPPED
+
+    def _copied(self, table: Value) -> object:
+        """Build a table for the running script. An allocation must not fail below Python."""
+        self._lua.set_max_memory(0)
+        self._renew_budget()
+        copy = self._to_lua(table, 0)
+        self._check_memory()
+        self._limit_memory()
+        return copy
+
+    def _check_memory(self) -> None:
         # Lua 5.1 does not collect when an allocation fails, so garbage must not fill the limit.
         if self._is_above(SCRIPT_MEMORY_BYTES_MAX // 2) and self._is_above(SCRIPT_MEMORY_BYTES_MAX):
             raise ScriptOverrun(_OUT_OF_MEMORY)
-        self._limit_memory()
-        try:
-            state, first, second = self._step()
-        except lua51.LuaError as error:
-            raise ScriptOverrun(_OUT_OF_MEMORY) from error
-        finally:
-            self._lua.set_max_memory(0)
-        if state == b"exceeded":
-            raise self._overrun or ScriptOverrun(_OUT_OF_MEMORY)
-        self._renew_budget()
-        return state, self._from_lua(first, 0), self._from_lua(second, 0)
-
-    def _call(self, library: bytes, name: bytes, count: int, table: object) -> object:
-        """Serve a call from Lua. Return its results, an error's text, or false at a limit."""
-        self._lua.set_max_memory(0)
-        try:
-            self._renew_budget()
-            given = self._from_lua(table, 0)
-            assert isinstance(given, dict), "the sandbox passes a table of arguments"
-            results = self._compute(library, name, [given.get(at + 1) for at in range(count)])
-            self._renew_budget()
-            return self._to_lua([len(results), *results], 0)
-        except ScriptError as error:
-            return str(error).encode(errors="replace")
-        except (ScriptOverrun, MemoryError) as error:
-            self._overrun = error if isinstance(error, ScriptOverrun) else None
-            return False
-        finally:
-            self._limit_memory()
 
     def _limit_memory(self) -> None:
         self._lua.set_max_memory(SCRIPT_MEMORY_BYTES_MAX + _HEADROOM_BYTES, total=True)
 
     def _is_above(self, size_bytes: int) -> bool:
+        if self._lua.get_memory_used() <= size_bytes:
+            return False
         return self._used_kib(size_bytes >> 10) > size_bytes >> 10
 
     def _renew_budget(self) -> None:
         self._values_left, self._bytes_left = SCRIPT_VALUES_MAX, SCRIPT_MEMORY_BYTES_MAX
 
-    def _count(self, value: object, depth: int) -> None:
-        self._values_left -= 1
-        self._bytes_left -= len(value) if isinstance(value, bytes) else 0
+    def _count(self, values: int, size_bytes: int, depth: int) -> None:
+        self._values_left -= values
+        self._bytes_left -= size_bytes
         if self._bytes_left < 0:
             raise ScriptOverrun(_OUT_OF_MEMORY)
         if self._values_left < 0 or depth > _DEPTH_MAX:
@@ -152,26 +205,35 @@ class Interpreter:
             )
 
     def _to_lua(self, value: Value, depth: int) -> object:
-        self._count(value, depth)
-        match value:
-            case list():
-                return self._lua.table_from([self._to_lua(it, depth + 1) for it in value])
-            case dict():
-                return self._lua.table_from({k: self._to_lua(value[k], depth + 1) for k in value})
-            case Opaque():
-                return self._null
-            case _:
-                return value
+        if isinstance(value, list):
+            return self._lua.table_from(self._elements_to_lua(value, depth))
+        if isinstance(value, dict):
+            elements = self._elements_to_lua(list(value.values()), depth)
+            return self._lua.table_from(dict(zip(value, elements, strict=True)))
+        return self._null if isinstance(value, Opaque) else value
+
+    def _elements_to_lua(self, values: list[Value], depth: int) -> Sequence[object]:
+        lengths = [len(it) for it in values if type(it) is bytes]
+        self._count(len(values), sum(lengths), depth)
+        if len(lengths) == len(values):
+            return values
+        return [it if type(it) is bytes else self._to_lua(it, depth + 1) for it in values]
 
     def _from_lua(self, value: Any, depth: int) -> Value:
-        self._count(value, depth)
-        if value is None or isinstance(value, bytes | float | int):
+        if type(value) is bytes:
+            self._count(1, len(value), depth)
+            return value
+        self._count(1, 0, depth)
+        if value is None or isinstance(value, (int, float)):
             return value
         if (kind := lua51.lua_type(value)) != "table":
             return Opaque(is_null=kind == "userdata")
         table: dict[Key, Value] = {}
         for key, element in value.items():
-            self._count(key if isinstance(key, bytes) else None, depth)
-            if isinstance(key, bytes | float | int) and not isinstance(key, bool):
+            if type(key) in (int, bytes, float):
+                self._values_left -= 1
+                self._bytes_left -= len(key) if type(key) is bytes else 0
                 table[key] = self._from_lua(element, depth + 1)
+            else:
+                self._count(1, 0, depth)
         return table

@@ -6,7 +6,7 @@ from phantomdb.core.sql.pool import Pool, byte_rows
 from phantomdb.server.redis.limits import SCRIPT_BYTES_MAX
 from phantomdb.server.redis.peers import Peers
 from phantomdb.server.redis.replies import ReplyError
-from phantomdb.server.redis.scripts.messages import Compile, Done, sha1_of
+from phantomdb.server.redis.scripts.messages import Compile, Compiled, sha1_of
 from phantomdb.server.redis.scripts.processes import LuaProcesses
 from phantomdb.server.redis.store.tables import Tables
 
@@ -32,10 +32,10 @@ class Library:
             raise ReplyError(f"ERR script is longer than {SCRIPT_BYTES_MAX} bytes")
         sha1 = sha1_of(body)
         if sha1 not in self._cached:
-            with self.processes.lend() as (process, _):
+            with await self.processes.acquire() as process:
                 checked = await process.ask(Compile(body))
-            if isinstance(checked, Done) and isinstance(checked.reply, ReplyError):
-                raise checked.reply
+            if isinstance(checked, Compiled) and checked.error:
+                raise checked.error
             await self._tables.ensure_shared()
             text = "INSERT INTO kv.scripts VALUES ($1, $2) ON CONFLICT (sha1) DO NOTHING"
             await self._pool.query(text, sha1, body)

@@ -1,6 +1,10 @@
-"""The messages between a node and its Lua processes. Each request has exactly one response.
+"""The messages between the serving process and a Lua process, which take turns.
 
-Both ends run the same installation, so messages are pickled, behind their length.
+    Compile -> Compiled
+    Run     -> any number of requests, each with its `Answer`; then Finished or Exceeded
+
+`Abort` in place of an answer ends a run, and has no response. Both ends run the same installation,
+so messages are pickled, behind their length.
 """
 
 import hashlib
@@ -9,70 +13,156 @@ import struct
 from collections.abc import Sequence
 from typing import NamedTuple, TypeAlias
 
-from phantomdb.server.redis.replies import Reply
+from phantomdb.core.sql import Statement
+from phantomdb.server.redis.replies import Reply, ReplyError
+from phantomdb.server.redis.store.entry import EntryState
+from phantomdb.server.redis.store.keyspace import Key
 
 LENGTH = struct.Struct("<Q")
+#: The content of the file in which a process notes the running script's position in its `Run`.
+POSITION = struct.Struct("<I")
+
+
+class Script(NamedTuple):
+    """One call of a script."""
+
+    body: bytes
+    name: bytes
+    database: int
+    keys: list[bytes]
+    arguments: list[bytes]
+    may_write: bool
+
+
+class Loan(NamedTuple):
+    """Copies of keys that the transaction has loaded."""
+
+    database: int
+    now_ms: int
+    entries: list[EntryState]
+    #: Those of the keys that blocked clients wait for.
+    awaited: list[bytes]
+
+
+class Changes(NamedTuple):
+    """All that scripts have done to the keys on loan. The loans end with this."""
+
+    entries: list[tuple[int, EntryState]]
+    #: The writes of items that were not yet sent.
+    statements: list[Statement]
+    filled: dict[Key, bool]
+    #: The IDs of the keys that were used, if eviction needs them.
+    touched: list[bytes]
+    hits: int
+    misses: int
+    bytes_written: int
+
+
+class Conditions(NamedTuple):
+    """The state of the node and of the transaction that commands depend on."""
+
+    writes: bool
+    is_full: bool
+    is_upgraded: bool
+    tracks_uses: bool
+    clock: tuple[int, int]
+    #: The prefixes of the keys of database 0 that belong to tables.
+    prefixes: tuple[bytes, ...]
 
 
 class Compile(NamedTuple):
-    """Checks a script's syntax. The response is `Done`, with an error or `None`."""
+    """Checks a script's syntax."""
 
     body: bytes
 
 
-class Start(NamedTuple):
-    """Starts a script as the run `number`. Runs that `running` omits were given up."""
+class Compiled(NamedTuple):
+    """The result of that check."""
 
-    number: int
-    running: list[int]
-    body: bytes
-    sha1: str
+    error: ReplyError | None
+
+
+class Run(NamedTuple):
+    """Runs scripts in order. The process may stop after any of them."""
+
+    scripts: list[Script]
+    conditions: Conditions
+    loans: list[Loan]
+
+
+class Borrow(NamedTuple):
+    """Requests a `Loan` of more keys."""
+
+    database: int
     keys: list[bytes]
-    arguments: list[bytes]
 
 
-class Resume(NamedTuple):
-    """Continues a run with the reply to its `Call` or `Log`."""
+class Query(NamedTuple):
+    """Requests the rows of statements on items, in the transaction and so as its role."""
 
-    number: int
-    reply: Reply
-    #: The calls that may come next, in order, with their replies. The script gets those at once,
-    #: and the server runs as many as the next response has `taken`.
-    foreseen: Sequence[tuple[list[bytes], Reply]] = ()
+    statements: Sequence[Statement]
 
 
-class Call(NamedTuple):
-    """The script calls a command."""
+class Delegate(NamedTuple):
+    """Requests the reply to a command that needs more than keys on loan."""
 
+    database: int
     words: list[bytes]
-    taken: int = 0
+    changes: Changes
+
+
+class Publish(NamedTuple):
+    """Requests the reply to PUBLISH or SPUBLISH."""
+
+    command: bytes
+    channel: bytes
+    message: bytes
 
 
 class Log(NamedTuple):
-    """The script logs a line at one of Redis's levels."""
+    """Logs a line at one of Redis's levels."""
 
     level: int
     text: str
-    taken: int = 0
 
 
-class Done(NamedTuple):
-    """The script has returned or failed."""
+class Progress(NamedTuple):
+    """Lets the serving process end a long run that makes no other request."""
 
-    reply: Reply
-    taken: int = 0
+
+class Answer(NamedTuple):
+    """The result of a request."""
+
+    value: object
+
+
+class Abort(NamedTuple):
+    """The transaction has failed."""
+
+
+class Finished(NamedTuple):
+    """The first scripts of a `Run` have returned or failed."""
+
+    #: Each one's reply, and the memory that its commands were charged.
+    results: list[tuple[Reply, int]]
+    changes: Changes
 
 
 class Exceeded(NamedTuple):
-    """The script was ended at a limit."""
+    """The running script was ended at a limit of scripts, or else of its request."""
 
     message: str
+    is_script_limit: bool
 
 
-Request: TypeAlias = Compile | Start | Resume
-Response: TypeAlias = Call | Log | Done | Exceeded
+Request: TypeAlias = Borrow | Query | Delegate | Publish | Log | Progress
+ToChild: TypeAlias = Compile | Run | Answer | Abort
+FromChild: TypeAlias = Request | Compiled | Finished | Exceeded
 #: A message is pickled as a plain tuple after its type's position, which is several times as fast.
-_TYPES = (Compile, Start, Resume, Call, Log, Done, Exceeded)
+_TYPES = (
+    *(Answer, Borrow, Query, Run, Finished, Delegate, Publish),
+    *(Log, Progress, Compile, Compiled, Abort, Exceeded),
+)
 
 
 def sha1_of(body: bytes) -> str:
@@ -80,7 +170,7 @@ def sha1_of(body: bytes) -> str:
     return hashlib.sha1(body, usedforsecurity=False).hexdigest()
 
 
-def encode(message: Request | Response) -> bytes:
+def encode(message: ToChild | FromChild) -> bytes:
     """Return a message's frame."""
     payload = pickle.dumps((_TYPES.index(type(message)), *message), pickle.HIGHEST_PROTOCOL)
     return LENGTH.pack(len(payload)) + payload

@@ -1,21 +1,22 @@
 """The child processes that run Lua, as their parent uses them.
 
-A script has a process to itself, so that its end harms no other. Only beyond `PROCESSES_MAX` do
-scripts share one: waiting for a process could deadlock with the locks that scripts hold. A script
-that loses its process through no fault of its own gets a `Conflict`, and so runs again.
+A transaction has a process to itself while its scripts run. One that loses it through no fault of
+a script gets a `Conflict`, and so runs again. A transaction may hold locks while it waits for a
+process, so scripts wait only briefly for a lock (`store/runner.py`).
 
 Processes start on demand, by exec, because the core has threads.
 """
 
+import mmap
+import os
 import select
 import signal
 import socket
 import subprocess
 import sys
-from collections.abc import Iterator
-from contextlib import contextmanager, suppress
-from itertools import count
-from typing import cast
+from collections.abc import Callable
+from contextlib import suppress
+from typing import Self, cast
 
 import trio
 
@@ -23,7 +24,16 @@ from phantomdb.base.budget import REQUEST_S, OverBudget
 from phantomdb.base.errors import Conflict, PhantomError, by_sqlstate
 from phantomdb.server.redis.limits import SCRIPT_STRETCH_S_MAX, ScriptOverrun
 from phantomdb.server.redis.scripts import messages
-from phantomdb.server.redis.scripts.messages import LENGTH, Call, Done, Exceeded, Log, Request
+from phantomdb.server.redis.scripts.messages import (
+    LENGTH,
+    POSITION,
+    Abort,
+    Compiled,
+    Exceeded,
+    Finished,
+    FromChild,
+    ToChild,
+)
 
 PROCESSES_MAX = 4
 #: `-P` keeps the working directory off the module path.
@@ -40,52 +50,62 @@ def _lost() -> Conflict:
 
 
 class LuaProcess:
-    """One child. It serves one request at a time."""
+    """One child. As a context manager, it ends its run and becomes free."""
 
-    def __init__(self) -> None:
+    def __init__(self, on_free: Callable[["LuaProcess"], None]) -> None:
         """Start the process. Raises `OSError`."""
+        self._on_free = on_free
         self._link, theirs = socket.socketpair()
-        with theirs:
-            try:
+        try:
+            with theirs, os.fdopen(os.memfd_create("position"), "r+b") as file:
+                file.truncate(POSITION.size)
+                self._position = mmap.mmap(file.fileno(), POSITION.size)
                 # In a session of its own, the child gets no signals from the node's terminal.
                 self._process = subprocess.Popen(  # noqa: S603 - the command is a constant
-                    _COMMAND,
+                    [*_COMMAND, str(file.fileno())],
                     stdin=theirs.fileno(),
                     stdout=subprocess.DEVNULL,
+                    pass_fds=[file.fileno()],
                     start_new_session=True,
                 )
-            except OSError:
-                self._link.close()
-                raise
+        except OSError:
+            self._link.close()
+            raise
         self._link.setblocking(False)  # noqa: FBT003
         self._readable = select.poll()
         self._readable.register(self._link, select.POLLIN)
-        self._lock = trio.Lock()
-        #: The numbers of the runs that use it.
-        self.running: list[int] = []
+        self._awaits_answer = False
+
+    def __enter__(self) -> Self:
+        POSITION.pack_into(self._position, 0, 0)
+        return self
+
+    def __exit__(self, *_error: object) -> None:
+        if self._awaits_answer:
+            self._awaits_answer = False
+            try:
+                self._link.sendall(messages.encode(Abort()))  # The socket's buffer is empty.
+            except OSError:
+                self._kill()
+        self._on_free(self)
+
+    @property
+    def position(self) -> int:
+        """The position in its `Run` of the script that has started last, even after a death."""
+        return int(POSITION.unpack_from(self._position)[0])
 
     def check_alive(self) -> bool:
         """Return whether the child still runs, and release it if not."""
-        # While it serves a request, the task that waits for the response will notice.
-        if not self._lock.locked() and self._process.poll() is not None:
+        if self._process.poll() is not None:
             self._link.close()
         return self._process.returncode is None
 
-    async def ask(self, request: Request) -> Call | Log | Done:
-        """Return the response. Raises `ScriptOverrun` or `Conflict`. Cancelling kills the child."""
-        frame = messages.encode(request)
-        if self._lock.locked():
-            await self._lock.acquire()
-        else:
-            self._lock.acquire_nowait()
-        try:
-            if self._process.returncode is not None:
-                raise _lost()
-            response = await self._exchange(frame)
-        finally:
-            self._lock.release()
+    async def ask(self, message: ToChild) -> FromChild:
+        """Return the response. Raises `OverBudget` or `Conflict`. Cancelling kills the child."""
+        response = await self._exchange(messages.encode(message))
+        self._awaits_answer = not isinstance(response, (Finished, Compiled, Exceeded))
         if isinstance(response, Exceeded):
-            raise ScriptOverrun(response.message)
+            raise (ScriptOverrun if response.is_script_limit else OverBudget)(response.message)
         return response
 
     def _kill(self) -> int:
@@ -94,7 +114,7 @@ class LuaProcess:
         self._process.kill()
         return self._process.wait()
 
-    async def _exchange(self, frame: bytes) -> messages.Response:
+    async def _exchange(self, frame: bytes) -> FromChild:
         try:
             await self._send(memoryview(frame))
             return await self._receive()
@@ -115,7 +135,7 @@ class LuaProcess:
                 with trio.fail_after(REQUEST_S):
                     await trio.lowlevel.wait_writable(self._link)
 
-    async def _receive(self) -> messages.Response:
+    async def _receive(self) -> FromChild:
         frame = bytearray()
         while len(frame) < LENGTH.size or len(frame) < LENGTH.size + LENGTH.unpack_from(frame)[0]:
             if not self._readable.poll(0 if frame else _BLOCKING_MS):
@@ -125,7 +145,7 @@ class LuaProcess:
                 if not (received := self._link.recv(_RECEIVED_AT_ONCE)):
                     raise EOFError
                 frame += received
-        return cast("messages.Response", messages.decode(memoryview(frame)[LENGTH.size :]))
+        return cast("FromChild", messages.decode(memoryview(frame)[LENGTH.size :]))
 
 
 def _reason(status: int) -> OverBudget | PhantomError:
@@ -143,25 +163,28 @@ class LuaProcesses:
     """The children of one node."""
 
     def __init__(self) -> None:
-        self._processes: list[LuaProcess] = []
-        self._numbers = count(1)
+        self._idle: list[LuaProcess] = []
+        self._slots = trio.Semaphore(PROCESSES_MAX)
 
-    @contextmanager
-    def lend(self) -> Iterator[tuple[LuaProcess, int]]:
-        """Give the least busy process, and the number of a new run."""
-        process, number = self._least_busy(), next(self._numbers)
-        process.running.append(number)
-        try:
-            yield process, number
-        finally:
-            process.running.remove(number)
-
-    def _least_busy(self) -> LuaProcess:
-        processes = self._processes = [it for it in self._processes if it.check_alive()]
-        if len(processes) < PROCESSES_MAX and all(it.running for it in processes):
+    async def acquire(self) -> LuaProcess:
+        """Return a free process, for a `with` block. Raises `PhantomError`."""
+        if self._slots.value:
+            self._slots.acquire_nowait()  # It saves a pass through the scheduler.
+        else:
             try:
-                processes.append(LuaProcess())
-            except OSError as error:
-                if not processes:
-                    raise by_sqlstate("53000", f"cannot start Lua's process: {error}") from error
-        return min(processes, key=lambda it: len(it.running))
+                with trio.fail_after(REQUEST_S):
+                    await self._slots.acquire()
+            except trio.TooSlowError:
+                raise Conflict(f"all {PROCESSES_MAX} Lua processes are busy") from None
+        while self._idle:
+            if (process := self._idle.pop()).check_alive():
+                return process
+        try:
+            return LuaProcess(self._on_free)
+        except OSError as error:
+            self._slots.release()
+            raise by_sqlstate("53000", f"cannot start Lua's process: {error}") from error
+
+    def _on_free(self, process: LuaProcess) -> None:
+        self._idle.append(process)
+        self._slots.release()

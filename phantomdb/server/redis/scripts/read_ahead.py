@@ -1,23 +1,66 @@
-"""Loads the keys that a script is about to use, when it walks a list that a command has returned.
+"""Predicts the keys that scripts use without declaring them, since each would cost a round trip.
 
-A script that deletes the results of KEYS, SCAN or SMEMBERS one by one would otherwise pay a round
-trip for each. The window grows while the script goes on, so at most twice its keys are locked.
+A wrong prediction locks a key in vain, and changes no result. There are two kinds:
+
+- A script walks a list that a command has returned, as one that deletes the results of SCAN does.
+  The window grows while the script goes on, so at most twice its keys are locked.
+- A script builds keys around an *ID*: one of its declared keys, a counter that it has incremented,
+  or an element that it has popped. Job queues do all three. The later calls of that script in the
+  batch will do the same with their own IDs, and with the endings that earlier calls have appended.
 """
 
+from collections.abc import Sequence
+from functools import lru_cache
+from typing import NamedTuple
+
+from phantomdb.core.pacing import run_blocking
+from phantomdb.server.redis.commands.lists import Elements
 from phantomdb.server.redis.commands.table import Args
 from phantomdb.server.redis.limits import KEY_BYTES_MAX
 from phantomdb.server.redis.replies import Members, Reply
+from phantomdb.server.redis.scripts.borrowed import BorrowedDatabases
+from phantomdb.server.redis.scripts.messages import Script
 from phantomdb.server.redis.store.keyspace import Keyspace
+from phantomdb.server.redis.store.tables import Kind
+
+#: The commands whose reply may be an ID.
+ID_SOURCES = frozenset({"incr", "lpop", "rpop", "rpoplpush", "lmove"})
 
 #: Shorter lists are not worth it, and do not replace the one that the script walks.
 _LENGTH_MIN = 16
 _WINDOW_MAX = 512
+#: A script that appends more endings to one ID computes them, so they cannot be predicted.
+_ENDINGS_MAX = 6
+#: The declared keys that are tried as IDs.
+_DECLARED_MAX = 32
+
+
+class _Drawn(NamedTuple):
+    """An ID from a command of `ID_SOURCES`."""
+
+    id: bytes
+    command: str
+    words: Args
+
+
+@lru_cache(maxsize=1_024)
+def _endings_of(_script: bytes, _source: int | str) -> dict[bytes, None]:
+    """Return the process's record of what a script appends to a declared key, or to a reply."""
+    return {}
 
 
 class ReadAhead:
-    """The last long list that one run of a script has received."""
+    """The predictions during one run of a script."""
 
-    def __init__(self) -> None:
+    def __init__(
+        self, databases: BorrowedDatabases, script: Script, following: Sequence[Script]
+    ) -> None:
+        """`following` are the later scripts of the batch."""
+        self._databases = databases
+        self._script = script
+        self._following = following
+        self._drawn: _Drawn | None = None
+        #: The last long list that the script has received.
         self._listed: Args = []
         #: The position of each element, once that is needed.
         self._positions: dict[bytes, int] | None = None
@@ -31,17 +74,63 @@ class ReadAhead:
                     self._listed = [it for it in elements if isinstance(it, bytes)]
                     self._positions, self._window = None, 1
 
-    async def load(self, db: Keyspace, keys: Args) -> Args:
-        """If a command's only key is new and listed, load and return the keys that follow it."""
-        if not self._listed or len(keys) != 1 or keys[0] in db.entries:
-            return []
+    def note_id(self, command: str, words: Args, reply: Reply) -> None:
+        """Remember the reply to a command of `ID_SOURCES`."""
+        if reply and isinstance(reply, (bytes, int)):
+            text = reply if isinstance(reply, bytes) else b"%d" % reply
+            self._drawn = _Drawn(text, command, words)
+
+    def load(self, db: Keyspace, key: bytes) -> None:
+        """Borrow a missing key together with those that are likely to follow it."""
+        if len(key) > KEY_BYTES_MAX:
+            return
+        likely = self._next_listed(key) or self._around_ids(db, key)
+        wanted = [
+            it
+            for it in dict.fromkeys([key, *likely])
+            if len(it) <= KEY_BYTES_MAX
+            and it not in db.entries
+            and not self._databases.belongs_to_table(db.number, it)
+        ]
+        self._databases.borrow(db.number, wanted)
+
+    def _next_listed(self, key: bytes) -> Args:
         if self._positions is None:
             self._positions = dict(zip(self._listed, range(len(self._listed)), strict=True))
-        is_bound = db.store.bindings.is_bound
-        if (at := self._positions.get(keys[0])) is None or is_bound(db.number, keys[0]):
+        if (at := self._positions.get(key)) is None:
             return []
-        window = dict.fromkeys(self._listed[at : at + self._window])
-        self._window = min(2 * self._window, _WINDOW_MAX)
-        stored = [it for it in window if len(it) <= KEY_BYTES_MAX and not is_bound(db.number, it)]
-        await db.load(stored)
-        return [it for it in stored if it != keys[0]]
+        size, self._window = self._window, min(2 * self._window, _WINDOW_MAX)
+        return self._listed[at : at + size]
+
+    def _around_ids(self, db: Keyspace, key: bytes) -> Args:
+        script, drawn = self._script, self._drawn
+        later = [it for it in self._following if it.name == script.name]
+        stems = [it for it in script.keys[:_DECLARED_MAX] if key.startswith(it)]
+        if drawn and drawn.id in key:
+            start, _, ending = key.rpartition(drawn.id)
+            ids = [drawn.id, *_next_ids(db, drawn, len(later))]
+            endings = _endings_of(script.name, drawn.command)
+        elif stems:
+            at = script.keys.index(max(stems, key=len))
+            start, ending = b"", key.removeprefix(script.keys[at])
+            ids = [it.keys[at] for it in (script, *later) if at < len(it.keys)]
+            endings = _endings_of(script.name, at)
+        else:
+            return []
+        if len(endings) > _ENDINGS_MAX:
+            return []
+        endings[ending] = None
+        return [start + it + end for it in ids if len(it) <= KEY_BYTES_MAX for end in endings]
+
+
+def _next_ids(db: Keyspace, drawn: _Drawn, count: int) -> Args:
+    """Return the replies that a command would get if it were repeated."""
+    if drawn.command == "incr":
+        return [b"%d" % (int(drawn.id) + 1 + it) for it in range(count)]
+    entry = db.entries.get(drawn.words[1])
+    if not entry or entry.kind is not Kind.LIST or entry.items_bytes > KEY_BYTES_MAX * entry.count:
+        return []
+    end = drawn.words[3].lower() if drawn.command == "lmove" else drawn.command.encode()
+    count = min(count, entry.count)
+    indexes = range(count) if end.startswith(b"l") else range(entry.count - count, entry.count)
+    return run_blocking(Elements(db, entry.key).read(indexes))

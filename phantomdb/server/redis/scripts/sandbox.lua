@@ -1,29 +1,30 @@
 -- The environment of scripts, and the functions through which Python runs them.
 --
 -- A script sees only what `environment` lists: no loader, file, process, debug library or Python
--- object. It runs as a coroutine, and yields whatever it needs from the server.
+-- object. It runs as a coroutine only so that its stack outlives an error.
 --
 -- Time is not limited here: the process is killed instead, which also ends loops in C.
 
-local compute = ... -- Python's function for the libraries. No script gets hold of it.
-local create, resume, yield, status = coroutine.create, coroutine.resume, coroutine.yield, coroutine.status
+local call, compute = ... -- Python's functions for commands and libraries. No script gets hold of them.
+local BOXED, FAILED, STOPPED = 1, 2, 3 -- Their second result, unless the first is the plain value.
+local create, resume, pcall = coroutine.create, coroutine.resume, pcall
 local getinfo = debug.getinfo
 local type, select, error, unpack, pairs = type, select, error, unpack, pairs
 
 local null = newproxy()
-local exceeded -- The error of a failed allocation. No pcall can catch it.
+local exceeded -- Whether the script is being ended. No pcall can catch that.
 local thread, script
 
--- Lua 5.1 cannot yield through pcall, so this one runs its function in a coroutine.
-local function relay(inner, is_ok, ...)
-  if exceeded then error(exceeded, 0) end
-  if status(inner) ~= "dead" then return relay(inner, resume(inner, yield(...))) end
+local function stop()
+  exceeded = true
+  error("not enough memory", 0)
+end
+
+local function caught(is_ok, ...)
+  if exceeded then stop() end
   if is_ok then return true, ... end
   local failure = ...
-  if failure == "not enough memory" then
-    exceeded = failure
-    error(failure, 0)
-  end
+  if failure == "not enough memory" then stop() end
   if type(failure) == "table" and type(rawget(failure, "err")) == "string" then
     return false, rawget(failure, "err")
   end
@@ -31,8 +32,7 @@ local function relay(inner, is_ok, ...)
 end
 
 local function protected(body, ...)
-  local inner = create(function(...) return body(...) end)
-  return relay(inner, resume(inner, ...))
+  return caught(pcall(body, ...))
 end
 
 local function handled(handler, is_ok, ...)
@@ -40,25 +40,26 @@ local function handled(handler, is_ok, ...)
   return false, (handler((...)))
 end
 
--- Yields a request. Python resumes with whether it succeeded, and the result or the error.
-local function request(name)
+-- Returns `redis.call`, which raises the error of a command, or `redis.pcall`, which returns it.
+local function caller(raises)
   return function(...)
-    local is_ok, result = yield(name, { n = select("#", ...), ... })
-    if not is_ok then error(result, 2) end
+    local is_ok, result, state = pcall(call, ...)
+    if not is_ok or state == STOPPED then stop() end
+    if state == BOXED then return result[1] end
+    if state == FAILED and raises then error(result, 2) end
     return result
   end
 end
 
--- Returns a library whose functions Python computes. They do not yield, so they work in callbacks.
+-- Returns a library whose functions Python computes.
 local function computed(library, names)
   local functions = {}
   for name in names:gmatch("%S+") do
     functions[name] = function(...)
-      local is_ok, results = pcall(compute, library, name, select("#", ...), { ... })
-      if is_ok and type(results) == "table" then return unpack(results, 2, results[1] + 1) end
-      if is_ok and results then error(results, 2) end
-      exceeded = "not enough memory"
-      error(exceeded, 0)
+      local is_ok, results, state = pcall(compute, library, name, ...)
+      if not is_ok or state == STOPPED then stop() end
+      if state == FAILED then error(results[1], 2) end
+      return unpack(results, 2, results[1] + 1)
     end
   end
   return functions
@@ -92,11 +93,11 @@ local libraries = {
   struct = computed("struct", "pack unpack size"),
   bit = computed("bit", "tobit tohex bnot band bor bxor lshift rshift arshift rol ror bswap"),
   redis = {
-    call = request("call"),
-    pcall = request("pcall"),
+    call = caller(true),
+    pcall = caller(false),
     sha1hex = computed("redis", "sha1hex").sha1hex,
-    setresp = request("setresp"),
-    log = request("log"),
+    setresp = computed("redis", "setresp").setresp,
+    log = computed("redis", "log").log,
     status_reply = reply_with("ok", tostring),
     error_reply = reply_with("err", function(text)
       text = text:sub(1, 1) == "-" and text:sub(2) or text
@@ -161,13 +162,12 @@ function sandbox.start(body, keys, arguments)
   thread, script, exceeded = create(setfenv(body, environment(keys, arguments))), body, nil
 end
 
--- Continues the script with the answer in `sandbox`. Returns its state and two values.
-function sandbox.step()
-  local is_ok, first, second = resume(thread, sandbox.is_ok, sandbox.result)
-  sandbox.is_ok, sandbox.result = nil, nil
-  if exceeded or first == "not enough memory" and not is_ok then return "exceeded", exceeded, nil end
-  if not is_ok then return "failed", first, script_line() end
-  return status(thread), first, second
+-- Runs the script. Returns how it has ended, its result or error, and the line of an error.
+function sandbox.finish()
+  local is_ok, value = resume(thread)
+  if exceeded or value == "not enough memory" and not is_ok then return "exceeded", nil, nil end
+  if not is_ok then return "failed", value, script_line() end
+  return "returned", value, nil
 end
 
 -- Returns the kibibytes in use, after a collection if they are above `most`.

@@ -65,7 +65,7 @@ def to_lua(reply: Reply, protocol: int) -> Value:
             return {b"err": reply.text}
         case Sequence():
             _check_length(len(reply))
-            return [to_lua(element, protocol) for element in reply]
+            return [it if type(it) is bytes else to_lua(it, protocol) for it in reply]
         case Members(members) if is_resp3:
             return {b"set": {it: True for it in members if isinstance(it, bytes)}}
         case Members(members):
@@ -102,7 +102,7 @@ def to_reply(value: Value) -> Reply:
         case {b"set": dict() as table}:
             return Members([to_reply(key) for key in table])
         case dict():
-            return [to_reply(element) for element in elements(value)]
+            return [it if type(it) is bytes else to_reply(it) for it in elements(value)]
         case _:
             return None
 

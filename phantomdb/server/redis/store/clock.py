@@ -25,6 +25,17 @@ class ExpiryClock:
         #: A lag that does not shrink, because this node's wall clock is ahead of the majority's.
         self._steady_ms = 0
 
+    def freeze(self) -> tuple[int, int]:
+        """Return the arguments of `frozen`."""
+        return self._lag_ms(), self._steady_ms
+
+    @classmethod
+    def frozen(cls, lag_ms: int, steady_ms: int) -> "ExpiryClock":
+        """Return a copy for another process. A lag only shrinks, so no key will expire early."""
+        clock = cls(lambda: lag_ms)
+        clock._steady_ms = steady_ms
+        return clock
+
     def observe(self, now_s: float) -> None:
         """Sample the lag, to learn whether it shrinks. `now_s` is monotonic."""
         if self._sample is None or now_s >= self._sample[0] + _SAMPLE_S:

@@ -32,6 +32,10 @@ _PAGE_BYTES = 4 << 20
 _RUN_BYTES = 32 << 20
 #: The most that a field adds to its name: a letter and a score.
 _FIELD_HEAD_BYTES = 9
+_KINDS = tuple(Kind)
+
+#: An entry's key and then its row, in a form that is quick to pickle.
+EntryState = tuple[bytes, bytes, int, bytes, int | None, int, int | None, int, int, int]
 
 
 class Entry:
@@ -59,6 +63,35 @@ class Entry:
         self.row_version: int | None = None
         self.items: Items | None = None
         self.is_changed = False
+
+    @classmethod
+    def from_state(cls, state: EntryState) -> "Entry":
+        """Return a copy of an entry."""
+        entry = cls(state[0], state[1])
+        entry.restore(state)
+        return entry
+
+    def state(self) -> EntryState:
+        """Return the entry's content. Its items must have been flushed."""
+        return (
+            self.key,
+            self.id,
+            int(self.kind),
+            self.value,
+            self.expires,
+            self.version,
+            self.generation,
+            self.count,
+            self.items_bytes,
+            self.head,
+        )
+
+    def restore(self, state: EntryState) -> None:
+        """Replace the entry's content."""
+        self.kind = _KINDS[state[2]]
+        self.value, self.expires, self.version, self.generation = state[3:7]
+        self.count, self.items_bytes, self.head = state[7:]
+        self.items = self.follows = None
 
     @property
     def exists(self) -> bool:

@@ -19,8 +19,15 @@ from phantomdb.server.redis.limits import ELEMENT_BYTES, KEY_BYTES_MAX
 from phantomdb.server.redis.replies import ReplyError
 from phantomdb.server.redis.store.bindings import Bindings
 from phantomdb.server.redis.store.clock import ExpiryClock
-from phantomdb.server.redis.store.entry import Entry, Items
-from phantomdb.server.redis.store.tables import HASH_BYTES, Kind, Tables, in_chunks, values_list
+from phantomdb.server.redis.store.entry import Entry, EntryState, Items
+from phantomdb.server.redis.store.tables import (
+    HASH_BYTES,
+    LIVE,
+    Kind,
+    Tables,
+    in_chunks,
+    values_list,
+)
 from phantomdb.server.redis.store.transaction import Access, Restart, Transaction
 
 #: A database's number and a key.
@@ -36,6 +43,7 @@ _EFFECTS_AT_ONCE = 128
 _STORED = ("kind", "value", "expires", "version", "generation", "count", "bytes", "head")
 _READ = f"id, {', '.join(_STORED)}, phantom.clock()"
 _OVERWRITE = ", ".join(f"{column} = excluded.{column}" for column in _STORED)
+_ASSIGNMENTS = ", ".join(f"{column} = ${at}" for at, column in enumerate(_STORED, 2))
 #: How long the commands of one transaction, which may need no I/O, run without a pause.
 _SLICE_S = 0.02
 
@@ -43,6 +51,12 @@ _SLICE_S = 0.02
 def wrong_type() -> ReplyError:
     """Return the error for a command on a key of another type."""
     return ReplyError("WRONGTYPE Operation against a key holding the wrong kind of value")
+
+
+def check_keys(keys: list[bytes]) -> None:
+    """Refuse keys that do not fit a row."""
+    if max(map(len, keys)) > KEY_BYTES_MAX:
+        raise ReplyError(f"ERR key is longer than {KEY_BYTES_MAX} bytes")
 
 
 @dataclass(slots=True)
@@ -61,6 +75,7 @@ class Counts:
     dropped_fills: int = 0
     published: int = 0
     scripts: int = 0
+    script_exchanges: int = 0
 
 
 @dataclass(slots=True)
@@ -112,19 +127,21 @@ class Databases:
         self.transaction = transaction
         #: The keys that blocked clients may now be served from, and whether each is a stream.
         self.filled: dict[Key, bool] = {}
-        self._keyspaces: dict[int, Keyspace] = {}
+        self.keyspaces: dict[int, Keyspace] = {}
 
     def __getitem__(self, number: int) -> "Keyspace":
-        if number not in self._keyspaces:
-            self._keyspaces[number] = Keyspace(self, number)
-        return self._keyspaces[number]
+        if number not in self.keyspaces:
+            self.keyspaces[number] = Keyspace(self, number)
+        return self.keyspaces[number]
 
     async def finish(self) -> None:
         """Write all changes and end the transaction."""
-        transaction, keyspaces = self.transaction, self._keyspaces.values()
+        transaction, keyspaces = self.transaction, self.keyspaces.values()
         entries = [entry for keyspace in keyspaces for entry in keyspace.entries.values()]
+        if transaction.access is Access.OPTIMISTIC:
+            await next(iter(keyspaces)).commit_if_unchanged()
         # A failover drops locks, and only a commit notices that. One key needs no lock to be read.
-        if transaction.writes and (
+        elif transaction.writes and (
             transaction.has_changes or len(entries) > 1 or any(it.is_changed for it in entries)
         ):
             for keyspace in keyspaces:
@@ -148,14 +165,23 @@ class Keyspace:
         self.number = number
         self.table = f"kv.keys{number}"
         self.entries: dict[bytes, Entry] = {}
-        #: The cluster's time at the first row that was read. A writer always reads one.
-        self.now_ms = 0
+        self._now_ms = 0
         #: The collections that the running command has opened.
         self._opened: list[Items] = []
         self._hidden: set[bytes] = set()
         #: The keys that a writer has found expired. Its commit replaces or deletes their rows.
         self._expired: list[bytes] = []
         self._pacer: Pacer | None = None
+
+    @property
+    def now_ms(self) -> int:
+        """The cluster's time at the first row that was read. A writer always reads one."""
+        self.transaction.require_locks()
+        return self._now_ms
+
+    def note_time(self, now_ms: int) -> None:
+        """Record the time of a read, if that is the first."""
+        self._now_ms = self._now_ms or now_ms
 
     @property
     def pacer(self) -> Pacer:
@@ -172,8 +198,7 @@ class Keyspace:
         missing = [key for key in keys if key not in self.entries]
         if not missing:
             return
-        if max(map(len, missing)) > KEY_BYTES_MAX:
-            raise ReplyError(f"ERR key is longer than {KEY_BYTES_MAX} bytes")
+        check_keys(missing)
         await self.store.tables.ensure(self.number, self.transaction.role)
         if len(missing) == 1:
             await self._load_ids([kv_id(missing[0])])
@@ -256,9 +281,11 @@ class Keyspace:
 
     async def clock_ms(self) -> int:
         """Return the cluster's time."""
-        if not self.now_ms:
-            self.now_ms = integer_rows(await self.transaction.query("SELECT phantom.clock()"))[0][0]
-        return self.now_ms
+        if not self._now_ms:
+            self._now_ms = integer_rows(await self.transaction.query("SELECT phantom.clock()"))[0][
+                0
+            ]
+        return self._now_ms
 
     async def sync(self) -> None:
         """Prepare for a statement over the whole table."""
@@ -294,6 +321,41 @@ class Keyspace:
             for ids in in_chunks(missing):
                 await write(f"DELETE FROM {self.table} WHERE id IN {values_list(1, len(ids))}", ids)
 
+    async def state_of(self, entry: Entry) -> EntryState:
+        """Return an entry's content, after queueing the writes of its items."""
+        if entry.is_changed and (items := entry.items) is not None:
+            await items.flush()
+            self.store.counts.bytes_written += items.written_bytes
+            items.written_bytes = 0
+        return entry.state()
+
+    def assume(self, state: EntryState) -> None:
+        """Use a remembered row as the only key of an optimistic transaction."""
+        entry = Entry.from_state(state)
+        entry.version = entry.version if entry.exists else 0
+        self.entries[entry.key] = entry
+
+    async def commit_if_unchanged(self) -> None:
+        """Write that key, on the condition that it is stored as assumed. Raises `Restart`."""
+        [entry] = self.entries.values()
+        assumed = entry.version
+        if not entry.is_changed or not (assumed or entry.exists):
+            raise Restart(Access.WRITE)  # Without a write, nothing would validate the replies.
+        statement: Statement
+        if not entry.exists:
+            text = f"DELETE FROM {self.table} WHERE id = $1 AND version = $2 AND {LIVE}"
+            statement = text, (entry.id, assumed)
+        elif assumed:
+            condition = f"id = $1 AND version = $10 AND {LIVE}"
+            row = await self._row(entry, self.store.draw())
+            statement = f"UPDATE {self.table} SET {_ASSIGNMENTS} WHERE {condition}", (*row, assumed)
+        else:
+            # The update never happens. It makes the statement need the rights that a lock does.
+            never = "ON CONFLICT (id) DO UPDATE SET kind = k.kind WHERE k.id IS NULL"
+            text = f"INSERT INTO {self.table} AS k VALUES {values_list(1, 9)} {never}"
+            statement = text, await self._row(entry, self.store.draw())
+        await self.transaction.commit_if(statement)
+
     def _loading(self, ids: list[bytes]) -> list[Statement]:
         if self.transaction.writes:
             insert = f"INSERT INTO {self.table} AS k (kind, id) VALUES"
@@ -309,10 +371,10 @@ class Keyspace:
 
     def _fill(self, entry: Entry, row: _Row) -> None:
         _, kind, value, expires, version, generation, count, size_bytes, head, now_ms = row
-        self.now_ms = self.now_ms or now_ms
+        self._now_ms = self._now_ms or now_ms
         if not kind:
             return
-        if expires is not None and expires <= max(now_ms, self.now_ms):
+        if expires is not None and expires <= max(now_ms, self._now_ms):
             self._expired.append(entry.key)
             return
         entry.kind, entry.value, entry.expires = Kind(kind), value or b"", expires
@@ -331,7 +393,8 @@ class Keyspace:
             return (entry.id, int(kind), entry.value, entry.expires, version, *rest)
         if items is not None:
             await items.flush()
-            counts.bytes_written += entry.size_bytes - entry.items_bytes + items.written_bytes
+            counts.bytes_written += items.written_bytes
             items.written_bytes = 0
+        counts.bytes_written += entry.size_bytes - entry.items_bytes
         rest = (entry.generation, entry.count, entry.items_bytes, entry.head)
         return (entry.id, int(entry.kind), entry.value, entry.expires, version, *rest)

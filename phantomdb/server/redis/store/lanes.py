@@ -1,61 +1,100 @@
-"""Group commit: jobs that arrive while a transaction of their lane runs share the next one.
+"""Group commit: requests that arrive while a transaction of their lane runs share the next one.
 
-A job never waits for others to arrive. The first one in line runs the batch in its own task.
+A request never waits for others to arrive. One task serves a busy lane, whatever the number of
+its clients.
 """
 
 from collections import deque
-from collections.abc import Awaitable, Callable, Hashable, Sequence
+from collections.abc import Awaitable, Callable, Hashable
 from dataclasses import dataclass, field
-from typing import Generic, TypeVar
+from typing import Generic, Protocol, TypeVar
 
 import trio
 
-_J = TypeVar("_J")
+from phantomdb.server.redis.store.job import Request
 
 #: The jobs of one transaction.
 BATCH_MAX = 128
+#: A batch of a shared lane that takes longer than this no longer holds up the next one.
+OVERTAKE_S = 0.5
+
+
+class Route(Hashable, Protocol):
+    """The name of a lane."""
+
+    @property
+    def is_shared(self) -> bool:
+        """Whether the lane's requests may be on unrelated keys."""
+        ...
+
+
+_R = TypeVar("_R", bound=Route)
 
 
 @dataclass(slots=True, eq=False)
-class _Waiter(Generic[_J]):
-    jobs: Sequence[_J]
-    woken: trio.Event = field(default_factory=trio.Event)
-    #: The result of its batch; `None` if it was woken to run the next one.
-    result: bool | None = None
+class _Lane:
+    waiting: deque[Request] = field(default_factory=deque)
+    started_at: float = field(default_factory=trio.current_time)
 
 
-class Lanes(Generic[_J]):
-    """The waiting jobs, by the names of the lanes that are busy."""
+class Lanes(Generic[_R]):
+    """The lanes that are busy."""
 
-    def __init__(self) -> None:
-        self._lanes: dict[Hashable, deque[_Waiter[_J]]] = {}
+    #: Owns their tasks. It must be set before the first request.
+    nursery: trio.Nursery
 
-    async def run(
-        self, name: Hashable, jobs: Sequence[_J], run_batch: Callable[[list[_J]], Awaitable[bool]]
-    ) -> bool:
-        """Run jobs as part of a batch, and return its result. Only shutdown may cancel this.
+    def __init__(self, run_batch: Callable[[_R, list[Request]], Awaitable[None]]) -> None:
+        """`run_batch` answers its requests, and raises nothing."""
+        self._run_batch = run_batch
+        self._lanes: dict[_R, _Lane] = {}
+        self._is_watching = False
 
-        If `run_batch` raises, the task that ran it gets the exception, and the others `True`.
-        """
-        if name in self._lanes:
-            waiter = _Waiter(jobs)
-            self._lanes[name].append(waiter)
-            await waiter.woken.wait()
-            if waiter.result is not None:
-                return waiter.result
-        lane = self._lanes.setdefault(name, deque())
-        batch, served, result = list(jobs), [], True
-        while lane and len(batch) + len(lane[0].jobs) <= BATCH_MAX:
-            served.append(lane.popleft())
-            batch += served[-1].jobs
-        try:
-            result = await run_batch(batch)
-        finally:
-            for waiter in served:
-                waiter.result = result
-                waiter.woken.set()
-            if lane:
-                lane.popleft().woken.set()
-            else:
-                del self._lanes[name]
-        return result
+    def submit(self, route: _R, request: Request) -> None:
+        """Queue a request, without waiting."""
+        lane = self._lanes.get(route)
+        if lane is None:
+            self._open(route, deque([request]))
+            return
+        lane.waiting.append(request)
+        if route.is_shared and not self._is_watching:
+            self._is_watching = True
+            self.nursery.start_soon(self._overtake_slow_batches)
+
+    async def run_or_submit(self, route: _R, request: Request) -> None:
+        """Run a request in the calling task if its lane is idle. Only shutdown may cancel this."""
+        if route in self._lanes:
+            self.submit(route, request)
+            return
+        lane = self._lanes[route] = _Lane()
+        await self._run_batch(route, [request])
+        self._pass_on(route, lane)
+
+    def _open(self, route: _R, waiting: deque[Request]) -> None:
+        lane = self._lanes[route] = _Lane(waiting)
+        self.nursery.start_soon(self._drain, route, lane, name="lane")
+
+    def _pass_on(self, route: _R, lane: _Lane) -> None:
+        """Leave a lane's waiting requests to a new task."""
+        if lane.waiting:
+            waiting, lane.waiting = lane.waiting, deque()
+            self._open(route, waiting)
+        elif self._lanes.get(route) is lane:
+            del self._lanes[route]
+
+    async def _drain(self, route: _R, lane: _Lane) -> None:
+        while waiting := lane.waiting:
+            batch = [waiting.popleft()]
+            size = len(batch[0].jobs)
+            while waiting and (size := size + len(waiting[0].jobs)) <= BATCH_MAX:
+                batch.append(waiting.popleft())
+            lane.started_at = trio.current_time()
+            await self._run_batch(route, batch)
+        self._pass_on(route, lane)
+
+    async def _overtake_slow_batches(self) -> None:
+        while any(route.is_shared and lane.waiting for route, lane in self._lanes.items()):
+            await trio.sleep(OVERTAKE_S / 2)
+            for route, lane in list(self._lanes.items()):
+                if route.is_shared and trio.current_time() >= lane.started_at + OVERTAKE_S:
+                    self._pass_on(route, lane)
+        self._is_watching = False

@@ -31,9 +31,11 @@ class Access(Enum):
     WRITE = "BEGIN ISOLATION LEVEL READ COMMITTED"
     #: The same, and reads of bound tables are validated at the commit.
     SERIALIZABLE = "BEGIN ISOLATION LEVEL SERIALIZABLE"
+    #: One conditional write of a remembered row. Any other statement needs a `Restart`.
+    OPTIMISTIC = None
 
 
-_WRITING = (Access.WRITE, Access.SERIALIZABLE)
+_WRITING = (Access.WRITE, Access.SERIALIZABLE, Access.OPTIMISTIC)
 
 
 class Restart(Exception):
@@ -42,6 +44,10 @@ class Restart(Exception):
     def __init__(self, access: Access) -> None:
         super().__init__(access)
         self.access = access
+
+
+class Outdated(Restart):
+    """The row of an optimistic transaction is no longer the stored one."""
 
 
 def is_own_fault(error: PhantomError) -> bool:
@@ -54,9 +60,9 @@ class Transaction:
 
     def __init__(self, session: SqlSession, access: Access) -> None:
         self._session = session
-        self.role = session.role
         self.access = access
         self.writes = access in _WRITING
+        self._is_optimistic = access is Access.OPTIMISTIC
         #: Whether anything other than a lock was written.
         self.has_changes = False
         #: Effects outside the database. They are dropped if the attempt fails.
@@ -65,11 +71,27 @@ class Transaction:
         self._queued_parameters = 0
         self._queued_bytes = 0
 
-    async def run(self, statements: Sequence[Statement]) -> list[Result]:
-        """Run the queued statements and then these. Return the results of these."""
-        check_time()
+    @property
+    def role(self) -> str:
+        """The role that the statements run as."""
+        return self._session.role
+
+    def require_locks(self) -> None:
+        """Restart an optimistic transaction."""
+        if self._is_optimistic:
+            raise Restart(Access.WRITE)
+
+    def take_queued(self) -> list[Statement]:
+        """Remove and return the queued statements."""
         queued, self._queued = self._queued, []
         self._queued_parameters = self._queued_bytes = 0
+        return queued
+
+    async def run(self, statements: Sequence[Statement]) -> list[Result]:
+        """Run the queued statements and then these. Return the results of these."""
+        self.require_locks()
+        check_time()
+        queued = self.take_queued()
         results = await self._session.execute_many([*queued, *statements])
         return results[len(queued) :]
 
@@ -81,6 +103,7 @@ class Transaction:
     async def write(self, text: str, parameters: Sequence[Parameter], size_bytes: int = 0) -> None:
         """Queue a write whose result is not needed."""
         assert self.writes, "only a command that is flagged as a write may write"
+        self.require_locks()
         if (
             self._queued_parameters > _QUEUED_PARAMETERS_MAX
             or self._queued_bytes > _QUEUED_BYTES_MAX
@@ -111,8 +134,17 @@ class Transaction:
 
     async def commit(self) -> None:
         """Commit. Raises `UnknownOutcome` unless an error proves that nothing was written."""
+        await self._end_with([*self.take_queued(), ("COMMIT", ())])
+
+    async def commit_if(self, statement: Statement) -> None:
+        """Commit by a conditional write of one row, or else restart. Errors are as in `commit`."""
+        [result] = await self._end_with([statement])
+        if not result.count:
+            raise Outdated(Access.WRITE)
+
+    async def _end_with(self, statements: list[Statement]) -> list[Result]:
         try:
-            await self.run([("COMMIT", ())])
+            return await self._session.execute_many(statements)
         except PhantomError as error:
             if error.sqlstate in _INTERRUPTIONS:
                 raise UnknownOutcome(error.message) from error

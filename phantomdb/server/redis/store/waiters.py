@@ -70,7 +70,7 @@ class Waiters:
         self._all: set[Waiter] = set()
         peers.handlers["created"] = peers.handlers["appended"] = self._on_filled
 
-    def __contains__(self, key: Key) -> bool:
+    def __contains__(self, key: object) -> bool:
         return key in self._lines
 
     @property

@@ -1,0 +1,32 @@
+"""The rows that this node has last written, with which a write of one key takes one round trip.
+
+Such a write runs on the remembered row, and commits by one statement on the condition that the
+stored row has the same version. Nothing is ever answered from here without that check.
+"""
+
+from collections import OrderedDict
+
+from phantomdb.server.redis.store.entry import INLINE_BYTES_MAX, Entry, EntryState
+from phantomdb.server.redis.store.keyspace import Key
+
+ROWS_MAX = 2_048
+
+
+class RecentRows:
+    """A bounded set of rows. The one that was written longest ago is dropped first."""
+
+    def __init__(self) -> None:
+        self._rows: OrderedDict[Key, EntryState] = OrderedDict()
+
+    def remember(self, number: int, entry: Entry) -> None:
+        """Keep a committed row, if it is small and holds the whole value."""
+        self._rows.pop((number, entry.key), None)
+        if entry.generation is None and entry.follows is None:
+            if len(entry.value) <= INLINE_BYTES_MAX:
+                self._rows[number, entry.key] = entry.state()
+            if len(self._rows) > ROWS_MAX:
+                self._rows.popitem(last=False)
+
+    def take(self, key: Key) -> EntryState | None:
+        """Remove and return a key's row."""
+        return self._rows.pop(key, None)
