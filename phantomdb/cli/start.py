@@ -345,7 +345,6 @@ def _join_entry(text: str) -> Address | Source:
 @click.option(
     "--resp-shortcut/--no-resp-shortcut",
     default=True,
-    hidden=True,
     help="Whether the core answers the most frequent Redis commands without Python.",
 )
 @click.option(

@@ -30,3 +30,19 @@ def redis_port(tmp_path_factory):
     # Redis looks at the timeouts of blocked clients only this often.
     with redis_server(tmp_path_factory.mktemp("redis"), "--hz", "200") as server:
         yield server.port
+
+
+@pytest.fixture(params=[2, 3], ids=["RESP2", "RESP3"])
+def same_replies(request, raw, redis_port):
+    """Give a function that asserts that commands get the replies of Redis."""
+
+    def check(commands):
+        replies = zip(commands, raw.pipeline(commands), peer.pipeline(commands), strict=True)
+        differences = [f"{words}:\n  {a}\n  {b}" for words, a, b in replies if a != b]
+        assert not differences, "\n".join(differences)
+
+    with Raw(redis_port) as peer:
+        peer("FLUSHALL")
+        for it in (raw, peer):
+            it("HELLO", request.param)
+        yield check

@@ -34,7 +34,8 @@ def test_the_largest_keys_fields_and_values_are_stored(raw):
         (["XADD", "a", "*", "f", bytes(limits.VALUE_BYTES_MAX)], "string exceeds"),
         (["XGROUP", "CREATE", "a", LONG_KEY, 0, "MKSTREAM"], "name is longer"),
         (["SETBIT", "a", 8 * limits.VALUE_BYTES_MAX, 1], "at most 32000000 bits"),
-        (["CONFIG", "SET", "notify-keyspace-events", "KEA"], "only the events x"),
+        (["CONFIG", "SET", "notify-keyspace-events", "KEA"], "need --no-resp-shortcut"),
+        (["CONFIG", "SET", "notify-keyspace-events", "Em"], "not supported"),
         (["SADD", "a", *range(limits.ARGUMENTS_MAX)], "at most 65536 arguments"),
         (["SRANDMEMBER", "a", -(2**62)], "out of range"),
         (["INCRBYFLOAT", "a", "1e9999"], "NaN or Infinity"),
@@ -43,7 +44,7 @@ def test_the_largest_keys_fields_and_values_are_stored(raw):
         (["EVAL", "-" * (limits.SCRIPT_BYTES_MAX + 1), 0], "script is longer"),
         (["EVAL", "return 1", "9" * 5_000], "not an integer"),
         (["x\r\n+OK", "\r\n+OK"], "unknown command 'x  +OK'"),
-        (["GEOADD", "a", 1, 1, "m"], "unknown command 'GEOADD'"),
+        (["LCS", "a", "b"], "unknown command 'LCS'"),
     ],
     ids=lambda it: it if isinstance(it, str) else it[0][:4],
 )

@@ -2,6 +2,7 @@
 
 import os
 import re
+from contextlib import contextmanager
 from random import Random
 
 import pytest
@@ -137,6 +138,75 @@ def test_a_short_sequence_gets_the_replies_of_redis(port, redis_port, family):
 def test_long_sequences_get_the_replies_of_redis(port, redis_port, family):
     for seed in range(FIRST_SEED, FIRST_SEED + SEEDS):
         compare(port, redis_port, family, seed, length=300)
+
+
+@contextmanager
+def events_of(port, flags):
+    """Give a list, which has the keyspace notifications of the block once that has ended."""
+    with Raw(port) as raw, Raw(port) as subscriber:
+        assert raw("CONFIG", "SET", "notify-keyspace-events", flags) == "+OK"
+        try:
+            subscriber("PSUBSCRIBE", "__key*")
+            yield (events := [raw("CONFIG", "GET", "notify-keyspace-events")])
+            raw("PUBLISH", "__key", "end")
+            events += iter(lambda: subscriber.read()[2:], [b"__key", b"end"])
+        finally:
+            raw("CONFIG", "SET", "notify-keyspace-events", "")
+
+
+@pytest.mark.parametrize("family", FAMILIES)
+def test_a_sequence_publishes_the_events_of_redis(request, port, redis_port, family):
+    has_shortcut = request.node.callspec.params["port"] == "shortcut"
+    flags, length = ("E$lshzt", 30) if has_shortcut else ("KEg$lshzt", 400)
+    with events_of(port, flags) as ours, events_of(redis_port, flags) as theirs:
+        compare(port, redis_port, family, seed=FIRST_SEED, length=length)
+    assert ours == theirs
+
+
+def test_a_script_publishes_its_events_only_if_it_commits(port):
+    with events_of(port, "Eh") as events, Raw(port) as raw:
+        raw("EVAL", "redis.call('hset', 'a', 1, 1) redis.call('dbsize') return ('x'):rep(1e9)", 0)
+        raw("EVAL", "redis.call('hset', 'written', 1, 1)", 0)
+    assert events[1:] == [[b"__keyevent@0__:hset", b"written"]]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("family", FAMILIES)
+def test_drawn_keys_move_to_and_from_redis_by_their_dumps(cache_node, redis_port, family):
+    compare(cache_node.resp.port, redis_port, family, seed=FIRST_SEED, length=150)
+    check_exchange_of_dumps(cache_node.resp.port, redis_port)
+
+
+def test_each_encoding_moves_to_and_from_redis_by_its_dump(cache_node, redis_port):
+    numbers = [0, 127, 128, -1, -4_096, 4_096, 2**15, -(2**23), 2**31, -(2**63)]
+    texts = ["", "ab" * 32, "c" * 5_000, "d" * 16_378, Random(1).randbytes(300)]
+    commands = [
+        *(["FLUSHALL"], *large_collections(), ["RPUSH", "list", *numbers, *texts]),
+        *(["SET", f"string{at}", it] for at, it in enumerate(numbers + texts)),
+        *(["SADD", "set", *numbers], ["HSET", "hash", *numbers], ["ZADD", "zset", *numbers]),
+        *(["XADD", "stream", f"{at}-{9 - at}", at // 2, it] for at, it in enumerate(texts)),
+        *(["ZADD", "zset", "-inf", "a", 0.1, "b"], ["XGROUP", "CREATE", "stream", "g", 0]),
+        ["XREADGROUP", "GROUP", "g", "ann", "COUNT", 2, "STREAMS", "stream", ">"],
+        ["XDEL", "stream", "1-8"],
+    ]
+    for port in (cache_node.resp.port, redis_port):
+        with Raw(port) as raw:
+            raw.pipeline(commands)
+    check_exchange_of_dumps(cache_node.resp.port, redis_port)
+
+
+def check_exchange_of_dumps(port, redis_port):
+    """Replace the keys of two equal servers with each other's, which must change nothing."""
+    with Raw(port) as ours, Raw(redis_port) as theirs:
+        theirs("CONFIG", "SET", "sanitize-dump-payload", "yes")
+        before = contents(theirs)
+        for number, key in before:
+            reads = [["SELECT", number], ["PEXPIRETIME", key], ["DUMP", key]]
+            dumps = [it.pipeline(reads) for it in (theirs, ours)]
+            for raw, (_, expires, dump) in zip((ours, theirs), dumps, strict=True):
+                expires_ms = max(0, int(expires[1:]))
+                assert raw("RESTORE", key, expires_ms, dump, "REPLACE", "ABSTTL") == "+OK", key
+        assert contents(ours) == contents(theirs) == before
 
 
 SCRIPTS = [

@@ -21,6 +21,9 @@ EDGES = [
     *("{}", '{"n": 1e999}', '{"n": "\\u0000"}', '{"tags": [[1], 2]}', '{"doc": NaN}', "[" * 5_000),
 ]
 OTHERS = [
+    *("GEOADD z1 1 2 a", "GEOPOS z1 a b", "GEOHASH z1 a b", "GEODIST z1 a b km", "DUMP x1"),
+    *("GEORADIUS z1 1 2 3 km STORE z2", "GEOSEARCH z1 FROMMEMBER a BYBOX 1 2 m COUNT 1 ANY"),
+    *("RESTORE s1 0 a FREQ 1", "FCALL f 0", "FUNCTION LIST LIBRARYNAME a", "FUNCTION DELETE a"),
     *(f"{it} row:1" for it in ("GET", "HGETALL", "DEL", "WATCH")),
     *("SET row:1 {}", "HSET row:1 n 1", "HINCRBY row:1 n 1", "HDEL row:1 n", "MSET row:2 {} s1 1"),
     *("SRANDMEMBER t1 -3", "HRANDFIELD h1 -3 WITHVALUES", "ZRANDMEMBER z1 -3", "SPOP t2 2"),

@@ -129,3 +129,16 @@ def test_reads_that_repeat_a_large_key_are_answered_in_bounded_parts(cache_clust
             with pytest.raises(redis.ResponseError):
                 cache.mget(["large"] * repeats)
         assert resident_mib(node)[1] - before_mib < 500
+
+
+def test_a_replaced_function_holds_on_all_nodes_at_once(raws):
+    for number, loader in enumerate(raws):
+        code = f"#!lua name=it\nredis.register_function('number', function() return {number} end)"
+        assert loader("FUNCTION", "LOAD", "REPLACE", code) == b"it"
+        assert [raw("FCALL", "number", 0) for raw in raws] == [f":{number}"] * 3
+
+
+def test_nodes_that_take_turns_on_a_key_lose_no_write(raws):
+    raws[0]("DEL", "turns")
+    turns = [raws[int(it)] for it in "0001120220011122"]
+    assert [it("RPUSH", "turns", 1) for it in turns] == [f":{it + 1}" for it in range(len(turns))]

@@ -149,3 +149,13 @@ def test_a_write_of_a_remembered_key_needs_the_right(cache_node, raw):
         for words in (["LPOP", "l", 9], ["RPUSH", "l", 1], ["LPOP", "l", 0], ["SADD", "l", 1]):
             raw("RPUSH", "l", "private")
             assert stranger(*words).startswith("-NOPERM"), words
+
+
+def test_only_operators_change_functions_and_a_call_has_its_callers_rights(cache_node, raw):
+    code = "#!lua name=spy\nredis.register_function('spy', function() redis.call('get', 'a') end)"
+    assert raw("FUNCTION", "LOAD", "REPLACE", code) == b"spy"
+    with login_role(cache_node, "phantom_scripts") as login, Raw(cache_node.resp.port) as caller:
+        assert authenticate(caller, login["username"]) == "+OK"
+        for words in (["LOAD", "REPLACE", code], ["DELETE", "spy"], ["FLUSH"], ["RESTORE", ""]):
+            assert caller("FUNCTION", *words).startswith("-NOPERM")
+        assert caller("FCALL", "spy", 0).startswith("-NOPERM permission denied")

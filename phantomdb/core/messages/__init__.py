@@ -292,6 +292,8 @@ MEMBERS = 32_768
 POLICY = 1_048_576
 #: The feature of releases that found shards again, and that report their sessions and statements.
 RECOVERY = 134_217_728
+#: Release level 1, as a feature (`rust_core/base/src/release.rs`).
+LEVEL_1 = 1 << 60
 
 
 @message(tag=10)

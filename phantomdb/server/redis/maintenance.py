@@ -8,6 +8,7 @@ import trio
 
 from phantomdb.core.resp import Resp
 from phantomdb.core.sql.pool import Pool
+from phantomdb.server.redis import events
 from phantomdb.server.redis.peers import Peers, Values, integers, strings
 from phantomdb.server.redis.space.eviction import Evictor
 from phantomdb.server.redis.space.settings import Settings
@@ -39,6 +40,7 @@ class Maintenance:
         self._changed = trio.Event()
         peers.handlers |= {"report": self._on_report, "settings": self._on_settings}
         peers.handlers["uses"] = self._on_uses
+        peers.handlers["shortcut"] = lambda _peer, _values: [int(resp.has_shortcut)]
 
     async def load(self) -> None:
         """Read the settings."""
@@ -58,6 +60,10 @@ class Maintenance:
         self._apply()
         pairs = self.settings.values.items()
         await self._peers.ask("settings", [part.encode() for pair in pairs for part in pair])
+
+    async def has_any_shortcut(self) -> bool:
+        """Whether the core of this node, or of one that it reaches, answers commands itself."""
+        return self._resp.has_shortcut or [1] in await self._peers.ask("shortcut", [])
 
     async def report(self) -> None:
         """Send the bytes written since the last report, and whether writes are refused."""
@@ -83,7 +89,7 @@ class Maintenance:
         """Delete expired keys, if that is this node's job."""
         await trio.sleep(SWEEP_S)
         for number in await self._swept():
-            is_awaited = bool(self.settings.channels_of("expired"))
+            is_awaited = "expired" in self._store.published_events
             await self._sweeper.sweep_keys(number, is_awaited=is_awaited)
 
     async def sweep_items(self) -> None:
@@ -103,6 +109,7 @@ class Maintenance:
         return self.settings.values["maxmemory-policy"].endswith(("lru", "lfu"))
 
     def _apply(self) -> None:
+        self._store.published_events = events.enabled_by(self.settings.event_flags)
         self._evictor.invalidate()
         self._configure(is_full=self._store.is_full)
         self._changed.set()
@@ -110,7 +117,9 @@ class Maintenance:
 
     def _configure(self, *, is_full: bool) -> None:
         self._store.is_full = is_full and self.settings.limit.size_bytes > 0
-        self._resp.configure(is_full=self._store.is_full, tracks_uses=self._tracks_uses())
+        # The shortcut publishes no events. While the cache is full, it passes on SET and INCR.
+        needs_writes = self._store.is_full or "set" in self._store.published_events
+        self._resp.configure(is_full=needs_writes, tracks_uses=self._tracks_uses())
         self._store.touch = self._resp.touch if self._tracks_uses() else None
 
     def _watch_clock(self) -> None:

@@ -79,6 +79,12 @@ class Verbatim:
     text: str
 
 
+class Coordinate(float):
+    """A double that is shown with up to 17 decimals, and no exponent."""
+
+    __slots__ = ()
+
+
 Reply: TypeAlias = (
     bytes
     | str
@@ -131,6 +137,8 @@ def shown(text: bytes, length_max: int = 128) -> str:
 
 def double_text(number: float) -> bytes:
     """Format a double as Redis 7.0 does."""
+    if type(number) is Coordinate:
+        return (b"%.17f" % number).rstrip(b"0").removesuffix(b".")
     return b"%.17g" % number
 
 

@@ -67,6 +67,7 @@ class CacheService:
         address: tuple[str, int],
         is_restart: bool,
         is_upgraded: Callable[[], bool],
+        has_level: Callable[[], bool],
     ) -> None:
         """`linked` returns the connected peers that read the cache's control messages.
 
@@ -85,7 +86,7 @@ class CacheService:
             Bindings(pool, misses, is_upgraded),
             random,
             ExpiryClock(self._clock_lag_ms),
-            self._notify_removal,
+            self._publish_event,
             is_upgraded,
         )
 
@@ -107,6 +108,7 @@ class CacheService:
             maintenance,
             execute.COMMANDS | evaluation.TABLE.commands,
             dispatch.COMMANDS,
+            has_level,
         )
         self._server.topology.on_switch = self._publish_switch
 
@@ -232,11 +234,13 @@ class CacheService:
             addresses = (b"%b %d" % (it.host, it.port) for it in (former, new))
             server.broker.deliver(b"+switch-master", b" ".join([name, *addresses]))
 
-    def _notify_removal(self, number: int, event: str, keys: list[bytes]) -> None:
+    def _publish_event(self, number: int, event: str, keys: list[bytes]) -> None:
         """Publish the keyspace notifications that the settings enable."""
-        channels, name = self._server.maintenance.settings.channels_of(event), event.encode()
+        if event not in self._server.store.published_events:
+            return
+        channels, name = self._server.maintenance.settings.event_flags, event.encode()
         publish = self._server.broker.publish_without_waiting
-        for key in keys if channels else ():
+        for key in keys:
             if "K" in channels:
                 publish(b"__keyspace@%d__:%b" % (number, key), name)
             if "E" in channels:

@@ -148,6 +148,7 @@ class Child:
             address=(setup.resp_host, setup.resp_port),
             is_restart=self._node.incarnation > 1 or setup.generation > 1,
             is_upgraded=self._has_streams,
+            has_level=partial(self._ask_node, "has_feature", messages.LEVEL_1),
         )
 
     def _has_streams(self) -> bool:

@@ -1,6 +1,6 @@
 """Runs a connection's commands in order, after the checks that Redis makes before each."""
 
-from phantomdb.server.redis.clients import connection, failover, multi, pubsub, server
+from phantomdb.server.redis.clients import connection, failover, functions, multi, pubsub, server
 from phantomdb.server.redis.clients.blocking import may_block, run_blocking
 from phantomdb.server.redis.clients.connection import NO_AUTH
 from phantomdb.server.redis.clients.jobs import job_of, run_some
@@ -17,13 +17,14 @@ from phantomdb.server.redis.store.transaction import Access
 
 _TABLES = (
     *(connection.TABLE, failover.TABLE, multi.TABLE, pubsub.TABLE),
-    *(server.TABLE, server.SCRIPT_TABLE),
+    *(server.TABLE, server.SCRIPT_TABLE, functions.TABLE),
 )
 COMMANDS = {name: command for table in _TABLES for name, command in table.commands.items()}
 
 #: The commands that have subcommands.
 _CONTAINERS = frozenset(
-    b"client cluster command config memory object pubsub script sentinel xgroup xinfo".split()
+    b"client cluster command config function memory object pubsub "
+    b"script sentinel xgroup xinfo".split()
 )
 _WHILE_SUBSCRIBED = frozenset(
     {"ping", "quit", "reset"}

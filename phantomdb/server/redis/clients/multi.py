@@ -34,6 +34,8 @@ _REPORTS = (
     "client|list",
     "command",
     "config|get",
+    "function|dump",
+    "function|list",
     "info",
     "pubsub|",
     "script|exists",

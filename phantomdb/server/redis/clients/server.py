@@ -9,6 +9,7 @@ import trio
 
 from phantomdb.base.errors import PhantomError
 from phantomdb.core.pacing import Slices
+from phantomdb.server.redis import events
 from phantomdb.server.redis.clients.logins import ADMIN
 from phantomdb.server.redis.clients.state import REDIS_VERSION, Client, Server
 from phantomdb.server.redis.commands.arguments import integer, syntax_error
@@ -178,8 +179,19 @@ async def _config_set(client: Client, args: Args) -> Reply:
             raise ReplyError(f"{failed}{error}") from error
     if not all(name.startswith("maxmemory") for name in values):
         client.server.store.require_upgrade("settings other than those of eviction")
+    await _check_events(client.server, values.get("notify-keyspace-events", ""))
     await client.server.maintenance.change(values)
     return OK
+
+
+async def _check_events(server: Server, flags: str) -> None:
+    """Refuse keyspace notifications that some node would not publish."""
+    if set(flags) - set("xeKE"):
+        server.require_level("events other than x and e")
+    # An open connection cannot be taken off the shortcut. Later ones never get it.
+    is_new = "del" in events.enabled_by(flags) - server.store.published_events
+    if is_new and await server.maintenance.has_any_shortcut():
+        raise ReplyError("ERR the events g and A need --no-resp-shortcut on every node")
 
 
 @TABLE.add("config|resetstat", 2, ADMIN)

@@ -52,6 +52,12 @@ def _write(value: bytearray, bits: range, number: int) -> None:
     value[first:end] = (int.from_bytes(value[first:end]) ^ flipped).to_bytes(end - first)
 
 
+def _store(db: Keyspace, key: bytes, value: bytes) -> None:
+    if value != db.string(key):
+        update(db, key, value)
+        db.notify("setbit", key)
+
+
 @TABLE.add("getbit", 3, READ)
 async def _getbit(db: Keyspace, args: Args) -> Reply:
     offset = _offset(args[1])
@@ -66,7 +72,7 @@ async def _setbit(db: Keyspace, args: Args) -> Reply:
     value, bits = _padded(db.string(args[0]), offset + 1), range(offset, offset + 1)
     old = _read(value, bits)
     _write(value, bits, int(args[2]))
-    update(db, args[0], bytes(value))
+    _store(db, args[0], bytes(value))
     return old
 
 
@@ -135,7 +141,11 @@ async def _bitop(db: Keyspace, args: Args) -> Reply:
             await db.pacer.pause()
             result = operation(result, int.from_bytes(value, "little"))
     charge(length)
-    db[target].reset(Kind.STRING if length else Kind.NONE, result.to_bytes(length, "little"))
+    if length:
+        db[target].reset(Kind.STRING, result.to_bytes(length, "little"))
+        db.notify("set", target)
+    else:
+        db.delete(target)
     return length
 
 
@@ -200,6 +210,9 @@ async def _bitfield(db: Keyspace, args: Args, *, may_write: bool) -> Reply:
         raise ReplyError("ERR BITFIELD_RO only supports the GET subcommand")
     value = _padded(db.string(args[0]), written_bits)
     replies = [it.run(value) async for some in Slices(accesses) for it in some]
-    if written_bits:
-        update(db, args[0], bytes(value))
+    results = zip(accesses, replies, strict=True)
+    if any(it.verb != b"get" and reply is not None for it, reply in results):
+        _store(db, args[0], bytes(value))
+    elif written_bits:
+        update(db, args[0], bytes(value))  # Writes that overflow still lengthen the value.
     return replies

@@ -12,6 +12,8 @@ from phantomdb.server.redis.commands import (
     strings,
 )
 from phantomdb.server.redis.commands.arguments import check_values
+from phantomdb.server.redis.commands.dumps import values
+from phantomdb.server.redis.commands.geo import nearby, places
 from phantomdb.server.redis.commands.sorted_sets import algebra, members, ranges
 from phantomdb.server.redis.commands.streams import entries, groups, pending, reading
 from phantomdb.server.redis.commands.table import Args, Command, wrong_arity
@@ -22,6 +24,7 @@ from phantomdb.server.redis.store.transaction import Access, Restart
 _MODULES = (
     *(strings, bitmaps, hyperloglog, keys, sort, hashes, lists, sets),
     *(members, ranges, algebra, entries, groups, pending, reading),
+    *(places, nearby, values),
 )
 COMMANDS = {name: it for module in _MODULES for name, it in module.TABLE.commands.items()}
 

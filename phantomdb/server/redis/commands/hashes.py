@@ -29,7 +29,7 @@ async def _value(db: Keyspace, key: bytes, name: bytes) -> bytes | None:
 
 @TABLE.add("hset", -4, GROW, command="hset")
 @TABLE.add("hmset", -4, GROW, command="hmset")
-async def _hset(db: Keyspace, args: Args, *, command: str = "hset") -> Reply:
+async def _hset(db: Keyspace, args: Args, *, command: str = "hset", event: str = "hset") -> Reply:
     key, names, values = args[0], args[1::2], args[2::2]
     if len(names) != len(values):
         raise wrong_arity(command)
@@ -37,6 +37,7 @@ async def _hset(db: Keyspace, args: Args, *, command: str = "hset") -> Reply:
     if len(names) == 1 and sum(map(len, args)) <= KEY_BYTES_MAX:  # No limit can apply.
         await items.get(field := field_of(names[0]))
         was_missing = items.put(field, values[0])
+        db.notify(event, key)
         return int(was_missing) if command == "hset" else OK
     check_fields(db, key, names)
     check_values(values)
@@ -46,6 +47,7 @@ async def _hset(db: Keyspace, args: Args, *, command: str = "hset") -> Reply:
     await items.get_many(fields)
     slices = Slices(zip(fields, values, strict=True))
     is_new = [items.put(field, value) async for some in slices for field, value in some]
+    db.notify(event, key)
     return sum(is_new) if command == "hset" else OK
 
 
@@ -81,7 +83,9 @@ async def _hlen(db: Keyspace, args: Args) -> Reply:
 
 @TABLE.add("hdel", -3, WRITE)
 async def _hdel(db: Keyspace, args: Args) -> Reply:
-    return await hashed.remove(db.items(args[0], Kind.HASH), args[1:])
+    if count := await hashed.remove(db.items(args[0], Kind.HASH), args[1:]):
+        db.notify_removal("hdel", args[0])
+    return count
 
 
 @TABLE.add("hgetall", 2, READ)
@@ -100,7 +104,7 @@ async def _hincrby(db: Keyspace, args: Args) -> Reply:
     key, name, increment = args[0], args[1], integer(args[2])
     old = await _value(db, key, name)
     number = added(0 if old is None else integer(old, "hash value is not an integer"), increment)
-    await _hset(db, [key, name, b"%d" % number])
+    await _hset(db, [key, name, b"%d" % number], event="hincrby")
     return number
 
 
@@ -112,7 +116,7 @@ async def _hincrbyfloat(db: Keyspace, args: Args) -> Reply:
     old = await _value(db, key, name)
     number = long_double(b"0" if old is None else old, "hash value is not a float")
     value = long_double_sum(number, increment)
-    await _hset(db, [key, name, value])
+    await _hset(db, [key, name, value], event="hincrbyfloat")
     return value
 
 

@@ -138,6 +138,7 @@ async def _pfadd(db: Keyspace, args: Args) -> Reply:
                 registers[index], is_changed = rank, True
     if is_changed:
         update(db, args[0], _encode(registers))
+        db.notify("pfadd", args[0])
     return int(is_changed)
 
 
@@ -149,4 +150,5 @@ async def _pfcount(db: Keyspace, args: Args) -> Reply:
 @TABLE.add("pfmerge", -2, GROW, ALL_KEYS)
 async def _pfmerge(db: Keyspace, args: Args) -> Reply:
     update(db, args[0], _encode(await _union(db, args)))
+    db.notify("pfadd", args[0])
     return OK

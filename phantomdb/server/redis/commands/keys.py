@@ -48,14 +48,7 @@ _EMBEDDED_BYTES_MAX = 44
 @TABLE.add("del", -2, WRITE, ALL_KEYS)
 @TABLE.add("unlink", -2, WRITE, ALL_KEYS)
 async def _delete(db: Keyspace, args: Args) -> Reply:
-    count = 0
-    async for keys in Slices(args):
-        for key in keys:
-            count += db[key].exists
-            if db[key].kind is Kind.STREAM:
-                db.wake_readers(key)
-            db[key].reset()
-    return count
+    return sum([db.delete(key) async for keys in Slices(args) for key in keys])
 
 
 @TABLE.add("exists", -2, READ, ALL_KEYS)
@@ -91,9 +84,10 @@ async def _expire(db: Keyspace, args: Args, *, command: str) -> Reply:
     if not entry.exists or not all(holds[option] for option in options):
         return 0
     if expires <= db.now_ms:
-        entry.reset()
+        db.delete(args[0])
     else:
         entry.expire(expires)
+        db.notify("expire", args[0])
     return 1
 
 
@@ -127,6 +121,7 @@ async def _persist(db: Keyspace, args: Args) -> Reply:
     if db[args[0]].expires is None:
         return 0
     db[args[0]].expire(None)
+    db.notify("persist", args[0])
     return 1
 
 
@@ -164,11 +159,13 @@ async def _rename(db: Keyspace, args: Args, *, if_missing: bool) -> Reply:
     if key != to_key:
         await _copy_entry(db, key, await _target(db, key, db.number, to_key), to_key)
         db[key].reset()
+        db.notify("rename_from", key)
+        db.notify("rename_to", to_key)
     return 1 if if_missing else OK
 
 
 @TABLE.add("copy", -3, GROW, TWO_KEYS)
-async def _copy(db: Keyspace, args: Args) -> Reply:
+async def _copy(db: Keyspace, args: Args, *, moves: bool = False) -> Reply:
     key, to_key = args[:2]
     number, replaces = db.number, False
     rest = iter(args[2:])
@@ -183,16 +180,17 @@ async def _copy(db: Keyspace, args: Args) -> Reply:
     if not db[key].exists or (to_db[to_key].exists and not replaces):
         return 0
     await _copy_entry(db, key, to_db, to_key)
+    if moves:
+        db[key].reset()
+        db.notify("move_from", key)
+    to_db.notify("move_to" if moves else "copy_to", to_key)
     return 1
 
 
 @TABLE.add("move", 3, WRITE)
 async def _move(db: Keyspace, args: Args) -> Reply:
     key, number = args
-    is_copied = await _copy(db, [key, key, b"db", number])
-    if is_copied:
-        db[key].reset()
-    return is_copied
+    return await _copy(db, [key, key, b"db", number], moves=True)
 
 
 @TABLE.add("object|encoding", 3, READ, _SECOND_KEY)

@@ -119,6 +119,12 @@ def _is_left(word: bytes) -> bool:
     return word.lower() == b"left"
 
 
+async def _take(db: Keyspace, key: bytes, count: int, *, left: bool) -> Args:
+    if values := await Elements(db, key).pop(count, left=left):
+        db.notify_removal("lpop" if left else "rpop", key)
+    return values
+
+
 @TABLE.add("lpush", -3, GROW, left=True, creates=True)
 @TABLE.add("rpush", -3, GROW, left=False, creates=True)
 @TABLE.add("lpushx", -3, GROW, left=True, creates=False)
@@ -128,6 +134,7 @@ async def _push(db: Keyspace, args: Args, *, left: bool, creates: bool) -> Reply
     check_values(args[1:])
     if elements or creates:
         await elements.push(args[1:], left=left)
+        db.notify("lpush" if left else "rpush", args[0])
     return len(elements)
 
 
@@ -140,7 +147,7 @@ async def _pop(db: Keyspace, args: Args, *, left: bool) -> Reply:
     elements = Elements(db, args[0])
     if not elements:
         return NULL_ARRAY if args[1:] else None
-    values = await elements.pop(count, left=left)
+    values = await _take(db, args[0], count, left=left)
     return values if args[1:] else values[0]
 
 
@@ -149,8 +156,8 @@ async def _pop(db: Keyspace, args: Args, *, left: bool) -> Reply:
 async def _blocking_pop(db: Keyspace, args: Args, *, left: bool) -> Reply:
     timeout_s(args[-1])
     for key in args[:-1]:
-        if elements := Elements(db, key):
-            return [key, *await elements.pop(1, left=left)]
+        if Elements(db, key):
+            return [key, *await _take(db, key, 1, left=left)]
     return NULL_ARRAY
 
 
@@ -161,8 +168,8 @@ async def _lmpop(db: Keyspace, args: Args, *, blocks: bool) -> Reply:
     if blocks:
         timeout_s(args[0])
     for key in keys:
-        if elements := Elements(db, key):
-            return [key, await elements.pop(count, left=end == b"left")]
+        if Elements(db, key):
+            return [key, await _take(db, key, count, left=end == b"left")]
     return NULL_ARRAY
 
 
@@ -178,6 +185,8 @@ async def _lmove(db: Keyspace, args: Args) -> Reply:
     target = Elements(db, args[1])
     values = await source.pop(1, left=from_left)
     await target.push(values, left=to_left)
+    db.notify("lpush" if to_left else "rpush", args[1])
+    db.notify_removal("lpop" if from_left else "rpop", args[0])
     return values[0]
 
 
@@ -220,6 +229,7 @@ async def _lset(db: Keyspace, args: Args) -> Reply:
         raise ReplyError("ERR index out of range")
     check_values(args[2:])
     elements.overwrite(indexes.start, args[2])
+    db.notify("lset", args[0])
     return OK
 
 
@@ -229,12 +239,15 @@ async def _ltrim(db: Keyspace, args: Args) -> Reply:
     elements = Elements(db, args[0])
     kept = index_range(start, stop, len(elements))
     if not kept:
-        db[args[0]].reset()
+        if elements:
+            db.notify("ltrim", args[0])
+        db.delete(args[0])
         return OK
     await elements.read(range(kept.start))  # Reaches a limit before anything has changed.
     await elements.pop(len(elements) - kept.stop, left=False)
     await elements.pop(kept.start, left=True)
     db[args[0]].is_changed = True
+    db.notify("ltrim", args[0])
     return OK
 
 
@@ -250,6 +263,7 @@ async def _linsert(db: Keyspace, args: Args) -> Reply:
         return -1 if elements else 0
     at = found[0] + (side.lower() == b"after")
     await elements.splice(range(at, at), [value])
+    db.notify("linsert", key)
     return len(elements)
 
 
@@ -261,6 +275,7 @@ async def _lrem(db: Keyspace, args: Args) -> Reply:
     if found:
         changed = range(min(found), max(found) + 1)
         await elements.splice(changed, [it for it in await elements.read(changed) if it != args[2]])
+        db.notify_removal("lrem", args[0])
     return len(found)
 
 

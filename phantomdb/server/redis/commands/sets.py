@@ -45,12 +45,17 @@ async def _sadd(db: Keyspace, args: Args) -> Reply:
     check_fields(db, args[0], args[1:])
     fields = await fields_of(args[1:])
     found = await items.get_many(fields)
-    return await _put(items, [it for it, old in zip(fields, found, strict=True) if old is None])
+    missing = [it for it, old in zip(fields, found, strict=True) if old is None]
+    if missing:
+        db.notify("sadd", args[0])
+    return await _put(items, missing)
 
 
 @TABLE.add("srem", -3, WRITE)
 async def _srem(db: Keyspace, args: Args) -> Reply:
-    return await hashed.remove(db.items(args[0], Kind.SET), args[1:])
+    if count := await hashed.remove(db.items(args[0], Kind.SET), args[1:]):
+        db.notify_removal("srem", args[0])
+    return count
 
 
 @TABLE.add("smembers", 2, READ)
@@ -84,8 +89,9 @@ async def _smove(db: Keyspace, args: Args) -> Reply:
     if await source.get(field_of(member)) is None:
         return 0
     if key != to_key:
+        check_fields(db, to_key, [member])
+        await _srem(db, [key, member])
         await _sadd(db, [to_key, member])
-        source.remove(field_of(member))
     return 1
 
 
@@ -96,7 +102,8 @@ async def _spop(db: Keyspace, args: Args) -> Reply:
     count = integer(args[1], NOT_POSITIVE, least=0) if args[1:] else 1
     items = db.items(args[0], Kind.SET)
     members = await members_of(await hashed.sample(items, count, db.store.random))
-    await hashed.remove(items, members)
+    if await hashed.remove(items, members):
+        db.notify_removal("spop", args[0])
     return Members(members) if args[1:] else next(iter(members), None)
 
 
@@ -151,7 +158,8 @@ async def _combine(db: Keyspace, args: Args, *, operation: str) -> Reply:
 async def _combine_and_store(db: Keyspace, args: Args, *, operation: str) -> Reply:
     result = await _combined(db, args[1:], operation)
     check_fields(db, args[0], await members_of(result))
-    return await _put(db.replace(args[0], Kind.SET), [field for field, _ in result])
+    items = db.replace_with_result(args[0], Kind.SET, len(result), f"s{operation}store")
+    return await _put(items, [field for field, _ in result])
 
 
 @TABLE.add("sintercard", -3, READ, NO_KEY, counted_at=1)

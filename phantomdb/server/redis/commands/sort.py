@@ -137,6 +137,6 @@ async def _sort(db: Keyspace, args: Args, *, may_store: bool) -> Reply:
     values = [it async for rows in Slices(zip(*columns, strict=True)) for row in rows for it in row]
     if sort.target is None:
         return values
-    db.replace(sort.target, Kind.LIST)
+    db.replace_with_result(sort.target, Kind.LIST, len(values), "sortstore")
     await Elements(db, sort.target).push([it or b"" for it in values], left=False)
     return len(values)

@@ -58,9 +58,15 @@ def _expiry(db: Keyspace, options: dict[bytes, bytes], name: str) -> int | None:
     return expires
 
 
-def _store(db: Keyspace, key: bytes, value: bytes, expires: int | None = None) -> None:
+def _store(
+    db: Keyspace, key: bytes, value: bytes, expires: int | None = None, *, keeps_ttl: bool = False
+) -> None:
+    db.notify("set", key)
+    if expires is not None and not keeps_ttl:
+        db.notify("expire", key)
     if expires is not None and expires <= db.now_ms:
         db[key].reset()
+        db.notify("expired", key)
     else:
         charge(max(0, len(value) - len(db[key].value)))
         db[key].reset(Kind.STRING, value, expires)
@@ -92,7 +98,7 @@ async def _set(db: Keyspace, args: Args) -> Reply:
     check_length(len(value))
     if (b"nx" if db[key].exists else b"xx") in options:
         return old
-    _store(db, key, value, expires)
+    _store(db, key, value, expires, keeps_ttl=b"keepttl" in options)
     return old if b"get" in options else OK
 
 
@@ -134,7 +140,7 @@ async def _mset(db: Keyspace, args: Args, *, if_missing: bool) -> Reply:
 @TABLE.add("getdel", 2, WRITE)
 async def _getdel(db: Keyspace, args: Args) -> Reply:
     value = db.string(args[0])
-    db[args[0]].reset()
+    db.delete(args[0])
     return value
 
 
@@ -146,9 +152,10 @@ async def _getex(db: Keyspace, args: Args) -> Reply:
         return value
     expires = _expiry(db, options, "getex")
     if expires is not None and expires <= db.now_ms:
-        entry.reset()
-    elif expires != entry.expires:
+        db.delete(args[0])
+    elif expires is not None or entry.expires is not None:
         entry.expire(expires)
+        db.notify("persist" if expires is None else "expire", args[0])
     return value
 
 
@@ -157,6 +164,7 @@ async def _append(db: Keyspace, args: Args) -> Reply:
     value = (db.string(args[0]) or b"") + args[1]
     check_length(len(value))
     update(db, args[0], value)
+    db.notify("append", args[0])
     return len(value)
 
 
@@ -186,6 +194,7 @@ async def _setrange(db: Keyspace, args: Args) -> Reply:
         check_length(offset + len(patch))
         value = value[:offset].ljust(offset, b"\0") + patch + value[offset + len(patch) :]
         update(db, key, value)
+        db.notify("setrange", key)
     return len(value)
 
 
@@ -200,6 +209,7 @@ async def _incr(db: Keyspace, args: Args, *, sign: int) -> Reply:
     old = db.string(args[0])
     number = added(0 if old is None else integer(old), sign * increment)
     update(db, args[0], b"%d" % number)
+    db.notify("incrby", args[0])
     return number
 
 
@@ -208,4 +218,5 @@ async def _incrbyfloat(db: Keyspace, args: Args) -> Reply:
     old = db.string(args[0])
     value = long_double_sum(long_double(b"0" if old is None else old), long_double(args[1]))
     update(db, args[0], value)
+    db.notify("incrbyfloat", args[0])
     return value

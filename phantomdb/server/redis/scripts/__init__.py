@@ -3,8 +3,8 @@
 The transaction stays in the serving process, which locks keys, lends them, and commits the changes.
 So a child has no session and no role of its own, and its death commits nothing.
 
-    in the serving process   evaluation, lending, library, processes
+    in the serving process   evaluation, lending, library, registry, processes
     in the child             child, calls, borrowed, read_ahead, interpreter, values, sandbox.lua;
-                             functions, cmsgpack and structs for Lua's libraries
+                             loading; functions, cmsgpack and structs for Lua's libraries
     between them             messages
 """

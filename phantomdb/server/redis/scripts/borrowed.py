@@ -62,6 +62,7 @@ class _BorrowedStore(Store):
         self.touch = touched.extend if conditions.tracks_uses else None
         self.counts = Counts()
         self.is_full = conditions.is_full
+        self.published_events = conditions.published_events
 
 
 class _BorrowedKeyspace(Keyspace):
@@ -125,6 +126,7 @@ class BorrowedDatabases(Databases):
             entries,
             self.transaction.take_queued(),
             self.filled,
+            self.events,
             self._touched.copy(),
             counts.hits,
             counts.misses,
@@ -134,5 +136,6 @@ class BorrowedDatabases(Databases):
             db.entries.clear()
         self._touched.clear()
         self.filled = {}
+        self.events = []
         self.store.counts = Counts()
         return changes

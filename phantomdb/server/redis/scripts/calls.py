@@ -17,7 +17,7 @@ from phantomdb.server.redis.scripts.functions import compute
 from phantomdb.server.redis.scripts.interpreter import Interpreter, ScriptError, Value
 from phantomdb.server.redis.scripts.messages import Delegate, Log, Publish, Script
 from phantomdb.server.redis.scripts.read_ahead import ID_SOURCES, ReadAhead
-from phantomdb.server.redis.scripts.values import to_lua, to_reply, word
+from phantomdb.server.redis.scripts.values import error_text, to_lua, to_reply, word
 from phantomdb.server.redis.store.keyspace import Keyspace
 
 #: The commands without keys that scripts may call, with the least and most words.
@@ -32,7 +32,7 @@ _KEYLESS = {
 _FORBIDDEN = frozenset(
     b"auth client config discard eval eval_ro evalsha evalsha_ro exec hello multi psubscribe "
     b"punsubscribe quit reset role script ssubscribe subscribe sunsubscribe unsubscribe unwatch "
-    b"wait watch".split()
+    b"wait watch fcall fcall_ro function".split()
 )
 #: The commands that reach keys which are not among their words, or are in another database.
 _INDIRECT = ("sort", "sort_ro", "copy", "move")
@@ -66,8 +66,11 @@ class ScriptRun:
     def run(self, interpreter: Interpreter) -> Reply:
         """Return the script's reply. Raises `OverBudget`."""
         script = self._script
+        function = script.name if script.is_function else None
         try:
-            value, line = interpreter.run(script.body, script.keys, script.arguments, self)
+            value, line = interpreter.run(
+                script.body, script.keys, script.arguments, self, function
+            )
             return to_reply(value) if line is None else self._failure(value, line)
         except ReplyError as error:
             return error
@@ -132,8 +135,10 @@ class ScriptRun:
         if command.writes and not self._has_written:
             if not self._script.may_write:
                 raise ReplyError("ERR Write commands are not allowed from read-only scripts.")
-            # A script that has begun to write may finish, as in Redis.
-            if self._db.store.is_full and "denyoom" in command.flags:
+            # A script that has begun to write may finish, as in Redis. A function was admitted
+            # as a whole, by its flags.
+            is_limited = self._db.store.is_full and not self._script.is_function
+            if is_limited and "denyoom" in command.flags:
                 raise out_of_memory()
             self._has_written = True
 
@@ -169,11 +174,6 @@ class ScriptRun:
                 return args[0] if args else "PONG"
 
     def _failure(self, error: Value, line: int) -> ReplyError:
-        match error:
-            case {b"err": bytes() as text}:
-                pass
-            case bytes() | int() | float() if not isinstance(error, bool):
-                text = b"ERR " + word(error)
-            case _:
-                text = b"ERR unknown error"
-        return ReplyError(b"%b script: %b, on @user_script:%d." % (text, self._script.name, line))
+        source = b"user_function" if self._script.is_function else b"user_script"
+        place = b"script: %b, on @%b:%d." % (self._script.name, source, line)
+        return ReplyError(b"%b %b" % (error_text(error), place))

@@ -30,6 +30,7 @@ from phantomdb.server.redis.scripts import messages
 from phantomdb.server.redis.scripts.borrowed import BorrowedDatabases
 from phantomdb.server.redis.scripts.calls import ScriptRun
 from phantomdb.server.redis.scripts.interpreter import Interpreter
+from phantomdb.server.redis.scripts.loading import functions_of
 from phantomdb.server.redis.scripts.messages import (
     LENGTH,
     POSITION,
@@ -103,10 +104,12 @@ class _Child:
 
     def _compile(self, message: Compile) -> Compiled:
         try:
+            if message.is_library:
+                return Compiled(None, functions_of(self._interpreter, message.body))
             self._interpreter.compile(message.body)
         except ReplyError as error:
-            return Compiled(error)
-        return Compiled(None)
+            return Compiled(error, [])
+        return Compiled(None, [])
 
     def _run(self, message: Run) -> Finished:
         databases = BorrowedDatabases(self._ask, message.conditions, self._random)

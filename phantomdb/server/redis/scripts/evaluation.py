@@ -1,4 +1,4 @@
-"""EVAL and its relatives. Consecutive scripts of a transaction go to a Lua process together."""
+"""EVAL and FCALL. Consecutive scripts of a transaction go to a Lua process together."""
 
 import logging
 from collections.abc import Container, Sequence
@@ -7,7 +7,7 @@ from functools import partial
 from phantomdb.base.budget import OverBudget, Spending, charge, check_time
 from phantomdb.server.redis.broker import Broker
 from phantomdb.server.redis.commands.arguments import integer
-from phantomdb.server.redis.commands.execute import command_of, execute
+from phantomdb.server.redis.commands.execute import command_of, execute, out_of_memory
 from phantomdb.server.redis.commands.table import NO_KEY, READ, WRITE, Args, Command, Table
 from phantomdb.server.redis.limits import ELEMENT_BYTES, SCRIPT_MEMORY_BYTES_MAX, ScriptOverrun
 from phantomdb.server.redis.replies import Reply, ReplyError
@@ -20,6 +20,7 @@ from phantomdb.server.redis.scripts.messages import (
     Delegate,
     Finished,
     FromChild,
+    Function,
     Log,
     Publish,
     Query,
@@ -28,7 +29,7 @@ from phantomdb.server.redis.scripts.messages import (
 )
 from phantomdb.server.redis.scripts.processes import LuaProcess
 from phantomdb.server.redis.store.job import Job
-from phantomdb.server.redis.store.keyspace import Caller, Databases, Key, Keyspace
+from phantomdb.server.redis.store.keyspace import Caller, Databases, Key, Keyspace, Store
 from phantomdb.server.redis.store.tables import KEYS_ROLE
 from phantomdb.server.redis.store.transaction import Access
 
@@ -40,11 +41,16 @@ _SCRIPTS_AT_ONCE = 64
 _ARGUMENT_BYTES_AT_ONCE = 1 << 20
 _WARNING = 3
 
+#: The functions that a batch has looked up, by name, each with the code of its library.
+_Found = dict[bytes, tuple[Function, bytes]]
+
 
 @TABLE.add("eval", -3, WRITE, counted_at=2)
 @TABLE.add("evalsha", -3, WRITE, counted_at=2)
 @TABLE.add("eval_ro", -3, READ, counted_at=2)
 @TABLE.add("evalsha_ro", -3, READ, counted_at=2)
+@TABLE.add("fcall", -3, WRITE, counted_at=2)
+@TABLE.add("fcall_ro", -3, READ, counted_at=2)
 async def _evaluate(_db: Keyspace, _args: Args) -> Reply:
     raise AssertionError("a script runs as a ScriptJob")
 
@@ -72,6 +78,7 @@ class ScriptJob(Job):
     async def run_from(self, databases: Databases, jobs: Sequence[Job], at: int, /) -> int:
         """Run this script, and those that directly follow it."""
         scripts: dict[ScriptJob, Script] = {}
+        found: _Found = {}
         size_bytes = 0
         for job in jobs[at : at + _SCRIPTS_AT_ONCE]:
             if not isinstance(job, ScriptJob) or size_bytes > _ARGUMENT_BYTES_AT_ONCE:
@@ -79,7 +86,7 @@ class ScriptJob(Job):
             try:
                 with Spending(job.budget):
                     check_time()
-                    script = scripts[job] = await job.resolve()
+                    script = scripts[job] = await job.resolve(databases.store, found)
             except ReplyError as error:
                 job.reply = error
                 break
@@ -89,14 +96,12 @@ class ScriptJob(Job):
             size_bytes += sum(map(len, script.arguments)) + ELEMENT_BYTES * len(script.keys)
         return await self._evaluator.run(databases, scripts) if scripts else 1
 
-    async def resolve(self) -> Script:
+    async def resolve(self, store: Store, found: _Found) -> Script:
         """Check the arguments, and find or store the script. Raises `ReplyError`."""
-        _, given, count_text, *rest = self._words
-        count = integer(count_text)
-        if count > len(rest):
-            raise ReplyError("ERR Number of keys can't be greater than number of args")
-        if count < 0:
-            raise ReplyError("ERR Number of keys can't be negative")
+        if self.name.startswith("fcall"):
+            return await self._resolve_function(store, found)
+        given = self._words[1]
+        keys, arguments = self._split(integer(self._words[2]))
         library = self._evaluator.library
         if self.name.startswith("evalsha"):
             body, name = await library.find(given), given.lower()
@@ -105,7 +110,29 @@ class ScriptJob(Job):
         else:
             body, name = given, (await library.add(given)).encode()
         may_write = self.access is Access.WRITE
-        return Script(body, name, self._number, rest[:count], rest[count:], may_write)
+        return Script(body, name, self._number, keys, arguments, may_write)
+
+    async def _resolve_function(self, store: Store, found: _Found) -> Script:
+        given = self._words[1]
+        if given not in found:
+            found[given] = await self._evaluator.library.registry.find(given)
+        (name, _, flags), code = found[given]
+        keys, arguments = self._split(integer(self._words[2], "Bad number of keys provided"))
+        may_write = "no-writes" not in flags
+        if may_write and self.access is not Access.WRITE:
+            raise ReplyError("ERR Can not execute a script with write flag using *_ro command.")
+        if may_write and store.is_full and "allow-oom" not in flags:
+            raise out_of_memory()
+        return Script(code, name, self._number, keys, arguments, may_write, is_function=True)
+
+    def _split(self, count: int) -> tuple[Args, Args]:
+        """Return the keys and the other arguments."""
+        rest = self._words[3:]
+        if count > len(rest):
+            raise ReplyError("ERR Number of keys can't be greater than number of args")
+        if count < 0:
+            raise ReplyError("ERR Number of keys can't be negative")
+        return rest[:count], rest[count:]
 
 
 class Evaluator:

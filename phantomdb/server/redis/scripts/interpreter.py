@@ -52,7 +52,7 @@ class ScriptError(Exception):
 class Host(Protocol):
     """Serves a script. Any error but those named here ends the script, which cannot catch it."""
 
-    def call(self, arguments: tuple[Value, ...]) -> Value:
+    def call(self, arguments: tuple[Value, ...], /) -> Value:
         """Run a command. Raises `ReplyError`."""
         ...
 
@@ -90,19 +90,20 @@ class Interpreter:
         self._finish: Callable[[], tuple[bytes, object, int | None]] = self._sandbox[b"finish"]
         self._used_kib: Callable[[int], float] = self._sandbox[b"used"]
         self._null: object = self._sandbox[b"null"]
-        self._compiled: dict[bytes, object] = {}
+        self._compiled: dict[tuple[bytes, bool], object] = {}
         self._values_left = self._bytes_left = 0
 
-    def compile(self, body: bytes) -> object:
+    def compile(self, body: bytes, *, is_library: bool = False) -> object:
         """Return a script's function. Raises `ReplyError` for a syntax error."""
-        if body not in self._compiled:
-            function, failure = self._sandbox[b"compile"](body)
+        if (body, is_library) not in self._compiled:
+            function, failure = self._sandbox[b"compile"](body, is_library)
             if function is None:
-                raise ReplyError(b"ERR Error compiling script (new function): " + failure)
+                subject = b"function" if is_library else b"script (new function)"
+                raise ReplyError(b"ERR Error compiling %b: %b" % (subject, failure))
             if len(self._compiled) >= _COMPILED_MAX or self._is_above(SCRIPT_MEMORY_BYTES_MAX // 4):
                 self._compiled.clear()
-            self._compiled[body] = function
-        return self._compiled[body]
+            self._compiled[body, is_library] = function
+        return self._compiled[body, is_library]
 
     @property
     def copied_bytes(self) -> int:
@@ -111,14 +112,21 @@ class Interpreter:
         return SCRIPT_MEMORY_BYTES_MAX - self._bytes_left + ELEMENT_BYTES * values
 
     def run(
-        self, body: bytes, keys: Sequence[bytes], arguments: Sequence[bytes], host: Host
+        self,
+        body: bytes,
+        keys: Sequence[bytes],
+        arguments: Sequence[bytes],
+        host: Host,
+        function: bytes | None,
     ) -> tuple[Value, int | None]:
         """Return a script's result and `None`, or its error and the line of that.
 
+        With a `function`, the body is a library. For an empty name, the result is its functions.
         Raises `ScriptOverrun`, `ReplyError` for a syntax error, or an error of the host.
         """
         table = self._lua.table_from
-        self._sandbox[b"start"](self.compile(body), table(keys), table(arguments))
+        compiled = self.compile(body, is_library=function is not None)
+        self._sandbox[b"start"](compiled, table(keys), table(arguments), function)
         self._check_memory()
         self._host = host
         self._limit_memory()

@@ -15,6 +15,7 @@ def conditions_of(databases: Databases) -> Conditions:
         is_full=store.is_full,
         is_upgraded=store.is_upgraded(),
         tracks_uses=store.touch is not None,
+        published_events=store.published_events,
         clock=store.clock.freeze(),
         prefixes=(*store.bindings.bound, *store.bindings.followed),
     )
@@ -43,6 +44,7 @@ async def take_back(databases: Databases, changes: Changes) -> None:
         size_bytes = sum(len(it) for it in parameters if isinstance(it, bytes))
         await databases.transaction.write(text, parameters, size_bytes)
     databases.filled |= changes.filled
+    databases.events += changes.events
 
     store = databases.store
     store.counts.hits += changes.hits

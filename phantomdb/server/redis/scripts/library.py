@@ -8,6 +8,7 @@ from phantomdb.server.redis.peers import Peers
 from phantomdb.server.redis.replies import ReplyError
 from phantomdb.server.redis.scripts.messages import Compile, Compiled, sha1_of
 from phantomdb.server.redis.scripts.processes import LuaProcesses
+from phantomdb.server.redis.scripts.registry import Registry
 from phantomdb.server.redis.store.tables import Tables
 
 #: The scripts that a node keeps in memory.
@@ -24,6 +25,7 @@ class Library:
         self._peers = peers
         self._cached: dict[str, bytes] = {}
         self.processes = LuaProcesses()
+        self.registry = Registry(pool, tables, self.processes)
         peers.handlers["scripts flushed"] = lambda _peer, _values: self._cached.clear()
 
     async def add(self, body: bytes) -> str:

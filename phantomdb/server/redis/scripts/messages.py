@@ -16,7 +16,7 @@ from typing import NamedTuple, TypeAlias
 from phantomdb.core.sql import Statement
 from phantomdb.server.redis.replies import Reply, ReplyError
 from phantomdb.server.redis.store.entry import EntryState
-from phantomdb.server.redis.store.keyspace import Key
+from phantomdb.server.redis.store.keyspace import Event, Key
 
 LENGTH = struct.Struct("<Q")
 #: The content of the file in which a process notes the running script's position in its `Run`.
@@ -32,6 +32,16 @@ class Script(NamedTuple):
     keys: list[bytes]
     arguments: list[bytes]
     may_write: bool
+    #: Whether `body` is a library, and `name` one of its functions.
+    is_function: bool = False
+
+
+class Function(NamedTuple):
+    """A function that a library registers."""
+
+    name: bytes
+    description: bytes | None
+    flags: list[str]
 
 
 class Loan(NamedTuple):
@@ -51,6 +61,7 @@ class Changes(NamedTuple):
     #: The writes of items that were not yet sent.
     statements: list[Statement]
     filled: dict[Key, bool]
+    events: list[Event]
     #: The IDs of the keys that were used, if eviction needs them.
     touched: list[bytes]
     hits: int
@@ -65,21 +76,24 @@ class Conditions(NamedTuple):
     is_full: bool
     is_upgraded: bool
     tracks_uses: bool
+    published_events: frozenset[str]
     clock: tuple[int, int]
     #: The prefixes of the keys of database 0 that belong to tables.
     prefixes: tuple[bytes, ...]
 
 
 class Compile(NamedTuple):
-    """Checks a script's syntax."""
+    """Checks a script's syntax, or loads a library."""
 
     body: bytes
+    is_library: bool = False
 
 
 class Compiled(NamedTuple):
     """The result of that check."""
 
     error: ReplyError | None
+    functions: list[Function]
 
 
 class Run(NamedTuple):

@@ -134,32 +134,92 @@ local function environment(keys, arguments)
   local globals = setmetatable({ KEYS = keys, ARGV = arguments }, { __index = functions })
   for name, library in pairs(libraries) do globals[name] = read_only(library) end
   globals._G = read_only(globals)
-  return globals._G
+  return globals
+end
+
+local function refuse(text) error({ err = "ERR " .. text }) end
+
+-- Returns the name and the record of a function, from the arguments of `redis.register_function`.
+local function definition(...)
+  local given, callback = ...
+  if select("#", ...) == 2 then
+    given = { function_name = given, callback = callback }
+  elseif select("#", ...) ~= 1 or type(given) ~= "table" then
+    refuse("wrong number of arguments to redis.register_function")
+  end
+  local types = { function_name = "string", callback = "function", description = "string", flags = "table" }
+  local it = {}
+  for key, value in pairs(given) do
+    if not types[key] then refuse("unknown argument given to redis.register_function") end
+    if type(value) ~= types[key] then
+      refuse(key .. " argument given to redis.register_function must be a " .. types[key])
+    end
+    it[key] = value
+  end
+  local name = it.function_name
+  if not name then refuse("redis.register_function must get a function name argument") end
+  if not it.callback then refuse("redis.register_function must get a callback argument") end
+  if #name > 1024 or not name:find("^[0-9A-Za-z_]+$") then
+    refuse("Function names can only contain letters, numbers, or underscores(_), and from 1 to 1024 of them")
+  end
+  return name, { callback = it.callback, description = it.description, flags = table.concat(it.flags or {}, " ") }
+end
+
+-- Runs a library's code, and returns its functions by name. Each call does so again, so that no
+-- variable carries a value from one role to another, or out of a transaction that is rolled back.
+local function load_library(body)
+  local globals, registered, loader = environment(), {}, { log = function() end }
+  for name, value in pairs(libraries.redis) do
+    if type(value) == "number" then loader[name] = value end
+  end
+  function loader.register_function(...)
+    local name, record = definition(...)
+    if registered[name] then refuse("Function already exists in the library") end
+    registered[name] = record
+  end
+  local redis = globals.redis
+  globals.redis = read_only(setmetatable(loader, getmetatable(functions)))
+  setfenv(body, globals._G)()
+  globals.redis = redis
+  return registered
 end
 
 local function script_line()
   for level = 0, 30 do
     local frame = getinfo(thread, level, "Sl")
     if not frame then break end
-    if frame.source == "@user_script" then return frame.currentline end
+    if frame.source == "@user_script" or frame.source == "@user_function" then return frame.currentline end
   end
   -- `return redis.call(..)` leaves no frame behind, and is usually the last statement.
   local last = 1
-  for line in pairs(getinfo(script, "L").activelines) do last = math.max(last, line) end
+  for line in pairs(getinfo(script, "L").activelines or {}) do last = math.max(last, line) end
   return last
 end
 
 local sandbox = { null = null }
 
 -- Returns the function of a script, or nil and a message. Bytecode could corrupt the interpreter.
-function sandbox.compile(text)
+function sandbox.compile(text, is_library)
+  if is_library then text = text:match("\n.*") or "" end -- The first line names the library.
   if text:byte(1) == 27 then return nil, "user_script:1: unexpected symbol near 'char(27)'" end
-  local body, failure = loadstring(text, "@user_script")
+  local body, failure = loadstring(text, is_library and "@user_function" or "@user_script")
   return body, failure
 end
 
-function sandbox.start(body, keys, arguments)
-  thread, script, exceeded = create(setfenv(body, environment(keys, arguments))), body, nil
+-- Prepares a script, or with `name` a function of a library. An empty name lists the functions.
+function sandbox.start(body, keys, arguments, name)
+  script, exceeded = body, nil
+  if not name then
+    thread = create(setfenv(body, environment(keys, arguments)._G))
+    return
+  end
+  thread = create(function()
+    local registered = load_library(body)
+    if name == "" then return registered end
+    if not registered[name] then refuse("Function not found") end
+    script = registered[name].callback
+    return script(keys, arguments)
+  end)
 end
 
 -- Runs the script. Returns how it has ended, its result or error, and the line of an error.

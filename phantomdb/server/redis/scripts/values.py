@@ -60,7 +60,7 @@ def to_lua(reply: Reply, protocol: int) -> Value:
         case str():
             return {b"ok": reply.encode("latin-1")}
         case float():
-            return {b"double": reply} if is_resp3 else double_text(reply)
+            return {b"double": float(reply)} if is_resp3 else double_text(reply)
         case ReplyError():
             return {b"err": reply.text}
         case Sequence():
@@ -114,6 +114,17 @@ def word(value: Value) -> bytes:
     if isinstance(value, int | float) and not isinstance(value, bool):
         return double_text(value)
     raise ReplyError("ERR Lua redis lib command arguments must be strings or integers")
+
+
+def error_text(error: Value) -> bytes:
+    """Convert the value that a script has raised."""
+    match error:
+        case {b"err": bytes() as text}:
+            return text
+        case bytes() | int() | float() if not isinstance(error, bool):
+            return b"ERR " + word(error)
+        case _:
+            return b"ERR unknown error"
 
 
 def encode_json(value: Value) -> bytes:

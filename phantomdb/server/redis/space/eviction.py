@@ -135,7 +135,7 @@ class Evictor:
             )
             self._store.counts.evicted += deleted.count
             rows = cast("list[tuple[bytes, int, int | None]]", deleted.rows)
-            self._store.on_removed(number, "evicted", [row[0][HASH_BYTES:] for row in rows])
+            self._store.on_event(number, "evicted", [row[0][HASH_BYTES:] for row in rows])
             for _, size_bytes, generation in rows:
                 freed_bytes += size_bytes
                 if generation is not None and number in self._large_bytes:

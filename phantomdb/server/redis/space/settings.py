@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from functools import partial
 
 from phantomdb.core.sql.pool import Pool, text_rows
+from phantomdb.server.redis import events
 from phantomdb.server.redis.store.tables import SHARDS, Tables, values_list
 
 logger = logging.getLogger("phantomdb.caching.space.settings")
@@ -24,8 +25,6 @@ POLICIES = (
 _UNITS = {"": 1, "b": 1, "k": 10**3, "m": 10**6, "g": 10**9, "kb": 2**10, "mb": 2**20, "gb": 2**30}
 _SAMPLES_MAX = (1 << 31) - 1
 _SHARDS_MAX = 256
-#: The letters of `notify-keyspace-events` that are implemented, in Redis's order.
-_EVENT_FLAGS = "xeKE"
 
 
 def _memory(text: str) -> str:
@@ -61,18 +60,12 @@ def _master_name(text: str) -> str:
     return text
 
 
-def _events(text: str) -> str:
-    if not set(text) <= set(_EVENT_FLAGS):
-        raise ValueError("only the events x (expired) and e (evicted) are supported, with K or E")
-    return "".join(flag for flag in _EVENT_FLAGS if flag in text)
-
-
 #: For each setting, a function that normalises a value or raises `ValueError`.
 PARSERS: dict[str, Callable[[str], str]] = {
     "maxmemory": _memory,
     "maxmemory-policy": _policy,
     "maxmemory-samples": partial(_count, _SAMPLES_MAX),
-    "notify-keyspace-events": _events,
+    "notify-keyspace-events": events.normalized,
     "cluster-enabled": _switch,
     "sentinel-master-name": _master_name,
     "key-shards": partial(_count, _SHARDS_MAX),
@@ -123,10 +116,10 @@ class Settings:
         """The mode in INFO and HELLO."""
         return "cluster" if self.is_cluster else "standalone"
 
-    def channels_of(self, event: str) -> str:
-        """Return the letters K and E, if enabled for the event `expired` or `evicted`."""
-        flags = self.values["notify-keyspace-events"]
-        return flags.lstrip("xe") if {"expired": "x", "evicted": "e"}[event] in flags else ""
+    @property
+    def event_flags(self) -> str:
+        """The letters that enable keyspace notifications."""
+        return self.values["notify-keyspace-events"]
 
     async def read(self) -> None:
         """Refresh the copy."""

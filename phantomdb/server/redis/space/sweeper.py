@@ -46,7 +46,7 @@ class Sweeper:
             end = await id_after(self._pool, number, start, STEP_ROWS)
             deleted = byte_rows(await self._pool.query(text, start, end or LAST_ID))
             self._store.counts.expired += len(deleted)
-            self._store.on_removed(number, "expired", [it[HASH_BYTES:] for [it] in deleted])
+            self._store.on_event(number, "expired", [it[HASH_BYTES:] for [it] in deleted])
             is_busy = len(deleted) > STEP_ROWS // 10
             await _rest(began, 1 if is_busy else AWAITED_REST_FACTOR if is_awaited else REST_FACTOR)
             start = end

@@ -32,6 +32,8 @@ from phantomdb.server.redis.store.transaction import Access, Restart, Transactio
 
 #: A database's number and a key.
 Key = tuple[int, bytes]
+#: A database's number, the name of a keyspace notification, and a key.
+Event = tuple[int, str, bytes]
 _Row: TypeAlias = tuple[
     bytes, int, bytes | None, int | None, int, int | None, int | None, int | None, int | None, int
 ]
@@ -86,8 +88,8 @@ class Store:
     bindings: Bindings
     random: Random
     clock: ExpiryClock
-    #: Called with the database, `expired` or `evicted`, and keys that were deleted for that reason.
-    on_removed: Callable[[int, str, list[bytes]], None]
+    #: Publishes a keyspace notification, given the database, its name and keys.
+    on_event: Callable[[int, str, list[bytes]], None]
     #: Returns whether all nodes can read streams, long fields and ranks.
     is_upgraded: Callable[[], bool]
     #: Records the use of keys, by their IDs, while the policy of eviction needs that.
@@ -95,6 +97,8 @@ class Store:
     counts: Counts = field(default_factory=Counts)
     #: Whether `maxmemory` is exceeded, and nothing can be evicted.
     is_full: bool = False
+    #: The names of the keyspace notifications that are enabled.
+    published_events: frozenset[str] = frozenset()
 
     def draw(self) -> int:
         """Return a new version or generation."""
@@ -127,6 +131,7 @@ class Databases:
         self.transaction = transaction
         #: The keys that blocked clients may now be served from, and whether each is a stream.
         self.filled: dict[Key, bool] = {}
+        self.events: list[Event] = []
         self.keyspaces: dict[int, Keyspace] = {}
 
     def __getitem__(self, number: int) -> "Keyspace":
@@ -153,6 +158,10 @@ class Databases:
             async for effects in Slices(transaction.on_commit, _EFFECTS_AT_ONCE):
                 for effect in effects:
                     effect()
+        if self.events:
+            async for events in Slices(self.events, _EFFECTS_AT_ONCE):
+                for number, name, key in events:
+                    self.store.on_event(number, name, [key])
 
 
 class Keyspace:
@@ -264,6 +273,38 @@ class Keyspace:
         self.entries[key].reset()
         return self.items(key, kind)
 
+    def delete(self, key: bytes) -> bool:
+        """Delete a key, and return whether it existed."""
+        entry = self.entries[key]
+        # A missing collection has a kind while a command has it open.
+        existed = entry.kind is Kind.STRING or entry.count > 0
+        if existed:
+            if entry.kind is Kind.STREAM:
+                self.wake_readers(key)
+            entry.reset()
+            self.notify("del", key)
+        return existed
+
+    def notify(self, event: str, key: bytes) -> None:
+        """Publish a keyspace notification after the commit, if it is enabled."""
+        if event in self.store.published_events:
+            charge(ELEMENT_BYTES + len(key))
+            self.databases.events.append((self.number, event, key))
+
+    def notify_removal(self, event: str, key: bytes) -> None:
+        """Notify that a collection has lost elements, and that it is deleted if none are left."""
+        self.notify(event, key)
+        if not self.entries[key].count:
+            self.notify("del", key)
+
+    def replace_with_result(self, key: bytes, kind: Kind, size: int, event: str) -> Items:
+        """Return the empty collection in which a command stores `size` elements, and notify."""
+        if size:
+            self.notify(event, key)
+        else:
+            self.delete(key)
+        return self.replace(key, kind)
+
     def wake_readers(self, key: bytes) -> None:
         """Record a change of a stream that blocked clients may wait for."""
         self.databases.filled[self.number, key] = True
@@ -305,7 +346,7 @@ class Keyspace:
         version, write = self.store.draw(), self.transaction.write
         if is_final and self._expired:
             self.store.counts.expired += len(self._expired)
-            notify = partial(self.store.on_removed, self.number, "expired", self._expired)
+            notify = partial(self.store.on_event, self.number, "expired", self._expired)
             self.transaction.on_commit.append(notify)
         async for entries in Slices(self.entries.values()):
             changed = [it for it in entries if it.is_changed and (it.exists or not is_final)]

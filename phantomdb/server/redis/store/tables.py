@@ -66,6 +66,13 @@ _SHARED = (
     "CREATE TABLE IF NOT EXISTS kv.scripts (sha1 text PRIMARY KEY, body bytea NOT NULL)",
     f"GRANT USAGE ON SCHEMA kv TO {KEYS_ROLE}",
 )
+_FUNCTIONS = (
+    "CREATE TABLE IF NOT EXISTS kv.libraries (name bytea PRIMARY KEY, code bytea NOT NULL)",
+    (
+        "CREATE TABLE kv.functions (folded_name bytea PRIMARY KEY, name bytea NOT NULL, "
+        "library bytea NOT NULL, description bytea, flags text NOT NULL)"
+    ),
+)
 
 
 class Kind(IntEnum):
@@ -106,6 +113,12 @@ class Tables:
         """Create the schema, the roles, and the tables of settings and scripts."""
         if "settings" not in self._known:
             await self._create("settings", _SHARED)
+
+    async def ensure_functions(self) -> None:
+        """Create the tables of FUNCTION."""
+        if "functions" not in self._known:
+            await self.ensure_shared()
+            await self._create("functions", _FUNCTIONS)
 
     async def ensure(self, number: int, role: str) -> None:
         """Create the tables of a database. Raises 42501 if they are absent and `role` may not."""

@@ -135,7 +135,7 @@ async def _combine(db: Keyspace, args: Args, *, command: str) -> Reply:
 @TABLE.add("zinterstore", -4, GROW, ONE_KEY, counted_at=2, command="zinterstore")
 @TABLE.add("zdiffstore", -4, GROW, ONE_KEY, counted_at=2, command="zdiffstore")
 async def _combine_and_store(db: Keyspace, args: Args, *, command: str) -> Reply:
-    return await store(db, args[0], await _combined(db, _parse(db, args[1:], command)))
+    return await store(db, args[0], await _combined(db, _parse(db, args[1:], command)), command)
 
 
 @TABLE.add("zintercard", -3, READ, NO_KEY, counted_at=1)

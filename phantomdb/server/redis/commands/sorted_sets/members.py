@@ -59,7 +59,8 @@ def _new_score(options: set[bytes], given: float, old: float | None) -> float | 
 
 
 @TABLE.add("zadd", -4, GROW)
-async def _zadd(db: Keyspace, args: Args) -> Reply:
+async def zadd(db: Keyspace, args: Args) -> Reply:
+    """Run ZADD."""
     options, rest = _zadd_options(args[1:])
     names = rest[1::2]
     given = [double(text) async for some in Slices(rest[::2]) for text in some]
@@ -67,6 +68,7 @@ async def _zadd(db: Keyspace, args: Args) -> Reply:
     check_fields(db, args[0], names)
     scores = dict(zip(names, await members.scores(names), strict=True))
     count, score = 0, None
+    is_changed = False
     async for some in Slices(zip(names, given, strict=True), 256):
         for name, number in some:
             old = scores[name]
@@ -74,13 +76,16 @@ async def _zadd(db: Keyspace, args: Args) -> Reply:
             if score is not None and score != old:
                 members.put(name, score, old)
                 scores[name] = score
+                is_changed = True
                 count += old is None or b"ch" in options
+    if is_changed:
+        db.notify("zincr" if b"incr" in options else "zadd", args[0])
     return score if b"incr" in options else count
 
 
 @TABLE.add("zincrby", 4, GROW)
 async def _zincrby(db: Keyspace, args: Args) -> Reply:
-    return await _zadd(db, [args[0], b"incr", *args[1:]])
+    return await zadd(db, [args[0], b"incr", *args[1:]])
 
 
 @TABLE.add("zrem", -3, WRITE)
@@ -89,6 +94,8 @@ async def _zrem(db: Keyspace, args: Args) -> Reply:
     scores = dict(zip(args[1:], await members.scores(args[1:]), strict=True))
     found = [(name, score) for name, score in scores.items() if score is not None]
     await members.remove(found)
+    if found:
+        db.notify_removal("zrem", args[0])
     return len(found)
 
 
@@ -114,9 +121,12 @@ async def _zrank(db: Keyspace, args: Args, *, reverse: bool) -> Reply:
     return await SortedSet(db, args[0]).rank(args[1], reverse=reverse)
 
 
-async def _pop(members: SortedSet, count: int, *, reverse: bool) -> list[Scored]:
+async def _pop(db: Keyspace, key: bytes, count: int, *, reverse: bool) -> list[Scored]:
+    members = SortedSet(db, key)
     popped = await members.within(EVERYTHING, reverse=reverse, limit=count)
     await members.remove(popped)
+    if popped:
+        db.notify_removal("zpopmax" if reverse else "zpopmin", key)
     return popped
 
 
@@ -126,7 +136,7 @@ async def _zpop(db: Keyspace, args: Args, *, reverse: bool) -> Reply:
     if args[2:]:
         raise syntax_error()
     count = integer(args[1], NOT_POSITIVE, least=0) if args[1:] else 1
-    popped = await _pop(SortedSet(db, args[0]), count, reverse=reverse)
+    popped = await _pop(db, args[0], count, reverse=reverse)
     return Pairs(popped) if args[1:] else next(iter(popped), ())
 
 
@@ -135,8 +145,8 @@ async def _zpop(db: Keyspace, args: Args, *, reverse: bool) -> Reply:
 async def _blocking_zpop(db: Keyspace, args: Args, *, reverse: bool) -> Reply:
     timeout_s(args[-1])
     for key in args[:-1]:
-        if members := SortedSet(db, key):
-            [(name, score)] = await _pop(members, 1, reverse=reverse)
+        if SortedSet(db, key):
+            [(name, score)] = await _pop(db, key, 1, reverse=reverse)
             return [key, name, score]
     return NULL_ARRAY
 
@@ -148,8 +158,8 @@ async def _zmpop(db: Keyspace, args: Args, *, blocks: bool) -> Reply:
     if blocks:
         timeout_s(args[0])
     for key in keys:
-        if members := SortedSet(db, key):
-            return [key, await _pop(members, count, reverse=end == b"max")]
+        if SortedSet(db, key):
+            return [key, await _pop(db, key, count, reverse=end == b"max")]
     return NULL_ARRAY
 
 

@@ -98,10 +98,10 @@ async def _name_bound(members: SortedSet, text: bytes, *, after: bytes) -> bytes
     return await members.bound_of_name(text[1:] + (b"\0" if text.startswith(after) else b""))
 
 
-async def store(db: Keyspace, key: bytes, members: list[Scored]) -> int:
+async def store(db: Keyspace, key: bytes, members: list[Scored], event: str) -> int:
     """Replace a key with a sorted set, and return its size."""
     check_fields(db, key, [name for name, _ in members])
-    db.replace(key, Kind.ZSET)
+    db.replace_with_result(key, Kind.ZSET, len(members), event)
     stored = SortedSet(db, key)
     async for some in Slices(members, 256):
         for name, score in some:
@@ -125,7 +125,7 @@ async def _zrange(db: Keyspace, args: Args, *, by: bytes | None, reverse: bool |
 async def _zrangestore(db: Keyspace, args: Args) -> Reply:
     query = _Query(None, None)
     query.parse(args[4:], allows_scores=False)
-    return await store(db, args[0], await query.run(db, *args[1:4]))
+    return await store(db, args[0], await query.run(db, *args[1:4]), "zrangestore")
 
 
 @TABLE.add("zcount", 4, READ, by=_SCORE)
@@ -141,4 +141,6 @@ async def _zcount(db: Keyspace, args: Args, *, by: bytes) -> Reply:
 async def _zremrange(db: Keyspace, args: Args, *, by: bytes) -> Reply:
     found = await _Query(by, reverse=False).run(db, *args)
     await SortedSet(db, args[0]).remove(found)
+    if found:
+        db.notify_removal(f"zremrange{by.decode()}", args[0])
     return len(found)

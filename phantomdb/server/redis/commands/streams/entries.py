@@ -91,6 +91,11 @@ class _Trim:
         return count if count == length else count - count % _TRIM_STEP
 
 
+def check_entry(words: Args) -> None:
+    """Refuse fields and values that do not fit a row."""
+    check_length(sum(map(len, words)) + _WORD_BYTES * (len(words) - 2))
+
+
 def _parse_new_id(text: bytes) -> range:
     """Return the IDs that XADD may choose from; all of them for `*`."""
     if text == b"*":
@@ -125,7 +130,7 @@ async def _xadd(db: Keyspace, args: Args) -> Reply:
         if not creates:
             return None
         db.store.require_upgrade("streams")
-    check_length(sum(map(len, words)) + _WORD_BYTES * (len(words) - 2))
+    check_entry(words)
 
     # Choose an ID above the stream's last one.
     if stream.header.last_id == ID_MAX:
@@ -145,6 +150,9 @@ async def _xadd(db: Keyspace, args: Args) -> Reply:
     await stream.delete(excess)
     stream.save()
     db.wake_readers(args[0])
+    stream.notify("xadd")
+    if excess:
+        stream.notify("xtrim")
     return id_text(new_id)
 
 
@@ -158,6 +166,7 @@ async def _xtrim(db: Keyspace, args: Args) -> Reply:
     trim.check(is_required=True)
     stream = await Stream.open(db, args[0])
     if deleted := await stream.delete(await trim.excess(stream)):
+        stream.notify("xtrim")
         stream.save()
     return len(deleted)
 
@@ -169,6 +178,7 @@ async def _xdel(db: Keyspace, args: Args) -> Reply:
         return 0
     if deleted := await stream.delete([parse_id(it) for it in args[1:]]):
         stream.header.deleted_id = max(stream.header.deleted_id, *deleted)
+        stream.notify("xdel")
         stream.save()
     return len(deleted)
 
@@ -219,6 +229,7 @@ async def _xsetid(db: Keyspace, args: Args) -> Reply:
         )
     header.last_id, header.deleted_id = last_id, deleted_id or header.deleted_id
     header.added = header.added if added is None else added
+    stream.notify("xsetid")
     stream.save()
     return OK
 

@@ -64,6 +64,7 @@ async def _create(db: Keyspace, args: Args) -> Reply:
     if await stream.group(name):
         raise ReplyError("BUSYGROUP Consumer Group name already exists")
     stream.save_group(Group(name, stream.new_serial(), delivered_id, read))
+    stream.notify("xgroup-create")
     return OK
 
 
@@ -77,6 +78,7 @@ async def _setid(db: Keyspace, args: Args) -> Reply:
     group.delivered_id = last_id if position == b"$" else parse_id(position, allows_ends=True)
     group.read = read
     stream.save_group(group)
+    stream.notify("xgroup-setid")
     db.wake_readers(key)
     return OK
 
@@ -86,6 +88,7 @@ async def _destroy(db: Keyspace, args: Args) -> Reply:
     stream = await _existing(db, args[1])
     if group := await stream.group(args[2]):
         await stream.delete_group(group)
+        stream.notify("xgroup-destroy")
         db.wake_readers(args[1])
     return int(group is not None)
 
@@ -109,6 +112,7 @@ async def _delconsumer(db: Keyspace, args: Args) -> Reply:
         return 0
     pending = consumer.pending
     await deliveries.delete_consumer(consumer)
+    deliveries.stream.notify("xgroup-delconsumer")
     deliveries.save()
     return pending
 

@@ -146,6 +146,7 @@ class Stream:
     def __init__(self, db: Keyspace, key: bytes) -> None:
         self.items = db.items(key, Kind.STREAM)
         self.header = Header()
+        self._db = db
 
     @classmethod
     async def open(cls, db: Keyspace, key: bytes) -> Self:
@@ -159,6 +160,10 @@ class Stream:
     def exists(self) -> bool:
         """Whether the key holds a stream, which may be empty."""
         return bool(self.items)
+
+    def notify(self, event: str) -> None:
+        """Publish a keyspace notification for the stream."""
+        self._db.notify(event, self.items.entry.key)
 
     def save(self) -> None:
         """Store the header, which creates a missing stream."""
@@ -293,10 +298,16 @@ class Deliveries:
     async def seen(self, name: bytes, now_ms: int) -> Consumer:
         """Record that a consumer is active, and create it if necessary."""
         if (consumer := await self.consumer(name)) is None:
-            consumer = self._consumers[name] = Consumer(name, self.stream.new_serial(), now_ms)
-            self.group.consumers += 1
+            consumer = self.add_consumer(name, now_ms)
+            self.stream.notify("xgroup-createconsumer")
         consumer.seen_ms = now_ms
         return consumer
+
+    def add_consumer(self, name: bytes, seen_ms: int) -> Consumer:
+        """Create a consumer that does not exist."""
+        self._consumers[name] = Consumer(name, self.stream.new_serial(), seen_ms)
+        self.group.consumers += 1
+        return self._consumers[name]
 
     async def consumers(self) -> list[Consumer]:
         """Return all consumers, by name."""

@@ -1,0 +1,1 @@
+"""DUMP and RESTORE, in the format of Redis 7.0, so that keys move between it and PhantomDB."""

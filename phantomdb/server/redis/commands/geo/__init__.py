@@ -1,0 +1,1 @@
+"""Commands on places: members of a sorted set whose scores are geohashes."""
