@@ -26,11 +26,9 @@ import psycopg  # noqa: E402  # As below.
 from cryptography.hazmat.primitives import serialization  # noqa: E402  # As below.
 from kit.certified import Made, certified_cluster, made_certificates  # noqa: E402  # As below.
 from kit.cluster import running_cluster  # noqa: E402  # `kit` lies beside this folder.
-from kit.offline import install, isolate  # noqa: E402  # As above.
+from kit.offline import FETCH_JARS, install, isolate  # noqa: E402  # As above.
 from kit.servers import postgres  # noqa: E402  # As above.
 
-#: Copies the driver's archive to where Java finds it.
-FETCH_JARS = "org.apache.maven.plugins:maven-dependency-plugin:3.6.1:copy-dependencies"
 #: The command that builds each program, and the one that runs it, without the port.
 PROGRAMS: dict[str, tuple[list[str], list[str]]] = {
     "node": (
@@ -39,7 +37,7 @@ PROGRAMS: dict[str, tuple[list[str], list[str]]] = {
     ),
     "go": (["go", "build", "-o", "bin/", "./..."], ["bin/clients"]),
     "java": (
-        ["mvn", "-q", "-B", FETCH_JARS, "-DoutputDirectory=lib"],
+        FETCH_JARS,
         ["java", "-cp", "lib/*", "Becomes.java"],
     ),
     "psql": (["true"], ["./becomes.sh"]),

@@ -123,6 +123,13 @@ def install_node_modules(folder: Path) -> None:
     install(["npm", "ci", "--silent", "--no-audit", "--no-fund", "--ignore-scripts"], cwd=folder)
 
 
+#: Copies the libraries of a folder's `pom.xml` to `lib` within it.
+FETCH_JARS = [
+    *("mvn", "-q", "-B", "-DoutputDirectory=lib"),
+    "org.apache.maven.plugins:maven-dependency-plugin:3.6.1:copy-dependencies",
+]
+
+
 def install_venv(venv: Path, *requirements: Path) -> Path:
     """Create a virtual environment from requirement files, and return its interpreter."""
     subprocess.run([sys.executable, "-m", "venv", venv], check=True, timeout=600)

@@ -6,7 +6,7 @@ import subprocess
 from pathlib import Path
 
 import pytest
-from kit.offline import install_node_modules, install_venv
+from kit.offline import FETCH_JARS, install, install_node_modules, install_venv
 from kit.search import corpus, load, ok, send
 
 pytestmark = [
@@ -46,6 +46,12 @@ def test_a_program_does_its_job(folder, search_cluster, script):
     run(folder, interpreter, script, f"http://{search_cluster.nodes[1].search}")
 
 
+def test_the_java_client_decodes_every_reply(tmp_path, search_node):
+    top = shutil.copytree(SCRIPTS, tmp_path / "search")
+    install(FETCH_JARS, cwd=top)
+    run(top, "java", "-cp", "lib/*", "TypedClient.java", f"http://{search_node.search}")
+
+
 def test_elasticdump_exports_an_index_and_imports_it_elsewhere(
     folder, search_cluster, search_node, any_node
 ):
@@ -63,7 +69,7 @@ def test_elasticdump_exports_an_index_and_imports_it_elsewhere(
     assert {it["_id"]: it["_source"] for it in exported} == documents
     old, new = (send(it.search, "GET", "/dumped")[1]["dumped"] for it in (source, search_node))
     for it in (old, new):
-        del it["settings"]["index"]["uuid"]
+        del it["settings"]["index"]["uuid"], it["settings"]["index"]["creation_date"]
     assert new == old
     hits = send(search_node.search, "GET", "/dumped/_search?size=1000")[1]["hits"]["hits"]
     assert {it["_id"]: it["_source"] for it in hits} == documents

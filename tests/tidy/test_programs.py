@@ -24,7 +24,10 @@ def test_each_listed_version_is_pinned():
     pinned = NODE_PINS.union(
         *map(pins, [*REQUIREMENTS, ROOT / "ci" / "constraints.txt"]),
         pins(CLIENTS / "go" / "go.mod", r"require \S+/(\w+)/v\d+ v(\S+)"),
-        pins(CLIENTS / "java" / "pom.xml", r">(\w+)</artifactId>\s*<version>([^<]+)"),
+        *(
+            pins(it, r">([\w-]+)</artifactId>\s*<version>([^<]+)")
+            for it in CLIENTS.glob("*/pom.xml")
+        ),
     )
     assert LISTED
     assert not LISTED - pinned

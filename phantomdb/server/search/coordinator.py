@@ -1,4 +1,4 @@
-"""Runs a search: compiles it for each index, asks the shards, and merges their replies.
+"""Runs a search: compiles it for each mapping, asks the shards, and merges their replies.
 
 Shards share no snapshot. Each answers from one state, which has every acknowledged write.
 """
@@ -15,7 +15,7 @@ import trio
 from phantomdb.base.budget import OverBudget, Spending, charge, current, ungrouped_overruns
 from phantomdb.core.pacing import Pacer
 from phantomdb.server.admin.search_metrics import SearchMetrics
-from phantomdb.server.search import follow_ups, values
+from phantomdb.server.search import follow_ups, pruning, values
 from phantomdb.server.search.aggregations.base import FollowUp, Round, compile_all, reduce_all
 from phantomdb.server.search.errors import Misfit, SearchError, misfit
 from phantomdb.server.search.indexes import routing
@@ -81,6 +81,9 @@ class _Compiled(NamedTuple):
     details: Details | None
     #: Whether the documents that its shards send may have a routing.
     has_routing: bool
+    request_bytes: int
+    #: Whether it holds for every index of the same shape, since it depends on no name or alias.
+    is_general: bool
 
 
 def context_missing(why: str) -> SearchError:
@@ -181,22 +184,31 @@ class Coordinator:
     ) -> Result:
         calls: list[ShardCall] = []
         misfits: list[ShardCall] = []
-        compiled = {}
+        compiled: dict[str, _Compiled] = {}
+        by_shape: dict[bytes, _Compiled] = {}
         for index in indexes:
             try:
-                own = compiled[index.name] = _compile(search, index, now_ms, round_)
+                shared = None if index.filters else by_shape.get(index.definition.shape)
+                own = compiled[index.name] = shared or _compile(search, index, now_ms, round_)
             except Misfit as error:
                 if pin or not search.allows_partial:
                     raise
                 misfits += [replace(it, error=error) for it in shard_calls(index, {})]
             else:
-                charge(len(index.searched) * (len(values.dumps(own.request)) + _CALL_BYTES))
+                if own.is_general:
+                    by_shape[index.definition.shape] = own
+                charge(len(index.searched) * (own.request_bytes + _CALL_BYTES))
                 calls += shard_calls(index, own.request, search.staleness_ms, pin)
             await round_.pacer.pause()
         if not calls and misfits and misfits[0].error:
             raise misfits[0].error
+        deadline = began + search.timeout_s
         try:
-            await self._executor.run(calls, began + search.timeout_s)
+            if not pin and pruning.is_worthwhile(search, indexes):
+                page_of = partial(_first_hits, search, compiled, round_)
+                calls = await pruning.run_pruned(search, calls, self._executor, deadline, page_of)
+            else:
+                await self._executor.run(calls, deadline)
             return await self._merge(search, indexes, calls + misfits, compiled, round_, pin=pin)
         except BaseException:
             if pin and pin.nodes is None:
@@ -227,8 +239,9 @@ class Coordinator:
         shards = self._check(calls, search, pin)
         round_.pacer = Pacer()
         replies = [(it.index, it.reply) for it in calls if it.reply is not None]
-        hits = await _merge_hits(search, replies, compiled, round_) if search.size else []
-        hits = await _unpacked(hits, compiled, round_.pacer)
+        hits = await _first_hits(search, compiled, round_, calls, search.skip + search.size)
+        skip = 0 if round_.shard_count == 1 else search.skip  # A lone shard has skipped them.
+        hits = await _unpacked(hits[skip:], compiled, round_.pacer)
         shown = await _show(search, hits, indexes, compiled, round_.pacer) if hits else []
         body = {
             "took": 0,
@@ -357,32 +370,42 @@ def _compile(
     if search.min_score is not None:
         request["min_score"] = search.min_score
     order, absent = search.order.compile(compiler, search.after) if index else ({}, {})
-    return _Compiled(request | order, absent, details, bool(definition.routing_fields))
+    request |= order
+    return _Compiled(
+        request,
+        absent,
+        details,
+        has_routing=bool(definition.routing_fields),
+        request_bytes=len(values.dumps(request)),
+        is_general=not (compiler.has_used_name or compiler.alias_filters or search.index_boosts),
+    )
 
 
-async def _merge_hits(
+async def _first_hits(
     search: Search,
-    replies: Sequence[tuple[str, Json]],
     compiled: Mapping[str, _Compiled],
     round_: Round,
+    calls: Sequence[ShardCall],
+    count: int,
 ) -> list[Hit]:
-    """Return the hits of the requested page."""
+    """Return the first hits of all replies, in order."""
     hits: list[Hit] = []
-    end, key_count = search.skip + search.size, len(search.order.keys)
-    for index, reply in replies:
-        for at, (key, score, keys, *rest) in enumerate(reply["hits"]):
-            for position, value in compiled[index].absent.items():
+    key_count = len(search.order.keys)
+    for call in calls if search.size else ():
+        absent = compiled[call.index].absent if call.reply else {}
+        for at, (key, score, given, *rest) in enumerate(call.reply["hits"] if call.reply else ()):
+            keys = given[: key_count - len(absent)]
+            for position, value in absent.items():
                 keys.insert(position, value)
-            hits.append(Hit(index, key, score, keys[:key_count], *rest))
+            hits.append(Hit(call.index, key, score, keys, *rest))
             if at % HITS_AT_ONCE == HITS_AT_ONCE - 1:
                 await round_.pacer.pause()
-        if len(hits) > max(end, HITS_AT_ONCE):
+        if len(hits) > max(count, HITS_AT_ONCE):
             await search.order.sort(hits, round_.pacer)
-            del hits[end:]
-    if round_.shard_count == 1 or not hits:
-        return hits
-    await search.order.sort(hits, round_.pacer)
-    return hits[search.skip : end]
+            del hits[count:]
+    if round_.shard_count > 1 and hits:
+        await search.order.sort(hits, round_.pacer)
+    return hits[:count]
 
 
 async def _unpacked(hits: list[Hit], compiled: Mapping[str, _Compiled], pacer: Pacer) -> list[Hit]:

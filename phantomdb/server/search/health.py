@@ -103,4 +103,5 @@ def summary(shards: Sequence[Shard]) -> Json:
         "relocating_shards": sum(it.is_moving for it in shards),
         "initializing_shards": states.count("INITIALIZING"),
         "unassigned_shards": states.count("UNASSIGNED"),
+        "unassigned_primary_shards": sum(it.colour == "red" for it in shards),
     }

@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import Any
 
+from phantomdb.core.pacing import Slices
 from phantomdb.server.search import values
 from phantomdb.server.search.aggregations.base import (
     Bucket,
@@ -21,6 +22,7 @@ from phantomdb.server.search.aggregations.base import (
 )
 from phantomdb.server.search.aggregations.metrics import Metric
 from phantomdb.server.search.errors import illegal
+from phantomdb.server.search.query import patterns
 from phantomdb.server.search.query.compiler import Compiler
 from phantomdb.server.search.query.leaves import NONE, TERMS_MAX
 from phantomdb.server.search.values import LONG_MAX, LONG_MIN, Json
@@ -124,10 +126,15 @@ class Terms(Ordered):
         self._count_min = values.integer(body.get("min_doc_count", 1), "min_doc_count", 1)
         shows_error = body.get("show_term_doc_count_error", False)
         self._shows_error = values.boolean(shows_error, "show_term_doc_count_error")
+        self._matchers = {
+            key: patterns.matcher(body[key])
+            for key in ("include", "exclude")
+            if isinstance(body.get(key), str)
+        }
         self._lists = {
             key: [values.scalar(it, key) for it in values.array(body[key], key, TERMS_MAX)]
             for key in ("include", "exclude")
-            if key in body
+            if key in body and key not in self._matchers
         }
         self._sets: dict[str, set[object]] | None = None
 
@@ -151,7 +158,9 @@ class Terms(Ordered):
     def for_core(self, round_: Round) -> Json:
         """Return the core's type and options."""
         first = self.order[0]
-        if self._lists or round_.wants_all_terms:
+        if self._matchers and self.field and not self.field.has_terms:
+            raise illegal(f"a regular expression in [{self.name}] needs a keyword field")
+        if self._lists or self._matchers or round_.wants_all_terms:
             return {"type": "terms"}
         if first.member == "_key" and self._count_min == 1:
             order = "key_desc" if first.is_descending else "key_asc"
@@ -169,6 +178,14 @@ class Terms(Ordered):
         """Merge the states into its reply."""
         parts = self.states(parts)
         buckets = self._listed(await merge_buckets(parts, round_))
+        for name, matches in self._matchers.items():
+            slices, keeps_matches = Slices(buckets.items(), 256), name == "include"
+            buckets = {
+                key: it
+                async for some in slices
+                for key, it in some
+                if matches(key) == keeps_matches
+            }
         cutoffs = sum(state["cutoff"] for _, state in parts) if self._is_by_count else 0
         frequent = buckets
         if self._count_min > 1:

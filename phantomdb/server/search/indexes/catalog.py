@@ -117,7 +117,7 @@ class Catalog:
             with trio.move_on_after(_BARRIER_S), suppress(PhantomError):
                 await self._node.barrier(ROWS_GROUP)
                 self._answered_at = trio.current_time()
-        await self._reload_if_changed()
+        await self.reload_if_changed()
 
     async def confirm(self) -> None:
         """Include every committed change. Raises a 503 if the catalog's leader does not answer."""
@@ -130,7 +130,7 @@ class Catalog:
         if waiting.cancelled_caught:
             reason = "this node cannot reach the catalog's leader, so its aliases may be outdated"
             raise SearchError(503, "master_not_discovered_exception", reason)
-        await self._reload_if_changed()
+        await self.reload_if_changed()
 
     async def refresh_for(self, names: Iterable[str]) -> None:
         """Call `confirm` if one of the names may be an alias, and `refresh` otherwise."""
@@ -139,7 +139,8 @@ class Catalog:
         else:
             await self.confirm()
 
-    async def _reload_if_changed(self) -> None:
+    async def reload_if_changed(self) -> None:
+        """Call `reload`, unless this node has applied no change since the last one."""
         if self._node.stats()["catalog_version"] != self._version:
             await self.reload()
 

@@ -6,7 +6,7 @@ the document was deleted and written again. A write that depends on a row names 
 
 import json
 from collections.abc import Awaitable, Callable, Iterator, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from functools import lru_cache, partial
 from http import HTTPStatus
 from typing import Any
@@ -47,6 +47,14 @@ class Update:
     detects_noop: bool
 
 
+@dataclass(frozen=True, slots=True)
+class ExternalVersion:
+    """The version that a write gives its document, unless the stored one is as new."""
+
+    number: int
+    replaces_equal: bool
+
+
 @dataclass(slots=True, eq=False)
 class Write:
     """A write of one document: `index`, `create`, `update` or `delete`. Gets a result or error."""
@@ -57,6 +65,7 @@ class Write:
     source: bytes = b""
     update: Update | None = None
     if_seq_no: int | None = None
+    external: ExternalVersion | None = None
     routing: str | None = None
     #: The primary key of its row. Unless a search has found the row, the writer sets it.
     key: str = ""
@@ -164,10 +173,40 @@ class Rows:
         try:
             if write.update:
                 await self._update(write, write.update, partial(admit, write))
+            elif write.external:
+                await self._write_external(write, write.external)
             elif not await self._swap(write, write.if_seq_no or 0):
                 raise self._stale(write, (await self.get([write.key])).get(write.key))
         except (SearchError, PhantomError) as error:
             write.error = translated(error)
+
+    async def _write_external(self, write: Write, external: ExternalVersion) -> None:
+        for _ in range(_UPDATE_ATTEMPTS):
+            current = (await self.get([write.key])).get(write.key)
+            if current and current.version >= external.number + external.replaces_equal:
+                relation = "higher than" if external.replaces_equal else "higher or equal to"
+                raise write.conflict(
+                    f"current version [{current.version}] is {relation} the one provided "
+                    f"[{external.number}]"
+                )
+            if current:
+                await self._swap(write, current.seq_no)
+            elif write.action == "delete":
+                write.result = "not_found"
+            else:
+                await self._create(write, external.number)
+            if write.result:
+                write.version = external.number
+                return
+        raise write.conflict("the document kept changing during the write")
+
+    async def _create(self, write: Write, version: int) -> None:
+        """Insert a row, and give the write its result unless one exists."""
+        text = f"""INSERT INTO {self.index.table} (_id, _source, _version, _seq_no)
+            VALUES ($1, $2, $3, $4) ON CONFLICT (_id) DO NOTHING"""
+        row = write.key, write.stored, version, self.seq_no
+        if (await self.sessions.execute(self.role, text, *row)).count:
+            write.result, write.seq_no = "created", self.seq_no
 
     def _stale(self, write: Write, current: Document | None) -> SearchError:
         now = f"current document has seqNo [{current.seq_no}]" if current else "no document found"
@@ -176,11 +215,12 @@ class Rows:
     async def _swap(self, write: Write, seen: int) -> bool:
         """Replace or delete a row if it still has the `_seq_no` that was `seen`."""
         table, where = self.index.table, "WHERE _id = $1 AND _seq_no = $2"
-        parameters: list[Any] = [write.key, seen]
+        parameters: list[Any] = [write.key, seen, write.external and write.external.number]
+        version = "coalesce($3::int8, _version + 1)"
         if write.action == "delete":
-            text = f"DELETE FROM {table} {where} RETURNING _id, _version + 1, _seq_no + 1"
+            text = f"DELETE FROM {table} {where} RETURNING _id, {version}, _seq_no + 1"
         else:
-            changes = "_source = $3, _version = _version + 1, _seq_no = $4"
+            changes = f"_source = $4, _version = {version}, _seq_no = $5"
             text = f"UPDATE {table} SET {changes} {where} {_RETURNING}"
             parameters += [write.stored, max(seen + 1, self.seq_no)]
         for row in (await self.sessions.execute(self.role, text, *parameters)).rows:
@@ -206,9 +246,7 @@ class Rows:
                 return
             await admit()
             if current is None:
-                created = replace(write, action="create")
-                await self._write_batch([created])
-                write.result, write.seq_no = created.result, created.seq_no
+                await self._create(write, 1)
             if write.result or (current and await self._swap(write, current.seq_no)):
                 return
         raise write.conflict("the document kept changing during the update")

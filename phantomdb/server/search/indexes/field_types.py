@@ -31,9 +31,38 @@ PARAMETERS = {
     "dense_vector": ("dims", "similarity", "index_options", "element_type"),
     "knn_vector": ("dimension", "space_type", "method", "data_type"),
 }
+_TERM_VECTORS = (
+    *("no", "yes", "with_positions", "with_offsets", "with_positions_offsets"),
+    *("with_positions_payloads", "with_positions_offsets_payloads"),
+)
+#: Parameters that are only kept, with those of their values that change no result.
+INERT: dict[str, dict[str, tuple[str, ...]]] = {
+    "text": {
+        "norms": ("true",),
+        "index_options": ("positions", "offsets"),
+        "index_phrases": ("false",),
+        "similarity": ("bm25",),
+        "term_vector": _TERM_VECTORS,
+    },
+    "keyword": {
+        "norms": ("false",),
+        "index_options": ("docs",),
+        "similarity": ("bm25",),
+        "split_queries_on_whitespace": ("false",),
+    },
+}
 #: The parameters of the types that it does not index.
 UNINDEXED = {"binary": ("store",), "alias": ("path",)}
-_FLAGS = ("index", "doc_values", "store", "eager_global_ordinals", "ignore_malformed")
+_FLAGS = (
+    "index",
+    "doc_values",
+    "store",
+    "eager_global_ordinals",
+    "ignore_malformed",
+    "norms",
+    "index_phrases",
+    "split_queries_on_whitespace",
+)
 _SIMILARITIES = ("cosine", "l2_norm", "dot_product", "max_inner_product")
 _SPACES = {"l2": "l2_norm", "cosinesimil": "cosine", "innerproduct": "max_inner_product"}
 #: What a field of a mapping without `format` may have, for releases that know no other.

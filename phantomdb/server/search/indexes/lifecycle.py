@@ -1,6 +1,6 @@
 """Creates, changes and drops the tables of indexes, by SQL."""
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 
 import trio
 
@@ -8,6 +8,7 @@ from phantomdb.base.errors import Conflict, PhantomError
 from phantomdb.base.quoting import quote_identifier
 from phantomdb.base.retries import CONFLICT
 from phantomdb.base.world import Random
+from phantomdb.core.messages import LEVEL_1
 from phantomdb.core.messages.search import ROUTING
 from phantomdb.core.sql.pool import SUPERUSER
 from phantomdb.server.search.errors import SearchError, illegal, no_index
@@ -16,7 +17,7 @@ from phantomdb.server.search.indexes.catalog import SCHEMA, Catalog, Index, tabl
 from phantomdb.server.search.indexes.mapping import Definition
 from phantomdb.server.search.indexes.names import bad_name, check_name
 from phantomdb.server.search.indexes.sessions import ATTEMPTS, Sessions
-from phantomdb.server.search.indexes.settings import DEFAULTS
+from phantomdb.server.search.indexes.settings import CREATED, DEFAULTS
 from phantomdb.server.search.indexes.template_store import TemplateStore
 from phantomdb.server.search.values import Json
 
@@ -34,6 +35,30 @@ def _literal(text: str) -> str:
     return "E'" + text.replace("\\", "\\\\").replace("'", "''") + "'"
 
 
+def _creating(name: str, definition: Definition) -> list[str]:
+    shards, replicas = (int(definition.settings[it]) for it in DEFAULTS)
+    table, key = table_name(name), quote_identifier(f"_{name}")
+    return [
+        # A Raft group with an even number of voters survives no more than a smaller one.
+        f"SET LOCAL phantom.shard_copies = {(replicas + 1) | 1}",
+        f"CREATE TABLE {table} ({_COLUMNS}, CONSTRAINT {key} PRIMARY KEY (_id))",
+        f"""SELECT create_distributed_table({_literal(table)}, '_id',
+            colocate_with => 'none', shard_count => {shards})""",
+        f"ALTER TABLE {table} SET (phantom.search_mapping = {_literal(definition.text)})",
+    ]
+
+
+def changed_meanwhile(index: Index) -> Conflict:
+    """Return the error for a change that was planned from an outdated definition."""
+    return Conflict(f"the index [{index.name}] was changed concurrently")
+
+
+def already_exists(name: str) -> SearchError:
+    """Return the error for the name of a new index that is taken."""
+    reason = f"index [{name}] already exists"
+    return SearchError(400, "resource_already_exists_exception", reason, index=name)
+
+
 class Lifecycle:
     """Runs those schema changes. Each returns once the catalog's view includes it."""
 
@@ -43,9 +68,11 @@ class Lifecycle:
         sessions: Sessions,
         random: Random,
         has_feature: Callable[[int], bool],
+        now_ms: Callable[[], int],
     ) -> None:
         """`has_feature` tests whether all members have announced a feature."""
         self._has_feature = has_feature
+        self._now_ms = now_ms
         self._catalog = catalog
         self._sessions = sessions
         self._random = random
@@ -56,29 +83,45 @@ class Lifecycle:
     def _definitions(self) -> dict[str, Definition]:
         return {name: it.definition for name, it in self._catalog.indexes.items()}
 
-    async def create(self, role: str, name: str, parts: Json) -> None:
-        """Create an index that `role` owns, by its templates and the parts of a request.
+    def require_level(self, subject: str) -> None:
+        """Raise a 400 while a node of an earlier release could not read something."""
+        if not self._has_feature(LEVEL_1):
+            raise illegal(f"{subject} needs a newer release on some nodes; upgrade them first")
 
-        Raises a 400 if the name is taken.
-        """
+    async def define(self, name: str, parts: Json) -> Definition:
+        """Return the definition that a new index would get. Raises a 400."""
         check_name("index", name)
         definition = (await self.templates.load()).define(name, parts)
         await self._catalog.confirm()
         if name in self._catalog.aliases:
             raise bad_name("index", name, "already exists as alias")
+        return definition.with_settings({CREATED: str(self._now_ms())})
+
+    async def succeed(
+        self, role: str, old: Index, retired: Definition, name: str, new: Definition
+    ) -> None:
+        """Create an index and change an old one, or neither. Raises `Conflict` if that is stale."""
+        async with self._changing:
+            if not self._catalog.is_current(old):
+                raise changed_meanwhile(old)
+            before = self._definitions()
+            aliases.check(before | {old.name: retired, name: new}, before)
+            try:
+                await self._replace(role, {old: retired}, _creating(name, new))
+            except PhantomError as error:
+                raise (
+                    changed_meanwhile(old) if error.sqlstate == _DUPLICATE_TABLE else error
+                ) from None
+        await self._catalog.refresh()
+
+    async def create(self, role: str, name: str, parts: Json) -> None:
+        """Create an index that `role` owns, by its templates and the parts of a request.
+
+        Raises a 400 if the name is taken.
+        """
+        definition = await self.define(name, parts)
         aliases.check((others := self._definitions()) | {name: definition}, others)
-        shards, replicas = (int(definition.settings[it]) for it in DEFAULTS)
-        table, key = table_name(name), quote_identifier(f"_{name}")
-        texts = [
-            "BEGIN",
-            # A Raft group with an even number of voters survives no more than a smaller one.
-            f"SET LOCAL phantom.shard_copies = {(replicas + 1) | 1}",
-            f"CREATE TABLE {table} ({_COLUMNS}, CONSTRAINT {key} PRIMARY KEY (_id))",
-            f"""SELECT create_distributed_table({_literal(table)}, '_id',
-                colocate_with => 'none', shard_count => {shards})""",
-            f"ALTER TABLE {table} SET (phantom.search_mapping = {_literal(definition.text)})",
-            "COMMIT",
-        ]
+        texts = ["BEGIN", *_creating(name, definition), "COMMIT"]
         async with self._changing:
             for attempt in range(ATTEMPTS + 1):
                 try:
@@ -87,10 +130,7 @@ class Lifecycle:
                     break
                 except PhantomError as error:
                     if error.sqlstate == _DUPLICATE_TABLE:
-                        kind, reason = "resource_already_exists_exception", "already exists"
-                        raise SearchError(
-                            400, kind, f"index [{name}] {reason}", index=name
-                        ) from None
+                        raise already_exists(name) from None
                     if error.sqlstate == _NO_SCHEMA and attempt < ATTEMPTS:
                         await self._create_schema(attempt)
                     else:
@@ -166,7 +206,9 @@ class Lifecycle:
                     await self._back_off(error, attempt)
         await self._catalog.refresh()
 
-    async def _replace(self, role: str, changes: Mapping[Index, Definition | None]) -> None:
+    async def _replace(
+        self, role: str, changes: Mapping[Index, Definition | None], further: Sequence[str] = ()
+    ) -> None:
         """Compare and set. The commit conflicts with any change that the statements missed."""
         texts = [
             f"ALTER TABLE {index.table} SET (phantom.search_mapping = {_literal(it.text)})"
@@ -175,9 +217,9 @@ class Lifecycle:
             for index, it in changes.items()
         ]
         async with self._sessions.session(role) as session:
-            await session.execute_many([(text, ()) for text in ("BEGIN", *texts)])
+            await session.execute_many([(text, ()) for text in ("BEGIN", *texts, *further)])
             await self._catalog.reload()
             for index in changes:
                 if not self._catalog.is_current(index):
-                    raise Conflict(f"the index [{index.name}] was changed concurrently")
+                    raise changed_meanwhile(index)
             await session.execute("COMMIT")

@@ -13,6 +13,7 @@ holds for the paths in `nested`.
 """
 
 import copy
+import hashlib
 import ipaddress
 import math
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -32,6 +33,7 @@ from phantomdb.server.search.indexes.field_types import (
     core_type,
     read_parameter,
 )
+from phantomdb.server.search.indexes.settings import CREATED, ORIGINATED, ROLLED_OVER
 from phantomdb.server.search.values import Json, Scalar
 
 FIELDS_MAX = 1_000
@@ -217,6 +219,13 @@ class Definition:
         """The option's value."""
         return values.dumps(self._stored).decode()
 
+    @cached_property
+    def shape(self) -> bytes:
+        """A digest of all but its aliases and dates. Queries compile alike for equal shapes."""
+        settings = self.settings | dict.fromkeys((CREATED, ORIGINATED, ROLLED_OVER))
+        stored = self._stored | {"settings": sorted(settings.items())}
+        return hashlib.sha256(values.dumps(stored)).digest()
+
     @property
     def text_for_checks(self) -> str:
         """The same, but a client's document cannot reach the fields of `routing`."""
@@ -286,6 +295,7 @@ class Definition:
         objects += [(name, False) for name, _, it in found if it.get("type") == "binary"]
         nested = [*self.levels]
         nested += [n for n, _, it in found if it.get("type") == "nested" and n not in self.levels]
+        self._check_limits([name for name, _, it in found if is_object(it)], nested)
         _check_places({name: it for name, _, it in found}, nested)
         keys = "analyzer", "search_analyzer"
         analyzers = self.analysis.specs({it[k] for it in fields.values() for k in keys if k in it})
@@ -305,6 +315,15 @@ class Definition:
                 "settings": self._stored["settings"],
             }
         )
+
+    def _check_limits(self, objects: list[str], nested: list[str]) -> None:
+        """Check the limits that settings may lower."""
+        most = min(int(self.settings.get("mapping.nested_fields.limit", NESTED_MAX)), NESTED_MAX)
+        if len(nested) > most:
+            raise illegal(f"Limit of nested fields [{most}] has been exceeded")
+        depth = self.settings.get("mapping.depth.limit")
+        if depth and any(it.count(".") + 2 > int(depth) for it in objects):
+            raise illegal(f"Limit of mapping depth [{depth}] has been exceeded")
 
     def is_wanted(self, path: str) -> bool:
         """Whether an unmapped path gets a field. Raises a 400 if the mapping forbids the path."""
@@ -435,8 +454,6 @@ def _check_null_value(name: str, mapping: Json) -> None:
 
 def _check_places(found: Mapping[str, Json], nested: list[str]) -> None:
     """Check what depends on the nested objects above a field."""
-    if len(nested) > NESTED_MAX:
-        raise illegal(f"Limit of nested fields [{NESTED_MAX}] has been exceeded")
     for name, it in found.items():
         above = {path for path in nested if name.startswith(f"{path}.")}
         if above and core_type(it.get("type", "")) == "vector":
@@ -457,7 +474,10 @@ def _merged_field(old: Json | None, given: Json, name: str) -> Json:
         return {key: read_parameter(key, value) for key, value in given.items()}
     if kind not in PARAMETERS:
         raise bad_mapping(f"unknown or unsupported type [{values.shown(kind)}] of field [{name}]")
-    values.members(given, name, (*_COMMON, *field_types.OF_INDEXED, *PARAMETERS[kind]))
+    inert = field_types.INERT.get(kind, {})
+    values.members(given, name, (*_COMMON, *field_types.OF_INDEXED, *PARAMETERS[kind], *inert))
+    for key in given.keys() & inert:
+        values.choice(given[key], key, inert[key])
     new = {key: read_parameter(key, value) for key, value in given.items() if key != "fields"}
     if new.get("null_value") is not None:
         _check_null_value(name, new)

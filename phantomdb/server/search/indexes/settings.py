@@ -11,6 +11,13 @@ from phantomdb.server.search.values import Json
 SHARDS_MAX = 256
 REPLICAS_MAX = 4
 DEFAULTS = {"number_of_shards": "1", "number_of_replicas": "2"}
+#: Times in milliseconds. Only the node sets the first two, and it does not show the second.
+CREATED = "creation_date"
+ROLLED_OVER = "lifecycle.rollover_date"
+ORIGINATED = "lifecycle.origination_date"
+POLICY_NAME = "lifecycle.name"
+ROLLOVER_ALIAS = "lifecycle.rollover_alias"
+_WORD_LENGTH_MAX = 255
 _DEPTH_MAX = 5
 _DEFAULT_FIELDS_MAX = 1_000
 
@@ -34,7 +41,40 @@ def _texts(most: int, value: object, name: str) -> object:
     return texts if isinstance(value, list) else texts[0]
 
 
+def _word(value: object, name: str) -> str:
+    if len(text := values.text(value, name)) > _WORD_LENGTH_MAX:
+        raise illegal(f"[index.{name}] has at most {_WORD_LENGTH_MAX} characters")
+    return text
+
+
+def _no_time(value: object, name: str) -> str:
+    return values.choice(value, name, ("0", "0s", "0ms"))
+
+
+#: Settings that tune Lucene's files, caches and logs. They change no result, and are only kept.
+_TUNING = """codec priority store.type compound_format translog.durability translog.sync_interval
+    translog.flush_threshold_size merge.scheduler.max_thread_count merge.scheduler.max_merge_count
+    merge.policy.segments_per_tier merge.policy.max_merged_segment merge.policy.max_merge_at_once
+    merge.policy.floor_segment merge.policy.deletes_pct_allowed search.idle.after
+    unassigned.node_left.delayed_timeout write.wait_for_active_shards max_refresh_listeners
+    soft_deletes.retention_lease.period indexing.slowlog.source"""
+_SWITCHES = """requests.cache.enable queries.cache.enabled soft_deletes.enabled
+    load_fixed_bitset_filters_eagerly merge.scheduler.auto_throttle"""
+_SLOW_LOGS = [
+    f"{log}.slowlog.threshold.{phase}.{level}"
+    for log, phase in (("search", "query"), ("search", "fetch"), ("indexing", "index"))
+    for level in ("warn", "info", "debug", "trace")
+]
+
 _READERS: dict[str, Callable[[object, str], object]] = {
+    **dict.fromkeys(_TUNING.split(), _word),
+    **dict.fromkeys(_SWITCHES.split(), _flag),
+    **dict.fromkeys(_SLOW_LOGS, _interval),
+    **dict.fromkeys((POLICY_NAME, ROLLOVER_ALIAS), _word),
+    **dict.fromkeys((CREATED, ORIGINATED), partial(_integer, 0, values.LONG_MAX)),
+    "gc_deletes": _no_time,
+    "mapping.nested_fields.limit": partial(_integer, 0, values.INT_MAX),
+    "mapping.depth.limit": partial(_integer, 1, values.INT_MAX),
     "number_of_shards": partial(_integer, 1, SHARDS_MAX),
     "number_of_replicas": partial(_integer, 0, REPLICAS_MAX),
     "refresh_interval": _interval,
@@ -52,13 +92,13 @@ _READERS: dict[str, Callable[[object, str], object]] = {
 
 def is_fixed(name: str) -> bool:
     """Whether a setting cannot be changed once its index exists."""
-    return name.startswith("analysis.") or name in (*DEFAULTS, "max_ngram_diff")
+    return name.startswith("analysis.") or name in (*DEFAULTS, CREATED, "max_ngram_diff")
 
 
 def read_settings(given: object) -> Json:
     """Return the settings of a request. `None` resets one to its default."""
     settings: Json = {}
-    for name, value in _flattened(given, "", 0):
+    for name, value in flattened(given):
         if name.startswith("analysis."):
             settings[name] = None if value is None else _texts(WORDS_MAX, value, name)
             continue
@@ -68,17 +108,20 @@ def read_settings(given: object) -> Json:
     return settings
 
 
-def _flattened(given: object, prefix: str, depth: int) -> Iterator[tuple[str, object]]:
+def flattened(given: object, prefix: str = "", depth: int = 0) -> Iterator[tuple[str, object]]:
+    """Yield settings by their dotted names, without `index.`."""
     for name, value in values.members(given, "settings").items():
         if isinstance(value, dict) and depth < _DEPTH_MAX:
-            yield from _flattened(value, f"{prefix}{name}.", depth + 1)
+            yield from flattened(value, f"{prefix}{name}.", depth + 1)
         else:
             yield f"{prefix}{name}".removeprefix("index."), value
 
 
-def shown(settings: Json, *, is_flat: bool) -> Json:
+def shown(settings: Json, *, is_flat: bool, prefix: str = "index.") -> Json:
     """Return settings as the API shows them."""
-    flat = {f"index.{name}": it for name, it in settings.items() if it is not None}
+    flat = {
+        prefix + name: it for name, it in settings.items() if it is not None and name != ROLLED_OVER
+    }
     if is_flat:
         return flat
     tree: Json = {}

@@ -17,8 +17,8 @@ from phantomdb.server.search.indexes.settings import DEFAULTS, read_settings
 from phantomdb.server.search.values import Json
 
 INDEX, COMPONENT, LEGACY = "index_template", "component_template", "template"
-#: Search pipelines are stored with the templates.
-PIPELINE = "search_pipeline"
+#: These are stored with the templates. Release 50ec0068 reads only the first kind.
+PIPELINE, POLICY, SETTINGS = "search_pipeline", "lifecycle_policy", "cluster_settings"
 PARTS = ("settings", "mappings", "aliases")
 #: The patterns of a template, and its components.
 NAMES_MAX = 100
@@ -66,7 +66,7 @@ class Templates:
     """All templates, by kind and name."""
 
     of: dict[str, dict[str, Json]] = field(
-        default_factory=lambda: {it: {} for it in (*_KEYS, PIPELINE)}
+        default_factory=lambda: {it: {} for it in (*_KEYS, PIPELINE, POLICY, SETTINGS)}
     )
 
     def define(self, index: str, own: Json) -> Definition:
@@ -106,11 +106,11 @@ class Templates:
                 check_name("alias", alias)
         return changed
 
-    def with_pipeline(self, name: str, pipeline: Json) -> Self:
-        """Return them with a search pipeline added or replaced."""
-        if len(name.encode()) > NAME_BYTES_MAX or name.startswith("_") or {*name} & {*"*,"}:
-            raise illegal(f"invalid name of a search pipeline [{values.shown(name)}]")
-        return type(self)(self.of | {PIPELINE: self.of[PIPELINE] | {name: pipeline}})
+    def with_entry(self, kind: str, name: str, body: Json) -> Self:
+        """Return them with a pipeline, a policy or the settings added or replaced."""
+        if len(name.encode()) > NAME_BYTES_MAX or name.startswith("_") or {*name} & {*"*,\0"}:
+            raise illegal(f"invalid name of a {kind.replace('_', ' ')} [{values.shown(name)}]")
+        return type(self)(self.of | {kind: self.of[kind] | {name: body}})
 
     def _check_priority(self, name: str, template: Json) -> None:
         priority = template.get("priority", 0)

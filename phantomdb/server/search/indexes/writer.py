@@ -18,7 +18,14 @@ from phantomdb.core.pacing import Pacer
 from phantomdb.core.search import Finding
 from phantomdb.core.sql.pool import SUPERUSER
 from phantomdb.server.search import values
-from phantomdb.server.search.errors import SearchError, bad_mapping, illegal, no_routing, translated
+from phantomdb.server.search.errors import (
+    SearchError,
+    bad_mapping,
+    illegal,
+    no_routing,
+    translated,
+    unsupported,
+)
 from phantomdb.server.search.indexes import routing
 from phantomdb.server.search.indexes.catalog import Catalog, Index
 from phantomdb.server.search.indexes.documents import Rows, Update, Write, batches
@@ -138,7 +145,7 @@ class Writer:
                 write.key = write.key or index.key_of(write.id, write.routing)
                 wave = earlier.get(write.key, 0)
                 earlier[write.key] = wave + 1
-                if write.update or write.if_seq_no is not None:
+                if write.update or write.external or write.if_seq_no is not None:
                     yield wave, partial(rows.write_one, write, self._admit_one)
                 else:
                     alike[wave, index.shard_of(write.key), write.action].append(write)
@@ -221,6 +228,12 @@ def _check_allowed(index: Index, writes: Sequence[Write]) -> None:
     for write in writes if index.definition.requires_routing else ():
         if not (write.routing or write.key):
             write.error = no_routing(index.name, write.id)
+    for write in writes if "gc_deletes" not in index.definition.settings else ():
+        if write.external and write.action == "delete":
+            write.error = unsupported(
+                "remembering the external version of a delete",
+                "set [index.gc_deletes] to 0s if no older write can follow it",
+            )
 
 
 def _may_add_field(index: Index, update: Update) -> bool:

@@ -42,7 +42,9 @@ class Leaves:
     """The fields of one index, as the queries of one request use them."""
 
     def __init__(self, index: str, definition: Definition, now_ms: Callable[[], int]) -> None:
-        self.index = index
+        self._index = index
+        #: Whether a result so far may depend on the index's name or aliases.
+        self.has_used_name = False
         self.definition = definition
         self.fields = definition.fields
         self.now_ms = now_ms
@@ -51,6 +53,12 @@ class Leaves:
         #: Whether the matching documents will be deleted.
         self.is_delete = False
         self._depth = self._clauses = self._terms = 0
+
+    @property
+    def index(self) -> str:
+        """The index's name. Code that reads its aliases must read this too."""
+        self.has_used_name = True
+        return self._index
 
     def count(self, clauses: int) -> None:
         """Count clauses; raises a 400 beyond the limit."""
@@ -291,7 +299,7 @@ class Leaves:
         # Without an index, the request is only validated, and any analyzer may exist.
         chosen = (
             None
-            if given is None or not self.index
+            if given is None or not self._index
             else analysis.analyzer(values.text(given, "analyzer"))
         )
         if field is None or not field.has_terms:

@@ -4,6 +4,7 @@ import re
 from collections.abc import Callable
 
 from phantomdb.server.search import values
+from phantomdb.server.search.analysis.analyzers import Analyzer
 from phantomdb.server.search.analysis.options import literal
 from phantomdb.server.search.errors import SearchError, illegal, unsupported
 
@@ -123,3 +124,12 @@ def of_regexp(pattern: str, flags: object = "all", *, ignores_case: bool = False
     if sum(size for _, size in groups[0]) > _SIZE_MAX:
         raise illegal(f"a regular expression repeats to more than {_SIZE_MAX} characters")
     return "".join(it for it, _ in groups[0])
+
+
+def matcher(pattern: str) -> Callable[[str], bool]:
+    """Return a test of terms against one of Lucene's expressions, in the core's linear time."""
+    # A tokenizer drops an empty match, so a mark precedes both the expression and the term.
+    tokenizer = {"type": "pattern", "pattern": rf"\A(=)(?:{of_regexp(pattern)})\z", "group": 1}
+    analyzer = Analyzer({"char_filters": [], "tokenizer": tokenizer, "filters": []}, None)
+    analyzer.tokens("", 0)
+    return lambda term: bool(analyzer.tokens(f"={term}", 1))

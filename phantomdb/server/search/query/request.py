@@ -30,7 +30,8 @@ _KEYS = (
     *("timeout", "track_total_hits", "collapse", "indices_boost", "profile", "knn", "retriever"),
     "search_pipeline",
 )
-_ABSENT = ("suggest", "rank", "rescore", "script_fields", "runtime_mappings", "slice")
+_DEFINITIONS = ("script_fields", "runtime_mappings")
+_ABSENT = ("suggest", "rank", "rescore", "slice", *_DEFINITIONS)
 #: The parameters that make a `query_string` query, with their names in it.
 OF_TEXT = {
     "q": "query",
@@ -153,9 +154,12 @@ class Search(Page):
 
 def _with_parameters(given: object, parameters: Mapping[str, str]) -> Json:
     """Return a body with the URL's parameters, which override its keys."""
-    for key in values.members(given, "search").keys() & _ABSENT:
+    # Log viewers send these as empty objects.
+    members = values.members(given, "search").items()
+    used = {key: it for key, it in members if it != {} or key not in _DEFINITIONS}
+    for key in used.keys() & _ABSENT:
         raise unsupported(f"[{key}]")
-    body = values.members(given, "search", _KEYS) | dict(parameters)
+    body = values.members(used, "search", _KEYS) | dict(parameters)
     if "sort" in parameters:
         keys = (it.rpartition(":") for it in parameters["sort"].split(","))
         body["sort"] = [{name: order} if name else order for name, _, order in keys]

@@ -24,6 +24,8 @@ from phantomdb.server.search.values import LONG_MAX, LONG_MIN, Json
 KEYS_MAX = 16
 _OPTIONS = ("order", "mode", "missing", "unmapped_type", "format")
 _TIEBREAKS = ("_doc", "_shard_doc")
+#: Greater than every id, since it is longer than one may be.
+_ABOVE_IDS = "\U0010ffff" * 129
 
 
 class Hit(NamedTuple):
@@ -184,16 +186,23 @@ class Order:
     #: Whether hits show their sort values.
     is_shown: bool = False
     shows_tiebreak: bool = True
+    reverses_ties: bool = False
 
     @classmethod
     def read(cls, given: object) -> Self:
         """Read `sort`."""
-        keys = [_read_key(it) for it in values.one_or_many(given, "sort", KEYS_MAX)]
+        listed: list[object] = []
+        for it in values.one_or_many(given, "sort", KEYS_MAX):
+            listed += [{name: it[name]} for name in it] if isinstance(it, dict) and it else [it]
+        keys = [_read_key(it) for it in values.array(listed, "sort", KEYS_MAX)]
         for at, key in enumerate(keys):
             if key.name in _TIEBREAKS:
-                if key.is_descending:
-                    raise illegal(f"sorting by [{key.name}] in descending order is not supported")
-                return cls(tuple(keys[:at]), has_tiebreak=True, is_shown=True)
+                return cls(
+                    tuple(keys[:at]),
+                    has_tiebreak=True,
+                    is_shown=True,
+                    reverses_ties=key.is_descending,
+                )
         is_default = [(it.name, it.is_descending) for it in keys] in ([], [("_score", True)])
         return cls() if is_default else cls(tuple(keys), is_shown=True)
 
@@ -212,9 +221,21 @@ class Order:
         self, compiler: Compiler, after: Sequence[object] | None
     ) -> tuple[Json, dict[int, Any]]:
         """Return the core's `sort` and `after`, and the value of each key that the index lacks."""
+        order, absent = self._compile(compiler, after)
+        if self.reverses_ties and "sort" in order and order["sort"][-1]["by"] != "id":
+            # The core breaks ties by ascending id. In descending order, no tie follows "".
+            order["sort"] = [*order["sort"], {"by": "id", "desc": True}]
+            if "after" in order:
+                order["after"] = [*order["after"], ""]
+        return order, absent
+
+    def _compile(
+        self, compiler: Compiler, after: Sequence[object] | None
+    ) -> tuple[Json, dict[int, Any]]:
         compiled = [key.compile(compiler) for key in self.keys]
         absent = {at: self.keys[at].constant(compiler) for at, it in enumerate(compiled) if not it}
-        sort, by_id = [it for it in compiled if it], {"by": "id"}
+        sort, by_id = [it for it in compiled if it], {"by": "id", "desc": self.reverses_ties}
+        before_ids = _ABOVE_IDS if self.reverses_ties else ""
         if after is None:
             return {"sort": sort or [by_id]}, absent
         count = len(self.keys)
@@ -233,14 +254,20 @@ class Order:
             if len(read) < len(sort):
                 name = self.keys[differing].name
                 raise illegal(f"cannot page by [{name}], which [{compiler.index}] does not map")
-            return {"sort": sort + [by_id] * is_behind, "after": read + [""] * is_behind}, absent
+            return {
+                "sort": sort + [by_id] * is_behind,
+                "after": read + [before_ids] * is_behind,
+            }, absent
         if len(after) > count:
             index, has_slash, last = _id_of(after[-1]).partition("/")
             if not has_slash:
                 raise illegal("the last value of search_after must come from a hit's [sort]")
-            if compiler.index >= index:
-                # In a later index all ties still follow, and every id is greater than "".
-                sort, read = [*sort, by_id], [*read, last if compiler.index == index else ""]
+            if compiler.index == index or (compiler.index < index) == self.reverses_ties:
+                # In a later index all ties still follow.
+                sort, read = (
+                    [*sort, by_id],
+                    [*read, last if compiler.index == index else before_ids],
+                )
         return ({"sort": sort, "after": read} if sort else {"size": 0, "skip": 0}), absent
 
     def _read(self, after: Sequence[object], compiler: Compiler) -> list[Any]:
@@ -255,7 +282,7 @@ class Order:
 
     async def sort(self, hits: list[Hit], pacer: Pacer) -> None:
         """Sort hits in place, by stable passes from the last key to the first."""
-        hits.sort()  # By index and key, which are unique together.
+        hits.sort(reverse=self.reverses_ties)  # By index and key, which are unique together.
         with suppress(TypeError):
             for at, key in reversed(list(enumerate(self.keys))):
                 await pacer.pause()

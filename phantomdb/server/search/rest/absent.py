@@ -12,7 +12,6 @@ _PATHS = {
     "a background task": "/_tasks /_tasks/*",
     "closing an index": "/{index}/_close /{index}/_open",
     "a data stream": "/_data_stream/*",
-    "a lifecycle policy": "/_ilm/policy /_ilm/policy/*",
 }
 
 

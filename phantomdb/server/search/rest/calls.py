@@ -13,6 +13,7 @@ from phantomdb.base.world import Random
 from phantomdb.core import Node
 from phantomdb.server.admin.search_metrics import SearchMetrics
 from phantomdb.server.search import values
+from phantomdb.server.search.cluster_settings import ClusterSettings
 from phantomdb.server.search.coordinator import Coordinator
 from phantomdb.server.search.cursors import Cursors
 from phantomdb.server.search.errors import SearchError, illegal, unsupported
@@ -22,10 +23,13 @@ from phantomdb.server.search.indexes.expressions import Options
 from phantomdb.server.search.indexes.lifecycle import Lifecycle
 from phantomdb.server.search.indexes.sessions import Sessions
 from phantomdb.server.search.rest.access import Access
+from phantomdb.server.search.retention.rollover import Rollovers
 from phantomdb.server.search.shards.executor import QueryExecutor
 from phantomdb.server.search.shards.topology import Topology
 from phantomdb.server.search.values import Json
 
+#: The largest body after decompression. The reactor has the same limit before it.
+BODY_BYTES_MAX = 100 << 20
 #: The largest body that is parsed as one JSON value, which cannot be done in slices.
 JSON_BYTES_MAX = 4 << 20
 PATTERNS_MAX = 256
@@ -47,6 +51,8 @@ class Services:
     catalog: Catalog
     sessions: Sessions
     lifecycle: Lifecycle
+    rollovers: Rollovers
+    settings: ClusterSettings
     access: Access
     topology: Topology
     executor: QueryExecutor

@@ -1,4 +1,4 @@
-"""Routes about the cluster: `/`, `_cluster/health` and `_nodes`."""
+"""Routes about the cluster: `/`, `_cluster/health`, `_cluster/settings` and `_nodes`."""
 
 import operator
 import re
@@ -8,16 +8,37 @@ import trio
 
 from phantomdb.base.budget import REQUEST_S
 from phantomdb.base.groups import SYSTEM_GROUP
-from phantomdb.server.search import health, values
-from phantomdb.server.search.errors import SearchError, illegal
+from phantomdb.server.search import cluster_settings, health, values
+from phantomdb.server.search.errors import SearchError, illegal, invalid, unsupported
+from phantomdb.server.search.indexes import settings
 from phantomdb.server.search.query.request import TIMEOUT_MAX_S
-from phantomdb.server.search.rest.calls import Call, Router
+from phantomdb.server.search.rest.calls import BODY_BYTES_MAX, OF_WAITING, Call, Router
 from phantomdb.server.search.values import Json
 
 #: The release of Elasticsearch whose API this is. Clients choose their dialect by it.
 COMPATIBLE_VERSION = "8.19.0"
 CLUSTER_NAME = "phantomdb"
 _SOFTWARE = version("phantomdb")
+#: Typed clients require these members. No build of Elasticsearch or Lucene is behind them.
+_BUILD = {"build_flavor": "default", "build_type": "unknown", "build_hash": "unknown"}
+_VERSION_DETAILS = {
+    "build_date": "1970-01-01T00:00:00Z",
+    "build_snapshot": False,
+    "lucene_version": "0.0.0",
+    "minimum_wire_compatibility_version": COMPATIBLE_VERSION,
+    "minimum_index_compatibility_version": COMPATIBLE_VERSION,
+}
+_NODE_DETAILS = {
+    "attributes": {},
+    "component_versions": {},
+    "index_version": 0,
+    "transport_version": 0,
+}
+#: The same for health. No master queues tasks, fetches the state of shards or delays their copies.
+_QUEUES = (
+    *("delayed_unassigned_shards", "number_of_pending_tasks", "number_of_in_flight_fetch"),
+    "task_max_waiting_in_queue_millis",
+)
 _LOOK_S = 0.1
 _COMPARISONS = {
     "": operator.eq,
@@ -37,22 +58,51 @@ def add_routes(router: Router) -> None:
     paths = "/_cluster/health /_cluster/health/*"
     router.add("GET", paths, _health, *others, *(f"wait_for_{it}" for it in waits))
     router.add("GET", "/_nodes /_nodes/http /_nodes/_all /_nodes/_all/http", _nodes, "timeout")
+    path = "/_cluster/settings"
+    router.add("GET", path, _get_settings, *OF_WAITING, "flat_settings", "include_defaults")
+    router.add("PUT", path, _put_settings, *OF_WAITING, "flat_settings")
 
 
 async def _root(call: Call) -> Json:
     node = call.services.node
+    is_hidden = await call.services.settings.hides_distribution()
     return {
         "name": call.services.topology.name_of(node.id),
         "cluster_name": CLUSTER_NAME,
         "cluster_uuid": f"{node.cluster:x}",
         "version": {
             "number": COMPATIBLE_VERSION,
-            "distribution": "phantomdb",
+            **({} if is_hidden else {"distribution": "phantomdb"}),
             "phantomdb": _SOFTWARE,
-            "build_flavor": "default",
+            **_BUILD,
+            **_VERSION_DETAILS,
         },
         "tagline": "You Know, for Search",
     }
+
+
+def _shown(call: Call, given: Json) -> Json:
+    return settings.shown(given, is_flat=call.flag("flat_settings"), prefix="")
+
+
+async def _get_settings(call: Call) -> Json:
+    stored = await call.services.settings.load()
+    body = {"persistent": _shown(call, stored), "transient": {}}
+    if call.flag("include_defaults"):
+        body["defaults"] = _shown(call, cluster_settings.DEFAULTS | dict.fromkeys(stored))
+    return body
+
+
+async def _put_settings(call: Call) -> Json:
+    body = call.json(("persistent", "transient"))
+    if body.get("transient"):
+        raise unsupported("[transient]", "use [persistent]")
+    if not (changes := cluster_settings.read_changes(body.get("persistent", {}))):
+        raise invalid("no settings to update")
+    call.services.lifecycle.require_level("a setting of the cluster")
+    call.begin_writing()
+    await call.services.settings.change(call.role, changes)
+    return {"acknowledged": True, "persistent": _shown(call, changes), "transient": {}}
 
 
 async def look(call: Call, pattern: str = "") -> Json:
@@ -78,6 +128,7 @@ async def look(call: Call, pattern: str = "") -> Json:
         "discovered_master": has_leader,
         "discovered_cluster_manager": has_leader,
         **counts,
+        **dict.fromkeys(_QUEUES, 0),
         "active_shards_percent_as_number": 100 * counts["active_shards"] / wanted
         if wanted
         else 100.0,
@@ -91,6 +142,7 @@ async def look(call: Call, pattern: str = "") -> Json:
         body["indices"] = {
             index.name: health.summary([it for it in shards if it.index is index])
             | {"number_of_shards": len(index.groups)}
+            | {"number_of_replicas": max(len(topology.wanted(it)) for it in index.groups) - 1}
             for index in indexes
         }
     return body
@@ -126,14 +178,24 @@ async def _nodes(call: Call) -> Json:
     topology = call.services.topology
     answers, nodes = await health.ask_nodes(topology), {}
     for node, status in answers.items():
+        _, peer_address = call.services.node.members.get(node, ("", ""))
+        host = (status["address"] or peer_address).rpartition(":")[0].strip("[]")
         own: Json = {
             "name": topology.name_of(node),
             "version": COMPATIBLE_VERSION,
             "roles": ["data", "master"],
+            "host": host,
+            "ip": host,
+            "transport_address": peer_address,
+            **_BUILD,
+            **_NODE_DETAILS,
         }
         if address := status["address"]:
-            host = address.rpartition(":")[0].strip("[]")
-            own |= {"host": host, "ip": host, "http": {"publish_address": address}}
+            own["http"] = {
+                "bound_address": [address],
+                "publish_address": address,
+                "max_content_length_in_bytes": BODY_BYTES_MAX,
+            }
         nodes[str(node)] = own
     total = len(topology.nodes)
     counts = {"total": total, "successful": len(nodes), "failed": total - len(nodes)}

@@ -15,7 +15,14 @@ from phantomdb.server.search import values
 from phantomdb.server.search.errors import SearchError, illegal, invalid, no_routing, translated
 from phantomdb.server.search.indexes import routing
 from phantomdb.server.search.indexes.catalog import Index
-from phantomdb.server.search.indexes.documents import BATCH_ROWS, Document, Rows, Update, Write
+from phantomdb.server.search.indexes.documents import (
+    BATCH_ROWS,
+    Document,
+    ExternalVersion,
+    Rows,
+    Update,
+    Write,
+)
 from phantomdb.server.search.indexes.writer import Writer
 from phantomdb.server.search.query import source
 from phantomdb.server.search.query.source import SourceFilter
@@ -30,8 +37,9 @@ MGET_DOCUMENTS_MAX = 10_000
 MGET_BYTES_MAX = 100 << 20
 _ACTIONS = ("index", "create", "update", "delete")
 _CONDITION = ("if_seq_no", "if_primary_term")
+_VERSIONING = ("version", "version_type")
 _OF_ITEMS = frozenset(
-    ("_index", "_id", "retry_on_conflict", "routing", "require_alias", *_CONDITION)
+    ("_index", "_id", "retry_on_conflict", "routing", "require_alias", *_CONDITION, *_VERSIONING)
 )
 #: How many items are read or formatted between two pauses.
 _ITEMS_AT_ONCE = 128
@@ -43,10 +51,14 @@ def add_routes(router: Router) -> None:
     """Add this module's routes."""
     writing = (*OF_WAITING, "refresh", "routing", "require_alias")
     reading = (*source.PARAMETERS, "refresh", "realtime", "preference", "routing")
-    router.add("PUT POST", "/{index}/_doc/*", _index, *writing, *_CONDITION, "op_type")
+    router.add(
+        "PUT POST", "/{index}/_doc/*", _index, *writing, *_CONDITION, *_VERSIONING, "op_type"
+    )
     router.add("POST", "/{index}/_doc", _index, *writing, "op_type")
     router.add("PUT POST", "/{index}/_create/*", partial(_write, "create"), *writing)
-    router.add("DELETE", "/{index}/_doc/*", partial(_write, "delete"), *writing, *_CONDITION)
+    router.add(
+        "DELETE", "/{index}/_doc/*", partial(_write, "delete"), *writing, *_CONDITION, *_VERSIONING
+    )
     updating = (*writing, *_CONDITION, "retry_on_conflict")
     router.add("POST", "/{index}/_update/*", partial(_write, "update"), *updating)
     router.add("PUT POST", "/_bulk /{index}/_bulk", _bulk, *writing)
@@ -83,10 +95,27 @@ def _complete(write: Write, options: Mapping[str, object], new_id: Callable[[], 
         write.if_seq_no = values.integer(options["if_seq_no"], "if_seq_no", 0, values.LONG_MAX)
         if values.integer(options["if_primary_term"], "if_primary_term", 1) != 1:
             raise write.conflict("the primary term is always 1")
+    write.external = _read_version(write, options)
     if write.action == "update":
         write.update, write.source = _read_update(write.source), b""
     elif write.action != "delete" and not write.source:
         raise invalid("source is missing")
+
+
+def _read_version(write: Write, options: Mapping[str, object]) -> ExternalVersion | None:
+    if "version" not in options and options.get("version_type", "internal") == "internal":
+        return None
+    kinds = ("internal", "external", "external_gt", "external_gte")
+    kind = values.choice(options.get("version_type", "internal"), "version_type", kinds)
+    if kind == "internal":
+        raise invalid(
+            "an internal [version] is no condition; use [if_seq_no] and [if_primary_term]"
+        )
+    is_plain = write.action in ("index", "delete") and write.if_seq_no is None
+    if not is_plain or "_id" not in options or "version" not in options:
+        raise invalid(f"[{kind}] needs a [version] and an id, in a plain index or delete")
+    number = values.integer(options["version"], "version", 0, values.LONG_MAX)
+    return ExternalVersion(number, replaces_equal=kind == "external_gte")
 
 
 def _read_update(text: bytes) -> Update:

@@ -45,11 +45,15 @@ async def _create(call: Call) -> Json:
     parts, services = templates.read_parts(call.json()), call.services
     call.begin_writing()
     await services.lifecycle.create(call.role, call.index, parts)
-    index = services.catalog.get(call.index)
-    calls = shard_calls(index, {"size": 0})
-    await services.executor.run(calls, trio.current_time() + _REFRESH_S)
-    is_ready = all(it.reply is not None for it in calls)
+    is_ready = await wait_for_shards(services, call.index)
     return _DONE | {"shards_acknowledged": is_ready, "index": call.index}
+
+
+async def wait_for_shards(services: Services, name: str) -> bool:
+    """Wait for the shards of a new index, and return whether all have answered."""
+    calls = shard_calls(services.catalog.get(name), {"size": 0})
+    await services.executor.run(calls, trio.current_time() + _REFRESH_S)
+    return all(it.reply is not None for it in calls)
 
 
 async def _delete(call: Call) -> Json:
@@ -132,11 +136,16 @@ def _replica_calls(services: Services, index: Index) -> list[ShardCall]:
     return calls
 
 
-async def _refresh(call: Call) -> Json:
+async def refresh_replicas(services: Services, indexes: list[Index]) -> list[ShardCall]:
     """Bring every replica's index up to date. Searches do not need it; the counts of `_cat` do."""
-    services = call.services
-    calls = [it for index in await call.indexes() for it in _replica_calls(services, index)]
+    calls = [it for index in indexes for it in _replica_calls(services, index)]
     await services.executor.run(calls, trio.current_time() + _REFRESH_S)
+    return calls
+
+
+async def _refresh(call: Call) -> Json:
+    services = call.services
+    calls = await refresh_replicas(services, await call.indexes())
     failures = [services.executor.failure(it) for it in calls if it.reply is None]
     shards = {
         "total": len(calls),

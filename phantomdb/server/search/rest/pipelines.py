@@ -31,7 +31,7 @@ async def _put(call: Call) -> Json:
     Fusion.of_pipeline(body := call.json())
     call.begin_writing()
     store = call.services.lifecycle.templates
-    await store.change(call.role, lambda old: old.with_pipeline(call.name, body))
+    await store.change(call.role, lambda old: old.with_entry(PIPELINE, call.name, body))
     return {"acknowledged": True}
 
 

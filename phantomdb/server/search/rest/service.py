@@ -23,6 +23,7 @@ from phantomdb.core.events import HttpRequest
 from phantomdb.core.pacing import Pacer
 from phantomdb.server.admin.search_metrics import SearchMetrics
 from phantomdb.server.search import values
+from phantomdb.server.search.cluster_settings import ClusterSettings
 from phantomdb.server.search.coordinator import Coordinator
 from phantomdb.server.search.cursors import Cursors, PointInTime
 from phantomdb.server.search.encoding import encode, indent
@@ -42,19 +43,28 @@ from phantomdb.server.search.rest import (
     fields,
     indices,
     pipelines,
+    retention,
     searches,
+    statistics,
     templates,
 )
 from phantomdb.server.search.rest.access import Access
-from phantomdb.server.search.rest.calls import Call, Route, Router, Services, read_parameters
+from phantomdb.server.search.rest.calls import (
+    BODY_BYTES_MAX,
+    Call,
+    Route,
+    Router,
+    Services,
+    read_parameters,
+)
+from phantomdb.server.search.retention.enforcer import Enforcer
+from phantomdb.server.search.retention.rollover import Rollovers
 from phantomdb.server.search.shards.executor import QueryExecutor
 from phantomdb.server.search.shards.peers import Peers
 from phantomdb.server.search.shards.topology import Topology
 
 logger = logging.getLogger("phantomdb.search.rest.service")
 
-#: The largest body after decompression. The reactor has the same limit before it.
-BODY_BYTES_MAX = 100 << 20
 #: Only so many requests with a body of more than `_LARGE_BYTES` are served at once.
 LARGE_AT_ONCE = 4
 _LARGE_BYTES = 256 << 10
@@ -65,7 +75,7 @@ _CHALLENGE = ("www-authenticate", 'Basic realm="PhantomDB", charset="UTF-8"')
 
 _ROUTES = (
     *(absent, aliases, analyze, by_query, cat, cluster),
-    *(documents, fields, indices, pipelines, searches, templates),
+    *(documents, fields, indices, pipelines, retention, searches, statistics, templates),
 )
 
 #: A status, headers, and plain text or JSON.
@@ -91,11 +101,19 @@ class SearchService:
         executor = QueryExecutor(topology, metrics)
         coordinator = Coordinator(executor, metrics, now_ms)
         cursors = Cursors(node.id, peers, coordinator, catalog, random)
+        lifecycle = Lifecycle(catalog, sessions, random, has_feature, now_ms)
+        rollovers = Rollovers(catalog, lifecycle, executor, topology, now_ms)
+        settings = ClusterSettings(lifecycle.templates)
+        self.enforcer = Enforcer(
+            catalog, lifecycle, sessions, rollovers, settings, lambda: node.stats()["clock_ms"]
+        )
         self._services = Services(
             node=node,
             catalog=catalog,
             sessions=sessions,
-            lifecycle=Lifecycle(catalog, sessions, random, has_feature),
+            lifecycle=lifecycle,
+            rollovers=rollovers,
+            settings=settings,
             access=Access(node, sessions),
             topology=topology,
             executor=executor,

@@ -1,0 +1,1 @@
+"""Rollover to a new index, and the lifecycle policies that roll indexes over and delete them."""

@@ -1,0 +1,13 @@
+<project>
+  <modelVersion>4.0.0</modelVersion>
+  <groupId>phantomdb</groupId>
+  <artifactId>search</artifactId>
+  <version>1</version>
+  <dependencies>
+    <dependency>
+      <groupId>co.elastic.clients</groupId>
+      <artifactId>elasticsearch-java</artifactId>
+      <version>8.19.3</version>
+    </dependency>
+  </dependencies>
+</project>

@@ -1,0 +1,215 @@
+"""What log shippers and viewers use: rollover, policies, versions, and pages of many indexes."""
+
+import json
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+from itertools import product
+
+import pytest
+from kit.cluster import session, wait_until
+from kit.search import new_name, ok, refusal, send
+
+FIELDS = {
+    "at": {"type": "date"},
+    "tag": {"type": "keyword", "norms": False, "index_options": "docs"},
+    "line": {"type": "text", "norms": True, "term_vector": "yes", "similarity": "BM25"},
+}
+TUNING = {"codec": "best_compression", "requests.cache.enable": True, "gc_deletes": "0s"}
+TAGS = ["", "ab", "abc", "b", "é\n"]
+
+
+@pytest.fixture(params=["search_node", pytest.param("plain_opensearch", marks=pytest.mark.slow)])
+def server(request):
+    """Give a node, and then a real OpenSearch, which must pass the same test."""
+    return request.getfixturevalue(request.param)
+
+
+def create(server, name, documents=(), **parts):
+    ok(server, "PUT", f"/{name}", {"mappings": {"properties": FIELDS}, **parts})
+    lines = [it for at, own in enumerate(documents) for it in ({"index": {"_id": f"{at:03}"}}, own)]
+    if lines:
+        body = "".join(f"{json.dumps(it)}\n" for it in lines)
+        assert not ok(server, "POST", f"/{name}/_bulk?refresh=true", body)["errors"]
+
+
+def test_tuning_is_kept_and_statistics_count_the_documents(server):
+    limits = {"mapping.nested_fields.limit": 0, "mapping.depth.limit": 2}
+    create(server, name := new_name(), [{"a": {"b": 1}}, {}], settings=TUNING | limits)
+    shown = ok(server, "GET", f"/{name}")[name]
+    assert shown["settings"]["index"]["codec"] == "best_compression"
+    assert shown["mappings"]["properties"]["line"]["term_vector"] == "yes"
+    for beyond in ({"n": {"type": "nested"}}, {"x.y.z": {"type": "long"}}):
+        assert refusal(server, "PUT", f"/{name}/_mapping", {"properties": beyond})[0] == 400
+    statistics = ok(server, "GET", f"/{name}/_stats/docs")
+    assert statistics["indices"][name]["primaries"] == statistics["_all"]["primaries"]
+    assert statistics["_all"]["primaries"]["docs"]["count"] == 2
+
+
+def test_a_viewer_sorts_by_one_object_and_filters_terms_by_expressions(server):
+    create(server, name := new_name(), [{"at": at // 2, "tag": it} for at, it in enumerate(TAGS)])
+    body = {"sort": {"at": {"order": "desc"}, "_doc": {"order": "desc"}}, "script_fields": {}}
+    hits = ok(server, "POST", f"/{name}/_search", body)["hits"]["hits"]
+    assert [it["_source"]["tag"] for it in hits] == TAGS[::-1]
+    for options, keys in (
+        ({"include": "ab|b?"}, ["", "ab", "b"]),
+        ({"include": "...?", "exclude": ".*c"}, ["ab", "é\n"]),
+    ):
+        body = {"aggs": {"it": {"terms": {"field": "tag", **options}}}}
+        terms = ok(server, "POST", f"/{name}/_search", body)["aggregations"]["it"]
+        assert ([it["key"] for it in terms["buckets"]], terms["sum_other_doc_count"]) == (keys, 0)
+
+
+def test_an_external_version_replaces_only_an_older_one(server):
+    create(server, name := new_name(), settings=TUNING)
+    for method, query, status, version in (
+        ("PUT", "version=7&version_type=external", 201, 7),
+        ("PUT", "version=7&version_type=external", 409, None),
+        ("PUT", "version=7&version_type=external_gte", 200, 7),
+        ("PUT", "version=6&version_type=external_gte", 409, None),
+        ("PUT", "", 200, 8),
+        ("PUT", "version=8", 400, None),
+        ("PUT", "version_type=external", 400, None),
+        ("PUT", "version=9&version_type=external&op_type=create", 400, None),
+        ("DELETE", "version=8&version_type=external", 409, None),
+        ("DELETE", "version=20&version_type=external", 200, 20),
+        ("DELETE", "version=21&version_type=external", 404, 21),
+    ):
+        body = "{}" if method == "PUT" else None
+        found, reply = send(server.search, method, f"/{name}/_doc/1?{query}", body)
+        assert (found, reply.get("_version")) == (status, version), query
+    items = [{"index": {"_id": "2", "version": it, "version_type": "external"}} for it in (2, 5, 3)]
+    reply = ok(
+        server, "POST", f"/{name}/_bulk", "".join(f"{json.dumps(it)}\n{{}}\n" for it in items)
+    )
+    assert [it["index"]["status"] for it in reply["items"]] == [201, 200, 409]
+
+
+@pytest.mark.parametrize("options", [{"is_write_index": True}, {"filter": {"term": {"tag": "a"}}}])
+def test_a_rollover_moves_the_writes_once_a_condition_is_met(server, options):
+    alias = new_name()
+    old, new, path = f"{alias}-9", f"{alias}-000010", f"/{alias}/_rollover"
+    create(server, old, [{}], aliases={alias: options})
+    conditions = {"max_docs": 2, "max_age": "1d", "max_size": "1gb"}
+    assert ok(server, "POST", path, {"conditions": conditions}) == {
+        **dict.fromkeys(("acknowledged", "shards_acknowledged", "rolled_over", "dry_run"), False),
+        "old_index": old,
+        "new_index": new,
+        "conditions": {f"[{name}: {it}]": False for name, it in conditions.items()},
+    }
+    assert not ok(server, "POST", f"{path}?dry_run=true")["rolled_over"]
+    for wrong in (f"/{old}/_rollover", f"{path}/{old}", f"{path}/UPPER"):
+        assert refusal(server, "POST", wrong)[0] == 400
+    assert ok(server, "POST", path, {"conditions": conditions | {"max_docs": 1}})["rolled_over"]
+    found = {
+        name: it["aliases"][alias] for name, it in ok(server, "GET", f"/_alias/{alias}").items()
+    }
+    kept = {old: {"is_write_index": False}} if "is_write_index" in options else {}
+    assert found == {new: options, **kept}
+    assert ok(server, "POST", f"/{alias}/_doc", "{}")["_index"] == new
+
+
+def test_options_that_would_change_a_result_are_refused_by_name(search_node):
+    create(search_node, name := new_name())
+    text = {"properties": {"other": {"type": "text", "norms": False}}}
+    for word, method, path, body in (
+        ("norms", "PUT", f"/{name}/_mapping", text),
+        ("gc_deletes", "PUT", f"/{name}/_settings", {"gc_deletes": "60s"}),
+        ("gc_deletes", "DELETE", f"/{name}/_doc/1?version=2&version_type=external", None),
+        ("rollover_date", "PUT", f"/{name}/_settings", {"lifecycle.rollover_date": 1}),
+        ("script_fields", "POST", f"/{name}/_search", {"script_fields": {"a": {}}}),
+        ("merge", "GET", f"/{name}/_stats/merge", None),
+        ("warm", "PUT", "/_ilm/policy/p", {"policy": {"phases": {"warm": {}}}}),
+        ("a.b", "PUT", "/_cluster/settings", {"persistent": {"a": {"b": 1}}}),
+    ):
+        status, reason = refusal(search_node, method, path, body)
+        assert (status, word in reason) == (400, True), reason
+
+
+@contextmanager
+def cluster_setting(node, name, value):
+    ok(node, "PUT", "/_cluster/settings", {"persistent": {name: value}})
+    try:
+        assert ok(node, "GET", "/_cluster/settings?flat_settings")["persistent"] == {name: value}
+        yield
+    finally:
+        ok(node, "PUT", "/_cluster/settings", {"persistent": {name: None}})
+
+
+def test_a_setting_hides_the_distribution(search_node):
+    with cluster_setting(search_node, "compatibility.hide_distribution", "true"):
+        assert "distribution" not in ok(search_node, "GET", "/")["version"]
+    assert ok(search_node, "GET", "/")["version"]["distribution"] == "phantomdb"
+
+
+@pytest.mark.slow
+def test_of_concurrent_rollovers_on_three_nodes_one_succeeds(search_cluster):
+    def roll_over(node):
+        return ok(node, "POST", f"/{alias}/_rollover", {"conditions": {"max_docs": 1}})
+
+    alias = new_name()
+    create(search_cluster.nodes[0], f"{alias}-1", [{}], aliases={alias: {"is_write_index": True}})
+    with ThreadPoolExecutor(3) as pool:
+        assert sum(it["rolled_over"] for it in pool.map(roll_over, search_cluster.nodes)) == 1
+
+
+@pytest.mark.slow
+def test_a_policy_rolls_over_as_the_owner_and_deletes_only_old_indexes(search_cluster):
+    def wait_for(*numbers):
+        names = [f"{alias}-{it:06}" for it in numbers]
+        wait_until(node, f"{names} exist", lambda: list(ok(node, "GET", f"/{alias}-*")) == names)
+
+    node, alias = search_cluster.nodes[0], new_name()
+    phases = {
+        "hot": {"actions": {"rollover": {"max_age": "1ms"}}},
+        "delete": {"min_age": "1d", "actions": {"delete": {}}},
+    }
+    ok(node, "PUT", f"/_ilm/policy/{alias}", {"policy": {"phases": phases}})
+    settings = {"lifecycle": {"name": alias, "rollover_alias": alias}}
+    template = {"index_patterns": f"{alias}-*", "template": {"settings": settings}}
+    ok(node, "PUT", f"/_index_template/{alias}", template)
+    create(node, f"{alias}-000001", aliases={alias: {"is_write_index": True}})
+    with session(node) as db, cluster_setting(node, "indices.lifecycle.poll_interval", "1s"):
+        db.execute(f'CREATE ROLE "{alias}"; GRANT CREATE ON SCHEMA es TO "{alias}"')
+        db.execute(f'ALTER TABLE es."{alias}-000001" OWNER TO "{alias}"')
+        for numbers in ((1, 2), (1, 2, 3)):
+            ok(node, "POST", f"/{alias}/_doc", "{}")
+            wait_for(*numbers)
+        aged = {"lifecycle.origination_date": 0}
+        ok(node, "PUT", f"/{alias}-000001,{alias}-000003/_settings", aged)
+        wait_for(2, 3)
+        owners = "SELECT tableowner FROM pg_tables WHERE tablename LIKE $1"
+        assert db.execute(owners, [f"{alias}-%"]).fetchall() == [(alias,)] * 2
+    assert "in use" in refusal(node, "DELETE", f"/_ilm/policy/{alias}")[1]
+    for path in (
+        f"/{alias}-000002,{alias}-000003",
+        f"/_index_template/{alias}",
+        f"/_ilm/policy/{alias}",
+    ):
+        ok(node, "DELETE", path)
+
+
+@pytest.mark.parametrize("is_spread", [False, pytest.param(True, marks=pytest.mark.slow)])
+def test_pages_of_overlapping_indexes_have_every_line_once_and_in_order(request, is_spread):
+    fixture = request.getfixturevalue
+    node = fixture("search_cluster").nodes[0] if is_spread else fixture("search_node")
+    settings = {"number_of_shards": 4 if is_spread else 1, "number_of_replicas": 0}
+    prefix, lines = new_name(), []
+    for day, count in enumerate((150, 0, 40, 130)):
+        times = [20 * day + it // 3 for it in range(count)]
+        create(node, f"{prefix}-{day}", [{"at": it} for it in times], settings=settings)
+        lines += [(it, f"{prefix}-{day}", f"{at:03}") for at, it in enumerate(times)]
+
+    def page(**more):
+        body = {"size": 101, "aggs": {"n": {"value_count": {"field": "at"}}}, **more}
+        reply = ok(node, "POST", f"/{prefix}-*/_search", body)
+        assert reply["hits"]["total"]["value"] == reply["aggregations"]["n"]["value"] == len(lines)
+        return reply["hits"]["hits"]
+
+    for by_time, by_tie in product(("asc", "desc"), repeat=2):
+        hits = page(sort=(sort := {"at": by_time, "_doc": by_tie}))
+        while following := page(sort=sort, search_after=hits[-1]["sort"]):
+            hits += following
+        lines.sort(reverse=by_tie == "desc")
+        lines.sort(key=lambda it: it[0], reverse=by_time == "desc")
+        assert [(it["_source"]["at"], it["_index"], it["_id"]) for it in hits] == lines
+        assert page(sort=sort, **{"from": 77}) == hits[77:178]

@@ -1,0 +1,104 @@
+"""The work of a search over 90 daily indexes, with scripted answers in place of three nodes."""
+
+from collections import Counter
+
+import trio
+
+from phantomdb.base.errors import NoLeader
+from phantomdb.server.admin.search_metrics import SearchMetrics
+from phantomdb.server.search.coordinator import Coordinator
+from phantomdb.server.search.indexes.catalog import Index
+from phantomdb.server.search.indexes.mapping import Definition
+from phantomdb.server.search.query.compiler import Compiler
+from phantomdb.server.search.query.request import Search
+from phantomdb.server.search.shards.executor import QueryExecutor
+
+DAYS, LINES = 90, 1_000
+NEWEST = {"size": 500, "sort": {"at": "desc"}, "track_total_hits": True}
+
+
+def index_of(day):
+    definition = Definition.empty({"creation_date": str(day)})
+    definition = definition.with_mappings({"properties": {"at": {"type": "date"}}})
+    return Index(f"day-{day:02}", day, 1, range(day, day + 1), definition, None)
+
+
+class Days:
+    """Each day is a group, whose lines have consecutive times. They are sent newest first."""
+
+    own = 0
+    #: A day that answers probes, and then fails.
+    failing = None
+    silent_node = None
+    name_of = str
+
+    def __init__(self):
+        self.counts = Counter()
+
+    def holders(self, group):
+        return [1 + group % 3]
+
+    def is_reachable(self, _node):
+        return True
+
+    has_quorum = is_reachable
+
+    async def call(self, node, topic, body):
+        self.counts["requests"] += 1
+        if node == self.silent_node:
+            await trio.sleep_forever()
+        if topic == "search":
+            return self.reply(body["group"], body["request"])
+        return [(it["groups"], self.reply(it["group"], it["request"])) for it in body["indexes"]]
+
+    def reply(self, day, request):
+        if request["source"] and day == self.failing:
+            raise NoLeader("no leader")
+        count = 0 if request["query"]["type"] == "none" else LINES
+        times = range(day * LINES, day * LINES + count)[::-1][: request["size"]]
+        self.counts["documents"] += len(times) * request["source"]
+        hits = [[str(it), None, [it], 1, 1, "{}" if request["source"] else None] for it in times]
+        return {"total": count, "max_score": None, "hits": hits, "aggs": []}
+
+    async def search(self, body):
+        coordinator = Coordinator(QueryExecutor(self, SearchMetrics()), SearchMetrics(), int)
+        indexes = [index_of(it) for it in range(DAYS)]
+        return await coordinator.search(Search.read(body, {}), indexes, trio.current_time())
+
+
+async def test_the_newest_lines_take_one_compilation_and_one_page_of_documents(monkeypatch):
+    days, compile_ = Days(), Compiler.compile
+
+    def counted(compiler, query):
+        days.counts["compilations"] += 1
+        return compile_(compiler, query)
+
+    monkeypatch.setattr(Compiler, "compile", counted)
+    result = await days.search(NEWEST)
+    assert [it.keys[0] for it in result.hits] == list(range(DAYS * LINES)[:-501:-1])
+    assert result.body["hits"]["total"]["value"] == DAYS * LINES
+    assert days.counts == {"compilations": 1, "requests": 3 + 1, "documents": 500}
+
+
+async def test_a_query_of_names_is_compiled_for_each_index():
+    result = await Days().search(NEWEST | {"query": {"prefix": {"_index": "day-1"}}})
+    assert result.body["hits"]["total"]["value"] == 10 * LINES
+
+
+async def test_the_next_index_fills_the_page_if_one_fails_after_its_probe(autojump_clock):
+    del autojump_clock
+    days = Days()
+    days.failing = DAYS - 1
+    result = await days.search(NEWEST)
+    assert [it.index_name for it in result.hits] == ["day-88"] * 500
+    assert result.body["_shards"]["failed"] == 1
+    assert result.body["hits"]["total"]["value"] == (DAYS - 1) * LINES
+
+
+async def test_a_silent_node_leaves_time_for_the_hits_of_the_others(autojump_clock):
+    del autojump_clock
+    days = Days()
+    days.silent_node = 1
+    result = await days.search(NEWEST)
+    assert [it.index_name for it in result.hits] == ["day-89"] * 500
+    assert (result.body["timed_out"], result.body["_shards"]["failed"]) == (True, DAYS // 3)
