@@ -200,6 +200,15 @@ def test_such_a_write_sees_what_has_happened_to_the_key_meanwhile(raw, db):
             assert raw(*words) == reply
 
 
+def test_such_a_write_waits_for_a_lock_and_then_sees_its_holders_change(cache_node, raw, db):
+    assert raw("RPUSH", "l", 1) == ":1"
+    with db.transaction(), Raw(cache_node.resp.port) as other:
+        db.execute("DELETE FROM kv.keys0 WHERE id = phantom.kv_id('l')")
+        raw.send("RPUSH", "l", 2)
+        assert [other("RPUSH", "beside", it) for it in range(2)] == [":1", ":2"]
+    assert (raw.read(), raw("LRANGE", "l", 0, -1)) == (":1", [b"2"])
+
+
 def test_transactions_on_different_keys_of_a_shard_share_commits(cache_node, raw):
     with ExitStack() as stack:
         clients = [stack.enter_context(Raw(cache_node.resp.port)) for _ in range(30)]

@@ -1,0 +1,39 @@
+"""The features of Redis and search that need release level 1 wait for the last node."""
+
+import sys
+
+import pytest
+from kit.cluster import running_cluster, wait_until
+from kit.resp import Raw
+from kit.search import ok, refusal
+from upgrade.test_mixed_functions import START
+
+COMMANDS = [
+    ["CONFIG", "SET", "notify-keyspace-events", "Eh"],
+    ["FUNCTION", "LOAD", "#!lua name=it\nredis.register_function('f', function() end)"],
+]
+#: An older node could create no index once the table of templates had one of these.
+BODIES = {
+    "/_ilm/policy/kept": {"policy": {"phases": {}}},
+    "/_cluster/settings": {"persistent": {"compatibility.hide_distribution": True}},
+}
+
+
+@pytest.mark.slow
+def test_events_functions_policies_and_settings_wait_for_the_last_node(tmp_path):
+    (is_old := tmp_path / "old").touch()
+    command = (sys.executable, "-P", "-c", START, str(is_old), "start")
+    with running_cluster(
+        tmp_path, command=command, serves_resp=True, serves_search=True
+    ) as cluster:
+        first, _, old = cluster.nodes
+        with Raw(first.resp.port) as raw:
+            assert all("newer release" in it for it in raw.pipeline(COMMANDS))
+            assert all("newer release" in refusal(first, "PUT", *it)[1] for it in BODIES.items())
+            old.stop()
+            is_old.unlink()
+            old.start()
+            old.wait_ready()
+            wait_until(first, "events are allowed", lambda: raw(*COMMANDS[0]) == "+OK")
+            assert raw(*COMMANDS[1]) == b"it"
+            assert all(ok(first, "PUT", *it)["acknowledged"] for it in BODIES.items())
