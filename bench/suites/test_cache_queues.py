@@ -23,7 +23,6 @@ from kit.targets import known_miss, verdict
 from phantomdb.tools.processes import COMMAND
 
 ROOT = Path(__file__).parents[2]
-WORKLOADS = ROOT / "bench" / "workloads"
 
 
 def jobs(command, count, port):
@@ -43,8 +42,8 @@ def loads(tmp_path):
     install_node_modules(top)
     python = install_venv(top / "venv", top / "rq.txt")
     return {
-        "BullMQ job": partial(jobs, ["node", shutil.copy(WORKLOADS / "bullmq_load.js", top)], 300),
-        "RQ job": partial(jobs, [python, WORKLOADS / "rq_load.py"], 50),
+        "BullMQ job": partial(jobs, ["node", top / "bullmq_load.js"], 300),
+        "RQ job": partial(jobs, [python, top / "rq_load.py"], 50),
         "HSET by 50 clients": partial(hset, 10_000),
     }
 
