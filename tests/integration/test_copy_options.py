@@ -3,6 +3,8 @@
 import struct
 
 import pytest
+from kit.cluster import wait_until
+from kit.databases import fresh_database
 from kit.frontend import Frontend
 
 from phantomdb.tools.processes import NodeProcess
@@ -83,3 +85,23 @@ def test_copy_has_postgresqls_answers(
             assert ours == theirs, statement
         for frontend in (wanted, found):
             frontend.query("DROP TABLE copied")
+
+
+def test_data_after_the_end_is_ignored(oracle, node):
+    waits = "SELECT 1 FROM pg_locks WHERE NOT granted"
+    for port in (oracle, node.pg.port):
+        with (
+            fresh_database(port) as database,
+            database.connect() as db,
+            Frontend.connect(port, database=database.name) as frontend,
+        ):
+            db.execute("CREATE TABLE copied (k int PRIMARY KEY)")
+            # A COPY reads ahead while its rows wait.
+            with db.transaction(force_rollback=True):
+                db.execute("INSERT INTO copied VALUES (1)")
+                frontend.send(message(b"Q", f"{IN}\0".encode()), message(b"d", b"1\n"))
+                frontend.send(message(b"c"), message(b"d", b"2\n"))
+                wait_until(node, "the COPY waits", lambda: db.execute(waits).fetchone())
+            while frontend.receive()[0] != "Z":
+                pass
+            assert db.execute("TABLE copied").fetchall() == [(1,)]

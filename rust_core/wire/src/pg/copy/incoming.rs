@@ -208,15 +208,16 @@ impl Incoming {
     }
 
     /// Reads the buffered input during a request, since one message may hold more rows than a request takes.
-    /// Returns whether there is room for more.
+    /// Returns whether it takes more data, which it never does after `CopyDone`.
     pub(super) fn read_ahead(&mut self, settings: &Settings, times: Times) -> bool {
+        let has_all_data = self.stage.has_all_data();
         if self.load.is_active() {
-            return self.load.fill(&mut self.reader, self.stage.has_all_data());
+            return self.load.fill(&mut self.reader, has_all_data) && !has_all_data;
         }
         if self.has_room() {
             self.failed = self.read_rows(&times.eval(settings)).err();
         }
-        self.has_room()
+        self.has_room() && !has_all_data
     }
 
     fn has_room(&self) -> bool {
