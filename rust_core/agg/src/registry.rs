@@ -2,7 +2,7 @@
 
 use std::sync::LazyLock;
 
-use phantom_types::catalog::{Builtin, Implemented, builtin};
+use phantom_types::catalog::{Builtin, Implemented, builtin, postgres_overloads};
 use phantom_types::{Addition, TypeId};
 
 /// The computation of an aggregate, independent of its argument's width.
@@ -127,12 +127,21 @@ const STDDEV_SAMP: F = F::Spread(Spread { is_sample: true, is_root: true });
 const STDDEV_POP: F = F::Spread(Spread { is_sample: false, is_root: true });
 
 /// All aggregates, sorted by OID.
-pub static AGGREGATES: LazyLock<Vec<Aggregate>> = LazyLock::new(|| Aggregate::table(DEFINITIONS));
+pub static AGGREGATES: LazyLock<Vec<Aggregate>> = LazyLock::new(|| {
+    let mut rows = Aggregate::table(DEFINITIONS);
+    rows.extend(for_ordered_types("min", F::Min).chain(for_ordered_types("max", F::Max)));
+    rows.sort_by_key(|row| row.oid);
+    rows
+});
+
+/// PostgreSQL's aggregates of a name, for the types whose records have an operator class.
+fn for_ordered_types(name: &'static str, function: Function) -> impl Iterator<Item = Aggregate> {
+    let ordered = postgres_overloads(name).iter().filter(|it| it.ret.operator_class().is_some());
+    ordered.map(move |signature| Aggregate { signature: *signature, function })
+}
 
 #[rustfmt::skip] // A line an aggregate.
 const DEFINITIONS: &[Builtin<Function>] = &[
-    builtin("max(anyarray)", F::Max),
-    builtin("min(anyarray)", F::Min),
     builtin("avg(int8)", F::AverageIntegers),
     builtin("avg(int4)", F::AverageIntegers),
     builtin("avg(int2)", F::AverageIntegers),
@@ -147,34 +156,6 @@ const DEFINITIONS: &[Builtin<Function>] = &[
     builtin("sum(float8)", F::SumFloats),
     builtin("sum(interval)", F::SumLengths),
     builtin("sum(numeric)", F::SumNumerics),
-    builtin("max(int8)", F::Max),
-    builtin("max(int4)", F::Max),
-    builtin("max(int2)", F::Max),
-    builtin("max(oid)", F::Max),
-    builtin("max(float4)", F::Max),
-    builtin("max(float8)", F::Max),
-    builtin("max(date)", F::Max),
-    builtin("max(time)", F::Max),
-    builtin("max(timetz)", F::Max),
-    builtin("max(timestamp)", F::Max),
-    builtin("max(timestamptz)", F::Max),
-    builtin("max(interval)", F::Max),
-    builtin("max(text)", F::Max),
-    builtin("max(numeric)", F::Max),
-    builtin("min(int8)", F::Min),
-    builtin("min(int4)", F::Min),
-    builtin("min(int2)", F::Min),
-    builtin("min(oid)", F::Min),
-    builtin("min(float4)", F::Min),
-    builtin("min(float8)", F::Min),
-    builtin("min(date)", F::Min),
-    builtin("min(time)", F::Min),
-    builtin("min(timetz)", F::Min),
-    builtin("min(timestamp)", F::Min),
-    builtin("min(timestamptz)", F::Min),
-    builtin("min(interval)", F::Min),
-    builtin("min(text)", F::Min),
-    builtin("min(numeric)", F::Min),
     builtin("count(any)", F::Count),
     builtin("variance(int8)", VAR_SAMP),
     builtin("variance(int4)", VAR_SAMP),
@@ -194,8 +175,6 @@ const DEFINITIONS: &[Builtin<Function>] = &[
     builtin("bit_or(int4)", F::BitOr),
     builtin("bit_and(int8)", F::BitAnd),
     builtin("bit_or(int8)", F::BitOr),
-    builtin("max(bpchar)", F::Max),
-    builtin("min(bpchar)", F::Min),
     builtin("array_agg(anynonarray)", F::Elements),
     builtin("bool_and(bool)", F::All),
     builtin("bool_or(bool)", F::Any),
@@ -241,15 +220,9 @@ const DEFINITIONS: &[Builtin<Function>] = &[
     builtin("json_object_agg(any, any)", F::JsonObject),
     builtin("jsonb_agg(anyelement)", F::JsonArray),
     builtin("jsonb_object_agg(any, any)", F::JsonObject),
-    builtin("max(anyenum)", F::Max),
-    builtin("min(anyenum)", F::Min),
     builtin("string_agg(text, text)", F::Joined),
     builtin("string_agg(bytea, bytea)", F::Joined),
-    builtin("max(inet)", F::Max),
-    builtin("min(inet)", F::Min),
     builtin("array_agg(anyarray)", F::Arrays),
-    builtin("max(pg_lsn)", F::Max),
-    builtin("min(pg_lsn)", F::Min),
     builtin("bit_xor(int2)", F::BitXor),
     builtin("bit_xor(int4)", F::BitXor),
     builtin("bit_xor(int8)", F::BitXor),

@@ -81,7 +81,7 @@ impl Shape {
                 TypeId::INT8 => Some(Datum::Int8(*value)),
                 _ => None,
             },
-            Literal::Text(text) if is_plain(*ty) => {
+            Literal::Text(text) if ty.has_plain_input() => {
                 format::read_text(*ty, NO_TYPMOD, text, eval).ok()
             }
             Literal::Text(_) => None,
@@ -159,37 +159,6 @@ fn is_word(byte: u8) -> bool {
 
 fn word_length(text: &str) -> usize {
     text.bytes().take_while(|byte| is_word(*byte)).count()
-}
-
-/// Whether a literal of this type always has the same value, and names no catalog object.
-fn is_plain(ty: TypeId) -> bool {
-    matches!(
-        ty,
-        TypeId::TEXT
-            | TypeId::VARCHAR
-            | TypeId::BPCHAR
-            | TypeId::BOOL
-            | TypeId::INT2
-            | TypeId::INT4
-            | TypeId::INT8
-            | TypeId::FLOAT4
-            | TypeId::FLOAT8
-            | TypeId::NUMERIC
-            | TypeId::UUID
-            | TypeId::BYTEA
-            | TypeId::JSON
-            | TypeId::JSONB
-            | TypeId::VECTOR
-            | TypeId::HALFVEC
-            | TypeId::SPARSEVEC
-            | TypeId::TSVECTOR
-            | TypeId::TSQUERY
-            | TypeId::INET
-            | TypeId::CIDR
-            | TypeId::MACADDR
-            | TypeId::CITEXT
-            | TypeId::HSTORE
-    )
 }
 
 #[cfg(test)]

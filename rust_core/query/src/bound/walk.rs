@@ -252,8 +252,7 @@ impl Expr {
             | ExprKind::In { equal: oid, .. }
             | ExprKind::AnyOf { procedure: oid, .. } => !is_settled(oid),
             ExprKind::CastByText(of) => {
-                !matches!(of.ty, TypeId::TIME | TypeId::TIMETZ) && is_of_session(of.ty)
-                    || is_of_session(expr.ty)
+                !of.ty.is_styleless() && is_of_session(of.ty) || is_of_session(expr.ty)
             }
             ExprKind::Pure(pure, _) => pure.volatility != Volatility::Immutable,
             ExprKind::Param(_) | ExprKind::Subquery(_) => true,

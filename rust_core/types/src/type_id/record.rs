@@ -35,6 +35,10 @@ pub(super) struct Record {
     pub is_oid_alias: bool,
     pub is_zoned: bool,
     pub is_of_extension: bool,
+    pub is_hashable: bool,
+    pub has_plain_input: bool,
+    pub is_styleless: bool,
+    pub is_sent_as_text: bool,
     pub is_packed: bool,
 }
 
@@ -55,6 +59,10 @@ const fn base(category: Category, length: i16) -> Record {
         is_oid_alias: false,
         is_zoned: false,
         is_of_extension: false,
+        is_hashable: false,
+        has_plain_input: false,
+        is_styleless: false,
+        is_sent_as_text: false,
         is_packed: false,
     }
 }
@@ -87,6 +95,26 @@ impl Record {
     /// The session's time zone affects how values are read, cast or printed.
     const fn zoned(self) -> Self {
         Self { is_zoned: true, ..self }
+    }
+
+    /// See `TypeId::is_hashable`.
+    const fn hashed(self) -> Self {
+        Self { is_hashable: true, ..self }
+    }
+
+    /// See `TypeId::has_plain_input`.
+    const fn plain_input(self) -> Self {
+        Self { has_plain_input: true, ..self }
+    }
+
+    /// See `TypeId::is_styleless`.
+    const fn styleless(self) -> Self {
+        Self { is_styleless: true, ..self }
+    }
+
+    /// See `TypeId::is_sent_as_text`.
+    const fn sent_as_text(self) -> Self {
+        Self { is_sent_as_text: true, ..self }
     }
 
     /// The values are OIDs that print as names.
@@ -262,6 +290,26 @@ impl TypeId {
     pub fn is_zoned(self) -> bool {
         built_in(self)
             .is_some_and(|it| it.is_zoned || it.element.or(it.subtype).is_some_and(Self::is_zoned))
+    }
+
+    /// Whether `PARTITION_HASH` hashes its values as PostgreSQL does.
+    pub fn is_hashable(self) -> bool {
+        built_in(self).is_some_and(|it| it.is_hashable)
+    }
+
+    /// Whether a literal always has the same value, so that a parameter can replace it.
+    pub fn has_plain_input(self) -> bool {
+        built_in(self).is_some_and(|it| it.has_plain_input)
+    }
+
+    /// Whether its text follows neither `DateStyle` nor `TimeZone`, although it is a time.
+    pub fn is_styleless(self) -> bool {
+        built_in(self).is_some_and(|it| it.is_styleless)
+    }
+
+    /// Whether its binary form is text in the client's encoding, after any version byte.
+    pub fn is_sent_as_text(self) -> bool {
+        built_in(self).is_some_and(|it| it.is_sent_as_text)
     }
 
     /// Whether the type accepts type modifiers.

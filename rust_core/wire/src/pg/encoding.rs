@@ -128,14 +128,9 @@ fn convert_value(
     }
 }
 
-/// Whether a type's binary format is text. That of `jsonb` has a version first, which is an ASCII byte.
+/// Whether a type's binary format is text.
 fn has_text(ty: TypeId) -> bool {
-    ty.is_text()
-        || ty.is_enum()
-        || matches!(
-            ty,
-            TypeId::BPCHAR | TypeId::JSON | TypeId::JSONB | TypeId::CITEXT | TypeId::JSONPATH
-        )
+    ty.is_sent_as_text() || ty.is_enum()
 }
 
 /// The elements of a binary array; `None` is NULL.

@@ -11,7 +11,7 @@ use phantom_query::catalog::{
 };
 use phantom_query::partition_map::PartitionMap;
 use phantom_query::scalar::{NoColumns, Scope};
-use phantom_types::{NO_TYPMOD, TypeId, format, is_temporary, quoted};
+use phantom_types::{NO_TYPMOD, format, is_temporary, quoted};
 
 use super::table::{check_order, check_width};
 use super::{alter, index, trigger};
@@ -33,24 +33,6 @@ fn invalid(message: impl Into<String>) -> Error {
 
 fn invalid_bound(message: impl Into<String>) -> Error {
     Error::new(sqlstate::INVALID_TABLE_DEFINITION, message)
-}
-
-/// Whether values of a type are hashed as in PostgreSQL.
-fn is_hashable(ty: TypeId) -> bool {
-    use TypeId as T;
-    let others = [
-        T::BOOL,
-        T::OID,
-        T::NUMERIC,
-        T::BPCHAR,
-        T::BYTEA,
-        T::UUID,
-        T::DATE,
-        T::TIME,
-        T::TIMESTAMP,
-        T::TIMESTAMPTZ,
-    ];
-    ty.is_integer() || ty.is_float() || ty.is_text() || others.contains(&ty)
 }
 
 /// PARTITION BY.
@@ -106,7 +88,7 @@ pub(super) fn partitioning(
             ));
         }
         check_order(ty)?;
-        if strategy == Strategy::Hash && !is_hashable(ty) {
+        if strategy == Strategy::Hash && !ty.is_hashable() {
             return Err(binder.unsupported(
                 at,
                 format!("a hash partition key of type {}", binder.type_name(ty)),
