@@ -45,6 +45,7 @@ SELECT current_database(), schema, name, (column_name || ' IS NOT NULL')::varcha
 FROM _not_null_constraints
 WHERE is_owned;
 
+-- The condition with ANY keeps unnest from running for each of the table's other columns.
 CREATE VIEW information_schema.key_column_usage WITH (oid = 13329) AS
 SELECT
     current_database()::name AS constraint_catalog,
@@ -60,7 +61,7 @@ FROM pg_constraint k
 JOIN _relations r ON r.oid = k.conrelid
 LEFT JOIN pg_index x ON x.indexrelid = k.conindid AND k.contype = 'f'
 CROSS JOIN unnest(k.conkey, k.confkey) WITH ORDINALITY part (own, referenced, number)
-JOIN pg_attribute a ON a.attrelid = r.oid AND a.attnum = part.own
+JOIN pg_attribute a ON a.attrelid = r.oid AND a.attnum = ANY (k.conkey) AND a.attnum = part.own
 WHERE k.contype <> 'c' AND (r.is_owned OR r.may_use_columns);
 
 -- A foreign key uses the table that it references, and another key its own table.
@@ -89,8 +90,7 @@ SELECT
 FROM pg_constraint k
 JOIN pg_namespace n ON n.oid = k.connamespace
 JOIN _relations r ON r.oid = coalesce(nullif(k.confrelid, 0), k.conrelid)
-CROSS JOIN unnest(coalesce(k.confkey, k.conkey)) number
-JOIN pg_attribute a ON a.attrelid = r.oid AND a.attnum = number
+JOIN pg_attribute a ON a.attrelid = r.oid AND a.attnum = ANY (coalesce(k.confkey, k.conkey))
 WHERE r.is_owned;
 
 CREATE VIEW information_schema.referential_constraints WITH (oid = 13339) AS

@@ -66,7 +66,8 @@ SELECT
         WHEN t.data_type IN ('bit', 'bit varying') THEN a.modifier
     END::int4 AS character_maximum_length,
     CASE
-        WHEN t.data_type IN ('character', 'character varying', 'text') THEN coalesce(4 * (a.modifier - 4), 1 << 30)
+        WHEN t.data_type IN ('character', 'character varying', 'text', '"text"')
+            THEN coalesce(4 * (a.modifier - 4), 1 << 30)
     END::int4 AS character_octet_length,
     CASE t.data_type
         WHEN 'smallint' THEN 16 WHEN 'integer' THEN 32 WHEN 'bigint' THEN 64
@@ -83,7 +84,7 @@ SELECT
         WHEN t.data_type = 'numeric' THEN (a.modifier - 4 + 1024) % 2048 - 1024
     END::int4 AS numeric_scale,
     CASE
-        WHEN t.data_type = 'date' THEN 0
+        WHEN t.data_type IN ('date', '"date"') THEN 0
         -- An interval has its fields in the high bits, and all low bits set if it has no precision.
         WHEN t.data_type LIKE 'time%' OR t.data_type = 'interval' THEN least(a.modifier % 65536, 6)
     END::int4 AS datetime_precision,
@@ -159,10 +160,15 @@ FROM (
     SELECT
         r.schema, r.name, r.owner,
         to_regrole(nullif(parts[1], ''))::oid AS grantee, parts[2] AS letters, to_regrole(parts[3])::oid AS grantor
-    FROM _relations r,
-        unnest(coalesce(r.acl, ARRAY[format('%1$I=arwdDxt/%1$I', pg_get_userbyid(r.owner))])) item,
-        regexp_matches(item, '^((?:"[^"]*"|[^"=])*)=([^/]*)/(.*)$') parts
-    WHERE r.kind IN ('r', 'p', 'v') AND r.oid >= 16384
+    FROM (
+        -- Only a quoted name can contain a separator.
+        SELECT r.*, CASE
+            WHEN strpos(item, '"') = 0 THEN string_to_array(replace(item, '=', '/'), '/')
+            ELSE regexp_match(item, '^((?:"[^"]*"|[^"=])*)=([^/]*)/(.*)$')
+        END AS parts
+        FROM _relations r, unnest(coalesce(r.acl, ARRAY[format('%1$I=arwdDxt/%1$I', pg_get_userbyid(r.owner))])) item
+        WHERE r.kind IN ('r', 'p', 'v') AND r.oid >= 16384
+    ) r
 ) g
 JOIN (
     VALUES ('a', 'INSERT'), ('r', 'SELECT'), ('w', 'UPDATE'), ('d', 'DELETE'), ('D', 'TRUNCATE'), ('x', 'REFERENCES'),
