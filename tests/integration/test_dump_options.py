@@ -2,6 +2,7 @@
 
 import subprocess
 
+import pytest
 from kit.databases import Database, fresh_database
 
 from phantomdb.tools.processes import NodeProcess
@@ -31,6 +32,7 @@ CREATE VIEW totals AS
     FROM shop.items i LEFT JOIN (SELECT n FROM copied) c ON c.n = (SELECT i.n)
     GROUP BY ROLLUP (name) ORDER BY level FETCH FIRST 2 ROWS WITH TIES;
 """
+QUOTINGS = [[], ["--quote-all-identifiers"]]
 WRITE = "INSERT INTO shop.items (name, n, price) VALUES ('Jam', 2, 2) RETURNING total, folded"
 
 
@@ -51,23 +53,25 @@ def restore(database: Database, script: str) -> None:
     assert (done.returncode, done.stderr) == (0, "")
 
 
-def test_a_restored_database_dumps_alike(node: NodeProcess) -> None:
+@pytest.mark.parametrize("quoting", QUOTINGS)
+def test_a_restored_database_dumps_alike(node: NodeProcess, quoting: list[str]) -> None:
     with fresh_database(node.pg.port) as first, fresh_database(node.pg.port, "second") as second:
         restore(first, TABLES + MORE)
         dumped = dump(first)
-        restore(second, dumped)
+        restore(second, dump(first, *quoting))
         assert dump(second) == dumped
         asked = [it.psql("-At", "-c", WRITE, "-c", "TABLE totals") for it in (first, second)]
         assert asked[0] == asked[1]
         assert asked[0][1].startswith("4.00|jam!\n")
 
 
-def test_the_dump_is_postgresqls(oracle: int, node: NodeProcess) -> None:
+@pytest.mark.parametrize("quoting", QUOTINGS)
+def test_the_dump_is_postgresqls(oracle: int, node: NodeProcess, quoting: list[str]) -> None:
     with fresh_database(oracle) as theirs, fresh_database(node.pg.port) as ours:
         restore(theirs, TABLES)
         restore(ours, TABLES)
         options = ("--inserts", "--no-comments")  # PostgreSQL's extensions come with comments.
-        assert dump(ours, *options) == dump(theirs, *options)
+        assert dump(ours, *options, *quoting) == dump(theirs, *options, *quoting)
 
 
 HINTED = """

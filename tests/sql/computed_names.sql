@@ -18,7 +18,25 @@ SELECT count(*) FROM information_schema._columns
 
 SELECT pg_ts_config_is_visible(oid) FROM pg_ts_config WHERE cfgname = 'simple'
 
+CREATE TYPE computed_hidden."M" AS ENUM ('computed_hidden.t')
+
+CREATE FUNCTION computed_stored() RETURNS text RETURN 'computed_hidden."M"'::regtype::text || '{computed_hidden.t}'::regclass[]::text
+
 SET ROLE computed_reader
+
+SELECT computed_stored()
+
+SELECT ('computed_hidden.' || n)::regtype FROM unnest(ARRAY['"M"[]']) n
+
+SELECT ('{computed_hidden.' || n || '}')::regclass[] FROM unnest(ARRAY['t']) n
+
+SELECT ARRAY['computed_hidden.' || n]::regproc[] FROM unnest(ARRAY['f']) n
+
+SELECT ('pg_catalog.' || n)::regtype::text FROM unnest(ARRAY['int4']) n
+
+SELECT '{computed_hidden.t}'::regclass[]
+
+SELECT 'computed_hidden.f(int)'::regprocedure
 
 SELECT to_regclass('computed_shown')::text, to_regclass('pg_catalog.pg_class'), to_regclass('information_schema.tables'), to_regclass('absent.t')
 
@@ -44,7 +62,9 @@ GRANT SELECT ON computed_shown, computed_hidden.t TO PUBLIC
 
 RESET ROLE
 
-DROP FUNCTION computed_hidden.f
+DROP FUNCTION computed_hidden.f, computed_stored
+
+DROP TYPE computed_hidden."M"
 
 DROP TABLE computed_shown, computed_hidden.t
 

@@ -17,6 +17,50 @@ pub fn always_quoted(name: &str) -> String {
     format!("\"{}\"", name.replace('"', "\"\""))
 }
 
+/// The unreserved words that continue the name of a type, as in `character varying`.
+const TYPE_WORDS: [&str; 9] =
+    ["varying", "without", "zone", "year", "month", "day", "hour", "minute", "second"];
+
+/// Quotes the bare identifiers in printed SQL. Its keywords are in upper case, except in the names of types.
+pub(crate) fn with_all_quoted(text: &str) -> String {
+    let is_part = |c: char| c.is_alphanumeric() || matches!(c, '_' | '$');
+    let mut out = String::with_capacity(text.len());
+    let mut is_in_type = false;
+    let mut rest = text;
+    while let Some(first) = rest.chars().next() {
+        let (token, after) = rest.split_at(match first {
+            '\'' | '"' => quoted_length(rest),
+            _ if is_part(first) => rest.find(|c| !is_part(c)).unwrap_or(rest.len()),
+            _ => first.len_utf8(),
+        });
+        rest = after;
+
+        // A letter before a string is its prefix.
+        let is_word = (first.is_ascii_lowercase() || first == '_') && !after.starts_with('\'');
+        let is_keyword = is_word
+            && (keywords::is_reserved(token)
+                || token == "double" && after.starts_with(" precision")
+                || is_in_type && out.ends_with(' ') && TYPE_WORDS.contains(&token));
+        if is_word && !is_keyword {
+            out += &always_quoted(token);
+        } else {
+            out += token;
+        }
+        is_in_type = is_keyword || is_in_type && matches!(first, ' ' | '(' | ')' | '0'..='9');
+    }
+    out
+}
+
+/// The length of the string or quoted name that starts a text. A doubled quote does not end it.
+pub(crate) fn quoted_length(text: &str) -> usize {
+    let quote = &text[..1];
+    let mut end = 0;
+    while text[end..].starts_with(quote) {
+        end = text[end + 1..].find(quote).map_or(text.len(), |at| end + at + 2);
+    }
+    end
+}
+
 /// An element's text, quoted and escaped if an array literal requires it.
 pub(crate) fn element_text(text: &str) -> String {
     if is_bare(text) {

@@ -515,6 +515,7 @@ impl Settings {
             "extra_float_digits",
             "intervalstyle",
             "bytea_output",
+            "quote_all_identifiers",
             known::TEXT_CONFIG,
             known::THRESHOLDS[0],
             known::THRESHOLDS[1],
@@ -550,6 +551,7 @@ impl Settings {
         if self.values.get("bytea_output").is_some_and(|output| output == "escape") {
             format.bytea_output = BytesOutput::Escape;
         }
+        format.quotes_all = self.values.get("quote_all_identifiers").is_some_and(|it| it == "on");
         format.hnsw = self.search_settings();
         format.text = self.text_settings();
         format

@@ -97,7 +97,7 @@ pub(super) fn may_use(binder: &Binder<'_>, schema: &str) -> bool {
 }
 
 /// Whether the text is that of a step, whose names were checked with its schema change.
-fn is_step(binder: &Binder<'_>) -> bool {
+pub(super) fn is_step(binder: &Binder<'_>) -> bool {
     binder.exemptions.is_some() && !binder.routines.has_variables()
 }
 

@@ -60,6 +60,7 @@ impl Default for SessionFormat {
             extra_float_digits: 1,
             interval_output: IntervalOutput::Postgres,
             bytea_output: BytesOutput::Hex,
+            quotes_all: false,
             hnsw: SearchSettings::default(),
             text: TextSettings::default(),
             names: CatalogView::default(),

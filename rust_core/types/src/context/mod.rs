@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use phantom_base::{Clock, Map, Random, SecureRandom, Set};
 
+use crate::quoting;
 use crate::sequences::{SequenceValues, Sequences, SideEffects};
 use crate::vector::SearchSettings;
 use crate::{CatalogView, DateOrder, DateOutput, IntervalOutput, Meter, TimeZone};
@@ -205,6 +206,8 @@ pub struct SessionFormat {
     pub interval_output: IntervalOutput,
     /// `bytea_output`
     pub bytea_output: BytesOutput,
+    /// `quote_all_identifiers`
+    pub quotes_all: bool,
     /// The vector search settings. They are kept here so that they reach every node that runs the
     /// statement.
     pub hnsw: SearchSettings,
@@ -212,6 +215,18 @@ pub struct SessionFormat {
     pub text: TextSettings,
     /// The catalog view that resolves OIDs to names.
     pub names: CatalogView,
+}
+
+impl SessionFormat {
+    /// A name as an identifier.
+    pub(crate) fn identifier(&self, name: &str) -> String {
+        if self.quotes_all { quoting::always_quoted(name) } else { quoting::quoted(name) }
+    }
+
+    /// Applies `quote_all_identifiers` to SQL that the server has printed.
+    pub(crate) fn requoted(&self, text: String) -> String {
+        if self.quotes_all { quoting::with_all_quoted(&text) } else { text }
+    }
 }
 
 /// The session's settings for searches in texts.

@@ -9,6 +9,7 @@ use phantom_base::Result;
 
 use super::{read_literal, write_text};
 use crate::context::catalog_view;
+use crate::quoting::quoted_length;
 use crate::{
     Category, DateOrder, Datum, EvalContext, Meter, NO_TYPMOD, SessionFormat, TypeId, VolatileState,
 };
@@ -39,7 +40,7 @@ pub fn read_stored(ty: TypeId, typmod: i32, text: &str, cx: &EvalContext) -> Res
         .or_else(|error| read(DateOrder::Dmy).or_else(|_| read(DateOrder::Ymd)).or(Err(error)))
 }
 
-/// Rewrites each `'constant'::type` of a stored text in a session's format.
+/// Rewrites each `'constant'::type` and identifier of a stored text in a session's format.
 pub fn show_stored(text: &str, format: &SessionFormat) -> String {
     let mut shown = String::with_capacity(text.len());
     let mut rest = text;
@@ -64,7 +65,8 @@ pub fn show_stored(text: &str, format: &SessionFormat) -> String {
             rest = after_cast;
         }
     }
-    shown + rest
+    shown += rest;
+    if text.starts_with(BOUND) { shown } else { format.requoted(shown) }
 }
 
 /// A constant in a session's format; `None` if its stored text serves.
@@ -95,16 +97,6 @@ fn show_constant(text: &str, type_name: &str, format: &SessionFormat) -> Option<
 /// Whether an interval ends as `write_text` ends it: with a unit, or with a whole time.
 fn is_written_interval(text: &str) -> bool {
     text.ends_with(char::is_alphabetic) || text.matches(':').count() == 2
-}
-
-/// The length of the string or quoted name that starts a text. A doubled quote does not end it.
-fn quoted_length(text: &str) -> usize {
-    let quote = &text[..1];
-    let mut end = 0;
-    while text[end..].starts_with(quote) {
-        end = text[end + 1..].find(quote).map_or(text.len(), |at| end + at + 2);
-    }
-    end
 }
 
 /// The length of the type name that starts a text, with its modifier and brackets.

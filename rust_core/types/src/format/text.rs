@@ -18,7 +18,10 @@ use crate::format::characters::{fit_bpchar, fit_varchar, truncate_name};
 use crate::format::datetime::{write_date, write_instant, write_time_of_day, write_timestamp};
 use crate::json::{self, Json};
 use crate::lexical::{TO_STRING, invalid_input, is_space};
-use crate::{Datum, EvalContext, FIRST_USER_OID, Numeric, SessionFormat, TypeId, ValueRef, vector};
+use crate::{
+    CatalogView, Datum, EvalContext, FIRST_USER_OID, Numeric, SessionFormat, TypeId, ValueRef,
+    vector,
+};
 
 /// Appends a value's text; NULL has none.
 pub fn write_text<'a>(value: impl Into<ValueRef<'a>>, format: &SessionFormat, out: &mut String) {
@@ -35,6 +38,11 @@ pub fn write_text<'a>(value: impl Into<ValueRef<'a>>, format: &SessionFormat, ou
             out.push_str(value);
         }
         ValueRef::Jsonb(value) => json::write_text(Json::new(value), out),
+        ValueRef::Registered(ty, oid) if format.quotes_all && !ty.is_enum() => {
+            let mut name = String::new();
+            catalog_view::write((ty, oid), &format.names, &mut name);
+            out.push_str(&format.requoted(name));
+        }
         ValueRef::Registered(ty, oid) => catalog_view::write((ty, oid), &format.names, out),
         ValueRef::Bytes(value) => write_bytes(value, format.bytea_output, out),
         ValueRef::Lsn(value) => write_lsn(value, out),
@@ -58,18 +66,29 @@ pub fn write_text<'a>(value: impl Into<ValueRef<'a>>, format: &SessionFormat, ou
     }
 }
 
-/// Reads a value of `ty`, and applies the type modifier as an assignment would.
+/// Reads a value of `ty`, and applies the type modifier as an assignment would. The role needs USAGE on the
+/// schemas of the objects that it names.
 pub fn read_text(ty: TypeId, typmod: i32, text: &str, cx: &EvalContext) -> Result<Datum> {
-    read_literal(ty, typmod, text, cx).map(|(value, _)| value)
+    read_with(ty, typmod, text, cx, catalog_view::read_checked).map(|(value, _)| value)
 }
 
 /// Like `read_text`, and also returns whether the value can change over time, as `now` and `today`
-/// do.
+/// do. It checks no privilege, since the literal may be a stored one.
 pub fn read_literal(
     ty: TypeId,
     typmod: i32,
     text: &str,
     cx: &EvalContext,
+) -> Result<(Datum, bool)> {
+    read_with(ty, typmod, text, cx, catalog_view::read)
+}
+
+fn read_with(
+    ty: TypeId,
+    typmod: i32,
+    text: &str,
+    cx: &EvalContext,
+    resolve: fn(TypeId, &str, &CatalogView) -> Result<u32>,
 ) -> Result<(Datum, bool)> {
     let asked = Cell::new(false);
     let today = || Today {
@@ -79,7 +98,7 @@ pub fn read_literal(
         order: cx.format.date_order,
     };
     let read_part = |ty, typmod, text: &str| {
-        let (value, is_single_use) = read_literal(ty, typmod, text, cx)?;
+        let (value, is_single_use) = read_with(ty, typmod, text, cx, resolve)?;
         // A label inside a row is not among the statement's dependencies.
         asked.set(asked.get() || is_single_use || TypeId::user_type(ty).is_some());
         Ok(value)
@@ -123,7 +142,7 @@ pub fn read_literal(
         }
         TypeId::JSONB => Datum::Jsonb(json::parse(text)?.into()),
         _ if ty.is_registered() => {
-            let number = catalog_view::read(ty, text, &cx.format.names)?;
+            let number = resolve(ty, text, &cx.format.names)?;
             // The name may later refer to a different relation or user-defined type.
             let is_users = ty == TypeId::REGTYPE && number >= FIRST_USER_OID;
             asked.set(asked.get() || ty == TypeId::REGCLASS || is_users);

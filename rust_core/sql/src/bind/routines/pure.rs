@@ -24,11 +24,12 @@ use crate::routine::{Callee, Loaded, Shape};
 /// The limit on the nesting of a body's expression. The bodies that it calls add theirs on the same stack.
 pub(super) const DEPTH_MAX: usize = 40;
 /// The settings that an IMMUTABLE routine is bound under.
-const FIXED_SETTINGS: [(&str, &str); 4] = [
+const FIXED_SETTINGS: [(&str, &str); 5] = [
     ("datestyle", "ISO, MDY"),
     ("intervalstyle", "postgres"),
     ("extra_float_digits", "1"),
     ("bytea_output", "hex"),
+    ("quote_all_identifiers", "off"),
 ];
 /// The stable functions whose value no fixed settings pin down.
 const OF_STATEMENT: [&str; 6] =

@@ -14,6 +14,7 @@ use phantom_types::{Datum, EvalContext, KEPT_ROUTINES, NO_TYPMOD, SessionFormat,
 
 use super::defaults::{SELECT, text_of};
 use super::parsed;
+use crate::bind::access::is_step;
 use crate::bind::expr::location_of;
 use crate::bind::view::tokens::Editor;
 use crate::bind::{Binder, inner};
@@ -96,6 +97,11 @@ pub(in crate::bind) fn read_literal(
     let depends = format::depends_on_session(ty);
     if depends && is_stored(binder) {
         return format::read_stored(ty, typmod, text, &binder.context.eval_now());
+    }
+    if depends && (ty.element().unwrap_or(ty).is_registered() || ty.has_rows()) && !is_step(binder)
+    {
+        // This checks USAGE on the schemas that the literal names.
+        format::read_text(ty, typmod, text, &binder.context.eval_now())?;
     }
     let read = format::read_literal(ty, typmod, text, &binder.context.eval_now())?;
     if depends && let Origin::Definition(literals) = &mut binder.origin {

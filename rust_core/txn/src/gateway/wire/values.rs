@@ -43,7 +43,8 @@ pub fn write_eval(
     // The last field that differs from its default determines the array's length.
     let (path, asker) = (eval.format.names.path(), eval.format.names.asker());
     let database = eval.format.names.database();
-    let text = Some(eval.format.text).filter(|it| has_additions && *it != TextSettings::default());
+    let text = Some(&*eval.format)
+        .filter(|it| has_additions && (it.text != TextSettings::default() || it.quotes_all));
     let hnsw = Some(eval.format.hnsw);
     let hnsw = hnsw.filter(|it| has_hnsw && *it != SearchSettings::default() || text.is_some());
     let has_database = database.is_some() || hnsw.is_some();
@@ -94,7 +95,7 @@ pub fn write_eval(
     if let Some(SearchSettings { ef_search, max_scan_tuples, uses_index }) = hnsw {
         out.encode((ef_search, max_scan_tuples, uses_index))?;
     }
-    text.map_or(Ok(()), |text| write_text_settings(&text, out))
+    text.map_or(Ok(()), |text| write_text_settings(text, out))
 }
 
 pub fn read_eval(input: &mut Decoder<'_>) -> Read<EvalContext> {
@@ -145,14 +146,11 @@ pub fn read_eval(input: &mut Decoder<'_>) -> Read<EvalContext> {
     if fields > 8 && path.is_none() {
         input.null()?;
     }
-    let mut asker = None;
-    if fields > 9 && input.datatype()? != Type::Null {
-        asker = Some(input.u32()?);
-    } else if fields > 9 {
-        input.null()?;
-    }
+    let asker = if fields > 9 { input.decode()? } else { None };
     let database = if fields > 10 { input.decode()? } else { None };
     let hnsw = if fields > 11 { read_hnsw(input)? } else { SearchSettings::default() };
+    let (text, quotes_all) =
+        if fields > 12 { read_text_settings(input)? } else { (TextSettings::default(), false) };
 
     Ok(EvalContext {
         transaction_time,
@@ -164,8 +162,9 @@ pub fn read_eval(input: &mut Decoder<'_>) -> Read<EvalContext> {
             extra_float_digits,
             interval_output,
             bytea_output,
+            quotes_all,
             hnsw,
-            text: if fields > 12 { read_text_settings(input)? } else { TextSettings::default() },
+            text,
             names: CatalogView::default().along(path).asked_by(asker).in_database(database),
         }),
         // For any other database, the leader fills in the name from its catalog.
@@ -183,16 +182,20 @@ struct SentTextSettings {
     thresholds: [f64; 3],
     #[n(1)]
     config: u32,
+    /// `quote_all_identifiers`, if it is on. Earlier releases skip this field.
+    #[n(2)]
+    quotes_all: Option<bool>,
 }
 
-fn write_text_settings(settings: &TextSettings, out: &mut Out<'_>) -> Written {
-    let TextSettings { thresholds, config } = *settings;
-    out.encode(SentTextSettings { thresholds, config }).map(drop)
+fn write_text_settings(format: &SessionFormat, out: &mut Out<'_>) -> Written {
+    let TextSettings { thresholds, config } = format.text;
+    let quotes_all = format.quotes_all.then_some(true);
+    out.encode(SentTextSettings { thresholds, config, quotes_all }).map(drop)
 }
 
-fn read_text_settings(input: &mut Decoder<'_>) -> Read<TextSettings> {
-    let SentTextSettings { thresholds, config } = input.decode()?;
-    Ok(TextSettings { thresholds, config })
+fn read_text_settings(input: &mut Decoder<'_>) -> Read<(TextSettings, bool)> {
+    let SentTextSettings { thresholds, config, quotes_all } = input.decode()?;
+    Ok((TextSettings { thresholds, config }, quotes_all == Some(true)))
 }
 
 fn read_hnsw(input: &mut Decoder<'_>) -> Read<SearchSettings> {
@@ -271,9 +274,10 @@ mod tests {
     fn text_settings_keep_their_bytes() {
         let settings = TextSettings { thresholds: [0.5; 3], config: 7 };
         let mut bytes = Vec::new();
-        write_text_settings(&settings, &mut Out::new(&mut bytes)).unwrap();
+        let format = SessionFormat { text: settings, ..SessionFormat::default() };
+        write_text_settings(&format, &mut Out::new(&mut bytes)).unwrap();
         let halves = b"\xfb\x3f\xe0\0\0\0\0\0\0".repeat(3);
         assert_eq!(bytes, [&b"\x82\x83"[..], &halves, b"\x07"].concat());
-        assert_eq!(read_text_settings(&mut Decoder::new(&bytes)).unwrap(), settings);
+        assert_eq!(read_text_settings(&mut Decoder::new(&bytes)).unwrap(), (settings, false));
     }
 }

@@ -63,14 +63,28 @@ pub(crate) fn read(ty: TypeId, text: &str, catalog_view: &CatalogView) -> Result
 
 /// As `read`, for a name that a query computes. The role needs USAGE on a schema that qualifies it.
 pub(crate) fn read_checked(ty: TypeId, text: &str, catalog_view: &CatalogView) -> Result<u32> {
-    let name = if ty == TypeId::REGPROCEDURE { text.split('(').next() } else { None };
-    if let Ok((Some(schema), _)) = qualified(name.unwrap_or(text), catalog_view)
+    let name = match ty {
+        TypeId::REGCLASS | TypeId::REGPROC => text,
+        TypeId::REGPROCEDURE | TypeId::REGTYPE => without_suffix(text),
+        _ => return read(ty, text, catalog_view),
+    };
+    if let Ok((Some(schema), _)) = qualified(name, catalog_view)
         && !catalog_view.may_use(&schema)
     {
         let message = format!("permission denied for schema {schema}");
         return Err(Error::new(sqlstate::INSUFFICIENT_PRIVILEGE, message));
     }
     read(ty, text, catalog_view)
+}
+
+/// A name without the arguments, modifiers or brackets that follow it.
+fn without_suffix(text: &str) -> &str {
+    let mut is_quoted = false;
+    let end = text.find(|c| {
+        is_quoted ^= c == '"';
+        !is_quoted && matches!(c, '(' | '[')
+    });
+    &text[..end.unwrap_or(text.len())]
 }
 
 /// Splits a name into its schema, which must exist, and its last part. It may begin with the current database.

@@ -11,7 +11,6 @@ use phantom_base::{Error, Result, sqlstate};
 
 use super::definition::{Function, function};
 use super::lanes::{Bool, Bytes, Int4, Int8, Kind, Text, by_row};
-use crate::quoting::quoted;
 use crate::{Datum, EvalContext, Kernel, format as forms};
 pub(crate) use printf::TEXT_FORMAT;
 
@@ -24,7 +23,7 @@ by_row! {
     TEXT_BIT_LENGTH(Text) -> Int4 = |text| Ok(text.len() as i32 * 8);
     BYTEA_BIT_LENGTH(Bytes) -> Int4 = |bytes| Ok(bytes.len() as i32 * 8);
     STARTS_WITH(Text, Text) -> Bool = |text, start| Ok(text.starts_with(start));
-    QUOTE_IDENT(Text) -> Text = |name| Ok(quoted(name));
+    QUOTE_IDENT(Text) -> Text = |name; cx| Ok(cx.format.identifier(name));
     QUOTE_LITERAL(Text) -> Text = |text| Ok(literal(text));
 }
 

@@ -2,7 +2,7 @@
 
 use phantom_base::{Error, Result, sqlstate};
 
-use super::{literal, printed, quoted};
+use super::{literal, printed};
 use crate::functions::lanes::{Kind, Text};
 use crate::{Datum, EvalContext, Kernel};
 
@@ -137,7 +137,7 @@ impl<'a> Writer<'a> {
             }
             ('s', false) => printed(value, self.cx),
             ('L', false) => literal(&printed(value, self.cx)),
-            (_, false) => quoted(&printed(value, self.cx)),
+            (_, false) => self.cx.format.identifier(&printed(value, self.cx)),
         })
     }
 }

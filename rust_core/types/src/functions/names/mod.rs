@@ -69,7 +69,7 @@ const FORMAT_TYPE: Kernel = Kernel::scalar(|arguments, cx| {
         }
         ty => ty.and_then(|ty| cx.format.names.type_name(ty, typmod)),
     };
-    let name = name.or_else(|| cx.format.names.any_type_name(oid));
+    let name = name.or_else(|| cx.format.names.any_type_name(oid)).map(|it| cx.format.requoted(it));
     Ok(Datum::text(&name.unwrap_or_else(|| if oid == 0 { "-" } else { "???" }.to_owned())))
 });
 

@@ -463,7 +463,7 @@ const SERIAL_SEQUENCE: Kernel = Kernel::scalar(|arguments, cx| {
         return Err(Error::new(sqlstate::UNDEFINED_COLUMN, message));
     }
     let sequence = cx.format.names.sequence_of(oid, column);
-    Ok(sequence.map_or(Datum::Null, |name| Datum::text(&name)))
+    Ok(sequence.map_or(Datum::Null, |name| Datum::text(&cx.format.requoted(name))))
 });
 
 #[rustfmt::skip] // A line a function.

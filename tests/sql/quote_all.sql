@@ -1,0 +1,25 @@
+# The setting quote_all_identifiers.
+
+CREATE TABLE all_quoted (k int PRIMARY KEY, zone text DEFAULT lower('it''s a') CHECK (zone <> 'b'), day date, v varchar(3), t timestamp(2), d float8, i interval day to second, n serial)
+
+INSERT INTO all_quoted (k, zone) VALUES (1, 'c')
+
+SELECT quote_ident('a'), format('%I', 'b')
+
+SET quote_all_identifiers = on
+
+SELECT quote_ident('a'), format('%I', 'b')
+
+SELECT quote_ident(zone) FROM all_quoted
+
+SELECT 'all_quoted'::regclass::text, 'text[]'::regtype::text, 'public'::regnamespace::text, 'lower(text)'::regprocedure::text, pg_get_serial_sequence('all_quoted', 'n')
+
+SELECT format_type(atttypid, atttypmod) FROM pg_attribute WHERE attrelid = 'all_quoted'::regclass AND attnum > 0 ORDER BY attnum
+
+SELECT pg_get_constraintdef(oid), pg_get_indexdef(conindid) FROM pg_constraint WHERE conrelid = 'all_quoted'::regclass
+
+SELECT data_type::text, column_default::text, character_octet_length::int, datetime_precision::int FROM information_schema.columns WHERE table_name = 'all_quoted'
+
+RESET quote_all_identifiers
+
+SELECT data_type::text, column_default::text, character_octet_length::int, datetime_precision::int FROM information_schema.columns WHERE table_name = 'all_quoted'
