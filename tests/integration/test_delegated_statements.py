@@ -100,20 +100,93 @@ def test_a_system_relation_cannot_be_changed(db, relation):
         db.execute(f"COMMENT ON TABLE {relation} IS 'mine'")
 
 
-def test_a_role_is_not_dropped_while_it_receives_objects(shared_cluster, db):
-    db.execute("CREATE SCHEMA given AUTHORIZATION giver")
+NAMING_TAKER = [
+    "REASSIGN OWNED BY giver TO taker",
+    "ALTER TABLE t OWNER TO taker",
+    "ALTER SCHEMA given OWNER TO taker",
+    "GRANT SELECT ON t TO taker",
+    "CREATE POLICY p ON t TO taker USING (true)",
+    "ALTER DEFAULT PRIVILEGES GRANT SELECT ON TABLES TO taker",
+    "CREATE SCHEMA AUTHORIZATION taker",
+]
+
+
+def overlap(cluster, db, first, second):
+    """Start a statement in another session before the first has committed, and await its end."""
+    db.execute("CREATE SCHEMA given AUTHORIZATION giver; CREATE TABLE t ()")
     with psycopg.connect(db.info.dsn, autocommit=True) as other, ThreadPoolExecutor() as pool:
         is_blocked = f"SELECT pg_blocking_pids({other.info.backend_pid}) <> '{{}}'"
         with db.transaction():
-            db.execute("REASSIGN OWNED BY giver TO taker")
-            dropped = pool.submit(other.execute, "DROP ROLE taker")
+            db.execute(first)
+            running = pool.submit(other.execute, second)
             wait_until(
-                shared_cluster.nodes[0],
-                "DROP ROLE waits or ends",
-                lambda: dropped.done() or db.execute(is_blocked).fetchone()[0],
+                cluster.nodes[0],
+                "the second statement waits or ends",
+                lambda: running.done() or db.execute(is_blocked).fetchone()[0],
             )
-        with pytest.raises(psycopg.errors.DependentObjectsStillExist, match=r"schema given$"):
-            dropped.result(30)
+        running.result(30)
+
+
+@pytest.mark.parametrize("statement", NAMING_TAKER)
+def test_a_role_is_not_dropped_while_it_receives_objects(shared_cluster, db, statement):
+    with pytest.raises(psycopg.errors.DependentObjectsStillExist):
+        overlap(shared_cluster, db, statement, "DROP ROLE taker")
+
+
+@pytest.mark.parametrize("statement", NAMING_TAKER)
+def test_a_role_receives_nothing_while_it_is_dropped(shared_cluster, db, statement):
+    with pytest.raises(psycopg.errors.UndefinedObject):
+        overlap(shared_cluster, db, "DROP ROLE taker", statement)
+
+
+def test_a_role_can_be_altered_while_it_receives_objects(db):
+    with psycopg.connect(db.info.dsn) as other:
+        other.execute("CREATE SCHEMA AUTHORIZATION taker")
+        db.execute("SET lock_timeout = '5s'; ALTER ROLE taker LOGIN; GRANT taker TO giver")
+
+
+def test_reassign_owned_leaves_the_temporary_tables_of_other_databases(db, port):
+    with fresh_database(port, "elsewhere") as database, database.connect() as other:
+        for session, table in ((db, "here"), (other, "there")):
+            session.execute(f"CREATE TEMP TABLE {table} (); ALTER TABLE {table} OWNER TO giver")
+        with psycopg.connect(db.info.dsn) as third:
+            third.execute("REASSIGN OWNED BY giver TO taker")
+        owners = (owner(db, "here"), owner(other, "there"))
+        for session in (db, other):
+            session.execute("DISCARD TEMP")
+    assert owners == ("taker", "giver")
+
+
+def test_a_comment_on_an_attribute_is_refused_by_name(db):
+    db.execute("CREATE TYPE pair AS (a int, b int)")
+    for name in ("pair.a", "public.pair.a"):
+        with pytest.raises(psycopg.errors.FeatureNotSupported, match="of a composite type"):
+            db.execute(f"COMMENT ON COLUMN {name} IS 'first'")
+
+
+@pytest.mark.parametrize(
+    "change",
+    [
+        "ALTER SCHEMA public RENAME TO old; CREATE SCHEMA public",
+        "DROP SCHEMA public; ALTER SCHEMA other RENAME TO public",
+        "DROP SCHEMA public; CREATE SCHEMA public",
+    ],
+)
+def test_privileges_follow_the_schema_public_and_not_its_name(oracle, port, change):
+    def privileges(server):
+        with fresh_database(server) as database, database.connect() as db:
+            db.execute("CREATE SCHEMA other")
+            for schema, right in (("public", "SELECT"), ("other", "INSERT")):
+                db.execute(
+                    f"ALTER DEFAULT PRIVILEGES IN SCHEMA {schema} GRANT {right} ON TABLES TO PUBLIC"
+                )
+            db.execute(change)
+            return db.execute("""
+                SELECT nspname, nspowner, nspacl::text, defaclacl::text
+                FROM pg_namespace n LEFT JOIN pg_default_acl ON defaclnamespace = n.oid
+                WHERE nspname IN ('public', 'old', 'other') ORDER BY 1""").fetchall()
+
+    assert privileges(port) == privileges(oracle)
 
 
 def test_a_key_of_only_the_parent_needs_partitions_without_nulls(db):

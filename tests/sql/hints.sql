@@ -65,3 +65,17 @@ ALTER TABLE hints_reset ALTER nosuch RESET (unknown)
 CREATE TABLE IF NOT EXISTS hints_reset () WITH (unknown = 1)
 
 DROP TABLE hints_reset
+
+CREATE TABLE hints_source (gone int, k int PRIMARY KEY WITH (fillfactor = 80), a text)
+
+ALTER TABLE hints_source DROP gone, ALTER a SET STORAGE EXTERNAL, ALTER a SET COMPRESSION pglz, ALTER a SET STATISTICS 5
+
+CREATE TABLE hints_like_all (x int, y int, LIKE hints_source INCLUDING ALL)
+
+CREATE TABLE hints_like_none (LIKE hints_source)
+
+CREATE TABLE hints_like_parent (LIKE hints_source INCLUDING STORAGE) PARTITION BY LIST (k)
+
+CREATE TABLE hints_like_part PARTITION OF hints_like_parent DEFAULT
+
+SELECT relname, reloptions, attname, attstorage, attcompression, attstattarget FROM pg_class c JOIN pg_attribute ON attrelid = c.oid WHERE relname LIKE 'hints_like%' AND attnum > 0

@@ -243,3 +243,21 @@ UPDATE keyless SET n = plus_count(n)
 SELECT * FROM keyless ORDER BY part
 
 DROP FUNCTION plus_count
+
+CREATE TABLE only_renamed (k int, a int CONSTRAINT positive CHECK (a > 0)) PARTITION BY LIST (k)
+
+ALTER TABLE ONLY only_renamed RENAME a TO b
+
+CREATE TABLE only_renamed_rest PARTITION OF only_renamed DEFAULT
+
+ALTER TABLE ONLY only_renamed RENAME b TO c
+
+ALTER TABLE ONLY only_renamed RENAME CONSTRAINT positive TO plus
+
+ALTER TABLE only_renamed RENAME b TO "C"
+
+ALTER TABLE only_renamed RENAME CONSTRAINT positive TO "Plus"
+
+SELECT conname, pg_get_constraintdef(oid) FROM pg_constraint WHERE conrelid = 'only_renamed_rest'::regclass
+
+DROP TABLE only_renamed

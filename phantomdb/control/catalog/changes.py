@@ -47,6 +47,7 @@ from phantomdb.control.catalog.indexes import CreateIndex, DropIndex, NewIndex, 
 from phantomdb.control.catalog.keys import FIRST_SET
 from phantomdb.control.catalog.messages import Message, call, parameters_of
 from phantomdb.control.catalog.parameters import with_checked_hints
+from phantomdb.control.catalog.partition_steps import WithSteps, partition_steps
 from phantomdb.control.catalog.routines import changes as routines
 from phantomdb.control.catalog.routines.bodies import SyntaxCheck
 from phantomdb.control.catalog.routines.dependents import Subject, WithMovedRoutines, WithRoutines
@@ -352,9 +353,12 @@ def decode(encoded: bytes, check_syntax: SyntaxCheck | None = None) -> Change:
         check_syntax=check_syntax,
     )
     inheritance.check(change, request.inherited)
+    steps = partition_steps(change, request.related)
 
     if reached:
         change = _with_routines(change, request.related, tuple(reached.values()))
+    if steps:
+        change = WithSteps(change, steps)
     return change if request.new_schema is None else WithSchema(change, request.new_schema)
 
 
@@ -370,8 +374,9 @@ def _with_routines(
         case ClearSchema():
             return WithRoutines(change, change, None, related, reached, (change.schema,))
         case AlterTable():
-            # ALTER TABLE drops a view only with CASCADE.
-            return WithRoutines(change, change, Subject(MANY, cascades=True), related, reached)
+            cascades = any(it.fields.get("cascades") for it in change.actions)
+            subject = Subject(_dropped_part(change), cascades)
+            return WithRoutines(change, change, subject, related, reached)
         case Drop():
             names = [f"{change.kind} {name}" for name in change.names]
         case routines.DropRoutines():
@@ -388,6 +393,12 @@ def _with_routines(
     subject = Subject(names[0] if len(names) == 1 else MANY, change.cascades)
     forced = replace(change, cascades=True)
     return WithRoutines(change, forced, subject, related, reached, schemas, tuple(named))
+
+
+def _dropped_part(change: AlterTable) -> str:
+    """Describe the column that ALTER TABLE drops, whose sequence a routine may name."""
+    columns = [it.fields["name"] for it in change.actions if it.kind == "drop_column"]
+    return f"column {columns[0]} of table {change.names[0]}" if len(columns) == 1 else MANY
 
 
 def _sequence(oid: int, schema: str, name: str, options: SequenceOptions) -> Table:

@@ -68,6 +68,8 @@ class Decision:
 
     objects: dict[int, Descriptor | None] = field(default_factory=dict)
     notices: tuple[Notice, ...] = ()
+    #: The statements that then run in the same transaction, after those that the binder wrote.
+    steps: tuple[str, ...] = ()
 
     def decide(self, numbers: Sequence[int]) -> "Decision":
         """Return itself."""

@@ -133,6 +133,7 @@ class CreateIndex:
     if_not_exists: bool
     existing: tuple[Table | None, ...]
     is_concurrent: bool = False
+    is_only: bool = False
 
     def decide(self, numbers: Sequence[int]) -> Decision:
         """Return the new descriptors.

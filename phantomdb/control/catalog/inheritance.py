@@ -1,7 +1,7 @@
 """Refuses the changes that would make a partition differ from its parent.
 
-The core repeats an accepted change on each partition, as a step
-(`rust_core/sql/src/bind/ddl/inherit.rs`). Only steps may change the inherited parts of a partition.
+An accepted change is repeated on each partition, as a step (`partition_steps`). Only steps may
+change the inherited parts of a partition.
 """
 
 from collections.abc import Mapping, Sequence
@@ -77,7 +77,7 @@ def _check_trigger(change: ChangeTrigger, table: Table, inherited: Inherited | N
         raise unsupported("a transition table of a partitioned table")
 
 
-def _is_inherited_by_name(table: Table, name: str) -> bool:
+def is_inherited_by_name(table: Table, name: str) -> bool:
     """Return whether a constraint has the same name throughout a partition tree."""
     return name in [it.name for it in table.checks] + [it.name for it in table.foreign_keys]
 
@@ -100,7 +100,7 @@ def _check_of_partition(table: Table, inherited: Inherited, action: Message) -> 
             message = f'column "{name}" is marked NOT NULL in parent table'
         case "drop_constraint" if name in inherited.names:
             message = f'cannot drop inherited constraint "{name}" of relation "{table.name}"'
-        case "rename_constraint" if name in inherited.names and _is_inherited_by_name(table, name):
+        case "rename_constraint" if name in inherited.names and is_inherited_by_name(table, name):
             message = f'cannot rename inherited constraint "{name}"'
         case _:
             return
@@ -137,11 +137,15 @@ def _check_only(table: Table, partitions: Sequence[Table], action: Message) -> N
             _is_nullable(it, column) for it in partitions for column in action.fields["columns"]
         ):
             message = "constraint must be added to child tables too"
+        case "rename_column" if table.find(name) is not None:
+            message = f'inherited column "{name}" must be renamed in child tables too'
+        case "rename_constraint" if any(it.name == name for it in table.checks):
+            message = f'inherited constraint "{name}" must be renamed in child tables too'
         case "validate_constraint":
             message = "constraint must be validated on child tables too"
         case "drop_column" | "set_type" | "drop_expression":
             message = "column must be changed in child tables too"
-        case "drop_constraint" if not _is_inherited_by_name(table, name):
+        case "drop_constraint" if not is_inherited_by_name(table, name):
             return
         case "drop_not_null" | "drop_constraint":
             message = (

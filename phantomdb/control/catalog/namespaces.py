@@ -27,10 +27,13 @@ from phantomdb.control.catalog.foreign_keys import (
     without_keys,
 )
 from phantomdb.control.catalog.roles.access import Access
+from phantomdb.control.catalog.roles.descriptor import Database
 from phantomdb.control.catalog.views import dependent_views
 
 #: The schema that every database has, and users may drop.
 PUBLIC = "public"
+#: Its OID, which is never that of its row.
+_PUBLIC_OID = 2200
 
 
 class DuplicateSchema(PhantomError, sqlstate="42P06"):
@@ -130,6 +133,9 @@ class RenameSchema:
     existing: tuple[Namespace | None, Namespace | None]
     related: tuple[Table, ...]
     types: tuple[UserType, ...]
+    #: The schema's current privileges.
+    access: Access
+    database: Database
 
     def decide(self, numbers: Sequence[int]) -> Decision:
         """Return the new descriptors. Raises `UndefinedSchema`, `DuplicateSchema`."""
@@ -143,12 +149,23 @@ class RenameSchema:
             return updated(*moved, replace(row, name=new))
 
         objects = updated(*moved).objects
-        made = replace(_next_version(new, taken, numbers[:1]), is_dropped=False, comment=None)
-        if row is not None:
-            made = replace(made, comment=row.comment, access=row.access)
-        objects[made.oid] = made
+        source = _next_version(old, row, numbers[1:])
+        made = _next_version(new, taken, numbers[:1])
+        objects[made.oid] = replace(
+            made, is_dropped=False, comment=source.comment, access=self.access
+        )
         objects |= _removal(old, row, numbers[1:])
-        return Decision(objects)
+        oids = (_PUBLIC_OID, made.oid) if old == PUBLIC else (source.oid, _PUBLIC_OID)
+        return Decision(objects | _move_defaults(self.database, *oids))
+
+
+def _move_defaults(database: Database, old: int, new: int | None) -> dict[int, Descriptor | None]:
+    """Give a schema's default privileges to its new OID, or drop them. Returns any changed row."""
+    defaults = [it for it in database.default_access if it.schema not in (old, new)]
+    if new is not None:
+        defaults += [replace(it, schema=new) for it in database.default_access if it.schema == old]
+    changed = replace(database, default_access=tuple(defaults))
+    return {} if changed == database else updated(changed).objects
 
 
 def _removal(
@@ -174,6 +191,7 @@ class DropSchema:
     cascades: bool
     existing: tuple[Namespace | None, ...]
     related: tuple[Table, ...]
+    database: Database
     #: The types inside, and the types elsewhere that are made of them.
     types: tuple[UserType, ...] = ()
 
@@ -201,6 +219,9 @@ class DropSchema:
                 notices.append(skipped(f'schema "{name}" does not exist'))
             else:
                 raise UndefinedSchema(f'schema "{name}" does not exist')
+        if PUBLIC in gone:
+            # The next schema of that name has the same OID.
+            dropped |= _move_defaults(self.database, _PUBLIC_OID, None)
         inside = [table for table in self.related if table.schema in gone]
         draft = Draft(self.related)
         inside = list({it.oid: it for table in inside for it in draft.tree(table)}.values())

@@ -160,8 +160,8 @@ def checked(parameters: Iterable[tuple[str, str]], known: Known) -> dict[str, st
 
 def with_checked_hints(table: Table) -> Table:
     """Check the parameters of a new table or view, and of its primary key."""
-    hints = []
+    hints = [hint for hint in table.hints if hint.column]  # LIKE has copied these.
     for of, known in ((TABLE_ITSELF, of_relation(table)), (PRIMARY_KEY, _OF_BTREE)):
-        written = ((hint.name, hint.value) for hint in table.hints if hint.of == of)
+        written = ((it.name, it.value) for it in table.hints if it.of == of and not it.column)
         hints += [Hint(of, 0, name, value) for name, value in checked(written, known).items()]
     return replace(table, hints=tuple(hints))

@@ -22,6 +22,7 @@ from phantomdb.control.catalog.decisions import (
 from phantomdb.control.catalog.descriptors import Check, Column, Namespace, SequenceOptions, Table
 from phantomdb.control.catalog.foreign_keys import has_unique_key
 from phantomdb.control.catalog.roles.access import Access
+from phantomdb.control.catalog.roles.descriptor import Database
 
 BIRDS = Table(
     20_000,
@@ -473,11 +474,12 @@ def test_a_change_that_the_core_does_not_write_is_a_bug() -> None:
 
 
 def test_the_public_schema_is_dropped_once_and_with_its_grants() -> None:
-    drop = dropping("drop_schema", names=["public", "public"])
+    database = Database(5, 0, "postgres", None, Access(10))
+    drop = dropping("drop_schema", names=["public", "public"], database=database)
     assert decide(drop, None, None, numbers=(5, 6)).objects == {
         5: Namespace(5, 1, "public", is_dropped=True)
     }
     said = Namespace(5, 3, "public", access=Access(20_001))
-    change = dropping("drop_schema", names=["public"])
+    change = dropping("drop_schema", names=["public"], database=database)
     [gone] = decoded(change, said).decide((9,)).objects.values()
     assert gone == Namespace(5, 4, "public", is_dropped=True)

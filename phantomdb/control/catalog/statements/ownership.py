@@ -40,9 +40,7 @@ def reassign_owned(context: Context, *, roles: tuple[RoleSpec, ...], newrole: Ro
     others = sorted({it.schema for it in owned if isinstance(it, Routine)} - schemas)
     context.require(*({"gives": {"schema": name, "owner": new.name}} for name in others))
 
-    # Writing the new owner makes a concurrent DROP ROLE wait, and then find its objects.
-    locked = [new] if owned and new.oid >= FIRST_USER_OID else []
-    return updated(*locked, *(_with_owner(it, new) for it in owned))
+    return updated(*(_with_owner(it, new) for it in owned))
 
 
 def _with_owner(owned: Descriptor, owner: Role) -> Descriptor:

@@ -126,4 +126,4 @@ class Decisions:
             logger.exception("a schema change could not be decided")
             self._node.fail_session(session, event, Undecided("the schema change failed"))
             return
-        self._node.change_schema(session, event, objects, decision.notices)
+        self._node.change_schema(session, event, objects, decision.notices, decision.steps)

@@ -26,6 +26,8 @@ pub struct Namespace {
     pub is_dropped: bool,
     /// Its owner and grants; `None` means the built-in defaults.
     pub access: Option<Access>,
+    /// The database of a temporary schema, unless an earlier release created it.
+    pub database: Option<u32>,
 }
 
 impl Namespace {
@@ -36,13 +38,15 @@ impl Namespace {
         &self,
         out: &mut Encoder<&mut Vec<u8>>,
     ) -> Result<(), minicbor::encode::Error<std::convert::Infallible>> {
-        out.array(8 + Self::OWN_FIELDS)?.u32(1)?.u32(self.oid)?.u32(self.version)?.u32(0)?;
+        let fields = 8 + Self::OWN_FIELDS + u64::from(self.database.is_some());
+        out.array(fields)?.u32(1)?.u32(self.oid)?.u32(self.version)?.u32(0)?;
         out.u32(CATALOG_SET)?.u8(super::object::NAMESPACE)?.str("")?.str(&self.name)?;
         match &self.comment {
             Some(comment) => out.str(comment)?,
             None => out.null()?,
         };
-        out.bool(self.is_dropped)?.encode(&self.access).map(drop)
+        out.bool(self.is_dropped)?.encode(&self.access)?;
+        self.database.map_or(Ok(()), |oid| out.u32(oid).map(drop))
     }
 
     pub(super) fn read(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
@@ -63,7 +67,8 @@ impl Namespace {
         };
         let is_dropped = input.bool()?;
         let access = input.decode()?;
-        skip(input, fields, 8 + Self::OWN_FIELDS)?;
-        Ok(Self { oid, version, name, comment, is_dropped, access })
+        let database = (fields > 8 + Self::OWN_FIELDS).then(|| input.u32()).transpose()?;
+        skip(input, fields, 8 + Self::OWN_FIELDS + u64::from(database.is_some()))?;
+        Ok(Self { oid, version, name, comment, is_dropped, access, database })
     }
 }

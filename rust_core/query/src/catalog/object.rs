@@ -217,8 +217,15 @@ mod tests {
     fn each_kind_comes_back_and_cut_ones_are_refused() {
         let name = "sales".to_owned();
         let comment = Some("what is sold".to_owned());
-        let namespace =
-            Namespace { oid: 16_500, version: 3, name, comment, is_dropped: false, access: None };
+        let namespace = Namespace {
+            oid: 16_500,
+            version: 3,
+            name,
+            comment,
+            is_dropped: false,
+            access: None,
+            database: None,
+        };
         let access = Some(Access::of(20_000));
         let silent = Namespace { comment: None, is_dropped: true, access, ..namespace.clone() };
         let membership = Membership { role: 10, is_admin: true, grantor: 10 };

@@ -21,6 +21,8 @@ pub struct Delegated {
     pub session: SessionNames,
     /// The relations or routines that it names, as found along the search path.
     pub names: Vec<TableName>,
+    /// The roles that it drops.
+    pub dropped_roles: Vec<String>,
     /// A database that must have no sessions.
     pub unused_database: Option<String>,
     /// The value of PASSWORD, unless it is NULL.

@@ -124,6 +124,8 @@ pub struct CreateIndex {
     pub if_not_exists: bool,
     /// CONCURRENTLY: the statement cannot run inside a transaction block.
     pub is_concurrent: bool,
+    /// ON ONLY: the partitions get no such index.
+    pub is_only: bool,
 }
 
 /// A new index, which may back a UNIQUE constraint.
@@ -516,7 +518,8 @@ impl SchemaChange {
         contents
     }
 
-    /// The tables with a default that names a relation which may be dropped, and those relations.
+    /// The tables with a default that names a relation which may be dropped, and the relations that defaults or
+    /// routines name.
     fn resting_on_relations<'c>(&self, catalog: &'c CatalogSnapshot) -> Vec<&'c Table> {
         let drops_column = |action: &Action| matches!(action, Action::DropColumn { .. });
         let (names, schemas): (&[TableName], &[String]) = match self {
@@ -543,7 +546,14 @@ impl SchemaChange {
         candidates.extend(catalog.find_any(candidates.iter().copied().map(Term::DependsOn)));
         candidates.extend(catalog.find_any(schemas.iter().cloned().map(Term::Schema)));
 
-        let mut found = Vec::new();
+        // A routine may name such a sequence.
+        let relations =
+            candidates.iter().filter_map(|oid| catalog.table_by_oid(*oid)).map(|it| &**it);
+        let has_routine = |relation: &&Table| {
+            catalog.find(Term::DependsOn(relation.oid)).any(|oid| catalog.routine(oid).is_some())
+        };
+        let mut found: Vec<&Table> = relations.filter(may_go).filter(has_routine).collect();
+
         for table in catalog.dependent_tables(candidates) {
             let drawn = table.columns.iter().filter_map(Column::sequence);
             // A table's own sequences are dropped with it.

@@ -2,7 +2,9 @@
 //! tables.
 
 use phantom_base::{Error, Result, Set, sqlstate};
-use phantom_query::catalog::{CatalogSnapshot, Check, Column, Object, Table, Term, UserType};
+use phantom_query::catalog::{
+    CatalogSnapshot, Check, Column, FIRST_USER_OID, Object, Table, Term, UserType,
+};
 
 use super::{Action, AlterDomain, SchemaChange, TableName};
 
@@ -128,7 +130,7 @@ impl UserTypeChange {
 
 impl SchemaChange {
     /// The objects that the change locks before it looks for dependents: affected schemas,
-    /// dropped types and changed routines.
+    /// dropped types and roles, and changed routines.
     pub fn taken(&self, catalog: &CatalogSnapshot) -> Vec<Object> {
         let schemas = self.moved_schemas().iter().filter_map(|name| catalog.namespace(name));
         let schemas = schemas.map(|it| (**it).clone().into());
@@ -138,14 +140,30 @@ impl SchemaChange {
         };
         let routines = self.named_routines(catalog).into_iter().filter(|_| self.takes_first());
         let routines = routines.map(|it| (**it).clone().into());
-        schemas.chain(types.into_iter().map(|it| it.clone().into())).chain(routines).collect()
+        let roles = self.dropped_roles().iter().filter_map(|name| catalog.role(name));
+        let roles = roles.filter(|it| it.oid >= FIRST_USER_OID).map(|it| (**it).clone().into());
+        schemas
+            .chain(types.into_iter().map(|it| it.clone().into()))
+            .chain(routines)
+            .chain(roles)
+            .collect()
+    }
+
+    fn dropped_roles(&self) -> &[String] {
+        match self {
+            Self::Delegated(statement) => &statement.dropped_roles,
+            _ => &[],
+        }
     }
 
     /// Whether `taken` can return any object.
     pub fn takes_first(&self) -> bool {
         let has_types = matches!(self, Self::UserType(change) if change.reaches_columns());
         let has_routines = matches!(self, Self::Routine(change) if !change.targets.is_empty());
-        has_types || has_routines || !self.moved_schemas().is_empty()
+        has_types
+            || has_routines
+            || !self.moved_schemas().is_empty()
+            || !self.dropped_roles().is_empty()
     }
 
     /// The types in the schemas that it moves or drops.

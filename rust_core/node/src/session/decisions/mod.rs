@@ -50,12 +50,22 @@ pub struct SessionEvent {
     pub body: Vec<u8>,
 }
 
+/// The control plane's decision on a schema change.
+pub struct Decision {
+    /// The new descriptors of changed objects; `None` if dropped.
+    objects: OwnObjects,
+    /// Notices for the client.
+    notices: Vec<Error>,
+    /// The statements that repeat the change on partitions.
+    steps: Vec<String>,
+}
+
 /// A decision of the control plane.
 pub enum Answer {
     /// The route of a query, and its distributed plan if that was requested.
     Plan(Route, Option<Vec<u8>>),
-    /// The new descriptors of changed objects (`None` if dropped), and notices for the client.
-    Change(OwnObjects, Vec<Error>),
+    /// The result of a schema change.
+    Change(Decision),
     /// The look-ups without which a delegated statement cannot be decided.
     Lookups(Vec<Lookup>),
     /// The rows that a function returns, and notices for the client.
@@ -66,14 +76,14 @@ pub enum Answer {
     Failed(Error),
 }
 
-/// Decodes an answer: [0, plan] | [1, [[oid, descriptor | null]..], [error..]] | [2, error] |
+/// Decodes an answer: [0, plan] | [1, [[oid, descriptor | null]..], [error..], [step..]?] | [2, error] |
 /// [7, [[text | null..]..], [error..]] | [8, program] | [9, look-ups]
 ///
 /// # Errors
 /// If the bytes are malformed.
 pub fn decode_answer(bytes: &[u8]) -> Result<Answer, minicbor::decode::Error> {
     let mut input = Decoder::new(bytes);
-    input.array()?;
+    let fields = input.array()?;
     Ok(match input.u8()? {
         0 => decode_plan(input.bytes()?)?,
         1 => {
@@ -81,7 +91,9 @@ pub fn decode_answer(bytes: &[u8]) -> Result<Answer, minicbor::decode::Error> {
             for _ in 0..input.array()?.unwrap_or(0) {
                 objects.push(decode_object(&mut input)?);
             }
-            Answer::Change(objects, decode_notices(&mut input)?)
+            let notices = decode_notices(&mut input)?;
+            let steps = if fields == Some(4) { input.decode()? } else { Vec::new() };
+            Answer::Change(Decision { objects, notices, steps })
         }
         7 => Answer::Called(input.decode()?, decode_notices(&mut input)?),
         8 => Answer::Compiled(input.str()?.to_owned()),

@@ -4,12 +4,14 @@
 use phantom_base::{Error, Map, Result, Set, sqlstate};
 use phantom_mvcc::Mode;
 use phantom_mvcc::key::RelationId;
-use phantom_query::catalog::{Access, CatalogSnapshot, NO_COLOCATION, Object, Table};
+use phantom_query::catalog::{
+    Access, CatalogSnapshot, FIRST_USER_OID, NO_COLOCATION, Object, Role, Table,
+};
 use phantom_replication::features::TABLE_QUEUES;
 use phantom_txn::catalog::{OwnObjects, name_key, number_key};
 use phantom_txn::leader::work::{Expected, RowPut};
 use phantom_txn::span::TableLocking;
-use phantom_types::SCHEMAS;
+use phantom_types::{SCHEMAS, is_temporary};
 
 /// The writes for changed objects of a database: for each, its schema key (conditional on the old version),
 /// its descriptor and its names.
@@ -22,7 +24,9 @@ pub fn puts(
     role: u32,
 ) -> Result<Vec<RowPut>> {
     set_owners(catalog, &mut objects, role);
+    set_databases(catalog, &mut objects);
     let mut puts = held(catalog, &objects)?;
+    puts.extend(held_roles(catalog, &objects)?);
     for (oid, object) in objects {
         let old = catalog.object_by_oid(oid);
         let version = old.as_ref().map_or(0, Object::version);
@@ -56,8 +60,12 @@ pub fn puts(
             puts.push(put(RelationId::NAMES, gone.clone(), None, Expected::Anything));
         }
         for new in after.difference(&before) {
-            let number = u64::from(oid).to_be_bytes().to_vec();
-            puts.push(put(RelationId::NAMES, new.clone(), Some(number), Expected::Row(None)));
+            puts.push(put(
+                RelationId::NAMES,
+                new.clone(),
+                Some(name_value(oid)),
+                Expected::Row(None),
+            ));
         }
     }
     Ok(puts)
@@ -109,6 +117,14 @@ pub fn emptied<'o>(catalog: &CatalogSnapshot, oids: impl Iterator<Item = &'o u32
 /// Sets the owner of new objects: the creating role or, for a column's sequence, the table's owner.
 fn set_owners(catalog: &CatalogSnapshot, objects: &mut OwnObjects, role: u32) {
     for (oid, object) in objects {
+        // A dropped `public` keeps its row, but is created again like any other schema.
+        if let Some(Object::Namespace(schema)) = object
+            && !schema.is_dropped
+            && catalog.namespace_by_oid(*oid).is_some_and(|old| old.is_dropped)
+        {
+            schema.access.get_or_insert_with(|| catalog.database().access_of_new("n", role, None));
+        }
+
         let Some(object) = object.as_mut().filter(|_| catalog.object_by_oid(*oid).is_none()) else {
             continue;
         };
@@ -134,13 +150,36 @@ fn set_owners(catalog: &CatalogSnapshot, objects: &mut OwnObjects, role: u32) {
     }
 }
 
+/// Records the database of each temporary schema, which its name does not show.
+fn set_databases(catalog: &CatalogSnapshot, objects: &mut OwnObjects) {
+    for (oid, object) in objects {
+        if let Some(Object::Namespace(schema)) = object
+            && is_temporary(&schema.name)
+        {
+            let old = catalog.namespace_by_oid(*oid);
+            schema.database = old.map_or(Some(catalog.database().oid), |it| it.database);
+        }
+    }
+}
+
 fn put(relation: RelationId, key: Vec<u8>, value: Option<Vec<u8>>, expected: Expected) -> RowPut {
     let relation = u64::from(relation.set) << 32 | u64::from(relation.number);
     RowPut { relation, key, value, expected }
 }
 
+/// The writes that lock an object against those who would start to depend on it.
+pub fn locking_puts(object: &Object) -> Vec<RowPut> {
+    let mut puts = vec![schema_put(object)];
+    if let Object::Role(role) = object {
+        let value = Some(name_value(role.oid));
+        let key = name_key(Role::SCHEMA, &role.name);
+        puts.push(put(RelationId::NAMES, key, value.clone(), Expected::Row(value)));
+    }
+    puts
+}
+
 /// A conditional write of an object's schema key with its current value, which serves to lock the key.
-pub fn schema_put(object: &Object) -> RowPut {
+fn schema_put(object: &Object) -> RowPut {
     let relation = RelationId::schema(object.colocation());
     let value = schema_value(object);
     put(relation, number_key(object.oid()), Some(value.clone()), Expected::Row(Some(value)))
@@ -192,6 +231,52 @@ fn held(catalog: &CatalogSnapshot, objects: &OwnObjects) -> Result<Vec<RowPut>> 
     Ok(held.collect())
 }
 
+/// Locks for the roles that objects start to name. They are on the roles' names, so that ALTER ROLE and changes of
+/// membership do not wait.
+///
+/// # Errors
+/// `42704` if one has been dropped.
+fn held_roles(catalog: &CatalogSnapshot, objects: &OwnObjects) -> Result<Vec<RowPut>> {
+    let mut held: Set<u32> = Set::new();
+    for object in objects.iter().filter_map(|(_, object)| object.as_ref()) {
+        let before = catalog.object_by_oid(object.oid()).as_ref().map(roles_of).unwrap_or_default();
+        held.extend(roles_of(object).difference(&before));
+    }
+
+    let lock = |oid: u32| {
+        let role = catalog.role_by_oid(oid).ok_or_else(|| {
+            Error::new(
+                sqlstate::UNDEFINED_OBJECT,
+                "a role that the statement needs was concurrently dropped",
+            )
+        })?;
+        let key = name_key(Role::SCHEMA, &role.name);
+        Ok(put(RelationId::NAMES, key, None, Expected::Held(name_value(oid))))
+    };
+    held.into_iter().filter(|oid| *oid >= FIRST_USER_OID).map(lock).collect()
+}
+
+/// The roles that an object names as its owner, as grantees or in policies.
+fn roles_of(object: &Object) -> Set<u32> {
+    let accesses: Vec<&Access> = match object {
+        Object::Table(it) => vec![&it.access],
+        Object::UserType(it) => vec![&it.access],
+        Object::Routine(it) => vec![&it.access],
+        Object::Namespace(it) => it.access.iter().collect(),
+        Object::Database(database) => {
+            database.default_access.iter().map(|it| &it.access).chain([&database.access]).collect()
+        }
+        Object::Role(_) => Vec::new(),
+    };
+    let grants = accesses.iter().flat_map(|access| access.grants.iter().flatten());
+    let policies = object.table().into_iter().flat_map(|table| &table.security.policies);
+
+    let mut roles: Set<u32> = accesses.iter().map(|access| access.owner).collect();
+    roles.extend(grants.map(|grant| grant.grantee));
+    roles.extend(policies.flat_map(|policy| &policy.roles));
+    roles
+}
+
 /// The OIDs of the types, row types and routines that an object uses.
 fn dependencies(object: &Object) -> Set<u32> {
     match object {
@@ -205,6 +290,11 @@ fn dependencies(object: &Object) -> Set<u32> {
 /// The value stored under an object's schema key.
 fn schema_value(object: &Object) -> Vec<u8> {
     phantom_txn::catalog::schema_value(object.oid(), object.version())
+}
+
+/// The value stored under each of an object's names.
+fn name_value(oid: u32) -> Vec<u8> {
+    u64::from(oid).to_be_bytes().to_vec()
 }
 
 /// The keys of the names that an object takes.

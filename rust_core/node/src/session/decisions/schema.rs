@@ -5,7 +5,7 @@
 //! - The control plane receives the named descriptors as the transaction sees them, and returns the new ones.
 //! - A change that moves or drops a schema's contents locks the schema first, and only then lists them.
 //!   Creating a table takes a shared lock on its schema until the transaction ends. The same holds between
-//!   dropping a type and adding a column of that type.
+//!   dropping a type and adding a column of that type, and between dropping a role and naming it in an object.
 //! - New indexes and moved rows of large tables are filled first (`backfill`).
 //! - The descriptors are written under locks, on the condition that the objects are unchanged. Otherwise the
 //!   statement starts again.
@@ -23,8 +23,8 @@ use phantom_replication::features::{
     CACHE, CONSTRAINTS, DATABASES, ENUMERATIONS, FORMULAS, LSNS, ROUTINES, SEARCH, SHARDS,
 };
 use phantom_replication::require_features;
-use phantom_sql::schema::SchemaChange;
 use phantom_sql::schema::message::encode_request;
+use phantom_sql::schema::{SchemaChange, Step};
 use phantom_sql::statement::{Body, Planned, Prepared};
 use phantom_txn::catalog::{Catalog, OwnObjects};
 use phantom_txn::leader::work::{Call, Query, RowPut, Work};
@@ -40,10 +40,11 @@ use super::super::roles::rights::role_of;
 use super::super::slow::Wait;
 use super::super::state::{PendingStatement, Procedure, Session, Stage};
 use super::super::{SessionId, Sessions, TxnServices};
+use super::Decision;
 use super::backfill::{Filling, changed_tables};
 use super::change::{Change, ChangeStep, Enforcement};
 use super::cursors::check_unused;
-use super::rows::{emptied, puts, schema_put, shard_puts, table_locking};
+use super::rows::{emptied, locking_puts, puts, shard_puts, table_locking};
 
 impl Sessions {
     /// Starts a session's schema change by waiting for the newest catalog.
@@ -65,9 +66,9 @@ impl Sessions {
         let Some(statement) = running.statement.clone() else { return };
         let Body::Schema(change) = &statement.body else { return };
 
-        // First lock the schemas and types whose dependents it moves or drops. Rewriting a key with its own value
+        // First lock the schemas, types and roles whose dependents concern it. Rewriting a key with its own value
         // waits for all its holders, and then locks it exclusively.
-        let puts: Vec<RowPut> = change.taken(&catalog).iter().map(schema_put).collect();
+        let puts: Vec<RowPut> = change.taken(&catalog).iter().flat_map(locking_puts).collect();
         if !puts.is_empty() && running.procedure.change().is_none() {
             running.procedure = Procedure::SchemaChange(Box::new(Change::locking_schemas()));
             return self.send_work(services, id, self.catalog.group(), Work::WriteRows(puts));
@@ -101,12 +102,7 @@ impl Sessions {
         if !session.pg.replace_steps([change.steps(), of_partitions].concat())
             && !of_partitions.is_empty()
         {
-            let message = "could not serialize access due to a concurrent change of partitions";
-            return self.fail_running(
-                services,
-                id,
-                Error::new(sqlstate::SERIALIZATION_FAILURE, message),
-            );
+            return self.fail_running(services, id, partitions_changed());
         }
 
         // Check privileges, and send the request.
@@ -130,10 +126,9 @@ impl Sessions {
         &mut self,
         services: &mut TxnServices<'_>,
         id: SessionId,
-        objects: OwnObjects,
-        notices: &[Error],
+        decision: Decision,
     ) {
-        match self.live[id].accept_decision(services, &self.catalog, objects, notices) {
+        match self.live[id].accept_decision(services, &self.catalog, decision) {
             Ok(Some(step)) => self.run_change_step(services, id, step),
             Ok(None) => {}
             Err(error) => self.fail_running(services, id, error),
@@ -215,9 +210,9 @@ impl Session {
         &mut self,
         services: &mut TxnServices<'_>,
         applied: &Catalog,
-        objects: OwnObjects,
-        notices: &[Error],
+        decision: Decision,
     ) -> Result<Option<ChangeStep>> {
+        let Decision { objects, notices, steps } = decision;
         let filling = Filling::of(applied, services, self);
         let Some(running) = self.running.as_mut() else { return Ok(None) };
         let body = running.statement.as_ref().map(|statement| &statement.body);
@@ -236,7 +231,12 @@ impl Session {
         if let Err(refused) = require_features(needed, services.leaders.common_features()) {
             return Err(refused.to_client_error());
         }
-        change.add_notices(notices);
+        change.add_notices(&notices);
+        if !steps.is_empty()
+            && !self.pg.replace_steps(with_bound_steps(running.statement.as_deref(), steps))
+        {
+            return Err(partitions_changed());
+        }
 
         // Find the work that precedes and follows the write.
         self.has_changed_prefixes |= needs_barrier(&catalog, &objects);
@@ -338,6 +338,21 @@ impl Session {
     pub(in crate::session) fn committed_change(&mut self) -> Option<&mut Change> {
         self.running.as_mut()?.procedure.change_mut().filter(|change| change.is_committed())
     }
+}
+
+fn partitions_changed() -> Error {
+    let message = "could not serialize access due to a concurrent change of partitions";
+    Error::new(sqlstate::SERIALIZATION_FAILURE, message)
+}
+
+/// The steps that the binder has written for a change, and then those of the control plane.
+fn with_bound_steps(statement: Option<&Prepared>, decided: Vec<String>) -> Vec<Step> {
+    let mut steps = Vec::new();
+    if let Some(Prepared { body: Body::Schema(change), partition_steps, .. }) = statement {
+        steps.extend(change.steps().iter().chain(partition_steps.iter().flatten()).cloned());
+    }
+    steps.extend(decided.into_iter().map(Step::of));
+    steps
 }
 
 /// Whether a change concerns partitions, and a table that it was bound to has appeared or changed.

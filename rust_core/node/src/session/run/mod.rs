@@ -479,7 +479,7 @@ impl Sessions {
                 }
                 self.follow(services, id, route);
             }
-            Answer::Change(tables, notices) => self.write_change(services, id, tables, &notices),
+            Answer::Change(decision) => self.write_change(services, id, decision),
             Answer::Lookups(wanted) => match super::decisions::lookups::answer(session, &wanted) {
                 Ok(body) => self.ask(id, "schema", body),
                 Err(error) => self.fail_running(services, id, error),

@@ -99,7 +99,11 @@ pub(in crate::bind) fn rename(
             let action = Action::RenameConstraint(rename.subname.clone(), rename.newname.clone());
             let names = vec![name, new];
             let (bound, if_exists) = (bound_to(binder, &names), rename.missing_ok);
-            let alter = AlterTable { if_exists, ..AlterTable::only(names, bound, action) };
+            let alter = AlterTable {
+                if_exists,
+                is_only: !range.inh,
+                ..AlterTable::only(names, bound, action)
+            };
             return Ok(Body::Schema(SchemaChange::AlterTable(alter)));
         }
         _ => {}
@@ -121,7 +125,12 @@ pub(in crate::bind) fn rename(
         Action::Rename(rename.newname.clone())
     };
     let (bound, if_exists) = (bound_to(binder, &names), rename.missing_ok);
-    let alter = AlterTable { specified, if_exists, ..AlterTable::only(names, bound, action) };
+    let alter = AlterTable {
+        specified,
+        if_exists,
+        is_only: !range.inh,
+        ..AlterTable::only(names, bound, action)
+    };
     Ok(Body::Schema(SchemaChange::AlterTable(alter)))
 }
 

@@ -8,6 +8,7 @@ use phantom_base::{Error, Result, sqlstate};
 use phantom_query::catalog::Routine;
 use phantom_types::{Datum, NO_TYPMOD, TypeId, format};
 
+use super::like::is_composite_type;
 use super::routine::{Consulted, RoutineKind, lookup};
 use crate::bind::access::check_usage;
 use crate::bind::utility::setting_words;
@@ -96,6 +97,13 @@ pub(super) fn statement(binder: &mut Binder<'_>, node: &Node) -> Result<Option<B
             bound.names = take_granted(binder, grant)?;
         }
         Node::CommentStmt(it) => bound.names.extend(commented_relation(binder, it)?),
+        Node::DropRoleStmt(it) => {
+            for role in &it.roles {
+                if let Some(Node::RoleSpec(role)) = &role.node {
+                    bound.dropped_roles.push(role.rolename.clone());
+                }
+            }
+        }
         // FORCE is the only option.
         Node::DropdbStmt(it) if it.options.is_empty() => {
             bound.unused_database = unless_current(&it.dbname);
@@ -211,6 +219,13 @@ fn commented_relation(
     let mut names = strings_of(&list.items);
     if matches!(comment.objtype(), ObjectType::ObjectColumn | ObjectType::ObjectTabconstraint) {
         names.pop();
+    }
+    if comment.objtype() == ObjectType::ObjectColumn
+        && objects::existing_relation(binder, &names).is_err()
+        && let Some((name, qualifiers)) = names.split_last()
+        && is_composite_type(binder, qualifiers.last().copied().unwrap_or_default(), name)
+    {
+        return Err(Error::unsupported("COMMENT ON COLUMN of a composite type"));
     }
     let table = match comment.objtype() {
         ObjectType::ObjectIndex => objects::indexed_table(binder, &names)?,

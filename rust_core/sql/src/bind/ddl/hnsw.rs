@@ -163,6 +163,7 @@ pub(super) fn create_hnsw(binder: &mut Binder<'_>, create: &protobuf::IndexStmt)
         over: None,
         if_not_exists: create.if_not_exists,
         is_concurrent: create.concurrent,
+        is_only: create.relation.as_ref().is_some_and(|it| !it.inh),
     };
     Ok(Body::Schema(SchemaChange::CreateIndex(create)))
 }

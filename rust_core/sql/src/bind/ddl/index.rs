@@ -113,6 +113,7 @@ pub(in crate::bind) fn create_index(
         over,
         if_not_exists: create.if_not_exists,
         is_concurrent: create.concurrent,
+        is_only: create.relation.as_ref().is_some_and(|it| !it.inh),
     };
     Ok(Body::Schema(SchemaChange::CreateIndex(create)))
 }

@@ -1,9 +1,8 @@
-//! Keeps partitions like their parents, by steps that follow a schema change.
+//! The steps for partitions that repeat, compare or evaluate expressions.
 //!
-//! A change of columns, or a drop, is repeated on each partition. After an addition, each partition gets the step
-//! `ALTER TABLE partition INHERIT parent`, whose own steps add whatever it lacks. Steps have steps in turn, so
-//! they reach all levels. The control plane refuses the changes that would make a partition differ from its parent
-//! (`phantomdb/control/catalog/inheritance.py`).
+//! A change of columns, a drop or a new trigger is repeated on each partition. The steps of
+//! `ALTER TABLE partition INHERIT parent` add whatever a partition lacks. The control plane writes that statement
+//! and all other steps (`phantomdb/control/catalog/partition_steps.py`).
 
 use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, AlterTableCmd, AlterTableType as At, ConstrType};
@@ -46,7 +45,6 @@ fn repeated(mut node: Node, table: &Table) -> Result<Step> {
     match &mut node {
         Node::IndexStmt(it) => (it.relation, it.idxname) = (relation, String::new()),
         Node::CreateTrigStmt(it) => it.relation = relation,
-        Node::RenameStmt(it) => it.relation = relation,
         Node::AlterTableStmt(it) => it.relation = relation,
         _ => return Err(Error::internal("a statement of this kind is not repeated")),
     }
@@ -63,10 +61,6 @@ fn altering(table: &Table, commands: Vec<AlterTableCmd>) -> Result<Step> {
         Node::AlterTableStmt(protobuf::AlterTableStmt { cmds, objtype, ..Default::default() }),
         table,
     )
-}
-
-fn inheriting(child: &Table, parent: &Table) -> Step {
-    Step::of(format!("ALTER TABLE {} INHERIT {}", name_of(child), name_of(parent)))
 }
 
 /// The step that distributes a local partition like its parent, unless that is local too.
@@ -86,10 +80,6 @@ fn distributing(table: &Table, parent: &Table) -> Option<Step> {
 
 fn row_triggers(table: &Table) -> impl Iterator<Item = &Trigger> {
     table.triggers.iter().filter(|it| it.is_for_each_row)
-}
-
-fn dropping_trigger(name: &str, table: &Table) -> Step {
-    Step::of(format!("DROP TRIGGER IF EXISTS {} ON {}", quoted(name), name_of(table)))
 }
 
 /// The steps for the partitions that a schema change concerns; `None` if it names no table of a partition tree.
@@ -135,7 +125,6 @@ pub(in crate::bind) fn steps(
             _ if at > 0 || table.name != *name => Vec::new(),
             (SchemaChange::AlterTable(alter), _) => family.alter(&alter.actions, node)?,
             (SchemaChange::Trigger(change), _) => family.trigger(change, node)?,
-            (_, Node::IndexStmt(create)) => family.create_index(create)?,
             _ => Vec::new(),
         });
     }
@@ -150,18 +139,6 @@ struct Family<'c> {
 }
 
 impl Family<'_> {
-    fn each(&self, step: impl Fn(&Table) -> Result<Step>) -> Result<Vec<Step>> {
-        self.catalog.partitions(self.table).into_iter().map(|it| step(it)).collect()
-    }
-
-    fn create_index(&self, create: &protobuf::IndexStmt) -> Result<Vec<Step>> {
-        if create.relation.as_ref().is_some_and(|it| it.inh) {
-            self.each(|it| Ok(inheriting(it, self.table)))
-        } else {
-            Ok(Vec::new())
-        }
-    }
-
     fn drop_index(&self, name: &str, drop: &Drop) -> Vec<Step> {
         let cascade = if drop.cascades { " CASCADE" } else { "" };
         let steps = self.catalog.partitions(self.table).into_iter().filter_map(|it| {
@@ -174,21 +151,11 @@ impl Family<'_> {
         steps.collect()
     }
 
-    fn trigger(
-        &self,
-        TriggerChange { name, action, .. }: &TriggerChange,
-        node: &Node,
-    ) -> Result<Vec<Step>> {
-        let is_row_trigger = row_triggers(self.table).any(|it| it.name == *name);
-        match action {
+    fn trigger(&self, change: &TriggerChange, node: &Node) -> Result<Vec<Step>> {
+        match &change.action {
             TriggerAction::Create { trigger, .. } if trigger.is_for_each_row => {
-                self.each(|it| repeated(node.clone(), it))
-            }
-            TriggerAction::Rename(_) if is_row_trigger => {
-                self.each(|it| repeated(node.clone(), it))
-            }
-            TriggerAction::Drop(_) | TriggerAction::Create { .. } if is_row_trigger => {
-                self.each(|it| Ok(dropping_trigger(name, it)))
+                let partitions = self.catalog.partitions(self.table);
+                partitions.into_iter().map(|it| repeated(node.clone(), it)).collect()
             }
             _ => Ok(Vec::new()),
         }
@@ -196,21 +163,7 @@ impl Family<'_> {
 
     fn alter(&self, actions: &[Action], node: &Node) -> Result<Vec<Step>> {
         let alter = match (actions, node) {
-            ([Action::SetPartition(oid, place)], _) => {
-                let child = self.catalog.table_by_oid(*oid).expect("the binder found it");
-                return Ok(match place {
-                    Some(_) => [self.probes(*oid), vec![inheriting(child, self.table)]].concat(),
-                    None => row_triggers(self.table)
-                        .map(|it| dropping_trigger(&it.name, child))
-                        .collect(),
-                });
-            }
-            ([Action::RenameConstraint(name, _)], _) if !self.is_inherited_by_name(name) => {
-                return Ok(Vec::new());
-            }
-            ([Action::RenameColumn(..) | Action::RenameConstraint(..)], _) => {
-                return self.each(|it| repeated(node.clone(), it));
-            }
+            ([Action::SetPartition(oid, Some(_))], _) => return Ok(self.probes(*oid)),
             (_, Node::AlterTableStmt(alter)) => alter,
             _ => return Ok(Vec::new()),
         };
@@ -226,15 +179,7 @@ impl Family<'_> {
         if alter.relation.as_ref().is_some_and(|it| !it.inh) {
             return Ok(Vec::new());
         }
-        let adds = actions.iter().any(|it| {
-            matches!(
-                it,
-                Action::AddCheck(_)
-                    | Action::AddIndex(_)
-                    | Action::AddKey { .. }
-                    | Action::AddForeignKey(_)
-            )
-        });
+
         let mut steps = Vec::new();
         for child in self.catalog.partitions(self.table) {
             let own: Vec<_> =
@@ -242,14 +187,8 @@ impl Family<'_> {
             if !own.is_empty() {
                 steps.push(altering(child, own)?);
             }
-            steps.extend(adds.then(|| inheriting(child, self.table)));
         }
         Ok(steps)
-    }
-
-    fn is_inherited_by_name(&self, constraint: &str) -> bool {
-        self.table.checks.iter().any(|it| it.name == constraint)
-            || self.table.foreign_keys.iter().any(|it| it.name == constraint)
     }
 
     /// The command that a partition must repeat, if any.

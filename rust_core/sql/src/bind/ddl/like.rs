@@ -5,7 +5,8 @@ use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
 use phantom_query::catalog::system::numbers::{CLASSES, CONSTRAINTS};
 use phantom_query::catalog::{
-    Column, ColumnDefault, Comment, Identity, Index, KeyExpression, REGCLASS_CAST, Sequence, Table,
+    Column, ColumnDefault, Comment, Hint, Identity, Index, KeyExpression, REGCLASS_CAST, Sequence,
+    Table,
 };
 
 use super::column::{Constraints, Key};
@@ -18,26 +19,32 @@ use crate::schema::{CreateTable, NewIndex, NewIndexKey};
 #[derive(Clone, Copy)]
 enum Including {
     Comments = 1,
+    Compression = 1 << 1,
     Constraints = 1 << 2,
     Defaults = 1 << 3,
     Generated = 1 << 4,
     Identity = 1 << 5,
     Indexes = 1 << 6,
+    Storage = 1 << 8,
 }
 
 /// The clause that copies the columns and CHECK constraints of its parent to a new partition.
 pub(super) fn of_parent(parent: &protobuf::RangeVar) -> protobuf::Node {
-    let options =
-        Including::Constraints as u32 | Including::Defaults as u32 | Including::Generated as u32;
+    let options = Including::Constraints as u32
+        | Including::Defaults as u32
+        | Including::Generated as u32
+        | Including::Storage as u32
+        | Including::Compression as u32;
     let clause =
         protobuf::TableLikeClause { relation: Some(parent.clone()), options, ..Default::default() };
     protobuf::Node { node: Some(protobuf::node::Node::TableLikeClause(clause)) }
 }
 
-fn is_composite_type(binder: &Binder<'_>, range: &protobuf::RangeVar) -> bool {
-    let ty = match range.schemaname.as_str() {
-        "" => binder.user_type_on_path(&range.relname),
-        schema => binder.user_type_in(schema, &range.relname),
+/// Whether a name is that of a composite type. Without a schema, it is found along the search path.
+pub(super) fn is_composite_type(binder: &Binder<'_>, schema: &str, name: &str) -> bool {
+    let ty = match schema {
+        "" => binder.user_type_on_path(name),
+        schema => binder.user_type_in(schema, name),
     };
     ty.is_some_and(phantom_types::TypeId::is_composite)
 }
@@ -62,7 +69,7 @@ pub(in crate::bind) fn like(
     // The source may be a view, but not a sequence.
     let source = match binder.relation(&range.schemaname, &range.relname) {
         Some(other) if other.kind() != "table" => other,
-        None if is_composite_type(binder, range) => {
+        None if is_composite_type(binder, &range.schemaname, &range.relname) => {
             return Err(binder.unsupported(range.location, "LIKE of a composite type"));
         }
         _ => binder.look_up(range)?,
@@ -84,10 +91,18 @@ pub(in crate::bind) fn like(
         add_column(table, like.column(column), identity)?;
         table.comments.extend(like.comment((CLASSES, like.source.oid, attnum), 0));
     }
+    table.hints.extend(like.column_hints());
 
     if like.has(Including::Indexes) && !like.source.primary_key.is_empty() {
         let columns = like.source.primary_key.iter().map(|at| like.name(*at)).collect();
-        found.keys.push(Key { columns, location: -1, is_primary: true, ..Key::default() });
+        let parameters = like.parameters(Hint::PRIMARY_KEY);
+        found.keys.push(Key {
+            columns,
+            parameters,
+            location: -1,
+            is_primary: true,
+            ..Key::default()
+        });
     }
     Ok(like)
 }
@@ -131,6 +146,22 @@ impl Like {
         Column { default, generated, missing: None, ..column.clone() }
     }
 
+    /// The storage modes and compression methods of the new columns.
+    fn column_hints(&self) -> impl Iterator<Item = Hint> {
+        let is_copied = |hint: &&Hint| match hint.name.as_str() {
+            Hint::STORAGE => self.has(Including::Storage),
+            Hint::COMPRESSION => self.has(Including::Compression),
+            _ => false,
+        };
+        let copied = self.source.hints.iter().filter(is_copied);
+        copied.map(|hint| Hint { column: self.number(hint.column), ..hint.clone() })
+    }
+
+    /// The storage parameters of an index of the source.
+    fn parameters(&self, index: u32) -> Vec<(String, String)> {
+        self.source.parameters(index, 0).map(|it| (it.name.clone(), it.value.clone())).collect()
+    }
+
     fn index(&self, index: &Index) -> NewIndex {
         let number = |attnum| self.number(attnum);
         let keys = index.keys.iter().map(|key| NewIndexKey {
@@ -143,11 +174,7 @@ impl Like {
             ..expression.clone()
         });
         NewIndex {
-            parameters: self
-                .source
-                .parameters(index.oid, 0)
-                .map(|it| (it.name.clone(), it.value.clone()))
-                .collect(),
+            parameters: self.parameters(index.oid),
             name: String::new(),
             keys: keys.collect(),
             is_unique: index.is_unique,

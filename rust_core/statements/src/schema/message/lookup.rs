@@ -202,7 +202,12 @@ fn descriptors<'a, T: Clone + Into<Object> + 'a>(
 
 fn with_terms(catalog: &CatalogSnapshot, terms: impl Iterator<Item = Term>) -> Found<'_> {
     let objects = catalog.find_any(terms).into_iter().filter_map(|oid| catalog.object_by_oid(oid));
-    Found::Descriptors(objects.map(|it| Bytes(it.encode())).collect())
+    // A catalog also has the temporary objects of other databases.
+    let is_here = |object: &Object| {
+        let database = object.schema().and_then(|name| catalog.namespace(name)?.database);
+        database.is_none_or(|oid| oid == catalog.database().oid)
+    };
+    Found::Descriptors(objects.filter(is_here).map(|it| Bytes(it.encode())).collect())
 }
 
 fn schema<'a>(catalog: &CatalogSnapshot, name: &'a str) -> Option<Schema<'a>> {

@@ -14,9 +14,9 @@ use crate::schema::{
 #[rustfmt::skip] // A line a message.
 pub(super) enum ObjectMessage<'a> {
     CreateSchema { name: &'a str, if_not_exists: bool, owner: Option<u32> },
-    RenameSchema { names: &'a [String] },
+    RenameSchema { names: &'a [String], access: Bytes, database: Bytes },
     OwnSchema { name: &'a str, owner: u32, access: Bytes },
-    DropSchema { names: &'a [String], if_exists: bool, cascades: bool },
+    DropSchema { names: &'a [String], if_exists: bool, cascades: bool, database: Bytes },
     ClearSchema { schema: &'a str },
 
     CreateEnum { schema: &'a str, name: &'a str, labels: &'a [String] },
@@ -75,28 +75,36 @@ pub(super) enum TriggerMessage<'a> {
     DropTrigger { notice: Option<&'a str> },
 }
 
-/// The OID of a role, or 0 if there is none of that name.
+/// The OID of a role. For one that has been dropped, it matches none, so a change that names it fails.
 pub(super) fn role_oid(catalog: &CatalogSnapshot, name: &str) -> u32 {
-    catalog.role(name).map_or(0, |role| role.oid)
+    catalog.role(name).map_or(u32::MAX, |role| role.oid)
 }
 
 impl<'a> ObjectMessage<'a> {
     pub(super) fn of_schema(change: &'a NamespaceChange, catalog: &CatalogSnapshot) -> Self {
+        let database = || Bytes::descriptor(&**catalog.database());
         match change {
             NamespaceChange::Create { name, if_not_exists, owner } => Self::CreateSchema {
                 name,
                 if_not_exists: *if_not_exists,
-                owner: owner.as_ref().and_then(|it| catalog.role(it)).map(|role| role.oid),
+                owner: owner.as_ref().map(|it| role_oid(catalog, it)),
             },
-            NamespaceChange::Rename(names) => Self::RenameSchema { names },
+            NamespaceChange::Rename(names) => Self::RenameSchema {
+                names,
+                access: Bytes::part(&catalog.access_of_schema(&names[0])),
+                database: database(),
+            },
             NamespaceChange::SetOwner(name, owner) => Self::OwnSchema {
                 name,
                 owner: role_oid(catalog, owner),
                 access: Bytes::part(&catalog.access_of_schema(name)),
             },
-            NamespaceChange::Drop { names, if_exists, cascades } => {
-                Self::DropSchema { names, if_exists: *if_exists, cascades: *cascades }
-            }
+            NamespaceChange::Drop { names, if_exists, cascades } => Self::DropSchema {
+                names,
+                if_exists: *if_exists,
+                cascades: *cascades,
+                database: database(),
+            },
             NamespaceChange::Clear(schema) => Self::ClearSchema { schema },
         }
     }

@@ -24,7 +24,7 @@ pub(super) enum RelationMessage<'a> {
     CreateView { view: Bytes, replaces: bool, becomes_temporary: bool, if_not_exists: bool },
     CreateSequence { schema: &'a str, name: &'a str, options: Bytes, if_not_exists: bool },
     AlterSequence { name: &'a str, options: Bytes, restarts: bool, if_exists: bool },
-    CreateIndex { table: &'a str, index: IndexMessage<'a>, if_not_exists: bool, is_concurrent: bool },
+    CreateIndex { table: &'a str, index: IndexMessage<'a>, if_not_exists: bool, is_concurrent: bool, is_only: bool },
     RenameIndex { name: &'a str, new: &'a str, if_exists: bool },
     DropIndex { names: Vec<&'a str>, if_exists: bool, cascades: bool },
     Drop { kind: &'a str, names: Vec<&'a str>, if_exists: bool, cascades: bool, owned: Vec<u32> },
@@ -152,6 +152,7 @@ impl<'a> RelationMessage<'a> {
             index: IndexMessage::of(&create.index, &mut Names::of(catalog, Some(&create.table))),
             if_not_exists: create.if_not_exists,
             is_concurrent: create.is_concurrent,
+            is_only: create.is_only,
         }
     }
 

@@ -1,0 +1,101 @@
+"""The steps without expressions that keep partitions like their parents.
+
+A step has steps in turn, so they reach all levels. After an addition, each partition gets the step
+`ALTER TABLE partition INHERIT parent`, which adds whatever it lacks. Steps that repeat or compare
+expressions come from `rust_core/sql/src/bind/ddl/inherit.rs`, and run first.
+"""
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
+
+from phantomdb.base.quoting import quote_identifier
+from phantomdb.control.catalog.actions import Rename
+from phantomdb.control.catalog.alter import AlterTable
+from phantomdb.control.catalog.decisions import Change, Decision
+from phantomdb.control.catalog.descriptors import Table
+from phantomdb.control.catalog.indexes import CreateIndex
+from phantomdb.control.catalog.inheritance import is_inherited_by_name
+from phantomdb.control.catalog.messages import Message
+from phantomdb.control.catalog.routines.triggers import ChangeTrigger, CreateTrigger, DropTrigger
+
+#: The actions of ALTER TABLE that add a part which partitions inherit.
+_ADDITIONS = {"add_check", "add_index", "add_key", "add_foreign_key"}
+
+
+@dataclass(frozen=True, slots=True)
+class WithSteps:
+    """Wraps a change of a partitioned table."""
+
+    change: Change
+    steps: tuple[str, ...]
+
+    @property
+    def oids_needed(self) -> int:
+        """The OIDs that the wrapped change needs."""
+        return self.change.oids_needed
+
+    def decide(self, numbers: Sequence[int]) -> Decision:
+        """Return the new descriptors and the steps. Raises as the wrapped change does."""
+        return replace(self.change.decide(numbers), steps=self.steps)
+
+
+def partition_steps(change: Change, related: Sequence[Table]) -> tuple[str, ...]:
+    """Return the steps of a change. `related` has the partitions of its table."""
+    tables = {it.oid: it for it in related}
+    match change:
+        case AlterTable(existing=(Table() as table, *_)) if table.name == change.names[0]:
+            return tuple(_of_alter(change, table, tables))
+        case CreateIndex(is_only=False, existing=(Table() as table, *_)):
+            return tuple(_inheriting(tables[oid], table) for oid in table.partitions)
+        case ChangeTrigger(existing=Table() as table) if change.name in _row_triggers(table):
+            return tuple(it for oid in table.partitions for it in _of_trigger(change, tables[oid]))
+    return ()
+
+
+def _of_alter(change: AlterTable, table: Table, tables: Mapping[int, Table]) -> Iterator[str]:
+    partitions = [tables[oid] for oid in table.partitions]
+    match change.actions:
+        case [Message("set_partition", {"child": child, "bound": None})]:
+            yield from (_dropping_trigger(name, tables[child]) for name in _row_triggers(table))
+        case [Message("set_partition", {"child": child})]:
+            yield _inheriting(tables[child], table)
+        case [Message("rename_column", {"name": name, "new": new})]:
+            yield from (_renaming(it, "COLUMN", name, new) for it in partitions)
+        case [Message("rename_constraint", {"name": name, "new": new})]:
+            if is_inherited_by_name(table, name):
+                yield from (_renaming(it, "CONSTRAINT", name, new) for it in partitions)
+        case actions if not change.is_only and any(it.kind in _ADDITIONS for it in actions):
+            yield from (_inheriting(it, table) for it in partitions)
+
+
+def _of_trigger(change: ChangeTrigger, partition: Table) -> Iterator[str]:
+    """Yield any step for a change of an existing row trigger."""
+    match change.action:
+        case Rename(new):
+            trigger = f"{quote_identifier(change.name)} ON {_name_of(partition)}"
+            yield f"ALTER TRIGGER {trigger} RENAME TO {quote_identifier(new)}"
+        case DropTrigger():
+            yield _dropping_trigger(change.name, partition)
+        case CreateTrigger(replacement) if not replacement.is_for_each_row:
+            yield _dropping_trigger(change.name, partition)
+
+
+def _row_triggers(table: Table) -> list[str]:
+    return [it.name for it in table.triggers if it.is_for_each_row]
+
+
+def _name_of(table: Table) -> str:
+    return quote_identifier(table.schema, table.name)
+
+
+def _inheriting(partition: Table, parent: Table) -> str:
+    return f"ALTER TABLE {_name_of(partition)} INHERIT {_name_of(parent)}"
+
+
+def _renaming(table: Table, kind: str, name: str, new: str) -> str:
+    names = f"{quote_identifier(name)} TO {quote_identifier(new)}"
+    return f"ALTER TABLE {_name_of(table)} RENAME {kind} {names}"
+
+
+def _dropping_trigger(name: str, table: Table) -> str:
+    return f"DROP TRIGGER IF EXISTS {quote_identifier(name)} ON {_name_of(table)}"
