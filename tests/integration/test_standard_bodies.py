@@ -69,6 +69,23 @@ def test_the_functions_are_dropped_with_their_table(db):
     assert db.execute("SELECT to_regproc('lookup'), to_regproc('store')").fetchone() == (None, None)
 
 
+@pytest.mark.parametrize("index", ["u_pkey", "u_a_key"])
+def test_a_function_that_names_an_index_is_dropped_with_its_table(db, index):
+    db.execute("CREATE TABLE u (k int PRIMARY KEY, a int UNIQUE)")
+    db.execute(f"CREATE FUNCTION f() RETURNS bigint RETURN pg_relation_size('{index}')")
+    with pytest.raises(DependentObjectsStillExist):
+        db.execute("DROP TABLE u")
+    db.execute("DROP TABLE u CASCADE")
+    assert db.execute("SELECT to_regproc('f')").fetchone() == (None,)
+
+
+def test_the_values_of_an_insert_never_move_to_other_columns(db):
+    db.execute("CREATE PROCEDURE p() BEGIN ATOMIC INSERT INTO t VALUES (2, 3); END")
+    db.execute("ALTER TABLE t ADD c int; CALL p(); DELETE FROM t; ALTER TABLE t DROP a")
+    with pytest.raises(FeatureNotSupported, match="a changed name"):
+        db.execute("CALL p()")
+
+
 SWAP = "ALTER TABLE t RENAME a TO c; ALTER TABLE t RENAME b TO a"
 
 
@@ -81,6 +98,10 @@ SWAP = "ALTER TABLE t RENAME a TO c; ALTER TABLE t RENAME b TO a"
         ("SELECT (t).a FROM t", SWAP),
         ("SELECT a FROM (TABLE t UNION TABLE t) s", SWAP),
         ("SELECT r.a", SWAP),
+        ("SELECT a FROM t NATURAL JOIN (SELECT 1 AS k, 2 AS y) s", "ALTER TABLE t ADD y int"),
+        ("SELECT 10 FROM t WHERE ROW(t.*) IS NOT NULL", "ALTER TABLE t ADD y int"),
+        ("SELECT a FROM (SELECT * FROM t, (SELECT 1, 2) u) s", "ALTER TABLE t ADD y int"),
+        ("SELECT q FROM t AS s (p, q)", "ALTER TABLE t DROP k"),
     ],
 )
 def test_no_column_takes_the_place_of_another_value(db, query, change):

@@ -1,7 +1,7 @@
 //! The tables and columns that a RETURN or BEGIN ATOMIC body names.
 //!
 //! Each stored statement of such a body begins with a comment that lists them, as `OID.ATTNUM.HASH`. A `?` follows
-//! a name that is only reserved.
+//! a name that is only reserved. A hash of 0 marks the end of a table that must gain no column.
 
 use phantom_types::codec::key::hash_encoded;
 
@@ -9,6 +9,8 @@ use super::Table;
 
 const OPENING: &str = "/* names ";
 const CLOSING: &str = " */ ";
+/// The hash of a column that must not exist.
+const ABSENT: u64 = 0;
 
 /// A table or a column, with the name that it had.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -36,6 +38,17 @@ impl BoundName {
         })
     }
 
+    /// The current names of a table's columns.
+    pub fn columns(table: &Table) -> impl Iterator<Item = Self> {
+        (1..).take(table.columns.len()).filter_map(|attnum| Self::of(table, attnum))
+    }
+
+    /// The place after a table's last column, which no column may take.
+    pub fn end(table: &Table) -> Self {
+        let attnum = Self::columns(table).last().map_or(0, |last| last.attnum) + 1;
+        Self { table: table.oid, attnum, hash: ABSENT, is_reserved: false }
+    }
+
     /// A name that no other column of the table may take. The table need not have it, nor keep it.
     pub fn reserved(table: &Table, name: &str) -> Self {
         let attnum = table.attnum(name).unwrap_or_default();
@@ -44,13 +57,13 @@ impl BoundName {
 
     /// Whether the name still has its meaning in this version of its table.
     pub fn is_valid_in(self, table: &Table) -> bool {
+        if self.hash == ABSENT {
+            return Self::end(table) == self;
+        }
         if !self.is_reserved {
             return Self::of(table, self.attnum) == Some(self);
         }
-        let attnums = (1..).take(table.columns.len());
-        attnums
-            .filter_map(|attnum| Self::of(table, attnum))
-            .all(|column| column.hash != self.hash || column.attnum == self.attnum)
+        Self::columns(table).all(|column| column.hash != self.hash || column.attnum == self.attnum)
     }
 
     /// The comment that stores these names.

@@ -140,6 +140,7 @@ impl Binder<'_> {
         attnum: u16,
         insert: &protobuf::InsertStmt,
     ) -> Result<Expr> {
+        bound_names::note_target(self, table, attnum);
         let column = table.column(attnum).expect("the column exists");
         if column.generated.is_some() && value.is_some() {
             let message =

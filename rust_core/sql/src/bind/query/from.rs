@@ -12,6 +12,7 @@ use super::nested::rename;
 use super::rows::looks_back;
 use super::{citus_calls, sequences};
 use crate::bind::expr::coerce::Context;
+use crate::bind::routines::bound_names;
 use crate::bind::scope::{Item, Range, RangeColumn, Scope, Visible};
 use crate::bind::{Binder, inner, names, string_of, view, words};
 use crate::schema::StepKind;
@@ -220,6 +221,7 @@ impl Binder<'_> {
             let mut renamed: Vec<RangeColumn> = columns.iter().map(|it| (**it).clone()).collect();
             rename(&mut renamed, &alias.colnames, ("table", &alias.aliasname))?;
             columns.into_iter().zip(renamed).for_each(|(column, new)| *column = new);
+            bound_names::note_leading(self, table, alias.colnames.len());
         }
         let scope = Scope::of(relation, &shown, alias.is_some());
         self.ranges.insert(relation, shown);

@@ -20,6 +20,7 @@ use crate::bind::expr::domains::domain_of;
 use crate::bind::expr::fields::row_of;
 use crate::bind::expr::location_of;
 use crate::bind::names::{column_name, qualified};
+use crate::bind::routines::stars;
 use crate::bind::scope::{RangeColumn, Visible};
 use crate::bind::{Binder, Bound, BoundStatement, inner, string_of, strings_of, words};
 use crate::statement::ResultColumn;
@@ -193,6 +194,7 @@ impl Binder<'_> {
             let value = inner(item.val.as_deref()).expect("a target has a value");
 
             // The forms of `*` expand to several targets.
+            let first = targets.len();
             if let Node::ColumnRef(column) = value
                 && matches!(
                     column.fields.last().and_then(|f| f.node.as_ref()),
@@ -200,6 +202,7 @@ impl Binder<'_> {
                 )
             {
                 self.star(column, &mut targets)?;
+                stars::note(self, item.location, &targets[first..]);
                 continue;
             }
             if let Some(fields) = self.expanded_row(value) {
@@ -207,6 +210,7 @@ impl Binder<'_> {
                     let (expr, name) = (self.expr(field)?, column_name(field));
                     targets.push(Target { origin: self.origin(&expr), expr, name, hidden: false });
                 }
+                stars::note(self, item.location, &targets[first..]);
                 continue;
             }
             if let Some(fields) = self.starred_fields(value)? {
@@ -216,6 +220,7 @@ impl Binder<'_> {
                     name,
                     hidden: false,
                 }));
+                stars::note(self, item.location, &targets[first..]);
                 continue;
             }
 

@@ -22,6 +22,7 @@ pub(super) mod pure;
 mod resolve;
 mod rows;
 pub(super) mod stage;
+pub(super) mod stars;
 pub(super) mod table_rows;
 mod triggers;
 pub(super) mod variables;
@@ -65,6 +66,8 @@ pub(super) struct Routines {
     pub table_columns: phantom_base::Map<(u16, u16), (u32, u16)>,
     /// While a standard body is defined: the names that it relies on.
     pub bound_names: Option<Set<phantom_query::catalog::BoundName>>,
+    /// While a standard body is defined: the columns of its stars.
+    pub stars: stars::Stars,
     /// The variables that the text being bound can read.
     variables: Option<Variables>,
     /// The bodies being inlined, innermost last, and the count of all so far.

@@ -140,7 +140,7 @@ impl Binder<'_> {
         });
     }
 
-    fn reference(&self, name: &str, value: &Expr) -> Reference {
+    pub(in crate::bind) fn reference(&self, name: &str, value: &Expr) -> Reference {
         let has_it =
             |item: &&Item| item.columns.iter().any(|it| it.name == name && it.value == *value);
         let is_nameable = |item: &&Item| {

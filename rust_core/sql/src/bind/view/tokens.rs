@@ -6,7 +6,7 @@ use std::ops::Range;
 use phantom_base::{Error, Map, Result};
 
 /// The keywords that can follow a select list.
-const CLAUSES: [&str; 13] = [
+pub(in crate::bind) const CLAUSES: [&str; 15] = [
     "FROM",
     "WHERE",
     "GROUP",
@@ -20,6 +20,8 @@ const CLAUSES: [&str; 13] = [
     "UNION",
     "INTERSECT",
     "EXCEPT",
+    "ON",
+    "RETURNING",
 ];
 /// Such a keyword belongs to an expression after one of these: `IS DISTINCT FROM`, `WITHIN GROUP`.
 const INSIDE_AFTER: [&str; 3] = ["DISTINCT", "WITHIN", "COLLATION"];
@@ -45,6 +47,18 @@ impl<'t> Editor<'t> {
     /// The text of a token; empty past the last one.
     pub fn word(&self, token: usize) -> &'t str {
         self.tokens.get(token).and_then(|span| self.text.get(span.clone())).unwrap_or_default()
+    }
+
+    /// The text from the first of some tokens to the last.
+    pub fn text_of(&self, tokens: Range<usize>) -> &'t str {
+        match self.tokens.get(tokens) {
+            Some([first, .., last] | [first @ last]) => &self.text[first.start..last.end],
+            _ => "",
+        }
+    }
+
+    pub fn token_count(&self) -> usize {
+        self.tokens.len()
     }
 
     pub fn has_word(&self, word: &str) -> bool {

@@ -8,8 +8,9 @@ use phantom_query::catalog::{Declared, Routine};
 use phantom_types::{Datum, KEPT_ROUTINES, SessionFormat, format, quoted};
 
 use crate::bind::access::check_named_tables;
-use crate::bind::routines::bound_names;
-use crate::bind::stored::constants::{bind_definition, write_literals};
+use crate::bind::cursor::text_of;
+use crate::bind::routines::{bound_names, stars};
+use crate::bind::stored::constants::{Literals, bind_definition, write_literals};
 use crate::bind::view::tokens::Editor;
 use crate::bind::{Binder, Context};
 use crate::parse;
@@ -46,19 +47,32 @@ fn parsed(text: &str) -> Result<Node> {
     statement.ok_or_else(|| Error::internal("a routine's body has an empty statement"))
 }
 
-/// One statement of a body, with qualified names and the values of its literals.
+/// Binds one statement of a body.
+fn bind<'a>(
+    text: &'a str,
+    routine: &Routine,
+    context: Context<'a>,
+) -> Result<(Binder<'a>, Literals)> {
+    let node = parsed(text)?;
+    let mut binder = Binder::new(text, &[], context)?;
+    binder.see_variables(&parameters_of(&binder, routine)?)?;
+    binder.routines.bound_names = Some(Set::new());
+    let (_, literals) = bind_definition(&mut binder, |binder| binder.statement(&node))?;
+    check_named_tables(&binder)?;
+    Ok((binder, literals))
+}
+
+/// One statement of a body, with qualified names, the columns of its stars and the values of its literals.
 pub(super) fn bound_text(
     text: &str,
     routine: &Routine,
     calls: Calls,
     context: Context<'_>,
 ) -> Result<String> {
-    let node = parsed(text)?;
-    let mut binder = Binder::new(text, &[], context)?;
-    binder.see_variables(&parameters_of(&binder, routine)?)?;
-    binder.routines.bound_names = Some(Set::new());
-    let (_, mut literals) = bind_definition(&mut binder, |binder| binder.statement(&node))?;
-    check_named_tables(&binder)?;
+    // The stars stay if a column cannot be named, as when a subquery has two of one name.
+    let written = bind(text, routine, context)?;
+    let expanded = text_of(&parsed(&stars::expand(text, &written.0.routines.stars)?)?)?;
+    let (binder, mut literals) = bind(&expanded, routine, context).unwrap_or(written);
 
     // The text is also dumped, and a restore gives objects other OIDs, so literals keep names.
     let names = context.eval.format.names.clone().along(Some(Vec::new().into()));
@@ -71,7 +85,7 @@ pub(super) fn bound_text(
         }
     }
 
-    let mut editor = Editor::new(text)?;
+    let mut editor = Editor::new(binder.text)?;
     write_literals(&mut editor, &literals, context.eval)?;
     for (at, schema) in &binder.unqualified {
         editor.insert(*at, format!("{}.", quoted(schema)));
@@ -88,7 +102,7 @@ pub(super) fn bound_text(
         }
     }
     Ok(match calls {
-        Calls::ByOid => bound_names::comment(&binder, routine) + &editor.finish(),
+        Calls::ByOid => bound_names::comment(&binder, routine, &editor) + &editor.finish(),
         Calls::ByName => editor.finish(),
     })
 }
