@@ -26,6 +26,11 @@ INSERT INTO shop.items VALUES (uuid_nil(), DEFAULT, 'Tea', 3, 1.5);
 #: PostgreSQL would print the view otherwise, and keep UNLOGGED.
 MORE = """
 CREATE UNLOGGED TABLE scratch (k int);
+CREATE TABLE spans (at timestamptz(3), day interval day to second, zone float8 DEFAULT 1e5)
+    PARTITION BY HASH (at);
+CREATE TABLE span PARTITION OF spans FOR VALUES WITH (MODULUS 2, REMAINDER 0);
+CREATE INDEX ON scratch (abs(k)) WITH (fillfactor = 50);
+CREATE FUNCTION one(n bit varying DEFAULT b'1') RETURNS TABLE (x float8) BEGIN ATOMIC SELECT 1; END;
 CREATE VIEW totals AS
     SELECT name, GROUPING(name) AS level, stddev_pop(i.n), max(c.n),
         percentile_cont(0.5) WITHIN GROUP (ORDER BY total) AS median

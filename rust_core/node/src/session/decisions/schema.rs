@@ -256,11 +256,7 @@ impl Session {
             table.check_methods()?;
             catalog.check_prefixes(table, role, catalog.database().oid)?;
         }
-        let known = if empties {
-            emptied(&catalog, objects.iter().map(|(oid, _)| oid))
-        } else {
-            Vec::new()
-        };
+        let known = emptied(&catalog, objects.iter().map(|(oid, _)| oid).filter(|_| empties));
         let locking = table_locking(&catalog, &objects, services.leaders.common_features());
         let tables = changed_tables(&catalog, &objects);
         let puts = puts((&catalog, database), objects, role)?;
