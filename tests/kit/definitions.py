@@ -72,11 +72,17 @@ def functions() -> Iterator[tuple[str, list[str], list[str]]]:
     declared = {}
     extract = (CORE / "types" / "src" / "postgres" / "pg_proc.txt").read_text()
     for name, parameters, rest in re.findall(r"(\w+)\((.*)\)(.*)", extract):
-        types = ", ".join(it.split(" = ")[0].split()[-1] for it in inputs(parameters))
-        declared[name, types] = parameters, rest
+        listed = ", ".join(it.split(" = ")[0].split()[-1] for it in inputs(parameters))
+        declared[name, listed] = parameters, rest
     for path in CORE.glob("*/src/**/*.rs"):
         for name, listed, own in FUNCTION.findall(path.read_text()):
             parameters, rest = (listed, own) if own else declared[name, listed]
+            yield name, inputs(parameters), rest.split()[2:]
+
+    # The records of ordered types bring their `min` and `max`.
+    ordered = {it.name for it in types() if it.is_ordered} | {"anyarray", "anyenum"}
+    for (name, listed), (parameters, rest) in declared.items():
+        if name in ("min", "max") and listed in ordered:
             yield name, inputs(parameters), rest.split()[2:]
 
 
