@@ -98,6 +98,11 @@ impl Binder<'_> {
             table.cloned().expect("a bound table is in the catalog snapshot")
         });
         let tables = tables.collect();
-        Ok((Planned::new(query, tables), plan_error))
+        let mut planned = Planned::new(query, tables);
+        if self.context.eval.format.quotes_all {
+            // The setting is sent with those of text search, which older nodes cannot decode.
+            planned.additions |= phantom_types::Addition::Inverted.bit();
+        }
+        Ok((planned, plan_error))
     }
 }

@@ -16,6 +16,7 @@ use crate::cbor::{Out, Read, Written, counted, list};
 
 /// The settings of vector searches are sent only if a statement has `hnsw` indexes, which no older peer can have.
 /// The settings of text search are sent only with `has_additions`, since no older peer runs such a statement.
+/// `quote_all_identifiers` is sent with them, and makes every query need that addition.
 pub fn write_eval(
     eval: &EvalContext,
     (has_hnsw, has_additions): (bool, bool),
@@ -44,7 +45,7 @@ pub fn write_eval(
     let (path, asker) = (eval.format.names.path(), eval.format.names.asker());
     let database = eval.format.names.database();
     let text = Some(&*eval.format)
-        .filter(|it| has_additions && (it.text != TextSettings::default() || it.quotes_all));
+        .filter(|it| it.quotes_all || has_additions && it.text != TextSettings::default());
     let hnsw = Some(eval.format.hnsw);
     let hnsw = hnsw.filter(|it| has_hnsw && *it != SearchSettings::default() || text.is_some());
     let has_database = database.is_some() || hnsw.is_some();
