@@ -1,12 +1,13 @@
 //! Coroutines: work that can pause in the middle of a call without occupying a worker.
 //!
 //! Each has a thread for its stack, but runs only while a worker waits in `resume`. So the SQL pool still bounds the
-//! use of processors, and a simulation stays deterministic.
+//! use of processors, and a simulation stays deterministic. A wait for the disk counts as that worker's.
 
 use std::sync::Arc;
 
 use phantom_base::Spawner;
 use phantom_base::sync::{Condvar, Mutex};
+use phantom_vfs::waits::{self, Observer};
 
 use crate::work::SQL_STACK_BYTES;
 
@@ -23,9 +24,22 @@ enum State {
 struct Handoff {
     state: Mutex<State>,
     changed: Condvar,
+    /// The observer of the thread that waits for the coroutine.
+    observer: Mutex<Option<Arc<dyn Observer>>>,
 }
 
 impl Handoff {
+    /// Passes control to a paused coroutine, and waits until it gives it back.
+    fn enter(&self, state: State) {
+        *self.observer.lock() = waits::observer();
+        self.switch(State::Paused, state);
+    }
+
+    /// Called by the coroutine whenever it gets control.
+    fn adopt_observer(&self) {
+        waits::set_observer(self.observer.lock().clone());
+    }
+
     /// Passes control to the other side, and returns the state in which that gives it back.
     fn switch(&self, from: State, to: State) -> State {
         let mut state = self.state.lock();
@@ -50,7 +64,9 @@ pub struct Pauser(Arc<Handoff>);
 impl Pauser {
     /// Returns control to the worker until the next `resume`. False if there will be none: the body must then end.
     pub fn pause(&self) -> bool {
-        self.0.switch(State::Running, State::Paused) == State::Running
+        let state = self.0.switch(State::Running, State::Paused);
+        self.0.adopt_observer();
+        state == State::Running
     }
 }
 
@@ -65,11 +81,15 @@ impl Coroutine {
                 self.0.0.changed.notify_one();
             }
         }
-        let handoff =
-            Arc::new(Handoff { state: Mutex::new(State::Running), changed: Condvar::new() });
+        let handoff = Arc::new(Handoff {
+            state: Mutex::new(State::Running),
+            changed: Condvar::new(),
+            observer: Mutex::new(waits::observer()),
+        });
         let ended = Ended(Pauser(Arc::clone(&handoff)));
         let run = move || {
             let ended = ended;
+            ended.0.0.adopt_observer();
             body(&ended.0);
         };
         spawner.spawn("coroutine", SQL_STACK_BYTES, Box::new(run));
@@ -83,7 +103,7 @@ impl Coroutine {
 
     /// Runs the body until it pauses again or ends.
     pub fn resume(&self) {
-        self.0.switch(State::Paused, State::Running);
+        self.0.enter(State::Running);
     }
 
     /// Whether the body has returned.
@@ -96,7 +116,7 @@ impl Coroutine {
 
 impl Drop for Coroutine {
     fn drop(&mut self) {
-        self.0.switch(State::Paused, State::Abandoned);
+        self.0.enter(State::Abandoned);
     }
 }
 

@@ -5,9 +5,9 @@ use std::sync::Arc;
 use phantom_base::sync::{AtomicBool, Mutex, Ordering};
 use phantom_base::{Random, SeededRandom, Spawner};
 
+use crate::live::LiveThreads;
 use crate::mailbox::{Mailbox, Waker};
 use crate::queue::{JobQueue, ParseQueue, WorkerWaker};
-use crate::threads::LiveThreads;
 use crate::work::{Job, Pool, Service, Steps, one_step};
 
 /// The service that writes and syncs the log.

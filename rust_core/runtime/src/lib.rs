@@ -12,7 +12,9 @@
 
 mod coroutine;
 mod inline;
+mod live;
 mod mailbox;
+mod pool;
 mod queue;
 pub mod real;
 mod threads;

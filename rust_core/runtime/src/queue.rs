@@ -11,16 +11,30 @@ use crate::work::Steps;
 /// The most new jobs that are taken in a row while others wait for their next step.
 const OVERTAKES_MAX: u32 = 8;
 
+/// The jobs of one pool. Those with more steps to run take turns. A new job goes ahead of them, so
+/// that a short query waits for one step, however many long ones there are.
 #[derive(Default)]
-struct Waiting {
+pub struct Waiting {
     new: VecDeque<Steps>,
     resumed: VecDeque<Steps>,
     overtakes: u32,
-    closed: bool,
 }
 
 impl Waiting {
-    fn pop(&mut self) -> Option<Steps> {
+    pub fn is_empty(&self) -> bool {
+        self.new.is_empty() && self.resumed.is_empty()
+    }
+
+    pub fn push(&mut self, job: Steps) {
+        self.new.push_back(job);
+    }
+
+    /// Queues a job for its next step.
+    pub fn requeue(&mut self, job: Steps) {
+        self.resumed.push_back(job);
+    }
+
+    pub fn pop(&mut self) -> Option<Steps> {
         if self.overtakes < OVERTAKES_MAX && !self.new.is_empty() {
             self.overtakes += u32::from(!self.resumed.is_empty());
             return self.new.pop_front();
@@ -30,65 +44,22 @@ impl Waiting {
     }
 }
 
-/// The jobs of one pool. Those with more steps to run take turns. A new job goes ahead of them, so
-/// that a short query waits for one step, however many long ones there are.
+/// The jobs of a pool without threads.
 #[derive(Default)]
-pub struct JobQueue {
-    waiting: Mutex<Waiting>,
-    arrived: Condvar,
-}
+pub struct JobQueue(Mutex<Waiting>);
 
 impl JobQueue {
     pub fn push(&self, job: Steps) {
-        let mut waiting = self.waiting.lock();
-        assert!(!waiting.closed, "job submitted after the runtime was closed");
-        waiting.new.push_back(job);
-        // Unlock first, so that the woken worker does not block on the mutex.
-        drop(waiting);
-        self.arrived.notify_one();
+        self.0.lock().push(job);
     }
 
-    /// Does a step of the next job, without waiting; whether there was one.
+    /// Does a step of the next job; whether there was one.
     pub fn try_step(&self) -> bool {
-        let job = self.waiting.lock().pop();
-        job.map(|job| self.step(job)).is_some()
-    }
-
-    /// Works until the queue is closed and empty.
-    pub fn work(&self) {
-        while let Some(job) = self.pop() {
-            self.step(job);
-        }
-    }
-
-    fn step(&self, mut job: Steps) {
+        let Some(mut job) = self.0.lock().pop() else { return false };
         if job() {
-            let mut waiting = self.waiting.lock();
-            // After close, the job's result has no receiver. No wakeup is needed, because this
-            // worker takes the next job itself.
-            if !waiting.closed {
-                waiting.resumed.push_back(job);
-            }
+            self.0.lock().requeue(job);
         }
-    }
-
-    /// The next job; `None` once the queue is closed and empty.
-    fn pop(&self) -> Option<Steps> {
-        let mut waiting = self.waiting.lock();
-        loop {
-            if let Some(job) = waiting.pop() {
-                return Some(job);
-            }
-            if waiting.closed {
-                return None;
-            }
-            self.arrived.wait(&mut waiting);
-        }
-    }
-
-    pub fn close(&self) {
-        self.waiting.lock().closed = true;
-        self.arrived.notify_all();
+        true
     }
 }
 

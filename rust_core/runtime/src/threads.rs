@@ -1,4 +1,4 @@
-//! The threaded runtime: threads for each service and pool, and a count of those still running.
+//! The threaded runtime: threads for each service and pool.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -6,102 +6,48 @@ use std::time::Duration;
 use phantom_base::Spawner;
 use phantom_base::sync::{Condvar, Mutex};
 
-use crate::queue::{JobQueue, ParseQueue};
-use crate::work::{
-    Job, PARSE_STACK_BYTES, PARSE_WORKERS, Pool, SQL_STACK_BYTES, Service, Steps, one_step,
-};
+use crate::live::LiveThreads;
+use crate::pool::{PoolOptions, WorkerPool};
+use crate::queue::ParseQueue;
+use crate::work::{Job, Pool, SQL_STACK_BYTES, Service, Steps, one_step};
 
 /// The longest that a service sleeps, since not every source of work has a waker.
 const LOOK_AGAIN: Duration = Duration::from_millis(100);
 
-/// Threads that have started and not ended.
-#[derive(Default)]
-pub struct LiveThreads {
-    count: Mutex<usize>,
-    ended: Condvar,
-}
-
-impl LiveThreads {
-    /// Starts a thread and counts it until its body has ended, by a panic too.
-    pub fn spawn(
-        self: &Arc<Self>,
-        spawner: &dyn Spawner,
-        name: &str,
-        stack_bytes: usize,
-        body: impl FnOnce() + Send + 'static,
-    ) {
-        struct Ended(Arc<LiveThreads>);
-        impl Drop for Ended {
-            fn drop(&mut self) {
-                *self.0.count.lock() -= 1;
-                self.0.ended.notify_all();
-            }
-        }
-        *self.count.lock() += 1;
-        let ended = Ended(Arc::clone(self));
-        let body = move || {
-            let _ended = ended;
-            body();
-        };
-        spawner.spawn(name, stack_bytes, Box::new(body));
-    }
-
-    /// Starts the workers of the parse pool.
-    pub fn parse(self: &Arc<Self>, spawner: &dyn Spawner, queue: &Arc<ParseQueue>) {
-        for n in 0..PARSE_WORKERS {
-            let queue = Arc::clone(queue);
-            let body = move || queue.work(n == 0);
-            self.spawn(spawner, &format!("parse-{n}"), PARSE_STACK_BYTES, body);
-        }
-    }
-
-    /// Waits until all have ended.
-    pub fn wait(&self) {
-        let mut count = self.count.lock();
-        while *count > 0 {
-            self.ended.wait(&mut count);
-        }
-    }
-}
+/// The most workers of the SQL pool, and of the point pool, that others stand in for while they
+/// wait for the disk.
+const DISK_WAITS_MAX: usize = 64;
 
 /// Real workers.
 pub struct Threads {
     pub(super) spawner: Arc<dyn Spawner>,
     alive: Arc<LiveThreads>,
     pub sql_workers: usize,
-    sql: Arc<JobQueue>,
-    pub(super) point: Arc<JobQueue>,
+    sql: Arc<WorkerPool>,
+    pub(super) point: Arc<WorkerPool>,
     parse: Arc<ParseQueue>,
-    background: Arc<JobQueue>,
-    pub(super) index: Arc<JobQueue>,
+    background: Arc<WorkerPool>,
+    pub(super) index: Arc<WorkerPool>,
 }
 
 impl Threads {
     pub fn new(spawner: Arc<dyn Spawner>, cores: usize) -> Self {
-        let queue = Arc::<JobQueue>::default;
-        let threads = Self {
-            spawner,
-            alive: Arc::default(),
-            sql_workers: cores,
-            sql: queue(),
-            point: queue(),
-            parse: Arc::default(),
-            background: queue(),
-            index: queue(),
+        let alive = Arc::<LiveThreads>::default();
+        let pool = |name, permits, spare_threads, stack_bytes| {
+            let options = PoolOptions { name, permits, spare_threads, stack_bytes };
+            WorkerPool::start(options, Arc::clone(&spawner), Arc::clone(&alive))
         };
-        threads.spawn_workers("sql", cores, SQL_STACK_BYTES, &threads.sql);
-        threads.spawn_workers("point", cores, SQL_STACK_BYTES, &threads.point);
-        threads.alive.parse(&*threads.spawner, &threads.parse);
-        threads.spawn_workers("background", 1, 0, &threads.background);
-        threads.spawn_workers("index", cores.div_ceil(4), 0, &threads.index);
-        threads
-    }
-
-    fn spawn_workers(&self, name: &str, workers: usize, stack_bytes: usize, queue: &Arc<JobQueue>) {
-        for n in 0..workers {
-            let queue = Arc::clone(queue);
-            let body = move || queue.work();
-            self.alive.spawn(&*self.spawner, &format!("{name}-{n}"), stack_bytes, body);
+        let parse = Arc::default();
+        alive.parse(&*spawner, &parse);
+        Self {
+            sql_workers: cores,
+            sql: pool("sql", cores, DISK_WAITS_MAX, SQL_STACK_BYTES),
+            point: pool("point", cores, DISK_WAITS_MAX, SQL_STACK_BYTES),
+            background: pool("background", 1, 0, 0),
+            index: pool("index", cores.div_ceil(4), 0, 0),
+            parse,
+            spawner,
+            alive,
         }
     }
 

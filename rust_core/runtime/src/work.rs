@@ -20,9 +20,9 @@ pub type Steps = Box<dyn FnMut() -> bool + Send>;
 /// Where a job runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Pool {
-    /// Steps of queries, on one worker per core.
+    /// Steps of queries, on one running worker per core.
     Sql,
-    /// Statements by key that need the disk or much computation; a worker a core.
+    /// Statements by key that need the disk or much computation; one running worker per core.
     Point,
     /// Parse and bind, short texts; workers with deep stacks.
     Parse,

@@ -4,6 +4,7 @@
 //! - `SimFs` tracks durable and unsynced state separately, per inode and per directory. It can
 //!   crash at any call and produce any state that a power failure may leave on a disk.
 //! - `WatchedFs` measures how long calls have been outstanding, to detect disk stalls.
+//! - `waits` notifies a thread's scheduler while the thread waits for a read.
 //! - `FaultScript` describes faults in one text format for tests, scenarios and replays.
 //!
 //! All calls are synchronous and object-safe. Reads and writes may be short: `read_exact_at` and
@@ -16,6 +17,7 @@ mod fault;
 mod glob;
 mod real;
 mod sim;
+pub mod waits;
 mod watched;
 
 use std::ffi::OsString;
@@ -122,6 +124,11 @@ pub trait Vfs: Send + Sync {
 pub trait VfsFile: Send + Sync {
     /// Reads at `at`; may be short, 0 at or past the end.
     fn read_at(&self, buffer: &mut [u8], at: u64) -> io::Result<usize>;
+    /// Reads the leading bytes at `at` that are in the page cache, without waiting for the disk.
+    /// Returns their number: 0 also after an error, or if the file system has no such reads.
+    fn read_cached_at(&self, _buffer: &mut [u8], _at: u64) -> usize {
+        0
+    }
     /// Writes at `at`, extending the file; may be short.
     fn write_at(&self, bytes: &[u8], at: u64) -> io::Result<usize>;
     /// Makes content and length durable.

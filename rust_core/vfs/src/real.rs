@@ -8,13 +8,14 @@
 use std::ffi::OsString;
 use std::fs;
 use std::io;
+use std::os::fd::AsRawFd;
 use std::os::unix::fs::{DirBuilderExt, FileExt, MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
 use phantom_base::mutant;
 use rustix::fs::{FallocateFlags, FlockOperation};
 
-use crate::{Advice, File, FileClass, Lock, OpenMode, Space, Vfs, VfsFile};
+use crate::{Advice, File, FileClass, Lock, OpenMode, Space, Vfs, VfsFile, waits};
 
 /// Read and write permission for the owner only.
 const FILE_MODE: u32 = 0o600;
@@ -129,7 +130,26 @@ impl Vfs for RealFs {
 
 impl VfsFile for RealFile {
     fn read_at(&self, buffer: &mut [u8], at: u64) -> io::Result<usize> {
-        self.0.read_at(buffer, at)
+        if !waits::is_observed() {
+            return self.0.read_at(buffer, at);
+        }
+        // A read from the page cache is not worth a switch of threads.
+        match self.read_cached_at(buffer, at) {
+            0 => waits::during(|| self.0.read_at(buffer, at)),
+            count => Ok(count),
+        }
+    }
+
+    /// Calls the C library, as `read_at` does, so that preloaded fault injectors see both.
+    #[expect(unsafe_code, reason = "a call of the C library; see the SAFETY comment")]
+    fn read_cached_at(&self, buffer: &mut [u8], at: u64) -> usize {
+        let Ok(offset) = libc::off_t::try_from(at) else { return 0 };
+        let part = libc::iovec { iov_base: buffer.as_mut_ptr().cast(), iov_len: buffer.len() };
+        let descriptor = self.0.as_raw_fd();
+        // SAFETY: the descriptor is open, and `part` describes a buffer that is borrowed exclusively.
+        let count =
+            unsafe { libc::preadv2(descriptor, &raw const part, 1, offset, libc::RWF_NOWAIT) };
+        usize::try_from(count).unwrap_or(0)
     }
 
     fn write_at(&self, bytes: &[u8], at: u64) -> io::Result<usize> {

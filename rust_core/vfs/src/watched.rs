@@ -120,6 +120,9 @@ impl VfsFile for WatchedFile {
     fn read_at(&self, buffer: &mut [u8], at: u64) -> io::Result<usize> {
         self.file.read_at(buffer, at)
     }
+    fn read_cached_at(&self, buffer: &mut [u8], at: u64) -> usize {
+        self.file.read_cached_at(buffer, at)
+    }
     fn write_at(&self, bytes: &[u8], at: u64) -> io::Result<usize> {
         self.pending.during(|| self.file.write_at(bytes, at))
     }

@@ -171,6 +171,9 @@ impl VfsFile for PacedFile {
     fn read_at(&self, buffer: &mut [u8], at: u64) -> io::Result<usize> {
         self.file.read_at(buffer, at)
     }
+    fn read_cached_at(&self, buffer: &mut [u8], at: u64) -> usize {
+        self.file.read_cached_at(buffer, at)
+    }
     fn set_len(&self, len: u64) -> io::Result<()> {
         self.file.set_len(len)
     }
