@@ -108,7 +108,7 @@ class Slots:
     DESCRIPTORS_MIN: ClassVar[int] = 64
     #: Each session thread holds an epoll instance and two eventfds.
     _PER_SESSION_THREAD: ClassVar[int] = 3
-    #: Descriptors reserved for the engine: 256 GiB in table files of 64 MiB.
+    #: Descriptors reserved for files. The engine keeps at most half as many table files open.
     _FILES_MAX: ClassVar[int] = 4_096
     #: The most connections that the peer and admin listeners each need.
     _SMALL_LISTENER_MAX: ClassVar[int] = 1_024

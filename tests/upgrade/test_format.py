@@ -72,7 +72,8 @@ class Header:
         """Read the first 64 bytes."""
         assert data[:8] == magic
         (form, flags), _ = take(data[8:], "HH")
-        assert (form, flags) == (1, 0)
+        assert form in ((1, 2) if magic == b"PHANTMAN" else (1,))
+        assert flags == 0
         assert data[12:16] == bytes(4)
         assert data[48:60] == bytes(12)
         (file, base), _ = take(data[32:], "QQ")
@@ -159,19 +160,22 @@ def record(kind: int, payload: bytes) -> None:
 
 def edits(data: bytes) -> dict[int, int]:
     """Read the edits of a manifest; return its tables and their sizes."""
-    tables: dict[int, int] = {}
+    # By level and file, because an edit that moves a table adds it before it removes it.
+    tables: dict[tuple[int, int], int] = {}
     for kind, payload in records(data, Header.read(data, b"PHANTMAN")):
         assert kind in (1, 2)
         rest = payload
         while rest:
             (tag,), rest = take(rest, "B")
-            forms = {1: "Q", 2: "Q", 3: "Q", 4: "QQ", 5: "HBQQ", 6: "HBQ", 7: "HB"}
+            forms = {1: "Q", 2: "Q", 3: "Q", 4: "QQ", 5: "HBQQ", 6: "HBQ", 7: "HB", 8: "HBQQI"}
             fields, rest = take(rest, forms[tag])
-            if tag == 5:
-                tables[fields[2]] = fields[3]
+            if tag == 8:
+                rest = rest[fields[4] :]
+            if tag in (5, 8):
+                tables[fields[1], fields[2]] = fields[3]
             elif tag == 6:
-                del tables[fields[2]]
-    return tables
+                del tables[fields[1], fields[2]]
+    return {file: size for (_, file), size in tables.items()}
 
 
 def unpacked(data: bytes, offset: int, length: int, file: int) -> bytes:
@@ -231,6 +235,15 @@ def entries(block: bytes) -> list[tuple[bytes, int]]:
     return found
 
 
+def indexed(index: bytes) -> Iterator[tuple[bytes, int, int, int]]:
+    """Yield the key, tag, offset and length of each entry of an index."""
+    while index:
+        (length,), index = take(index, "I")
+        key, index = index[:length], index[length:]
+        (tag, offset, size), index = take(index, "QQI")
+        yield key, tag, offset, size
+
+
 def table(data: bytes, file: int) -> None:
     """Read a table to its last entry."""
     footer = data[-64:]
@@ -249,27 +262,32 @@ def table(data: bytes, file: int) -> None:
         zero,
         crc,
     ) = fields
-    assert (form, flags, number, zero) == (1, 0, file, 0)
+    assert form in (1, 2)
+    assert (flags, number, zero) == (0, file, 0)
     assert crc == crc32c(footer[:60])
     assert filter_at + filter_len == index_at
     assert index_at + index_len == last_at
     assert last_at + last_len == len(data) - 64
-    assert len(unpacked(data, filter_at, filter_len, file)) % 64 == 0
     (_, _, count, _, _, _, _), rest = take(unpacked(data, last_at, last_len, file), "HBQQQQQ")
     (length,), rest = take(rest, "I")
     smallest, rest = rest[:length], rest[length:]
     (length,), rest = take(rest, "I")
     assert len(rest) == length
-    index, found, behind = unpacked(data, index_at, index_len, file), [], 0
-    while index:
-        (length,), index = take(index, "I")
-        key, index = index[:length], index[length:]
-        (tag, offset, size), index = take(index, "QQI")
-        assert offset == behind
-        behind = offset + size
-        found += entries(unpacked(data, offset, size, file))
-        assert found[-1] == (key, tag)
-    assert behind == filter_at
+    places = [(filter_at, filter_len, index_len)]
+    if form == 2:
+        places = list(struct.iter_unpack("<QII", unpacked(data, filter_at, filter_len, file)))
+    found, top, behind = [], [], 0
+    for at, filter_size, index_size in places:
+        assert len(unpacked(data, at, filter_size, file)) % 64 == 0
+        start = behind
+        for key, tag, offset, size in indexed(unpacked(data, at + filter_size, index_size, file)):
+            assert offset == behind
+            behind = offset + size
+            found += entries(unpacked(data, offset, size, file))
+            assert found[-1] == (key, tag)
+        top.append((*found[-1], start, behind - start))
+    assert form == 1 or top == list(indexed(unpacked(data, index_at, index_len, file)))
+    assert behind == places[0][0]
     assert len(found) == count
     assert (found[0][0], found[-1][0]) == (smallest, rest)
     assert found == sorted(found, key=lambda entry: (entry[0], -entry[1]))

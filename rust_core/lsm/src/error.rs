@@ -47,11 +47,11 @@ pub enum Error {
         reserve: u64,
     },
     /// Flushes and compactions are too far behind; nothing was written.
-    #[error("writes wait for {frozen} memtables and {l0} tables of level 0")]
+    #[error("writes wait for {frozen} memtables and {l0} sublevels of level 0")]
     Stalled {
         /// Memtables that wait for a flush.
         frozen: usize,
-        /// The largest number of level 0 tables in any keyspace.
+        /// The greatest depth of level 0 in any keyspace.
         l0: usize,
     },
     /// A key, value or batch is over its limit.

@@ -6,7 +6,7 @@
 
 use std::cmp::Ordering;
 
-use xxhash_rust::xxh3::xxh3_64;
+use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 /// The kind of an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -90,6 +90,11 @@ pub(crate) fn prefix(logical: &[u8], bytes: usize) -> &[u8] {
 /// The hash of a logical key for Bloom filters.
 pub(crate) fn filter_hash(logical: &[u8]) -> u64 {
     xxh3_64(logical)
+}
+
+/// The hash of a sequence of keys.
+pub(crate) fn hash_all<'a>(keys: impl Iterator<Item = &'a Vec<u8>>) -> u64 {
+    keys.fold(0, |hash, key| xxh3_64_with_seed(key, hash))
 }
 
 /// A key built for a look-up, on the stack while it is short.

@@ -10,8 +10,10 @@
 //!   it.
 //! - Every byte is verified before a reader sees it; damage is `Corruption`, with file and offset.
 //! - Readers wait for no write to the log or to a file. The `_cached` reads never block on the disk.
-//! - Background work is handed out as jobs; nothing here starts a thread, reads a clock or draws
-//!   randomness.
+//! - Background work is handed out as jobs; nothing here starts a thread, decides by a clock or
+//!   draws randomness.
+//! - Beyond a small record in memory, a table that is not read costs nothing: searches and changes
+//!   of levels are logarithmic, and open files, filters and indexes are cached within limits.
 //!
 //! The engine must not know about replication, transactions or SQL. It knows only that a versioned
 //! key ends in eight bytes that sort the newest version first.

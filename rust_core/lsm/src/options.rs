@@ -58,22 +58,29 @@ pub struct EngineOptions {
     /// The bytes of log after which a memtable is frozen even if it is not full. This bounds the
     /// replay at a restart to four times as much.
     pub memtable_log_bytes: u64,
-    /// The size of the block cache in bytes; `None` derives it from `memory_bytes`.
+    /// The bytes for the tables' records, filters, indexes and blocks; `None` is half of
+    /// `memory_bytes`.
     pub cache_bytes: Option<usize>,
+    /// The most table files that are kept open. Each read or job in progress may hold one more.
+    pub open_tables_max: usize,
     /// The uncompressed size of a data block in bytes.
     pub block_bytes: usize,
-    /// Size at which a compaction starts its next table.
+    /// The size of a full table. It is halved in the base level, and doubled in the deepest ones.
     pub table_bytes: u64,
     /// The size in bytes from which `Engine::ingest` writes puts with one prefix to a table.
     pub ingest_bytes: usize,
     /// Keys that share this many leading bytes belong together, like the rows of a relation.
     pub prefix_bytes: usize,
-    /// Size of level 1 in bytes; each level below is ten times as large.
+    /// The target size in bytes of the base level, the first in use below level 0. Each further
+    /// level is up to ten times as large.
     pub level_bytes: u64,
-    /// The number of level 0 tables in a keyspace that triggers a compaction.
+    /// The number of sublevels of level 0 that triggers a compaction. Beyond twice as many, writes
+    /// are throttled.
     pub l0_compact: usize,
-    /// The number of level 0 tables in a keyspace at which writes stall.
+    /// The number of sublevels of level 0 at which writes stall.
     pub l0_max: usize,
+    /// The most compactions that run at once.
+    pub compactions_max: usize,
     /// The number of frozen memtables at which writes stall.
     pub frozen_max: usize,
     /// How long a write may stall before it fails.
@@ -85,7 +92,7 @@ pub struct EngineOptions {
     /// The free space in bytes below which writes are refused; `None` means 2 % of the disk,
     /// between 256 MiB and 4 GiB.
     pub disk_reserve: Option<u64>,
-    /// Used only for the log's `pending_age` and `pace`: nothing in the engine depends on time.
+    /// Used only for statistics and the log's pacing: nothing in the engine depends on time.
     pub clock: Arc<dyn Clock>,
 }
 
@@ -114,13 +121,15 @@ impl EngineOptions {
             memtable_bytes: 0,
             memtable_log_bytes: 15 << 20,
             cache_bytes: None,
+            open_tables_max: 128,
             block_bytes: 4 << 10,
             table_bytes: 16 << 20,
             ingest_bytes: 256 << 10,
             prefix_bytes: 8,
             level_bytes: 64 << 20,
             l0_compact: 4,
-            l0_max: 12,
+            l0_max: 24,
+            compactions_max: 2,
             frozen_max: 3,
             stall_max: Duration::from_secs(10),
             writers_work: true,

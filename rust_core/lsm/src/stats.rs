@@ -10,6 +10,8 @@ pub(crate) struct Counters {
     pub table_bytes_written: AtomicU64,
     pub ingested_bytes: AtomicU64,
     pub replayed_bytes: AtomicU64,
+    pub flushed_bytes: AtomicU64,
+    pub throttled_ns: AtomicU64,
     pub stalls: AtomicU64,
     pub keys_read: AtomicU64,
     pub rule_comparisons: AtomicU64,
@@ -22,6 +24,12 @@ pub struct Stats {
     pub table_bytes: u64,
     /// Tables and bytes of each level, over all keyspaces.
     pub levels: Vec<(usize, u64)>,
+    /// The most sublevels of level 0 in any keyspace.
+    pub sublevels: usize,
+    /// The most tables that a look-up may consult: one for each sublevel and deeper level in use.
+    pub read_amplification: usize,
+    /// An estimate of the bytes that compactions must write until no level is over its target.
+    pub debt_bytes: u64,
     /// Bytes of the memtables, frozen ones included.
     pub memtable_bytes: u64,
     /// Memtables that wait for a flush.
@@ -32,14 +40,20 @@ pub struct Stats {
     pub cache_hits: u64,
     /// Block look-ups that missed the cache.
     pub cache_misses: u64,
-    /// Bytes of pinned filters and indexes.
-    pub pinned_bytes: u64,
+    /// Bytes of the tables' records, and of cached filters and indexes.
+    pub metadata_bytes: u64,
+    /// Directories and partitions of filters and indexes that were loaded.
+    pub metadata_reads: u64,
+    /// Table files that are kept open.
+    pub open_tables: u64,
     /// Flushes done.
     pub flushes: u64,
     /// Compactions done.
     pub compactions: u64,
     /// Bytes written by flushes, compactions and ingestion.
     pub table_bytes_written: u64,
+    /// Bytes written by flushes.
+    pub flushed_bytes: u64,
     /// Bytes of ingested tables.
     pub ingested_bytes: u64,
     /// Bytes of the log's segments.
@@ -50,6 +64,10 @@ pub struct Stats {
     pub cut_bytes: u64,
     /// Writes that stalled for background work.
     pub stalls: u64,
+    /// The time that writes were throttled or stalled.
+    pub throttled_ns: u64,
+    /// Tables that the searches for a compaction have examined.
+    pub tables_examined: u64,
     /// Look-ups of versions, and the entries that finished scans of versions have visited,
     /// tombstones included.
     pub keys_read: u64,

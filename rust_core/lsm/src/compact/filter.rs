@@ -192,9 +192,9 @@ impl Filter {
         self.rules.comparisons
     }
 
-    /// Decides whether to keep the next entry. `is_bottom` reports that no deeper level has a
+    /// Decides whether to keep the next entry. `is_bottom` means that no deeper level has its
     /// logical key.
-    pub fn judge(&mut self, key: &[u8], tag: u64, is_bottom: impl Fn(&[u8]) -> bool) -> Verdict {
+    pub fn judge(&mut self, key: &[u8], tag: u64, is_bottom: bool) -> Verdict {
         let seq = key::seq_of(tag);
         let class = self.boundaries.iter().copied().find(|boundary| *boundary >= seq);
         let oldest = self.boundaries.first().copied();
@@ -239,25 +239,19 @@ impl Filter {
             return Verdict::Keep;
         }
         let gone = if self.versioned {
-            self.is_garbage(key, tag, logical, &is_bottom)
+            self.is_garbage(key, tag, is_bottom)
         } else {
-            key::is_delete(tag) && is_bottom(logical)
+            key::is_delete(tag) && is_bottom
         };
         match gone {
             true => Verdict::Drop,
-            false if is_bottom(logical) => Verdict::KeepAsOldest,
+            false if is_bottom => Verdict::KeepAsOldest,
             false => Verdict::Keep,
         }
     }
 
     /// Whether a version that all boundaries see can be dropped.
-    fn is_garbage(
-        &mut self,
-        key: &[u8],
-        tag: u64,
-        logical: &[u8],
-        is_bottom: &impl Fn(&[u8]) -> bool,
-    ) -> bool {
+    fn is_garbage(&mut self, key: &[u8], tag: u64, is_bottom: bool) -> bool {
         let timestamp = key::split(key).1;
         if self.hides_older || self.gone_below.is_some_and(|below| timestamp <= below) {
             return true;
@@ -266,7 +260,7 @@ impl Filter {
             return false;
         }
         self.hides_older = true;
-        key::is_delete(tag) && is_bottom(logical)
+        key::is_delete(tag) && is_bottom
     }
 }
 
@@ -292,7 +286,7 @@ mod tests {
         for (shard, below) in [(3_u16, Some(3)), (4, Some(4)), (900, Some(900)), (2_000, None)] {
             for row in 0..3 {
                 let key = Target::versioned(&[&shard.to_be_bytes()[..], &[row]].concat(), 1);
-                filter.judge(key.as_bytes(), tag(1, Put), |_| false);
+                filter.judge(key.as_bytes(), tag(1, Put), false);
                 assert_eq!((filter.below, filter.rules.open.len()), (below, below.iter().len()));
                 assert_eq!(filter.rules.begun, 1_024.min(usize::from(shard) + 1));
             }
@@ -309,7 +303,7 @@ mod tests {
                 garbage.set_rule(GcRule { start, end, below, void: Arc::default() });
             }
             let mut filter = Filter::new(vec![9], true, garbage);
-            filter.judge(Target::versioned(b"k", 1).as_bytes(), tag(1, Put), |_| false);
+            filter.judge(Target::versioned(b"k", 1).as_bytes(), tag(1, Put), false);
             assert_eq!(filter.below, Some(7));
         }
     }
@@ -318,7 +312,7 @@ mod tests {
     fn only_the_newest_write_between_two_boundaries_is_kept() {
         let mut filter = Filter::new(vec![5, 10], false, Garbage::default());
         let judged: Vec<_> =
-            [12, 11, 9, 7, 5, 3].map(|seq| filter.judge(b"k", tag(seq, Put), |_| false)).into();
+            [12, 11, 9, 7, 5, 3].map(|seq| filter.judge(b"k", tag(seq, Put), false)).into();
         assert_eq!(judged, [Keep, Keep, Keep, Drop, Keep, Drop]);
     }
 
@@ -328,8 +322,8 @@ mod tests {
             [(3, true, Drop), (3, false, Keep), (7, true, Keep), (12, true, Keep)]
         {
             let mut filter = Filter::new(vec![5, 10], false, Garbage::default());
-            assert_eq!(filter.judge(b"k", tag(seq, Delete), |_| is_bottom), wanted, "{seq}");
-            assert_eq!(filter.judge(b"k", tag(1, Put), |_| is_bottom) == Drop, seq == 3);
+            assert_eq!(filter.judge(b"k", tag(seq, Delete), is_bottom), wanted, "{seq}");
+            assert_eq!(filter.judge(b"k", tag(1, Put), is_bottom) == Drop, seq == 3);
         }
     }
 
@@ -343,7 +337,7 @@ mod tests {
             let mut filter = Filter::new(vec![boundary], true, of(gc));
             let kinds = [(30, Put), (20, kind), (10, Put), (5, Put)];
             let keys = kinds.map(|(ts, kind)| (Target::versioned(key, ts), tag(ts, kind)));
-            keys.iter().map(|(k, t)| filter.judge(k.as_bytes(), *t, |_| true)).collect()
+            keys.iter().map(|(k, t)| filter.judge(k.as_bytes(), *t, true)).collect()
         };
         assert_eq!(judge(rule(25), b"k", Put, 99), [KeepAsOldest, KeepAsOldest, Drop, Drop]);
         assert_eq!(judge(rule(25), b"k", Delete, 99), [KeepAsOldest, Drop, Drop, Drop]);
@@ -360,7 +354,7 @@ mod tests {
             let mut filter = Filter::new(vec![boundary], true, garbage);
             [30, 20, 10].map(|ts| {
                 let key = Target::versioned(key, ts);
-                filter.judge(key.as_bytes(), tag(ts, Put), |_| false)
+                filter.judge(key.as_bytes(), tag(ts, Put), false)
             })
         };
         assert_eq!(judge(b"k1", 99), [Keep, Drop, Drop]);
@@ -378,7 +372,7 @@ mod tests {
         let mut judge = |key: &[u8]| {
             [30, 20, 10].map(|ts| {
                 let key = Target::versioned(key, ts);
-                filter.judge(key.as_bytes(), tag(ts, Put), |_| false)
+                filter.judge(key.as_bytes(), tag(ts, Put), false)
             })
         };
         assert_eq!(judge(b"e1"), [Keep, Keep, Drop]);
@@ -394,7 +388,7 @@ mod tests {
         let judged = versions.map(|(ts, kind)| {
             let key = Target::versioned(b"k", ts);
             let seq = if ts == 20 { 99 } else { 1 };
-            filter.judge(key.as_bytes(), tag(seq, kind), |_| true)
+            filter.judge(key.as_bytes(), tag(seq, kind), true)
         });
         assert_eq!(judged, [KeepAsOldest, Drop, KeepAsOldest, Drop, Drop]);
     }

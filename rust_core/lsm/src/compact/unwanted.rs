@@ -2,11 +2,13 @@
 //! period has ended.
 //!
 //! Merges drop the entries in these spans (`filter.rs`). A table that holds nothing else is deleted
-//! unread, and one that is a quarter unwanted is rewritten (`pick.rs`).
+//! unread, and one that is a quarter unwanted is rewritten (`reclaim.rs`).
 
 use std::sync::Arc;
 
+use crate::Span;
 use crate::table::Table;
+use crate::version::Run;
 
 /// A key range: start inclusive, end exclusive.
 pub type KeySpan = (Vec<u8>, Vec<u8>);
@@ -26,10 +28,10 @@ impl Purged {
         self.span.0.as_slice() <= logical && logical < self.span.1.as_slice()
     }
 
-    /// Whether a table may hold entries of the span.
-    pub fn may_be_in(&self, table: &Table) -> bool {
-        let (first, last) = table.logical_bounds();
-        table.epoch < self.epoch && first < self.span.1.as_slice() && self.span.0.as_slice() <= last
+    /// The tables of a run that may hold entries of the span, with their positions.
+    pub fn tables_of<'a>(&self, run: &'a Run) -> impl Iterator<Item = (usize, &'a Arc<Table>)> {
+        let inside = run.within(Span { start: Some(&self.span.0), end: Some(&self.span.1) });
+        inside.clone().zip(run.tables(inside)).filter(|(_, table)| table.epoch < self.epoch)
     }
 
     /// Whether a table holds nothing else.
@@ -72,14 +74,13 @@ impl DroppableSpans {
             && self.at(first) == self.at(last)
     }
 
-    /// The size of a table's blocks that are entirely unwanted. A span counts only if the table has
-    /// nothing newer than the span's timestamp.
-    pub fn bytes_of(&self, table: &Table) -> u64 {
+    /// The spans that overlap a table, and whose timestamp no entry of it exceeds.
+    pub fn settled_in(&self, table: &Table) -> impl Iterator<Item = &KeySpan> {
         let (first, last) = table.logical_bounds();
         let spans = self.spans.get(self.at(first)..).unwrap_or_default();
-        let here = spans.iter().take_while(|((start, _), _)| start.as_slice() <= last);
+        let here = spans.iter().take_while(move |((start, _), _)| start.as_slice() <= last);
         let settled = here.filter(|(_, below)| table.properties.newest <= *below);
-        settled.map(|((start, end), _)| table.whole_blocks_between(start, end)).sum()
+        settled.map(|(span, _)| span)
     }
 }
 

@@ -15,14 +15,13 @@ use phantom_base::sync::Ordering;
 use phantom_base::{Lsn, Map, mark, mutant};
 use phantom_log::Level;
 
-use super::jobs::Change;
+use super::install::{Change, entry_of};
+use super::output::write_failed;
 use super::{Engine, Inner, Seq, Tree};
-use crate::compact::pick::overlapped;
 use crate::iter::Merge;
-use crate::manifest::TableLocation;
-use crate::table::{Table, TableBuilder, path_of};
+use crate::table::Table;
 use crate::version::{LEVELS, Levels};
-use crate::{Batch, Direction, Error, Keyspace, Op, OpKind, Ops, Result, Source, key};
+use crate::{Batch, Direction, Keyspace, Op, OpKind, Ops, Result, Source, key};
 
 /// A whole key and its value.
 type Put<'a> = (&'a [u8], &'a [u8]);
@@ -59,7 +58,7 @@ impl Engine {
             inner.log.commit(needs, Level::Durable)?;
         }
         let mut made = Vec::new();
-        let Ok(tables) = inner.write_ingested(k, &ingested, &mut made) else {
+        let Ok(tables) = inner.write_ingested(keyspace, &ingested, &mut made) else {
             // A flush reports the error if it persists.
             mark!("ingestion_fell_back_to_the_memtable");
             inner.undo(&made);
@@ -123,24 +122,17 @@ impl Inner {
     /// Writes each sorted group to a durable table. `made` receives the numbers of the files.
     fn write_ingested(
         &self,
-        k: Keyspace,
+        keyspace: usize,
         groups: &[Vec<Put<'_>>],
         made: &mut Vec<u64>,
     ) -> Result<Vec<Table>> {
-        let failed = |error: std::io::Error| Error::io("write a table", &error);
         let mut tables = Vec::new();
         for puts in groups {
-            let file = self.next_file.fetch_add(1, Ordering::Relaxed);
-            made.push(file);
-            let (path, block_bytes) = (path_of(&self.tables_dir, file), self.options.block_bytes);
-            let mut builder =
-                TableBuilder::create(&*self.fs, &path, file, (k.0, true), block_bytes)
-                    .map_err(failed)?;
+            let mut builder = self.create_table(keyspace, made)?;
             for (key, value) in puts {
-                builder.add(key, key::tag(0, OpKind::Put), value).map_err(failed)?;
+                builder.add(key, key::tag(0, OpKind::Put), value).map_err(|e| write_failed(&e))?;
             }
-            let size = builder.finish().map_err(failed)?.size;
-            tables.push(Table::open(&*self.fs, &self.tables_dir, file, size)?);
+            tables.push(self.finish_table(builder)?);
         }
         self.sync_tables(made)?;
         Ok(tables)
@@ -156,7 +148,7 @@ impl Inner {
         (rest, positions, needs): (&Batch, &[(u64, u64)], Lsn),
     ) -> Result<Seq> {
         let mut manifest = self.manifest.lock();
-        let (mut change, id) = (Change::default(), self.options.keyspaces[keyspace].id.0);
+        let mut change = Change::default();
         let levels: Vec<usize> = {
             let (mut tree, view) = (self.tree.lock(), self.view.load());
             tree.is_ingesting = true;
@@ -166,8 +158,7 @@ impl Inner {
                 .collect()
         };
         for (table, level) in tables.iter().zip(&levels) {
-            let placed = TableLocation { keyspace: id, level: *level as u8, file: table.file };
-            change.edit.added.push((placed, table.size));
+            change.edit.added.push(entry_of(*level, table));
         }
         self.log_edit(&mut manifest, &mut change.edit)?;
 
@@ -180,7 +171,7 @@ impl Inner {
                 table.set_seq(seq);
             }
             self.counters.ingested_bytes.fetch_add(table.size, Ordering::Relaxed);
-            change.added.push((keyspace, level, Arc::new(table)));
+            change.levels.entry(keyspace).or_default().added.push((level, Arc::new(table)));
         }
         self.publish(&change);
         if !mutant!("ingestion_cuts_no_empty_span") {
@@ -196,10 +187,10 @@ impl Inner {
 /// The deepest level with room for a table. Level 0 always has room.
 fn free_level(tree: &Tree, keyspace: usize, levels: &Levels, table: &Table) -> usize {
     let bounds = table.logical_bounds();
-    let running = tree.busy.get(&keyspace).filter(|_| !mutant!("ingested_into_a_compaction"));
     let is_free = |level: &usize| {
-        overlapped(levels, *level, bounds).is_empty()
-            && running.is_none_or(|choice| !choice.may_write(*level, bounds))
+        levels.run(*level).overlapping(bounds).is_empty()
+            && (!tree.claims.may_write(keyspace, *level, bounds)
+                || mutant!("ingested_into_a_compaction"))
     };
     (1..LEVELS).rev().find(is_free).unwrap_or(0)
 }

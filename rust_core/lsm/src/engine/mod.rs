@@ -5,25 +5,33 @@
 //! ```
 //!
 //! The lock order is `manifest` (held during I/O), `commit` (orders writes), `view_change`, `tree`,
-//! and last the log's own lock or that of the empty spans. Readers load the view, which each change
-//! replaces atomically.
+//! and last the lock of the log, the throttle, a cache or the empty spans. Readers load the view,
+//! which each change replaces atomically.
 //!
-//! - `open.rs`: opening and recovery
+//! - `open.rs`, `load.rs`: opening and recovery
 //! - `write.rs`: batches, applied entries, write stalls and free space checks
+//! - `throttle.rs`: the pace of writes while compactions are behind
 //! - `deferred.rs`: the write-back buffer of short-lived values
 //! - `ingest.rs`: large batches that become tables at once
 //! - `read.rs`: point reads and scans
-//! - `jobs.rs`: flushes, compactions and manifest edits
+//! - `sizes.rs`: estimates of the size of a span
+//! - `jobs.rs`, `output.rs`: flushes and compactions
+//! - `install.rs`: manifest edits
 //! - `purge.rs`: the removal of whole spans
 //! - `snapshot.rs`: the sequence numbers that reads use
 
 mod deferred;
 mod ingest;
+mod install;
 mod jobs;
+mod load;
 mod open;
+mod output;
 mod purge;
 mod read;
+mod sizes;
 mod snapshot;
+mod throttle;
 mod write;
 
 use std::path::{Path, PathBuf};
@@ -32,18 +40,20 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use phantom_base::sync::{AtomicBool, AtomicU64, Condvar, Mutex, Ordering};
-use phantom_base::{Map, Set, mutant};
+use phantom_base::{Map, mutant};
 use phantom_log::{Level, Log, Reclaimed, Record, Stream};
 use phantom_vfs::{Lock, Vfs};
 
+use crate::compact::choice::Claims;
 use crate::compact::filter::{Garbage, GcRule};
-use crate::compact::pick::Choice;
+use crate::compact::pick::Picker;
+use crate::compact::shape::Shape;
 use crate::compact::unwanted::{DroppableSpans, KeySpan};
 use crate::iter::EmptySpans;
 use crate::manifest::{Manifest, State};
 use crate::stats::{Counters, Stats};
-use crate::table::BlockCache;
-use crate::version::{LEVELS, Levels, View};
+use crate::table::TableStore;
+use crate::version::{LEVELS, Levels, Totals, View};
 use crate::{EngineOptions, Error, Keyspace, KeyspaceOptions, Result, Span};
 
 pub use jobs::Job;
@@ -60,11 +70,11 @@ pub struct Engine {
 pub(crate) struct Inner {
     fs: Arc<dyn Vfs>,
     dir: PathBuf,
-    tables_dir: PathBuf,
     options: EngineOptions,
     database: [u8; 16],
     log: Arc<Log>,
-    cache: Arc<BlockCache>,
+    store: Arc<TableStore>,
+    throttle: throttle::Throttle,
     view: ArcSwap<View>,
     /// Held while the view is replaced.
     view_change: Mutex<()>,
@@ -98,16 +108,15 @@ struct Commit {
 }
 
 /// The state that jobs change.
+#[derive(Default)]
 struct Tree {
     /// The contents of the manifest.
     state: State,
     flushing: bool,
-    /// The running compactions, by keyspace.
-    busy: Map<usize, Choice>,
+    claims: Claims,
+    picker: Picker,
     /// Whether levels have been chosen for ingested tables that are not published yet.
     is_ingesting: bool,
-    /// Corrupt tables, which are never compacted.
-    refused: Set<u64>,
     garbage: Map<usize, Garbage>,
     poisoned: Option<String>,
 }
@@ -207,10 +216,9 @@ impl Engine {
     ) -> Result<bool> {
         let keyspace = self.inner.versioned(k)?;
         let view = self.inner.view.load();
-        let mut tables = view.levels[keyspace].all().map(|(_, table)| table);
-        Ok(tables.any(|table| {
-            table.epoch < epoch && table.properties.newest >= at && table.overlaps(start, end)
-        }))
+        let may_hold = |totals: &Totals| totals.epoch < epoch && totals.newest >= at;
+        let mut runs = view.levels[keyspace].runs();
+        Ok(runs.any(|(_, run)| run.position(run.overlapping((start, end)), &may_hold).is_some()))
     }
 
     /// Declares spans of dropped data, so that compaction frees their space. All versions at or
@@ -250,7 +258,9 @@ impl Engine {
     }
 
     /// The next job that is due, flushes first; `None` if all are done or running. At most one
-    /// flush, and one compaction per keyspace, run at a time.
+    /// flush and `compactions_max` compactions run at a time.
+    ///
+    /// A call searches only a part of a large level for garbage, so keep calling it periodically.
     pub fn next_job(&self) -> Option<Job> {
         Inner::next_job(&self.inner)
     }
@@ -322,16 +332,6 @@ impl Inner {
         Ok(self.log.reclaim(below)?)
     }
 
-    /// Gives the block cache the memory left by memtables, log entries, filters and indexes.
-    fn size_cache(&self, view: &View) {
-        if self.options.cache_bytes.is_none() {
-            let pinned: u64 =
-                view.levels.iter().flat_map(Levels::all).map(|(_, t)| t.pinned_bytes()).sum();
-            let half = self.options.memory_bytes as u64 / 2;
-            self.cache.resize(half.saturating_sub(pinned).max(half / 4));
-        }
-    }
-
     fn stats(&self) -> Stats {
         let view = self.view.load_full();
         let (read_only, poisoned) = {
@@ -341,24 +341,26 @@ impl Inner {
 
         // Count the tables and bytes of each level, over all keyspaces.
         let mut levels = vec![(0, 0); LEVELS];
-        let mut pinned_bytes = 0;
-        for (level, table) in view.levels.iter().flat_map(Levels::all) {
-            levels[level].0 += 1;
-            levels[level].1 += table.size;
-            pinned_bytes += table.pinned_bytes();
+        for (level, run) in view.levels.iter().flat_map(Levels::runs) {
+            levels[level].0 += run.len();
+            levels[level].1 += run.totals().bytes;
         }
+        let keyspaces = || view.levels.iter();
+        let debt = |levels| Shape::of(levels, &self.options).debt_bytes(levels, &self.options);
+        let tables_examined = self.tree.lock().picker.examined;
 
-        let (cache_bytes, cache_hits, cache_misses) = self.cache.counts();
         let count = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
         Stats {
             table_bytes: levels.iter().map(|(_, bytes)| bytes).sum(),
             levels,
             memtable_bytes: view.memtables().map(|m| m.bytes() as u64).sum(),
             frozen: view.frozen.len(),
-            cache_bytes,
-            cache_hits,
-            cache_misses,
-            pinned_bytes,
+            sublevels: keyspaces().map(|it| it.sublevels().len()).max().unwrap_or(0),
+            read_amplification: keyspaces().map(|it| it.runs().count()).max().unwrap_or(0),
+            debt_bytes: keyspaces().map(debt).sum(),
+            throttled_ns: count(&self.counters.throttled_ns),
+            flushed_bytes: count(&self.counters.flushed_bytes),
+            tables_examined,
             flushes: count(&self.counters.flushes),
             compactions: count(&self.counters.compactions),
             table_bytes_written: count(&self.counters.table_bytes_written),
@@ -371,6 +373,7 @@ impl Inner {
             rule_comparisons: count(&self.counters.rule_comparisons),
             read_only,
             poisoned,
+            ..self.store.stats()
         }
     }
 }

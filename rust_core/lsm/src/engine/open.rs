@@ -1,4 +1,4 @@
-//! Opens an engine: takes the lock, reads CURRENT, the manifest, the tables and the log, and
+//! Opens an engine: takes the lock, reads CURRENT, the manifest and the log, and
 //! finally removes orphaned files.
 //!
 //! A file is removed only after the state that no longer needs it is durable. A crash at any point
@@ -14,14 +14,16 @@ use phantom_base::{Lsn, Map, Set};
 use phantom_log::{Log, LogOptions, Record};
 use phantom_vfs::{Lock, Vfs};
 
+use super::load::load_levels;
+use super::throttle::Throttle;
 use super::{Commit, Inner, SpaceCheck, Tree};
 use crate::batch::Ops;
 use crate::iter::EmptySpans;
 use crate::manifest::{self, Manifest, State};
 use crate::memtable::Memtable;
 use crate::stats::Counters;
-use crate::table::{BlockCache, Table, path_of};
-use crate::version::{LEVELS, Levels, View};
+use crate::table::TableStore;
+use crate::version::{Levels, View};
 use crate::{EngineOptions, Error, KeyspaceOptions, Result, key};
 
 const MEMORY_BYTES_MIN: usize = 16 << 20;
@@ -41,7 +43,11 @@ pub(super) fn open(fs: Arc<dyn Vfs>, dir: &Path, mut options: EngineOptions) -> 
     let (number, database, mut state) =
         found.unwrap_or_else(|| (0, options.database, State { next_file: 1, ..State::default() }));
     check_keyspaces(&mut state, &options)?;
-    let levels = open_tables(&*fs, &tables_dir, &state, &options)?;
+
+    let files = table_numbers(&*fs, &tables_dir)?;
+    let cache_bytes = options.cache_bytes.unwrap_or(options.memory_bytes / 2) as u64;
+    let store = TableStore::new(fs.clone(), tables_dir, cache_bytes, options.open_tables_max);
+    let levels = load_levels(&store, &mut state, &files, &options)?;
 
     let mut replay = Replay::new(&state, &options, levels);
     let log = open_log(&fs, &log_dir, database, &options, &mut replay)?;
@@ -50,13 +56,12 @@ pub(super) fn open(fs: Arc<dyn Vfs>, dir: &Path, mut options: EngineOptions) -> 
     let number = numbers.unwrap_or(0).max(number) + 1;
     let manifest = Manifest::begin(&*fs, dir, database, number, &state);
     let manifest = manifest.map_err(|e| Error::io("begin a manifest", &e))?;
-    remove_orphans(&*fs, dir, &tables_dir, number, &state)?;
+    remove_orphans(&store, dir, files, number, &state)?;
 
-    let cache_bytes = options.cache_bytes.unwrap_or(options.memory_bytes / 2);
     let inner = Inner {
-        cache: Arc::new(BlockCache::new(cache_bytes as u64)),
+        store,
+        throttle: Throttle::new(options.table_bytes),
         dir: dir.to_owned(),
-        tables_dir,
         database,
         log: Arc::new(log),
         visible: AtomicU64::new(replay.last_seq),
@@ -71,15 +76,7 @@ pub(super) fn open(fs: Arc<dyn Vfs>, dir: &Path, mut options: EngineOptions) -> 
         manifest: Mutex::new(manifest),
         are_jobs_stopped: AtomicBool::new(false),
         next_file: AtomicU64::new(state.next_file),
-        tree: Mutex::new(Tree {
-            state,
-            flushing: false,
-            busy: Map::new(),
-            is_ingesting: false,
-            refused: Set::new(),
-            garbage: Map::new(),
-            poisoned: None,
-        }),
+        tree: Mutex::new(Tree { state, ..Tree::default() }),
         progress: Condvar::new(),
         space: Mutex::new(SpaceCheck { since: u64::MAX / 2, read_only: false }),
         counters: Counters::default(),
@@ -91,7 +88,6 @@ pub(super) fn open(fs: Arc<dyn Vfs>, dir: &Path, mut options: EngineOptions) -> 
         _lock: lock,
     };
     inner.counters.replayed_bytes.store(replay.bytes, Ordering::Relaxed);
-    inner.size_cache(&inner.view.load_full());
     Ok(inner)
 }
 
@@ -150,6 +146,9 @@ fn check(options: &mut EngineOptions) -> Result<()> {
     }
     if options.l0_max < options.l0_compact || options.frozen_max == 0 {
         return refuse("l0_max must be at least l0_compact, and frozen_max positive");
+    }
+    if options.compactions_max == 0 || options.open_tables_max == 0 {
+        return refuse("compactions_max and open_tables_max must be positive");
     }
 
     // Zero selects the default, a share of the memory.
@@ -214,34 +213,6 @@ fn check_keyspaces(state: &mut State, options: &EngineOptions) -> Result<()> {
     Ok(())
 }
 
-fn open_tables(
-    fs: &dyn Vfs,
-    dir: &Path,
-    state: &State,
-    options: &EngineOptions,
-) -> Result<Vec<Levels>> {
-    let mut levels = Vec::new();
-    for keyspace in &options.keyspaces {
-        let mut added = Vec::new();
-        for (placed, size) in state.tables.iter().filter(|(p, _)| p.keyspace == keyspace.id.0) {
-            let table = Table::open(fs, dir, placed.file, *size)?;
-            let level = usize::from(placed.level);
-            let properties = &table.properties;
-            if properties.keyspace != keyspace.id.0
-                || properties.versioned != keyspace.versioned
-                || level >= LEVELS
-            {
-                let (file, what) =
-                    (path_of(dir, placed.file), "wrong keyspace or level in the table");
-                return Err(Error::Corruption { file, offset: 0, what });
-            }
-            added.push((level, Arc::new(table)));
-        }
-        levels.push(Levels::new().changed(&[], &added));
-    }
-    Ok(levels)
-}
-
 /// Puts the batches of the log into memtables.
 struct Replay {
     keyspaces: Vec<KeyspaceOptions>,
@@ -258,8 +229,8 @@ impl Replay {
     fn new(state: &State, options: &EngineOptions, levels: Vec<Levels>) -> Self {
         let active = Memtable::new(&options.keyspaces, options.memtable_bytes, state.flushed_lsn);
         // A compaction may have stored the number of an ingested table before any flush recorded it.
-        let stored = levels.iter().flat_map(Levels::all).map(|(_, table)| table.properties.max_seq);
-        let last_seq = stored.fold(state.last_seq, u64::max);
+        let tables = levels.iter().flat_map(Levels::runs).flat_map(|(_, run)| run.iter());
+        let last_seq = tables.map(|table| table.max_seq()).fold(state.last_seq, u64::max);
         let view = View { active, frozen: Vec::new(), levels: Arc::new(levels) };
         let keyspaces = options.keyspaces.clone();
         let memtable_bytes = options.memtable_bytes;
@@ -320,6 +291,10 @@ fn names(fs: &dyn Vfs, dir: &Path) -> Result<Vec<String>> {
     Ok(names)
 }
 
+fn table_numbers(fs: &dyn Vfs, dir: &Path) -> Result<Set<u64>> {
+    Ok(names(fs, dir)?.iter().filter_map(|name| TableStore::number_of(name)).collect())
+}
+
 fn manifest_number(name: &str) -> Option<u64> {
     name.strip_prefix("manifest-")?.parse().ok()
 }
@@ -327,12 +302,13 @@ fn manifest_number(name: &str) -> Option<u64> {
 /// Removes files that no durable state refers to: old manifests, temporary files, and tables of
 /// unfinished jobs.
 fn remove_orphans(
-    fs: &dyn Vfs,
+    store: &TableStore,
     dir: &Path,
-    tables_dir: &Path,
+    mut files: Set<u64>,
     manifest: u64,
     state: &State,
 ) -> Result<()> {
+    let fs = &*store.fs;
     let remove = |path: &Path| fs.remove(path).map_err(failed("remove", path));
     for name in names(fs, dir)? {
         if manifest_number(&name).is_some_and(|n| n != manifest)
@@ -341,12 +317,8 @@ fn remove_orphans(
             remove(&dir.join(name))?;
         }
     }
-    let known: Set<u64> = state.tables.keys().map(|placed| placed.file).collect();
-    for name in names(fs, tables_dir)? {
-        let number = name.strip_suffix(".tbl").and_then(|n| n.parse().ok());
-        if number.is_some_and(|n| !known.contains(&n)) {
-            remove(&tables_dir.join(name))?;
-        }
+    for placed in state.tables.keys() {
+        files.remove(&placed.file);
     }
-    Ok(())
+    files.into_iter().try_for_each(|file| remove(&store.path(file)))
 }

@@ -53,7 +53,7 @@ impl Purge {
         tree.garbage.iter().all(|(keyspace, garbage)| {
             let mut own = garbage.purged.iter().filter(|purged| purged.seq == self.seq);
             own.all(|purged| {
-                view.levels[*keyspace].all().all(|(_, table)| !purged.may_be_in(table))
+                view.levels[*keyspace].runs().all(|(_, run)| purged.tables_of(run).next().is_none())
             })
         })
     }

@@ -2,7 +2,7 @@
 //!
 //! A look-up loads the view first and the visible sequence number second. So the view either has
 //! every write up to that number or is a consistent older state. Sources are searched from newest
-//! to oldest: memtables, level 0, then one table per level. A plain look-up stops at the first
+//! to oldest: memtables, then one table of each sorted run. A plain look-up stops at the first
 //! match. A versioned one skips each source whose newest timestamp cannot beat the best match so
 //! far. Values are not copied: a `Slice` pins the block or memtable that holds them.
 
@@ -19,7 +19,7 @@ use crate::iter::{
 use crate::key::{self, Target};
 use crate::memtable::{MemCursor, Memtable, Position};
 use crate::table::{Access, Block, Found, Table, TableCursor, Version};
-use crate::version::{LEVELS, View};
+use crate::version::View;
 use crate::{Direction, Error, Keyspace, Result, Span, Visibility};
 
 /// The bytes of a value, pinned in a cached block or a memtable.
@@ -82,55 +82,6 @@ impl<T> Cached<T> {
 type Newest = Option<(u64, Option<Slice>)>;
 
 impl Engine {
-    /// Estimates the size of a keyspace's entries in `start..end`, in tables and memtables. Does
-    /// not read the disk.
-    ///
-    /// # Errors
-    /// Fails if the keyspace does not exist.
-    pub fn bytes_between(&self, k: Keyspace, start: &[u8], end: &[u8]) -> Result<u64> {
-        let (place, _) = self.inner.keyspace(k)?;
-        let view = self.inner.view.load();
-        let in_memory = view.memtables().map(|it| it.lists[place].bytes_between(start, end));
-        let tables = view.levels[place].all().map(|(_, table)| table.bytes_between(start, end));
-        Ok(in_memory.chain(tables).sum())
-    }
-
-    /// Returns fewer than `pieces` sorted keys that split a span into parts of about equal size;
-    /// none if the span is as small as a block. Does not read the disk.
-    ///
-    /// # Errors
-    /// Fails if the keyspace does not exist.
-    pub fn keys_between(
-        &self,
-        k: Keyspace,
-        (start, end): (&[u8], &[u8]),
-        pieces: usize,
-    ) -> Result<Vec<Vec<u8>>> {
-        let (place, options) = self.inner.keyspace(k)?;
-        let view = self.inner.view.load();
-        let tables = view.levels[place].all().map(|(_, table)| table);
-        let tables: Vec<_> = tables.filter(|table| table.overlaps(start, end)).collect();
-        // Samples of different tables interleave, so take more than `pieces`.
-        let most = (4 * pieces).div_ceil(tables.len().max(1));
-        let of_tables = tables.iter().flat_map(|table| table.marks_between(start, end, most));
-        let in_memory = view.memtables().flat_map(|it| it.lists[place].marks_between(start, end));
-        let in_memory = in_memory.map(|(key, bytes)| (key::logical(key, options.versioned), bytes));
-        let mut marks: Vec<(&[u8], u64)> = of_tables.chain(in_memory).collect();
-        marks.sort_unstable();
-        let total: u64 = marks.iter().map(|(_, bytes)| bytes).sum();
-        let (mut keys, mut passed, mut piece): (Vec<Vec<u8>>, u64, u64) = (Vec::new(), 0, 0);
-        for (key, bytes) in marks {
-            passed += bytes;
-            let begins = passed * pieces as u64 / total.max(1);
-            let is_inside = passed < total && key > start;
-            if is_inside && begins > piece && keys.last().is_none_or(|last| last != key) {
-                keys.push(key.to_vec());
-                piece = begins;
-            }
-        }
-        Ok(keys)
-    }
-
     /// Reads a key of a plain keyspace, from the snapshot or else from the current state.
     pub fn get(&self, at: Option<&Snapshot>, k: Keyspace, key: &[u8]) -> Result<Option<Slice>> {
         self.inner.prepare_read(at, k)?;
@@ -258,23 +209,14 @@ impl Engine {
         span: (&[u8], &[u8]),
         above: Option<u64>,
     ) -> Vec<Source> {
-        let (view, cache) = (self.inner.view_at(at.seq().0), &self.inner.cache);
+        let view = self.inner.view_at(at.seq().0);
         let is_new = |newest: u64| above.is_none_or(|above| newest > above);
         let memtables = view.memtables().filter(|it| !it.lists[keyspace].is_empty());
         let memtables = memtables.filter(|it| is_new(it.lists[keyspace].newest()));
         let mut sources: Vec<_> =
             memtables.map(|it| Source::Mem(MemCursor::new(it.clone(), keyspace))).collect();
-        for level in 0..LEVELS {
-            let tables = view.levels[keyspace].tables(level).iter();
-            let tables = tables.filter(|table| is_new(table.properties.newest));
-            let tables = tables.filter(|table| table.overlaps(span.0, span.1)).cloned();
-            if level == 0 {
-                let cursor = |table| TableCursor::new(table, cache.clone(), Access::Pass);
-                sources.extend(tables.map(cursor).map(Source::Table));
-            } else if let tables @ [_, ..] = tables.collect::<Vec<_>>().as_slice() {
-                let cursor = LevelCursor::new(tables.into(), cache.clone(), Access::Pass);
-                sources.push(Source::Level(cursor));
-            }
+        for (_, run) in view.levels[keyspace].runs() {
+            sources.push(Source::Level(LevelCursor::uncached(run.slice(span), above)));
         }
         sources
     }
@@ -284,24 +226,13 @@ fn existing(found: Newest) -> Option<(u64, Slice)> {
     found.and_then(|(ts, value)| Some((ts, value?)))
 }
 
-/// Whether a table's key range and Bloom filter admit a key.
-fn candidate(table: &Table, logical: &[u8], hash: u64) -> bool {
-    table.overlaps(logical, logical) && table.may_contain(hash)
-}
-
-/// The tables that may have a logical key: all of level 0, then one a level.
+/// The tables whose ranges include a logical key, newest first.
 fn candidates<'a>(
     view: &'a View,
     keyspace: usize,
     logical: &'a [u8],
-    hash: u64,
 ) -> impl Iterator<Item = &'a Arc<Table>> {
-    let levels = &view.levels[keyspace];
-    let deeper = (1..LEVELS).filter_map(move |level| {
-        let tables = levels.tables(level);
-        tables.get(tables.partition_point(|table| table.logical_bounds().1 < logical))
-    });
-    levels.tables(0).iter().chain(deeper).filter(move |table| candidate(table, logical, hash))
+    view.levels[keyspace].runs().filter_map(|(_, run)| run.covering(logical))
 }
 
 impl Inner {
@@ -361,8 +292,8 @@ impl Inner {
         }
 
         let hash = key::filter_hash(key);
-        for table in candidates(&view, keyspace, key, hash) {
-            match table.get(&self.cache, (key, tag), access)? {
+        for table in candidates(&view, keyspace, key) {
+            match table.get((key, tag), hash, access)? {
                 Found::Absent => {}
                 Found::Miss => return Ok(Cached::Miss),
                 Found::Entry(Version { tag, block, value, .. }) => {
@@ -425,17 +356,17 @@ impl Inner {
             }
         }
 
-        for table in candidates(&view, keyspace, logical, hash) {
+        for table in candidates(&view, keyspace, logical) {
             if beaten(&best, table.properties.newest) {
                 continue;
             }
-            let found = match table.get(&self.cache, target, access)? {
+            let found = match table.get(target, hash, access)? {
                 Found::Absent => None,
                 Found::Miss => return Ok(Cached::Miss),
                 Found::Entry(found) if key::seq_of(found.tag) <= seq => Some(found),
                 // The newest version here is newer than the snapshot: walk on to one that is not.
                 Found::Entry(_) if access == Access::CachedOnly => return Ok(Cached::Miss),
-                Found::Entry(_) => self.older_version(table, target, logical, seq)?,
+                Found::Entry(_) => Self::older_version(table, target, logical, seq)?,
             };
             if let Some(found) = found
                 && !beaten(&best, found.ts)
@@ -448,13 +379,12 @@ impl Inner {
     }
 
     fn older_version(
-        &self,
         table: &Arc<Table>,
         target: (&[u8], u64),
         logical: &[u8],
         seq: u64,
     ) -> Result<Option<Version>> {
-        let mut cursor = TableCursor::new(table.clone(), self.cache.clone(), Access::Fill);
+        let mut cursor = TableCursor::open(table.clone(), Access::Fill)?;
         cursor.seek(target.0, target.1)?;
         while let Some((key, tag, _)) = cursor.entry() {
             let (found, ts) = key::split(key);
@@ -497,23 +427,10 @@ impl Tree for Inner {
             }
         }
 
-        // Tables of level 0 may overlap, so each needs its own cursor.
-        let inside = |table: &&Arc<Table>| {
-            let (first, last) = table.logical_bounds();
-            span.start.is_none_or(|start| start <= last) && span.end.is_none_or(|end| first < end)
-        };
-        let levels = &view.levels[keyspace];
-        for table in levels.tables(0).iter().filter(inside) {
-            let cursor = TableCursor::new(table.clone(), self.cache.clone(), Access::Fill);
-            sources.push(Source::Table(cursor));
-        }
-
-        // Each deeper level is one sorted run.
-        for level in 1..LEVELS {
-            let tables = levels.tables(level);
-            if tables.iter().any(|table| inside(&table)) {
-                let cursor = LevelCursor::new(tables.clone(), self.cache.clone(), Access::Fill);
-                sources.push(Source::Level(cursor));
+        for (_, run) in view.levels[keyspace].runs() {
+            let inside = run.within(span);
+            if !inside.is_empty() {
+                sources.push(Source::Level(LevelCursor::cached(run.clone(), inside)));
             }
         }
         (Merge::new(sources, direction), view)

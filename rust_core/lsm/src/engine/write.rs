@@ -8,19 +8,21 @@
 //! - `apply` logs nothing. The flush that saves its writes also saves its positions, and first
 //!   waits until the log is durable up to `needs`. `try_apply` never blocks.
 //!
-//! Writes stall while flushes or compactions are too far behind. A stalled writer runs a due job
-//! itself, so that a runtime without threads makes progress. `writers_work` turns this off, because
-//! a whole compaction may take far longer than the stall.
+//! Writes slow down while compactions are behind (`throttle.rs`), and stall at the limits on frozen
+//! memtables and on level 0. A stalled writer runs a due job itself, so that a runtime without
+//! threads makes progress. `writers_work` turns this off, because a whole compaction may take far
+//! longer than the stall.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use phantom_base::sync::Ordering;
-use phantom_base::{Lsn, mark, mutant};
+use phantom_base::{Lsn, mutant};
 use phantom_log::{Level, Record};
 
 use super::{Commit, Engine, Inner};
 use crate::batch::{BATCH_BYTES_MAX, KEY_BYTES_MAX, Ops, VALUE_BYTES_MAX};
+use crate::compact::shape::{FULL, level0_depth, pressure};
 use crate::memtable::Memtable;
 use crate::options::disk_reserve;
 use crate::version::View;
@@ -28,6 +30,8 @@ use crate::{Error, OpKind, Result, Source, key};
 
 /// How often a stalled writer checks again.
 const STALL_STEP: Duration = Duration::from_millis(20);
+/// The longest that the throttle delays one write.
+const THROTTLED_MAX: Duration = Duration::from_millis(500);
 /// The bytes written between two checks of free space.
 const SPACE_STEP: u64 = 1 << 20;
 
@@ -107,9 +111,14 @@ impl Engine {
         let inner = &self.inner;
         inner.check(batches, Source::Stream)?;
         inner.refuse_if_poisoned()?;
-        let (debt, _, _) = inner.debt();
-        let commit = if debt < 1_000 { inner.commit.try_lock() } else { None };
+        let commit = if self.is_throttled() { None } else { inner.commit.try_lock() };
         Ok(commit.map(|mut commit| inner.apply(&mut commit, batches, positions, needs)))
+    }
+
+    /// Whether a write would now wait for flushes or compactions. A caller that admits new writes
+    /// only while this is false writes at the rate that the engine sustains.
+    pub fn is_throttled(&self) -> bool {
+        self.inner.is_throttled()
     }
 
     /// Whether a memtable waits to be flushed.
@@ -191,6 +200,8 @@ impl Inner {
             seq += 1;
         }
         self.cut_empty_spans(batches);
+        let bytes = batches.iter().map(|batch| batch.len() as u64).sum();
+        self.throttle.charge(bytes, self.pressure(&view));
 
         // Publish the last number only now, so that readers see all of the batch or none.
         assert!(seq <= key::SEQ_MAX, "56 bits of sequence numbers are used up");
@@ -256,26 +267,56 @@ impl Inner {
         self.progress.notify_all();
     }
 
-    /// The backlog in thousandths of the stall threshold, the number of frozen memtables, and the
-    /// largest number of level 0 tables.
-    fn debt(&self) -> (usize, usize, usize) {
+    /// The highest pressure of any keyspace.
+    fn pressure(&self, view: &View) -> u64 {
+        view.levels.iter().map(|levels| pressure(levels, &self.options)).max().unwrap_or(0)
+    }
+
+    /// Whether the throttle holds writes back. Writers that run the jobs have nobody to wait for.
+    fn must_slow_down(&self, pressure: u64) -> bool {
+        !self.options.writers_work && self.throttle.is_closed(pressure)
+    }
+
+    fn is_stalled(&self, view: &View, pressure: u64) -> bool {
+        pressure == FULL || view.frozen.len() >= self.options.frozen_max
+    }
+
+    fn is_throttled(&self) -> bool {
         let view = self.view.load();
-        let frozen = view.frozen.len();
-        let l0 = view.levels.iter().map(|levels| levels.tables(0).len()).max().unwrap_or(0);
-        let of = |n: usize, max: usize| n * 1_000 / max.max(1);
-        (of(frozen, self.options.frozen_max).max(of(l0, self.options.l0_max)), frozen, l0)
+        let pressure = self.pressure(&view);
+        self.is_stalled(&view, pressure) || self.must_slow_down(pressure)
+    }
+
+    /// The error for a write that cannot wait, if writes are stalled.
+    fn stall(&self) -> Option<Error> {
+        let view = self.view.load();
+        let l0 = view.levels.iter().map(|it| level0_depth(it, &self.options)).max().unwrap_or(0);
+        let stall = Error::Stalled { frozen: view.frozen.len(), l0 };
+        self.is_stalled(&view, self.pressure(&view)).then_some(stall)
+    }
+
+    /// Delays a write while background work is behind, and counts the time.
+    pub(super) fn admit_debt(inner: &Arc<Self>) -> Result<()> {
+        if !inner.is_throttled() {
+            return Ok(());
+        }
+        let began = inner.options.clock.monotonic_ns();
+        if inner.must_slow_down(inner.pressure(&inner.view.load())) {
+            inner.throttle.wait(THROTTLED_MAX.min(inner.options.stall_max));
+        }
+        let outcome = Self::outlast_stall(inner);
+        let waited = inner.options.clock.monotonic_ns().saturating_sub(began);
+        inner.counters.throttled_ns.fetch_add(waited, Ordering::Relaxed);
+        outcome
     }
 
     /// Waits for flushes and compactions to catch up, running jobs if allowed; `Stalled` after
     /// `stall_max`.
-    pub(super) fn admit_debt(inner: &Arc<Self>) -> Result<()> {
+    fn outlast_stall(inner: &Arc<Self>) -> Result<()> {
         let mut left = inner.options.stall_max;
         let mut stalled = false;
         loop {
-            let (debt, frozen, l0) = inner.debt();
-            if debt < 1_000 {
-                return Ok(());
-            }
+            let Some(stall) = inner.stall() else { return Ok(()) };
             if !stalled {
                 inner.counters.stalls.fetch_add(1, Ordering::Relaxed);
                 stalled = true;
@@ -290,7 +331,7 @@ impl Inner {
                 }
             }
             if left.is_zero() {
-                return Err(Error::Stalled { frozen, l0 });
+                return Err(stall);
             }
             let step = left.min(STALL_STEP);
             let mut tree = inner.tree.lock();
@@ -312,18 +353,6 @@ impl Inner {
         check.since = 0;
         if check.read_only {
             return Err(Error::DiskFull { free: space.free, reserve });
-        }
-        Ok(())
-    }
-
-    /// Refuses a compaction that could use up the free space that flushes, the log and votes need.
-    /// Its inputs and its output coexist for a while.
-    pub(super) fn admit_compaction(&self, bytes: u64) -> Result<()> {
-        let space = self.fs.space().map_err(|e| Error::io("read the disk's free space", &e))?;
-        let kept = disk_reserve(self.options.disk_reserve, space.total) / 4;
-        if space.free < kept.saturating_add(bytes) {
-            mark!("compaction_waits_for_space");
-            return Err(Error::DiskFull { free: space.free, reserve: kept });
         }
         Ok(())
     }

@@ -1,4 +1,4 @@
-//! A merging cursor over memtables, level 0 tables and whole levels.
+//! A merging cursor over memtables and sorted runs of tables.
 //!
 //! A merge has one direction, fixed when it is created. Its sources are sorted by their current
 //! entries. After a step only the source that moved is repositioned, which costs one comparison as
@@ -20,7 +20,6 @@ mod writes;
 use std::cmp::Ordering;
 
 use crate::memtable::MemCursor;
-use crate::table::TableCursor;
 use crate::{Direction, Result, key};
 
 pub(crate) use deleted::{Scope, Tree};
@@ -31,9 +30,9 @@ pub use plain::Iter;
 pub use versions::{Version, VersionIter};
 pub use writes::Writes;
 
+#[expect(clippy::large_enum_variant, reason = "a box would cost each scan an allocation per level")]
 pub(crate) enum Source {
     Mem(MemCursor),
-    Table(TableCursor),
     Level(LevelCursor),
 }
 
@@ -42,7 +41,6 @@ impl Source {
     fn entry(&self) -> Option<(&[u8], u64, &[u8])> {
         match self {
             Self::Mem(cursor) => cursor.entry().map(|e| (e.key, e.tag, e.value)),
-            Self::Table(cursor) => cursor.entry(),
             Self::Level(cursor) => cursor.entry(),
         }
     }
@@ -51,8 +49,6 @@ impl Source {
         match (self, direction) {
             (Self::Mem(cursor), Direction::Forward) => cursor.next(),
             (Self::Mem(cursor), Direction::Backward) => cursor.prev(),
-            (Self::Table(cursor), Direction::Forward) => cursor.next()?,
-            (Self::Table(cursor), Direction::Backward) => cursor.prev()?,
             (Self::Level(cursor), Direction::Forward) => cursor.next()?,
             (Self::Level(cursor), Direction::Backward) => cursor.prev()?,
         }
@@ -65,8 +61,6 @@ impl Source {
         match (self, direction) {
             (Self::Mem(cursor), Direction::Forward) => cursor.seek(target, tag),
             (Self::Mem(cursor), Direction::Backward) => cursor.seek_before(target, tag),
-            (Self::Table(cursor), Direction::Forward) => cursor.seek(target, tag)?,
-            (Self::Table(cursor), Direction::Backward) => cursor.seek_before(target, tag)?,
             (Self::Level(cursor), Direction::Forward) => cursor.seek(target, tag)?,
             (Self::Level(cursor), Direction::Backward) => cursor.seek_before(target, tag)?,
         }
@@ -77,8 +71,6 @@ impl Source {
         match (self, direction) {
             (Self::Mem(cursor), Direction::Forward) => cursor.seek_first(),
             (Self::Mem(cursor), Direction::Backward) => cursor.seek_last(),
-            (Self::Table(cursor), Direction::Forward) => cursor.seek_first()?,
-            (Self::Table(cursor), Direction::Backward) => cursor.seek_last()?,
             (Self::Level(cursor), Direction::Forward) => cursor.seek_first()?,
             (Self::Level(cursor), Direction::Backward) => cursor.seek_last()?,
         }

@@ -3,17 +3,21 @@
 //! ```text
 //! field   tag u8, then
 //!   1 next file u64 | 2 last seq u64 | 3 flushed lsn u64 | 4 position: id u64, value u64
-//!   5 add table: keyspace u16, level u8, file u64, size u64
+//!   5 add table (format 1): keyspace u16, level u8, file u64, size u64
 //!   6 remove table: keyspace u16, level u8, file u64
 //!   7 keyspace: id u16, flags u8 (1 versioned, 2 fed by streams)
+//!   8 add table: the fields of 5, length u32, its properties (`table/footer.rs`)
 //! ```
 //!
 //! Little endian. A snapshot of the whole state is an edit of the empty state. A position of 0 is the
 //! same as none.
 
+use std::sync::Arc;
+
 use phantom_base::bytes::{Reader, Truncated};
 use phantom_base::{Lsn, Map};
 
+use crate::table::Properties;
 use crate::{Keyspace, KeyspaceOptions, Source};
 
 /// The keyspace, level and file number of a table.
@@ -24,6 +28,15 @@ pub(crate) struct TableLocation {
     pub file: u64,
 }
 
+/// The description of a table, which serves in place of its file until that is read.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct TableRecord {
+    /// The size of the file in bytes.
+    pub size: u64,
+    /// Its key bounds and statistics; `None` only in a manifest of format 1.
+    pub properties: Option<Arc<Properties>>,
+}
+
 /// A change to the manifest's state. Fields that are `None` stay unchanged.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Edit {
@@ -31,7 +44,7 @@ pub(crate) struct Edit {
     pub last_seq: Option<u64>,
     pub flushed_lsn: Option<Lsn>,
     pub positions: Vec<(u64, u64)>,
-    pub added: Vec<(TableLocation, u64)>,
+    pub added: Vec<(TableLocation, TableRecord)>,
     pub removed: Vec<TableLocation>,
     pub keyspaces: Vec<KeyspaceOptions>,
 }
@@ -43,8 +56,7 @@ pub(crate) struct State {
     pub last_seq: u64,
     pub flushed_lsn: Lsn,
     pub positions: Map<u64, u64>,
-    /// The tables and their sizes in bytes.
-    pub tables: Map<TableLocation, u64>,
+    pub tables: Map<TableLocation, TableRecord>,
     pub keyspaces: Map<u16, KeyspaceOptions>,
 }
 
@@ -63,10 +75,14 @@ impl Edit {
             out.extend_from_slice(&id.to_le_bytes());
             out.extend_from_slice(&value.to_le_bytes());
         }
-        for (table, size) in &self.added {
-            out.push(5);
+        for (table, record) in &self.added {
+            out.push(8);
             table.encode(&mut out);
-            out.extend_from_slice(&size.to_le_bytes());
+            out.extend_from_slice(&record.size.to_le_bytes());
+            let properties = record.properties.as_ref().expect("an open reads missing properties");
+            let properties = properties.encode();
+            out.extend_from_slice(&(properties.len() as u32).to_le_bytes());
+            out.extend_from_slice(&properties);
         }
         for table in &self.removed {
             out.push(6);
@@ -91,7 +107,15 @@ impl Edit {
                 2 => edit.last_seq = Some(reader.u64()?),
                 3 => edit.flushed_lsn = Some(Lsn(reader.u64()?)),
                 4 => edit.positions.push((reader.u64()?, reader.u64()?)),
-                5 => edit.added.push((TableLocation::decode(&mut reader)?, reader.u64()?)),
+                tag @ (5 | 8) => {
+                    let table = TableLocation::decode(&mut reader)?;
+                    let mut record = TableRecord { size: reader.u64()?, properties: None };
+                    if tag == 8 {
+                        let len = reader.u32()? as usize;
+                        record.properties = Some(Arc::new(Properties::decode(reader.take(len)?)?));
+                    }
+                    edit.added.push((table, record));
+                }
                 6 => edit.removed.push(TableLocation::decode(&mut reader)?),
                 7 => {
                     let (id, flags) = (Keyspace(reader.u16()?), reader.u8()?);
@@ -131,8 +155,8 @@ impl State {
         for table in &edit.removed {
             self.tables.remove(table).ok_or("an edit removes an unknown table")?;
         }
-        for (table, size) in &edit.added {
-            if self.tables.insert(*table, *size).is_some() {
+        for (table, record) in &edit.added {
+            if self.tables.insert(*table, record.clone()).is_some() {
                 return Err("an edit adds a table twice");
             }
         }
@@ -149,7 +173,7 @@ impl State {
             last_seq: Some(self.last_seq),
             flushed_lsn: Some(self.flushed_lsn),
             positions: self.positions.iter().map(|(id, value)| (*id, *value)).collect(),
-            added: self.tables.iter().map(|(table, size)| (*table, *size)).collect(),
+            added: self.tables.iter().map(|(table, record)| (*table, record.clone())).collect(),
             removed: Vec::new(),
             keyspaces: self.keyspaces.values().copied().collect(),
         }
@@ -164,18 +188,20 @@ mod tests {
     fn a_snapshot_edit_rebuilds_the_state() {
         let placed = |file| TableLocation { keyspace: 1, level: 2, file };
         let keyspace = KeyspaceOptions { id: Keyspace(1), source: Source::Stream, versioned: true };
+        let properties = Arc::new(Properties { largest: b"z".to_vec(), ..Properties::default() });
+        let record = |size| TableRecord { size, properties: Some(properties.clone()) };
         let first = Edit {
             next_file: Some(9),
             last_seq: Some(8),
             flushed_lsn: Some(Lsn(7)),
             positions: vec![(1, 5), (2, 6)],
-            added: vec![(placed(3), 100), (placed(4), 200)],
+            added: vec![(placed(3), record(100)), (placed(4), record(200))],
             removed: Vec::new(),
             keyspaces: vec![keyspace],
         };
         let second = Edit {
             positions: vec![(2, 0)],
-            added: vec![(placed(5), 1)],
+            added: vec![(placed(5), record(1))],
             removed: vec![placed(3)],
             ..Edit::default()
         };

@@ -9,7 +9,8 @@
 //!   the files that it replaces are removed.
 //! - Each synced edit is followed by a mark, a frame that proves the edit durable. So corruption in
 //!   the last edit cannot be mistaken for a torn write.
-//! - Every open, and every 4 MiB, starts a new manifest with a snapshot of the state. CURRENT is
+//! - A manifest begins with a snapshot of the state. A new one is started at every open, and when
+//!   the old one exceeds both 4 MiB and three times its snapshot. CURRENT is
 //!   switched by writing a temporary file, syncing it, renaming it and syncing the directory.
 //! - After a failed write or sync no more edits are accepted, because it is unknown which of the
 //!   two states a restart will find.
@@ -24,12 +25,14 @@ use phantom_log::frame::{Found, Framing};
 use phantom_log::header::{FILE_HEADER, FORMAT, FileHeader};
 use phantom_vfs::{File, FileClass, OpenMode, Vfs, read_exact_at, write_all_at};
 
-pub(crate) use edit::{Edit, State, TableLocation};
+pub(crate) use edit::{Edit, State, TableLocation, TableRecord};
 
 use crate::{Error, Result};
 
 const MAGIC: [u8; 8] = *b"PHANTMAN";
 const CURRENT_MAGIC: [u8; 8] = *b"PHANTCUR";
+/// The format of a manifest. Format 1 lacked the properties of tables.
+const MANIFEST_FORMAT: u16 = 2;
 const EDIT: u8 = 1;
 const MARK: u8 = 2;
 /// Bytes after which a new manifest is begun, if the state is much smaller.
@@ -71,11 +74,11 @@ fn read_all(fs: &dyn Vfs, path: &Path, class: FileClass) -> Result<Option<Vec<u8
 pub(crate) fn load(fs: &dyn Vfs, dir: &Path) -> Result<Option<(u64, [u8; 16], State)>> {
     let current = dir.join("CURRENT");
     let Some(bytes) = read_all(fs, &current, FileClass::Current)? else { return Ok(None) };
-    let head = |bytes: &[u8], magic, file: &Path| {
+    let head = |bytes: &[u8], magic, format, file: &Path| {
         let corrupt = |what| Error::Corruption { file: file.to_owned(), offset: 0, what };
         let header =
             FileHeader::decode(bytes, magic).ok_or_else(|| corrupt("invalid file header"))?;
-        if header.format > FORMAT {
+        if header.format > format {
             let what = format!("{} is from a newer release", file.display());
             return Err(Error::Unsupported { what });
         }
@@ -83,12 +86,12 @@ pub(crate) fn load(fs: &dyn Vfs, dir: &Path) -> Result<Option<(u64, [u8; 16], St
     };
 
     // Open the manifest that CURRENT names.
-    let pointer = head(&bytes, CURRENT_MAGIC, &current)?;
+    let pointer = head(&bytes, CURRENT_MAGIC, FORMAT, &current)?;
     let path = path_of(dir, pointer.file);
     let corrupt = |offset, what| Error::Corruption { file: path.clone(), offset, what };
     let bytes = read_all(fs, &path, FileClass::Manifest)?;
     let bytes = bytes.ok_or_else(|| corrupt(0, "the manifest is missing"))?;
-    let header = head(&bytes, MAGIC, &path)?;
+    let header = head(&bytes, MAGIC, MANIFEST_FORMAT, &path)?;
     if (header.database, header.file) != (pointer.database, pointer.file) {
         return Err(corrupt(0, "the manifest is not the one that CURRENT names"));
     }
@@ -135,7 +138,8 @@ impl Manifest {
         let path = path_of(dir, number);
         // Addresses differ between manifests, so no frame of one verifies in another.
         let base = Lsn(number << 40);
-        let header = FileHeader { magic: MAGIC, format: FORMAT, database, file: number, base };
+        let header =
+            FileHeader { magic: MAGIC, format: MANIFEST_FORMAT, database, file: number, base };
         let file = fs.create(&path, FileClass::Manifest)?;
         write_all_at(&*file, &header.encode(), 0)?;
         let framing = Framing::new(&database, base);
@@ -195,6 +199,6 @@ impl Manifest {
 
     /// Whether a new manifest would be much smaller.
     pub fn is_long(&self) -> bool {
-        self.at > ROLL_BYTES.max(10 * self.snapshot_bytes)
+        self.at > ROLL_BYTES.max(3 * self.snapshot_bytes)
     }
 }

@@ -5,7 +5,7 @@
 //! consecutively. The high half of the hash chooses the line, the low half the bits.
 
 const LINE: usize = 64;
-const BITS_PER_KEY: usize = 10;
+pub(super) const BITS_PER_KEY: usize = 10;
 const PROBES: u32 = 6;
 
 /// Builds a filter over the hashes of keys.

@@ -1,7 +1,7 @@
 //! Writes sorted entries to a table file.
 //!
 //! ```text
-//! data blocks | filter | index | properties | footer 64 B
+//! data blocks | partitions | places and top index, if several partitions | properties | footer 64 B
 //! ```
 //!
 //! `finish` syncs the file; the caller syncs the directory. The caller also decides where one table
@@ -16,26 +16,35 @@ use super::block::{self, BlockBuilder};
 use super::bloom;
 use super::footer::{Footer, Properties};
 use super::index::{self, BlockAt};
+use super::partition::PartitionAt;
 use crate::key;
 
 /// Bytes that are collected before they are written.
 const WRITE_BYTES: usize = 256 << 10;
 /// The file is synced after this many bytes, because syncs of the log queue behind a large one.
 const SYNC_BYTES: u64 = 1 << 20;
+/// A partition ends once its filter and index are as large as this many data blocks.
+const PARTITION_BLOCKS: usize = 4;
 
 pub(crate) struct TableBuilder {
     out: File,
     file: u64,
     block_bytes: usize,
     block: BlockBuilder,
+    /// The index, the keys' hashes and the first data offset of the open partition.
     index: Vec<u8>,
     hashes: Vec<u64>,
+    partition_start: u64,
+    /// The filter and the index of each finished partition.
+    partitions: Vec<[Vec<u8>; 2]>,
+    top_index: Vec<u8>,
     pending: Vec<u8>,
     /// The bytes written to the file; `pending` follows them.
     written: u64,
     properties: Properties,
     last: (Vec<u8>, u64),
     last_ts: u64,
+    has_deletes: bool,
 }
 
 /// A table that was written.
@@ -43,6 +52,7 @@ pub(crate) struct Built {
     pub file: u64,
     pub size: u64,
     pub properties: Properties,
+    pub has_deletes: bool,
 }
 
 impl TableBuilder {
@@ -60,17 +70,26 @@ impl TableBuilder {
             block: BlockBuilder::default(),
             index: Vec::new(),
             hashes: Vec::new(),
+            partition_start: 0,
+            partitions: Vec::new(),
+            top_index: Vec::new(),
             pending: Vec::new(),
             written: 0,
             properties: Properties { keyspace, versioned, ..Properties::default() },
             last: (Vec::new(), 0),
             last_ts: 0,
+            has_deletes: false,
         })
     }
 
     /// The approximate size of the file so far, in bytes.
     pub fn size(&self) -> u64 {
         self.written + (self.pending.len() + self.block.len()) as u64
+    }
+
+    /// The logical key of the last entry.
+    pub fn last_logical(&self) -> &[u8] {
+        key::logical(&self.last.0, self.properties.versioned)
     }
 
     /// Adds the next entry; internal keys must be strictly increasing.
@@ -81,15 +100,17 @@ impl TableBuilder {
             "table entries are out of order"
         );
 
-        // The filter gets each logical key once. Its older versions count as superseded.
+        // A filter gets each logical key once. Its older versions count as superseded.
         let versioned = self.properties.versioned;
         let logical = key::logical(key, versioned);
         if first {
             self.properties.smallest = key.to_vec();
         }
-        if first || logical != key::logical(&self.last.0, versioned) {
+        let is_new_key = first || logical != self.last_logical();
+        if is_new_key || self.hashes.is_empty() {
             self.hashes.push(key::filter_hash(logical));
-        } else {
+        }
+        if !is_new_key {
             self.properties.superseded += 1;
             self.properties.superseded_by = self.properties.superseded_by.max(self.last_ts);
         }
@@ -97,6 +118,7 @@ impl TableBuilder {
             self.last_ts = key::split(key).1;
             self.properties.newest = self.properties.newest.max(self.last_ts);
         }
+        self.has_deletes |= key::is_delete(tag);
         self.properties.entries += 1;
         self.properties.max_seq = self.properties.max_seq.max(key::seq_of(tag));
 
@@ -120,6 +142,10 @@ impl TableBuilder {
         self.block.finish(&mut self.pending, self.file, offset);
         let len = (self.pending.len() - before) as u32;
         index::encode_entry(&mut self.index, &self.last.0, self.last.1, BlockAt { offset, len });
+        let filter_bytes = self.hashes.len() * bloom::BITS_PER_KEY / 8;
+        if self.index.len() + filter_bytes >= PARTITION_BLOCKS * self.block_bytes {
+            self.end_partition();
+        }
         if self.pending.len() >= WRITE_BYTES {
             let before = self.written;
             self.write()?;
@@ -128,6 +154,18 @@ impl TableBuilder {
             }
         }
         Ok(())
+    }
+
+    /// Closes the open partition, after the end of a block.
+    fn end_partition(&mut self) {
+        if self.index.is_empty() {
+            return;
+        }
+        let blocks = BlockAt::between(self.partition_start, self.size());
+        index::encode_entry(&mut self.top_index, &self.last.0, self.last.1, blocks);
+        self.partitions.push([bloom::build(&self.hashes), std::mem::take(&mut self.index)]);
+        self.hashes.clear();
+        self.partition_start = self.size();
     }
 
     fn write(&mut self) -> io::Result<()> {
@@ -150,16 +188,33 @@ impl TableBuilder {
         assert!(self.properties.entries > 0, "cannot finish an empty table");
         self.end_block()?;
         self.properties.largest.clone_from(&self.last.0);
-        let filter = bloom::build(&self.hashes);
-        let filter = self.part(&filter);
-        let index = std::mem::take(&mut self.index);
-        let index = self.part(&index);
+        self.end_partition();
+
+        // The footer points to the only partition, or else to the directory.
+        let is_partitioned = self.partitions.len() > 1;
+        let mut roots = [(0, 0); 2];
+        let mut places = Vec::new();
+        for partition in std::mem::take(&mut self.partitions) {
+            roots = partition.map(|raw| self.part(&raw));
+            let [(offset, filter_len), (_, index_len)] = roots;
+            PartitionAt { offset, filter_len, index_len }.encode(&mut places);
+        }
+        if is_partitioned {
+            roots = [places, std::mem::take(&mut self.top_index)].map(|raw| self.part(&raw));
+        }
+
+        let [filter, index] = roots;
         let properties = self.properties.encode();
         let properties = self.part(&properties);
-        let footer = Footer { file: self.file, filter, index, properties };
+        let footer = Footer { file: self.file, is_partitioned, filter, index, properties };
         self.pending.extend_from_slice(&footer.encode());
         self.write()?;
         self.out.sync_data()?;
-        Ok(Built { file: self.file, size: self.written, properties: self.properties })
+        Ok(Built {
+            file: self.file,
+            size: self.written,
+            properties: self.properties,
+            has_deletes: self.has_deletes,
+        })
     }
 }

@@ -1,34 +1,35 @@
-//! The block cache: decompressed blocks by (file, offset), weighted by their size.
+//! A cache of weighted values: blocks, filters and indexes, or open files.
 //!
-//! The hasher and the number of shards are fixed, so that simulations are deterministic. Eviction
-//! is `quick_cache`'s (similar to S3-FIFO). File numbers are never reused, so the blocks of a
-//! removed file need no invalidation and simply age out.
+//! Eviction is `quick_cache`'s, which is similar to S3-FIFO. In a full cache a new value is on
+//! probation, and displaces a resident one only if it is used again. So a scan does not evict the
+//! working set. The hasher and the number of shards are fixed, so that simulations are deterministic.
 
-use std::hash::{BuildHasherDefault, Hasher};
-use std::sync::Arc;
+use std::hash::{BuildHasherDefault, Hash, Hasher};
 
-use phantom_base::sync::{AtomicU64, Ordering};
-use quick_cache::sync::{Cache, DefaultLifecycle};
+use phantom_base::sync::Mutex;
+use quick_cache::sync::DefaultLifecycle;
 use quick_cache::{OptionsBuilder, Weighter};
 
-use super::Block;
+/// The part of a cache for values that have passed their probation.
+const RESIDENT_SHARE: f64 = 0.9;
+/// A resized cache stays this part below its limit, so that small changes do not resize it again.
+const SLACK_PART: u64 = 64;
 
-const SHARDS: usize = 8;
-/// The average block size; used only to size the cache's hash tables.
-const BLOCK_BYTES: u64 = 4 << 10;
-
-type Key = (u64, u64);
+/// The cost of a cached value, in the unit of its cache's capacity.
+pub(super) trait Weight: Clone {
+    fn weight(&self) -> u64;
+}
 
 #[derive(Clone)]
-struct Bytes;
+struct ByWeight;
 
-impl Weighter<Key, Arc<Block>> for Bytes {
-    fn weight(&self, _: &Key, block: &Arc<Block>) -> u64 {
-        block.weight()
+impl<K, V: Weight> Weighter<K, V> for ByWeight {
+    fn weight(&self, _: &K, value: &V) -> u64 {
+        value.weight()
     }
 }
 
-/// Mixes the two numbers of a key by a 128-bit multiplication, as wyhash does. Users cannot choose
+/// Mixes the numbers of a key by a 128-bit multiplication, as wyhash does. Users cannot choose
 /// keys to collide, and a general hasher would cost more than the look-up.
 #[derive(Default)]
 struct KeyHasher(u64);
@@ -38,6 +39,10 @@ impl Hasher for KeyHasher {
         for byte in bytes {
             self.write_u64(u64::from(*byte));
         }
+    }
+
+    fn write_usize(&mut self, word: usize) {
+        self.write_u64(word as u64);
     }
 
     fn write_u64(&mut self, word: u64) {
@@ -50,48 +55,57 @@ impl Hasher for KeyHasher {
     }
 }
 
-pub(crate) struct BlockCache {
-    blocks: Cache<Key, Arc<Block>, Bytes, BuildHasherDefault<KeyHasher>>,
-    hits: AtomicU64,
-    misses: AtomicU64,
+pub(super) struct Cache<K, V> {
+    values: quick_cache::sync::Cache<K, V, ByWeight, BuildHasherDefault<KeyHasher>>,
+    capacity: Mutex<u64>,
 }
 
-impl BlockCache {
-    pub fn new(bytes: u64) -> Self {
+impl<K: Eq + Hash, V: Weight> Cache<K, V> {
+    /// Creates a cache with at most `shards` shards.
+    pub fn new(capacity: u64, usual_weight: u64, shards: u64) -> Self {
         let options = OptionsBuilder::new()
-            .shards(SHARDS)
-            .estimated_items_capacity((bytes / BLOCK_BYTES).max(16) as usize)
-            .weight_capacity(bytes)
+            .shards(1 << shards.ilog2())
+            .estimated_items_capacity((capacity / usual_weight).max(16) as usize)
+            .weight_capacity(capacity)
+            .hot_allocation(RESIDENT_SHARE)
             .build()
             .expect("capacities are set");
-        let blocks = Cache::with_options(
+        let values = quick_cache::sync::Cache::with_options(
             options,
-            Bytes,
+            ByWeight,
             BuildHasherDefault::default(),
             DefaultLifecycle::default(),
         );
-        Self { blocks, hits: AtomicU64::new(0), misses: AtomicU64::new(0) }
+        Self { values, capacity: Mutex::new(capacity) }
     }
 
-    pub fn get(&self, file: u64, offset: u64) -> Option<Arc<Block>> {
-        let found = self.blocks.get(&(file, offset));
-        let counter = if found.is_some() { &self.hits } else { &self.misses };
-        counter.fetch_add(1, Ordering::Relaxed);
-        found
+    pub fn get(&self, key: &K) -> Option<V> {
+        self.values.get(key)
     }
 
-    pub fn insert(&self, file: u64, offset: u64, block: Arc<Block>) {
-        self.blocks.insert((file, offset), block);
+    pub fn insert(&self, key: K, value: V) {
+        self.values.insert(key, value);
     }
 
-    /// Sets the capacity in bytes.
-    pub fn resize(&self, bytes: u64) {
-        self.blocks.set_capacity(bytes);
+    pub fn remove(&self, key: &K) -> Option<V> {
+        self.values.remove(key).map(|(_, value)| value)
     }
 
-    /// The bytes cached, the number of hits and the number of misses.
-    pub fn counts(&self) -> (u64, u64, u64) {
-        let count = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
-        (self.blocks.weight(), count(&self.hits), count(&self.misses))
+    pub fn weight(&self) -> u64 {
+        self.values.weight()
+    }
+
+    pub fn capacity(&self) -> u64 {
+        *self.capacity.lock()
+    }
+
+    /// Makes the capacity at most `limit`, and not much less. It grows only in large steps, because
+    /// each resize rounds the history of evicted keys down.
+    pub fn fit_within(&self, limit: u64) {
+        let mut capacity = self.capacity.lock();
+        if *capacity > limit || *capacity < limit - limit / 4 {
+            *capacity = limit - limit / SLACK_PART;
+            self.values.set_capacity(*capacity);
+        }
     }
 }

@@ -7,12 +7,18 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use super::block::Block;
-use super::{Access, BlockCache, Table};
+use super::index::Index;
+use super::partition::{Directory, Partition};
+use super::read_ahead::ReadAhead;
+use super::{Access, Table};
 use crate::{Error, Result, key};
 
 pub(crate) struct TableCursor {
     table: Arc<Table>,
-    cache: Arc<BlockCache>,
+    directory: Arc<Directory>,
+    /// The open partition and its number. Blocks are numbered within it.
+    partition: Option<(usize, Arc<Partition>)>,
+    ahead: ReadAhead,
     access: Access,
     block: Option<(usize, Arc<Block>)>,
     place: Place,
@@ -50,10 +56,22 @@ impl Place {
 }
 
 impl TableCursor {
-    pub fn new(table: Arc<Table>, cache: Arc<BlockCache>, access: Access) -> Self {
+    /// Creates an unpositioned cursor. Reads the table's directory unless it is cached.
+    pub fn open(table: Arc<Table>, access: Access) -> Result<Self> {
         assert!(access != Access::CachedOnly, "a cursor needs disk access");
+        let directory = table.directory(access)?.expect("only CachedOnly may miss");
         let place = Place { seq_tag: table.seq_tag, ..Place::default() };
-        Self { table, cache, access, block: None, place, valid: false }
+        let ahead = ReadAhead::default();
+        Ok(Self {
+            table,
+            directory,
+            partition: None,
+            ahead,
+            access,
+            block: None,
+            place,
+            valid: false,
+        })
     }
 
     /// The current entry: key, tag and value.
@@ -73,22 +91,44 @@ impl TableCursor {
         Some((block.clone(), self.place.value.clone()))
     }
 
+    fn open_partition(&mut self, at: usize) -> Result<()> {
+        self.valid = false;
+        if self.partition.as_ref().is_none_or(|(open, _)| *open != at) {
+            let partition = self.table.partition(&self.directory, at, self.access)?;
+            self.partition = Some((at, partition.expect("only CachedOnly may miss")));
+            self.block = None;
+        }
+        Ok(())
+    }
+
+    fn partition_number(&self) -> usize {
+        self.partition.as_ref().expect("a partition is open").0
+    }
+
+    fn index(&self) -> &Index {
+        &self.partition.as_ref().expect("a partition is open").1.index
+    }
+
     fn open_block(&mut self, i: usize) -> Result<Arc<Block>> {
         if let Some((open, block)) = &self.block
             && *open == i
         {
             return Ok(block.clone());
         }
-        let block = self.table.load(&self.cache, i, self.access)?;
-        let block = block.expect("only CachedOnly may miss");
+        let at = self.index().block(i).expect("the block number is in range");
+        let table = &self.table;
+        let block = match table.cached_block(at, self.access) {
+            Some(block) => block,
+            None => table.unpack(self.ahead.read(&table.stored(), at)?, at, self.access)?,
+        };
         self.block = Some((i, block.clone()));
         Ok(block)
     }
 
     fn corrupt(&self) -> Error {
-        let at = self.block.as_ref().and_then(|(i, _)| self.table.index.block(*i));
+        let at = self.block.as_ref().and_then(|(i, _)| self.index().block(*i));
         let at = at.expect("a block is open");
-        self.table.corrupt(at, "invalid block entry")
+        self.table.corrupt(at.offset, "invalid block entry")
     }
 
     /// Reads the entry at an offset; `self.place` must hold the previous key.
@@ -108,39 +148,57 @@ impl TableCursor {
         Ok(())
     }
 
+    /// Moves to the first entry of a block, or of the next partition if there is no such block.
     fn enter_first(&mut self, i: usize) -> Result<()> {
         self.valid = false;
-        if i < self.table.index.len() {
-            let block = self.open_block(i)?;
-            self.place.key.clear();
-            self.read(&block, 0)?;
+        if i == self.index().len() {
+            return self.enter_partition(self.partition_number() + 1);
         }
-        Ok(())
+        let block = self.open_block(i)?;
+        self.place.key.clear();
+        self.read(&block, 0)
     }
 
-    fn enter_last(&mut self, i: Option<usize>) -> Result<()> {
+    /// Moves to the last entry before a block.
+    fn enter_before(&mut self, i: usize) -> Result<()> {
         self.valid = false;
-        if let Some(i) = i {
-            let block = self.open_block(i)?;
-            let restart = block.restart_before_offset(block.end()).ok_or_else(|| self.corrupt())?;
-            self.read_up_to(&block, restart, block.end())?;
+        if i == 0 {
+            return self.enter_before_partition(self.partition_number());
         }
-        Ok(())
+        let block = self.open_block(i - 1)?;
+        let restart = block.restart_before_offset(block.end()).ok_or_else(|| self.corrupt())?;
+        self.read_up_to(&block, restart, block.end())
     }
 
-    pub fn seek_first(&mut self) -> Result<()> {
+    fn enter_partition(&mut self, at: usize) -> Result<()> {
+        if at == self.directory.places.len() {
+            return Ok(());
+        }
+        self.open_partition(at)?;
         self.enter_first(0)
     }
 
+    fn enter_before_partition(&mut self, at: usize) -> Result<()> {
+        if at == 0 {
+            return Ok(());
+        }
+        self.open_partition(at - 1)?;
+        self.enter_before(self.index().len())
+    }
+
+    pub fn seek_first(&mut self) -> Result<()> {
+        self.enter_partition(0)
+    }
+
     pub fn seek_last(&mut self) -> Result<()> {
-        self.enter_last(self.table.index.len().checked_sub(1))
+        self.enter_before_partition(self.directory.places.len())
     }
 
     /// Seeks to the first entry at or after an internal key.
     pub fn seek(&mut self, target: &[u8], tag: u64) -> Result<()> {
-        let i = self.table.index.seek(target, tag);
-        self.valid = false;
-        if i == self.table.index.len() {
+        self.open_partition(self.directory.seek(target, tag))?;
+        let i = self.index().seek(target, tag);
+        if i == self.index().len() {
             return Ok(());
         }
         let block = self.open_block(i)?;
@@ -179,7 +237,7 @@ impl TableCursor {
     pub fn prev(&mut self) -> Result<()> {
         let (i, block) = self.block.clone().expect("prev needs a positioned cursor");
         if self.place.at == 0 {
-            return self.enter_last(i.checked_sub(1));
+            return self.enter_before(i);
         }
         let limit = self.place.at;
         let restart = block.restart_before_offset(limit).ok_or_else(|| self.corrupt())?;

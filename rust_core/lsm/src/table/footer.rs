@@ -19,11 +19,15 @@ use phantom_base::bytes::{Reader, Truncated};
 pub(crate) const FOOTER_BYTES: usize = 64;
 const MAGIC: [u8; 8] = *b"PHANTTBL";
 const FORMAT: u16 = 1;
+/// The format of a table with several partitions.
+const FORMAT_PARTITIONED: u16 = 2;
 
 /// The on-disk offset and length of each of a table's metadata blocks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Footer {
     pub file: u64,
+    /// If so, `filter` points to the places of the partitions, and `index` to the top index.
+    pub is_partitioned: bool,
     pub filter: (u64, u32),
     pub index: (u64, u32),
     pub properties: (u64, u32),
@@ -49,7 +53,8 @@ impl Footer {
         let mut out = [0; FOOTER_BYTES];
         let mut put = |at: usize, bytes: &[u8]| out[at..at + bytes.len()].copy_from_slice(bytes);
         put(0, &MAGIC);
-        put(8, &FORMAT.to_le_bytes());
+        let format = if self.is_partitioned { FORMAT_PARTITIONED } else { FORMAT };
+        put(8, &format.to_le_bytes());
         put(12, &self.filter.1.to_le_bytes());
         put(16, &self.filter.0.to_le_bytes());
         put(24, &self.index.0.to_le_bytes());
@@ -84,8 +89,9 @@ impl Footer {
         let index = (index_at, reader.u32()?);
         let properties_len = reader.u32()?;
         let properties = (reader.u64()?, properties_len);
-        let footer = Self { file: reader.u64()?, filter, index, properties };
-        Ok((magic == MAGIC && format <= FORMAT).then_some(footer))
+        let is_partitioned = format == FORMAT_PARTITIONED;
+        let footer = Self { file: reader.u64()?, is_partitioned, filter, index, properties };
+        Ok((magic == MAGIC && format <= FORMAT_PARTITIONED).then_some(footer))
     }
 }
 
@@ -134,7 +140,13 @@ mod tests {
 
     #[test]
     fn footer_and_properties_round_trip_and_truncated_ones_are_refused() {
-        let footer = Footer { file: 3, filter: (10, 20), index: (30, 40), properties: (50, 60) };
+        let footer = Footer {
+            file: 3,
+            is_partitioned: true,
+            filter: (10, 20),
+            index: (30, 40),
+            properties: (50, 60),
+        };
         let bytes = footer.encode();
         assert_eq!(Footer::decode(&bytes), Ok(Some(footer)));
         for i in 0..bytes.len() {

@@ -1,4 +1,4 @@
-//! The index of a table: each data block's last internal key, offset and length.
+//! The index of a partition: each data block's last internal key, offset and length.
 //!
 //! On disk it is `[key_len u32 | key | tag u64 | offset u64 | len u32] *`, stored like a block. In
 //! memory the keys are concatenated. For each key, the eight bytes after the prefix common to all
@@ -15,6 +15,17 @@ use crate::key;
 pub(crate) struct BlockAt {
     pub offset: u64,
     pub len: u32,
+}
+
+impl BlockAt {
+    /// The extent of several blocks. It serves only estimates, so its length may saturate.
+    pub fn between(offset: u64, end: u64) -> Self {
+        Self { offset, len: u32::try_from(end - offset).unwrap_or(u32::MAX) }
+    }
+
+    pub fn end(self) -> u64 {
+        self.offset + u64::from(self.len)
+    }
 }
 
 #[derive(Debug, Default)]
@@ -48,6 +59,11 @@ impl Index {
             index.tags.push(reader.u64()?);
             index.blocks.push(BlockAt { offset: reader.u64()?, len: reader.u32()? });
         }
+        // The cache counts only the lengths.
+        index.keys.shrink_to_fit();
+        index.ends.shrink_to_fit();
+        index.tags.shrink_to_fit();
+        index.blocks.shrink_to_fit();
         index.find_prefixes();
         Ok(index)
     }
@@ -104,7 +120,7 @@ impl Index {
 }
 
 /// The eight bytes after the common prefix, zero-padded. They sort like the keys, but may tie.
-fn prefix(key: &[u8], common: usize) -> u64 {
+pub(super) fn prefix(key: &[u8], common: usize) -> u64 {
     let mut bytes = [0; 8];
     for (to, from) in bytes.iter_mut().zip(key.get(common..).unwrap_or_default()) {
         *to = *from;

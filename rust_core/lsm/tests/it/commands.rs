@@ -214,7 +214,7 @@ fn a_stalled_writer_runs_background_jobs_itself() {
     }
     let stats = engine.stats();
     assert!(stats.stalls > 0 && stats.flushes > 5 && stats.compactions > 0, "{stats:?}");
-    assert!(stats.frozen <= tiny().frozen_max && stats.levels[0].0 <= tiny().l0_max + 1);
+    assert!(stats.frozen <= tiny().frozen_max && stats.sublevels <= tiny().l0_max + 1);
 }
 
 #[test]

@@ -3,13 +3,20 @@
 #![allow(clippy::unwrap_used, clippy::similar_names, clippy::needless_range_loop)]
 
 mod commands;
+mod compaction;
+mod concurrent;
 mod crash;
 mod deferred;
 mod deleted;
+mod disk_reads;
 mod faults;
 mod ingest;
+mod many_files;
+mod old_manifest;
 mod oracle;
+mod probe;
 mod purge;
 mod rot;
+mod rows;
 mod same;
 mod threads;

@@ -3,10 +3,11 @@
 use std::path::{Path, PathBuf};
 
 use phantom_log::Stream;
-use phantom_lsm::{Error, Keyspace};
+use phantom_lsm::{EngineOptions, Error, Keyspace};
 use phantom_vfs::{Crash, SimFs, Vfs};
 
 use crate::oracle::{DIR, GROUP, Run, observe, open, reapply, tiny};
+use crate::rows::{DATA, everything, ingest, key, puts};
 
 fn files(fs: &SimFs) -> Vec<PathBuf> {
     let dir = Path::new(DIR);
@@ -116,4 +117,20 @@ fn a_damaged_block_fails_only_its_own_reads_and_is_never_compacted_away() {
     assert!(engine.run_jobs().is_err());
     assert!(engine.next_job().is_none(), "a damaged table is no input");
     assert!(fs.content(&table).is_ok());
+}
+
+#[test]
+fn every_byte_of_a_partitioned_table_is_verified_at_its_first_use() {
+    let options = EngineOptions { block_bytes: 1, ingest_bytes: 1, cache_bytes: Some(0), ..tiny() };
+    let fs = SimFs::new(5);
+    ingest(&open(&fs, options.clone()).unwrap(), &puts((0..3).map(|row| (1, row)), 1));
+    let table = Path::new(DIR).join("tables/0000000001.tbl");
+    for offset in 0..fs.content(&table).unwrap().len() as u64 {
+        let damaged = fs.crash(0, Crash::KeepAll);
+        damaged.flip(&table, offset, 1).unwrap();
+        let engine = open(&damaged, options.clone()).unwrap();
+        let read = |row| engine.get_at(&engine.snapshot(), DATA, &key(1, row), &everything());
+        let error = (0..3).find_map(|row| read(row).err());
+        assert_eq!(error.as_ref().and_then(named), Some(table.as_path()), "byte {offset}");
+    }
 }

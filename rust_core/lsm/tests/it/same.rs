@@ -17,6 +17,8 @@ fn option_sets() -> Vec<(&'static str, EngineOptions)> {
         all.push((name, options));
     };
     add("blocks of one entry", |o| o.block_bytes = 1);
+    add("a small cache", |o| o.cache_bytes = Some(20_000));
+    add("partitions of a few blocks", |o| (o.block_bytes, o.table_bytes) = (40, 20_000));
     add("no cache", |o| o.cache_bytes = Some(0));
     add("large blocks, one memtable", |o| {
         (o.block_bytes, o.memtable_bytes) = (16 << 10, 1 << 20);

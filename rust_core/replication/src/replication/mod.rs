@@ -64,6 +64,7 @@ use phantom_lsm::{Engine, EngineOptions};
 use phantom_raft::{
     BarrierAnswer, Done, Event, GroupStatus, Identity, Limits, Machine, Network, Token,
 };
+use phantom_runtime::real::descriptor_limit;
 use phantom_runtime::{Mailbox, Runtime};
 use phantom_vfs::Vfs;
 
@@ -97,6 +98,9 @@ use workers::{EngineWorker, LogWorker};
 
 use crate::entry::NewEntry;
 use crate::link::Link;
+
+/// The most table files that the engine keeps open.
+const OPEN_TABLES_MAX: u64 = 2_048;
 
 /// The settings with which replication is opened.
 pub struct Settings {
@@ -355,6 +359,11 @@ impl Replication {
     }
 }
 
+/// How many compactions run at once. With two, a long one does not keep level 0 waiting.
+fn compactions_max(settings: &Settings) -> usize {
+    (settings.cores / 2).clamp(2, 4)
+}
+
 /// Starts the workers that write to the engine.
 fn serve(
     runtime: &Runtime,
@@ -365,7 +374,8 @@ fn serve(
 ) -> (Arc<EngineWorker>, Snapshots) {
     let engine_worker = Arc::new(EngineWorker::new(Arc::clone(engine)));
     runtime.serve("apply", 1, Arc::clone(applier) as _);
-    let engine_threads = 1 + (settings.cores / 2).clamp(1, 4);
+    // One thread is always free for a flush.
+    let engine_threads = 1 + compactions_max(settings);
     runtime.serve("flush", engine_threads, Arc::clone(&engine_worker) as _);
     let storage = (Arc::clone(engine), Arc::clone(&engine_worker));
     let worker = Worker::new(storage, Arc::clone(applier), reports.clone(), settings.chunk_bytes);
@@ -394,12 +404,15 @@ fn open_engine(
     options.ingest_bytes = settings.ingest_bytes;
     options.segment_bytes = settings.segment_bytes;
     options.disk_reserve = settings.disk_reserve;
+    options.compactions_max = compactions_max(settings);
     if runtime.is_inline() {
         // One thread does everything: waiting for a flush would wait for itself.
         options.stall_max = std::time::Duration::ZERO;
     } else {
         // One thread applies the entries of all groups, so it must not run compactions.
         options.writers_work = false;
+        // The listeners leave half of the descriptors, which the log and running reads need too.
+        options.open_tables_max = (descriptor_limit() / 8).clamp(1, OPEN_TABLES_MAX) as usize;
     }
     Ok(Arc::new(Engine::open(fs, dir, options)?))
 }

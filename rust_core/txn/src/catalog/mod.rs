@@ -266,7 +266,7 @@ impl Catalog {
         let relation = RelationId { set, number };
         let (start, end) = (relation.prefix(), relation.end());
         let engine = self.engine.get();
-        let bytes = engine.map(|engine| engine.bytes_between(Keyspace(DATA), &start, &end));
+        let bytes = engine.map(|engine| engine.bytes_between_cached(Keyspace(DATA), &start, &end));
         bytes.and_then(Result::ok).unwrap_or_default()
     }
 

@@ -1,5 +1,5 @@
 //! A cache of table sizes for the choice of plans. Measuring a table searches every memtable and
-//! table file once for each shard, which costs more than a short statement.
+//! level once for each shard, which costs more than a short statement.
 
 use phantom_base::Map;
 use phantom_base::sync::{Arc, Mutex};

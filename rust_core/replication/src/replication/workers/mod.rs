@@ -85,7 +85,10 @@ impl Service for EngineWorker {
         // A failed job is undone and offered again after a wait. An error that poisons the engine
         // is reported where entries are applied.
         let done = job.run().is_ok();
-        if !done {
+        if done {
+            // The result may have made several jobs due.
+            self.ring();
+        } else {
             mark!("background_job_failed");
         }
         done

@@ -55,7 +55,8 @@ pub fn deal(sets: &[u32], workers: usize) -> Vec<Vec<u32>> {
 pub fn key_ranges(table: &Table, pieces: usize, engine: &Engine) -> Vec<KeyRange> {
     let relation = RelationId { set: table.colocation, number: table.storage_id };
     let (prefix, end) = (relation.prefix(), relation.end());
-    let keys = engine.keys_between(Keyspace(DATA), (&prefix, &end), pieces).unwrap_or_default();
+    let keys =
+        engine.keys_between_cached(Keyspace(DATA), (&prefix, &end), pieces).unwrap_or_default();
     let first = table.primary_key.first().and_then(|attnum| table.column(*attnum));
     let bound = |key: &Vec<u8>| {
         let key = key.get(relation.key(&[]).len()..)?;

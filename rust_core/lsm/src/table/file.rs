@@ -1,0 +1,209 @@
+//! Reads the parts of a table from its file or from the caches, and verifies them.
+
+use std::io;
+use std::sync::Arc;
+
+use phantom_base::sync::Ordering;
+use phantom_vfs::read_exact_at;
+
+use super::footer::{FOOTER_BYTES, Footer};
+use super::index::{BlockAt, Index};
+use super::partition::{Directory, Partition, PartitionAt};
+use super::read_ahead::ReadAhead;
+use super::store::{Metadata, Part};
+use super::{Access, Block, Properties, Table, TableStore, block};
+use crate::{Error, Result};
+
+/// The largest stored block that a read which must not wait takes from the page cache.
+const UNWAITED_BYTES_MAX: u32 = 16 << 10;
+
+/// The file of a table, open or not.
+pub(super) struct TableFile<'a> {
+    pub store: &'a TableStore,
+    pub number: u64,
+    pub size: u64,
+}
+
+impl TableFile<'_> {
+    fn corrupt(&self, offset: u64, what: &'static str) -> Error {
+        self.store.corrupt(self.number, offset, what)
+    }
+
+    /// Reads stored bytes, which are not verified yet.
+    pub fn read(&self, offset: u64, len: usize) -> Result<Vec<u8>> {
+        let handle = self.store.open(self.number, self.size)?;
+        let mut stored = vec![0; len];
+        read_exact_at(&**handle, &mut stored, offset).map_err(|error| match error.kind() {
+            io::ErrorKind::UnexpectedEof => self.corrupt(offset, "wrong table size"),
+            _ => Error::io(format!("read {}", self.store.path(self.number).display()), &error),
+        })?;
+        Ok(stored)
+    }
+
+    fn footer_offset(&self) -> u64 {
+        self.size.saturating_sub(FOOTER_BYTES as u64)
+    }
+
+    /// Reads the footer, which must belong to this table, and the properties.
+    pub fn read_tail(&self) -> Result<(Footer, Properties)> {
+        let offset = self.footer_offset();
+        let footer = Footer::decode(&self.read(offset, FOOTER_BYTES)?);
+        let footer = footer.map_err(|what| self.corrupt(offset, what))?;
+        let footer = footer.ok_or_else(|| Error::Unsupported {
+            what: format!("{} is from a newer release", self.store.path(self.number).display()),
+        })?;
+        if footer.file != self.number {
+            return Err(self.corrupt(offset, "wrong table number"));
+        }
+        let properties = Properties::decode(&self.read_part(footer.properties)?)
+            .map_err(|_| self.corrupt(footer.properties.0, "invalid properties"))?;
+        Ok((footer, properties))
+    }
+
+    /// Reads a block that the footer points to.
+    fn read_part(&self, (offset, len): (u64, u32)) -> Result<Vec<u8>> {
+        if offset.saturating_add(len.into()) > self.footer_offset() {
+            return Err(self.corrupt(self.footer_offset(), "footer offsets are out of range"));
+        }
+        let stored = self.read(offset, len as usize)?;
+        block::decode(stored, self.number, offset).map_err(|what| self.corrupt(offset, what))
+    }
+}
+
+impl Table {
+    pub(super) fn stored(&self) -> TableFile<'_> {
+        TableFile { store: &self.store, number: self.file, size: self.size }
+    }
+
+    fn footer(&self) -> Result<&Footer> {
+        if let Some(footer) = self.footer.get() {
+            return Ok(footer);
+        }
+        let (footer, properties) = self.stored().read_tail()?;
+        if properties != *self.properties {
+            return Err(self.corrupt(footer.properties.0, "properties differ from the manifest"));
+        }
+        Ok(self.footer.get_or_init(|| footer))
+    }
+
+    /// Caches a directory or a partition that was just read, if the access allows it.
+    fn keep(&self, part: Part, metadata: Metadata, access: Access) {
+        self.store.counters.metadata_reads.fetch_add(1, Ordering::Relaxed);
+        if access == Access::Fill {
+            self.store.metadata.insert((self.file, part), metadata);
+            self.store.rebalance();
+        }
+    }
+
+    /// The directory; `None` only with `CachedOnly`.
+    pub(super) fn directory(&self, access: Access) -> Result<Option<Arc<Directory>>> {
+        match self.store.metadata.get(&(self.file, Part::Directory)) {
+            Some(Metadata::Directory(directory)) => return Ok(Some(directory)),
+            _ if access == Access::CachedOnly => return Ok(None),
+            _ => {}
+        }
+        let (footer, file) = (self.footer()?, self.stored());
+        let directory = Arc::new(if footer.is_partitioned {
+            Directory::decode(&file.read_part(footer.filter)?, &file.read_part(footer.index)?)
+                .ok_or_else(|| self.corrupt(footer.filter.0, "invalid directory"))?
+        } else {
+            Directory::of_one(footer, &self.properties.largest)
+        });
+        self.keep(Part::Directory, Metadata::Directory(directory.clone()), access);
+        Ok(Some(directory))
+    }
+
+    /// A partition; `None` only with `CachedOnly`.
+    pub(super) fn partition(
+        &self,
+        directory: &Directory,
+        at: usize,
+        access: Access,
+    ) -> Result<Option<Arc<Partition>>> {
+        match self.store.metadata.get(&(self.file, Part::Partition(at))) {
+            Some(Metadata::Partition(partition)) => return Ok(Some(partition)),
+            _ if access == Access::CachedOnly => return Ok(None),
+            _ => {}
+        }
+        let partition = self.read_partition(directory.places[at], &mut ReadAhead::default())?;
+        self.keep(Part::Partition(at), Metadata::Partition(partition.clone()), access);
+        Ok(Some(partition))
+    }
+
+    fn read_partition(&self, place: PartitionAt, reader: &mut ReadAhead) -> Result<Arc<Partition>> {
+        if place.offset.saturating_add(place.extent().len.into()) > self.size {
+            return Err(self.corrupt(place.offset, "a partition is out of range"));
+        }
+        let stored = reader.read(&self.stored(), place.extent())?;
+        let (filter, index) = stored.split_at(place.filter_len as usize);
+        let decode = |stored: &[u8], offset| {
+            block::decode(stored.to_vec(), self.file, offset)
+                .map_err(|what| self.corrupt(offset, what))
+        };
+        let index_offset = place.offset + u64::from(place.filter_len);
+        let index = Index::decode(&decode(index, index_offset)?).ok().filter(|it| it.len() > 0);
+        let index = index.ok_or_else(|| self.corrupt(index_offset, "invalid index"))?;
+        Ok(Arc::new(Partition { filter: decode(filter, place.offset)?, index }))
+    }
+
+    /// Verifies and caches all parts but the data blocks.
+    pub fn preload(&self) -> Result<()> {
+        let directory = self.directory(Access::Fill)?.expect("only CachedOnly may miss");
+        let mut reader = ReadAhead::default();
+        for (at, place) in directory.places.iter().enumerate() {
+            let partition = self.read_partition(*place, &mut reader)?;
+            self.keep(Part::Partition(at), Metadata::Partition(partition), Access::Fill);
+        }
+        Ok(())
+    }
+
+    /// A data block, if it is in the block cache.
+    pub(super) fn cached_block(&self, at: BlockAt, access: Access) -> Option<Arc<Block>> {
+        if access == Access::Pass {
+            return None;
+        }
+        let found = self.store.blocks.get(&(self.file, at.offset));
+        let counters = &self.store.counters;
+        let counter = if found.is_some() { &counters.block_hits } else { &counters.block_misses };
+        counter.fetch_add(1, Ordering::Relaxed);
+        found
+    }
+
+    /// Verifies a data block, and caches it if the access allows it.
+    pub(super) fn unpack(
+        &self,
+        stored: Vec<u8>,
+        at: BlockAt,
+        access: Access,
+    ) -> Result<Arc<Block>> {
+        let block = block::decode(stored, self.file, at.offset)
+            .and_then(|raw| Block::new(raw).ok_or("invalid block restart points"));
+        let block = Arc::new(block.map_err(|what| self.corrupt(at.offset, what))?);
+        if access != Access::Pass {
+            self.store.blocks.insert((self.file, at.offset), block.clone());
+        }
+        Ok(block)
+    }
+
+    /// A data block for a look-up; `None` only with `CachedOnly`.
+    pub(super) fn block(&self, at: BlockAt, access: Access) -> Result<Option<Arc<Block>>> {
+        if let Some(block) = self.cached_block(at, access) {
+            return Ok(Some(block));
+        }
+        if access == Access::CachedOnly {
+            return Ok(self.block_from_page_cache(at));
+        }
+        self.unpack(self.stored().read(at.offset, at.len as usize)?, at, access).map(Some)
+    }
+
+    /// Reads a block without waiting. A failure counts as a miss, and the blocking read that
+    /// follows reports it.
+    fn block_from_page_cache(&self, at: BlockAt) -> Option<Arc<Block>> {
+        let handle = self.store.files.get(&self.file).filter(|_| at.len <= UNWAITED_BYTES_MAX)?;
+        let mut stored = vec![0; at.len as usize];
+        if handle.read_cached_at(&mut stored, at.offset) < stored.len() {
+            return None;
+        }
+        self.unpack(stored, at, Access::CachedOnly).ok()
+    }
+}

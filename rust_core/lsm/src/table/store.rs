@@ -1,0 +1,204 @@
+//! The state that an engine's tables share: their directory, the caches, and the files that are
+//! ready to be removed.
+//!
+//! One budget covers the records of all tables, the cached filters and indexes, and the cached
+//! blocks, in that order of precedence. Filters and indexes take at most three quarters of what the
+//! records leave.
+
+use std::io;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use phantom_base::sync::{AtomicU64, Mutex, Ordering};
+use phantom_vfs::{File, FileClass, OpenMode, Vfs};
+
+use super::Block;
+use super::cache::{Cache, Weight};
+use super::partition::{Directory, Partition};
+use crate::stats::Stats;
+use crate::{Error, Result};
+
+/// The usual sizes of cached values; used only to size hash tables.
+const BLOCK_BYTES: u64 = 4 << 10;
+const METADATA_BYTES: u64 = 16 << 10;
+/// The smallest shard of the metadata cache. A shard cannot hold a value larger than itself, and
+/// earlier releases wrote one large partition for each table.
+const METADATA_SHARD_BYTES: u64 = 32 << 20;
+const SHARDS: u64 = 8;
+/// The memory of a cached directory or partition beyond its content.
+const METADATA_OVERHEAD_BYTES: u64 = 320;
+
+/// The parts of a table in the metadata cache.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+pub(super) enum Part {
+    Directory,
+    Partition(usize),
+}
+
+#[derive(Clone)]
+pub(super) enum Metadata {
+    Directory(Arc<Directory>),
+    Partition(Arc<Partition>),
+}
+
+impl Weight for Metadata {
+    fn weight(&self) -> u64 {
+        let content = match self {
+            Self::Directory(directory) => directory.weight(),
+            Self::Partition(partition) => partition.weight(),
+        };
+        content + METADATA_OVERHEAD_BYTES
+    }
+}
+
+impl Weight for Arc<Block> {
+    fn weight(&self) -> u64 {
+        Block::weight(self)
+    }
+}
+
+impl Weight for Arc<File> {
+    fn weight(&self) -> u64 {
+        1
+    }
+}
+
+pub(crate) struct TableStore {
+    pub fs: Arc<dyn Vfs>,
+    pub dir: PathBuf,
+    budget_bytes: u64,
+    /// Decompressed blocks by file and offset. File numbers are never reused, so the blocks of a
+    /// removed file simply age out.
+    pub(super) blocks: Cache<(u64, u64), Arc<Block>>,
+    pub(super) metadata: Cache<(u64, Part), Metadata>,
+    /// Open files. A reader holds one only for the duration of a read.
+    pub(super) files: Cache<u64, Arc<File>>,
+    /// The memory of all `Table` values and their places in levels and the manifest.
+    pub(super) record_bytes: AtomicU64,
+    /// Files that neither the manifest nor any reader needs.
+    pub(super) obsolete: Mutex<Vec<u64>>,
+    pub(super) counters: ReadCounters,
+}
+
+#[derive(Default)]
+pub(super) struct ReadCounters {
+    pub block_hits: AtomicU64,
+    pub block_misses: AtomicU64,
+    pub metadata_reads: AtomicU64,
+}
+
+fn name_of(file: u64) -> String {
+    format!("{file:010}.tbl")
+}
+
+impl TableStore {
+    pub fn new(fs: Arc<dyn Vfs>, dir: PathBuf, budget_bytes: u64, open_max: usize) -> Arc<Self> {
+        let metadata_bytes = budget_bytes / 4 * 3;
+        let metadata_shards = (metadata_bytes / METADATA_SHARD_BYTES).clamp(1, SHARDS);
+        Arc::new(Self {
+            fs,
+            dir,
+            budget_bytes,
+            blocks: Cache::new(budget_bytes, BLOCK_BYTES, SHARDS),
+            metadata: Cache::new(metadata_bytes, METADATA_BYTES, metadata_shards),
+            files: Cache::new(open_max as u64, 1, 1),
+            record_bytes: AtomicU64::new(0),
+            obsolete: Mutex::default(),
+            counters: ReadCounters::default(),
+        })
+    }
+
+    #[cfg(test)]
+    pub fn simulated() -> Arc<Self> {
+        Self::new(Arc::new(phantom_vfs::SimFs::new(1)), PathBuf::new(), 0, 1)
+    }
+
+    /// The path of a table's file.
+    pub fn path(&self, file: u64) -> PathBuf {
+        self.dir.join(name_of(file))
+    }
+
+    /// The number of the table with this file name; the inverse of `path`.
+    pub fn number_of(name: &str) -> Option<u64> {
+        let file = name.strip_suffix(".tbl")?.parse().ok()?;
+        (name == name_of(file)).then_some(file)
+    }
+
+    /// The error for a failed check of a table's file.
+    pub fn corrupt(&self, file: u64, offset: u64, what: &'static str) -> Error {
+        Error::Corruption { file: self.path(file), offset, what }
+    }
+
+    /// Returns a table's file, opening it if necessary.
+    pub(super) fn open(&self, file: u64, size: u64) -> Result<Arc<File>> {
+        if let Some(handle) = self.files.get(&file) {
+            return Ok(handle);
+        }
+        let path = self.path(file);
+        let failed = |error: io::Error| match error.kind() {
+            io::ErrorKind::NotFound => self.corrupt(file, 0, "the table is missing"),
+            _ => Error::io(format!("open {}", path.display()), &error),
+        };
+        let handle = self.fs.open(&path, OpenMode::Read, FileClass::Table).map_err(failed)?;
+        if handle.len().map_err(failed)? != size {
+            return Err(self.corrupt(file, 0, "wrong table size"));
+        }
+        let handle = Arc::new(handle);
+        self.files.insert(file, handle.clone());
+        Ok(handle)
+    }
+
+    /// Whether more filters and indexes fit without evicting others.
+    pub fn has_room_for_metadata(&self) -> bool {
+        self.metadata.weight() < self.metadata.capacity() / 4 * 3
+    }
+
+    /// Divides the budget again, after the records or the cached metadata have changed.
+    pub fn rebalance(&self) {
+        let records = self.record_bytes.load(Ordering::Relaxed);
+        let caches = self.budget_bytes.saturating_sub(records).max(self.budget_bytes / 4);
+        self.metadata.fit_within(caches / 4 * 3);
+        self.blocks.fit_within(caches.saturating_sub(self.metadata.weight()));
+    }
+
+    /// Closes and removes a file.
+    pub fn remove(&self, file: u64) {
+        self.files.remove(&file);
+        // Without their directory, cached partitions age out as blocks do.
+        if let Some(Metadata::Directory(directory)) = self.metadata.remove(&(file, Part::Directory))
+        {
+            for at in 0..directory.places.len() {
+                self.metadata.remove(&(file, Part::Partition(at)));
+            }
+        }
+        // A file that cannot be removed now is an orphan, and the next open removes it.
+        let _ = self.fs.remove(&self.path(file));
+    }
+
+    pub fn has_obsolete(&self) -> bool {
+        !self.obsolete.lock().is_empty()
+    }
+
+    /// Removes the files of replaced tables whose last reader has finished.
+    pub fn remove_obsolete(&self) {
+        let files = std::mem::take(&mut *self.obsolete.lock());
+        for file in files {
+            self.remove(file);
+        }
+        self.rebalance();
+    }
+
+    /// The statistics of the caches; all other fields are zero.
+    pub fn stats(&self) -> Stats {
+        let count = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
+        Stats {
+            cache_bytes: self.blocks.weight(),
+            cache_hits: count(&self.counters.block_hits),
+            cache_misses: count(&self.counters.block_misses),
+            metadata_bytes: self.metadata.weight() + count(&self.record_bytes),
+            metadata_reads: count(&self.counters.metadata_reads),
+            open_tables: self.files.weight(),
+            ..Stats::default()
+        }
+    }
+}

@@ -1,0 +1,88 @@
+//! The reads that reach the disk: read-ahead, the page cache, and scans beside a working set.
+
+use phantom_lsm::Direction::{Backward, Forward};
+use phantom_lsm::{Cached, Engine, EngineOptions};
+
+use crate::oracle::tiny;
+use crate::probe::Probe;
+use crate::rows::{DATA, count, everything, has_row, ingest, key, puts, scan};
+
+const ROWS: u64 = 20_000;
+const BLOCK_BYTES: usize = 4_000;
+
+/// Two relations, each in one file of 400 blocks, and a cache for a third of one.
+fn filled() -> (Probe, Engine) {
+    let probe = Probe::new();
+    let engine = probe.engine(EngineOptions {
+        block_bytes: BLOCK_BYTES,
+        cache_bytes: Some(640_000),
+        ..tiny()
+    });
+    for relation in 0..2 {
+        ingest(&engine, &puts((0..ROWS).map(|row| (relation, row)), 1));
+    }
+    probe.take();
+    (probe, engine)
+}
+
+#[test]
+fn a_long_scan_reads_growing_pieces_and_a_short_one_only_its_blocks() {
+    let (probe, engine) = filled();
+    for (relation, direction) in [(0, Forward), (1, Backward)] {
+        let mut rows = scan(&engine, relation..relation + 1, direction);
+        (0..12).for_each(|_| assert!(rows.next().unwrap().is_some()));
+        assert!(probe.take().read_bytes < 3 * BLOCK_BYTES);
+        assert_eq!(count(rows), ROWS - 12);
+        let counts = probe.take();
+        assert!(counts.reads <= 20, "{counts:?}");
+        assert!(counts.read_bytes as u64 <= engine.stats().table_bytes / 100 * 52, "{counts:?}");
+    }
+}
+
+#[test]
+fn large_scans_do_not_evict_the_working_set() {
+    let (probe, engine) = filled();
+    let reads_of_working_set = || {
+        probe.take();
+        assert!((0..ROWS).step_by(800).all(|row| has_row(&engine, 0, row)));
+        probe.take().reads
+    };
+    // The working set must first win its place in a full cache.
+    count(scan(&engine, 1..2, Forward));
+    assert!((0..5).any(|_| reads_of_working_set() == 0));
+    for direction in [Forward, Forward, Backward] {
+        count(scan(&engine, 1..2, direction));
+        assert_eq!(reads_of_working_set(), 0);
+    }
+}
+
+#[test]
+fn a_read_that_must_not_wait_takes_verified_blocks_from_the_page_cache() {
+    let (probe, engine) = filled();
+    let get = |row| engine.get_at_cached(&engine.snapshot(), DATA, &key(0, row), &everything());
+    assert!(matches!(get(500), Ok(Cached::Miss)));
+    probe.fill_page_cache();
+    assert!(matches!(get(500), Ok(Cached::Hit(Some(_)))));
+    probe.fs.flip("/db/tables/0000000001.tbl".as_ref(), 40, 1).unwrap();
+    assert!(matches!(get(0), Ok(Cached::Miss)));
+    assert_eq!(probe.take().reads, 0);
+}
+
+#[test]
+fn a_look_up_reads_only_one_partition_of_a_large_filter_and_index() {
+    let probe = Probe::new();
+    let options = EngineOptions { block_bytes: 1_000, cache_bytes: Some(40_000), ..tiny() };
+    let engine = probe.engine(options);
+    ingest(&engine, &puts((0..ROWS).map(|row| (0, row)), 1));
+    assert!(probe.take().read_bytes > 40_000, "the metadata exceeds the cache");
+    for row in (0..ROWS).step_by(777) {
+        assert!(has_row(&engine, 0, row));
+        let counts = probe.take();
+        assert!(counts.reads <= 2 && counts.read_bytes < 5_500, "{counts:?}");
+    }
+    for (pieces, rows) in [(2, ROWS), (16, ROWS), (4, 400)] {
+        let keys = engine.keys_between(DATA, (&key(0, 0), &key(0, rows)), pieces).unwrap();
+        assert_eq!(keys.len(), pieces - 1);
+        assert!((key(0, rows * 4 / 10)..key(0, rows * 7 / 10)).contains(&keys[pieces / 2 - 1]));
+    }
+}
