@@ -45,6 +45,20 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} lags too much to serve readers"
           runbook: runbooks.md#a-disk-is-slow
+      - alert: PhantomDBWritesThrottled
+        expr: rate(phantomdb_write_throttled_seconds_total[5m]) > 0.25
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} receives writes faster than it compacts them"
+          runbook: runbooks.md#writes-are-throttled
+      - alert: PhantomDBCompactionBehind
+        expr: phantomdb_level0_sublevels >= 20
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} is close to stalling its writes"
+          runbook: runbooks.md#writes-are-throttled
       - alert: PhantomDBDiskFull
         expr: phantomdb_disk_short == 1
         for: 1m

@@ -27,6 +27,13 @@ def db(node):
     assert metric(node, INGESTED) > before
 
 
+def test_the_metrics_show_loaded_files(node, db):
+    create(db, "local")
+    copy_in(db, lines(range(MANY)))
+    for name in ("open_table_files", "read_amplification", "table_metadata_bytes"):
+        assert metric(node, f"phantomdb_{name}") > 0
+
+
 def test_a_feed_has_each_loaded_row_once_and_none_of_an_aborted_load(node, db):
     create(db, "local")
     feed = ("feed", "public.t", "--address", node.admin, "--once")

@@ -16,6 +16,8 @@ ALERTS = [
     ("phantomdb_prepared_parts", "2+0x20", "PhantomDBCommitsUnresolved", "2+1x20"),
     ("phantomdb_search_partial_results_total", "0+1x20", "PhantomDBSearchPartial", "7+0x20"),
     ("phantomdb_peer_link_impaired", "1+0x20", "PhantomDBPeerLinkImpaired", "0+0x19 1"),
+    ("phantomdb_write_throttled_seconds_total", "0+30x20", "PhantomDBWritesThrottled", "0+1x20"),
+    ("phantomdb_level0_sublevels", "22+0x20", "PhantomDBCompactionBehind", "12+0x19 22"),
     ("phantomdb_resp_full", "1+0x20", "PhantomDBCacheFull", "0+0x19 1"),
     ("phantomdb_sql_memory_refused_total", "0+1x20", "PhantomDBSqlMemory", "0+0x8 1+0x11"),
     ("phantomdb_contained_panics_total", "0+0x9 1+0x10", "PhantomDBInternalErrors", "3+0x20"),

@@ -17,6 +17,7 @@ from phantomdb.control.cluster.usage import Usage
 from phantomdb.core import GroupStatus
 from phantomdb.core.distributions import Distributions, Histogram
 from phantomdb.core.profile import SERVER_VERSION
+from phantomdb.server.admin.engine_metrics import of_engine
 from phantomdb.server.admin.health import ClusterHealth
 from phantomdb.server.admin.reported import Reported
 from phantomdb.server.admin.search_metrics import COUNTERS, HISTOGRAMS, SearchMetrics
@@ -183,6 +184,7 @@ def exposition(
     """Return the text of `/metrics` and its content type, as the header `accept` asks."""
     metrics = [
         *_of_stats(stats),
+        *of_engine(stats),
         *_of_distributions(distributions),
         *_of_search(search or SearchMetrics()),
         *_of_groups(groups),

@@ -1,6 +1,7 @@
 //! The node's counters and histograms, for `/metrics` and the control plane.
 
 use phantom_base::{Histogram, Map, Nanos};
+use phantom_lsm::Stats;
 use phantom_raft::ElectionCause;
 use phantom_txn::cbor::WRITES;
 
@@ -9,6 +10,47 @@ use crate::control;
 use crate::front::Counts;
 
 const MS: Nanos = 1_000_000;
+/// The names of each level's two numbers.
+const LEVEL_NAMES: [[&str; 2]; 7] = [
+    ["level_files_0", "level_bytes_0"],
+    ["level_files_1", "level_bytes_1"],
+    ["level_files_2", "level_bytes_2"],
+    ["level_files_3", "level_bytes_3"],
+    ["level_files_4", "level_bytes_4"],
+    ["level_files_5", "level_bytes_5"],
+    ["level_files_6", "level_bytes_6"],
+];
+
+fn engine_numbers(engine: &Stats) -> Vec<(&'static str, u64)> {
+    let mut numbers = vec![
+        ("table_bytes", engine.table_bytes),
+        ("memtable_bytes", engine.memtable_bytes),
+        ("frozen_memtables", engine.frozen as u64),
+        ("cache_bytes", engine.cache_bytes),
+        ("cache_hits", engine.cache_hits),
+        ("cache_misses", engine.cache_misses),
+        ("keys_read", engine.keys_read),
+        ("flushes", engine.flushes),
+        ("compactions", engine.compactions),
+        ("table_bytes_written", engine.table_bytes_written),
+        ("ingested_bytes", engine.ingested_bytes),
+        ("log_bytes", engine.log_bytes),
+        ("cut_bytes", engine.cut_bytes),
+        ("stalls", engine.stalls),
+        ("flushed_bytes", engine.flushed_bytes),
+        ("throttled_ms", engine.throttled_ns / MS),
+        ("compaction_debt_bytes", engine.debt_bytes),
+        ("level0_sublevels", engine.sublevels as u64),
+        ("read_amplification", engine.read_amplification as u64),
+        ("open_table_files", engine.open_tables),
+        ("table_metadata_bytes", engine.metadata_bytes),
+        ("table_metadata_reads", engine.metadata_reads),
+    ];
+    for (names, (files, bytes)) in LEVEL_NAMES.into_iter().zip(&engine.levels) {
+        numbers.extend(names.into_iter().zip([*files as u64, *bytes]));
+    }
+    numbers
+}
 
 impl NodeCore {
     /// Counters and sizes as CBOR.
@@ -22,21 +64,7 @@ impl NodeCore {
         let (disk, elections) = (self.replication.disk(), self.replication.elections());
         let (prepared, outcomes) = self.front.commits.records().counts();
         let numbers = [
-            ("table_bytes", engine.table_bytes),
-            ("memtable_bytes", engine.memtable_bytes),
-            ("frozen_memtables", engine.frozen as u64),
-            ("cache_bytes", engine.cache_bytes),
-            ("cache_hits", engine.cache_hits),
-            ("cache_misses", engine.cache_misses),
-            ("keys_read", engine.keys_read),
-            ("flushes", engine.flushes),
-            ("compactions", engine.compactions),
-            ("table_bytes_written", engine.table_bytes_written),
-            ("ingested_bytes", engine.ingested_bytes),
-            ("log_bytes", engine.log_bytes),
             ("replayed_bytes", engine.replayed_bytes + self.replication.replayed_bytes()),
-            ("cut_bytes", engine.cut_bytes),
-            ("stalls", engine.stalls),
             ("disk_free_bytes", disk.free),
             ("disk_total_bytes", disk.total),
             ("disk_reserve_bytes", disk.reserve),
@@ -68,7 +96,10 @@ impl NodeCore {
             ("descriptors_visited", phantom_query::catalog::descriptors_visited()),
             ("catalog_version", self.catalog.snapshot().version()),
         ];
-        control::encode_numbers(&[&numbers[..], &fronts.numbers, &self.resource_stats()].concat())
+        let storage = engine_numbers(&engine);
+        control::encode_numbers(
+            &[&storage[..], &numbers, &fronts.numbers, &self.resource_stats()].concat(),
+        )
     }
 
     fn front_counts(&self) -> Counts {

@@ -1,0 +1,38 @@
+"""The metrics of the storage engine's levels, its backlog, and its caches of files."""
+
+from collections.abc import Iterator, Mapping
+
+from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
+
+_LEVELS = 7
+_GAUGES = {
+    "compaction_debt_bytes": "Estimated bytes that compactions must write to catch up.",
+    "level0_sublevels": "Depth of overlapping files in level 0. Writes slow down above 8.",
+    "read_amplification": "The most table files that a lookup may consult.",
+    "open_table_files": "Table files that are kept open.",
+    "table_metadata_bytes": "Bytes in the records of table files, and cached filters and indexes.",
+}
+_COUNTERS = {
+    "flushed_bytes": "Bytes of tables that flushes have written.",
+    "table_metadata_reads": "Parts of filters and indexes that were loaded from table files.",
+}
+_BY_LEVEL = {
+    "level_files": "Table files in each level.",
+    "level_bytes": "Bytes of the table files in each level.",
+}
+
+
+def of_engine(stats: Mapping[str, int]) -> Iterator[Metric]:
+    """Yield the metrics for the core's counters."""
+    for name, help_ in _GAUGES.items():
+        yield GaugeMetricFamily(f"phantomdb_{name}", help_, value=stats.get(name, 0))
+    for name, help_ in _COUNTERS.items():
+        yield CounterMetricFamily(f"phantomdb_{name}", help_, value=stats.get(name, 0))
+    for name, help_ in _BY_LEVEL.items():
+        family = GaugeMetricFamily(f"phantomdb_{name}", help_, labels=["level"])
+        for level in range(_LEVELS):
+            family.add_metric([str(level)], stats.get(f"{name}_{level}", 0))
+        yield family
+    help_ = "Seconds that writes were throttled or stalled for flushes and compactions."
+    throttled_s = stats.get("throttled_ms", 0) / 1_000
+    yield CounterMetricFamily("phantomdb_write_throttled_seconds", help_, value=throttled_s)
