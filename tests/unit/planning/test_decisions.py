@@ -94,7 +94,7 @@ async def test_a_new_table_gets_unique_ids(fixture: Fixture) -> None:
     answers = sorted(fixture.answers(), key=lambda answer: answer[1][1])
     assert sorted(event for event, _ in answers) == [9, 10]
     oids = [20_064, 20_066]
-    assert [[oid for oid, _ in changed] for _, (_, changed, _) in answers] == [
+    assert [[oid for oid, _ in changed] for _, (_, changed, *_) in answers] == [
         [oid] for oid in oids
     ]
 
