@@ -19,6 +19,7 @@ use super::install::{Change, entry_of};
 use super::output::write_failed;
 use super::{Engine, Inner, Seq, Tree};
 use crate::iter::Merge;
+use crate::manifest::Manifest;
 use crate::table::Table;
 use crate::version::{LEVELS, Levels};
 use crate::{Batch, Direction, Keyspace, Op, OpKind, Ops, Result, Source, key};
@@ -68,8 +69,19 @@ impl Engine {
             rest.put(k, key, value);
         }
         let keys = ingested.iter().flatten().map(|(key, _)| key::split(key).0);
-        let seq = inner.publish_ingested(keyspace, tables, keys, (&rest, positions, needs));
+
+        // Compactions resume under the manifest's lock. Later, that could end the pause of another
+        // ingestion, and a compaction could then write into the range that it has chosen.
+        let mut manifest = inner.manifest.lock();
+        let seq = inner.publish_ingested(
+            &mut manifest,
+            keyspace,
+            tables,
+            keys,
+            (&rest, positions, needs),
+        );
         inner.tree.lock().is_ingesting = false;
+        drop(manifest);
         inner.progress.notify_all();
         seq
     }
@@ -142,15 +154,16 @@ impl Inner {
     /// No compaction starts until the caller clears `Tree::is_ingesting`.
     fn publish_ingested<'k>(
         &self,
+        manifest: &mut Manifest,
         keyspace: usize,
         tables: Vec<Table>,
         keys: impl Iterator<Item = &'k [u8]>,
         (rest, positions, needs): (&Batch, &[(u64, u64)], Lsn),
     ) -> Result<Seq> {
-        let mut manifest = self.manifest.lock();
         let mut change = Change::default();
         let levels: Vec<usize> = {
             let (mut tree, view) = (self.tree.lock(), self.view.load());
+            assert!(!tree.is_ingesting, "two ingestions publish at once");
             tree.is_ingesting = true;
             tables
                 .iter()
@@ -160,7 +173,7 @@ impl Inner {
         for (table, level) in tables.iter().zip(&levels) {
             change.edit.added.push(entry_of(*level, table));
         }
-        self.log_edit(&mut manifest, &mut change.edit)?;
+        self.log_edit(manifest, &mut change.edit)?;
 
         let mut commit = self.commit.lock();
         let seq = commit.next_seq;
@@ -179,7 +192,7 @@ impl Inner {
         }
         let seq = self.apply(&mut commit, &[rest.bytes()], positions, needs);
         drop(commit);
-        self.roll_if_long(&mut manifest)?;
+        self.roll_if_long(manifest)?;
         Ok(seq)
     }
 }

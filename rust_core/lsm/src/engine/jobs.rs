@@ -75,7 +75,7 @@ impl Drop for Job {
         match &self.kind {
             Kind::Flush(_) => tree.flushing = false,
             Kind::Compact(choice) => tree.claims.end(choice),
-            Kind::RemoveFiles => {}
+            Kind::RemoveFiles => tree.is_removing = false,
         }
         self.inner.progress.notify_all();
     }
@@ -89,7 +89,7 @@ impl Inner {
         match &kind {
             Kind::Flush(_) => tree.flushing = true,
             Kind::Compact(choice) => tree.claims.begin(choice),
-            Kind::RemoveFiles => {}
+            Kind::RemoveFiles => tree.is_removing = true,
         }
         drop(tree);
         Some(Job { inner: this.clone(), kind })
@@ -97,13 +97,14 @@ impl Inner {
 
     fn due(&self, tree: &mut Tree, oldest: u64) -> Option<Kind> {
         if tree.poisoned.is_some() || self.are_jobs_stopped.load(Ordering::Relaxed) {
+            self.throttle.forgive();
             return None;
         }
         let view = self.view.load();
         if let (false, Some(memtable)) = (tree.flushing, view.frozen.last()) {
             return Some(Kind::Flush(memtable.clone()));
         }
-        if self.store.has_obsolete() {
+        if !tree.is_removing && self.store.has_obsolete() {
             return Some(Kind::RemoveFiles);
         }
         if tree.is_ingesting || tree.claims.count() >= self.options.compactions_max {

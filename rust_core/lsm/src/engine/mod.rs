@@ -113,6 +113,8 @@ struct Tree {
     /// The contents of the manifest.
     state: State,
     flushing: bool,
+    /// Whether a job that removes replaced files has been taken.
+    is_removing: bool,
     claims: Claims,
     picker: Picker,
     /// Whether levels have been chosen for ingested tables that are not published yet.

@@ -158,3 +158,22 @@ fn under_steady_overload_level_0_stays_bounded_and_writes_never_stop() {
     let rows = count(scan(&engine, 1..2, Direction::Forward));
     assert_eq!(rows, Overload::BATCHES * Overload::ROWS as u64);
 }
+
+#[test]
+fn writes_do_not_wait_for_compactions_that_were_stopped() {
+    let engine = Probe::new().engine(EngineOptions { writers_work: false, ..scaled() });
+    let mut random = SeededRandom::new(1);
+    let mut flush = |memtables| {
+        for _ in 0..memtables {
+            apply(&engine, &random_rows(&mut random, 50));
+            engine.flush().unwrap();
+        }
+    };
+    flush(4);
+    engine.next_job().unwrap().run().unwrap();
+    while !engine.is_throttled() {
+        flush(1);
+    }
+    engine.stop_jobs();
+    assert!(engine.next_job().is_none() && !engine.is_throttled());
+}

@@ -11,6 +11,7 @@ mod deleted;
 mod disk_reads;
 mod faults;
 mod ingest;
+mod loads;
 mod many_files;
 mod old_manifest;
 mod oracle;

@@ -15,7 +15,7 @@ const OPEN_MAX: usize = 16;
 
 /// A budget that holds the records of all files, but not all filters and indexes.
 fn budget_bytes(files: u64) -> u64 {
-    files * 700
+    files * 780
 }
 
 fn options(files: u64) -> EngineOptions {
@@ -119,7 +119,9 @@ fn a_replaced_file_stays_until_its_last_reader_has_finished() {
     assert_eq!(engine.stats().table_bytes, 0);
     assert_eq!(count(reader), 1_000);
     assert_eq!(probe.table_files(), 500, "a reader does not wait for the removal");
-    engine.run_jobs().unwrap();
+    let removal = engine.next_job().unwrap();
+    assert!(engine.next_job().is_none(), "the removal is offered twice");
+    removal.run().unwrap();
     let stats = engine.stats();
     assert_eq!((probe.table_files(), stats.open_tables, stats.metadata_bytes), (0, 0, 0));
 }
