@@ -83,6 +83,11 @@ impl<K: Eq + Hash, V: Weight> Cache<K, V> {
         self.values.get(key)
     }
 
+    /// Like `get`, but does not count as a use.
+    pub fn peek(&self, key: &K) -> Option<V> {
+        self.values.peek(key)
+    }
+
     pub fn insert(&self, key: K, value: V) {
         self.values.insert(key, value);
     }

@@ -10,7 +10,7 @@ use super::footer::{FOOTER_BYTES, Footer};
 use super::index::{BlockAt, Index};
 use super::partition::{Directory, Partition, PartitionAt};
 use super::read_ahead::ReadAhead;
-use super::store::{Metadata, Part};
+use super::store::{Metadata, MetadataEntry, Part};
 use super::{Access, Block, Properties, Table, TableStore, block};
 use crate::{Error, Result};
 
@@ -90,15 +90,15 @@ impl Table {
     fn keep(&self, part: Part, metadata: Metadata, access: Access) {
         self.store.counters.metadata_reads.fetch_add(1, Ordering::Relaxed);
         if access == Access::Fill {
-            self.store.metadata.insert((self.file, part), metadata);
-            self.store.rebalance();
+            let entry = MetadataEntry { part, metadata, shortcuts: self.shortcuts.clone() };
+            self.store.cache_metadata(self.file, Arc::new(entry));
         }
     }
 
     /// The directory; `None` only with `CachedOnly`.
     pub(super) fn directory(&self, access: Access) -> Result<Option<Arc<Directory>>> {
         match self.store.metadata.get(&(self.file, Part::Directory)) {
-            Some(Metadata::Directory(directory)) => return Ok(Some(directory)),
+            Some(entry) => return Ok(Some(entry.directory().clone())),
             _ if access == Access::CachedOnly => return Ok(None),
             _ => {}
         }
@@ -121,13 +121,38 @@ impl Table {
         access: Access,
     ) -> Result<Option<Arc<Partition>>> {
         match self.store.metadata.get(&(self.file, Part::Partition(at))) {
-            Some(Metadata::Partition(partition)) => return Ok(Some(partition)),
+            Some(entry) => return Ok(Some(entry.partition().clone())),
             _ if access == Access::CachedOnly => return Ok(None),
             _ => {}
         }
         let partition = self.read_partition(directory.places[at], &mut ReadAhead::default())?;
         self.keep(Part::Partition(at), Metadata::Partition(partition.clone()), access);
         Ok(Some(partition))
+    }
+
+    /// Calls `read` with the partition of an internal key; `None` only with `CachedOnly`.
+    pub(super) fn with_partition<T>(
+        &self,
+        key: &[u8],
+        tag: u64,
+        access: Access,
+        read: impl Fn(&Partition) -> T,
+    ) -> Result<Option<T>> {
+        let generation = self.store.generation();
+        if let Some(result) = self.shortcuts.follow(key, tag, generation, &read) {
+            return Ok(Some(result));
+        }
+
+        let Some(directory) = self.directory(access)? else { return Ok(None) };
+        let at = directory.seek(key, tag);
+        let Some(partition) = self.partition(&directory, at, access)? else { return Ok(None) };
+
+        // Only parts that the cache has admitted get a shortcut.
+        let entry = |part| self.store.metadata.peek(&(self.file, part));
+        if let Some((top, leaf)) = entry(Part::Directory).zip(entry(Part::Partition(at))) {
+            self.shortcuts.add(top.directory(), at, leaf.partition(), generation);
+        }
+        Ok(Some(read(&partition)))
     }
 
     fn read_partition(&self, place: PartitionAt, reader: &mut ReadAhead) -> Result<Arc<Partition>> {

@@ -99,11 +99,14 @@ impl Index {
     /// it. Returns the number of blocks if there is none.
     pub fn seek(&self, key: &[u8], tag: u64) -> usize {
         let (mut low, mut high) = (0, self.blocks.len());
-        if let (Some(shared), Some(mine)) = (self.key(0).get(..self.common), key.get(..self.common))
-            && shared == mine
+        if let (Some(shared), Some(mine)) = (self.keys.get(..self.common), key.get(..self.common))
+            && key::order(shared, mine).is_eq()
         {
             let wanted = prefix(key, self.common);
             low = self.prefixes.partition_point(|p| *p < wanted);
+            if self.prefixes.get(low) != Some(&wanted) {
+                return low;
+            }
             high = low + self.prefixes[low..].partition_point(|p| *p == wanted);
         }
         while low < high {
@@ -121,8 +124,12 @@ impl Index {
 
 /// The eight bytes after the common prefix, zero-padded. They sort like the keys, but may tie.
 pub(super) fn prefix(key: &[u8], common: usize) -> u64 {
+    let rest = key.get(common..).unwrap_or_default();
+    if let Some(bytes) = rest.first_chunk() {
+        return u64::from_be_bytes(*bytes);
+    }
     let mut bytes = [0; 8];
-    for (to, from) in bytes.iter_mut().zip(key.get(common..).unwrap_or_default()) {
+    for (to, from) in bytes.iter_mut().zip(rest) {
         *to = *from;
     }
     u64::from_be_bytes(bytes)

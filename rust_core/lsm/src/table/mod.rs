@@ -16,6 +16,7 @@ mod footer;
 mod index;
 mod partition;
 mod read_ahead;
+mod shortcuts;
 mod sizes;
 mod store;
 
@@ -36,11 +37,12 @@ use crate::{Error, Result, key};
 use file::TableFile;
 use footer::Footer;
 use partition::Partition;
+use shortcuts::Shortcuts;
 use sizes::Measurement;
 
 /// The memory of a table without its two keys: this record, its properties, its node in a run and
 /// its entry in the manifest's state.
-const RECORD_BYTES: usize = 448;
+const RECORD_BYTES: usize = 504;
 
 /// How a read uses the disk and the caches.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -85,6 +87,7 @@ pub(crate) struct Table {
     store: Arc<TableStore>,
     /// Set once the file has been checked against `properties`.
     footer: OnceLock<Footer>,
+    shortcuts: Arc<Shortcuts>,
     measured: Mutex<Measurement>,
     is_obsolete: AtomicBool,
 }
@@ -111,6 +114,7 @@ impl Table {
             seq_tag: 0,
             store: store.clone(),
             footer: OnceLock::new(),
+            shortcuts: Arc::default(),
             measured: Mutex::default(),
             is_obsolete: AtomicBool::new(false),
         };
@@ -163,6 +167,7 @@ impl Table {
         self.properties.max_seq.max(key::seq_of(self.seq_tag))
     }
 
+    #[inline]
     pub fn logical_bounds(&self) -> (&[u8], &[u8]) {
         let Properties { versioned, smallest, largest, .. } = &*self.properties;
         (key::logical(smallest, *versioned), key::logical(largest, *versioned))
@@ -186,15 +191,13 @@ impl Table {
     /// sequence number.
     pub fn get(&self, (target, tag): (&[u8], u64), hash: u64, access: Access) -> Result<Found> {
         // Find the first entry at or after the target.
-        let Some(directory) = self.directory(access)? else { return Ok(Found::Miss) };
-        let partition = self.partition(&directory, directory.seek(target, tag), access)?;
-        let Some(Partition { filter, index }) = partition.as_deref() else {
+        let find_block = |Partition { filter, index }: &Partition| {
+            bloom::may_contain(filter, hash).then(|| index.block(index.seek(target, tag)))?
+        };
+        let Some(at) = self.with_partition(target, tag, access, find_block)? else {
             return Ok(Found::Miss);
         };
-        if !bloom::may_contain(filter, hash) {
-            return Ok(Found::Absent);
-        }
-        let Some(at) = index.block(index.seek(target, tag)) else { return Ok(Found::Absent) };
+        let Some(at) = at else { return Ok(Found::Absent) };
         let Some(block) = self.block(at, access)? else { return Ok(Found::Miss) };
         let corrupt = |what| self.corrupt(at.offset, what);
         let Some(hit) = block.search(target, tag).map_err(corrupt)? else {

@@ -81,7 +81,10 @@ impl Directory {
 
     /// The only partition that can hold the first entry at or after an internal key.
     pub fn seek(&self, key: &[u8], tag: u64) -> usize {
-        self.top.seek(key, tag).min(self.places.len() - 1)
+        match self.places.len() {
+            1 => 0,
+            count => self.top.seek(key, tag).min(count - 1),
+        }
     }
 
     /// The stored size of all data blocks.

@@ -15,6 +15,7 @@ use phantom_vfs::{File, FileClass, OpenMode, Vfs};
 use super::Block;
 use super::cache::{Cache, Weight};
 use super::partition::{Directory, Partition};
+use super::shortcuts::{SHORTCUT_BYTES, Shortcuts};
 use crate::stats::Stats;
 use crate::{Error, Result};
 
@@ -26,7 +27,10 @@ const METADATA_BYTES: u64 = 16 << 10;
 const METADATA_SHARD_BYTES: u64 = 32 << 20;
 const SHARDS: u64 = 8;
 /// The memory of a cached directory or partition beyond its content.
-const METADATA_OVERHEAD_BYTES: u64 = 320;
+const METADATA_OVERHEAD_BYTES: u64 = 368;
+/// A generation of the metadata cache ends once this part of the budget has been inserted. A value's
+/// probation lasts several generations.
+const GENERATION_PART: u64 = 64;
 
 /// The parts of a table in the metadata cache.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
@@ -35,17 +39,48 @@ pub(super) enum Part {
     Partition(usize),
 }
 
-#[derive(Clone)]
 pub(super) enum Metadata {
     Directory(Arc<Directory>),
     Partition(Arc<Partition>),
 }
 
-impl Weight for Metadata {
+/// A value of the metadata cache.
+pub(super) struct MetadataEntry {
+    pub part: Part,
+    pub metadata: Metadata,
+    /// The shortcuts of its table.
+    pub shortcuts: Arc<Shortcuts>,
+}
+
+impl Drop for MetadataEntry {
+    fn drop(&mut self) {
+        self.shortcuts.remove(self.part);
+    }
+}
+
+impl MetadataEntry {
+    pub fn directory(&self) -> &Arc<Directory> {
+        match &self.metadata {
+            Metadata::Directory(directory) => directory,
+            Metadata::Partition(_) => unreachable!("a partition is cached as a directory"),
+        }
+    }
+
+    pub fn partition(&self) -> &Arc<Partition> {
+        match &self.metadata {
+            Metadata::Partition(partition) => partition,
+            Metadata::Directory(_) => unreachable!("a directory is cached as a partition"),
+        }
+    }
+}
+
+impl Weight for Arc<MetadataEntry> {
     fn weight(&self) -> u64 {
-        let content = match self {
-            Self::Directory(directory) => directory.weight(),
-            Self::Partition(partition) => partition.weight(),
+        let content = match &self.metadata {
+            Metadata::Directory(directory) => {
+                directory.weight() + (directory.places.len() * SHORTCUT_BYTES) as u64
+            }
+            Metadata::Partition(partition) => partition.weight(),
         };
         content + METADATA_OVERHEAD_BYTES
     }
@@ -70,7 +105,9 @@ pub(crate) struct TableStore {
     /// Decompressed blocks by file and offset. File numbers are never reused, so the blocks of a
     /// removed file simply age out.
     pub(super) blocks: Cache<(u64, u64), Arc<Block>>,
-    pub(super) metadata: Cache<(u64, Part), Metadata>,
+    pub(super) metadata: Cache<(u64, Part), Arc<MetadataEntry>>,
+    /// The weight of all values that were ever inserted into `metadata`.
+    inserted_bytes: AtomicU64,
     /// Open files. A reader holds one only for the duration of a read.
     pub(super) files: Cache<u64, Arc<File>>,
     /// The memory of all `Table` values and their places in levels and the manifest.
@@ -101,6 +138,7 @@ impl TableStore {
             budget_bytes,
             blocks: Cache::new(budget_bytes, BLOCK_BYTES, SHARDS),
             metadata: Cache::new(metadata_bytes, METADATA_BYTES, metadata_shards),
+            inserted_bytes: AtomicU64::new(0),
             files: Cache::new(open_max as u64, 1, 1),
             record_bytes: AtomicU64::new(0),
             obsolete: Mutex::default(),
@@ -148,6 +186,18 @@ impl TableStore {
         Ok(handle)
     }
 
+    pub(super) fn cache_metadata(&self, file: u64, entry: Arc<MetadataEntry>) {
+        self.inserted_bytes.fetch_add(entry.weight(), Ordering::Relaxed);
+        self.metadata.insert((file, entry.part), entry);
+        self.rebalance();
+    }
+
+    /// The current generation of the metadata cache; see `shortcuts.rs`.
+    pub(super) fn generation(&self) -> u64 {
+        let generation_bytes = (self.budget_bytes / GENERATION_PART).max(1);
+        self.inserted_bytes.load(Ordering::Relaxed) >> generation_bytes.ilog2()
+    }
+
     /// Whether more filters and indexes fit without evicting others.
     pub fn has_room_for_metadata(&self) -> bool {
         self.metadata.weight() < self.metadata.capacity() / 4 * 3
@@ -164,12 +214,10 @@ impl TableStore {
     /// Closes and removes a file.
     pub fn remove(&self, file: u64) {
         self.files.remove(&file);
-        // Without their directory, cached partitions age out as blocks do.
-        if let Some(Metadata::Directory(directory)) = self.metadata.remove(&(file, Part::Directory))
-        {
-            for at in 0..directory.places.len() {
-                self.metadata.remove(&(file, Part::Partition(at)));
-            }
+        // Without the directory only the first partition is known. Others age out as blocks do.
+        let directory = self.metadata.remove(&(file, Part::Directory));
+        for at in 0..directory.map_or(1, |entry| entry.directory().places.len()) {
+            self.metadata.remove(&(file, Part::Partition(at)));
         }
         // A file that cannot be removed now is an orphan, and the next open removes it.
         let _ = self.fs.remove(&self.path(file));
