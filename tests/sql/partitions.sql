@@ -261,3 +261,27 @@ ALTER TABLE only_renamed RENAME CONSTRAINT positive TO "Plus"
 SELECT conname, pg_get_constraintdef(oid) FROM pg_constraint WHERE conrelid = 'only_renamed_rest'::regclass
 
 DROP TABLE only_renamed
+
+# An index of only the parent stays there when the table gains other parts.
+
+CREATE TABLE only_indexed (k int NOT NULL, a int) PARTITION BY LIST (k)
+
+CREATE TABLE only_indexed_rest PARTITION OF only_indexed DEFAULT
+
+CREATE UNIQUE INDEX only_unique ON ONLY only_indexed (k, a)
+
+ALTER TABLE ONLY only_indexed ADD PRIMARY KEY (k)
+
+INSERT INTO only_indexed VALUES (1, 1), (1, 1)
+
+CREATE INDEX IF NOT EXISTS only_unique ON only_indexed (k, a)
+
+CREATE INDEX ON only_indexed (a)
+
+ALTER TABLE only_indexed ADD CHECK (a > 0)
+
+CREATE TABLE only_indexed_two PARTITION OF only_indexed FOR VALUES IN (2)
+
+SELECT indexname FROM pg_indexes WHERE tablename LIKE 'only_indexed%'
+
+DROP TABLE only_indexed

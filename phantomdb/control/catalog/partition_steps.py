@@ -46,7 +46,8 @@ def partition_steps(change: Change, related: Sequence[Table]) -> tuple[str, ...]
         case AlterTable(existing=(Table() as table, *_)) if table.name == change.names[0]:
             return tuple(_of_alter(change, table, tables))
         case CreateIndex(is_only=False, existing=(Table() as table, *_)):
-            return tuple(_inheriting(tables[oid], table) for oid in table.partitions)
+            older = _older_indexes(table, ())
+            return tuple(_inheriting(tables[oid], table, older) for oid in table.partitions)
         case ChangeTrigger(existing=Table() as table) if change.name in _row_triggers(table):
             return tuple(it for oid in table.partitions for it in _of_trigger(change, tables[oid]))
     return ()
@@ -65,7 +66,7 @@ def _of_alter(change: AlterTable, table: Table, tables: Mapping[int, Table]) -> 
             if is_inherited_by_name(table, name):
                 yield from (_renaming(it, "CONSTRAINT", name, new) for it in partitions)
         case actions if not change.is_only and any(it.kind in _ADDITIONS for it in actions):
-            yield from (_inheriting(it, table) for it in partitions)
+            yield from (_inheriting(it, table, _older_indexes(table, actions)) for it in partitions)
 
 
 def _of_trigger(change: ChangeTrigger, partition: Table) -> Iterator[str]:
@@ -88,8 +89,18 @@ def _name_of(table: Table) -> str:
     return quote_identifier(table.schema, table.name)
 
 
-def _inheriting(partition: Table, parent: Table) -> str:
-    return f"ALTER TABLE {_name_of(partition)} INHERIT {_name_of(parent)}"
+def _older_indexes(table: Table, actions: Sequence[Message]) -> list[int]:
+    """Return the indexes that precede a change, which ONLY may have kept from the partitions.
+
+    The table's OID stands for its primary key.
+    """
+    adds_key = any(it.kind == "add_key" for it in actions)
+    return [it.oid for it in table.indexes] + ([] if adds_key else [table.oid])
+
+
+def _inheriting(partition: Table, parent: Table, omitted: Sequence[int] = ()) -> str:
+    comment = f"/* except {' '.join(map(str, omitted))} */ " if omitted else ""
+    return f"ALTER TABLE {comment}{_name_of(partition)} INHERIT {_name_of(parent)}"
 
 
 def _renaming(table: Table, kind: str, name: str, new: str) -> str:

@@ -117,7 +117,8 @@ pub(in crate::bind) fn steps(
         };
         binder.dependencies.relations.extend(catalog.partition_tree(table).into_iter().cloned());
         binder.dependencies.is_single_use = true;
-        let family = Family { catalog, names: &binder.context.eval.format.names, table };
+        let family =
+            Family { catalog, names: &binder.context.eval.format.names, table, text: binder.text };
         found.get_or_insert_default().extend(match (change, node) {
             (SchemaChange::Drop(drop @ Drop { kind: Kind::Index, .. }), _) => {
                 family.drop_index(name, drop)
@@ -136,6 +137,8 @@ struct Family<'c> {
     catalog: &'c CatalogSnapshot,
     names: &'c CatalogView,
     table: &'c Table,
+    /// The text of the statement.
+    text: &'c str,
 }
 
 impl Family<'_> {
@@ -264,6 +267,13 @@ impl Family<'_> {
         steps
     }
 
+    /// Whether the step `ALTER TABLE /* except OID.. */ partition INHERIT parent` leaves out an index. The parent's
+    /// OID stands for its primary key.
+    fn omits(&self, index: u32) -> bool {
+        let list = self.text.strip_prefix("ALTER TABLE /* except").unwrap_or_default();
+        list.split_whitespace().map_while(|it| it.parse().ok()).any(|oid: u32| oid == index)
+    }
+
     /// The steps that give a partition the distribution, keys, indexes, constraints and row triggers that it lacks.
     fn missing_parts(&self, parent: &Table) -> Result<Vec<Step>> {
         let (table, own) = (self.table, name_of(self.table));
@@ -277,11 +287,13 @@ impl Family<'_> {
             constraint(oid).map(|it| Step::of(format!("ALTER TABLE {own} ADD {name} {it}")))
         };
         let mut steps = Vec::new();
-        if !parent.primary_key.is_empty() && !table.has_key_like(parent) {
+        if !parent.primary_key.is_empty() && !table.has_key_like(parent) && !self.omits(parent.oid)
+        {
             steps.push(adding("", constraint_of(parent.oid))?);
         }
         steps.extend(distributing(table, parent));
-        for index in parent.indexes.iter().filter(|it| table.index_like(parent, it).is_none()) {
+        let wanted = parent.indexes.iter().filter(|it| !self.omits(it.oid));
+        for index in wanted.filter(|it| table.index_like(parent, it).is_none()) {
             steps.push(if index.is_constraint {
                 adding("", constraint_of(index.oid))?
             } else {
