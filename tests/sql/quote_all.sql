@@ -20,6 +20,16 @@ SELECT pg_get_constraintdef(oid), pg_get_indexdef(conindid) FROM pg_constraint W
 
 SELECT data_type::text, column_default::text, character_octet_length::int, datetime_precision::int FROM information_schema.columns WHERE table_name = 'all_quoted'
 
+ALTER TABLE all_quoted ADD CONSTRAINT recent CHECK (extract(year FROM day) > 1)
+
+CREATE INDEX all_quoted_v ON all_quoted (v) WITH (deduplicate_items = off)
+
+CREATE FUNCTION all_quoted_f(a text) RETURNS text STABLE LANGUAGE sql AS 'SELECT a'
+
+SELECT pg_get_constraintdef(oid), pg_get_indexdef('all_quoted_v'::regclass), pg_get_functiondef('all_quoted_f'::regproc) FROM pg_constraint WHERE conname = 'recent'
+
+DROP FUNCTION all_quoted_f
+
 RESET quote_all_identifiers
 
 SELECT data_type::text, column_default::text, character_octet_length::int, datetime_precision::int FROM information_schema.columns WHERE table_name = 'all_quoted'

@@ -56,7 +56,9 @@ fn part_of(oid: &Datum, part: RoutinePart, format: &SessionFormat) -> Result<Dat
         (None, RoutinePart::StandardBody) => names.definition(Definition::Routine(oid, part)),
         (None, _) => names.definition(Definition::Routine(oid, part)).map(|text| {
             // Only the defaults are stored as bound. The body stays as it was written.
-            let (head, body) = text.split_at(text.find("\n LANGUAGE ").unwrap_or(text.len()));
+            let language = text.find("\n LANGUAGE ").map(|at| at + 1);
+            let end = language.and_then(|at| Some(at + text[at..].find('\n')?));
+            let (head, body) = text.split_at(end.unwrap_or(text.len()));
             show_stored(head, format) + body
         }),
         (Some(it), RoutinePart::Parameters) => Some(parameters(&it, names, true)),
