@@ -22,7 +22,27 @@ CREATE TYPE computed_hidden."M" AS ENUM ('computed_hidden.t')
 
 CREATE FUNCTION computed_stored() RETURNS text RETURN 'computed_hidden."M"'::regtype::text || '{computed_hidden.t}'::regclass[]::text
 
+CREATE DOMAIN computed_hidden.d AS int
+
 SET ROLE computed_reader
+
+SELECT to_regtype(n)::text FROM unnest(ARRAY['int ARRAY', 'text[3][]', 'varchar(2) array [4]', 'double precision []']) n
+
+SELECT to_regtype('computed_hidden."M" ARRAY')
+
+SELECT 1::computed_hidden.d
+
+SELECT to_regprocedure('absent(numeric(3, 1), computed_hidden."M"[])')
+
+SELECT * FROM json_populate_record(NULL::computed_hidden.t, '{}')
+
+DO $$DECLARE r computed_hidden.t%ROWTYPE; BEGIN END$$
+
+DO $$DECLARE k computed_hidden.t.k%TYPE; BEGIN END$$
+
+CREATE FUNCTION pg_temp.f(computed_hidden.t) RETURNS int RETURN 1
+
+CREATE FUNCTION pg_temp.f(computed_hidden.t.k%TYPE) RETURNS int RETURN 1
 
 SELECT computed_stored()
 
@@ -64,7 +84,7 @@ RESET ROLE
 
 DROP FUNCTION computed_hidden.f, computed_stored
 
-DROP TYPE computed_hidden."M"
+DROP TYPE computed_hidden."M", computed_hidden.d
 
 DROP TABLE computed_shown, computed_hidden.t
 

@@ -8,6 +8,7 @@ use phantom_query::bound::Expr;
 use phantom_query::catalog::{Declared, Language, Mode, Routine, Table};
 use phantom_types::TypeId;
 
+use crate::bind::access::check_usage;
 use crate::bind::names::qualified;
 use crate::bind::stored::{domain_rules, parsed};
 use crate::bind::{Binder, strings_of};
@@ -216,12 +217,16 @@ impl Binder<'_> {
     pub(super) fn table_named(&self, name: &TypeName) -> Option<Arc<Table>> {
         let words = strings_of(&name.names);
         let (schema, relation) = qualified(&words, self.database()).ok()?;
+        schema.map_or(Ok(()), |it| check_usage(self, it)).ok()?;
         let is_built_in = schema.is_none() && TypeId::from_name(relation).is_some();
         let table = self.relation(schema.unwrap_or_default(), relation);
         table.filter(|it| name.array_bounds.is_empty() && it.sequence.is_none() && !is_built_in)
     }
 
     fn declared_table(&self, names: &[String]) -> Result<Arc<Table>> {
+        if let [.., schema, _] = names {
+            check_usage(self, schema)?;
+        }
         let word = |name: &String| protobuf::Node {
             node: Some(Node::String(protobuf::String { sval: name.clone() })),
         };

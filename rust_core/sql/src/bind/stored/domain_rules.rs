@@ -9,6 +9,7 @@ use phantom_types::catalog::{DOMAIN_CAST, DOMAIN_TEST};
 use phantom_types::{Datum, NO_TYPMOD, TypeId, quoted};
 
 use super::row_scope;
+use crate::bind::access::check_usage;
 use crate::bind::expr::coerce::Context;
 use crate::bind::names::qualified;
 use crate::bind::query::rows::rewrite;
@@ -38,6 +39,8 @@ pub(in crate::bind) fn domain_named(
     if is_built_in || name.setof || !name.array_bounds.is_empty() || !name.typmods.is_empty() {
         return None;
     }
+    // The caller then resolves the name as another type's, and reports the missing privilege.
+    schema.map_or(Ok(()), |it| check_usage(binder, it)).ok()?;
     let ty = binder.type_of_user(schema, word, name.location).filter(|ty| ty.is_domain())?;
     binder.rest_on(ty);
     binder.context.catalog.user_type_by_oid(ty.0).cloned()

@@ -85,6 +85,8 @@ impl CatalogView {
 
 /// The type that a text names, as `regtype` reads it.
 pub(super) fn read_type(text: &str, catalog_view: &CatalogView) -> Option<TypeId> {
+    let element = without_dimensions(text);
+    let text = if element == text.trim_end() { text } else { &format!("{element}[]") };
     let built_in = TypeId::from_sql_name(text);
     // A user's type named `vector` may be older than the built-in one, so it comes first.
     if built_in.is_some_and(|ty| !ty.is_of_extension()) {
@@ -93,6 +95,18 @@ pub(super) fn read_type(text: &str, catalog_view: &CatalogView) -> Option<TypeId
     let bare = text.trim().strip_prefix("public.").unwrap_or(text).replace("ruvector", "vector");
     let of_extension = || TypeId::from_sql_name(&bare).filter(|ty| ty.is_of_extension());
     read_qualified_type(text, catalog_view).or_else(of_extension)
+}
+
+/// A type's name without the `ARRAY`, `[]` or `[3][3]` that makes it an array's.
+pub(super) fn without_dimensions(text: &str) -> &str {
+    let mut rest = text.trim_end();
+    while let Some((before, size)) = rest.strip_suffix(']').and_then(|it| it.rsplit_once('['))
+        && size.trim().bytes().all(|it| it.is_ascii_digit())
+    {
+        rest = before.trim_end();
+    }
+    let last = rest.rsplit_once(char::is_whitespace);
+    last.filter(|(_, word)| word.eq_ignore_ascii_case("array")).map_or(rest, |it| it.0.trim_end())
 }
 
 /// Reads a name of identifiers, which may be quoted.

@@ -3,7 +3,8 @@
 use phantom_base::{Error, Result, sqlstate};
 use phantom_text::config::Config as TextConfig;
 
-use super::labels::{read_label, read_type};
+use super::labels::{read_label, read_type, without_dimensions};
+use super::routines::split_types;
 use super::{CatalogView, support};
 use crate::TypeId;
 
@@ -68,13 +69,24 @@ pub(crate) fn read_checked(ty: TypeId, text: &str, catalog_view: &CatalogView) -
         TypeId::REGPROCEDURE | TypeId::REGTYPE => without_suffix(text),
         _ => return read(ty, text, catalog_view),
     };
+    check_usage(name, catalog_view)?;
+    if ty == TypeId::REGPROCEDURE {
+        let list = text[name.len()..].trim().trim_matches(['(', ')']);
+        for argument in split_types(list) {
+            check_usage(without_suffix(argument), catalog_view)?;
+        }
+    }
+    read(ty, text, catalog_view)
+}
+
+fn check_usage(name: &str, catalog_view: &CatalogView) -> Result<()> {
     if let Ok((Some(schema), _)) = qualified(name, catalog_view)
         && !catalog_view.may_use(&schema)
     {
         let message = format!("permission denied for schema {schema}");
         return Err(Error::new(sqlstate::INSUFFICIENT_PRIVILEGE, message));
     }
-    read(ty, text, catalog_view)
+    Ok(())
 }
 
 /// A name without the arguments, modifiers or brackets that follow it.
@@ -84,7 +96,7 @@ fn without_suffix(text: &str) -> &str {
         is_quoted ^= c == '"';
         !is_quoted && matches!(c, '(' | '[')
     });
-    &text[..end.unwrap_or(text.len())]
+    without_dimensions(&text[..end.unwrap_or(text.len())])
 }
 
 /// Splits a name into its schema, which must exist, and its last part. It may begin with the current database.

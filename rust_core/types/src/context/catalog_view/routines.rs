@@ -122,7 +122,7 @@ impl CatalogView {
 }
 
 /// Splits a list of types at the commas outside modifiers such as `(10,2)`.
-fn split_types(list: &str) -> Vec<&str> {
+pub(super) fn split_types(list: &str) -> Vec<&str> {
     let mut depth = 0_usize;
     let is_separator = |letter: char| {
         match letter {

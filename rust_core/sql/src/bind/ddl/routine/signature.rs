@@ -7,6 +7,7 @@ use phantom_query::catalog::{Declared, FIRST_USER_OID, Mode, Parameter};
 use phantom_types::{NO_TYPMOD, TypeId};
 
 use super::invalid;
+use crate::bind::access::check_usage;
 use crate::bind::expr::coerce::{Context, can_coerce};
 use crate::bind::expr::location_of;
 use crate::bind::names::qualified;
@@ -119,6 +120,7 @@ pub(super) fn declared_type(
         return Ok(ty);
     }
     let (schema, word) = qualified(&words, binder.database())?;
+    schema.map_or(Ok(()), |it| check_usage(binder, it))?;
     let is_plain = name.array_bounds.is_empty();
     let is_built_in = is_plain && matches!(schema, None | Some("pg_catalog"));
     if let Some(pseudo) = pseudo_type(word).filter(|_| is_built_in) {
@@ -142,6 +144,7 @@ pub(super) fn declared_type(
 fn type_of_column(binder: &Binder<'_>, words: &[&str]) -> Result<Declared> {
     let (column, table) = words.split_last().expect("the grammar gives two names or more");
     let table = objects::existing_relation(binder, table)?;
+    check_usage(binder, &table.schema)?;
     let found = table.attnum(column).and_then(|attnum| table.column(attnum));
     found.map(|it| it.domain.map_or(Declared::Scalar(it.ty), Declared::Domain)).ok_or_else(|| {
         let message = format!("column \"{column}\" of relation \"{}\" does not exist", table.name);
