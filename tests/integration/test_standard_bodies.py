@@ -1,9 +1,11 @@
 """A RETURN or BEGIN ATOMIC body never uses another object that has taken one of its names."""
 
+import subprocess
+
 import pytest
 from kit.backups import back_up, restored
-from kit.cluster import running_cluster, session
-from kit.databases import fresh_database
+from kit.cluster import STATEMENT_S, running_cluster, session
+from kit.databases import Database, fresh_database
 from psycopg.errors import DependentObjectsStillExist, FeatureNotSupported
 
 FUNCTIONS = """
@@ -34,7 +36,6 @@ def results(db):
         "ALTER TABLE t RENAME TO old; CREATE TABLE t AS SELECT k, b AS a FROM old",
         "CREATE SCHEMA s; ALTER TABLE t SET SCHEMA s; CREATE TABLE t AS SELECT k, b AS a FROM s.t",
         "ALTER TABLE t RENAME a TO c; ALTER TABLE t RENAME b TO a",
-        "ALTER TABLE t DROP a; ALTER TABLE t ADD a int DEFAULT 20",
     ],
 )
 def test_a_call_fails_until_the_body_is_bound_to_the_new_names(db, change):
@@ -51,7 +52,6 @@ def test_a_call_fails_until_the_body_is_bound_to_the_new_names(db, change):
     [
         "ALTER TABLE t RENAME b TO c",
         "ALTER TABLE t ALTER b TYPE text",
-        "ALTER TABLE t ALTER k TYPE bigint, ALTER a TYPE smallint",
         "ALTER TABLE t DROP b; ALTER TABLE t ADD b int",
         "ALTER FUNCTION lookup RENAME TO f; SELECT f(1); ALTER FUNCTION f RENAME TO lookup",
         "SELECT create_distributed_table('t', 'k', shard_count => 2)",
@@ -81,9 +81,9 @@ def test_a_function_that_names_an_index_is_dropped_with_its_table(db, index):
 
 def test_the_values_of_an_insert_never_move_to_other_columns(db):
     db.execute("CREATE PROCEDURE p() BEGIN ATOMIC INSERT INTO t VALUES (2, 3); END")
-    db.execute("ALTER TABLE t ADD c int; CALL p(); DELETE FROM t; ALTER TABLE t DROP a")
-    with pytest.raises(FeatureNotSupported, match="a changed name"):
-        db.execute("CALL p()")
+    db.execute("ALTER TABLE t ADD c int; CALL p()")
+    with pytest.raises(DependentObjectsStillExist):
+        db.execute("ALTER TABLE t DROP a")
 
 
 SWAP = "ALTER TABLE t RENAME a TO c; ALTER TABLE t RENAME b TO a"
@@ -101,15 +101,109 @@ SWAP = "ALTER TABLE t RENAME a TO c; ALTER TABLE t RENAME b TO a"
         ("SELECT a FROM t NATURAL JOIN (SELECT 1 AS k, 2 AS y) s", "ALTER TABLE t ADD y int"),
         ("SELECT 10 FROM t WHERE ROW(t.*) IS NOT NULL", "ALTER TABLE t ADD y int"),
         ("SELECT a FROM (SELECT * FROM t, (SELECT 1, 2) u) s", "ALTER TABLE t ADD y int"),
-        ("SELECT q FROM t AS s (p, q)", "ALTER TABLE t DROP k"),
+        ("SELECT q FROM t AS s (p, q)", "ALTER TABLE t DROP k CASCADE"),
+        ("SELECT x FROM v", "CREATE OR REPLACE VIEW v AS SELECT a, b AS x FROM t"),
+        ("SELECT x FROM all_rows()", "ALTER TABLE t ADD x int"),
+        ("SELECT x FROM json_populate_record(NULL::t, '{}')", "ALTER TABLE t ADD x int"),
+        ("SELECT f.x FROM (t CROSS JOIN (SELECT 1) s) f", "ALTER TABLE t ADD x int"),
+        ("SELECT 10 AS y FROM t GROUP BY y", "ALTER TABLE t ADD y int"),
+        ("SELECT 10 FROM t y WHERE to_json(y) IS NOT NULL", "ALTER TABLE t ADD y int"),
+        ("SELECT n FROM (t CROSS JOIN (SELECT 10) s) j (k, a, b, n)", "ALTER TABLE t ADD y int"),
+        ("SELECT 10 * n FROM all_rows() WITH ORDINALITY j (k, a, b, n)", "ALTER TABLE t ADD y int"),
     ],
 )
 def test_no_column_takes_the_place_of_another_value(db, query, change):
+    db.execute("CREATE VIEW v AS SELECT a FROM t")
+    db.execute("CREATE FUNCTION all_rows() RETURNS SETOF t LANGUAGE sql AS 'TABLE t'")
     db.execute(f"CREATE FUNCTION f(x int, r t) RETURNS int RETURN ({query})")
     assert db.execute("SELECT f(10, t) FROM t").fetchone() == (10,)
     db.execute(change)
     with pytest.raises(FeatureNotSupported, match="a changed name"):
         db.execute("SELECT f(10, t) FROM t")
+
+
+OBJECTS = """
+    CREATE TYPE mood AS ENUM ('sad', 'glad');
+    CREATE TYPE pair AS (m mood, n int);
+    CREATE DOMAIN positive AS int CHECK (VALUE > 0);
+    CREATE SCHEMA s;
+    CREATE TYPE place AS (relation regclass);
+    CREATE INDEX i ON t (a);
+    ALTER TABLE t ADD m mood DEFAULT 'sad', ADD CONSTRAINT once UNIQUE (a)"""
+NEW_LABEL = "ALTER TYPE mood RENAME VALUE 'sad' TO 'old'; ALTER TYPE mood ADD VALUE 'sad'"
+NEW_TYPE = "ALTER TYPE mood RENAME TO old; CREATE TYPE mood AS ENUM ()"
+NEW_TABLE = "ALTER TABLE t RENAME TO old; CREATE TABLE t (a int)"
+UPSERT = "INSERT INTO t VALUES (2, 10) ON CONFLICT ON CONSTRAINT once DO NOTHING RETURNING k"
+
+
+@pytest.mark.parametrize(
+    ("statement", "change"),
+    [
+        ("SELECT k FROM t WHERE m = 'sad'", NEW_LABEL),
+        ("SELECT k FROM t WHERE m = ANY ('{ glad, sad }')", NEW_LABEL),
+        ("SELECT '(sad,1)'::pair::text", NEW_LABEL),
+        ("SELECT enum_range(NULL::mood)", NEW_TYPE),
+        ("SELECT 'mood'::regtype", NEW_TYPE),
+        ("SELECT 1::positive", "ALTER DOMAIN positive RENAME TO old; CREATE DOMAIN positive int"),
+        ("SELECT ('(,1)'::pair).n / 2", "ALTER TYPE pair ALTER ATTRIBUTE n TYPE numeric"),
+        ("SELECT '{t}'::regclass[]", NEW_TABLE),
+        ("SELECT '(t)'::place::text", NEW_TABLE),
+        ("SELECT a FROM json_populate_record(NULL::t, '{}')", NEW_TABLE),
+        ("SELECT 's'::regnamespace", "ALTER SCHEMA s RENAME TO old; CREATE SCHEMA s"),
+        ("SELECT 'lookup'::regproc", f"ALTER FUNCTION lookup RENAME TO old; {FUNCTIONS}"),
+        ("SELECT 'i'::regclass", "ALTER INDEX i RENAME TO old; CREATE INDEX i ON t (b)"),
+        ("SELECT 'i'::regclass", "DROP INDEX i; CREATE TABLE i ()"),
+        (UPSERT, "ALTER TABLE t DROP CONSTRAINT once, ADD CONSTRAINT once UNIQUE (b)"),
+    ],
+)
+def test_no_object_takes_the_place_of_another(db, statement, change):
+    db.execute(OBJECTS)
+    db.execute(f"CREATE FUNCTION f() RETURNS text BEGIN ATOMIC {statement}; END")
+    db.execute("ALTER TYPE mood ADD VALUE 'calm' BEFORE 'sad'; ALTER TABLE t ALTER b TYPE text")
+    db.execute("SELECT f()", prepare=True)
+    db.execute(change)
+    with pytest.raises(FeatureNotSupported, match="a changed name"):
+        db.execute("SELECT f()", prepare=True)
+
+
+@pytest.mark.parametrize(
+    "field",
+    ["r.b", "($1).b", "(first_row()).b", "(SELECT b FROM json_populate_record(NULL::t, '{}'))"],
+)
+def test_a_used_field_keeps_its_type(db, field):
+    db.execute("CREATE FUNCTION first_row() RETURNS t LANGUAGE sql AS 'TABLE t'")
+    db.execute(f"CREATE FUNCTION f(r t) RETURNS numeric RETURN {field} / 3")
+    with pytest.raises(FeatureNotSupported, match="used by a function"):
+        db.execute("ALTER TABLE t ALTER b TYPE numeric")
+
+
+def test_a_view_keeps_the_fields_of_a_row_type(db):
+    db.execute("CREATE VIEW v AS SELECT b FROM json_populate_record(NULL::t, '{}')")
+    with pytest.raises(FeatureNotSupported, match="renaming a column"):
+        db.execute("ALTER TABLE t RENAME b TO c")
+    with pytest.raises(DependentObjectsStillExist):
+        db.execute("ALTER TABLE t DROP b")
+
+
+def test_a_body_outlasts_the_rebuild_of_its_index(db):
+    db.execute(OBJECTS)
+    db.execute(f"CREATE FUNCTION f() RETURNS int BEGIN ATOMIC {UPSERT}; END")
+    db.execute("ALTER TABLE t DROP CONSTRAINT once, ADD CONSTRAINT once UNIQUE (a)")
+    assert db.execute("SELECT f()").fetchone() == (None,)
+
+
+def test_a_dump_does_not_bind_an_outdated_body_to_other_columns(db, quiet_node):
+    db.execute(SWAP)
+    source = Database(quiet_node.pg.port, db.info.dbname)
+    dump = subprocess.check_output(["pg_dump", source.url], timeout=STATEMENT_S)
+    with fresh_database(quiet_node.pg.port, "copy") as database, database.connect() as copy:
+        restore = ["psql", "-Xq", "-v", "ON_ERROR_STOP=1", database.url]
+        subprocess.run(restore, input=dump, check=True, timeout=STATEMENT_S)
+        for call in CALLS:
+            with pytest.raises(FeatureNotSupported, match="a changed name"):
+                copy.execute(call)
+        copy.execute(FUNCTIONS)
+        assert results(copy) == [20, 10]
 
 
 @pytest.mark.slow

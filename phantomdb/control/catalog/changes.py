@@ -50,7 +50,12 @@ from phantomdb.control.catalog.parameters import with_checked_hints
 from phantomdb.control.catalog.partition_steps import WithSteps, partition_steps
 from phantomdb.control.catalog.routines import changes as routines
 from phantomdb.control.catalog.routines.bodies import SyntaxCheck
-from phantomdb.control.catalog.routines.dependents import Subject, WithMovedRoutines, WithRoutines
+from phantomdb.control.catalog.routines.dependents import (
+    Subject,
+    WithMovedRoutines,
+    WithRoutines,
+    check_type_alterable,
+)
 from phantomdb.control.catalog.routines.descriptor import Routine
 from phantomdb.control.catalog.routines.triggers import ChangeTrigger
 from phantomdb.control.catalog.temporary import ClearSchema, WithSchema
@@ -373,7 +378,9 @@ def _with_routines(
             return WithMovedRoutines(change, old, new, reached)
         case ClearSchema():
             return WithRoutines(change, change, None, related, reached, (change.schema,))
-        case AlterTable():
+        case AlterTable(existing=(Table() as table, *_)):
+            for action in (it for it in change.actions if it.kind == "set_type"):
+                check_type_alterable(reached, table, action.fields["name"])
             cascades = any(it.fields.get("cascades") for it in change.actions)
             subject = Subject(_dropped_part(change), cascades)
             return WithRoutines(change, change, subject, related, reached)
@@ -396,7 +403,7 @@ def _with_routines(
 
 
 def _dropped_part(change: AlterTable) -> str:
-    """Describe the column that ALTER TABLE drops, whose sequence a routine may name."""
+    """Describe the column that ALTER TABLE drops, which a routine may depend on."""
     columns = [it.fields["name"] for it in change.actions if it.kind == "drop_column"]
     return f"column {columns[0]} of table {change.names[0]}" if len(columns) == 1 else MANY
 

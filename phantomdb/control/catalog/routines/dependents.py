@@ -4,7 +4,7 @@ A routine depends on its schema and on the types in its signature. Triggers, sto
 views depend on the routines that they call. As in PostgreSQL, a quoted body depends on nothing.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 
 from phantomdb.base.errors import Notice, NotSupported
@@ -20,6 +20,20 @@ from phantomdb.control.catalog.enumerations import drop_column, drop_expressions
 from phantomdb.control.catalog.foreign_keys import CASCADE_HINT, MANY, Draft, shown
 from phantomdb.control.catalog.routines.descriptor import Routine, named_in
 from phantomdb.control.catalog.routines.triggers import described, without_triggers
+
+
+def _users(routines: Iterable[Routine], table: Table, number: int) -> list[Routine]:
+    return [it for it in routines if (table.oid, number) in it.used_columns]
+
+
+def check_type_alterable(routines: Iterable[Routine], table: Table, column: str) -> None:
+    """Refuse a new type for a column that a standard body uses."""
+    at = table.find(column)
+    if at is not None and (users := _users(routines, table, at + 1)):
+        raise NotSupported(
+            "cannot alter type of a column used by a function or procedure",
+            detail=f'function {users[0].signature} depends on column "{column}"',
+        )
 
 
 class _Cascade:
@@ -40,14 +54,21 @@ class _Cascade:
 
     def of_object(self, oid: int, description: str) -> Iterator[tuple[str, str]]:
         for routine in list(self.left.values()):
-            if oid in routine.dependencies:
+            if oid in routine.dependencies | routine.named_objects:
                 yield from self._drop(routine, description)
 
     def of_relation(self, table: Table) -> Iterator[tuple[str, str]]:
-        yield from self.of_object(table.oid, f"type {shown(table)}")
         for routine in list(self.left.values()):
-            if table.oid in routine.relations:
-                yield from self._drop(routine, f"{table.kind} {shown(table)}")
+            if table.oid in routine.dependencies:
+                yield from self._drop(routine, f"type {shown(table)}")
+        yield from self.of_object(table.oid, f"{table.kind} {shown(table)}")
+
+    def of_dropped_columns(self, before: Table) -> Iterator[tuple[str, str]]:
+        after = self.draft.get(before.oid) or before
+        for number, (old, new) in enumerate(zip(before.columns, after.columns, strict=False), 1):
+            if new.is_dropped and not old.is_dropped:
+                for routine in _users(self.left.values(), before, number):
+                    yield from self._drop(routine, f"column {old.name} of table {shown(before)}")
 
     def _drop(self, routine: Routine, cause: str) -> Iterator[tuple[str, str]]:
         if self.left.pop(routine.oid, None) is not None:
@@ -151,6 +172,7 @@ class WithRoutines:
         lost += [it for oid, name in self.types for it in cascade.of_object(oid, f"type {name}")]
         lost += [it for of in self.related if of.oid in gone for it in cascade.of_relation(of)]
         lost += [it for of in self.routines if of.oid in gone for it in cascade.of_routine(of)]
+        lost += [it for of in self.related for it in cascade.of_dropped_columns(of)]
         objects = objects | {it.oid: None for it in self.routines if it.oid not in cascade.left}
         versions = {it.oid: it.version + 1 for it in self.related}
         for oid, table in cascade.draft.decision().objects.items():

@@ -20,8 +20,8 @@ RECORD, VOID, TRIGGER = 2249, 2278, 2279
 
 #: Matches a quoted string, a routine or type that is named by its OID, or a quoted name.
 _NAMED = re.compile(r"""'[^']*'|(pg_proc|pg_type)\."(\d+)"|"[^"]*\"""")
-#: Matches the comment that lists the tables and columns of a statement in a standard body.
-_BOUND_NAMES = re.compile(r"/\* names ((?:\d+\.\d+\.\d+\?? )+)\*/")
+#: Matches a quoted string or name, or the comment that lists the objects of a standard body.
+_BOUND_NAMES = re.compile(r"""'[^']*'|"[^"]*"|/\* names ([^*]*)\*/""")
 
 
 def named_in(text: str, catalog: str = "pg_proc") -> frozenset[int]:
@@ -119,11 +119,21 @@ class Routine:
         called = named_in(self.source, "pg_proc") if self.standard_body else ()
         return frozenset((*types, self.result.oid)).union(*named, called) - {self.oid}
 
-    @property
-    def relations(self) -> frozenset[int]:
-        """The OIDs of the relations that a standard body names."""
+    def _bound_names(self) -> list[list[str]]:
+        """Return the OID, the part and the marked hash of each name in a standard body."""
         lists = _BOUND_NAMES.findall(self.source) if self.standard_body else ()
-        return frozenset(int(name.split(".")[0]) for names in lists for name in names.split())
+        return [name.split(".") for names in lists for name in names.split()]
+
+    @property
+    def named_objects(self) -> frozenset[int]:
+        """The OIDs of the objects that a standard body names, other than by calling them."""
+        return frozenset(int(oid) for oid, _, _ in self._bound_names())
+
+    @property
+    def used_columns(self) -> frozenset[tuple[int, int]]:
+        """The relation and the number of each column that a standard body reads or assigns."""
+        names = self._bound_names()
+        return frozenset((int(oid), int(part)) for oid, part, end in names if end.endswith("!"))
 
     def encode(self) -> bytes:
         """Return the descriptor as CBOR."""

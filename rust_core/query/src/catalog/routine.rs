@@ -263,6 +263,9 @@ fn qualified(schema: &str, name: &str) -> String {
 }
 
 impl Routine {
+    /// Precedes a standard body with a changed name, so that a restore does not bind it to another object.
+    pub const OUTDATED: &str = "/* Outdated: correct the names, and remove this comment. */ ";
+
     /// The number of CBOR fields.
     const FIELDS: u64 = 23;
 
@@ -307,8 +310,8 @@ impl Routine {
         Access { owner, grants: Some(grants.unwrap_or_else(defaults)) }
     }
 
-    /// The OIDs of the user-defined types, relations and routines that its signature depends on, and of the routines
-    /// that a standard body calls.
+    /// The OIDs of the user-defined types, relations and routines that its signature depends on, and of those
+    /// that a standard body names.
     pub fn dependencies(&self) -> Set<u32> {
         let declared = self.parameters.iter().map(|it| it.declared).chain([self.result]);
         let types = declared.filter_map(|declared| match declared {
@@ -319,13 +322,29 @@ impl Routine {
         let defaults = self.parameters.iter().filter_map(|it| it.default.as_deref());
         let named = defaults.flat_map(|text| types_in(text).chain(routines_in(text)));
         let called = self.standard_body.iter().flat_map(|_| routines_in(&self.source));
-        let tables = self.bound_names().map(|name| name.table);
-        types.chain(named).chain(tables).chain(called.filter(|oid| *oid != self.oid)).collect()
+        let of_body = self.bound_names().filter_map(BoundName::dependency).chain(called);
+        types.chain(named).chain(of_body.filter(|oid| *oid != self.oid)).collect()
     }
 
-    /// The tables and columns that a standard body named when it was bound.
-    pub fn bound_names(&self) -> impl Iterator<Item = BoundName> {
+    /// The objects that a standard body named when it was bound.
+    fn bound_names(&self) -> impl Iterator<Item = BoundName> {
         self.standard_body.iter().flat_map(|_| BoundName::all_in(&self.source))
+    }
+
+    /// The first name in a standard body that has lost its meaning.
+    pub fn changed_name(&self, catalog: &CatalogSnapshot) -> Option<BoundName> {
+        self.bound_names().find(|name| !name.is_valid_in(catalog))
+    }
+
+    /// Whether it was created from a definition that had a changed name.
+    pub fn is_marked_outdated(&self) -> bool {
+        self.standard_body.as_ref().is_some_and(|body| body.starts_with(Self::OUTDATED))
+    }
+
+    /// A standard body, for display and dumps.
+    pub fn shown_body(&self, catalog: &CatalogSnapshot) -> Option<String> {
+        let mark = if self.changed_name(catalog).is_some() { Self::OUTDATED } else { "" };
+        self.standard_body.as_ref().map(|body| format!("{mark}{body}"))
     }
 
     /// The feature bits of the later types in its signature.

@@ -60,6 +60,11 @@ pub struct ViewTable {
 const LITERAL: &str = "'";
 
 impl ViewTable {
+    /// Whether only a literal names the relation.
+    pub fn is_literal(&self) -> bool {
+        self.schema == LITERAL
+    }
+
     /// The record of a relation that a `regclass` literal names.
     pub fn of_literal(text: &str, oid: u32) -> Self {
         Self {

@@ -11,6 +11,7 @@ use phantom_types::{
 };
 
 use crate::bind::access::may_use;
+use crate::bind::routines::bound_names;
 use crate::bind::stored::constants::is_stored;
 use crate::bind::{Binder, strings_of, unsupported};
 
@@ -49,6 +50,7 @@ impl Binder<'_> {
             self.unqualified.push((at, of.schema.clone()));
         }
         self.rest_on(found);
+        bound_names::note_type(self, found);
         Some(found)
     }
 
@@ -125,6 +127,7 @@ impl Binder<'_> {
             labels.iter().find(is_it).map(|label| Datum::Registered(of, label.position))
         };
         let found = |text: &str| {
+            bound_names::note_labels(self, of, text);
             find(text).ok_or_else(|| {
                 let message =
                     format!("invalid input value for enum {}: \"{text}\"", self.type_name(of));

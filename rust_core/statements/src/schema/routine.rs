@@ -122,7 +122,9 @@ impl SchemaChange {
     pub fn reaches_routines(&self) -> bool {
         match self {
             Self::Routine(_) | Self::Drop(_) | Self::Namespace(NamespaceChange::Clear(_)) => true,
-            Self::AlterTable(alter) => alter.actions.iter().any(Action::is_drop),
+            Self::AlterTable(alter) => {
+                alter.actions.iter().any(|it| it.is_drop() || matches!(it, Action::SetType(_)))
+            }
             _ => self.takes_first(),
         }
     }

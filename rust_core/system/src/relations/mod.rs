@@ -235,7 +235,9 @@ pub fn definition(
             let name = names.relation_name(view.oid)?;
             Some(format!("CREATE RULE \"_RETURN\" AS\n    ON SELECT TO {name} DO INSTEAD {query}"))
         }
-        Definition::Routine(oid, part) => routines::definition(catalog.routine(oid)?, part, names),
+        Definition::Routine(oid, part) => {
+            routines::definition(catalog, catalog.routine(oid)?, part, names)
+        }
         Definition::Trigger { oid, brief } => {
             let (table, trigger) = catalog.trigger_by_oid(oid)?;
             triggers::definition((table, trigger), brief, names)

@@ -266,7 +266,7 @@ fn attributes(routine: &Routine) -> String {
 }
 
 /// The CREATE statement of a routine.
-fn statement(routine: &Routine, names: &CatalogView) -> String {
+fn statement(catalog: &CatalogSnapshot, routine: &Routine, names: &CatalogView) -> String {
     let schema = if is_temporary(&routine.schema) { TEMPORARY } else { &routine.schema };
     let mut text = format!(
         "CREATE OR REPLACE {} {}.{}({})\n",
@@ -281,7 +281,7 @@ fn statement(routine: &Routine, names: &CatalogView) -> String {
     for (name, value) in &routine.settings {
         let _ = writeln!(text, " SET {} TO {}", quoted(name), setting_value(name, value));
     }
-    if let Some(body) = &routine.standard_body {
+    if let Some(body) = &routine.shown_body(catalog) {
         return text + body + "\n";
     }
     let mut quote = format!("${}", routine.kind());
@@ -293,17 +293,18 @@ fn statement(routine: &Routine, names: &CatalogView) -> String {
 
 /// A part of a routine's definition.
 pub(super) fn definition(
+    catalog: &CatalogSnapshot,
     routine: &Routine,
     part: RoutinePart,
     names: &CatalogView,
 ) -> Option<String> {
     match part {
-        RoutinePart::Whole => Some(statement(routine, names)),
+        RoutinePart::Whole => Some(statement(catalog, routine, names)),
         RoutinePart::Parameters | RoutinePart::Identity => {
             Some(parameter_list(routine, part, names))
         }
         RoutinePart::Result => result(routine, names),
-        RoutinePart::StandardBody => routine.standard_body.clone(),
+        RoutinePart::StandardBody => routine.shown_body(catalog),
         RoutinePart::Default(number) => {
             let parameter =
                 routine.parameters.get(usize::try_from(number).ok()?.checked_sub(1)?)?;

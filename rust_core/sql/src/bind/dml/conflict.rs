@@ -8,6 +8,7 @@ use phantom_exec::Premises;
 use phantom_query::bound::{DERIVED, Expr, ExprKind, IndexFormulas, Upsert};
 use phantom_query::catalog::{Collation, Table};
 
+use crate::bind::routines::bound_names;
 use crate::bind::routines::zones::erase_zones;
 use crate::bind::scope::{Range, Scope};
 use crate::bind::stored::formulas::{self, EXPRESSIONS, PREDICATES};
@@ -75,6 +76,7 @@ impl Binder<'_> {
 
         // ON CONSTRAINT names one index. Zero stands for the primary key.
         if !infer.conname.is_empty() {
+            bound_names::note_constraint(self, table, &infer.conname);
             if !table.primary_key.is_empty() && infer.conname == table.primary_key_name {
                 return Ok(arbiters_of(table, vec![0]));
             }

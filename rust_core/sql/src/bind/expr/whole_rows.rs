@@ -10,6 +10,7 @@ use phantom_types::{Datum, TypeId};
 
 use super::fields::row_of;
 use super::{location_of, not};
+use crate::bind::routines::bound_names;
 use crate::bind::scope::{Item, Visible};
 use crate::bind::{Binder, inner, strings_of};
 
@@ -49,6 +50,7 @@ impl Binder<'_> {
             _ => return None,
         };
         self.note_row(reference, item);
+        bound_names::note_row(self, item, has_star);
         Some(item)
     }
 
@@ -93,6 +95,7 @@ impl Binder<'_> {
         let value = self.whole_row(row).map(|item| item.column(name)).transpose()?.flatten();
         if let Some(value) = &value {
             self.note_use(value, row.map_or(-1, location_of));
+            bound_names::note_column(self, value);
             self.note(|notes| notes.fixed_names.extend([name.to_owned()]));
         }
         Ok(value)

@@ -307,6 +307,9 @@ impl Binder<'_> {
             );
             return Err(Error::new(sqlstate::INVALID_COLUMN_REFERENCE, message));
         }
+        if given > 0 {
+            bound_names::note_join(self, &scope);
+        }
         for (column, new) in
             scope.visible.iter_mut().zip(alias.colnames.iter().filter_map(string_of))
         {
@@ -367,6 +370,8 @@ impl Binder<'_> {
 
         let mut conditions = Vec::with_capacity(names.len());
         for (of_left, of_right) in &sides {
+            bound_names::note_column(self, of_left);
+            bound_names::note_column(self, of_right);
             conditions.push(self.binary_operator("=", of_left.clone(), of_right.clone(), -1)?);
         }
 

@@ -6,6 +6,7 @@ use phantom_base::{Error, Result, sqlstate};
 use phantom_query::bound::{DERIVED, Derived, JoinTree, Nested, Query, Rows, Target};
 
 use crate::bind::expr::fields::with_fields;
+use crate::bind::routines::bound_names;
 use crate::bind::scope::{Range, RangeColumn, Scope};
 use crate::bind::{Binder, strings_of, words};
 
@@ -118,6 +119,9 @@ impl Binder<'_> {
     ) -> Result<(JoinTree, Scope)> {
         if let Some(alias) = alias {
             rename(&mut columns, &alias.colnames, ("table", &alias.aliasname))?;
+            if matches!(rows, Rows::Calls { .. }) {
+                bound_names::note_aliases(self, &columns, alias.colnames.len());
+            }
         }
         let name = alias.map_or("", |alias| alias.aliasname.as_str());
         let derived = self.derived(name, rows, columns);

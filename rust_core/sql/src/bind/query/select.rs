@@ -20,7 +20,7 @@ use crate::bind::expr::domains::domain_of;
 use crate::bind::expr::fields::row_of;
 use crate::bind::expr::location_of;
 use crate::bind::names::{column_name, qualified};
-use crate::bind::routines::stars;
+use crate::bind::routines::{bound_names, stars};
 use crate::bind::scope::{RangeColumn, Visible};
 use crate::bind::{Binder, Bound, BoundStatement, inner, string_of, strings_of, words};
 use crate::statement::ResultColumn;
@@ -449,7 +449,13 @@ impl Binder<'_> {
     fn group_key(&mut self, node: &Node, targets: &mut [Target]) -> Result<Expr> {
         let is_input = match node {
             Node::ColumnRef(column) => match strings_of(&column.fields).as_slice() {
-                [name] => self.level.scope.bare(name)?.is_some(),
+                [name] => {
+                    let is_column = self.level.scope.bare(name)?.is_some();
+                    if !is_column {
+                        bound_names::reserve(self, &self.level.scope, None, name);
+                    }
+                    is_column
+                }
                 _ => true,
             },
             _ => false,

@@ -65,7 +65,7 @@ pub(super) struct Routines {
     /// The table and column behind each column of a function in FROM that returns a table's rows.
     pub table_columns: phantom_base::Map<(u16, u16), (u32, u16)>,
     /// While a standard body is defined: the names that it relies on.
-    pub bound_names: Option<Set<phantom_query::catalog::BoundName>>,
+    pub bound_names: Option<std::cell::RefCell<Set<phantom_query::catalog::BoundName>>>,
     /// While a standard body is defined: the columns of its stars.
     pub stars: stars::Stars,
     /// The variables that the text being bound can read.

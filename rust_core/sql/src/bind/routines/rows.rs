@@ -9,6 +9,7 @@ use phantom_types::{Datum, NO_TYPMOD, TypeId};
 
 use super::Resolved;
 use super::inline::either;
+use super::table_rows::row_type;
 use super::variables::is_true;
 use crate::bind::expr::coerce::Context;
 use crate::bind::expr::composites::named_row;
@@ -154,16 +155,7 @@ impl Binder<'_> {
             }
             Node::CaseExpr(case) => self.row_case(case),
             Node::TypeCast(cast) if self.yields_row(node) => {
-                let table = cast.type_name.as_ref().and_then(|name| self.table_named(name));
-                if self.notes.is_some() {
-                    // A view would not follow the table's name and columns.
-                    return Err(
-                        self.unsupported(cast.location, "a cast to a table's row type in a view")
-                    );
-                }
-                self.dependencies.relations.extend(table.clone());
-                let fields =
-                    crate::routine::fields_of(&table.expect("the row type's table exists"));
+                let fields = row_type(self, cast)?;
                 let operand = inner(cast.arg.as_deref()).filter(|it| !is_null(it));
                 let row = operand.map(|it| self.row(it)).transpose()?;
                 let mut values = self.row_arguments(row, &fields)?.into_iter();

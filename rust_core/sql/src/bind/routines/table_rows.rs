@@ -12,9 +12,14 @@ use phantom_base::sync::Arc;
 use phantom_query::bound::{JoinTree, Rows, SetCall};
 use phantom_query::catalog::{Declared, FIRST_USER_OID, ViewTable};
 
-use crate::bind::Binder;
+use super::bound_names;
+use super::stars::has_unnamed_columns;
 use crate::bind::scope::{RangeColumn, Scope};
-use crate::routine::Fields;
+use crate::bind::stored::constants::Origin;
+use crate::bind::view::record_read;
+use crate::bind::view::tokens::Editor;
+use crate::bind::{Binder, inner};
+use crate::routine::{Fields, fields_of};
 
 /// The `schema` of such a record. `phantomdb/control/catalog/stored_queries.py` has it too.
 const RETURNED: &str = "()";
@@ -59,6 +64,12 @@ impl TableRows {
         binder.read[at].used.extend(used.filter_map(|it| Some(self.fields.get(it)?.attnum)));
     }
 
+    /// As `record`, for the first fields. A standard body checks their positions when it is called.
+    fn record_leading(&self, binder: &mut Binder<'_>, count: usize) {
+        let used = if bound_names::is_recording(binder) { 0 } else { count };
+        self.record(binder, 0..used);
+    }
+
     /// The positions of the fields that are newer than the view being expanded.
     pub fn added(&self, binder: &Binder<'_>) -> Range<usize> {
         let view = binder.views.last().and_then(|it| it.view.as_ref());
@@ -76,7 +87,7 @@ impl TableRows {
         mut alias: protobuf::Alias,
     ) -> Result<(JoinTree, Scope)> {
         // Column aliases go by position, so each of them uses its column.
-        self.record(binder, 0..alias.colnames.len());
+        self.record_leading(binder, alias.colnames.len());
         let added = self.added(binder);
         if alias.colnames.len() > added.start {
             let unnamed = protobuf::Node { node: Some(Node::String(protobuf::String::default())) };
@@ -95,4 +106,33 @@ impl TableRows {
         }
         Ok((tree, scope))
     }
+}
+
+/// The fields of the table whose row type a cast names. A new definition keeps that table.
+pub(super) fn row_type(binder: &mut Binder<'_>, cast: &protobuf::TypeCast) -> Result<Fields> {
+    let name = cast.type_name.as_ref().expect("a cast has a type");
+    let named = binder.table_named(name).expect("the row type's table exists");
+    let current = binder.context.catalog.table_by_oid(named.oid).unwrap_or(&named);
+    binder.dependencies.relations.push(Arc::clone(current));
+    binder.note(|notes| notes.row_types.extend([(name.location, (name.names.len(), named.oid))]));
+
+    // A view's row gains the table's later columns, unless a star would take them in.
+    if let Some(view) = binder.views.last().and_then(|it| it.view.as_ref()) {
+        let has_star = has_unnamed_columns(&Editor::new(&view.text)?);
+        return Ok(fields_of(if has_star { &named } else { current }));
+    }
+    let rows = TableRows { table: named.oid, fields: fields_of(&named) };
+    if !matches!(binder.origin, Origin::Definition(_)) || named.oid < FIRST_USER_OID {
+        return Ok(rows.fields);
+    }
+
+    // A view may use the fields by position. A standard body does so if it casts a row.
+    let schemaname = if name.names.len() > 1 { named.schema.clone() } else { String::new() };
+    let range = protobuf::RangeVar { schemaname, location: name.location, ..Default::default() };
+    record_read(binder, &range, &named);
+    rows.record_leading(binder, rows.fields.len());
+    if !matches!(inner(cast.arg.as_deref()), Some(Node::AConst(_))) {
+        bound_names::note_leading(binder, &named, usize::MAX);
+    }
+    Ok(rows.fields)
 }

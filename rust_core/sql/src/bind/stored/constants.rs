@@ -16,6 +16,7 @@ use super::defaults::{SELECT, text_of};
 use super::parsed;
 use crate::bind::access::is_step;
 use crate::bind::expr::location_of;
+use crate::bind::routines::bound_names;
 use crate::bind::view::tokens::Editor;
 use crate::bind::{Binder, inner};
 
@@ -104,6 +105,7 @@ pub(in crate::bind) fn read_literal(
         format::read_text(ty, typmod, text, &binder.context.eval_now())?;
     }
     let read = format::read_literal(ty, typmod, text, &binder.context.eval_now())?;
+    bound_names::note_constant(binder, &read.0);
     if depends && let Origin::Definition(literals) = &mut binder.origin {
         literals.entry(location).or_default().push((ty, read.0.clone()));
     }

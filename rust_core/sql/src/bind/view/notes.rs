@@ -35,6 +35,8 @@ pub(in crate::bind) struct Notes {
     pub fixed_names: Set<String>,
     /// The names of enumerated types.
     pub types: Map<i32, TypeId>,
+    /// The names of row types: the number of dotted parts, and the OID of the table.
+    pub row_types: Map<i32, (usize, u32)>,
     /// String literals that name something in the catalog.
     pub literals: Map<i32, Literal>,
     /// The types of the literals that are shown in the session's format.

@@ -193,6 +193,12 @@ impl<'a> Printer<'a> {
                 self.editor.replace(tokens, format!("{}.{}", quoted(&ty.schema), quoted(&ty.name)));
             }
         }
+        for (location, (parts, oid)) in &self.notes.row_types {
+            let found = self.catalog.table_by_oid(*oid);
+            if let Some((tokens, of)) = self.editor.name_at(*location, *parts).zip(found) {
+                self.editor.replace(tokens, format!("{}.{}", quoted(&of.schema), quoted(&of.name)));
+            }
+        }
         for (location, literal) in &self.notes.literals {
             let text = match literal {
                 Literal::Row(text) => Some(text.clone()),

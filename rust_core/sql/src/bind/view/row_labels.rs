@@ -8,6 +8,7 @@ use phantom_types::{TypeId, replace_labels};
 
 use super::notes::Literal;
 use crate::bind::Binder;
+use crate::bind::routines::bound_names;
 
 /// A literal with the current labels; `None` if its text serves as it is.
 pub(in crate::bind) fn current_text(
@@ -21,6 +22,7 @@ pub(in crate::bind) fn current_text(
     }
     let Some(table) = binder.views.last() else {
         rest_on_fields(binder, ty);
+        bound_names::note_labels(binder, ty, text.trim());
         return None;
     };
     let text = renamed(binder.context.catalog, table.view.as_ref()?, ty, text)?;
@@ -65,6 +67,7 @@ fn label_at(catalog: &CatalogSnapshot, ty: TypeId, position: u32) -> Option<Stri
     labels.iter().find(|it| it.position == position).map(|it| it.text.clone())
 }
 
-fn field_types(catalog: &CatalogSnapshot, ty: TypeId) -> Option<Vec<TypeId>> {
+/// The types of the attributes of a composite type.
+pub(in crate::bind) fn field_types(catalog: &CatalogSnapshot, ty: TypeId) -> Option<Vec<TypeId>> {
     Some(catalog.user_type_by_oid(ty.0)?.columns.iter().map(|it| it.ty).collect())
 }

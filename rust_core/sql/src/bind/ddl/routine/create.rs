@@ -213,7 +213,15 @@ pub(super) fn create_routine(binder: &mut Binder<'_>, create: &CreateFunctionStm
     let checks_body = binder.context.settings.show("check_function_bodies")? == "on";
     let position = check_body(binder, &routine, checks_body)?;
     if let Some(body) = inner(create.sql_body.as_deref()) {
-        bind_standard_body(&mut routine, body, checks_body, binder.context)?;
+        match &mut routine.standard_body {
+            // The deparsed body has no comments, so a match in it is inside a string.
+            Some(own)
+                if binder.text.contains(Routine::OUTDATED) && !own.contains(Routine::OUTDATED) =>
+            {
+                own.insert_str(0, Routine::OUTDATED);
+            }
+            _ => bind_standard_body(&mut routine, body, checks_body, binder.context)?,
+        }
         binder.dependencies.is_single_use = true;
     }
 

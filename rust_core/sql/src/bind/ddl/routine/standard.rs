@@ -56,7 +56,7 @@ fn bind<'a>(
     let node = parsed(text)?;
     let mut binder = Binder::new(text, &[], context)?;
     binder.see_variables(&parameters_of(&binder, routine)?)?;
-    binder.routines.bound_names = Some(Set::new());
+    binder.routines.bound_names = Some(Set::new().into());
     let (_, literals) = bind_definition(&mut binder, |binder| binder.statement(&node))?;
     check_named_tables(&binder)?;
     Ok((binder, literals))
