@@ -139,6 +139,17 @@ def test_a_role_receives_nothing_while_it_is_dropped(shared_cluster, db, stateme
         overlap(shared_cluster, db, "DROP ROLE taker", statement)
 
 
+@pytest.mark.parametrize("dropped", ["ROLE taker", "SCHEMA s", "TYPE mood", "FUNCTION one"])
+def test_a_drop_without_the_right_waits_for_no_lock(db, dropped):
+    db.execute("CREATE SCHEMA s; CREATE TYPE mood AS ENUM ()")
+    db.execute("CREATE FUNCTION one() RETURNS int RETURN 1")
+    with psycopg.connect(db.info.dsn, autocommit=True) as other, db.transaction():
+        db.execute("CREATE TABLE s.t (m mood, n int DEFAULT one()); GRANT ALL ON s.t TO taker")
+        other.execute("SET ROLE giver; SET lock_timeout = '2s'")
+        with pytest.raises(psycopg.errors.InsufficientPrivilege):
+            other.execute(f"DROP {dropped}")
+
+
 def test_a_role_can_be_altered_while_it_receives_objects(db):
     with psycopg.connect(db.info.dsn) as other:
         other.execute("CREATE SCHEMA AUTHORIZATION taker")

@@ -72,6 +72,23 @@ impl Privilege {
 }
 
 impl SchemaChange {
+    /// Checks that a role may lock the objects of `taken`, since even a waiting lock delays others.
+    ///
+    /// # Errors
+    /// `42501` if it may not.
+    pub fn check_locking(&self, catalog: &CatalogSnapshot, role: u32) -> Result<()> {
+        let manages = catalog.is_superuser(role)
+            || catalog.role_by_oid(role).is_some_and(|it| it.has(Attribute::CreateRole));
+        if !manages && !self.dropped_roles().is_empty() {
+            return Err(Error::new(
+                sqlstate::INSUFFICIENT_PRIVILEGE,
+                "permission denied to drop role",
+            ));
+        }
+        // An outdated change has outdated owners, and will be bound again.
+        if self.is_current(catalog) { self.check_rights(catalog, role) } else { Ok(()) }
+    }
+
     /// Checks that a role may make this change.
     ///
     /// # Errors

@@ -149,7 +149,7 @@ impl SchemaChange {
             .collect()
     }
 
-    fn dropped_roles(&self) -> &[String] {
+    pub(super) fn dropped_roles(&self) -> &[String] {
         match self {
             Self::Delegated(statement) => &statement.dropped_roles,
             _ => &[],

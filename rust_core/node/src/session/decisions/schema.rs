@@ -65,11 +65,15 @@ impl Sessions {
         let Some(running) = session.running.as_mut() else { return };
         let Some(statement) = running.statement.clone() else { return };
         let Body::Schema(change) = &statement.body else { return };
+        let role = role_of(&catalog, session.pg.settings().role());
 
         // First lock the schemas, types and roles whose dependents concern it. Rewriting a key with its own value
         // waits for all its holders, and then locks it exclusively.
         let puts: Vec<RowPut> = change.taken(&catalog).iter().flat_map(locking_puts).collect();
         if !puts.is_empty() && running.procedure.change().is_none() {
+            if let Err(error) = change.check_locking(&catalog, role) {
+                return self.fail_running(services, id, error);
+            }
             running.procedure = Procedure::SchemaChange(Box::new(Change::locking_schemas()));
             return self.send_work(services, id, self.catalog.group(), Work::WriteRows(puts));
         }
@@ -106,7 +110,6 @@ impl Sessions {
         }
 
         // Check privileges, and send the request.
-        let role = role_of(&catalog, session.pg.settings().role());
         let may =
             change.check_rights(&catalog, role).and_then(|()| census.check_empty(change, &catalog));
         let encoded = may.and_then(|()| encode_request(change, statement.step_kind(), &catalog));
