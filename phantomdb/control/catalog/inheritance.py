@@ -73,8 +73,8 @@ def _check_trigger(change: ChangeTrigger, table: Table, inherited: Inherited | N
                 raise unsupported(f"changing inherited {own}", hint=f"Change {parents} instead.")
 
     new = action.trigger if isinstance(action, CreateTrigger) else None
-    if table.partitioning and new and (new.old_table or new.new_table):
-        raise unsupported("a transition table of a partitioned table")
+    if table.partitioning and new and new.is_for_each_row and (new.old_table or new.new_table):
+        raise unsupported("a row trigger with a transition table on a partitioned table")
 
 
 def is_inherited_by_name(table: Table, name: str) -> bool:

@@ -8,7 +8,7 @@
 //! - A row that fails a partial index's predicate has no entry.
 //! - A statement removes the old entries of all changed rows before it adds new ones.
 
-use phantom_base::sync::{Arc, JobMutex};
+use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Result, sqlstate};
 use phantom_query::bound::{Expr, IndexFormulas};
 use phantom_query::catalog::{Index, Table};
@@ -16,6 +16,7 @@ use phantom_query::scalar::Scope;
 use phantom_types::inverted::Class;
 use phantom_types::{Datum, EvalContext, codec};
 
+use crate::earlier::EarlierWrites;
 use crate::errors::{duplicate_value, shown_value};
 use crate::operator::StepContext;
 use crate::path::write_item_prefix;
@@ -278,40 +279,6 @@ pub(crate) enum Holder {
 /// The new value of an entry, or `None` to delete it, and the state that was read there.
 type EntryChange = (Option<Arc<[u8]>>, Seen);
 
-/// Writes by the OID of their table or index, and by key.
-type WritesByKey = Map<u32, Map<Vec<u8>, RowWrite>>;
-
-/// The rows and entries written by the finished parts of a statement with several writes. The
-/// default value always stays empty.
-#[derive(Clone, Default)]
-pub(crate) struct EarlierWrites(Option<Arc<JobMutex<WritesByKey>>>);
-
-impl EarlierWrites {
-    /// An empty set, which its clones share.
-    pub fn shared() -> Self {
-        Self(Some(Arc::default()))
-    }
-
-    /// Whether earlier writes have left a row under a key; `None` if they did not write that key.
-    pub fn has_row(&self, table: &Table, key: &[u8]) -> Option<bool> {
-        Some(self.0.as_ref()?.lock().get(&table.oid)?.get(key)?.row.is_some())
-    }
-
-    /// Adds a write. If the key was written before, `seen` keeps the value of the first write.
-    pub fn add(&self, mut write: RowWrite) {
-        let mut all = self.0.as_ref().expect("the set is shared").lock();
-        let of_table = all.entry(write.table.oid).or_default();
-        write.seen = of_table.get(&write.key).map_or(write.seen, |first| first.seen);
-        of_table.insert(write.key.clone(), write);
-    }
-
-    /// Removes and returns all writes.
-    pub fn take(&self) -> Vec<RowWrite> {
-        let all = self.0.iter().flat_map(|all| std::mem::take(&mut *all.lock()).into_values());
-        all.flat_map(Map::into_values).collect()
-    }
-}
-
 /// A statement's writes to the indexes of one table, at most one per key.
 pub(crate) struct EntryWrites {
     pub indexes: Indexes,
@@ -435,6 +402,13 @@ impl EntryWrites {
         let at = at.ok_or_else(|| Error::internal("entry belongs to an unknown index"))?;
         self.set(at, write.key, write.row.map(Arc::from), write.seen);
         Ok(())
+    }
+
+    /// Moves all writes to those that the statement shares.
+    pub fn hand_over(&mut self) {
+        let earlier = self.earlier.clone();
+        self.finish().for_each(|write| earlier.add(write));
+        self.bytes = 0;
     }
 
     /// Takes all writes.

@@ -80,7 +80,7 @@ pub(crate) fn shown_value(value: &Datum, format: &SessionFormat) -> String {
 }
 
 /// The error for a row that a routine or trigger has changed before its statement could.
-pub fn changed_by_routine(is_delete: bool) -> Error {
+pub(crate) fn changed_by_routine(is_delete: bool) -> Error {
     let verb = if is_delete { "deleted" } else { "updated" };
     let message = format!(
         "tuple to be {verb} was already modified by an operation triggered by the current command"
@@ -91,7 +91,7 @@ pub fn changed_by_routine(is_delete: bool) -> Error {
 }
 
 /// The error for a row that a MERGE would change twice.
-pub fn merged_twice() -> Error {
+pub(crate) fn merged_twice() -> Error {
     Error::new(sqlstate::CARDINALITY_VIOLATION, "MERGE command cannot affect row a second time")
         .with_hint("Ensure that not more than one source row matches any one target row.")
 }

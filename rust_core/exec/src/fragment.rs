@@ -2,18 +2,23 @@
 
 use phantom_base::sync::Arc;
 use phantom_base::{Clock, Error, Map, Result};
-use phantom_query::bound::Query;
+use phantom_query::bound::{Expr, ExprKind, Query, SubqueryKind};
 use phantom_query::catalog::{NO_COLOCATION, Table};
+use phantom_query::membership::membership;
 use phantom_query::statistics::Known;
 use phantom_types::{
     BATCH_ROWS, Batch, Datum, EvalContext, QueryMemory, SequenceValues, SideEffects,
 };
 
-use crate::build::{Builder, Inputs};
+use crate::build::{Builder, Inputs, SessionLink};
+use crate::earlier::{ChangedRow, EarlierWrites};
 use crate::explain::Analyzed;
+use crate::foreign::ForeignKeyChecks;
+use crate::lowering::lowered;
 use crate::memory::{Memory, Reservation};
-use crate::op::{Chunk, LockedRows};
+use crate::op::{Chunk, LockedRows, References};
 use crate::operator::{Operator, Progress, StepContext, Writer};
+use crate::pause::{CallQueue, CallRequest, CallResults, Pause};
 use crate::program::Compiler;
 use crate::program::Failures;
 use crate::row_store::value_bytes;
@@ -23,6 +28,9 @@ use crate::system_rows::SystemRows;
 
 /// The maximum size of a result batch, unless a single row is larger.
 const RESULT_BYTES: usize = 256 << 10;
+
+/// An incremental statement pauses to hand its writes over once they have this size.
+const HANDED_BYTES: usize = 1 << 20;
 
 /// The inputs of a fragment.
 #[derive(Clone)]
@@ -54,6 +62,8 @@ pub enum Step {
     Batch(Batch),
     /// The budget is used up; step again.
     Yield,
+    /// The query waits for its session; call `Fragment::resume`, and step again.
+    Paused(Pause),
     /// The fragment has finished.
     Done(Finished),
 }
@@ -74,6 +84,16 @@ pub struct Finished {
     pub unused: Vec<SequenceValues>,
     /// Its side effects, such as drawn sequence values.
     pub side_effects: SideEffects,
+    /// The rows of an incremental statement that still need `Fragment::enforcing_keys`. All its writes are then in
+    /// the transaction.
+    pub unchecked: Vec<ChangedRow>,
+}
+
+/// The rows that a fragment works on.
+enum Subject<'a> {
+    Query,
+    Chunk(Arc<dyn Chunk>),
+    Changes(&'a [ChangedRow]),
 }
 
 enum Root {
@@ -104,8 +124,12 @@ pub struct Fragment {
     /// The reservation for the pending batch, which outlives a step.
     sending: Reservation,
     locked: LockedRows,
-    /// The reservation for the locked rows.
+    session: Option<SessionLink>,
+    earlier: EarlierWrites,
+    /// The reservation for the three fields above.
     locking: Reservation,
+    /// The outcome, during the last pause.
+    finished: Option<Box<Finished>>,
     returned: u64,
     rows_read: u64,
     /// The measurements, under EXPLAIN ANALYZE.
@@ -121,7 +145,7 @@ impl Fragment {
     /// `XX000` for a query that the binder would not produce; `54001` if it joins too many tables;
     /// `2201W`, `2201X` and other errors of LIMIT and OFFSET.
     pub fn new(input: FragmentInput) -> Result<Self> {
-        Self::build(input, None)
+        Self::build(input, &Subject::Query)
     }
 
     /// Like `new`, for an INSERT of one row that is repeated for each row of a chunk. The values of
@@ -130,10 +154,19 @@ impl Fragment {
     /// # Errors
     /// As `new`.
     pub fn loading(input: FragmentInput, chunk: Arc<dyn Chunk>) -> Result<Self> {
-        Self::build(input, Some(chunk))
+        Self::build(input, &Subject::Chunk(chunk))
     }
 
-    fn build(input: FragmentInput, chunk: Option<Arc<dyn Chunk>>) -> Result<Self> {
+    /// Enforces a statement's foreign keys on its `Finished::unchecked`. Unlike the statement, this can run again.
+    ///
+    /// # Errors
+    /// As `new`.
+    pub fn enforcing_keys(mut input: FragmentInput, changes: &[ChangedRow]) -> Result<Self> {
+        input.query = Arc::new(Query { analysis: None, calls: None, ..Query::clone(&input.query) });
+        Self::build(input, &Subject::Changes(changes))
+    }
+
+    fn build(input: FragmentInput, subject: &Subject<'_>) -> Result<Self> {
         let FragmentInput { mut query, mut tables, parameters, mut eval, .. } = input;
         let FragmentInput { hidden_keys, memory, defers, clock, known, .. } = input;
         let is_bound = tables.len() == query.relations.len()
@@ -144,6 +177,7 @@ impl Fragment {
         let mut reserved = Memory::new(&memory);
         let system = system_rows(&query, &mut tables, &parameters, &mut eval, &mut reserved)?;
         let (tables, known): (Arc<[_]>, Arc<[_]>) = (tables.into(), known.into());
+        query = lowered(&query)?.map_or(query, Arc::new);
         let mut analyzed = None;
         if query.analysis.is_some() {
             let clock = clock.ok_or_else(|| Error::internal("EXPLAIN ANALYZE needs a clock"))?;
@@ -153,6 +187,16 @@ impl Fragment {
             analyzed = Some(Box::new(new));
         }
         let locked = LockedRows::default();
+        let session = query.calls.clone().map(|calls| SessionLink {
+            calls,
+            queue: CallQueue::default(),
+            may_stop_early: may_stop_early(&query),
+        });
+        let earlier = if query.pauses_for_effects() {
+            EarlierWrites::incremental(ForeignKeyChecks::of_statement(&query, &tables).any())
+        } else {
+            EarlierWrites::default()
+        };
         let inputs = Inputs {
             tables,
             formulas: query.indexes.as_slice().into(),
@@ -168,12 +212,22 @@ impl Fragment {
             upcoming: None,
             transient: Arc::default(),
             locks_row_by_row: query.has_locks() && query.may_leave_subquery_unread(),
-            chunk,
+            chunk: if let Subject::Chunk(chunk) = subject { Some(Arc::clone(chunk)) } else { None },
+            session,
+            earlier,
         };
         let mut memory = reserved;
         eval.meter.begin(memory.free());
         let builder = Builder { query: &query, inputs: &inputs, eval: &eval };
-        let root = if query.is_write() {
+        let root = if let Subject::Changes(changes) = subject {
+            let keys = References::new(
+                None,
+                &query,
+                (&inputs.tables, &inputs.formulas),
+                (locked.clone(), defers),
+            );
+            Root::Write(Box::new(keys.after(changes)))
+        } else if query.is_write() {
             Root::Write(builder.write(&query, hidden_keys)?)
         } else {
             Root::Read(builder.select()?)
@@ -195,7 +249,10 @@ impl Fragment {
             pending: None,
             sending,
             locked,
+            session: inputs.session,
+            earlier: inputs.earlier,
             locking,
+            finished: None,
             returned: 0,
             rows_read: 0,
             analyzed,
@@ -213,6 +270,13 @@ impl Fragment {
         if let Some(batch) = self.next_part() {
             self.reserve_pending()?;
             return Ok(Step::Batch(batch));
+        }
+
+        if let Some(finished) = self.finished.take() {
+            return Ok(Step::Done(*finished));
+        }
+        if let Some(pause) = self.next_pause() {
+            return Ok(Step::Paused(pause));
         }
 
         // Run the root operator for one budget of rows.
@@ -239,12 +303,14 @@ impl Fragment {
         self.rows_read += cx.rows_read;
         // Expression values do not outlive a step. Anything that does has a reservation.
         self.eval.meter.begin(0);
-        let noted = self.locked.size_bytes();
+        let noted = self.locked.size_bytes()
+            + self.earlier.size_bytes()
+            + self.session.as_ref().map_or(0, |it| it.queue.size_bytes());
         self.memory.resize(&mut self.locking, noted).inspect_err(|_| self.has_ended = true)?;
 
         // Return the rows, or the statement's effects once it has ended.
         match progress.inspect_err(|_| self.has_ended = true)? {
-            Progress::Yield => Ok(Step::Yield),
+            Progress::Yield => Ok(self.next_pause().map_or(Step::Yield, Step::Paused)),
             Progress::Batch(batch) => {
                 self.returned += batch.rows() as u64;
                 let is_plan = self.analyzed.as_ref().is_some_and(|it| it.has_returned_plan);
@@ -254,25 +320,49 @@ impl Fragment {
                 self.reserve_pending().inspect_err(|_| self.has_ended = true)?;
                 Ok(part.map_or(Step::Yield, Step::Batch))
             }
-            Progress::Done => {
-                self.has_ended = true;
-                let (count, writes) = match &mut self.root {
-                    Root::Read(_) => (self.returned, Vec::new()),
-                    Root::Write(root) => root.finish(),
-                };
-                let looked_for_children = self.locked.looked_for_children();
-                let (locks, unused) = (self.locked.take(), self.eval.draws.unused());
-                let side_effects = self.eval.draws.side_effects();
-                Ok(Step::Done(Finished {
-                    count,
-                    writes,
-                    locks,
-                    looked_for_children,
-                    unused,
-                    side_effects,
-                }))
-            }
+            Progress::Done => Ok(self.end()),
         }
+    }
+
+    fn end(&mut self) -> Step {
+        self.has_ended = true;
+        let (count, mut writes) = match &mut self.root {
+            Root::Read(_) => (self.returned, Vec::new()),
+            Root::Write(root) => root.finish(),
+        };
+        writes.append(&mut self.earlier.take());
+        let mut finished = Finished {
+            count,
+            writes,
+            looked_for_children: self.locked.looked_for_children(),
+            locks: self.locked.take(),
+            unused: self.eval.draws.unused(),
+            side_effects: self.eval.draws.side_effects(),
+            unchecked: self.earlier.take_changes(),
+        };
+        if finished.unchecked.is_empty() {
+            return Step::Done(finished);
+        }
+
+        // Foreign keys need all rows in the transaction.
+        let writes = std::mem::take(&mut finished.writes);
+        let locks = std::mem::take(&mut finished.locks);
+        self.finished = Some(Box::new(finished));
+        Step::Paused(Pause { request: CallRequest::default(), writes, locks })
+    }
+
+    /// The pause for a posted call, or for the writes that have piled up without one.
+    fn next_pause(&mut self) -> Option<Pause> {
+        let posted = self.session.as_ref()?.queue.next_request();
+        let request = posted
+            .or_else(|| (self.earlier.write_bytes() > HANDED_BYTES).then(CallRequest::default))?;
+        let locks = if self.earlier.is_incremental { self.locked.take() } else { Vec::new() };
+        Some(Pause { request, writes: self.earlier.take(), locks })
+    }
+
+    /// Ends a pause.
+    pub fn resume(&mut self, results: CallResults) {
+        self.session.as_ref().expect("only a query with calls pauses").queue.answer(results);
     }
 
     /// How many rows of tables it has read so far, before any condition.
@@ -357,6 +447,15 @@ impl Fragment {
         }
         Some(Batch::new(columns, end - start))
     }
+}
+
+/// See `SessionLink::may_stop_early`.
+fn may_stop_early(query: &Query) -> bool {
+    let mut is_partly_read = |expr: &Expr| matches!(&expr.kind, ExprKind::Subquery(it) if it.kind != SubqueryKind::Scalar && membership(it).is_none() && it.nested.query.has_call());
+    let mut found = query.limit.is_some();
+    query.for_each_expr(&mut |expr| found = found || expr.any(&mut is_partly_read));
+    query.for_each_query(&mut |inside| found = found || may_stop_early(inside));
+    found
 }
 
 /// The rows of the system relations among `tables`.

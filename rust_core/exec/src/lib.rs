@@ -7,12 +7,13 @@
 //! - `point` runs statements by primary key. All others run as a `Fragment`, in budgeted steps.
 //! - `plan` orders the joins, `path` chooses the keys that each scan reads, `build` makes the
 //!   operators of `op`, and `program` evaluates expressions over batches. `explain` prints the same plan.
-//! - Rows are read through the traits of `storage`.
+//! - Rows are read through the traits of `storage`. For a routine, the query stops and asks its session (`pause`).
 //! - This crate knows nothing of SQL text, nodes, networks or threads.
 
 mod backfill;
 mod build;
 mod check;
+mod earlier;
 mod entries;
 mod errors;
 mod estimate;
@@ -23,11 +24,13 @@ mod fragment;
 mod implied;
 mod key_table;
 mod keys;
+mod lowering;
 mod memory;
 mod merge_sort;
 mod op;
 mod operator;
 mod path;
+mod pause;
 mod plan;
 pub mod point;
 mod program;
@@ -42,7 +45,8 @@ mod system_rows;
 mod testing;
 
 pub use backfill::{CatchUp, Copied, Fill, RowCopy};
-pub use errors::{changed_by_routine, concurrent_update, duplicate_key, merged_twice};
+pub use earlier::ChangedRow;
+pub use errors::{concurrent_update, duplicate_key};
 pub use explain::PlainExplain;
 pub use foreign::ForeignKeyChecks;
 pub use fragment::{Finished, Fragment, FragmentInput, Step, StepBudget};
@@ -50,6 +54,7 @@ pub use implied::{Premises, bare};
 pub use keys::key_of;
 pub use op::{Chunk, ChunkRows};
 pub use path::{Place, Span};
+pub use pause::{CallRequest, CallResults, Pause};
 pub use report::{FragmentReport, NodeMeasurements, NodeReport, Placement, PlanReport};
 pub use run::SortedRun;
 pub use storage::{

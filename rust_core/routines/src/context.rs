@@ -10,7 +10,7 @@ use phantom_statements::statement::{Body, Prepared};
 use phantom_types::{Datum, EvalContext, Meter, RowEvent, TypeId};
 
 use crate::code::Code;
-use crate::host::{Action, Host};
+use crate::host::{Action, Host, PausedQuery};
 use crate::rows::Rows;
 use crate::shortcut::Shortcut;
 
@@ -68,6 +68,8 @@ pub(crate) enum Stop {
     Call(Box<Invocation>),
     /// It waits for a statement, and needs at most so many rows.
     Run(Arc<Prepared>, Vec<Datum>, usize),
+    /// It waits for its paused query, which gets these results.
+    Resume(u64, phantom_exec::CallResults),
     /// It waits for the lines of the call stack.
     Trace,
     /// It has ended.
@@ -94,6 +96,7 @@ pub(crate) enum Reply {
     Compiled(String),
     /// Rows, and the changed rows that a statement has reported.
     Rows(Rows, Vec<RowEvent>),
+    Paused(Rows, PausedQuery),
     Trace(String),
 }
 

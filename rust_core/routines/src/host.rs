@@ -2,6 +2,7 @@
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result};
+use phantom_exec::{CallRequest, CallResults};
 use phantom_statements::routine::view::ViewUse;
 use phantom_statements::routine::{Binding, Bound};
 use phantom_statements::settings::{Replaced, Settings};
@@ -28,6 +29,8 @@ pub trait Host {
     fn restart_point(&mut self) -> Result<()>;
     /// Ends the innermost savepoint. Unless it `keeps` the changes since, they are rolled back.
     fn end_savepoint(&mut self, keeps: bool);
+    /// Ends a paused query that will not be resumed.
+    fn abandon(&mut self, query: u64);
     /// See `Settings::enter_routine`.
     fn enter(&mut self, definer: Option<&str>, clauses: &[(String, String)]) -> Result<Replaced>;
     /// See `Settings::leave_routine`.
@@ -43,7 +46,7 @@ pub enum Action {
     Compile(Arc<str>),
     /// Bind the client's statement again; answered with `Input::Bound`.
     Renew(Arc<Prepared>),
-    /// Run a statement in the session's transaction; answered with `Input::Ran`.
+    /// Run a statement in the session's transaction; answered with `Input::Ran` or `Input::Paused`.
     Run {
         /// The statement, which is not staged.
         statement: Arc<Prepared>,
@@ -52,6 +55,15 @@ pub enum Action {
         /// The number of rows after which a query without effects may be stopped.
         rows_max: usize,
         /// Its relation to the last of `Machine::open_views`.
+        view: ViewUse,
+    },
+    /// Continue a paused query; answered like `Run`.
+    Resume {
+        /// See `PausedQuery::number`.
+        query: u64,
+        /// The results of its calls.
+        results: CallResults,
+        /// As in `Run`.
         view: ViewUse,
     },
     /// End the transaction and begin the next; answered with `Input::Go`.
@@ -87,6 +99,17 @@ pub enum Input {
     Compiled(String),
     /// The result of a statement, and the changed rows that it has reported.
     Ran(Rows, Vec<RowEvent>),
+    /// The next rows of a query, which now waits for calls.
+    Paused(Rows, PausedQuery),
     /// The action has failed, or the statement is cancelled.
     Failed(Error),
+}
+
+/// A query that waits for its session.
+#[derive(Clone, Debug)]
+pub struct PausedQuery {
+    /// Identifies it in its session.
+    pub number: u64,
+    /// The calls that it waits for.
+    pub request: CallRequest,
 }

@@ -9,14 +9,16 @@
 //! host       the session, as the machine sees it              triggers   the AFTER and statement triggers to fire
 //! context    bound code, and the budget of a turn             routine    the frame of a routine
 //! rows       rows that a frame holds                          code       a loaded routine
-//! shortcut   faster forms of the expressions of loops         replaced   the rows that a row loop has replaced
+//! shortcut   faster forms of the expressions of loops         call       one call of a staged statement
+//! actions    the statements of foreign keys
 //! ```
 
+mod actions;
+mod call;
 mod code;
 mod context;
 mod host;
 mod machine;
-mod replaced;
 mod routine;
 mod rows;
 mod shortcut;
@@ -24,7 +26,7 @@ mod statement;
 mod triggers;
 
 pub use context::Cache;
-pub use host::{Action, Finished, Host, Input};
+pub use host::{Action, Finished, Host, Input, PausedQuery};
 pub use machine::Machine;
 pub use rows::Rows;
 pub use statement::StatementShare;

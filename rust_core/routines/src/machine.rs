@@ -94,7 +94,7 @@ impl Machine {
     fn view_use(&self) -> ViewUse {
         match self.frames.last() {
             Some(Frame::Routine(frame)) if frame.shares_view() => {}
-            Some(Frame::Statement(frame)) if frame.part().is_some_and(|part| part.reads_view) => {}
+            Some(Frame::Statement(frame)) if frame.reads_view() => {}
             Some(Frame::Statement(frame)) if frame.view() != FrameView::Unused => {
                 return ViewUse::Newest;
             }
@@ -150,6 +150,7 @@ impl Machine {
                 self.statement.0 = Arc::clone(&statement);
                 Err(Stop::Run(statement, self.statement.1.clone(), usize::MAX))
             }
+            (_, Input::Paused(rows, query)) => Ok(Reply::Paused(rows, query)),
             (_, Input::Go) => Ok(Reply::None),
             (_, Input::Bound(bound)) => Ok(Reply::Bound(bound)),
             (_, Input::Compiled(program)) => Ok(Reply::Compiled(program)),
@@ -214,31 +215,47 @@ impl Machine {
                 self.push(Frame::Routine(Box::new(RoutineFrame::new(*invocation))));
                 Reply::None
             }
-            Stop::Run(statement, parameters, _) if matches!(statement.body, Body::Staged(_)) => {
-                let course =
-                    if self.frames.is_empty() { self.course } else { StatementShare::Whole };
+            Stop::Run(ref statement, parameters, rows_max)
+                if let Body::Staged(staged) = &statement.body =>
+            {
+                let course = if self.frames.is_empty() {
+                    self.course
+                } else {
+                    self.cause_of_action()
+                        .map_or(StatementShare::Whole, |cause| cause.begin_action(staged))
+                };
                 let view = match self.frames.last() {
                     Some(Frame::Routine(caller)) if caller.shares_view() => FrameView::Shared,
                     _ => FrameView::Own(cx.host.next_view()),
                 };
-                let frame = StatementFrame::new(
-                    &statement,
+                let mut frame = StatementFrame::new(
+                    statement,
                     parameters,
                     (course, Vec::new()),
                     self.effects,
                     view,
                 );
+                frame.rows_max = rows_max;
                 self.push(Frame::Statement(Box::new(frame)));
                 Reply::None
             }
+            Stop::Resume(query, results) => {
+                return Err(Action::Resume { query, results, view: self.view_use() });
+            }
             Stop::Run(statement, parameters, rows_max) => {
+                if let Err(error) = self.check_unused(&statement) {
+                    return Ok(Err(Stop::Fail(error)));
+                }
                 let view = self.view_use();
                 self.effects += u64::from(has_effects(&statement));
                 return Err(Action::Run { statement, parameters, rows_max, view });
             }
             Stop::Trace => Reply::Trace(self.trace(false)),
             Stop::Return(rows) => {
-                let events = self.pop(cx);
+                let mut events = self.pop(cx);
+                if let Some(cause) = self.cause_of_action() {
+                    cause.add_events(std::mem::take(&mut events));
+                }
                 Reply::Rows(rows, events)
             }
             Stop::Fail(error) if is_outdated(&error) => {
@@ -251,6 +268,23 @@ impl Machine {
             Stop::Fail(error) => return Ok(Err(Stop::Reraise(self.with_trace(error)))),
             Stop::Reraise(error) => return self.unwind(error, cx),
         }))
+    }
+
+    /// If the top frame is the action of a foreign key: the statement that has caused it.
+    fn cause_of_action(&mut self) -> Option<&mut StatementFrame> {
+        match self.frames.as_mut_slice() {
+            [.., Frame::Statement(cause), Frame::Routine(top)] if top.is_action() => Some(cause),
+            _ => None,
+        }
+    }
+
+    /// Refuses to change the schema of a table that a running statement uses.
+    fn check_unused(&self, statement: &Prepared) -> Result<(), Error> {
+        let Body::Schema(change) = &statement.body else { return Ok(()) };
+        self.frames.iter().try_for_each(|frame| match frame {
+            Frame::Statement(frame) => frame.check_unused(change),
+            Frame::Routine(_) => Ok(()),
+        })
     }
 
     fn push(&mut self, frame: Frame) {
@@ -276,14 +310,14 @@ impl Machine {
         }
     }
 
-    /// Binds a statement again whose tables have changed, unless some of it has taken effect.
+    /// Binds a statement again whose tables have changed, unless it has effects that cannot be undone.
     fn bind_again(
         &mut self,
         error: Error,
         cx: &mut Context<'_>,
     ) -> Result<Result<Reply, Stop>, Action> {
-        let is_fresh = match self.frames.last() {
-            Some(Frame::Statement(frame)) => frame.can_restart(self.effects),
+        let is_fresh = match self.frames.last_mut() {
+            Some(Frame::Statement(frame)) => frame.undo(self.effects, cx),
             _ => true,
         };
         if is_fresh && matches!(self.frames.last(), Some(Frame::Statement(_))) {

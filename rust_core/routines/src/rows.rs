@@ -54,6 +54,10 @@ impl Rows {
         (batch.rows() > 0).then_some(batch)
     }
 
+    pub(crate) fn into_vec(self) -> Vec<Vec<Datum>> {
+        self.queue.into()
+    }
+
     pub(crate) fn clear(&mut self) {
         self.queue.clear();
         self.bytes = 0;
@@ -63,9 +67,7 @@ impl Rows {
         self.queue.get(at).map(Vec::as_slice)
     }
 
-    pub(crate) fn iter(&self) -> impl Iterator<Item = &[Datum]> {
-        self.queue.iter().map(Vec::as_slice)
-    }
+
 
     /// The number of rows in the queue.
     pub fn len(&self) -> usize {

@@ -1,23 +1,24 @@
-//! The frame of a staged statement: fires its statement triggers, runs its operations, and fires its AFTER triggers.
+//! The frame of a staged statement. It runs the stages in order, and makes the calls for which the query pauses.
 
 use phantom_base::sync::Arc;
-use phantom_base::{Error, Map, Result, Set, sqlstate};
-use phantom_exec::{changed_by_routine, merged_twice};
-use phantom_query::bound::SubqueryKind;
-use phantom_query::catalog::Table;
-use phantom_statements::routine::staged::{
-    Event, Op, Part, RESULT, Reduction, Slot, Staged, Verb, Watched, When,
-};
+use phantom_base::{Error, Result, Set, sqlstate};
+use phantom_exec::CallResults;
+use phantom_query::bound::call_position;
+use phantom_statements::routine::staged::{Callable, Event, Input, Staged, Verb};
 use phantom_statements::routine::view::OpenView;
+use phantom_statements::schema::SchemaChange;
 use phantom_statements::statement::{Body, Prepared};
-use phantom_types::{Datum, RowEvent, codec, pack_rows};
+use phantom_types::{Datum, RowEvent};
 
-use crate::context::{Context, Invocation, Reply, Step, Stop, TriggerData};
-use crate::replaced::ReplacedRows;
+use crate::actions::ActionQueue;
+use crate::call::{RunningCall, rows_of};
+use crate::context::{Context, Reply, Step, Stop};
+use crate::host::PausedQuery;
 use crate::rows::Rows;
-use crate::triggers::{Queue, has_passed, perform_action};
+use crate::triggers::Queue;
 
-/// The share of a client's statement that one run of a staged plan does. COPY runs an INSERT for each batch.
+/// The share of a client's statement that one run of a staged plan does. COPY runs an INSERT for each batch,
+/// and the actions of foreign keys are batches too.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum StatementShare {
     /// All of it.
@@ -35,21 +36,15 @@ pub enum StatementShare {
 }
 
 enum Phase {
+    Start,
     Before(Queue),
-    Operations,
-    /// The position of the next event, and the referenced values whose actions are done.
-    Actions(usize, Set<Vec<u8>>),
+    /// Computing the input at this position.
+    Input(usize),
+    Main,
+    /// Making the calls of a pause. Holds the results so far.
+    Paused(PausedQuery, CallResults),
+    Actions(ActionQueue),
     After(Queue),
-}
-
-/// The progress of an `Op::Before`.
-#[derive(Default)]
-struct RowTriggers {
-    /// The number of triggers that have fired or were skipped.
-    done: usize,
-    /// Whether the next one waits for its WHEN, or for its function.
-    is_testing: bool,
-    is_running: bool,
 }
 
 /// The view at which a frame reads.
@@ -68,32 +63,31 @@ pub(crate) struct StatementFrame {
     staged: Arc<Staged>,
     course: StatementShare,
     phase: Phase,
-    at: usize,
-    slots: Vec<Datum>,
-    buffers: Vec<Rows>,
-    /// The number of rows that its own write has changed.
-    count: u64,
-    /// The changed rows that its parts have reported, and their size.
+    /// The statement's parameters, followed by its inputs so far.
+    values: Vec<Datum>,
+    parameter_count: usize,
+    call: Option<RunningCall>,
+    rows: Rows,
+    /// The number of rows after which a query may be abandoned.
+    pub rows_max: usize,
+    /// The changed rows that were reported, and their size.
     events: Vec<RowEvent>,
     event_bytes: usize,
-    /// The row count of the last write, and the position of its first event.
-    last_write: (u64, usize),
-    row_triggers: RowTriggers,
-    /// The keys that `When::Repeated` has seen, by operation.
-    seen: Map<usize, Set<Vec<u8>>>,
+    /// The changes by foreign keys that have run as statements, and so fired their BEFORE STATEMENT triggers.
+    begun_actions: Set<(u32, Event)>,
     /// The machine's count of effects when the frame began.
     effects: u64,
-    /// The rows that its earlier writes have replaced, by table.
-    replaced: Map<u32, ReplacedRows>,
     view: FrameView,
-    /// Whether the innermost savepoint is its own (`Host::restart_point`).
-    has_savepoint: bool,
+    /// Whether a restart point precedes its BEFORE STATEMENT triggers (`Host::restart_point`).
+    can_undo_triggers: bool,
+    /// Whether one precedes its inputs.
+    can_undo_calls: bool,
 }
 
 impl StatementFrame {
     pub fn new(
         statement: &Prepared,
-        mut slots: Vec<Datum>,
+        values: Vec<Datum>,
         (course, events): (StatementShare, Vec<RowEvent>),
         effects: u64,
         view: FrameView,
@@ -101,36 +95,28 @@ impl StatementFrame {
         let Body::Staged(staged) = &statement.body else {
             unreachable!("the machine runs staged statements")
         };
-        slots.resize(staged.slots, Datum::Null);
 
-        // When a statement runs in batches, only the first fires BEFORE STATEMENT triggers.
-        let is_first = !matches!(
-            course,
-            StatementShare::Batch { is_first: false } | StatementShare::End { is_first: false }
-        );
-
-        // Keep the view only if the statement or one of its triggers may read through it.
-        let mut firings = staged.watched.iter().flat_map(|it| &it.firings);
-        let reads_view = staged.view_reads_end.is_some()
-            || firings.any(|it| it.callee.shares_view() || it.condition.is_some());
+        // Keep the view only if the statement or one of its routines may read through it.
+        let reads_view = staged.main.as_ref().is_some_and(|it| it.reads_view)
+            || staged.has_stable_routine()
+            || staged.firings().any(|it| it.callee.shares_view() || it.condition.is_some());
 
         Self {
             staged: Arc::clone(staged),
             course,
-            phase: Phase::Before(Queue::before(if is_first { &staged.watched } else { &[] })),
-            at: if matches!(course, StatementShare::End { .. }) { staged.ops.len() } else { 0 },
-            slots,
-            buffers: std::iter::repeat_with(Rows::default).take(staged.buffers).collect(),
-            count: 0,
+            phase: Phase::Start,
+            parameter_count: values.len(),
+            values,
+            call: None,
+            rows: Rows::default(),
+            rows_max: usize::MAX,
             event_bytes: events.iter().map(RowEvent::size_bytes).sum(),
             events,
-            last_write: (0, 0),
-            row_triggers: RowTriggers::default(),
-            seen: Map::new(),
+            begun_actions: Set::new(),
             effects,
-            replaced: Map::new(),
-            has_savepoint: false,
             view: if reads_view { view } else { FrameView::Unused },
+            can_undo_triggers: false,
+            can_undo_calls: false,
         }
     }
 
@@ -141,51 +127,80 @@ impl StatementFrame {
     /// The frame's own view, if it has one.
     pub fn open_view(&self) -> Option<OpenView> {
         let FrameView::Own(number) = self.view else { return None };
-        let is_before_operations = matches!(self.phase, Phase::Before(_))
-            || matches!(self.course, StatementShare::Batch { .. });
-        let mut firings = self.staged.watched.iter().flat_map(|it| &it.firings);
+        let has_reads = self.staged.has_stable_routine()
+            || self.staged.main.as_ref().is_some_and(|it| it.reads_view);
+        let are_reads_ahead = match self.phase {
+            Phase::Main => self.pauses() || matches!(self.course, StatementShare::Batch { .. }),
+            Phase::Actions(_) | Phase::After(_) => false,
+            _ => true,
+        };
         let has_later_reads =
-            self.staged.view_reads_end.is_some_and(|end| is_before_operations || self.at < end)
-                || firings.any(|it| it.callee.shares_view());
+            has_reads && are_reads_ahead || self.staged.firings().any(|it| it.callee.shares_view());
         Some(OpenView { number, has_later_reads })
     }
 
-    /// The part that the current operation runs, if any.
-    pub fn part(&self) -> Option<&Part> {
-        match self.staged.ops.get(self.at) {
-            Some(Op::Run { part, .. } | Op::Compute { part, .. }) => Some(part),
-            _ => None,
-        }
+    /// Whether the statement that it waits for reads at its view.
+    pub fn reads_view(&self) -> bool {
+        matches!(self.phase, Phase::Main)
+            && self.staged.main.as_ref().is_some_and(|it| it.reads_view)
     }
 
-    /// Whether the operations are running, and all their effects can be undone. `effects` is the machine's count.
+    fn pauses(&self) -> bool {
+        self.staged.main_query().is_some_and(|it| it.query.pauses())
+    }
+
+    /// Whether the main statement has not ended, and all effects since its inputs can be undone. `effects` is the
+    /// machine's count.
     pub fn can_rewind(&self, effects: u64) -> bool {
-        (self.has_savepoint || self.effects == effects) && matches!(self.phase, Phase::Operations)
+        (self.can_undo_calls || self.effects == effects)
+            && matches!(self.phase, Phase::Input(_) | Phase::Main | Phase::Paused(..))
     }
 
-    /// Undoes the operations, and returns to the first. Returns the machine's count of effects at that point.
+    /// Undoes those effects, and returns to the first input. Returns the machine's count of effects at that point.
     pub fn rewind(&mut self, cx: &mut Context<'_>) -> u64 {
-        if std::mem::take(&mut self.has_savepoint) {
+        self.enter(Phase::Input(0), cx);
+        if std::mem::take(&mut self.can_undo_calls) {
             cx.host.end_savepoint(false);
             cx.refresh();
         }
-        self.at = 0;
-        self.count = 0;
-        self.events.clear();
-        self.event_bytes = 0;
-        self.replaced.clear();
-        self.buffers.iter_mut().for_each(Rows::clear);
-        self.seen.clear();
-        self.row_triggers = RowTriggers::default();
+        self.values.truncate(self.parameter_count);
+        self.call = None;
+        self.rows.clear();
         // The effects of BEFORE STATEMENT triggers stay.
-        let mut firings = self.staged.watched.iter().flat_map(|it| &it.firings);
-        self.effects + u64::from(firings.any(|it| !it.trigger.is_for_each_row))
+        self.effects + u64::from(self.can_undo_triggers)
     }
 
-    /// Releases its savepoint, if it has one.
+    /// Undoes the whole statement, so that it can be bound again. Returns false if that is impossible.
+    pub fn undo(&mut self, effects: u64, cx: &mut Context<'_>) -> bool {
+        let main = self.staged.main.as_ref().filter(|_| matches!(self.phase, Phase::Main));
+        let failed_effects = u64::from(main.is_some_and(|it| has_effects(&it.statement)));
+        if !(self.can_undo_triggers
+            || self.can_undo_calls
+            || self.effects + failed_effects == effects)
+        {
+            return false;
+        }
+        self.rewind(cx);
+        if std::mem::take(&mut self.can_undo_triggers) {
+            cx.host.end_savepoint(false);
+            cx.refresh();
+        }
+        true
+    }
+
+    /// Abandons its paused query and releases its savepoints, if it has any.
     pub fn release(&mut self, cx: &mut Context<'_>) {
-        if std::mem::take(&mut self.has_savepoint) {
-            cx.host.end_savepoint(true);
+        self.enter(Phase::Actions(ActionQueue::default()), cx);
+        for is_set in [&mut self.can_undo_calls, &mut self.can_undo_triggers] {
+            if std::mem::take(is_set) {
+                cx.host.end_savepoint(true);
+            }
+        }
+    }
+
+    fn enter(&mut self, phase: Phase, cx: &mut Context<'_>) {
+        if let Phase::Paused(paused, _) = std::mem::replace(&mut self.phase, phase) {
+            cx.host.abandon(paused.number);
         }
     }
 
@@ -198,14 +213,57 @@ impl StatementFrame {
         matches!(self.staged.verb, Verb::Call | Verb::Do)
     }
 
-    /// Whether nothing has taken effect before the part that has just failed. `effects` is the machine's count.
-    pub fn can_restart(&self, effects: u64) -> bool {
-        let failed = self.part().is_some_and(|part| has_effects(&part.statement));
-        self.effects + u64::from(failed) == effects
+    /// Refuses a routine's change of a table that this statement is using.
+    pub fn check_unused(&self, change: &SchemaChange) -> Result<()> {
+        let Some(planned) = self.staged.main_query() else { return Ok(()) };
+        if !matches!(
+            change,
+            SchemaChange::AlterTable(_)
+                | SchemaChange::CreateIndex(_)
+                | SchemaChange::Truncate(_)
+                | SchemaChange::Drop(_)
+        ) {
+            return Ok(());
+        }
+        let names = change.names();
+        let mut used =
+            planned.scanned_tables().map(|(_, table)| table).chain(planned.written_tables());
+        let Some(table) = used
+            .find(|it| names.iter().any(|(schema, name)| it.schema == *schema && it.name == *name))
+        else {
+            return Ok(());
+        };
+        let command =
+            if matches!(change, SchemaChange::Truncate(_)) { "TRUNCATE" } else { change.tag() };
+        let message = format!(
+            "cannot {command} \"{}\" because it is being used by active queries in this session",
+            table.name
+        );
+        Err(Error::new(sqlstate::OBJECT_IN_USE, message))
+    }
+
+    /// The share of this statement that the statement of a foreign key's action does.
+    pub fn begin_action(&mut self, action: &Staged) -> StatementShare {
+        let mut changes =
+            action.watched.iter().filter(|it| !it.is_cascade).map(|it| (it.table.oid, it.event));
+        let is_own = |change| {
+            self.staged
+                .watched
+                .iter()
+                .any(|it| !it.is_cascade && (it.table.oid, it.event) == change)
+        };
+        let known = self.begun_actions.len();
+        self.begun_actions.extend(changes.clone());
+        StatementShare::Batch { is_first: self.begun_actions.len() > known && !changes.all(is_own) }
+    }
+
+    pub fn add_events(&mut self, events: Vec<RowEvent>) {
+        self.event_bytes += events.iter().map(RowEvent::size_bytes).sum::<usize>();
+        self.events.extend(events);
     }
 
     pub fn size_bytes(&self) -> usize {
-        self.event_bytes + self.buffers.iter().map(Rows::size_bytes).sum::<usize>()
+        self.event_bytes + self.rows.size_bytes()
     }
 
     /// The events whose triggers have not fired.
@@ -215,271 +273,182 @@ impl StatementFrame {
 
     /// Continues until it must wait, or has ended.
     pub fn run(&mut self, reply: Reply, cx: &mut Context<'_>) -> Stop {
-        match self.advance(reply, cx) {
-            Ok(()) => {
-                let mut rows = std::mem::take(&mut self.buffers[RESULT]);
-                if self.is_call() && self.staged.outputs.is_empty() {
-                    rows.clear();
-                }
-                let is_write = matches!(self.staged.verb, Verb::Write(_) | Verb::Merge);
-                rows.count = if is_write { self.count } else { rows.len() as u64 };
-                Stop::Return(rows)
-            }
-            Err(stop) => stop,
+        if let Err(stop) = self.advance(reply, cx) {
+            return stop;
         }
+        let mut rows = std::mem::take(&mut self.rows);
+        if self.is_call() && self.staged.outputs.is_empty() {
+            rows.clear();
+        }
+        if !matches!(self.staged.verb, Verb::Write(_) | Verb::Merge) {
+            rows.count = rows.len() as u64;
+        }
+        Stop::Return(rows)
     }
 
-    fn advance(&mut self, mut reply: Reply, cx: &mut Context<'_>) -> Step {
+    /// Runs the phases in order. Each may stop, and resumes with the next reply.
+    fn advance(&mut self, mut next_reply: Reply, cx: &mut Context<'_>) -> Step {
         let staged = Arc::clone(&self.staged);
-
-        // Fire BEFORE STATEMENT triggers. Each phase may stop, and resumes at the next call.
-        if let Phase::Before(queue) = &mut self.phase {
-            queue.fire(&reply, &staged.watched, &[])?;
-            (self.phase, reply) = (Phase::Operations, Reply::None);
-        }
-
-        // Run the statement's own operations.
-        if let Phase::Operations = self.phase {
-            if staged.locks_after_reads
-                && !self.has_savepoint
-                && cx.host.settings().isolation().is_read_committed()
-            {
-                cx.host.restart_point()?;
-                self.has_savepoint = true;
-            }
-            while let Some(op) = staged.ops.get(self.at) {
-                let reply = std::mem::replace(&mut reply, Reply::None);
-                if matches!(reply, Reply::None) {
-                    cx.tick()?;
+        loop {
+            let reply = std::mem::replace(&mut next_reply, Reply::None);
+            match &mut self.phase {
+                Phase::Start => self.start(cx)?,
+                Phase::Before(queue) => {
+                    queue.fire(&reply, &staged.watched, &[])?;
+                    match self.course {
+                        StatementShare::End { .. } => self.release(cx),
+                        _ => self.phase = Phase::Input(0),
+                    }
                 }
-                self.at = self.operate(op, reply, cx)?.unwrap_or(self.at + 1);
+                &mut Phase::Input(at) => self.next_input(&staged, at, reply, cx)?,
+                Phase::Main => self.run_main(&staged, reply, cx)?,
+                Phase::Paused(..) => self.serve_pause(&staged, reply, cx)?,
+                Phase::Actions(_) if matches!(self.course, StatementShare::Batch { .. }) => {
+                    return Ok(());
+                }
+                Phase::Actions(queue) => {
+                    queue.perform(&staged.actions, &self.events)?;
+                    self.phase = Phase::After(Queue::after(
+                        &staged.watched,
+                        &self.events,
+                        &self.begun_actions,
+                    ));
+                }
+                Phase::After(queue) => return queue.fire(&reply, &staged.watched, &self.events),
             }
-            self.release(cx);
-            if matches!(self.course, StatementShare::Batch { .. })
-                || staged.watched.is_empty() && staged.actions.is_empty()
-            {
-                return Ok(());
+        }
+    }
+
+    fn start(&mut self, cx: &mut Context<'_>) -> Result<()> {
+        // When a statement runs in batches, only the first fires BEFORE STATEMENT triggers.
+        let queue = match self.course {
+            StatementShare::Batch { is_first: false } | StatementShare::End { is_first: false } => {
+                Queue::default()
             }
-            self.phase = Phase::Actions(0, Set::new());
-        }
-
-        // Run the actions of foreign keys.
-        if let Phase::Actions(next, done) = &mut self.phase {
-            perform_action(&staged.actions, &self.events, (next, done))?;
-            (self.phase, reply) =
-                (Phase::After(Queue::after(&staged.watched, &self.events)), Reply::None);
-        }
-
-        // Fire AFTER triggers.
-        let Phase::After(queue) = &mut self.phase else {
-            unreachable!("only the AFTER phase remains")
+            _ => Queue::before(&self.staged.watched),
         };
-        queue.fire(&reply, &staged.watched, &self.events)
-    }
-
-    /// Runs an operation, or completes it with the reply that it has waited for. Returns the target of a jump.
-    fn operate(&mut self, op: &Op, reply: Reply, cx: &mut Context<'_>) -> Step<Option<usize>> {
-        match op {
-            Op::Run { part, into, counts } => {
-                let rows = self.rows_of(part, reply, cx)?;
-                self.count += if *counts { rows.count } else { 0 };
-                self.buffers[*into].append(rows);
-            }
-            Op::Compute { part, first } => {
-                let row = self.rows_of(part, reply, cx)?.pop();
-                self.store(
-                    *first,
-                    row.ok_or_else(|| Error::internal("an expression has no value"))?,
-                );
-            }
-            Op::Call { callee, arguments, into } => {
-                let Reply::Rows(rows, _) = reply else {
-                    let (callee, arguments) = (Arc::clone(callee), self.values(arguments));
-                    return Err(Stop::Call(Box::new(Invocation {
-                        callee,
-                        arguments,
-                        trigger: None,
-                    })));
-                };
-                self.buffers[*into].append(rows);
-            }
-            Op::Reduce { from, how, slot } => {
-                self.slots[usize::from(*slot)] = reduced(&self.buffers[*from], how)?;
-                self.buffers[*from].clear();
-            }
-            Op::Clear(buffer) => self.buffers[*buffer].clear(),
-            Op::Pad { buffer, width } if self.buffers[*buffer].is_empty() => {
-                self.buffers[*buffer].push(vec![Datum::Null; *width]);
-            }
-            Op::Pad { .. } => {}
-            Op::Next { from, first, to } => match self.buffers[*from].pop() {
-                Some(row) => self.store(*first, row),
-                None => return Ok(Some(*to)),
-            },
-            Op::Jump { when, to } => return Ok(self.holds(when).then_some(*to)),
-            Op::Before { watched, old, new, to } => {
-                let staged = Arc::clone(&self.staged);
-                let is_kept = self.fire_before(&staged.watched[*watched], (*old, *new), reply)?;
-                self.row_triggers = RowTriggers::default();
-                return Ok((!is_kept).then_some(*to));
-            }
-            Op::Verify { tables, old, event } => self.verify(tables, *old, *event)?,
-            Op::WrittenOnce(key) => self.check_written_once(key)?,
+        if !queue.is_empty() {
+            cx.host.restart_point()?;
+            self.can_undo_triggers = true;
         }
-        Ok(None)
+        self.phase = Phase::Before(queue);
+        Ok(())
     }
 
-    fn values(&self, slots: &[Slot]) -> Vec<Datum> {
-        slots.iter().map(|slot| self.slots[usize::from(*slot)].clone()).collect()
-    }
-
-    fn store(&mut self, first: Slot, row: Vec<Datum>) {
-        self.slots[usize::from(first)..]
-            .iter_mut()
-            .zip(row)
-            .for_each(|(slot, value)| *slot = value);
-    }
-
-    /// The rows of a part: those of the reply, or else computed here if that is possible.
-    fn rows_of(&mut self, part: &Part, reply: Reply, cx: &mut Context<'_>) -> Step<Rows> {
-        if let Reply::Rows(rows, events) = reply {
-            if part.statement.is_write() {
-                self.last_write = (rows.count, self.events.len());
-                self.event_bytes += events.iter().map(RowEvent::size_bytes).sum::<usize>();
-                self.events.extend(events);
-            }
-            return Ok(rows);
-        }
-        let (parameters, mut row) = (self.values(&part.inputs), Vec::new());
-        if part.is_inline
-            && let Some(is_found) =
-                cx.evaluate(&part.statement, &parameters, &mut |value| row.push(value))?
-        {
-            return Ok(if is_found { Rows::of(row) } else { Rows::default() });
-        }
-        Err(Stop::Run(Arc::clone(&part.statement), parameters, usize::MAX))
-    }
-
-    fn holds(&mut self, when: &When) -> bool {
-        let value = |slot: &Slot| &self.slots[usize::from(*slot)];
-        match when {
-            When::Always => true,
-            When::Is(slot, truth) => value(slot).as_bool() == Some(*truth),
-            When::NotTrue(slot) => value(slot).as_bool() != Some(true),
-            When::NotNull(slot) => !value(slot).is_null(),
-            When::Wrote => self.last_write.0 > 0,
-            When::Full(buffer, slot) => value(slot).as_i64().is_some_and(|limit| {
-                usize::try_from(limit).unwrap_or(0) <= self.buffers[*buffer].len()
-            }),
-            When::Repeated(slots) => self.repeats(slots),
-        }
-    }
-
-    /// Records the values of some slots, and returns whether the current operation has recorded them before.
-    fn repeats(&mut self, slots: &[Slot]) -> bool {
-        let mut key = Vec::new();
-        for slot in slots {
-            codec::key::encode_column(&self.slots[usize::from(*slot)], &mut key);
-        }
-        !self.seen.entry(self.at).or_default().insert(key)
-    }
-
-    /// See `Op::WrittenOnce`.
-    fn check_written_once(&mut self, key: &[Slot]) -> Result<()> {
-        let has_null = self.values(key).iter().any(Datum::is_null);
-        if self.last_write.0 == 0 || has_null || !self.repeats(key) {
-            return Ok(());
-        }
-        let message = "ON CONFLICT DO UPDATE command cannot affect row a second time";
-        Err(Error::new(sqlstate::CARDINALITY_VIOLATION, message).with_hint(
-            "Ensure that no rows proposed for insertion within the same command have duplicate constrained values.",
-        ))
-    }
-
-    /// Fires the next BEFORE ROW trigger. Once all have fired, returns whether the row is to be written.
-    fn fire_before(
+    /// Computes the input at a position, or goes on to the main statement after the last.
+    fn next_input(
         &mut self,
-        watched: &Watched,
-        (old, new): (Option<Slot>, Option<Slot>),
+        staged: &Staged,
+        at: usize,
         reply: Reply,
-    ) -> Step<bool> {
-        let places =
-            |first: Slot| watched.fields.iter().map(move |it| usize::from(first + it.attnum - 1));
-
-        // The reply comes from a WHEN condition or from a trigger. A trigger's row replaces NEW,
-        // and NULL skips the write.
-        let is_tested = std::mem::take(&mut self.row_triggers.is_testing) && has_passed(&reply);
-        let was_called = matches!(reply, Reply::Rows(..)) && !is_tested;
-        if let Reply::Rows(mut rows, _) = reply
-            && std::mem::take(&mut self.row_triggers.is_running)
+        cx: &mut Context<'_>,
+    ) -> Step {
+        // A statement that locks rows may meet a newer row or schema after its calls have had effects.
+        let takes_locks = || staged.main_query().is_some_and(|it| it.takes_locks());
+        if at == 0
+            && !self.can_undo_calls
+            && (self.pauses() || !staged.inputs.is_empty())
+            && takes_locks()
         {
-            let Some(row) = rows.pop() else { return Ok(false) };
-            new.into_iter()
-                .flat_map(places)
-                .zip(row)
-                .for_each(|(at, value)| self.slots[at] = value);
+            cx.host.restart_point()?;
+            self.can_undo_calls = true;
         }
-        self.row_triggers.done += usize::from(was_called);
 
-        // Call the next trigger, or its WHEN condition if that is still untested.
-        let Some(firing) = watched.before_rows().nth(self.row_triggers.done) else {
-            return Ok(true);
+        let Some(input) = staged.inputs.get(at) else {
+            self.phase = Phase::Main;
+            return Ok(());
         };
-        let row = |first: Slot| places(first).map(|at| self.slots[at].clone()).collect();
-        let data = TriggerData::of(firing, watched, old.map(row), new.map(row));
-        let condition = firing.condition.as_ref().filter(|_| !is_tested);
-        (self.row_triggers.is_testing, self.row_triggers.is_running) =
-            (condition.is_some(), condition.is_none());
-        Err(data.call(condition.unwrap_or(&firing.callee)))
+        let row = self.rows_of_input(staged, input, reply, cx)?.pop();
+        self.phase = Phase::Input(at + 1);
+        match (row, input.callable.map(|it| &staged.callables[it])) {
+            // A trigger has skipped the statement's only row.
+            (None, Some(Callable::BeforeRow(_))) => self.release(cx),
+            (None, _) => self.values.push(Datum::Null),
+            (Some(row), _) => self.values.extend(row),
+        }
+        Ok(())
     }
 
-    /// See `Op::Verify`.
-    fn verify(&mut self, tables: &[Arc<Table>], old: Slot, event: Event) -> Result<()> {
-        let table = &tables[0];
-        let row = &self.slots[usize::from(old)..][..table.columns.len()];
-        let (earlier, last) = self.events.split_at(self.last_write.1);
-        if ReplacedRows::default().contains(last, tables, row)? {
-            return Ok(());
+    fn rows_of_input(
+        &mut self,
+        staged: &Staged,
+        input: &Input,
+        mut reply: Reply,
+        cx: &mut Context<'_>,
+    ) -> Step<Rows> {
+        if self.call.is_none() {
+            let mut arguments = match &input.arguments {
+                Some(part) => {
+                    rows_of(part, &self.values, std::mem::replace(&mut reply, Reply::None), cx)?
+                }
+                None => Rows::of(Vec::new()),
+            };
+            let call = input
+                .callable
+                .and_then(|callable| Some(RunningCall::new(callable, arguments.pop()?)));
+            let Some(call) = call else { return Ok(arguments) };
+            self.call = Some(call);
         }
-        if self.replaced.entry(table.oid).or_default().contains(earlier, tables, row)? {
-            // The action of a foreign key may change a later row of its statement, and that is no error.
-            if !table.referenced_by.is_empty() && !table.foreign_keys.is_empty() {
+        let rows = self.call.as_mut().expect("a call has begun").advance(staged, reply, cx)?;
+        self.call = None;
+        Ok(rows)
+    }
+
+    fn run_main(&mut self, staged: &Staged, reply: Reply, cx: &mut Context<'_>) -> Step {
+        let rows = match (&staged.only_call, reply) {
+            (Some(call), reply) => self.rows_of_input(staged, call, reply, cx)?,
+            (None, Reply::Paused(rows, paused)) => {
+                self.rows.append(rows);
+                self.phase = Phase::Paused(paused, Vec::new());
+                if self.rows.len() >= self.rows_max && !self.can_undo_calls {
+                    self.release(cx);
+                }
                 return Ok(());
             }
-            if self.staged.verb == Verb::Merge {
-                return Err(merged_twice());
+            (None, Reply::Rows(rows, events)) => {
+                self.add_events(events);
+                rows
             }
+            (None, reply) => rows_of(
+                staged.main.as_ref().expect("a plan has a statement or a call"),
+                &self.values,
+                reply,
+                cx,
+            )?,
+        };
+        self.rows.count = rows.count;
+        self.rows.append(rows);
+        self.release(cx);
+        Ok(())
+    }
+
+    /// Makes the next call of a pause, or resumes the query after the last.
+    fn serve_pause(&mut self, staged: &Staged, reply: Reply, cx: &mut Context<'_>) -> Step {
+        let Phase::Paused(PausedQuery { number, request }, results) = &mut self.phase else {
+            unreachable!("the query is paused")
+        };
+        if let Some(call) = &mut self.call {
+            results.push(call.advance(staged, reply, cx)?.into_vec());
+            self.call = None;
+        } else if let Some(arguments) = request.arguments.get_mut(results.len()) {
+            cx.tick()?;
+            let callable =
+                call_position(request.number).expect("the query asks for a session's call");
+            self.call = Some(RunningCall::new(callable, std::mem::take(arguments)));
+        } else {
+            let resume = Stop::Resume(*number, std::mem::take(results));
+            self.phase = Phase::Main;
+            return Err(resume);
         }
-        Err(changed_by_routine(event == Event::Delete))
+        Ok(())
     }
 }
 
-fn reduced(rows: &Rows, how: &Reduction) -> Result<Datum> {
-    let values = || rows.iter().map(|row| row.first().unwrap_or(&Datum::Null));
-    let quantified = |decides: bool| match values().any(|it| it.as_bool() == Some(decides)) {
-        false if values().any(Datum::is_null) => Datum::Null,
-        is_decided => Datum::Bool(is_decided == decides),
-    };
-    Ok(match how {
-        Reduction::Packed(types) => pack_rows(types, rows.iter())?,
-        Reduction::Subquery(SubqueryKind::Exists) => Datum::Bool(!rows.is_empty()),
-        Reduction::Subquery(SubqueryKind::Any) => quantified(true),
-        Reduction::Subquery(SubqueryKind::All) => quantified(false),
-        Reduction::Subquery(SubqueryKind::Scalar) if rows.len() > 1 => {
-            let message = "more than one row returned by a subquery used as an expression";
-            return Err(Error::new(sqlstate::CARDINALITY_VIOLATION, message));
-        }
-        Reduction::Subquery(SubqueryKind::Scalar) => {
-            values().next().cloned().unwrap_or(Datum::Null)
-        }
-    })
-}
-
-/// Whether a statement changes anything that running it again would change twice.
+/// Whether a statement changes anything that running it again would change twice. Its calls count by themselves.
 pub(crate) fn has_effects(statement: &Prepared) -> bool {
     statement.query().is_none_or(|planned| {
         planned.query.is_write()
             || planned.has_internal_requests
-            || planned.sequences.is_empty() && planned.query.draws()
+            || planned.sequences.is_empty() && !planned.query.pauses() && planned.query.draws()
     })
 }

@@ -5,11 +5,11 @@
 
 use std::collections::VecDeque;
 
-use phantom_base::{Error, Map, Result, Set};
+use phantom_base::{Map, Result, Set};
 use phantom_query::catalog::{Timing, layout_of};
-use phantom_statements::routine::staged::{Event, Firing, KeyAction, Watched};
+use phantom_statements::routine::staged::{Event, Firing, Watched};
 use phantom_types::codec::row::RowLayout;
-use phantom_types::{Datum, RowEvent, TypeId, codec, pack_rows};
+use phantom_types::{Datum, RowEvent, TypeId, pack_rows};
 
 use crate::context::{Reply, Step, TriggerData};
 
@@ -27,7 +27,8 @@ pub(crate) struct Queue {
     jobs: VecDeque<Job>,
     /// Whether the first job waits for its WHEN.
     is_testing: bool,
-    layouts: Vec<RowLayout>,
+    /// The row layouts, by table.
+    layouts: Map<u32, RowLayout>,
     /// The packed transition tables, by watched change and by whether they hold the new rows.
     tables: Map<(usize, bool), Datum>,
 }
@@ -39,57 +40,13 @@ fn is_of(event: &RowEvent, watched: &Watched) -> bool {
         (_, None) => Event::Delete,
         _ => Event::Update,
     };
-    event.table == watched.table.oid && kind == watched.event
+    (event.table == watched.table.oid || watched.partitions.contains_key(&event.table))
+        && kind == watched.event
 }
 
 /// Whether a WHEN has returned true.
 pub(crate) fn has_passed(reply: &Reply) -> bool {
     matches!(reply, Reply::Rows(rows, _) if rows.get(0).is_some_and(|row| row[0].as_bool() == Some(true)))
-}
-
-/// Calls the next action of a foreign key that the events from `next` on report. Succeeds once there is none.
-pub(crate) fn perform_action(
-    all: &[KeyAction],
-    events: &[RowEvent],
-    (next, done): (&mut usize, &mut Set<Vec<u8>>),
-) -> Step {
-    while let Some(event) = events.get(*next).filter(|_| !all.is_empty()) {
-        *next += 1;
-        let Some(action) = all.iter().find(|it| it.key == event.table) else { continue };
-
-        let layout = layout_of(&action.table);
-        let columns = |row: &Vec<u8>| layout.open(row)?.values(layout.defaults());
-        let (old, new) = (
-            event.old.as_ref().map(columns).transpose()?,
-            event.new.as_ref().map(columns).transpose()?,
-        );
-
-        // Run the action only once for each referenced key.
-        let mut referenced = action.key.to_be_bytes().to_vec();
-        for (row, attnum) in
-            old.iter().flat_map(|row| action.columns.iter().map(move |it| (row, it)))
-        {
-            codec::key::encode_column(&row[usize::from(*attnum) - 1], &mut referenced);
-        }
-        if done.insert(referenced) {
-            let fields = |row: Vec<Datum>| {
-                row.into_iter()
-                    .zip(&action.table.columns)
-                    .filter(|(_, it)| !it.is_dropped)
-                    .map(|(value, _)| value)
-                    .collect()
-            };
-            let callee = if new.is_some() { &action.update } else { &action.delete };
-            let data = TriggerData {
-                variables: Vec::new(),
-                old: old.map(fields),
-                new: new.map(fields),
-                tables: Vec::new(),
-            };
-            return Err(data.call(callee));
-        }
-    }
-    Ok(())
 }
 
 impl Queue {
@@ -102,20 +59,22 @@ impl Queue {
         queue
     }
 
-    /// The AFTER triggers for these changed rows.
-    pub fn after(all: &[Watched], events: &[RowEvent]) -> Self {
-        let mut queue = Self {
-            layouts: all.iter().map(|it| layout_of(&it.table)).collect(),
-            ..Self::default()
-        };
+    pub fn is_empty(&self) -> bool {
+        self.jobs.is_empty()
+    }
+
+    /// The AFTER triggers for these changed rows. `begun` lists the cascades whose BEFORE STATEMENT triggers have fired.
+    pub fn after(all: &[Watched], events: &[RowEvent], begun: &Set<(u32, Event)>) -> Self {
+        let mut queue = Self::default();
+        let has_begun = |it: &Watched| begun.contains(&(it.table.oid, it.event));
         for is_cascade in [false, true] {
             let is_due = |it: &Watched| {
                 it.is_cascade == is_cascade
-                    && (!is_cascade || events.iter().any(|of| is_of(of, it)))
+                    && (!is_cascade || has_begun(it) || events.iter().any(|of| is_of(of, it)))
             };
             let mut due: Vec<(usize, &Watched)> =
                 all.iter().enumerate().filter(|(_, it)| is_due(it)).collect();
-            for watched in due.iter().filter(|_| is_cascade) {
+            for watched in due.iter().filter(|(_, it)| is_cascade && !has_begun(it)) {
                 queue.add(*watched, Timing::Before, None);
             }
             for (number, event) in events.iter().enumerate() {
@@ -153,8 +112,8 @@ impl Queue {
         let Some(job) = self.jobs.front().copied() else { return Ok(()) };
         let (watched, event) = (&all[job.watched], job.event.map(|at| &events[at]));
         let firing = &watched.firings[job.firing];
-        let row = |row: Option<&Vec<u8>>| {
-            row.map(|it| self.values((job.watched, watched), it)).transpose()
+        let mut row = |row: Option<&Vec<u8>>| {
+            row.map(|it| self.values(watched, watched.table.oid, it)).transpose()
         };
         let (old, new) = (
             row(event.and_then(|it| it.old.as_ref()))?,
@@ -181,14 +140,21 @@ impl Queue {
         Err(data.call(&firing.callee))
     }
 
-    /// The fields of an encoded row.
-    fn values(&self, (at, watched): (usize, &Watched), row: &[u8]) -> Result<Vec<Datum>> {
-        let layout =
-            self.layouts.get(at).ok_or_else(|| Error::internal("trigger row has no layout"))?;
+    /// The fields of an encoded row of the watched table, or of its partition with the OID `table`.
+    fn values(&mut self, watched: &Watched, table: u32, row: &[u8]) -> Result<Vec<Datum>> {
+        let partition = watched.partitions.get(&table);
+        let layout = self
+            .layouts
+            .entry(table)
+            .or_insert_with(|| layout_of(partition.unwrap_or(&watched.table)));
         let mut columns = layout.open(row)?.values(layout.defaults())?;
-        let field =
-            |attnum: u16| std::mem::replace(&mut columns[usize::from(attnum) - 1], Datum::Null);
-        Ok(watched.fields.iter().map(|it| it.attnum).map(field).collect())
+        let numbers = watched
+            .fields
+            .iter()
+            .map(|field| partition.and_then(|it| it.attnum(&field.name)).unwrap_or(field.attnum));
+        Ok(numbers
+            .map(|attnum| std::mem::replace(&mut columns[usize::from(attnum) - 1], Datum::Null))
+            .collect())
     }
 
     fn transition_table(
@@ -200,9 +166,17 @@ impl Queue {
         if let Some(rows) = self.tables.get(&(at, is_new)) {
             return Ok(rows.clone());
         }
-        let own = events.iter().filter(|event| is_of(event, watched));
-        let rows = own.filter_map(|it| if is_new { it.new.as_ref() } else { it.old.as_ref() });
-        let rows = rows.map(|row| self.values((at, watched), row)).collect::<Result<Vec<_>>>()?;
+        // A row that an UPDATE has moved is reported as deleted from one partition, and inserted into another.
+        let is_moved = |event: &RowEvent| {
+            watched.has_moved_rows && watched.partitions.contains_key(&event.table)
+        };
+        let own = events.iter().filter(|event| is_of(event, watched) || is_moved(event));
+        let rows = own.filter_map(|it| {
+            Some((it.table, if is_new { it.new.as_ref() } else { it.old.as_ref() }?))
+        });
+        let rows = rows
+            .map(|(table, row)| self.values(watched, table, row))
+            .collect::<Result<Vec<_>>>()?;
         let types: Vec<TypeId> = watched.fields.iter().map(|it| it.ty).collect();
         let packed = pack_rows(&types, rows.iter().map(Vec::as_slice))?;
         self.tables.insert((at, is_new), packed.clone());

@@ -51,6 +51,9 @@ impl Builder<'_> {
         let exported = exported_by(derived, needed);
         push_columns(derived, &exported, &mut shape);
         let operator: Box<dyn Operator> = match &derived.rows {
+            Rows::Query(nested) if nested.outer.iter().any(|it| it.value.has_subquery()) => {
+                return self.for_one_row(derived, &exported);
+            }
             Rows::Query(nested) => {
                 check_types(&visible_types(&nested.query), types)?;
                 let rows = self.nested(nested, &exported)?;
@@ -73,7 +76,7 @@ impl Builder<'_> {
                 Box::new(CommonReader::new(rows.clone()))
             }
             &Rows::Gathered(fragment) => Box::new(GatheredRows { fragment, types: types.clone() }),
-            Rows::Calls { .. } => return self.calls(derived),
+            Rows::Calls { .. } => return self.for_one_row(derived, &[]),
         };
         Ok((operator, shape))
     }

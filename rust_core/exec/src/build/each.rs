@@ -1,7 +1,7 @@
 //! Builds the operators for functions in FROM and for LATERAL subqueries.
 
 use phantom_base::{Error, Result, Set};
-use phantom_query::bound::{Derived, Expr, Rows, SetCall};
+use phantom_query::bound::{Derived, Expr, FIRST_SESSION_CALL, Rows, SetCall};
 use phantom_query::equality::same_form;
 use phantom_types::TypeId;
 use phantom_types::catalog::{self, ResolvedTypes};
@@ -9,9 +9,9 @@ use phantom_types::catalog::{self, ResolvedTypes};
 use super::derived::parameterized;
 use super::lock::{exported_by, identity_type};
 use super::{Builder, Built};
-use crate::build::rerun::{LateralCall, LateralJoin, LateralParts, LateralSource};
+use crate::build::rerun::{LateralCall, LateralJoin, LateralParts, LateralSource, SetFunction};
 use crate::memory::Memory;
-use crate::op::OneRow;
+use crate::op::{OneRow, RowByRow};
 use crate::plan::Plan;
 use crate::program::{Shape, Source};
 
@@ -30,10 +30,10 @@ impl Builder<'_> {
         self.each_of(built, (derived, &exported_by(derived, needed)), (conditions, keeps_unmatched))
     }
 
-    /// Builds set-returning functions that read no other relation.
-    pub(super) fn calls(&self, derived: &Derived) -> Result<Built> {
+    /// Builds functions or a subquery whose arguments read no other relation.
+    pub(super) fn for_one_row(&self, derived: &Derived, exported: &[Source]) -> Result<Built> {
         let one_row: Built = (Box::new(OneRow::default()), Shape::default());
-        self.each_of(one_row, (derived, &[]), (&[], false))
+        self.each_of(one_row, (derived, exported), (&[], false))
     }
 
     fn each_of(
@@ -42,7 +42,18 @@ impl Builder<'_> {
         (derived, exported): (&Derived, &[Source]),
         (conditions, keeps_unmatched): (&[&Expr], bool),
     ) -> Result<Built> {
-        let (input, mut shape) = self.with_subqueries(read_by(derived), built)?;
+        let (mut input, mut shape) = self.with_subqueries(read_by(derived), built)?;
+        let has_call = self.inputs.session.is_some()
+            && match &derived.rows {
+                Rows::Calls { of, .. } => {
+                    of.iter().any(|call| call.procedure >= FIRST_SESSION_CALL)
+                }
+                Rows::Query(nested) => nested.query.has_call(),
+                _ => false,
+            };
+        if has_call {
+            input = Box::new(RowByRow::new(input));
+        }
         let left_types = shape.types().to_vec();
         let maker = self.maker(derived, exported, &shape)?;
         push_columns(derived, exported, &mut shape);
@@ -88,6 +99,12 @@ impl Builder<'_> {
     }
 
     fn set_call(&self, call: &SetCall, shape: &Shape) -> Result<LateralCall> {
+        let arguments = self.compiler().compile_all(&call.arguments, shape)?;
+        if call.procedure >= FIRST_SESSION_CALL {
+            let function = SetFunction::Session(self.call_queue()?, call.procedure);
+            return Ok(LateralCall { function, arguments, types: call.types.clone() });
+        }
+
         let procedure = catalog::set_procedure(call.procedure).filter(|row| {
             if row.oid == catalog::PACKED_ROWS {
                 return call.arguments.len() == 1;
@@ -108,8 +125,11 @@ impl Builder<'_> {
         let procedure = procedure.ok_or_else(|| {
             Error::internal(format!("wrong signature for function {}", call.procedure))
         })?;
-        let arguments = self.compiler().compile_all(&call.arguments, shape)?;
-        Ok(LateralCall { procedure, arguments, types: call.types.clone() })
+        Ok(LateralCall {
+            function: SetFunction::BuiltIn(procedure),
+            arguments,
+            types: call.types.clone(),
+        })
     }
 }
 

@@ -8,6 +8,7 @@ use phantom_base::{Error, Result, Set};
 use phantom_query::bound::{Derived, Rows, WaitPolicy};
 use phantom_types::TypeId;
 
+use super::pipeline::one_by_one;
 use super::{Builder, Built};
 use crate::op::{LockRows, LockedColumns, RowByRow, SkipLocked};
 use crate::operator::Operator;
@@ -69,6 +70,29 @@ impl Builder<'_> {
         Ok((Box::new(SkipLocked::new(input, rows)), shape))
     }
 
+    /// Locks the rows before the select list is computed, if that has effects.
+    pub(super) fn locked_before_effects(&self, (input, shape): Built) -> Result<Built> {
+        let query = self.query;
+        if query.locks.is_empty() || !query.targets.iter().any(|it| it.expr.has_volatile_call()) {
+            return Ok((input, shape));
+        }
+        let rows = self.locked(|source| shape.find(source).map(|(at, _)| at))?;
+        let lock =
+            |input| LockRows::new(input, rows, shape.types().len(), self.inputs.locked.clone());
+        let operator = if self.locks_on_demand() {
+            Box::new(lock(Box::new(RowByRow::new(input))))
+        } else {
+            one_by_one(query, lock(input))
+        };
+        Ok((operator, shape))
+    }
+
+    /// Whether the query is a subquery of which only some rows may be read.
+    fn locks_on_demand(&self) -> bool {
+        // Only the outermost query lists the statement's relations.
+        self.query.relations.is_empty() && self.inputs.locks_row_by_row
+    }
+
     /// Adds the operator that records locked rows. The identities follow the first `width` columns.
     pub(super) fn locking(
         &self,
@@ -78,13 +102,7 @@ impl Builder<'_> {
         if self.query.locks.is_empty() {
             return Ok(input);
         }
-        // Only the outermost query lists the statement's relations.
-        let is_subquery = self.query.relations.is_empty();
-        let input = if is_subquery && self.inputs.locks_row_by_row {
-            Box::new(RowByRow::new(input))
-        } else {
-            input
-        };
+        let input = if self.locks_on_demand() { Box::new(RowByRow::new(input)) } else { input };
         let place = |source| {
             let at = self.identities().position(|identity| identity == source);
             at.map(|at| width + at).ok_or_else(|| Error::internal("row lock lacks a row identity"))

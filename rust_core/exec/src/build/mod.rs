@@ -8,6 +8,7 @@
 mod derived;
 mod each;
 mod lock;
+mod pipeline;
 mod rerun;
 mod scan;
 mod several;
@@ -19,7 +20,9 @@ pub(crate) use derived::parameterized;
 use phantom_agg::{Phase, States};
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Result, Set, sqlstate};
-use phantom_query::bound::{Aggregate, Expr, Grouping, IndexFormulas, Query, SortKey, Window};
+use phantom_query::bound::{
+    Aggregate, Expr, Grouping, IndexFormulas, Query, SessionCalls, SortKey, Window,
+};
 use phantom_query::catalog::Table;
 use phantom_query::equality::same_form;
 use phantom_query::statistics::Known;
@@ -27,6 +30,7 @@ use phantom_types::catalog::ResolvedTypes;
 use phantom_types::{Batch, Column, Datum, EvalContext, QueryMemory, TypeId};
 pub(crate) use subquery::query_of;
 
+use crate::earlier::EarlierWrites;
 use crate::estimate::Estimator;
 use crate::op::{
     Aggregator, Append, CommonRows, Counts, Distinct, Filter, FirstGroups, FirstRow, HashAggregate,
@@ -35,6 +39,7 @@ use crate::op::{
 };
 use crate::operator::Operator;
 use crate::path::RowGoal;
+use crate::pause::CallQueue;
 use crate::plan::{Join, Plan, Role, plan};
 use crate::program::{Compiler, Failures, Program, Shape, Source};
 use lock::identity_type;
@@ -81,6 +86,19 @@ pub(crate) struct Inputs {
     pub locks_row_by_row: bool,
     /// The rows of parameters for which an INSERT of one row is repeated, in a bulk load.
     pub chunk: Option<Arc<dyn crate::op::Chunk>>,
+    /// Set if the statement pauses.
+    pub session: Option<SessionLink>,
+    /// The writes of an incremental statement.
+    pub earlier: EarlierWrites,
+}
+
+/// A statement's connection to the session that runs its calls.
+#[derive(Clone)]
+pub(crate) struct SessionLink {
+    pub calls: Arc<SessionCalls>,
+    pub queue: CallQueue,
+    /// Whether a query with calls may be left unread. Even a stable call must not run ahead then, as it may fail.
+    pub may_stop_early: bool,
 }
 
 impl Inputs {
@@ -199,6 +217,7 @@ impl Builder<'_> {
         let cuts_late = is_ordered || query.distinct;
         if !cuts_late {
             built.0 = self.limited(built.0, offset, limit);
+            built = self.locked_before_effects(built)?;
         }
         let exprs = || query.targets.iter().map(|target| &target.expr);
         let (input, shape) = self.with_subqueries(exprs(), built)?;

@@ -2,11 +2,11 @@
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Result};
-use phantom_query::bound::{Command, Common, Expr, Query};
+use phantom_query::bound::{Command, Common, Expr, Query, Target};
 use phantom_types::TypeId;
 
 use super::Builder;
-use crate::entries::EarlierWrites;
+use crate::earlier::EarlierWrites;
 use crate::op::{
     Part, PartitionWriter, PartitionedParts, PartitionedWrite, RowQueue, SeveralWrites, Watch,
 };
@@ -32,9 +32,14 @@ impl Builder<'_> {
         if order == [None]
             && !(updates && query.writes().any(|it| matches!(it.command, Command::Insert(_))))
         {
-            return self.any_write((query, of), &mut keys, &EarlierWrites::default());
+            return self.any_write((query, of), &mut keys, &self.inputs.earlier);
         }
-        let (mut parts, earlier) = (Vec::new(), EarlierWrites::shared());
+        let mut parts = Vec::new();
+        let earlier = if self.is_incremental() {
+            self.inputs.earlier.clone()
+        } else {
+            EarlierWrites::shared()
+        };
         for position in order {
             let Some(common) = position.and_then(|at| query.with.get(at)) else {
                 parts.push(match query.command {
@@ -76,7 +81,17 @@ impl Builder<'_> {
         for common in
             with.iter().filter(|it| it.number == Common::FIRST_OF_PARTITIONS + query.target)
         {
-            let (write, queue) = (Arc::new(common.query.clone()), RowQueue::default());
+            let mut write = common.query.clone();
+            if moves && self.is_incremental() && matches!(write.command, Command::Insert(_)) {
+                // The updater computes RETURNING from the row that the new partition's triggers have left.
+                let builder = Builder { query: &write, ..*self };
+                let columns = (1..).zip(&builder.target()?.columns);
+                write.targets = columns
+                    .map(|(attnum, it)| Target::of(Expr::column(write.target, attnum, it.ty)))
+                    .collect();
+            }
+            let write = Arc::new(write);
+            let queue = RowQueue::default();
             let builder = Builder { query: &write, ..*self };
             let (partition, inserts) =
                 (builder.target()?, matches!(write.command, Command::Insert(_)));
@@ -87,7 +102,8 @@ impl Builder<'_> {
             )?;
             let (from, to) = if inserts { (table, partition) } else { (partition, table) };
             let columns = to.columns.iter().map(|it| from.attnum(&it.name)).collect();
-            let writer = PartitionWriter { writer, queue, columns };
+            let writer =
+                PartitionWriter { partition: Arc::clone(partition), writer, queue, columns };
             if inserts {
                 inserters.insert(partition.oid, writer);
             } else {

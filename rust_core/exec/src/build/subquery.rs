@@ -8,7 +8,8 @@ use phantom_types::{Datum, TypeId};
 use super::derived::parameterized;
 use super::{Builder, Built};
 use crate::build::rerun::{SubqueryColumn, SubqueryParts};
-use crate::op::{MemberColumn, SubqueryValues};
+use crate::op::{CallColumn, Guarded, MemberColumn, RowByRow, SubqueryValues};
+use crate::pause::CallQueue;
 use crate::program::{Shape, Source};
 
 impl Builder<'_> {
@@ -18,16 +19,74 @@ impl Builder<'_> {
         exprs: impl IntoIterator<Item = &'e Expr>,
         mut built: Built,
     ) -> Result<Built> {
-        let mut found = Vec::new();
-        for expr in exprs {
-            collect(expr, &mut found);
+        let exprs: Vec<&Expr> = exprs.into_iter().filter(|it| it.has_subquery()).collect();
+        if let Some(session) = &self.inputs.session
+            && exprs.iter().any(|it| {
+                if session.may_stop_early { it.has_call() } else { it.has_volatile_call() }
+            })
+        {
+            built.0 = Box::new(RowByRow::new(built.0));
         }
-        for (subquery, ty) in found {
-            if built.1.find(Source::Subquery(subquery.number)).is_err() {
-                built = self.with_subquery(subquery, ty, built)?;
+        exprs
+            .into_iter()
+            .try_fold(built, |built, expr| self.with_subqueries_of(expr, &mut Vec::new(), built))
+    }
+
+    /// Appends the subqueries of an expression that is evaluated if all `guards` are true, each after those in its
+    /// outer references.
+    fn with_subqueries_of(
+        &self,
+        expr: &Expr,
+        guards: &mut Vec<Expr>,
+        mut built: Built,
+    ) -> Result<Built> {
+        if Source::of(expr).is_some_and(|source| built.1.find(source).is_ok()) {
+            return Ok(built);
+        }
+
+        // Other subqueries defer their errors, but the effects of a call cannot be deferred.
+        let has_call = self.inputs.session.is_some() && expr.has_call();
+        let outer_guards = guards.len();
+        for (position, operand) in expr.operands().into_iter().enumerate() {
+            built = self.with_subqueries_of(operand, guards, built)?;
+            if has_call {
+                expr.branching().advance(guards, position, operand);
             }
         }
-        Ok(built)
+        guards.truncate(outer_guards);
+
+        let ExprKind::Subquery(subquery) = &expr.kind else { return Ok(built) };
+        let needs_guard = match subquery.kind {
+            SubqueryKind::Call(_) => !guards.is_empty(),
+            // Even without guards, this keeps a set from being built for no row.
+            _ => has_call && subquery.nested.query.has_call(),
+        };
+        if needs_guard {
+            self.with_guarded(subquery, expr.ty, guards, built)
+        } else {
+            self.with_subquery(subquery, expr.ty, built)
+        }
+    }
+
+    fn with_guarded(
+        &self,
+        subquery: &Subquery,
+        ty: TypeId,
+        guards: &[Expr],
+        (input, shape): Built,
+    ) -> Result<Built> {
+        let guards = self.conditions(&guards.iter().collect::<Vec<_>>(), &shape)?;
+        let slot = SubqueryValues::slot();
+        let width = shape.types().len();
+        let (output, shape) = self.with_subquery(subquery, ty, (Box::new(slot.clone()), shape))?;
+        let types = shape.types().iter().skip(width).copied().collect();
+        Ok((Box::new(Guarded::new(input, guards, SubqueryValues::new(slot, output), types)), shape))
+    }
+
+    /// The queue for the statement's calls.
+    pub(super) fn call_queue(&self) -> Result<CallQueue> {
+        let queue = self.inputs.session.as_ref().map(|it| it.queue.clone());
+        queue.ok_or_else(|| Error::internal("a query without a session calls a routine"))
     }
 
     /// Like `with_subqueries`, for rows that an operator supplies itself. `None` without subqueries.
@@ -64,6 +123,7 @@ impl Builder<'_> {
 
         // Validate the result type.
         let fits = match subquery.kind {
+            SubqueryKind::Call(_) => true,
             SubqueryKind::Exists => ty == TypeId::BOOL,
             SubqueryKind::Scalar => nested.query.targets.first().is_some_and(|of| of.expr.ty == ty),
             SubqueryKind::Any | SubqueryKind::All => {
@@ -77,16 +137,23 @@ impl Builder<'_> {
 
         // Other subqueries take their outer references as parameters.
         let outer = nested.outer.iter().map(|outer| &outer.value);
+        let outer = self.compiler().compile_all(outer, &shape)?;
+        shape.push(Source::Subquery(subquery.number), ty);
+        shape.push(Source::Failure(subquery.number), TypeId::INT4);
+        if let SubqueryKind::Call(number) = subquery.kind {
+            return Ok((
+                Box::new(CallColumn::new(input, self.call_queue()?, number, outer, ty)),
+                shape,
+            ));
+        }
         let parts = SubqueryParts {
             input,
             kind: subquery.kind,
             ty,
             query: query_of(subquery, self.inputs.parameters.len())?,
             inputs: self.inputs.clone(),
-            outer: self.compiler().compile_all(outer, &shape)?,
+            outer,
         };
-        shape.push(Source::Subquery(subquery.number), ty);
-        shape.push(Source::Failure(subquery.number), TypeId::INT4);
         Ok((Box::new(SubqueryColumn::new(parts)), shape))
     }
 }
@@ -99,12 +166,4 @@ pub(crate) fn query_of(subquery: &Subquery, first: usize) -> Result<Query> {
         query.limit = Some(Expr::constant(Datum::Int8(1), TypeId::INT8));
     }
     Ok(query)
-}
-
-/// Collects the subqueries of an expression, each after those in its outer references.
-fn collect<'e>(expr: &'e Expr, into: &mut Vec<(&'e Subquery, TypeId)>) {
-    expr.for_each_operand(&mut |operand| collect(operand, into));
-    if let ExprKind::Subquery(subquery) = &expr.kind {
-        into.push((subquery, expr.ty));
-    }
 }

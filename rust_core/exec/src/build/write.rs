@@ -1,18 +1,22 @@
 //! The operators of INSERT, UPDATE and DELETE.
 
+use std::borrow::Cow;
+
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, Set};
-use phantom_query::bound::{Command, Expr, ExprKind, Insert, Query, Upsert};
+use phantom_query::bound::{Command, Event, Expr, Insert, Query, Upsert};
 use phantom_query::catalog::Table;
 use phantom_query::equality::same_form;
 
+use super::pipeline::{Pipeline, all_columns, over_relation};
 use super::{Builder, Built, Inputs};
-use crate::entries::{EarlierWrites, Indexes};
+use crate::earlier::EarlierWrites;
+use crate::entries::Indexes;
 use crate::foreign::{ForeignKeyChecks, ParentKey};
 use crate::op::{
-    Analyze, Change, ConflictAction, Enforce, EnforceParts, InsertParts, InsertRows, LoadedBatches,
-    LoadedRows, Modify, ModifyParts, NewRows, Project, QueuedRows, References, Returning, RowQueue,
-    ValueRows,
+    Analyze, Change, ClaimRule, ConflictAction, Enforce, EnforceParts, InsertParts, InsertRows,
+    LoadedBatches, LoadedRows, Modify, ModifyParts, NewRows, Project, QueuedRows, References,
+    Returning, RowQueue, SubqueryValues, ValueRows,
 };
 use crate::operator::{Operator, Writer};
 use crate::plan::plan;
@@ -42,14 +46,19 @@ impl Builder<'_> {
             }
             _ => {
                 let keys = &mut [(query.target, hidden_keys)].into();
-                builder.any_write((query, &[]), keys, &EarlierWrites::default())?
+                builder.any_write((query, &[]), keys, &self.inputs.earlier)?
             }
         };
-        if !ForeignKeyChecks::of_statement(query, tables).any() {
+        if self.is_incremental() || !ForeignKeyChecks::of_statement(query, tables).any() {
             return Ok(writer);
         }
         let how = (locked.clone(), *defers);
         Ok(Box::new(References::new(Some(writer), query, (tables, formulas), how)))
+    }
+
+    /// See `EarlierWrites`.
+    pub(super) fn is_incremental(&self) -> bool {
+        self.inputs.earlier.is_incremental
     }
 
     /// The table that the query writes.
@@ -133,28 +142,31 @@ impl Builder<'_> {
         (earlier, queue): WriteContext<'_>,
     ) -> Result<ShapedWriter> {
         // The new rows come from the queue if there is one, or else from the statement.
-        let rows = match queue {
-            Some(queue) => {
-                let types: Vec<_> = table.columns.iter().map(|it| it.ty).collect();
-                let row =
-                    types.iter().enumerate().map(|(at, ty)| Program::column(at, *ty)).collect();
-                NewRows::Found { input: Box::new(QueuedRows(queue.clone(), types)), row }
+        let pipeline = Pipeline { builder: self, table };
+        let all: Vec<u16> = (1..).take(table.columns.len()).collect();
+        let shape = self.scan_shape(query.target, &all)?;
+        let input = match queue {
+            Some(queue) => Some(Box::new(QueuedRows(queue.clone(), shape.types().to_vec())) as _),
+            None if pipeline.is_needed(Event::Insert) => self.inserted_rows(query)?,
+            None => None,
+        };
+        let rows = match input {
+            Some(input) => {
+                NewRows::Found { input: pipeline.insert(input)?, row: all_columns(&shape) }
             }
             None => self.new_rows(table, insert, query)?,
         };
 
         // Compile ON CONFLICT and RETURNING over all columns.
-        let all: Vec<u16> = (1..).take(table.columns.len()).collect();
         let taken = match &insert.update {
             None if insert.skip_conflicts => ConflictAction::Skip,
             None => ConflictAction::Refuse,
             Some(update) => self.upsert(table, update, &all)?,
         };
-        let shape = self.scan_shape(query.target, &all)?;
         let returning = self.returning(&shape)?;
 
         let (table, arbiters) = (table.clone(), insert.arbiters.clone());
-        let checks = query.checks.clone();
+        let checks = pipeline.plain_checks();
         let indexes = Indexes::of(&table, &self.inputs.formulas, |_| true);
         let writer = InsertRows::new(InsertParts {
             is_watched: query.watched.contains(&table.oid),
@@ -168,6 +180,7 @@ impl Builder<'_> {
             generated: query.generated.clone(),
             parameters: self.inputs.parameters.clone(),
             earlier: earlier.clone(),
+            locked: self.inputs.locked.clone(),
             returning,
         });
         Ok((Box::new(writer), shape))
@@ -175,7 +188,7 @@ impl Builder<'_> {
 
     /// Compiles DO UPDATE over the columns of the existing row, followed by those of the excluded
     /// row.
-    fn upsert(&self, table: &Table, update: &Upsert, all: &[u16]) -> Result<ConflictAction> {
+    fn upsert(&self, table: &Arc<Table>, update: &Upsert, all: &[u16]) -> Result<ConflictAction> {
         let mut shape = self.scan_shape(self.query.target, all)?;
         for (attnum, column) in (1..).zip(&table.columns) {
             shape.push(Source::Column(update.excluded, attnum), column.ty);
@@ -183,6 +196,20 @@ impl Builder<'_> {
         let filter: Vec<&Expr> = update.filter.iter().collect();
         let exprs: Vec<&Expr> =
             update.assignments.iter().map(|(_, value)| value).chain(&update.filter).collect();
+
+        let pipeline = Pipeline { builder: self, table };
+        if pipeline.is_needed(Event::Update) || exprs.iter().any(|it| it.has_call()) {
+            let slot = SubqueryValues::slot();
+            let mut assignments = update.assignments.clone();
+            let accepted = self.filtered((Box::new(slot.clone()), shape), &filter)?;
+            let (output, shape) = pipeline.update(accepted, &mut assignments, false)?;
+            return Ok(ConflictAction::Update {
+                subqueries: Some(SubqueryValues::new(slot, output)),
+                assignments: self.assignments(table, &assignments, &shape)?,
+                filter: Vec::new(),
+            });
+        }
+
         let (subqueries, shape) = self.subquery_values(&exprs, shape)?;
         Ok(ConflictAction::Update {
             subqueries,
@@ -207,12 +234,30 @@ impl Builder<'_> {
         needed.extend([Source::Key(target), Source::Version(target)]);
         let is_watched = query.watched.contains(&table.oid);
         let all: Vec<u16> = match assignments {
-            None if table.indexes.is_empty() && !is_watched => Vec::new(),
+            None if table.indexes.is_empty() && !is_watched && !self.is_incremental() => Vec::new(),
             _ => (1..).take(table.columns.len()).collect(),
         };
         needed.extend(all.iter().map(|attnum| Source::Column(target, *attnum)));
-        let built = self.rows(&plan(query, None, &self.estimator())?, &needed)?;
-        let (input, shape): Built = self.with_subqueries(values(), built)?;
+        let mut built = self.rows(&plan(query, None, &self.estimator())?, &needed)?;
+
+        // Add the steps that may pause.
+        let pipeline = Pipeline { builder: self, table };
+        let rule = ClaimRule {
+            earlier: earlier.clone(),
+            is_merge: query.is_merge(),
+            is_delete: assignments.is_none(),
+        };
+        if self.is_incremental() {
+            built = pipeline.lock(built, &rule)?;
+        }
+        let mut final_values = assignments.map(|it| Cow::Borrowed(it.as_slice()));
+        let (input, shape) = match &mut final_values {
+            None => pipeline.delete(built)?,
+            Some(of) if pipeline.is_needed(Event::Update) => {
+                pipeline.update(built, of.to_mut(), queue.is_some())?
+            }
+            Some(_) => self.with_subqueries(values(), built)?,
+        };
 
         // Compile the assignments, and find the indexes that they affect.
         let place = |source| shape.find(source).map(|(at, _)| at);
@@ -221,7 +266,7 @@ impl Builder<'_> {
         let generated = query.generated.iter().filter(|(attnum, _)| is_assigned(*attnum));
         let generated: Vec<_> =
             generated.map(|(at, value)| (*at, over_relation(value.clone(), target))).collect();
-        let (change, indexes) = match assignments {
+        let (change, indexes) = match &final_values {
             None => (Change::Delete, Indexes::of(table, formulas, |_| true)),
             Some(of) => {
                 let change = Change::Update(self.assignments(table, of, &shape)?);
@@ -241,12 +286,11 @@ impl Builder<'_> {
                 .collect::<Result<_>>()?,
             change,
             is_watched,
-            is_merge: query.is_merge(),
+            rule,
             leaving: queue.cloned(),
-            checks: query.checks.clone(),
+            checks: pipeline.plain_checks(),
             generated: self.assignments(table, &generated, &shape)?,
             parameters: self.inputs.parameters.clone(),
-            earlier: earlier.clone(),
             returning: self.returning(&shape)?,
         });
         Ok((Box::new(writer), shape))
@@ -281,12 +325,7 @@ impl Builder<'_> {
     /// The programs for a writer's output: RETURNING, or all columns if RETURNING has subqueries.
     fn returning(&self, shape: &Shape) -> Result<Vec<Program>> {
         if self.query.targets.iter().any(|target| target.expr.has_subquery()) {
-            return Ok(shape
-                .types()
-                .iter()
-                .enumerate()
-                .map(|(at, ty)| Program::column(at, *ty))
-                .collect());
+            return Ok(all_columns(shape));
         }
         self.compiler().compile_all(self.query.targets.iter().map(|target| &target.expr), shape)
     }
@@ -308,18 +347,6 @@ impl Builder<'_> {
         }
         Ok(programs)
     }
-}
-
-/// Renumbers an expression over a single table so that it reads relation `target`.
-fn over_relation(mut expr: Expr, target: u16) -> Expr {
-    fn renumber(expr: &mut Expr, target: u16) {
-        if let ExprKind::Column { relation, .. } = &mut expr.kind {
-            *relation = target;
-        }
-        expr.for_each_operand_mut(&mut |operand| renumber(operand, target));
-    }
-    renumber(&mut expr, target);
-    expr
 }
 
 fn check_row(table: &Table, row: &[Expr]) -> Result<()> {

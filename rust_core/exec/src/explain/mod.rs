@@ -12,7 +12,7 @@ use phantom_base::Result;
 use phantom_base::sync::Arc;
 use phantom_query::bound::{
     Command, Derived, Expr, ExprKind, IndexFormulas, Insert, JoinKind, Nested, Phase, Query,
-    RelationNames, Rows, SetOperation, SortKey, shown,
+    RelationNames, Rows, SetOperation, SortKey, SubqueryKind, shown,
 };
 use phantom_query::catalog::Table;
 use phantom_query::statistics::Known;
@@ -58,6 +58,8 @@ impl PlainExplain<'_> {
     /// Errors from planning.
     pub fn lines(&self) -> Result<Vec<String>> {
         let Self { query, tables, known, names, eval, shows_rows, .. } = *self;
+        let lowered = crate::lowering::lowered(query)?;
+        let query = lowered.as_ref().unwrap_or(query);
         let parameters: Vec<Datum> = self.parameters.iter().map(|ty| sample(*ty, eval)).collect();
         let explainer = Explainer {
             tables,
@@ -451,7 +453,9 @@ impl Explainer<'_> {
     fn text(&self, query: &Query, expr: &Expr, step: &mut Step) -> Result<String> {
         let mut found = Ok(());
         expr.any(&mut |expr| {
-            if let ExprKind::Subquery(subquery) = &expr.kind {
+            if let ExprKind::Subquery(subquery) = &expr.kind
+                && !matches!(subquery.kind, SubqueryKind::Call(_))
+            {
                 let name = plan_name(subquery.number);
                 if found.is_ok() && step.queries.iter().all(|(known, _)| *known != name) {
                     let query = query_of(subquery, self.parameters.len());
@@ -491,6 +495,12 @@ impl Explainer<'_> {
                     format!("{name}({}{arguments})", if of.distinct { "DISTINCT " } else { "" })
                 })
                 .unwrap_or_default()
+            }
+            ExprKind::Subquery(call) if matches!(call.kind, SubqueryKind::Call(_)) => {
+                let name = call.nested.query.targets.first().map_or("", |it| &it.name);
+                let arguments: Vec<_> =
+                    call.nested.outer.iter().map(|it| self.shown(query, &it.value)).collect();
+                format!("{name}({})", arguments.join(", "))
             }
             ExprKind::Subquery(subquery) => format!("({})", plan_name(subquery.number)),
             _ => String::new(),

@@ -7,6 +7,7 @@
 //! - Operators know no plans, threads or clocks.
 
 mod aggregate;
+mod calls;
 mod change;
 mod cursor;
 mod derived;
@@ -19,16 +20,18 @@ mod limit;
 mod lookup_join;
 mod ordered;
 mod probe;
+mod row_by_row;
 mod scan;
 mod sort;
 mod window;
 
 pub(crate) use aggregate::{Aggregator, HashAggregate};
+pub(crate) use calls::{BeforeRowTriggers, CallColumn, Guarded, TriggerParts};
 pub(crate) use change::{
-    Analyze, Change, ConflictAction, Enforce, EnforceParts, InsertParts, InsertRows, LockRows,
-    LockedColumns, LockedRows, Modify, ModifyParts, NewRows, Part, PartitionWriter,
-    PartitionedParts, PartitionedWrite, QueuedRows, References, Returning, RowByRow, RowQueue,
-    SeveralWrites, SkipLocked,
+    Analyze, Change, ClaimRule, ConflictAction, Enforce, EnforceParts, InsertParts, InsertRows,
+    LockRows, LockedColumns, LockedRows, Modify, ModifyParts, NewRows, Part, PartitionWriter,
+    PartitionedParts, PartitionedWrite, QueuedRows, References, Returning, RowQueue, SeveralWrites,
+    SkipChanged, SkipLocked,
 };
 pub use change::{Chunk, ChunkRows};
 pub(crate) use change::{LoadedBatches, LoadedRows};
@@ -47,6 +50,7 @@ pub(crate) use join::{HashJoin, JoinParts, Side};
 pub(crate) use limit::Limit;
 pub(crate) use lookup_join::LookupJoin;
 pub(crate) use probe::{Count, Counts, Probe, Watch};
+pub(crate) use row_by_row::RowByRow;
 pub(crate) use scan::{Scan, ScanConditions, ScanParts};
 pub(crate) use sort::Sort;
 pub(crate) use window::{Over, RowFrame, WindowComputation, WindowParts, WindowRows};

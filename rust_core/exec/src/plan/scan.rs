@@ -1,7 +1,7 @@
 //! Plans the scan of one table.
 
 use phantom_base::sync::Arc;
-use phantom_query::bound::{Expr, ExprKind, ROW_KEY, SubqueryKind};
+use phantom_query::bound::{Branching, Expr, ExprKind, ROW_KEY, SubqueryKind};
 use phantom_types::Datum;
 
 use super::KeyFeed;
@@ -93,8 +93,13 @@ fn row_key(condition: &Expr, with: &Estimator<'_>) -> Option<Vec<u8>> {
 fn is_late(condition: &Expr) -> bool {
     !condition.any(&mut |expr| match &expr.kind {
         ExprKind::Subquery(subquery) => {
-            subquery.kind != SubqueryKind::Scalar || expr.reads_columns()
+            let is_repeated =
+                expr.is_volatile() || !subquery.nested.outer.is_empty() && expr.has_volatile_call();
+            !matches!(subquery.kind, SubqueryKind::Scalar | SubqueryKind::Call(_))
+                || expr.reads_columns()
+                || is_repeated
         }
-        _ => false,
+        // The guard of a call may read the row.
+        _ => expr.branching() != Branching::None && expr.has_call(),
     })
 }

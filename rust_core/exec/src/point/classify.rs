@@ -22,6 +22,8 @@ pub fn classify(query: &Arc<Query>, tables: &[Arc<Table>]) -> Option<PointPlan> 
         && query.with.is_empty()
         && query.windows.is_empty()
         && query.analysis.is_none()
+        && !query.pauses()
+        && !query.has_event_checks()
         && tables.first().is_none_or(|it| it.partitioning.is_none());
     // The expressions of a key are evaluated again in the filter, so they must not be volatile. The
     // rows of an INSERT are evaluated once.

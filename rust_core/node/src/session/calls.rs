@@ -49,7 +49,10 @@ impl Sessions {
         else {
             return false;
         };
-        if may_be_current && is_current(&again.statement, &self.catalogs.of(session)) {
+        if may_be_current
+            && !again.has_effects
+            && is_current(&again.statement, &self.catalogs.of(session))
+        {
             self.begin(services, id, again);
         } else {
             self.fail_running(services, id, stale());

@@ -377,14 +377,16 @@ impl Sessions {
             }
             Request::Run { statement, parameters, is_part } => {
                 self.metrics.started += 1;
-                let parameters = parameters.into();
-                let values = Vec::new();
                 self.begin(
                     services,
                     id,
-                    PendingStatement { statement, parameters, is_part, rebound: 0, values },
+                    PendingStatement::new(statement, parameters.into(), is_part),
                 );
             }
+            Request::Resume(number, results) => {
+                run::pauses::request_resume(self, services, id, number, results)
+            }
+            Request::Abandon(number) => session.paused.abandon(services, id, number),
             Request::Load { insert, chunks, writes } => {
                 self.load(services, id, &insert, chunks, writes);
             }
@@ -398,7 +400,11 @@ impl Sessions {
             Request::RollbackTo(savepoint) => session.roll_back_to(services, savepoint),
             Request::Release(savepoint) => session.release_savepoint(savepoint),
             Request::RestartPoint => session.transaction(services).mark_restart_point(),
-            Request::CloseViews => session.close_views(),
+            Request::CloseViews => {
+                // A cancellation may have kept a pause from reaching the session.
+                session.paused.abandon(services, id, 0);
+                session.close_views();
+            }
             Request::More => {
                 session.timing.asked_for_more(services.now);
                 if let Some(running) = session.running.as_mut() {

@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 
 use phantom_base::sync::{Arc, AtomicBool};
 use phantom_base::{Error, GroupId, Nanos, Severity, Timestamp};
+use phantom_exec::{CallRequest, CallResults};
 use phantom_query::catalog::CatalogSnapshot;
 use phantom_sql::settings::Freshness;
 use phantom_sql::statement::{Planned, Prepared};
@@ -22,6 +23,7 @@ use super::internal_requests::locks::Locks;
 use super::internal_requests::tables::PendingLocks;
 use super::roles::logins::PendingLogin;
 use super::roles::rights::SuperuserCache;
+use super::run::pauses::PausedQueries;
 use super::slow::{Timing, Wait, cut};
 use super::transaction::{Snapshot, Transaction, ViewRead, Views};
 use super::{Protocol, SessionEvent, SessionId};
@@ -36,6 +38,7 @@ pub struct Session {
     pub counted: Usage,
     /// The statement that runs.
     pub running: Option<Running>,
+    pub paused: PausedQueries,
     /// The open transaction, created when it first has state to commit or roll back.
     pub transaction: Option<Box<Transaction>>,
     /// The rows that the next step of its bulk load writes.
@@ -133,6 +136,8 @@ pub struct Running {
     pub census: Option<Box<Census>>,
     /// Set if the query reads at the view of an enclosing statement.
     pub view: Option<Box<ViewRead>>,
+    /// Whether the query has paused for calls with effects, so that only its session can start it again.
+    pub has_effects: bool,
 }
 
 /// The progress of a running statement.
@@ -157,6 +162,8 @@ pub enum Stage {
     AtWorker(Arc<AtomicBool>),
     /// The statement has left its worker, and waits for admission as a heavy one.
     Queued(Box<super::run::LocalQuery>),
+    /// The query needs calls, which the session receives after the remaining rows. Holds its state, unless a job does.
+    Paused(CallRequest, Option<Box<super::run::LocalQuery>>),
     /// The statement's `setval` calls are at a leader. Holds its outcome until they are written.
     SettingSequences(Outcome),
     /// The outcome is known. The session receives it after the remaining rows.
@@ -170,12 +177,14 @@ impl Stage {
             Self::InternalRequest
             | Self::AwaitingSnapshot(_)
             | Self::Submitted
+            | Self::Paused(_, None)
             | Self::SettingSequences(_) => true,
             Self::Local
             | Self::Sleeping(_)
             | Self::AwaitingValues(_)
             | Self::AtWorker(_)
             | Self::Queued(_)
+            | Self::Paused(_, Some(_))
             | Self::Ended(_) => false,
         }
     }
@@ -261,6 +270,7 @@ impl Running {
             progress: None,
             census: None,
             view: None,
+            has_effects: false,
         }
     }
 
@@ -283,11 +293,10 @@ impl Running {
         let (statement, parameters) =
             self.original.clone().unwrap_or((statement, self.parameters.clone()));
         PendingStatement {
-            statement,
-            parameters,
-            is_part: self.is_part,
             rebound: self.rebound,
             values,
+            has_effects: self.has_effects,
+            ..PendingStatement::new(statement, parameters, self.is_part)
         }
     }
 
@@ -320,6 +329,7 @@ impl Session {
             protocol,
             counted: Usage::default(),
             running: None,
+            paused: PausedQueries::default(),
             transaction: None,
             parsed_round: None,
             last_seen: Timestamp::MIN,
@@ -441,4 +451,22 @@ pub struct PendingStatement {
     pub rebound: u32,
     /// The results of internal requests that were completed before the statement was bound again.
     pub values: Vec<Datum>,
+    /// See `Running::has_effects`.
+    pub has_effects: bool,
+    /// Set if it is a paused query: its number, and the results of its calls.
+    pub resumes: Option<(u64, CallResults)>,
+}
+
+impl PendingStatement {
+    pub fn new(statement: Arc<Prepared>, parameters: Arc<[Datum]>, is_part: bool) -> Self {
+        Self {
+            statement,
+            parameters,
+            is_part,
+            rebound: 0,
+            values: Vec::new(),
+            has_effects: false,
+            resumes: None,
+        }
+    }
 }

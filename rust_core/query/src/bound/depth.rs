@@ -132,7 +132,7 @@ fn take_apart(expr: &mut Expr) {
 /// The operand through which an expression continues a chain, if it does.
 fn chained(expr: &Expr) -> Option<&Expr> {
     let of = match &expr.kind {
-        ExprKind::Call(_, of) if expr.ty != TypeId::BOOL => of.first()?,
+        ExprKind::Call(..super::FIRST_SESSION_CALL, of) if expr.ty != TypeId::BOOL => of.first()?,
         ExprKind::CastByText(of)
         | ExprKind::Relabel(of)
         | ExprKind::Not(of)

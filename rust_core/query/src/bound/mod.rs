@@ -10,6 +10,7 @@
 //! Nesting is bounded (`depth`), because traversals recurse.
 
 mod analysis;
+mod calls;
 pub mod codec;
 pub mod depth;
 mod lock;
@@ -24,6 +25,10 @@ mod window;
 mod writes;
 
 pub use analysis::{Analysis, AnalysisMode, RelationNames};
+pub use calls::{
+    Branching, Event, FIRST_SESSION_CALL, FIRST_VOLATILE_CALL, SessionCalls, call_number,
+    call_position,
+};
 pub use lock::{LockStrength, RowLock, WaitPolicy};
 pub use nested::{
     Common, DERIVED, Derived, Nested, Outer, Recursion, Rows, SetCall, SetOperation, Subquery,
@@ -41,10 +46,6 @@ use crate::catalog::Collation;
 
 /// The most parameters that a statement can have: the protocol counts them in 16 bits.
 pub const PARAMETERS_MAX: usize = 65_535;
-
-/// While a statement is bound, a function OID from here on numbers a call of a routine. The session runs
-/// such calls, so no finished query has one.
-pub const FIRST_ROUTINE_CALL: u32 = 1 << 31;
 
 /// The column number of a row's encoded key, a `bytea`. It identifies the rows of a table without a primary key.
 /// A query can return it, and find a row by the condition `key = parameter`.
@@ -99,6 +100,8 @@ pub struct Query {
     /// The OIDs of the tables whose changed rows are reported to the session, for their triggers, and of the
     /// foreign keys whose actions are only reported, because the session performs them.
     pub watched: Vec<u32>,
+    /// Set if the statement pauses for its session. It is not encoded, because such a statement never travels.
+    pub calls: Option<phantom_base::sync::Arc<SessionCalls>>,
     /// The types of `$1`, `$2`, ..
     pub parameters: Vec<TypeId>,
     /// Set for EXPLAIN ANALYZE, which returns the plan instead of the rows.
@@ -292,6 +295,13 @@ pub struct Target {
     pub origin: (u32, u16),
 }
 
+impl Target {
+    /// A visible column without a name.
+    pub fn of(expr: Expr) -> Self {
+        Self { expr, name: String::new(), hidden: false, origin: (0, 0) }
+    }
+}
+
 /// One ORDER BY key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SortKey {
@@ -441,6 +451,11 @@ impl Expr {
         Self::constant(Datum::Null, ty)
     }
 
+    /// A column of a relation.
+    pub fn column(relation: u16, attnum: u16, ty: TypeId) -> Self {
+        Self { kind: ExprKind::Column { relation, attnum }, ty, typmod: -1 }
+    }
+
     /// A condition.
     pub fn condition(kind: ExprKind) -> Self {
         Self { kind, ty: TypeId::BOOL, typmod: -1 }
@@ -526,13 +541,15 @@ impl Expr {
         let mut of_operands = 0;
         self.for_each_operand(&mut |operand| of_operands += operand.calls());
         let own = match &self.kind {
+            // PostgreSQL's default cost of a routine.
+            ExprKind::Pure(..) | ExprKind::Call(FIRST_SESSION_CALL.., _) => 100,
+            ExprKind::Subquery(it) if matches!(it.kind, SubqueryKind::Call(_)) => 100,
             ExprKind::Call(..)
             | ExprKind::Distinct(..)
             | ExprKind::NullIf(..)
             | ExprKind::Extreme { .. } => 1,
             ExprKind::CastByText(_) => 2,
-            // PostgreSQL's default cost of a routine.
-            ExprKind::Pure(..) => 100,
+
             ExprKind::In { list, .. } => list.len().div_ceil(2),
             // The number of elements is unknown. PostgreSQL assumes ten, and that half are
             // compared.

@@ -58,6 +58,9 @@ pub enum SubqueryKind {
     Any,
     /// Whether all are true: NULL if none is false and one is NULL.
     All,
+    /// The result of the session's call with this number, whose arguments are the outer references. Only the executor
+    /// makes it, and the query only holds the call's name.
+    Call(u32),
 }
 
 /// A FROM item that is not a table.
@@ -289,6 +292,7 @@ impl Query {
             dependents: Vec::new(),
             switched: Vec::new(),
             watched: Vec::new(),
+            calls: None,
             analysis: None,
             number: 0,
             parameters: Vec::new(),

@@ -6,7 +6,7 @@ use phantom_base::{Set, SqlState};
 use phantom_types::catalog::{self, POLICY, REQUIRE};
 use phantom_types::{Datum, TypeId};
 
-use super::{Checked, Expr, ExprKind, Query};
+use super::{Checked, Event, Expr, ExprKind, Query};
 
 /// Whether a function compares two scalars, and so never fails.
 fn is_comparison(procedure: u32) -> bool {
@@ -56,7 +56,25 @@ impl Expr {
     }
 }
 
+/// The names of the checks of policies that apply to only one kind of new row.
+const EVENT_CHECKS: [(Event, &str); 2] =
+    [(Event::Insert, "policy on insert"), (Event::Update, "policy on update")];
+
 impl Checked {
+    /// The check of a policy on inserted or on updated rows. Unlike other checks, it may have subqueries and calls.
+    pub fn on_event(event: Event, condition: Expr) -> Self {
+        let (_, name) =
+            EVENT_CHECKS.into_iter().find(|(of, _)| *of == event).expect("the event writes a row");
+        Self { name: name.to_owned(), condition }
+    }
+
+    /// The event of a check from `on_event`.
+    pub fn event(&self) -> Option<Event> {
+        let found =
+            EVENT_CHECKS.into_iter().find(|(_, name)| self.is_of_statement() && *name == self.name);
+        found.map(|(event, _)| event)
+    }
+
     /// Whether the statement imposes it, for a policy or for MERGE. Such a check raises its own error.
     pub fn is_of_statement(&self) -> bool {
         matches!(self.condition.kind, ExprKind::Call(REQUIRE, _))
@@ -69,6 +87,11 @@ impl Checked {
 }
 
 impl Query {
+    /// Whether one of its writes has a check from `Checked::on_event`, which earlier releases cannot run.
+    pub fn has_event_checks(&self) -> bool {
+        self.writes().flat_map(|write| &write.checks).any(|check| check.event().is_some())
+    }
+
     /// Whether its filter has a policy with a subquery or a volatile call. A scan may not check that first, so
     /// only leakproof conditions may move into the query.
     pub fn is_security_barrier(&self) -> bool {

@@ -220,12 +220,9 @@ walks!(
 impl Expr {
     /// Whether it calls a volatile function, or a routine that the session runs.
     pub fn draws(&self) -> bool {
-        self.any(&mut |expr| match &expr.kind {
-            ExprKind::Call(super::FIRST_ROUTINE_CALL.., _) => true,
-            ExprKind::Pure(pure, _) => pure.volatility == Volatility::Volatile,
-            ExprKind::Call(oid, _) => catalog::procedure(*oid)
-                .is_some_and(|procedure| procedure.volatility == Volatility::Volatile),
-            _ => false,
+        self.any(&mut |expr| {
+            matches!(expr.kind, ExprKind::Call(super::FIRST_SESSION_CALL.., _))
+                || expr.is_volatile_node()
         })
     }
 }
@@ -284,9 +281,9 @@ impl Query {
         found
     }
 
-    /// Whether any of its expressions calls a volatile function.
+    /// Whether any of its expressions calls a volatile function, or a routine that the session runs.
     pub fn draws(&self) -> bool {
-        let mut found = false;
+        let mut found = self.has_set_call_from(super::FIRST_SESSION_CALL);
         self.for_each_expr(&mut |expr| found = found || expr.draws());
         self.for_each_query(&mut |query| found = found || query.draws());
         found

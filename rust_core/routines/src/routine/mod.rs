@@ -47,6 +47,11 @@ impl RoutineFrame {
         matches!(self.callee.code, routine::Code::Trigger(..) | routine::Code::Action(..))
     }
 
+    /// Whether it runs the statement of a foreign key's action.
+    pub fn is_action(&self) -> bool {
+        matches!(self.callee.code, routine::Code::Action(..))
+    }
+
     /// See `Callee::shares_view`.
     pub fn shares_view(&self) -> bool {
         self.callee.shares_view()

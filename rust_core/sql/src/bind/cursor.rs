@@ -93,7 +93,7 @@ pub(super) fn execute_statement(
             let error = Error::unsupported("a subquery in EXECUTE");
             return Err(binder.located(location_of(param), error));
         }
-        if super::routines::stage::has_call(&value) {
+        if value.has_call() {
             let error = Error::unsupported("a call of a routine in EXECUTE");
             return Err(binder.located(location_of(param), error));
         }

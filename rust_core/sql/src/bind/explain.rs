@@ -15,6 +15,7 @@ use phantom_types::{NO_TYPMOD, TypeId, format};
 use super::scope::Range;
 use super::{Context, inner, prepare_node, words};
 use crate::parse::position_of;
+use crate::routine::staged::{Part, Staged};
 use crate::statement::{Body, Planned, Prepared, ResultColumn};
 
 /// The name of the only column.
@@ -52,20 +53,27 @@ pub(super) fn explain(
     // Prepare the explained statement.
     let (prepared, ranges) =
         prepare_node(text, (node, !options.analyzes), parameter_types, context)?;
-    let Body::Query(planned) = &prepared.body else {
-        return Err(Error::unsupported(match prepared.body {
-            Body::Staged(_) => {
-                "EXPLAIN of a statement with routines or triggers that cannot be inlined"
-            }
-            _ => "EXPLAIN of this statement",
-        }));
+    let (planned, staged) = match &prepared.body {
+        Body::Query(planned) => (planned, None),
+        Body::Staged(staged) if let Some(planned) = staged.main_query() => (planned, Some(staged)),
+        _ => return Err(Error::unsupported("EXPLAIN of this statement")),
     };
     let names = names_of(&ranges);
 
     // With ANALYZE, the plan is printed after the query has run.
     if options.analyzes {
-        let analyzed = with_analysis(planned, names, &options);
-        return Ok(explaining(prepared, analyzed, options.ty()));
+        let mut body = Body::Query(Arc::new(with_analysis(planned, names, &options)));
+        if let Some(staged) = staged {
+            let main = staged.main.as_ref().map(|main| {
+                Part::new(
+                    Prepared { body, ..Prepared::clone(&main.statement) },
+                    main.inputs.clone(),
+                )
+            });
+            body =
+                Body::Staged(Arc::new(Staged { main, only_call: None, ..Staged::clone(staged) }));
+        }
+        return Ok(explaining(prepared, body, options.ty()));
     }
 
     // Otherwise print the plan now.
@@ -76,7 +84,7 @@ pub(super) fn explain(
         tables: &planned.tables,
         known: &known,
         names: &names,
-        parameters: &prepared.parameters,
+        parameters: &planned.query.parameters,
         eval: context.eval,
         is_by_key: planned.point.is_some(),
         shows_rows: !options.hides_costs,
@@ -98,9 +106,10 @@ pub(super) fn explain(
     let target = Target { expr, name: COLUMN.to_owned(), hidden: false, origin: (0, 0) };
     let query = Query::select(vec![JoinTree::Derived(Box::new(derived))], vec![target]);
     let query = Query { parameters: prepared.parameters.clone(), ..query };
-    let analyzed = Some(Arc::new(with_analysis(planned, names, &options)));
+    let explained = staged.is_none().then(|| Arc::new(with_analysis(planned, names, &options)));
     let prepared = Prepared { cluster_call: None, ..prepared };
-    Ok(explaining(prepared, Planned { explained: analyzed, ..Planned::new(query, Vec::new()) }, ty))
+    let planned = Planned { explained, ..Planned::new(query, Vec::new()) };
+    Ok(explaining(prepared, Body::Query(Arc::new(planned)), ty))
 }
 
 /// The statement itself, which returns its plan when it is executed.
@@ -117,11 +126,11 @@ fn with_analysis(planned: &Planned, names: RelationNames, options: &Options) -> 
     Planned::new(query, planned.tables.clone())
 }
 
-fn explaining(prepared: Prepared, planned: Planned, ty: TypeId) -> Prepared {
+fn explaining(prepared: Prepared, body: Body, ty: TypeId) -> Prepared {
     let column =
         ResultColumn { name: COLUMN.to_owned(), table: 0, attnum: 0, ty, typmod: NO_TYPMOD };
     Prepared {
-        body: Body::Query(Arc::new(planned)),
+        body,
         columns: vec![column],
         explains: true,
         // The output describes the tables as they are now, so it must not be cached.

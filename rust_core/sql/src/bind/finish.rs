@@ -83,7 +83,7 @@ impl Binder<'_> {
         Ok((prepared, self.ranges))
     }
 
-    /// Makes a query without calls of routines ready to run. Also returns the error of constant folding.
+    /// Makes a query ready to run. Also returns the error of constant folding.
     pub(super) fn planned(&mut self, mut query: Query) -> Result<(Planned, Option<Error>)> {
         let plan_error = fold::fold_query(&mut query, self.context.eval).err();
         // Folding and inlined triggers can name further sequences.

@@ -20,6 +20,7 @@ mod push_down;
 mod semi_join;
 mod spread;
 mod text_queries;
+mod unread;
 
 use phantom_base::Map;
 use phantom_query::bound::{Expr, ExprKind, JoinKind, JoinTree, Nested, Query, Rows};
@@ -30,6 +31,9 @@ pub use narrow::narrow;
 pub fn simplify(query: &mut Query) {
     flatten(query);
     narrow(query);
+    if query.pauses() {
+        unread::drop_unread_calls(query);
+    }
 }
 
 fn flatten(query: &mut Query) {
@@ -106,7 +110,7 @@ fn place_common(query: &mut Query) {
         let is_movable = references(query, common.number) == 1
             && common.recursion.is_none()
             && !common.query.is_write()
-            && !common.query.draws()
+            && !common.query.is_volatile()
             && !common.query.has_locks();
         let place = if is_movable { place_of(query, common.number) } else { None };
         match place {

@@ -73,7 +73,7 @@ fn into_derived(derived: &mut Derived, condition: &Expr, own: &Set<u16>) -> bool
         ExprKind::Subquery(it) => it.kind != SubqueryKind::Scalar || !it.nested.outer.is_empty(),
         _ => false,
     });
-    if must_stay || !reads_it || condition.draws() {
+    if must_stay || !reads_it || condition.is_volatile() {
         return false;
     }
 
@@ -149,7 +149,7 @@ fn input_of(query: &Query, at: u16) -> Option<Expr> {
     if let Some(grouping) = &query.grouping {
         put_keys(&mut value, &grouping.keys);
     }
-    (is_apart && !value.draws() && !value.has_subquery()).then_some(value)
+    (is_apart && !value.is_volatile() && !value.has_subquery()).then_some(value)
 }
 
 fn put_keys(expr: &mut Expr, keys: &[Expr]) {

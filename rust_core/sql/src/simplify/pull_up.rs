@@ -103,7 +103,7 @@ fn is_simple(nested: &Nested, may_lack: bool) -> bool {
         && query.limit.is_none()
         && query.offset.is_none()
         && query.locks.is_empty()
-        && !query.draws()
+        && !query.is_volatile()
         && !query.is_security_barrier()
         && (nested.outer.is_empty()
             || !may_lack && query.from.iter().all(is_inner) && !has_correlated_rows(query))

@@ -47,7 +47,7 @@ fn is_filterable(query: &Query) -> bool {
 
 fn move_conditions(filter: &mut Option<Expr>, relation: u16, inside: &mut Query) {
     let can_copy =
-        |value: &Expr| value.size() <= VALUE_MAX && !value.draws() && !value.has_subquery();
+        |value: &Expr| value.size() <= VALUE_MAX && !value.is_volatile() && !value.has_subquery();
     let targets = (1..).zip(&inside.targets).filter(|(_, target)| can_copy(&target.expr));
     let values: Values =
         targets.map(|(at, target)| ((relation, at), target.expr.clone())).collect();
@@ -58,7 +58,7 @@ fn move_conditions(filter: &mut Option<Expr>, relation: u16, inside: &mut Query)
     };
     let (mut moved, kept): (Vec<Expr>, Vec<Expr>) = Expr::split_all(filter.take())
         .into_iter()
-        .partition(|it| it.reads_columns() && !it.draws() && !it.any(&mut must_stay));
+        .partition(|it| it.reads_columns() && !it.is_volatile() && !it.any(&mut must_stay));
     for condition in &mut moved {
         replace(condition, &values);
     }
@@ -67,18 +67,18 @@ fn move_conditions(filter: &mut Option<Expr>, relation: u16, inside: &mut Query)
         Expr::all(Expr::split_all(inside.filter.take()).into_iter().chain(moved).collect());
 }
 
-/// Moves conditions with subqueries from ON of a left join into its right side, if that is LATERAL.
+/// Moves conditions with subqueries or calls from ON of a left join into its right side, if that is LATERAL.
 pub(super) fn into_lateral_items(query: &mut Query) {
+    let needs_operator = |it: &Expr| it.has_subquery() || it.has_call();
     let mut pending: Vec<&mut JoinTree> = query.from.iter_mut().collect();
     while let Some(tree) = pending.pop() {
         let JoinTree::Join { kind, left, right, on } = tree else { continue };
         if *kind == JoinKind::Left
-            && on.as_ref().is_some_and(Expr::has_subquery)
+            && on.as_ref().is_some_and(needs_operator)
             && !right.relations().1.is_empty()
             && let JoinTree::Derived(derived) = right.as_mut()
         {
-            let (moved, kept) =
-                Expr::split_all(on.take()).into_iter().partition(Expr::has_subquery);
+            let (moved, kept) = Expr::split_all(on.take()).into_iter().partition(needs_operator);
             *on = Expr::all(kept);
             filter_rows(derived, moved);
         }

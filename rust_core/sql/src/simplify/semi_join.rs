@@ -49,7 +49,7 @@ fn joinable(condition: &Expr) -> Option<(JoinKind, &Subquery)> {
         && query.limit.is_none()
         && query.offset.is_none()
         && query.locks.is_empty()
-        && !query.draws();
+        && !query.is_volatile();
     // A join cannot run subqueries for pairs, but the scans of its right side can.
     let is_for_pairs = |it: &Expr| it.has_subquery() && reads_outer(it, subquery);
     let mut conditions = query.filter.iter().flat_map(|filter| match &filter.kind {

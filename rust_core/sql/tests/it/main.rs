@@ -211,6 +211,7 @@ fn run(mut fragment: Fragment, storage: &dyn Storage, rows: u32) -> Result<Ran> 
                 found.extend(batch.to_rows());
             }
             Step::Yield => {}
+            Step::Paused(_) => panic!("the query calls a routine"),
             Step::Done(finished) => return Ok(Ran { rows: found, finished, steps, widest }),
         }
     }

@@ -3,19 +3,20 @@
 //! Such calls wait or have side effects outside rows, like `pg_sleep` and advisory locks. Each is
 //! replaced by its result.
 //!
-//! - Requests run in order, once each. A call that might be evaluated repeatedly or never is
-//!   refused: per table row, after AND, or in a branch of CASE.
-//! - Arguments must be known beforehand, so they cannot depend on rows or on another request.
+//! Requests run in order, once each, with arguments that are known beforehand. If a statement has any other call
+//! (`needs_pauses`), the binder makes each call a statement of its own, for which the query pauses.
 
 use std::time::Duration;
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result};
-use phantom_query::bound::{Expr, ExprKind, JoinTree, Query, Rows, SubqueryKind};
+use phantom_query::bound::{
+    Expr, ExprKind, FIRST_SESSION_CALL, JoinTree, Query, Rows, SubqueryKind,
+};
 use phantom_query::scalar::{NoColumns, Scope};
 use phantom_types::{Datum, EvalContext, catalog};
 
-use crate::statement::{Body, Planned, Prepared};
+use crate::statement::{Body, Planned, Prepared, SessionUse};
 
 /// The key of an advisory lock, whose meaning is up to the application.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -172,13 +173,13 @@ impl Prepared {
         let mut look = |call: &mut Expr, is_certain: bool| {
             let ExprKind::Call(oid, arguments) = &call.kind else { return };
             let name = catalog::procedure(*oid).map_or("", |procedure| procedure.name);
-            let internal_request = of_call(*oid).expect("the call is an internal request");
+            let Some(internal_request) = of_call(*oid) else { return };
             if !is_certain {
                 let refused = format!("calling {name} for each row or conditionally");
                 found.push(Err(Error::unsupported(refused)));
                 return;
             }
-            if arguments.iter().any(|argument| argument.any(&mut is_unknown_yet)) {
+            if has_unknown_argument(call) {
                 let refused = format!("{name} with an argument that is computed during execution");
                 found.push(Err(Error::unsupported(refused)));
                 return;
@@ -198,6 +199,9 @@ impl Prepared {
         let Body::Query(planned) = &self.body else { return self.clone() };
         let (mut query, mut values) = (Query::clone(&planned.query), values.iter());
         visit_query(&mut query, true, &mut |call, _| {
+            if !is_internal_request(call) {
+                return;
+            }
             let value = values.next().expect("each internal request has a result").clone();
             *call = Expr::constant(value, call.ty);
         });
@@ -218,13 +222,35 @@ fn is_unknown_yet(expr: &Expr) -> bool {
             | ExprKind::Previous
             | ExprKind::Subquery(_)
     );
-    is_of_rows || is_internal_request(expr)
+    is_of_rows
+        || is_internal_request(expr)
+        || matches!(expr.kind, ExprKind::Call(FIRST_SESSION_CALL.., _))
+}
+
+/// Whether an argument of a call is only known while the query runs.
+pub fn has_unknown_argument(call: &Expr) -> bool {
+    call.operands().iter().any(|argument| argument.any(&mut is_unknown_yet))
+}
+
+/// Whether a query has a built-in call with effects that the session cannot make before it runs.
+pub fn needs_pauses(query: &mut Query) -> bool {
+    let mut found = false;
+    visit_query(query, true, &mut |call, is_certain| {
+        found |= match SessionUse::of(call) {
+            Some(SessionUse::Request | SessionUse::SetSetting) => {
+                !is_certain || has_unknown_argument(call)
+            }
+            Some(SessionUse::Sequence) => has_unknown_argument(call),
+            Some(SessionUse::ReadSetting | SessionUse::Reported) | None => false,
+        };
+    });
+    found
 }
 
 /// A visitor that receives a call, and whether it is evaluated exactly once.
 type Visit<'a> = dyn FnMut(&mut Expr, bool) + 'a;
 
-/// Calls `visit` for the internal requests of a query, always in the same order. `is_certain` says
+/// Calls `visit` for the calls of a query that use the session, always in the same order. `is_certain` says
 /// whether the query runs exactly once.
 fn visit_query(query: &mut Query, is_certain: bool, visit: &mut Visit<'_>) {
     for common in &mut query.with {
@@ -282,9 +308,8 @@ fn visit_tree(tree: &mut JoinTree, is_certain: bool, visit: &mut Visit<'_>) {
 }
 
 fn visit_expr(expr: &mut Expr, is_certain: bool, visit: &mut Visit<'_>) {
-    if is_internal_request(expr) {
+    if SessionUse::of(expr).is_some() {
         visit(expr, is_certain);
-        return;
     }
     if let ExprKind::Subquery(subquery) = &mut expr.kind {
         let is_certain = is_certain && subquery.kind == SubqueryKind::Scalar;

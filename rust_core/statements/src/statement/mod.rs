@@ -32,7 +32,7 @@ use internal_requests::{is_internal_request, locks_for_transaction};
 use routine::NestedUse;
 use routine::staged::{Staged, Verb};
 pub use session_calls::{Fact, SessionRequest};
-pub use session_calls::{RAW, is_asked};
+pub use session_calls::{RAW, SessionUse, is_asked};
 pub use shared_plan::SharedPlan;
 pub use utility::{Discard, FetchRows, TransactionVerb, Utility};
 
@@ -113,7 +113,7 @@ pub enum Body {
     Empty,
     /// Reads or writes rows.
     Query(Arc<Planned>),
-    /// Calls routines or fires triggers, and so runs as other statements.
+    /// Calls routines or fires triggers, and so runs in stages.
     Staged(Arc<Staged>),
     /// Changes the catalog.
     Schema(SchemaChange),
@@ -552,7 +552,7 @@ impl Prepared {
     pub fn is_write(&self) -> bool {
         match &self.body {
             Body::Query(planned) => planned.query.is_write(),
-            Body::Staged(staged) => staged.parts().any(|part| part.is_write()),
+            Body::Staged(staged) => staged.main_write().is_some(),
             Body::Schema(_) => true,
             Body::Copy(copy) => matches!(copy.with, CopyWith::Table { .. }),
             Body::Empty | Body::Declare(_) | Body::Lock(_) | Body::Utility(_) => false,
@@ -626,10 +626,7 @@ impl Prepared {
             | Body::Lock(_)
             | Body::Utility(_)
             | Body::Schema(SchemaChange::Namespace(NamespaceChange::Clear(_))) => None,
-            Body::Staged(staged) => {
-                let own = staged.parts().find(|part| part.is_write());
-                own.and_then(|part| part.name_of_write())
-            }
+            Body::Staged(staged) => staged.main_write()?.name_of_write(),
             Body::Schema(change) => Some(change.tag().to_owned()),
             Body::Copy(_) if self.view_dependencies.iter().any(|it| is_temporary(&it.schema)) => {
                 None

@@ -3,23 +3,26 @@
 //!
 //! Just before a statement runs, the session replaces these calls with their values, and resolves
 //! sequence names that are looked up at run time. The executor thus needs no session state.
-//! Arguments that depend on rows are refused; no known client uses them.
+//! If that would change the result, the binder has made the call a statement of its own (`SessionUse`).
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
 use phantom_query::bound::{Expr, ExprKind, Query};
-use phantom_query::catalog::NEXTVAL;
+use phantom_query::catalog::{NEXTVAL, SETVAL};
 use phantom_query::scalar::{NoColumns, Scope};
 use phantom_types::catalog::{EXPORT_SNAPSHOT, IMPORT_SNAPSHOT, SET_LIMIT};
 use phantom_types::{Datum, EvalContext, NO_TYPMOD, TypeId};
 
 use crate::needs::{self, Need};
+use crate::statement::internal_requests::is_internal_request;
 use crate::statement::{Body, Planned, Prepared};
 
 /// The OIDs of `current_setting` and `set_config`, and of the other calls that read or change the
 /// session's state.
 const CALLS: [u32; 7] = [2077, 3294, SET_CONFIG, SET_LIMIT, RAW, EXPORT_SNAPSHOT, IMPORT_SNAPSHOT];
 const SET_CONFIG: u32 = 2078;
+pub(super) const CURRENT_SETTING: [u32; 2] = [2077, 3294];
+const NOTIFY: u32 = 3036;
 /// The OID of the call that returns a setting as `pg_settings` shows it.
 pub const RAW: u32 = 9063;
 /// The OIDs of calls about the session: `pg_backend_pid()`, `pg_conf_load_time()`,
@@ -94,6 +97,35 @@ pub enum SessionRequest<'a> {
     },
 }
 
+/// The way in which a built-in function uses its session.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SessionUse {
+    /// It reads a setting.
+    ReadSetting,
+    /// It changes a setting.
+    SetSetting,
+    /// It draws from a sequence, or returns the value that was drawn last.
+    Sequence,
+    /// It is an internal request, such as an advisory lock.
+    Request,
+    /// The executor reports its effect when the statement ends: `setval` and `pg_notify`.
+    Reported,
+}
+
+impl SessionUse {
+    /// The use that an expression itself makes, apart from its operands.
+    pub fn of(expr: &Expr) -> Option<Self> {
+        let ExprKind::Call(oid, _) = expr.kind else { return None };
+        match oid {
+            SET_CONFIG | SET_LIMIT => Some(Self::SetSetting),
+            NEXTVAL | CURRVAL | LASTVAL => Some(Self::Sequence),
+            _ if CURRENT_SETTING.contains(&oid) => Some(Self::ReadSetting),
+            _ if oid == NOTIFY || SETVAL.contains(&oid) => Some(Self::Reported),
+            _ => is_internal_request(expr).then_some(Self::Request),
+        }
+    }
+}
+
 /// Whether an expression is a call that depends on the session.
 pub fn is_asked(expr: &Expr) -> bool {
     let ExprKind::Call(oid, arguments) = &expr.kind else { return false };
@@ -128,6 +160,8 @@ struct CallResolver<'a> {
     values: Scope<'a>,
     eval: &'a EvalContext,
     failed: Option<Error>,
+    /// Whether an unknown setting fails the statement even without rows. PostgreSQL reads those of WHERE while planning.
+    is_in_filter: bool,
 }
 
 impl Prepared {
@@ -149,19 +183,19 @@ impl Prepared {
     ) -> Result<Self> {
         let Body::Query(planned) = &self.body else { return Ok(self.clone()) };
 
-        let mut asked =
-            CallResolver { session, values: Scope::new(parameters, eval), eval, failed: None };
+        let mut asked = CallResolver {
+            session,
+            values: Scope::new(parameters, eval),
+            eval,
+            failed: None,
+            is_in_filter: false,
+        };
         if let Some(shared) = &planned.shared
             && parameters.len() == planned.query.parameters.len()
+            && let Ok(values) =
+                shared.calls.iter().map(|call| asked.value_of(call)).collect::<Result<Vec<_>>>()
         {
-            let mut all = parameters.to_vec();
-            for call in &shared.calls {
-                let ExprKind::Call(oid, arguments) = &call.kind else {
-                    unreachable!("the expression is a call")
-                };
-                all.push(asked.value(*oid, arguments)?);
-            }
-            *parameters = all.into();
+            *parameters = parameters.iter().cloned().chain(values).collect();
             return Ok(Self { body: Body::Query(Arc::clone(&shared.planned)), ..self.clone() });
         }
         let mut query = Query::clone(&planned.query);
@@ -176,6 +210,9 @@ impl Prepared {
 
 impl CallResolver<'_> {
     fn answer_query(&mut self, query: &mut Query) {
+        self.is_in_filter = true;
+        query.filter.iter_mut().for_each(|filter| self.answer(filter));
+        self.is_in_filter = false;
         query.for_each_expr_mut(&mut |expr| self.answer(expr));
         query.for_each_query_mut(&mut |inside| self.answer_query(inside));
     }
@@ -186,9 +223,7 @@ impl CallResolver<'_> {
             return;
         }
         let ExprKind::Call(oid, arguments) = &expr.kind else { return };
-        if *oid == SET_CONFIG && arguments.iter().any(reads_rows) {
-            return; // It is refused as soon as there is a row.
-        }
+
         let answered = match *oid {
             oid if fact(oid).is_some() => self.fact(fact(oid), expr.ty),
             NEXTVAL | CURRVAL | LASTVAL => self.of_sequence(*oid, arguments),
@@ -197,6 +232,17 @@ impl CallResolver<'_> {
         };
         match answered {
             Ok(answered) => *expr = answered,
+            Err(error)
+                if CURRENT_SETTING.contains(oid)
+                    && error.sqlstate == sqlstate::UNDEFINED_OBJECT
+                    && !self.is_in_filter =>
+            {
+                *expr = Expr::null(expr.ty).only_if(Expr::truth(false).or_fail(
+                    error.sqlstate,
+                    &error.message,
+                    None,
+                ));
+            }
             Err(error) => self.failed = Some(error),
         }
     }
@@ -258,6 +304,13 @@ impl CallResolver<'_> {
             ));
         }
         arguments.iter().map(|argument| self.values.value(argument, &NoColumns)).collect()
+    }
+
+    fn value_of(&mut self, call: &Expr) -> Result<Datum> {
+        let ExprKind::Call(oid, arguments) = &call.kind else {
+            unreachable!("the expression is a call")
+        };
+        self.value(*oid, arguments)
     }
 
     fn value(&mut self, oid: u32, arguments: &[Expr]) -> Result<Datum> {

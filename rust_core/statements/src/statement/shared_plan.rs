@@ -9,9 +9,7 @@ use phantom_query::catalog::Table;
 use phantom_types::TypeId;
 
 use super::Planned;
-
-/// The OIDs of `current_setting`.
-const CURRENT_SETTING: [u32; 2] = [2077, 3294];
+use super::session_calls::CURRENT_SETTING;
 
 /// A query with policies that takes settings as further parameters.
 #[derive(Clone, Debug)]

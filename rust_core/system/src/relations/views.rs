@@ -56,6 +56,7 @@ pub(super) fn rows(
         let batch = match fragment.step(&NoStorage, StepBudget::WORKER)? {
             Step::Batch(batch) => batch,
             Step::Yield => continue,
+            Step::Paused(_) => unreachable!("a system view calls no routine"),
             Step::Done(_) => return Ok(rows.into()),
         };
         for row in 0..batch.rows() {

@@ -219,6 +219,8 @@ pub enum FlowEvent {
     Fenced(Vec<(GroupId, LogIndex)>),
     /// The result of a job that spans groups and leaves its transaction open.
     Spanned(Box<SpanResult>),
+    /// A job waits for these calls, which must see the writes that it has made since its last pause.
+    Paused(phantom_exec::CallRequest, Box<SpanResult>),
     /// The result of a step of a bulk load.
     Loaded(Box<Loaded>),
     /// A snapshot of all groups.

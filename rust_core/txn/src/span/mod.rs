@@ -130,10 +130,28 @@ impl Query {
         written.map(|it| (Arc::clone(&it.overlay), Arc::clone(&it.intents))).unwrap_or_default()
     }
 
+    /// The number of its transaction's log entries with intents.
+    fn intent_count(&self) -> usize {
+        self.caller
+            .transaction
+            .iter()
+            .flat_map(|it| it.groups.values())
+            .map(|it| it.intents.len())
+            .sum()
+    }
+
     /// The bytes of all rows that its transaction holds on this node.
     fn written_bytes(&self) -> usize {
         self.caller.transaction.as_ref().map_or(0, gateway::Transaction::size_bytes)
     }
+}
+
+/// The end of a query's pause.
+pub struct Resumption {
+    /// The results of its calls.
+    pub results: phantom_exec::CallResults,
+    /// For a query that writes or locks beside calls with effects: its session's present state, and its own view.
+    pub transaction: Option<(Caller, ViewWrites)>,
 }
 
 /// A job.
@@ -380,6 +398,7 @@ enum Event {
     Loaded(Result<load::TaskOutput>),
     Backfilled(backfill::TaskOutput),
     Credit(usize),
+    Served(Box<Resumption>),
     Task(TaskEvent),
     Failed(Error),
 }
@@ -396,6 +415,9 @@ impl Kind {
             }
             (Self::Statement(it), Event::Stepped(stepped)) => {
                 return it.stepped(stepped, flows).or_else(|error| it.on_error(error, flows));
+            }
+            (Self::Statement(it), Event::Served(resumption)) => {
+                return it.served(*resumption, flows);
             }
             (Self::Statement(it), Event::Credit(bytes)) => it.add_credit(bytes, flows),
             (Self::Statement(it), Event::Task(event)) => return it.on_task(event, flows),
@@ -535,6 +557,13 @@ impl Spans {
         if let Some(id) = self.by_owner.get(&owner) {
             self.events.push_back((*id, Event::Credit(bytes)));
         }
+    }
+
+    /// Continues an owner's paused query. Returns false if there is none.
+    pub fn resume(&mut self, owner: Owner, resumption: Resumption) -> bool {
+        let id = self.by_owner.get(&owner);
+        self.events.extend(id.map(|id| (*id, Event::Served(Box::new(resumption)))));
+        id.is_some()
     }
 
     /// Ends an owner's job, if it has one. The owner receives no further results.

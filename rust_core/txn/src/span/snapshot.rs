@@ -7,6 +7,7 @@
 //! 3. Once the local replicas have applied those indexes, they are read. A shard without a usable
 //!    replica here is read from its leader.
 
+use phantom_base::panics::contain;
 use phantom_base::sync::Arc;
 use phantom_base::{
     Error, GroupId, LogIndex, Map, Nanos, Result, Set, Timestamp, mutant, sqlstate,
@@ -15,9 +16,10 @@ use phantom_mvcc::key::{RelationId, group_of_set, set_of_group};
 use phantom_mvcc::{Mode, Reader, View};
 use phantom_query::bound::{Command, WaitPolicy};
 use phantom_query::catalog::{NO_COLOCATION, Table};
+use phantom_query::scalar::Scope;
 use phantom_replication::entry::BoundTable;
 use phantom_replication::features::{KEY_LISTS, MEMBERS};
-use phantom_sql::statement::Planned;
+use phantom_types::{EvalContext, Meter};
 
 use super::fragments::{Bundles, TaskEvent};
 use super::remote::{Fetcher, Pages, RemoteStorage};
@@ -77,7 +79,7 @@ impl Fences {
         let mut plain = Vec::new();
         let is_serializable = query.level() == Level::Serializable;
         for group in groups_of(query) {
-            let mut fence = fence_of(&query.planned, set_of_group(group), fences.at);
+            let mut fence = fence_of(query, set_of_group(group), fences.at);
             // A serializable transaction's commit checks that these tables are unchanged.
             let notes_tables =
                 is_serializable && flows.context.cluster.common_features() & MEMBERS != 0;
@@ -203,7 +205,7 @@ impl Fences {
     }
 
     /// Opens the groups: at the transaction's snapshot if `snapshot` names one, with the newest rows beside it
-    /// for a write. Also returns the check that a worker must run first.
+    /// for a write. Also returns the check that a worker must run first. `fetcher` is that of the scans that are open already.
     ///
     /// # Errors
     /// A stale schema, or `40001` if the versions were collected while this node was paused.
@@ -211,9 +213,9 @@ impl Fences {
         &self,
         query: &Query,
         snapshot: Option<Timestamp>,
+        mut fetcher: Option<Arc<Fetcher>>,
         context: &Context<'_>,
     ) -> Result<(ShardedStorage, Option<(StorageCheck, Reader)>)> {
-        let mut fetcher = None;
         let mut open = |written| self.open_sets(query, snapshot, written, &mut fetcher, context);
         let current = open(query.caller.transaction.as_ref().map(|it| &it.groups))?;
         let earlier = query.view.as_ref().map(|view| open(Some(&view.groups))).transpose()?;
@@ -337,13 +339,29 @@ pub fn behind(group: GroupId) -> Error {
         .with_hint("Nothing was done. Use another node, or see `phantomdb status`.")
 }
 
-fn fence_of(planned: &Planned, set: u32, at: Timestamp) -> Fence {
+/// The keys to which the filter confines the only table of a query that pauses. Without its calls, a leader would
+/// run it, and a serializable transaction would conflict only with writes of these keys.
+fn confined_keys(query: &Query) -> Option<KeyRange> {
+    let prefixes = query.planned.prefixes.as_ref().filter(|_| query.planned.query.pauses())?;
+    let eval = EvalContext { meter: Meter::brief(), ..query.eval.clone() };
+    contain("computation of keys", || Ok(prefixes.range(&Scope::new(&query.parameters, &eval))))
+        .ok()?
+}
+
+fn fence_of(query: &Query, set: u32, at: Timestamp) -> Fence {
+    let planned = &query.planned;
     let range = |relation: RelationId| (relation.prefix().to_vec(), relation.end().to_vec());
     let rows_of = |table: &Arc<Table>| {
         let is_here = table.colocation != NO_COLOCATION && table.reads_set(set);
         is_here.then(|| range(RelationId { set, number: table.storage_id }))
     };
     let mut reads: Set<KeyRange> = planned.tables.iter().filter_map(rows_of).collect();
+    if let (Some((start, end)), Some(table)) = (confined_keys(query), planned.tables.first()) {
+        let relation = RelationId { set, number: table.storage_id };
+        if reads.remove(&range(relation)) {
+            reads.insert((relation.key(&start), relation.key(&end)));
+        }
+    }
     // A commit may have only such an index entry here, and its row in another shard.
     for table in planned.tables.iter().filter(|table| table.sets().contains(&set)) {
         let global = table.indexes.iter().filter(|index| index.is_global(table));

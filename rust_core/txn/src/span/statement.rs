@@ -14,13 +14,17 @@
 //!   releases them and runs again.
 //! - At the timestamp of a statement's view, a changed row ends the job. The locks stay, and the session
 //!   renews the view.
+//! - A run may pause for its session's calls. If those have effects, each pause first moves the run's writes into the
+//!   transaction, and only the session can then start the statement again. Its foreign keys get a run of their own.
 
 use phantom_base::sync::{Arc, AtomicBool, Ordering};
-use phantom_base::{Error, GroupId, Map, Result, Timestamp, mark, sqlstate};
+use phantom_base::{Error, GroupId, Map, Result, Set, Timestamp, mark, sqlstate};
 use phantom_exec::{
-    Finished, FragmentInput, LockedRow, RowWrite, Seen, Storage, concurrent_update,
+    CallRequest, ChangedRow, Finished, FragmentInput, LockedRow, Pause, RowWrite, Seen, Storage,
+    concurrent_update,
 };
 use phantom_mvcc::Mode;
+use phantom_mvcc::key::group_of_set;
 use phantom_query::bound::Command;
 use phantom_query::catalog::NO_COLOCATION;
 use phantom_replication::features::TABLE_QUEUES;
@@ -31,7 +35,7 @@ use super::parents::lock_proxies;
 use super::snapshot::{Fences, check_schemas, groups_of};
 use super::storage::ShardedStorage;
 use super::writes::{Applying, empty, split};
-use super::{Flows, Query, TableLocking, Wait};
+use super::{Flows, Query, Resumption, TableLocking, Wait};
 use crate::gateway::{Delivery, FlowEvent, SpanResult};
 use crate::leader::work::{
     Apply, ApplyAction, FlowId, Level, Rows, ShardReply, ShardWork, UncommittedResult, Verdict,
@@ -59,6 +63,8 @@ enum Stage {
     Credit,
     /// Waiting for the leaders to accept writes. Holds the run's result if these are its last writes.
     Applying(Applying, ApplyAction, Option<Finished>),
+    /// Waiting for the session's calls.
+    Paused,
     /// Waiting for the locks of distributed tables.
     Locking(TableLocking),
     /// Returning unused sequence values to their leader.
@@ -80,8 +86,19 @@ struct Run {
     has_intents: bool,
     /// Whether its timestamp has come from a clock round, and the leaders have not confirmed it.
     has_round: bool,
+    /// The fences of a run that may have to open its storage again.
+    fences: Option<Fences>,
+    /// The calls that follow the writes in flight.
+    request: Option<CallRequest>,
     /// The memory of the writes in flight.
     writing: Share,
+}
+
+/// The outcome of a run with effects, while further runs enforce its foreign keys.
+struct UncheckedRun {
+    changes: Arc<[ChangedRow]>,
+    finished: Finished,
+    held: Vec<Delivery>,
 }
 
 /// The state of a statement that spans groups and executes on this node.
@@ -109,6 +126,9 @@ pub struct Statement {
     /// Bytes of rows that may still be sent.
     credit: i64,
     has_sent_rows: bool,
+    /// Whether the session has taken writes or made calls that a new run would repeat.
+    has_effects: bool,
+    unchecked: Option<Box<UncheckedRun>>,
     is_cancelled: Arc<AtomicBool>,
 }
 
@@ -137,6 +157,8 @@ impl Statement {
             first_flows: (first_flow, first_flow),
             credit: CREDIT_BYTES,
             has_sent_rows: false,
+            has_effects: false,
+            unchecked: None,
             is_cancelled: Arc::default(),
         }
     }
@@ -164,6 +186,10 @@ impl Statement {
 
     fn begin_run(&mut self, flows: &mut Flows<'_, '_>) -> Result<()> {
         self.run = Run::default();
+        if self.has_effects {
+            flows.end(FlowEvent::Failed(concurrent_update()));
+            return Ok(());
+        }
         if self.is_unfenced {
             self.stage = Stage::Fences(Fences::none(flows.context));
         } else if let Some(fences) = Fences::of_gateway(&self.query, flows.context) {
@@ -196,7 +222,7 @@ impl Statement {
         }
         let tables = &self.query.planned.tables;
         let closed = fences.closed_groups(tables);
-        if !closed.is_empty() {
+        if !closed.is_empty() && !self.has_effects {
             // The statement must see the commit of the transaction that holds the table.
             let applies =
                 closed.into_iter().map(|group| (group, empty(tables, group, ApplyAction::Hold)));
@@ -215,13 +241,13 @@ impl Statement {
         let Stage::Fences(fences) = std::mem::replace(&mut self.stage, Stage::Working) else {
             unreachable!("matched above")
         };
-        self.open(&fences, keys, flows)
+        if self.has_effects { self.reopen(fences, flows) } else { self.open(fences, keys, flows) }
     }
 
     /// Opens the snapshot and gives the run to a worker.
     fn open(
         &mut self,
-        fences: &Fences,
+        fences: Fences,
         hidden_keys: Vec<[u8; 12]>,
         flows: &mut Flows<'_, '_>,
     ) -> Result<()> {
@@ -232,7 +258,9 @@ impl Statement {
         let snapshot = self.query.read_ts().filter(|_| !self.is_unfenced);
         let read_ts = snapshot.unwrap_or(fences.at());
         let indexes = fences.indexes();
-        let (storage, check) = fences.open(&self.query, snapshot, flows.context)?;
+        let (storage, check) = fences.open(&self.query, snapshot, None, flows.context)?;
+        let is_incremental = planned.query.pauses_for_effects() && self.unchecked.is_none();
+        self.run.fences = is_incremental.then_some(fences);
         let clock_ms = flows.context.cluster.clock_now().ms();
         let node = &mut *flows.context.node;
         let draws = VolatileState::of(&mut node.random)
@@ -257,16 +285,115 @@ impl Statement {
         let storage = Arc::new(storage);
         self.run.storage = Some(Arc::clone(&storage));
         let cancelled = Arc::clone(&self.is_cancelled);
-        let part_bytes = node.intents_from_bytes;
+
+        // An incremental run limits its writes by pausing.
+        let part_bytes = if is_incremental { usize::MAX } else { node.intents_from_bytes };
         let mut rows: Arc<dyn Storage> = storage.clone();
         if let Some(pushdown) = &self.query.pushdown {
             let (gather, gathered) =
                 Gather::start((&self.query, pushdown), &input, (&storage, read_ts, indexes), flows);
             (self.run.gather, rows) = (Some(Box::new(gather)), gathered);
         }
-        let running = Running::spanning(input, rows, check, part_bytes, cancelled, flows.ticket());
+        let mut running =
+            Running::spanning(input, rows, check, part_bytes, cancelled, flows.ticket());
+        running.unchecked = self.unchecked.as_ref().map(|it| Arc::clone(&it.changes));
         flows.work(running, &storage);
         Ok(())
+    }
+
+    /// Sends the writes and locks of a pause to their leaders, and then its calls to the session.
+    fn pause(
+        &mut self,
+        Pause { request, writes, locks }: Pause,
+        flows: &mut Flows<'_, '_>,
+    ) -> Result<()> {
+        self.check_snapshot(&writes)?;
+        let then = self.action_for(&writes, flows);
+        let mut applies = self.split((&writes, &locks), (then, true), flows);
+
+        // The schema must not change once a call has had an effect. A lock in one of a table's groups prevents that.
+        let planned = &self.query.planned;
+        if applies.is_empty() && !self.has_effects && planned.query.pauses_for_effects() {
+            let groups: Set<_> = planned
+                .written_tables()
+                .filter_map(|it| it.read_sets().next())
+                .map(group_of_set)
+                .collect();
+            let lock =
+                |group| (group, Apply { needs_locks: true, ..empty(&planned.tables, group, then) });
+            applies.extend(groups.into_iter().map(lock));
+        }
+
+        if applies.is_empty() {
+            self.report_pause(request, flows);
+        } else {
+            self.run.request = Some(request);
+            self.reserve(&applies, flows)?;
+            self.apply(applies, then, None, flows);
+        }
+        Ok(())
+    }
+
+    fn report_pause(&mut self, request: CallRequest, flows: &mut Flows<'_, '_>) {
+        let mut kept = Vec::new();
+        if self.query.planned.query.pauses_for_effects() {
+            kept.append(&mut self.grants);
+            kept.append(&mut self.run.kept);
+            self.has_effects = true;
+            self.has_former_locks = false;
+            self.run.has_intents = false;
+        }
+        self.stage = Stage::Paused;
+        flows.notify(FlowEvent::Paused(request, Box::new(SpanResult { count: 0, kept })));
+    }
+
+    /// Continues after the session has made the calls of a pause.
+    pub fn served(&mut self, resumption: Resumption, flows: &mut Flows<'_, '_>) -> Result<()> {
+        self.run.parked.as_mut().expect("a paused run is parked").resume(resumption.results);
+        let Some((caller, view)) = resumption.transaction else {
+            return self.send_rows(Vec::new(), flows);
+        };
+        let intents = self.query.intent_count();
+        flows.job.caller = caller.clone();
+        self.query.caller = caller;
+        self.query.view = Some(view);
+
+        // The replicas may not have applied the new intents yet.
+        if let Some(fences) =
+            self.run.fences.take().filter(|_| self.query.intent_count() == intents)
+        {
+            return self.reopen(fences, flows);
+        }
+        self.stage = Stage::Fences(Fences::send(&self.query, flows));
+        self.resume(flows)
+    }
+
+    /// Continues a paused run over the transaction's present writes. Its scans stay at the statement's view.
+    fn reopen(&mut self, fences: Fences, flows: &mut Flows<'_, '_>) -> Result<()> {
+        let fetcher = self.run.storage.as_ref().and_then(|it| it.fetcher.clone());
+        let storage =
+            Arc::new(fences.open(&self.query, self.query.read_ts(), fetcher, flows.context)?.0);
+        self.run.parked.as_mut().expect("a paused run is parked").set_storage(storage.clone());
+        self.run.storage = Some(storage);
+        self.run.fences = Some(fences);
+        self.send_rows(Vec::new(), flows)
+    }
+
+    /// Starts the run that enforces foreign keys. Like a statement of its own, it sees all rows and can be repeated.
+    fn enforce_keys(&mut self, mut finished: Finished, flows: &mut Flows<'_, '_>) -> Result<()> {
+        let changes = std::mem::take(&mut finished.unchecked).into();
+        let held = std::mem::take(&mut self.run.held);
+        self.unchecked = Some(Box::new(UncheckedRun { changes, finished, held }));
+        self.has_effects = false;
+        self.first_flows.1 = flows.next_flow();
+        self.query.view = None;
+        if let Some(transaction) =
+            self.query.caller.transaction.as_mut().filter(|it| it.level == Level::ReadCommitted)
+        {
+            transaction.read_ts = None;
+        }
+        flows.job.caller = self.query.caller.clone();
+        self.begin_run(flows)
     }
 
     /// Handles the completion of one of the statement's flows.
@@ -342,6 +469,10 @@ impl Statement {
                 self.reserve(&applies, flows)?;
                 self.apply(applies, ApplyAction::WriteIntents, None, flows);
                 Ok(())
+            }
+            Ok(Progress::Paused(pause)) => {
+                self.run.parked = Some(stepped.running);
+                self.pause(pause, flows)
             }
             Ok(Progress::Run(_)) => unreachable!("only leaders run builds"),
             Ok(Progress::Done(finished)) => {
@@ -464,6 +595,9 @@ impl Statement {
 
     /// The executor has finished: sends the remaining writes and locks.
     fn computed(&mut self, mut finished: Finished, flows: &mut Flows<'_, '_>) -> Result<()> {
+        if !finished.unchecked.is_empty() {
+            return self.enforce_keys(finished, flows);
+        }
         let planned = Arc::clone(&self.query.planned);
         if let Command::Insert(insert) = &planned.query.command
             && self.is_unfenced
@@ -487,13 +621,7 @@ impl Statement {
                 return Ok(());
             }
         }
-        let bytes = writes.iter().map(RowWrite::size_bytes).sum::<usize>();
-        let is_large = self.query.written_bytes() + bytes > flows.context.node.intents_from_bytes;
-        let then = if is_large || self.run.has_intents {
-            ApplyAction::WriteIntents
-        } else {
-            ApplyAction::Keep
-        };
+        let then = self.action_for(&writes, flows);
         let applies = self.split((&writes, &locks), (then, finished.looked_for_children), flows);
         if applies.is_empty() {
             self.finish(finished, flows);
@@ -502,6 +630,13 @@ impl Statement {
             self.apply(applies, then, Some(finished), flows);
         }
         Ok(())
+    }
+
+    /// Whether writes stay in the transaction's buffer, or become intents.
+    fn action_for(&self, writes: &[RowWrite], flows: &Flows<'_, '_>) -> ApplyAction {
+        let bytes = writes.iter().map(RowWrite::size_bytes).sum::<usize>();
+        let is_large = self.query.written_bytes() + bytes > flows.context.node.intents_from_bytes;
+        if is_large || self.run.has_intents { ApplyAction::WriteIntents } else { ApplyAction::Keep }
     }
 
     /// Splits writes and locks by group, and adds the proxies of removed parents.
@@ -606,8 +741,11 @@ impl Statement {
                 self.finish(finished, flows);
                 Ok(())
             }
-            (Verdict::Applied, ApplyAction::WriteIntents, None) => {
-                self.next_step(flows);
+            (Verdict::Applied, ApplyAction::Keep | ApplyAction::WriteIntents, None) => {
+                match self.run.request.take() {
+                    Some(request) => self.report_pause(request, flows),
+                    None => self.next_step(flows),
+                }
                 Ok(())
             }
             (Verdict::Applied, ApplyAction::HoldTables, _) => self.on_tables_locked(flows),
@@ -673,8 +811,13 @@ impl Statement {
         self.stage = Stage::Returning(finished);
     }
 
-    fn end(&mut self, finished: Finished, flows: &mut Flows<'_, '_>) {
-        let run = std::mem::take(&mut self.run);
+    fn end(&mut self, mut finished: Finished, flows: &mut Flows<'_, '_>) {
+        let mut run = std::mem::take(&mut self.run);
+        if let Some(first) = self.unchecked.take() {
+            run.held = first.held;
+            finished.count = first.finished.count;
+            finished.side_effects = first.finished.side_effects.then(finished.side_effects);
+        }
         if let Some(gather) = &run.gather {
             gather.finish(flows.job.owner);
         }
@@ -698,7 +841,8 @@ fn is_plain_insert(query: &Query) -> bool {
     let bound = &query.planned.query;
     let Command::Insert(insert) = &bound.command else { return false };
     let has_conflict_clause = insert.skip_conflicts || insert.update.is_some();
-    let reads_rows = !bound.from.is_empty() || !bound.with.is_empty() || bound.is_nested();
+    let reads_rows =
+        !bound.from.is_empty() || !bound.with.is_empty() || bound.is_nested() || bound.pauses();
     let needs_snapshot = has_conflict_clause && query.read_ts().is_some();
     // A session's advisory locks are checked by a fence.
     !reads_rows && !needs_snapshot && bound.analysis.is_none() && query.caller.held.is_none()

@@ -42,7 +42,7 @@ pub struct ShardedStorage {
     /// See `Storage::newest`.
     newest: Option<Box<Self>>,
     /// Present if any set is remote.
-    fetcher: Option<Arc<Fetcher>>,
+    pub(super) fetcher: Option<Arc<Fetcher>>,
     /// See `SinceView` for these three.
     current: Option<Box<Self>>,
     written_by_routines: Set<u32>,

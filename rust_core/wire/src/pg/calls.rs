@@ -264,6 +264,7 @@ impl PgSession {
                     None => Input::Ran(rows, std::mem::take(&mut self.calls.events)),
                 }
             }
+            Outcome::Paused(query) => Input::Paused(std::mem::take(&mut call.rows), query),
             Outcome::Done { .. } => Input::Go,
             Outcome::Bound(bound) => Input::Bound(bound),
             Outcome::Prepared(statement, _) => Input::Bound(Bound::Statement(statement)),
@@ -306,7 +307,10 @@ impl PgSession {
             catalog_version: self.catalog_version,
         };
         let action = call.machine.resume(input, &mut host, &mut self.calls.cache);
-        call.view = if let Action::Run { view, .. } = action { view } else { ViewUse::Independent };
+        call.view = match action {
+            Action::Run { view, .. } | Action::Resume { view, .. } => view,
+            _ => ViewUse::Independent,
+        };
 
         // Perform the action at which it stopped.
         match action {
@@ -317,6 +321,10 @@ impl PgSession {
                 if let Err(error) = self.run_nested(statement, parameters, rows_max) {
                     self.answer_later(Outcome::Failed(error), Activity::Calling);
                 }
+            }
+            Action::Resume { query, results, .. } => {
+                call.rows_max = usize::MAX;
+                self.ask(Request::Resume(query, results), Activity::Calling);
             }
             Action::EndTransaction { commits, chain } => self.end_in_procedure(commits, chain),
             Action::Yield => {

@@ -2,7 +2,8 @@
 
 use phantom_base::Error;
 use phantom_base::sync::Arc;
-use phantom_exec::Chunk;
+use phantom_exec::{CallResults, Chunk};
+use phantom_routines::PausedQuery;
 use phantom_sql::routine::{Binding, Bound};
 use phantom_sql::schema::Exemptions;
 use phantom_sql::statement::Prepared;
@@ -52,6 +53,8 @@ pub enum Request {
         /// Whether to write the rows of the previous step.
         writes: bool,
     },
+    /// Continue the paused query with this number; answered like `Run`.
+    Resume(u64, CallResults),
     /// Fetch more rows of the running statement; answered like `Run`.
     More,
     /// Commit the session's transaction; answered with `Outcome::Done`. The transaction ends even
@@ -68,6 +71,8 @@ pub enum Request {
     },
     /// Abort the running statement.
     Stop,
+    /// Abort the paused query with this number.
+    Abandon(u64),
     /// Roll back the session's transaction.
     Rollback,
     /// Create a savepoint, starting the transaction if necessary.
@@ -130,6 +135,8 @@ pub enum Outcome {
     Login(Box<Login>),
     /// Rows of the statement that runs; there may be more.
     Rows(Batch),
+    /// The query waits for calls. The session may run other statements until it resumes or abandons this one.
+    Paused(PausedQuery),
     /// The statement succeeded.
     Done {
         /// Rows returned by a SELECT, else rows written.

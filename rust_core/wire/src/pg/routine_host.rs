@@ -62,6 +62,10 @@ impl Host for RoutineHost<'_> {
         savepoints.release(at);
     }
 
+    fn abandon(&mut self, query: u64) {
+        self.savepoints.requests.send(Request::Abandon(query));
+    }
+
     fn enter(&mut self, definer: Option<&str>, clauses: &[(String, String)]) -> Result<Replaced> {
         let Savepoints { transaction, settings, .. } = &mut self.savepoints;
         transaction.save_settings(settings);

@@ -6,11 +6,12 @@ use phantom_base::sync::Arc;
 use phantom_query::bound::Query;
 use phantom_types::catalog::SetProcedure;
 use phantom_types::functions::sets;
-use phantom_types::{BATCH_ROWS, Batch, Column, Datum, TypeId};
+use phantom_types::{BATCH_ROWS, Batch, Column, Datum, EvalContext, TypeId};
 
 use crate::build::{Builder, Inputs};
 use crate::memory::{Memory, Reservation};
 use crate::operator::{Operator, Progress, StepContext};
+use crate::pause::{CallQueue, PendingCalls};
 use crate::program::{Program, Source, narrow};
 use crate::row_store::RowStore;
 
@@ -24,9 +25,16 @@ pub(crate) enum LateralSource {
     Query { query: Box<Query>, inputs: Inputs, outer: Vec<Program>, exported: Vec<Source> },
 }
 
+/// A function that returns rows.
+pub(crate) enum SetFunction {
+    BuiltIn(&'static SetProcedure),
+    /// The session's call with this number.
+    Session(CallQueue, u32),
+}
+
 /// A call of a function that returns rows.
 pub(crate) struct LateralCall {
-    pub procedure: &'static SetProcedure,
+    pub function: SetFunction,
     /// The arguments, over the input's columns.
     pub arguments: Vec<Program>,
     pub types: Vec<TypeId>,
@@ -125,18 +133,27 @@ impl LateralJoin {
         match &self.parts.maker {
             LateralSource::Calls { of, counted } => {
                 let mut calls = Vec::with_capacity(of.len());
+                let mut pending = Vec::new();
                 for call in of {
                     let values: Vec<Datum> = values.by_ref().take(call.arguments.len()).collect();
-                    let is_empty = call.procedure.strict && values.iter().any(Datum::is_null);
-                    let rows = if is_empty {
-                        None
-                    } else {
-                        Some((call.procedure.function)(&call.types, &values, cx.eval)?)
+                    let rows = match &call.function {
+                        SetFunction::BuiltIn(it)
+                            if it.strict && values.iter().any(Datum::is_null) =>
+                        {
+                            None
+                        }
+                        SetFunction::BuiltIn(it) => {
+                            Some((it.function)(&call.types, &values, cx.eval)?)
+                        }
+                        SetFunction::Session(queue, number) => {
+                            pending.push((calls.len(), queue.post(*number, vec![values])));
+                            None
+                        }
                     };
                     calls.push((rows, call.types.clone()));
                 }
                 let held = Reservation::new("A function in FROM");
-                Ok(Box::new(CallRows { calls, counted: counted.then_some(0), held }))
+                Ok(Box::new(CallRows { calls, pending, counted: counted.then_some(0), held }))
             }
             LateralSource::Query { query, inputs, exported, .. } => {
                 let inputs = inputs.with_row(&left.arguments, left.row);
@@ -238,6 +255,8 @@ type FunctionRows = (Option<Box<dyn sets::Rows>>, Vec<TypeId>);
 /// The rows of functions side by side, until all have ended.
 struct CallRows {
     calls: Vec<FunctionRows>,
+    /// The session's calls that have not returned, each with its position in `calls`.
+    pending: Vec<(usize, PendingCalls)>,
     /// The number of rows so far, for WITH ORDINALITY.
     counted: Option<i64>,
     held: Reservation,
@@ -245,6 +264,15 @@ struct CallRows {
 
 impl Operator for CallRows {
     fn step(&mut self, cx: &mut StepContext<'_>) -> Result<Progress> {
+        while let Some((at, pending)) = self.pending.last() {
+            let Some(results) = pending.poll(cx) else { return Ok(Progress::Yield) };
+            let (rows, types) = self.calls.get_mut(*at).expect("a pending call has a position");
+            let mut batch = Batch::with_types(types);
+            results.iter().flatten().for_each(|row| batch.push_row(row));
+            *rows = Some(Box::new(ReturnedRows { batch, next: 0 }));
+            self.pending.pop();
+        }
+
         let waiting = self.calls.iter().flat_map(|(rows, _)| rows).map(|rows| rows.size_bytes());
         cx.memory.resize(&mut self.held, waiting.sum())?;
         let most = cx.take(BATCH_ROWS);
@@ -292,5 +320,24 @@ impl Operator for CallRows {
             columns.push(Column::from_datums(TypeId::INT8, &numbers));
         }
         Ok(Progress::Batch(Batch::new(columns, count)))
+    }
+}
+
+/// The rows that a session's call has returned.
+struct ReturnedRows {
+    batch: Batch,
+    next: usize,
+}
+
+impl sets::Rows for ReturnedRows {
+    fn next(&mut self, most: usize, _: &EvalContext) -> Result<Vec<Column>> {
+        let rows = self.next..self.batch.rows().min(self.next + most);
+        self.next = rows.end;
+        let columns = self.batch.columns().iter().filter(|_| !rows.is_empty());
+        Ok(columns.map(|column| column.slice(rows.clone())).collect())
+    }
+
+    fn size_bytes(&self) -> usize {
+        self.batch.size_bytes()
     }
 }

@@ -6,7 +6,7 @@ mod late;
 mod recursive;
 mod subquery;
 
-pub(super) use each::{LateralCall, LateralJoin, LateralParts, LateralSource};
+pub(super) use each::{LateralCall, LateralJoin, LateralParts, LateralSource, SetFunction};
 pub(super) use late::LateScan;
 pub(super) use recursive::{Recursive, RecursiveParts};
 pub(super) use subquery::{SubqueryColumn, SubqueryParts};

@@ -74,7 +74,7 @@ impl SubqueryColumn {
     pub fn new(parts: SubqueryParts) -> Self {
         Self {
             // An uncorrelated subquery has one value for the whole statement.
-            draws: !parts.outer.is_empty() && parts.query.draws(),
+            draws: !parts.outer.is_empty() && parts.query.is_volatile(),
             asking: None,
             run: None,
             memory: Memory::new(&parts.inputs.memory),
@@ -202,7 +202,7 @@ impl Run {
     fn take(&mut self, kind: SubqueryKind, batch: &Batch) -> Result<Option<Datum>> {
         let decides = match kind {
             SubqueryKind::Exists => return Ok(Some(Datum::Bool(true))),
-            SubqueryKind::Scalar => {
+            SubqueryKind::Scalar | SubqueryKind::Call(_) => {
                 if self.found.is_some() || batch.rows() > 1 {
                     let message = "more than one row returned by a subquery used as an expression";
                     return Err(Error::new(sqlstate::CARDINALITY_VIOLATION, message));
@@ -226,7 +226,7 @@ impl Run {
     /// The value of a subquery that has ended without a deciding row.
     fn end(&mut self, kind: SubqueryKind) -> Datum {
         let otherwise = match kind {
-            SubqueryKind::Scalar => Datum::Null,
+            SubqueryKind::Scalar | SubqueryKind::Call(_) => Datum::Null,
             SubqueryKind::Exists | SubqueryKind::Any => Datum::Bool(false),
             SubqueryKind::All => Datum::Bool(true),
         };

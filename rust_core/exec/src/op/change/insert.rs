@@ -6,14 +6,15 @@
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Result, Timestamp};
-use phantom_query::bound::{Checked, Command, Expr, Query};
+use phantom_query::bound::{Checked, Command, Expr, LockStrength, Query, WaitPolicy};
 use phantom_query::catalog::{Table, layout_of};
 use phantom_types::codec::row::RowLayout;
 use phantom_types::{BATCH_ROWS, Batch, Datum};
 
 use crate::check::{check_row, generate};
-use crate::entries::{EarlierWrites, Entry, EntryWrites, Holder, Indexes, names_no_row};
-use crate::errors::{changed_twice, duplicate_key};
+use crate::earlier::EarlierWrites;
+use crate::entries::{Entry, EntryWrites, Holder, Indexes, names_no_row};
+use crate::errors::{changed_by_routine, changed_twice, duplicate_key};
 use crate::events::event;
 use crate::key_table::KeyTable;
 use crate::keys::{key_of, updated_key};
@@ -22,7 +23,7 @@ use crate::op::derived::values;
 use crate::op::{LoadedRows, SubqueryValues};
 use crate::operator::{Operator, Progress, RowState, StepContext, TableKey, Writer};
 use crate::program::{Program, narrow};
-use crate::storage::{RowWrite, Seen, StoredRow};
+use crate::storage::{LockedRow, RowWrite, Seen, StoredRow};
 
 /// The source of the new rows.
 pub(crate) enum NewRows {
@@ -73,6 +74,7 @@ pub(crate) struct InsertParts {
     pub parameters: Arc<[Datum]>,
     pub generated: Vec<(u16, Expr)>,
     pub earlier: EarlierWrites,
+    pub locked: super::LockedRows,
     /// Whether changed rows are reported to the session.
     pub is_watched: bool,
     /// RETURNING, over all columns of the table in order.
@@ -175,6 +177,7 @@ impl InsertRows {
         for entry in entries {
             self.entries.arrive(entry, key.as_slice().into());
         }
+        self.parts.earlier.note_change(&table, None, Some((&values, &key)));
         self.write(key, &values, Seen::Nothing, cx)?;
         self.report(None, &values, cx)?;
         Ok(Some(values))
@@ -248,15 +251,23 @@ impl InsertRows {
         cx.memory.resize(&mut self.held, writes + self.keys.size_bytes())?;
         let table = self.parts.table.clone();
         self.writes.push(RowWrite { table, key, row: Some(row), seen });
+
+        if self.parts.earlier.is_incremental {
+            for write in self.take_writes() {
+                self.parts.earlier.add(write);
+            }
+            self.entries.hand_over();
+            // A routine may free or take these keys, so later rows must look them up.
+            self.keys = KeyTable::default();
+            self.vacated = KeyTable::default();
+        }
         Ok(())
     }
 
     /// The row that is to be changed instead of inserting one.
     fn held_row(&self, holder: &Holder, cx: &StepContext<'_>) -> Result<(Vec<u8>, StoredRow)> {
         let Holder::Stored(key) = holder else { return Err(changed_twice()) };
-        if self.keys.find(key).is_some()
-            || self.parts.earlier.has_row(&self.parts.table, key).is_some()
-        {
+        if self.keys.find(key).is_some() || self.parts.earlier.has_changed(&self.parts.table, key) {
             return Err(changed_twice());
         }
         let row = self.seen_row(key, cx)?;
@@ -287,6 +298,15 @@ impl InsertRows {
         let types = self.layout.types();
         let mut both = Batch::with_types(&[types, types].concat());
         both.push_row(&[old.as_slice(), excluded].concat());
+        if self.parts.earlier.is_incremental {
+            self.parts.locked.note(LockedRow {
+                table: self.parts.table.clone(),
+                key: key.as_slice().into(),
+                version: Some(stored.version),
+                strength: LockStrength::NoKeyUpdate,
+                taken: WaitPolicy::Wait,
+            });
+        }
         let conflict = Conflict { key, version: stored.version, old };
         let ConflictAction::Update { subqueries: Some(subqueries), .. } = &mut self.parts.taken
         else {
@@ -305,7 +325,16 @@ impl InsertRows {
             return Ok(None);
         };
         let Some(both) = subqueries.poll(cx)? else { return Ok(None) };
-        let conflict = self.conflict.take().expect("a conflict is pending");
+        let mut conflict = self.conflict.take().expect("a conflict is pending");
+        if both.rows() == 0 {
+            return Ok(None);
+        }
+        match cx.row_state(&self.parts.table, &conflict.key, conflict.version)? {
+            RowState::Unchanged(version) => conflict.version = version,
+            RowState::ChangedByStatement | RowState::ChangedByRoutine => {
+                return Err(changed_by_routine(false));
+            }
+        }
         self.update(conflict, &both, cx)
     }
 
@@ -339,6 +368,11 @@ impl InsertRows {
 
         // A changed key is written as a delete and an insert.
         self.entries.replace(&self.parts.table, (&old, &key), Some((&new, &new_key)), cx)?;
+        self.parts.earlier.note_change(
+            &self.parts.table,
+            Some((&old, &key)),
+            Some((&new, &new_key)),
+        );
         let mut seen = Seen::Version(version);
         if new_key != key {
             if !self.parts.table.referenced_by.is_empty() {

@@ -10,7 +10,6 @@ use phantom_query::bound::{RowLock, WaitPolicy};
 use phantom_query::catalog::Table;
 use phantom_types::{Batch, Datum};
 
-use crate::memory::Reservation;
 use crate::operator::{Operator, Progress, RowState, StepContext};
 use crate::storage::LockedRow;
 
@@ -30,6 +29,7 @@ struct LockSet {
 }
 
 /// Locates the rows of one locked table in a batch.
+#[derive(Clone)]
 pub(crate) struct LockedColumns {
     pub table: Arc<Table>,
     pub lock: RowLock,
@@ -67,14 +67,14 @@ impl LockedRows {
         self.0.lock().bytes
     }
 
-    /// Takes all rows, once the statement has finished.
+    /// Takes the rows that were recorded so far.
     pub fn take(&self) -> Vec<LockedRow> {
         std::mem::take(&mut *self.0.lock()).rows.into_values().collect()
     }
 }
 
 impl LockedColumns {
-    fn identity(&self, batch: &Batch, row: usize) -> Result<(Arc<[u8]>, Timestamp)> {
+    pub(super) fn identity(&self, batch: &Batch, row: usize) -> Result<(Arc<[u8]>, Timestamp)> {
         let version = batch.column(self.version).datum(row).as_i64();
         match (batch.column(self.key).datum(row), version) {
             (Datum::Bytes(key), Some(version)) => Ok((key, Timestamp(version.cast_unsigned()))),
@@ -189,40 +189,5 @@ impl Operator for LockRows {
         let mut columns = batch.into_columns();
         columns.truncate(self.width);
         Ok(Progress::Batch(Batch::new(columns, rows)))
-    }
-}
-
-/// Returns the rows of its input in batches of one. Below `LockRows` in a subquery, it keeps rows that
-/// the outer query never requests from being locked.
-pub(crate) struct RowByRow {
-    input: Box<dyn Operator>,
-    /// The current batch and its next row.
-    pending: Option<(Batch, usize)>,
-    held: Reservation,
-}
-
-impl RowByRow {
-    pub fn new(input: Box<dyn Operator>) -> Self {
-        Self { input, pending: None, held: Reservation::new("LockRows") }
-    }
-}
-
-impl Operator for RowByRow {
-    fn step(&mut self, cx: &mut StepContext<'_>) -> Result<Progress> {
-        let (batch, row) = match self.pending.take() {
-            Some(pending) => pending,
-            None => match self.input.step(cx)? {
-                Progress::Batch(batch) => {
-                    cx.memory.resize(&mut self.held, batch.size_bytes())?;
-                    (batch, 0)
-                }
-                other => return Ok(other),
-            },
-        };
-        let columns = batch.columns().iter().map(|column| column.slice(row..row + 1)).collect();
-        if row + 1 < batch.rows() {
-            self.pending = Some((batch, row + 1));
-        }
-        Ok(Progress::Batch(Batch::new(columns, 1)))
     }
 }

@@ -2,6 +2,7 @@
 //! the group's leader validates and applies.
 
 mod analyze;
+mod claim;
 mod enforce;
 mod insert;
 mod loaded;
@@ -13,11 +14,12 @@ mod returning;
 mod several;
 
 pub(crate) use analyze::Analyze;
+pub(crate) use claim::{ClaimRule, SkipChanged};
 pub(crate) use enforce::{Enforce, EnforceParts};
 pub(crate) use insert::{ConflictAction, InsertParts, InsertRows, NewRows};
 pub use loaded::{Chunk, ChunkRows};
 pub(crate) use loaded::{LoadedBatches, LoadedRows};
-pub(crate) use lock::{LockRows, LockedColumns, LockedRows, RowByRow, SkipLocked};
+pub(crate) use lock::{LockRows, LockedColumns, LockedRows, SkipLocked};
 pub(crate) use modify::{Change, Modify, ModifyParts};
 pub(crate) use partitioned::{
     PartitionWriter, PartitionedParts, PartitionedWrite, QueuedRows, RowQueue,

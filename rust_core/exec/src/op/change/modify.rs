@@ -14,13 +14,13 @@ use phantom_types::codec::row::RowLayout;
 use phantom_types::{Batch, Column, Datum};
 
 use crate::check::check_row;
-use crate::entries::{EarlierWrites, Entry, EntryWrites, Indexes};
+use crate::entries::{Entry, EntryWrites, Indexes};
 use crate::errors::duplicate_key;
 use crate::events::event;
 use crate::key_table::KeyTable;
 use crate::keys::updated_key;
 use crate::memory::Reservation;
-use crate::operator::{Operator, Progress, RowState, StepContext, TableKey, Writer};
+use crate::operator::{Operator, Progress, StepContext, TableKey, Writer};
 use crate::program::Program;
 use crate::storage::{RowWrite, Seen};
 
@@ -70,11 +70,10 @@ pub(crate) struct ModifyParts {
     pub change: Change,
     /// The generated columns that change (0-based), over the input with the new row.
     pub generated: Vec<(usize, Program)>,
-    pub earlier: EarlierWrites,
+    pub rule: super::ClaimRule,
     /// Whether changed rows are reported to the session.
     pub is_watched: bool,
-    /// Whether it is an action of MERGE, for which a second partner of a row is an error.
-    pub is_merge: bool,
+
     /// Receives the rows that leave this partition. Without it, they are errors.
     pub leaving: Option<super::RowQueue>,
     /// The CHECK constraints.
@@ -97,6 +96,8 @@ pub(crate) struct Modify {
     count: u64,
     writes: Map<Arc<[u8]>, RowChange>,
     moved: Vec<MovedRow>,
+    /// In an incremental statement: the row that another partition is inserting.
+    leaving_row: Option<Batch>,
     /// The old keys of moved rows, by their new keys. Only kept if other tables reference this one.
     came_from: Map<TableKey, Arc<[u8]>>,
     entries: EntryWrites,
@@ -121,7 +122,7 @@ impl Modify {
         };
         Self {
             layout: layout_of(&parts.table),
-            entries: EntryWrites::after(parts.earlier.clone(), parts.indexes.clone()),
+            entries: EntryWrites::after(parts.rule.earlier.clone(), parts.indexes.clone()),
             arriving: Vec::new(),
             arriving_bytes: 0,
             parts,
@@ -130,6 +131,7 @@ impl Modify {
             count: 0,
             writes: Map::new(),
             moved: Vec::new(),
+            leaving_row: None,
             came_from: Map::new(),
             written_bytes: 0,
             taken: KeyTable::default(),
@@ -139,10 +141,12 @@ impl Modify {
         }
     }
 
-    /// Changes the rows of a batch, and returns the batch for RETURNING.
+    /// Changes the rows of a batch, and returns them with their new values.
     fn change(&mut self, mut batch: Batch, cx: &mut StepContext<'_>) -> Result<Batch> {
-        // Only triggers and indexes need the old values.
-        let needs_old = self.parts.is_watched || !self.entries.indexes.is_empty();
+        // Only triggers, indexes and later checks of foreign keys need the old values.
+        let needs_old = self.parts.is_watched
+            || self.parts.rule.earlier.is_incremental
+            || !self.entries.indexes.is_empty();
         let rows = if needs_old { batch.rows() } else { 0 };
         let old: Vec<Vec<Datum>> = (0..rows).map(|row| self.values(&batch, row)).collect();
         if let Change::Update(assignments) = &mut self.parts.change {
@@ -160,25 +164,17 @@ impl Modify {
                 return Err(Error::internal("row to change has no key or version"));
             };
             let old = old.get(row).map_or(&[][..], Vec::as_slice);
-            let is_changed = self.parts.earlier.has_row(&self.parts.table, &key).is_some();
-            if is_changed || self.writes.contains_key(&key) || self.taken.find(&key).is_some() {
-                if self.parts.is_merge {
-                    return Err(crate::errors::merged_twice());
-                }
-                continue;
-            }
-            let version = Timestamp(version.cast_unsigned());
-            let seen = match cx.row_state(&self.parts.table, &key, version)? {
-                RowState::Unchanged(version) => Seen::Version(version),
-                RowState::ChangedByStatement if self.parts.is_merge => {
-                    return Err(crate::errors::merged_twice());
-                }
-                RowState::ChangedByStatement => continue,
-                RowState::ChangedByRoutine => {
-                    let is_delete = matches!(self.parts.change, Change::Delete);
-                    return Err(crate::errors::changed_by_routine(is_delete));
-                }
+            let version = if self.writes.contains_key(&key) || self.taken.find(&key).is_some() {
+                self.parts.rule.second_change()?
+            } else {
+                self.parts.rule.claim(
+                    &self.parts.table,
+                    &key,
+                    Timestamp(version.cast_unsigned()),
+                    cx,
+                )?
             };
+            let Some(seen) = version.map(Seen::Version) else { continue };
             kept.push(row as u32);
             let is_delete =
                 matches!(self.parts.change, Change::Delete) || self.move_out(&batch, row, cx)?;
@@ -191,6 +187,7 @@ impl Modify {
                 self.written_bytes += RowWrite::OWN_BYTES + key.len();
                 self.hold(key.len() + WRITE_BYTES, cx)?;
                 self.move_entries((old, &key), None, cx)?;
+                self.parts.rule.earlier.note_change(&self.parts.table, Some((old, &key)), None);
                 self.writes.insert(key, (None, seen));
             } else {
                 let values = self.values(&batch, row);
@@ -199,9 +196,56 @@ impl Modify {
         }
         self.count += kept.len() as u64;
 
-        // Evaluate RETURNING for the changed rows.
         batch.select(kept);
-        let batch = batch.compact();
+        Ok(batch.compact())
+    }
+
+    /// Completes the rows so far, and moves their writes to those of an incremental statement.
+    fn hand_over(&mut self, cx: &StepContext<'_>) -> Result<()> {
+        while let Some(moved) = self.moved.pop() {
+            self.arrive(moved, cx)?;
+        }
+        while let Some(arrival) = self.arriving.pop() {
+            self.enter(arrival, cx)?;
+        }
+        for write in self.drain_writes() {
+            self.parts.rule.earlier.add(write);
+        }
+        self.entries.hand_over();
+        self.came_from.clear();
+        Ok(())
+    }
+
+    /// A row that has left the partition, with the values that its new partition has stored. `None` if a trigger there
+    /// has skipped it.
+    fn moved_row(&mut self, row: Batch) -> Option<Batch> {
+        let Some(values) = self.parts.leaving.as_ref()?.take_stored() else {
+            self.count -= 1;
+            return None;
+        };
+        let mut columns = row.into_columns();
+        for (at, value) in self.parts.columns.iter().zip(values) {
+            let column = columns.get_mut(*at).expect("the input has all columns of the table");
+            *column = Column::from_datums(column.ty(), &[value]);
+        }
+        Some(Batch::new(columns, 1))
+    }
+
+    fn drain_writes(&mut self) -> Vec<RowWrite> {
+        self.written_bytes = 0;
+        self.writes_bytes = 0;
+        let table = &self.parts.table;
+        let write = |(key, (row, seen)): (Arc<[u8]>, _)| RowWrite {
+            table: table.clone(),
+            key: key.to_vec(),
+            row,
+            seen,
+        };
+        std::mem::take(&mut self.writes).into_iter().map(write).collect()
+    }
+
+    /// Evaluates RETURNING for changed rows.
+    fn returned(&mut self, batch: &Batch, cx: &StepContext<'_>) -> Result<Batch> {
         let mut columns = Vec::with_capacity(self.parts.returning.len());
         for program in &mut self.parts.returning {
             columns.push(program.run(batch.columns(), batch.selection(), cx.eval)?);
@@ -300,6 +344,7 @@ impl Modify {
             Arc::clone(&key)
         };
         self.move_entries((old, &key), Some((&values, &new_key)), cx)?;
+        self.parts.rule.earlier.note_change(&table, Some((old, &key)), Some((&values, &new_key)));
         if new_key == key {
             self.writes.insert(key, (Some(bytes), seen));
             return Ok(());
@@ -312,7 +357,7 @@ impl Modify {
 
     /// Puts a row under its new key.
     fn arrive(&mut self, moved: MovedRow, cx: &StepContext<'_>) -> Result<()> {
-        let is_taken = || match self.parts.earlier.has_row(&self.parts.table, &moved.key) {
+        let is_taken = || match self.parts.rule.earlier.has_row(&self.parts.table, &moved.key) {
             Some(is_taken) => Ok(is_taken),
             None => cx.newest().get(&self.parts.table, &moved.key).map(|row| row.is_some()),
         };
@@ -334,14 +379,31 @@ impl Operator for Modify {
     fn step(&mut self, cx: &mut StepContext<'_>) -> Result<Progress> {
         let held = cx.eval.meter.held();
 
+        if let Some(row) = self.leaving_row.take().and_then(|row| self.moved_row(row))
+            && !self.parts.returning.is_empty()
+        {
+            return self.returned(&row, cx).map(Progress::Batch);
+        }
+
         // Change all input rows.
         while !self.is_read {
             cx.eval.meter.settle(held);
             match self.parts.input.step(cx)? {
                 Progress::Batch(batch) => {
-                    let returned = self.change(batch, cx)?;
-                    if !self.parts.returning.is_empty() && returned.rows() > 0 {
-                        return Ok(Progress::Batch(returned));
+                    let changed = self.change(batch, cx)?;
+                    if self.parts.rule.earlier.is_incremental {
+                        self.hand_over(cx)?;
+                        if self.parts.leaving.as_ref().is_some_and(super::RowQueue::has_rows) {
+                            self.leaving_row = Some(changed);
+                            return Ok(Progress::Yield);
+                        }
+                    }
+                    if !self.parts.returning.is_empty() && changed.rows() > 0 {
+                        return self.returned(&changed, cx).map(Progress::Batch);
+                    }
+                    if self.parts.rule.earlier.is_incremental {
+                        // The fragment limits the writes that pile up.
+                        return Ok(Progress::Yield);
                     }
                 }
                 Progress::Yield => return Ok(Progress::Yield),
@@ -387,15 +449,7 @@ impl Writer for Modify {
                 self.taken.insert(key);
             }
         }
-        (self.written_bytes, self.writes_bytes) = (0, 0);
-        let table = &self.parts.table;
-        let write = |(key, (row, seen)): (Arc<[u8]>, _)| RowWrite {
-            table: table.clone(),
-            key: key.to_vec(),
-            row,
-            seen,
-        };
-        std::mem::take(&mut self.writes).into_iter().map(write).collect()
+        self.drain_writes()
     }
 
     fn finish(&mut self) -> (u64, Vec<RowWrite>) {

@@ -1,7 +1,8 @@
 //! A write into a partitioned table, which drives one ordinary writer for each partition.
 //!
 //! Updates and deletes run one partition after the other. New rows, and rows that an update has moved out of
-//! their partition, are routed to the inserters in their order, so RETURNING keeps that order too.
+//! their partition, are routed to the inserters in their order, so RETURNING keeps that order too. An
+//! incremental statement inserts each moved row before it updates the next, as triggers expect.
 
 use std::collections::VecDeque;
 
@@ -13,7 +14,7 @@ use phantom_query::scalar::Scope;
 use phantom_types::{Batch, Datum, TypeId};
 
 use crate::check::outside_partition;
-use crate::entries::EarlierWrites;
+use crate::earlier::EarlierWrites;
 use crate::errors::shown_values;
 use crate::operator::{Operator, Progress, StepContext, TableKey, Writer};
 use crate::storage::RowWrite;
@@ -31,6 +32,8 @@ struct Queued {
     /// Whether the reader has asked for more since the last row arrived.
     is_drained: bool,
     is_closed: bool,
+    /// The last row that has left the partition, as its new partition has stored it.
+    stored: Option<Vec<Datum>>,
 }
 
 impl RowQueue {
@@ -38,6 +41,14 @@ impl RowQueue {
         let mut queued = self.0.lock();
         queued.rows.push(row);
         queued.is_drained = false;
+    }
+
+    pub fn has_rows(&self) -> bool {
+        !self.0.lock().rows.is_empty()
+    }
+
+    pub fn take_stored(&self) -> Option<Vec<Datum>> {
+        self.0.lock().stored.take()
     }
 }
 
@@ -59,6 +70,7 @@ impl Operator for QueuedRows {
 
 /// The writer of one partition.
 pub(crate) struct PartitionWriter {
+    pub partition: Arc<Table>,
     pub writer: Box<dyn Writer>,
     pub queue: RowQueue,
     /// For each column of a queued row's destination, its number in the row's origin.
@@ -66,6 +78,13 @@ pub(crate) struct PartitionWriter {
 }
 
 impl PartitionWriter {
+    /// Tells an updater how another partition has stored the row that it has passed on.
+    fn note_stored(&self, other: &Table, row: &Batch) {
+        let value = |name: &str| Some(row.column(usize::from(other.attnum(name)?) - 1).datum(0));
+        let values = self.partition.columns.iter().map(|it| value(&it.name).unwrap_or(Datum::Null));
+        self.queue.0.lock().stored = Some(values.collect());
+    }
+
     fn converted(&self, row: &[Datum]) -> Vec<Datum> {
         let value = |at: &Option<u16>| row.get(usize::from((*at)?) - 1).cloned();
         self.columns.iter().map(|at| value(at).unwrap_or(Datum::Null)).collect()
@@ -152,35 +171,39 @@ impl PartitionedWrite {
 
 impl Operator for PartitionedWrite {
     fn step(&mut self, cx: &mut StepContext<'_>) -> Result<Progress> {
-        // Run the modifiers in turn, and collect the rows that leave their partitions.
-        while let Some(modifier) = self.parts.modifiers.get_mut(self.ended) {
-            match modifier.writer.step(cx)? {
-                Progress::Done => self.ended += 1,
-                other => return Ok(other),
-            }
-            if let Some(shared) = &self.parts.shared {
-                let (count, writes) = modifier.writer.finish();
-                self.count += count;
-                for write in writes {
-                    shared.add(write);
-                }
-                let left = std::mem::take(&mut modifier.queue.0.lock().rows);
-                self.unrouted.extend(left.iter().map(|row| modifier.converted(row)));
-            }
-        }
+        let moves_at_once = self.parts.shared.as_ref().is_some_and(|it| it.is_incremental);
 
-        // By priority: drain the busy inserter, route rows, read more rows, close the inserters.
+        // By priority: drain the busy inserter, route rows, change rows, read new rows, close the inserters.
         loop {
+            let modifier = self.parts.modifiers.get_mut(self.ended);
             if let Some(inserter) = self.busy.and_then(|oid| self.parts.inserters.get_mut(&oid)) {
                 if let Progress::Batch(batch) = inserter.writer.step(cx)? {
-                    return Ok(Progress::Batch(batch));
+                    match modifier {
+                        Some(updater) => updater.note_stored(&inserter.partition, &batch),
+                        None => return Ok(Progress::Batch(batch)),
+                    }
                 }
                 self.busy.take_if(|_| inserter.queue.0.lock().is_drained);
                 if cx.take(1) == 0 {
                     return Ok(Progress::Yield);
                 }
-            } else if !self.unrouted.is_empty() {
+            } else if !self.unrouted.is_empty() && (moves_at_once || modifier.is_none()) {
                 self.route(cx)?;
+            } else if let Some(modifier) = modifier {
+                let progress = modifier.writer.step(cx)?;
+                let left = std::mem::take(&mut modifier.queue.0.lock().rows);
+                self.unrouted.extend(left.iter().map(|row| modifier.converted(row)));
+                if !matches!(progress, Progress::Done) {
+                    return Ok(progress);
+                }
+                self.ended += 1;
+                if let Some(shared) = &self.parts.shared {
+                    let (count, writes) = modifier.writer.finish();
+                    self.count += count;
+                    for write in writes {
+                        shared.add(write);
+                    }
+                }
             } else if let Some(source) = &mut self.parts.source {
                 match source.step(cx)? {
                     Progress::Batch(batch) => {
@@ -232,7 +255,7 @@ impl Writer for PartitionedWrite {
             .values_mut()
             .flat_map(|it| it.writer.finish().1)
             .for_each(|it| shared.add(it));
-        (self.count, shared.take())
+        (self.count, if shared.is_incremental { Vec::new() } else { shared.take() })
     }
 
     fn moved(&mut self) -> Map<TableKey, Arc<[u8]>> {

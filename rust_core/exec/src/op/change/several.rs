@@ -10,7 +10,7 @@ use std::collections::VecDeque;
 use phantom_base::sync::Arc;
 use phantom_base::{Map, Result, Set};
 
-use crate::entries::EarlierWrites;
+use crate::earlier::EarlierWrites;
 use crate::memory::Reservation;
 use crate::op::{CommonRows, Watch};
 use crate::operator::{Operator, Progress, StepContext, TableKey, Writer};

@@ -97,8 +97,11 @@ impl Sessions {
             let (parameters, is_part) = (running.parameters.clone(), running.is_part);
             let rebound = running.rebound;
             let values = Vec::new();
-            session.rebinding =
-                Some(PendingStatement { statement, parameters, is_part, rebound, values });
+            session.rebinding = Some(PendingStatement {
+                rebound,
+                values,
+                ..PendingStatement::new(statement, parameters, is_part)
+            });
             self.prepare_again(services, id);
             return;
         }

@@ -162,8 +162,11 @@ impl Sessions {
             return self.end_running(services, id, Outcome::Done { rows: 0, notices: Vec::new() });
         }
         let (parameters, rebound, values) = (Arc::from([]), running.rebound, Vec::new());
-        session.rebinding =
-            Some(PendingStatement { statement, parameters, is_part: true, rebound, values });
+        session.rebinding = Some(PendingStatement {
+            rebound,
+            values,
+            ..PendingStatement::new(statement, parameters, true)
+        });
         self.prepare_again(services, id);
     }
 }

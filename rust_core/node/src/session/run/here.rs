@@ -3,7 +3,9 @@
 use phantom_base::panics::contain;
 use phantom_base::sync::{Arc, AtomicBool, Ordering};
 use phantom_base::{Error, Nanos};
-use phantom_exec::{Finished, Fragment, FragmentInput, NoStorage, Step, StepBudget};
+use phantom_exec::{
+    CallRequest, CallResults, Finished, Fragment, FragmentInput, NoStorage, Step, StepBudget,
+};
 use phantom_txn::gateway::Delivery;
 use phantom_txn::heavy::{Ticket, Waiter};
 use phantom_txn::leader::cancelled;
@@ -23,7 +25,13 @@ pub(in crate::session) struct LocalRun {
     statement: u64,
     query: Box<LocalQuery>,
     /// `None` if the query must wait for admission.
-    result: Option<Result<Finished, Error>>,
+    result: Option<Result<LocalEnd, Error>>,
+}
+
+/// The reason why a query has left its worker.
+enum LocalEnd {
+    Finished(Box<Finished>),
+    Paused(CallRequest),
 }
 
 /// A query that reads no stored row, and buffers all of its result.
@@ -38,8 +46,13 @@ pub struct LocalQuery {
 }
 
 impl LocalQuery {
+    /// Ends a pause.
+    pub(super) fn resume(&mut self, results: CallResults) {
+        self.fragment.as_mut().expect("a paused query has a fragment").resume(results);
+    }
+
     /// Runs one step, unless the query is queued. Returns its outcome after the last step.
-    fn step(&mut self) -> Result<Option<Finished>, Error> {
+    fn step(&mut self) -> Result<Option<LocalEnd>, Error> {
         if self.is_cancelled.load(Ordering::Relaxed) {
             return Err(cancelled());
         }
@@ -55,7 +68,11 @@ impl LocalQuery {
                 self.batches.push(Delivery { batch, credit: 0, memory });
             }
             Step::Yield => {}
-            Step::Done(finished) => return Ok(Some(finished)),
+            Step::Paused(pause) => {
+                self.ticket.pause();
+                return Ok(Some(LocalEnd::Paused(pause.request)));
+            }
+            Step::Done(finished) => return Ok(Some(LocalEnd::Finished(Box::new(finished)))),
         }
         Ok(None)
     }
@@ -134,10 +151,10 @@ impl Sessions {
         self.runtime.submit_turns(Box::new(move || {
             let mut query = next.take().expect("the job has not ended");
             let result = contain("executor", || query.step()).transpose();
-            if result.is_some() {
+            if matches!(result, Some(Ok(LocalEnd::Finished(_)) | Err(_))) {
                 // Freeing the operators' rows may take too long for the node's thread.
                 query.fragment = None;
-            } else if !query.ticket.is_queued() {
+            } else if result.is_none() && !query.ticket.is_queued() {
                 next = Some(query);
                 return true;
             }
@@ -149,7 +166,7 @@ impl Sessions {
     pub(in crate::session) fn on_local_run(
         &mut self,
         services: &mut TxnServices<'_>,
-        local: LocalRun,
+        mut local: LocalRun,
     ) {
         let id = local.session;
         let Some(session) = self.live.get_mut(id) else { return };
@@ -162,7 +179,12 @@ impl Sessions {
             return self.resume_here(services.now, id, local.statement);
         };
         match result {
-            Ok(Finished { count, side_effects, .. }) => {
+            Ok(LocalEnd::Paused(request)) => {
+                running.output.batches.extend(local.query.batches.drain(..));
+                running.stage = Stage::Paused(request, Some(local.query));
+            }
+            Ok(LocalEnd::Finished(finished)) => {
+                let Finished { count, side_effects, .. } = *finished;
                 self.signals.send(session, &side_effects.signals);
                 let running = session.running.as_mut().expect("a statement is running");
                 session.pg.note_sequences(&side_effects);

@@ -91,20 +91,16 @@ impl Sessions {
         // Every member must support bulk loads, and the plan must qualify.
         let features = services.leaders.common_features();
         let is_supported = |planned: &Arc<Planned>| {
-            (LOADS | planned.additions) & !features == 0 && is_loadable(planned)
+            (LOADS | planned.additions) & !features == 0
+                && is_loadable(planned)
+                && !planned.query.has_event_checks()
         };
         if statement.plan_error.is_some() || !statement.query().is_some_and(is_supported) {
             return Err(LoadEnd::Unsupported);
         }
 
         // These obstacles may pass, so they only postpone the load.
-        let begun = PendingStatement {
-            statement: Arc::clone(statement),
-            parameters: Arc::clone(parameters),
-            is_part: true,
-            rebound: 0,
-            values: Vec::new(),
-        };
+        let begun = PendingStatement::new(Arc::clone(statement), Arc::clone(parameters), true);
         let session = &mut self.live[id];
         if !plans::is_current(statement, &self.catalogs.of(session))
             || session.check_needs(&mut self.catalogs, &statement.needs).is_err()

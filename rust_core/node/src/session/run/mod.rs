@@ -7,12 +7,14 @@
 //! planning distributed plans                   pins         the shard of a query that has only one
 //! draws    sequence values for shards          own_rows     reads of the transaction's own writes
 //! loads    the steps of a bulk load            views        the view of a nested statement
+//! pauses   queries that wait for calls
 //! ```
 
 mod draws;
 mod here;
 mod loads;
 mod own_rows;
+pub(super) mod pauses;
 mod pins;
 mod placing;
 mod planning;
@@ -64,7 +66,7 @@ impl Sessions {
     ) {
         let Some(begun) = views::enter(self, services, id, begun) else { return };
         let session = &mut self.live[id];
-        let is_current = plans::is_current(&begun.statement, &self.catalogs.of(session));
+
         if session.lacks_key(&begun) {
             return self.take_key(services, id, begun);
         }
@@ -74,9 +76,14 @@ impl Sessions {
             return self.flush(services, id, group, begun);
         }
 
+        session.timing.begin(services.now, &begun.statement.text);
+        if let Some((number, results)) = begun.resumes {
+            return pauses::resume(self, services, id, number, results);
+        }
+
         // Apply the session's settings, and make it the running statement.
-        let PendingStatement { statement, parameters, is_part, rebound, values } = begun;
-        session.timing.begin(services.now, &statement.text);
+        let PendingStatement { statement, parameters, is_part, rebound, .. } = begun;
+        let is_current = plans::is_current(&statement, &self.catalogs.of(session));
         session.timing.wait(services.now, None);
         if self.metrics.is_tracked(session) {
             session.timing.track(&statement);
@@ -112,20 +119,19 @@ impl Sessions {
             }
             // A role or privilege granted through another node may not be applied here yet.
             session.rebinding =
-                Some(PendingStatement { statement, parameters, is_part, rebound: 1, values });
+                Some(PendingStatement { statement, parameters, rebound: 1, ..begun });
             session.timing.wait(services.now, Some(Wait::Text));
             return self.wait_for_catalog(id, plans::Awaited::Text(plans::PreparePurpose::Again));
         }
         if !is_current {
-            session.rebinding =
-                Some(PendingStatement { statement, parameters, is_part, rebound, values });
+            session.rebinding = Some(PendingStatement { statement, parameters, ..begun });
             session.timing.wait(services.now, Some(Wait::Text));
             return self.prepare_again(services, id);
         }
 
         match &runs.body {
             Body::Query(_) if session.has_internal_requests(&runs) => {
-                self.begin_internal_requests(services, id, values);
+                self.begin_internal_requests(services, id, begun.values);
             }
 
             Body::Query(planned) => self.begin_query(services, id, planned, &extended),
@@ -247,6 +253,7 @@ impl Sessions {
                     None => self.start_at_table(services, id, planned, true),
                 }
             }
+            None if reads_nothing && planned.query.pauses() => self.run_here(services, id),
             None if placing::is_distributed(planned) && !is_analysis => {
                 let group = Some(self.catalog.group());
                 self.follow(services, id, Route { group });
@@ -508,7 +515,11 @@ impl Sessions {
     fn span_for(&mut self, services: &mut TxnServices<'_>, id: SessionId, error: &Error) -> bool {
         let running = self.live.running_mut(id);
         let running = running.expect("a statement is running");
-        if !has_left_its_shard(error) || running.spans || running.query().is_none() {
+        if !has_left_its_shard(error)
+            || running.spans
+            || running.has_effects
+            || running.query().is_none()
+        {
             return false;
         }
         phantom_base::mark!("a_pinned_statement_has_left_its_shard");

@@ -74,7 +74,18 @@ pub fn has_scans_to_pin(planned: &Planned) -> bool {
 /// Whether a write may be given only the shards to which its scans are pinned. Foreign keys and global
 /// indexes need the others too.
 pub fn may_narrow(planned: &Planned) -> bool {
-    !ForeignKeyChecks::of_statement(&planned.query, &planned.tables).any()
+    // A statement with effects could not run again once a row has left those shards.
+    let keeps_shard = |write: &bound::Query| {
+        let column = planned.tables[usize::from(write.target)].sharding().map(|it| it.column);
+        match &write.command {
+            Command::Update { assignments } => {
+                assignments.iter().all(|(attnum, _)| Some(*attnum) != column)
+            }
+            other => *other == Command::Delete,
+        }
+    };
+    (!planned.query.pauses_for_effects() || planned.query.writes().all(keeps_shard))
+        && !ForeignKeyChecks::of_statement(&planned.query, &planned.tables).any()
         && !planned.tables.iter().any(|table| table.has_global_index())
 }
 

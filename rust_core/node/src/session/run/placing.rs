@@ -42,7 +42,17 @@ impl Session {
         let running = self.running.as_ref().expect("a statement is running");
         let transaction = self.transaction.as_deref();
         // A leader has only the transaction's newest writes, and would restart a write at a timestamp of its own.
-        if running.hides_writes() || running.view.is_some() && planned.takes_locks() {
+        if planned.query.pauses()
+            || running.hides_writes()
+            || running.view.is_some() && planned.takes_locks()
+        {
+            return None;
+        }
+        // The planner does not find the shards that the checks of policies read.
+        if planned.query.has_event_checks()
+            && (is_distributed(planned)
+                || ReleaseLevel::of(services.leaders.common_features()) < ReleaseLevel::CURRENT)
+        {
             return None;
         }
         // A leader of an earlier release has other system relations.

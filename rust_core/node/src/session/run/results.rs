@@ -5,7 +5,7 @@ use phantom_mvcc::Reading;
 use phantom_txn::gateway::{Delivery, FlowEvent, Input, Owner, SpanResult};
 use phantom_wire::pg::Outcome;
 
-use super::views;
+use super::{pauses, views};
 use crate::session::plans::Awaited;
 use crate::session::state::{Procedure, Running, Stage};
 use crate::session::transaction::Snapshot;
@@ -98,6 +98,15 @@ impl Sessions {
                 let end = session.keep_spanned(*spanned);
                 return self.part_ended(services, id, end);
             }
+            FlowEvent::Paused(request, written) => {
+                running.stage = Stage::Paused(request, None);
+                if !written.kept.is_empty()
+                    && let Outcome::Failed(error) = session.keep_spanned(*written)
+                {
+                    services.send(Input::Cancel(Owner::Session(id, statement)));
+                    return self.fail_running(services, id, error);
+                }
+            }
             FlowEvent::Loaded(loaded) => return self.on_loaded(services, id, *loaded),
             FlowEvent::Snapshot(reading)
                 if matches!(running.procedure, Procedure::ViewSnapshot(..)) =>
@@ -156,6 +165,14 @@ impl Sessions {
                 services.send(Input::Taken(Owner::Session(id, running.number), credit));
             }
             session.pg.resume(Outcome::Rows(batch));
+        } else if matches!(running.stage, Stage::Paused(..))
+            && let Stage::Paused(request, local) = running.stage.take()
+        {
+            if let Some(deadline) = running.deadline {
+                self.deadlines.remove(&(deadline, id));
+            }
+            session.timing.wait(services.now, None);
+            pauses::park(session, request, local);
         } else if !running.sets.is_empty()
             && matches!(running.stage, Stage::Ended(Outcome::Done { .. }))
         {

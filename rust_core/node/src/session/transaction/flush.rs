@@ -2,12 +2,16 @@
 //!
 //! Otherwise each further statement would wait for a log entry of its own, and lengthen the list of intents that
 //! every request carries. The leader checks the rows as a commit would. The buffer changes only once it has answered.
+//!
+//! A flush belongs to the innermost savepoint that has writes. A rollback to that savepoint brings the rows back.
 
 use phantom_base::GroupId;
 use phantom_base::sync::Arc;
-use phantom_mvcc::key::RelationId;
+use phantom_mvcc::key::{RelationId, set_of_group};
+use phantom_replication::entry::BoundTable;
 use phantom_replication::features::SHARDS;
 use phantom_txn::gateway::{Input, Part, Start};
+use phantom_txn::leader::schema_key_in;
 use phantom_txn::leader::work::{Apply, ShardWork, UncommittedResult, Verdict, Work};
 use phantom_types::FIRST_USER_OID;
 
@@ -20,6 +24,9 @@ use crate::session::{SessionId, Sessions, TxnServices};
 const SMALL_ROWS_MAX: u64 = 64;
 /// A smaller buffer is not the reason why a statement has written intents.
 const FULL_BYTES_MIN: usize = 1 << 20;
+/// A flush waits until its savepoint has this many entries of intents. Otherwise a loop whose savepoints are rolled
+/// back would flush the same rows in each round.
+const ENTRIES_UNDER_SAVEPOINT: usize = 16;
 
 /// Whether a key belongs to a table or an index. Other rows, such as idempotency keys, stay in the buffer.
 fn is_of_table(key: &[u8]) -> bool {
@@ -41,10 +48,12 @@ impl Transaction {
         services: &TxnServices<'_>,
         begun: &PendingStatement,
     ) -> Option<GroupId> {
-        // A savepoint undoes all later intents, and a schema change may have replaced the rows' tables.
-        let is_safe = !self.has_savepoints() && !self.changes_catalog;
+        let is_worthwhile = !self.to_flush.is_empty()
+            && self
+                .entries_under_savepoint()
+                .is_none_or(|entries| entries >= ENTRIES_UNDER_SAVEPOINT);
         self.to_flush.pop_if(|_| {
-            is_safe
+            is_worthwhile
                 && begun.is_part
                 && begun.statement.is_write()
                 && services.leaders.common_features() & SHARDS != 0
@@ -64,8 +73,14 @@ impl Sessions {
         let session = &mut self.live[id];
         let transaction = session.transaction(services);
         let part = transaction.state.part(group);
-        let tables =
-            transaction.tables.iter().filter(|(of, _)| *of == group).map(|it| it.1).collect();
+
+        // The transaction holds the tables whose schemas it has changed, so their versions need no check.
+        let is_unchanged = |table: &BoundTable| {
+            part.overlay.get(&schema_key_in(set_of_group(group), table.oid)).is_none()
+        };
+        let tables = transaction.tables.iter().filter(|(of, _)| *of == group).map(|it| it.1);
+        let tables = tables.filter(is_unchanged).collect();
+
         let rows = part.overlay.iter().filter(|(key, _)| is_of_table(key));
         let rows: Vec<_> = rows.map(|(key, own)| (key.clone(), own.clone())).collect();
         let mut rest = (*part.overlay).clone();
@@ -106,10 +121,13 @@ impl Sessions {
         {
             return self.fail_running(services, id, error);
         }
-        let transaction = session.transaction(services);
-        transaction.set_flushed(group, rest);
-        match transaction.keep(group, &[], kept) {
-            Ok(_) => self.begin(services, id, *begun),
+        match session.transaction(services).keep_flushed(
+            group,
+            rest,
+            kept,
+            services.gateway.next_flow(),
+        ) {
+            Ok(()) => self.begin(services, id, *begun),
             Err(error) => self.fail_running(services, id, error),
         }
     }

@@ -157,6 +157,7 @@ impl Session {
 
     /// Rolls back the session's transaction, and releases its locks at the leaders.
     pub(super) fn roll_back(&mut self, services: &mut TxnServices<'_>, applied: &Catalog) {
+        self.paused.abandon(services, self.id, 0);
         if let Some(transaction) = self.take_transaction(applied) {
             services.send(Input::End(transaction.id()));
         }

@@ -33,7 +33,7 @@ pub struct Views {
     /// The running statement's relation to the innermost view.
     usage: ViewUse,
     /// The first flow of the last statement that has taken locks.
-    locks_from: FlowId,
+    pub locks_from: FlowId,
     /// Whether that statement has met an outdated view. Its locks stay for the next attempt.
     has_former_locks: bool,
 }
@@ -63,6 +63,15 @@ pub struct ViewRead {
 }
 
 impl View {
+    fn writes_for(&self, planned: &Planned, usage: ViewUse) -> ViewWrites {
+        let mut writes = self.writes.clone();
+        if matches!(usage, ViewUse::Reads { is_select: true, .. }) && !planned.query.is_write() {
+            // FOR UPDATE leaves a changed row out, whatever has changed it.
+            writes.written_by_routines.clear();
+        }
+        writes
+    }
+
     fn lacks_snapshot(&self) -> bool {
         self.open.has_later_reads && self.snapshot.is_none()
     }
@@ -137,18 +146,21 @@ impl Views {
         let is_written = view.has_schema_change
             || planned.scanned_tables().any(|(_, table)| view.written.contains(&table.oid));
         let snapshot = view.snapshot.as_ref().map(Snapshot::again);
-        let mut writes = is_written.then(|| view.writes.clone());
-        if let (Some(writes), ViewUse::Reads { is_select: true, .. }) = (&mut writes, self.usage)
-            && !planned.query.is_write()
-        {
-            // FOR UPDATE leaves a changed row out, whatever has changed it.
-            writes.written_by_routines.clear();
-        }
+        let writes = is_written.then(|| view.writes_for(planned, self.usage));
         // Advisory locks precede the query, and must not be released with the former locks.
         let former_locks = former_locks.filter(|_| !planned.has_internal_requests);
         let is_needed = snapshot.is_some() || writes.is_some() || former_locks.is_some();
         is_needed
             .then(|| Box::new(ViewRead { snapshot, writes, former_locks, renewals: view.renewals }))
+    }
+
+    /// Continues a query whose calls have had effects. Returns the writes of its view, if it writes or locks.
+    pub fn resume(&mut self, planned: &Planned, locks_from: FlowId) -> Option<ViewWrites> {
+        self.locks_from = locks_from;
+        let view = self.stack.last_mut()?;
+        // The query can no longer be repeated by itself.
+        view.reads += 1;
+        planned.takes_locks().then(|| view.writes_for(planned, self.usage))
     }
 
     /// Records which of its tables the running statement has written.

@@ -73,6 +73,17 @@ struct Savepoint {
 }
 
 impl Savepoint {
+    /// Records that a row has left the buffer. A key that the buffer lacked at the savepoint needs no undo any more.
+    fn note_flushed(&mut self, group: GroupId, key: &[u8], own: &Own) {
+        let name = (group, key.to_vec());
+        if self.before.get(&name) == Some(&None) {
+            self.before.remove(&name);
+            self.bytes -= key.len();
+        } else {
+            self.note(group, name.1, Some(own.clone()));
+        }
+    }
+
     fn note(&mut self, group: GroupId, key: Vec<u8>, before: Option<Own>) {
         let bytes = before.as_ref().map_or(key.len(), |own| own.size_bytes(&key));
         self.before.entry((group, key)).or_insert_with(|| {
@@ -193,9 +204,20 @@ impl Transaction {
         Ok(kept.count)
     }
 
-    /// Whether it has savepoints other than restart points.
-    pub(super) fn has_savepoints(&self) -> bool {
-        self.savepoints.iter().any(|savepoint| !savepoint.is_restart_point)
+    /// The number of entries with intents since a savepoint.
+    fn entries_since(&self, savepoint: &Savepoint) -> usize {
+        let all: usize = self.state.groups.values().map(|it| it.intents.len()).sum();
+        all - savepoint.intents.values().map(|it| it.len()).sum::<usize>()
+    }
+
+    /// The position of the innermost savepoint after which the transaction has written.
+    fn written_savepoint(&self) -> Option<usize> {
+        self.savepoints.iter().rposition(|it| !it.before.is_empty() || self.entries_since(it) > 0)
+    }
+
+    /// The number of entries with intents since that savepoint.
+    pub(super) fn entries_under_savepoint(&self) -> Option<usize> {
+        Some(self.entries_since(&self.savepoints[self.written_savepoint()?]))
     }
 
     /// See `Request::RestartPoint`.
@@ -203,15 +225,33 @@ impl Transaction {
         self.savepoints.last_mut().expect("a restart point is a savepoint").is_restart_point = true;
     }
 
-    /// Replaces a group's buffer with the rows that a flush has left. A restart brings the others back.
-    pub(super) fn set_flushed(&mut self, group: GroupId, rest: Arc<Overlay>) {
+    /// Replaces a group's buffer with the rows that a flush has left, and adds the flush's intents. `next_flow` follows
+    /// the flush.
+    pub(super) fn keep_flushed(
+        &mut self,
+        group: GroupId,
+        rest: Arc<Overlay>,
+        kept: UncommittedResult,
+        next_flow: FlowId,
+    ) -> Result<(), Error> {
+        let mut unwritten =
+            self.savepoints.split_off(self.written_savepoint().map_or(0, |at| at + 1));
         let written = self.state.groups.entry(group).or_default();
         if let Some(savepoint) = self.savepoints.last_mut() {
-            for (key, own) in written.overlay.iter() {
-                savepoint.note(group, key.clone(), Some(own.clone()));
+            for (key, own) in written.overlay.iter().filter(|(key, _)| rest.get(key).is_none()) {
+                savepoint.note_flushed(group, key, own);
             }
         }
         written.overlay = rest;
+        let result = self.keep(group, &[], kept);
+
+        // The savepoints without writes now count as set after the flush.
+        for savepoint in &mut unwritten {
+            savepoint.intents.insert(group, Arc::clone(&self.state.groups[&group].intents));
+            savepoint.flow = next_flow;
+        }
+        self.savepoints.append(&mut unwritten);
+        result.map(drop)
     }
 
     /// Sets a savepoint. `flow` is the first flow that follows it.

@@ -456,6 +456,7 @@ fn kind_number(kind: SubqueryKind) -> u8 {
         SubqueryKind::Exists => 1,
         SubqueryKind::Any => 2,
         SubqueryKind::All => 3,
+        SubqueryKind::Call(_) => unreachable!("a query is encoded before its calls are lowered"),
     }
 }
 

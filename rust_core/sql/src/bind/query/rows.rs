@@ -23,7 +23,6 @@ use crate::bind::expr::domains::{domain_of, result_domain};
 use crate::bind::expr::location_of;
 use crate::bind::names::column_name;
 use crate::bind::routines::Resolved;
-use crate::bind::routines::stage::has_call;
 use crate::bind::routines::table_rows::TableRows;
 use crate::bind::scope::{Range, RangeColumn, Scope};
 use crate::bind::{Binder, inner, strings_of};
@@ -230,7 +229,7 @@ impl Binder<'_> {
             let value = self.settle(value, location_of(node))?;
             let domain = domain_of(self, &value);
             let columns = vec![RangeColumn { domain, ..column(&name, value.ty, value.typmod) }];
-            if !value.reads_columns() && !value.has_subquery() && !has_call(&value) {
+            if !value.reads_columns() && !value.has_subquery() && !value.has_call() {
                 return Ok((Rows::Values(vec![vec![value]]), columns));
             }
             let target = Target { expr: value, name: String::new(), hidden: false, origin: (0, 0) };

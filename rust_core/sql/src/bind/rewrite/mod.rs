@@ -23,7 +23,10 @@ pub(super) const MISPLACED: &str = "........pg.misplaced........";
 pub(super) const REFERENCING: &str = "........pg.child........";
 
 /// Visits the queries directly inside a query, until one fails.
-fn try_inside(query: &mut Query, visit: &mut dyn FnMut(&mut Query) -> Result<()>) -> Result<()> {
+pub(super) fn try_inside(
+    query: &mut Query,
+    visit: &mut dyn FnMut(&mut Query) -> Result<()>,
+) -> Result<()> {
     let mut result = Ok(());
     query.for_each_query_mut(&mut |inside| {
         if result.is_ok() {
@@ -34,7 +37,7 @@ fn try_inside(query: &mut Query, visit: &mut dyn FnMut(&mut Query) -> Result<()>
 }
 
 /// The items of FROM, without their joins.
-fn items(from: &mut [JoinTree]) -> Vec<&mut JoinTree> {
+pub(super) fn items(from: &mut [JoinTree]) -> Vec<&mut JoinTree> {
     let (mut pending, mut items): (Vec<_>, _) = (from.iter_mut().collect(), Vec::new());
     while let Some(tree) = pending.pop() {
         match tree {
@@ -99,8 +102,7 @@ pub(super) fn substituted(mut expr: Expr, values: &Values) -> Expr {
 }
 
 fn select(from: JoinTree, values: impl IntoIterator<Item = Expr>, filter: Option<Expr>) -> Query {
-    let target = |expr| Target { expr, name: String::new(), hidden: false, origin: (0, 0) };
-    Query { filter, ..Query::select(vec![from], values.into_iter().map(target).collect()) }
+    Query { filter, ..Query::select(vec![from], values.into_iter().map(Target::of).collect()) }
 }
 
 fn add_columns(query: &Query, of: u16, found: &mut Map<u16, Expr>) {

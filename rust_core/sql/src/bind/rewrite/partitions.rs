@@ -9,7 +9,8 @@
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Result, sqlstate};
 use phantom_query::bound::{
-    Checked, Command, Common, Expr, ExprKind, Insert, JoinTree, Query, RowLock, Rows, SetOperation,
+    Checked, Command, Common, Event, Expr, ExprKind, Insert, JoinTree, Query, RowLock, Rows,
+    SetOperation,
 };
 use phantom_query::catalog::Table;
 use phantom_query::partition_map::PartitionMap;
@@ -22,8 +23,7 @@ use super::{
     conditions_on, derive_item, replace_item, select, substituted, tables_in_from, try_inside,
 };
 use crate::bind::expr::{collation, fold};
-use crate::bind::routines::for_all_queries;
-use crate::bind::routines::stage::for_all_nodes;
+use crate::bind::routines::{for_all_nodes, for_all_queries};
 use crate::bind::scope::Range;
 use crate::bind::stored::{checks, generation};
 use crate::bind::{Binder, constraints};
@@ -338,7 +338,14 @@ fn inserter(write: &Query, table: &Table) -> Query {
             (Insert { rows, skip_conflicts: false, arbiters: Vec::new(), update: None }, Vec::new())
         }
     };
-    let (checks, watched) = (write.checks.clone(), write.watched.clone());
+    let watched = write.watched.clone();
+    let mut checks = write.checks.clone();
+    if matches!(write.command, Command::Update { .. }) {
+        // A moved row must satisfy the policies of UPDATE.
+        for check in checks.iter_mut().filter(|it| it.event().is_some()) {
+            *check = Checked::on_event(Event::Insert, check.condition.clone());
+        }
+    }
     Query {
         command: Command::Insert(insert),
         target: write.target,

@@ -2,37 +2,55 @@
 //!
 //! A table that is read becomes a subquery that filters it, and the target of a write gets the filter in its
 //! WHERE. The filter is marked (`Expr::is_policy`), so that it runs before any condition that could reveal a row.
-//! New rows are checked by the executor or, if that takes a subquery or a routine, by the session's row loop.
+//! New rows are checked on their way to the writer.
 
 use pg_query::protobuf::node::Node;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Result, Set, sqlstate};
-use phantom_query::bound::{Checked, Command, Expr, ExprKind, JoinTree, Nested, Query, Rows, Test};
+use phantom_query::bound::{
+    Checked, Command, Event, Expr, ExprKind, JoinTree, Nested, Query, Rows, Test,
+};
 use phantom_query::catalog::{Policy, PolicyCondition, Table};
 use phantom_types::TypeId;
 use phantom_types::catalog::POLICY;
 
 use super::bounds::columns_as;
-use super::{
-    MISPLACED, REFERENCING, conditions_on, derive_item, select, substituted, tables_in_from,
-    try_inside,
-};
+use super::{MISPLACED, REFERENCING, derive_item, select, substituted, tables_in_from, try_inside};
 use crate::bind::expr::collation;
-use crate::bind::routines::stage::has_call;
 use crate::bind::scope::{Range, Scope};
 use crate::bind::{Binder, inner, view};
 use crate::needs::{self, Need};
 use crate::parse;
 use crate::schema::{StepKind, emptied_table_error};
 
-/// The names of the checks that the session makes on inserted and on updated rows. They read the write's target.
-pub(in crate::bind) const SESSION_CHECKS: [&str; 2] = ["policy on insert", "policy on update"];
 /// The deepest nesting of tables whose policies read each other.
 const NESTED_MAX: usize = 32;
 
-/// Whether the session makes a check.
-pub(in crate::bind) fn is_session_check(check: &Checked) -> bool {
-    check.is_of_statement() && SESSION_CHECKS.contains(&&*check.name)
+/// Leaves the checks of policies to the writers, if all new rows have the same ones, without subqueries or calls.
+/// The write can then have a point plan.
+pub(in crate::bind) fn merge_plain_checks(query: &mut Query) {
+    for common in &mut query.with {
+        merge_plain_checks(&mut common.query);
+    }
+    let conditions = |event| -> Vec<Expr> {
+        query
+            .checks
+            .iter()
+            .filter(|it| it.event() == Some(event))
+            .map(|it| it.condition.clone())
+            .collect()
+    };
+    let mut lists = vec![conditions(Event::Insert), conditions(Event::Update)];
+    lists.retain(|it| !it.is_empty());
+    lists.dedup();
+    if let [only] = lists.as_slice()
+        && !only.iter().any(|it| it.has_subquery() || it.has_call())
+    {
+        query.checks.retain(|it| it.event().is_none());
+        query.checks.extend(
+            only.iter().map(|it| Checked { name: "policy".to_owned(), condition: it.clone() }),
+        );
+    }
 }
 
 /// Applies policies to a statement. Returns the privileges that the statement and those policies need.
@@ -87,6 +105,22 @@ impl Restricted {
                 .column(self.relation, attnum)
                 .is(Test::Null),
         )
+    }
+
+    /// The marked condition, and copies of its comparisons of a column with a value, for keys and shards.
+    fn filter(&self, visible: Expr) -> Vec<Expr> {
+        let is_fixed =
+            |it: &Expr| !it.reads_columns() && !it.is_volatile() && !it.has_volatile_call();
+        let mut copies = Expr::split_all(Some(visible.clone()));
+        copies.retain(|it| {
+            let mut varying = Vec::new();
+            it.for_each_operand(&mut |operand| {
+                varying.extend((!is_fixed(operand)).then_some(operand));
+            });
+            it.is_leakproof()
+                && matches!(varying[..], [column] if column.size() <= 2 && !column.draws())
+        });
+        [vec![self.marked(visible)], copies].concat()
     }
 
     fn marked(&self, condition: Expr) -> Expr {
@@ -159,47 +193,17 @@ impl Applier<'_, '_> {
         } else if let Some(of) = self.restricted(relation)? {
             let commands =
                 if is_locked { &[Policy::UPDATE, Policy::SELECT][..] } else { &[Policy::SELECT] };
-            let visible = self.visible(&of, commands)?;
-            // The session makes calls for every row that the subquery finds, so it should find few.
-            let mut own =
-                if has_call(&visible) { conditions_on(query, relation) } else { Vec::new() };
-            own.retain(|it| {
-                it.is_leakproof()
-                    && !it.draws()
-                    && !it.has_subquery()
-                    && !reads(it, |other| other != relation)
-            });
-            [self.filter(&of, visible), own].concat()
+            of.filter(self.visible(&of, commands)?)
         } else {
             return Ok(());
         };
         let range = self.binder.ranges[&relation].clone();
-        // A subquery with calls is a part of its own, and only the part that reads a row can lock it.
-        let is_apart = filter.iter().any(has_call);
-        let locks = query.locks.extract_if(.., |it| is_apart && it.relation == relation).collect();
+
         derive_item(self.binder, query, (relation, &range), |values| {
             let rows = select(JoinTree::Relation(relation), values, Expr::all(filter));
-            Rows::Query(Box::new(Nested::of(Query { locks, ..rows })))
+            Rows::Query(Box::new(Nested::of(rows)))
         });
         Ok(())
-    }
-
-    /// The marked condition, and copies of its comparisons of a column with a value, for keys and shards.
-    fn filter(&self, of: &Restricted, visible: Expr) -> Vec<Expr> {
-        let is_fixed = |it: &Expr| {
-            !it.reads_columns()
-                && (!it.draws() || has_call(it) && !self.binder.routines.may_write())
-        };
-        let mut copies = Expr::split_all(Some(visible.clone()));
-        copies.retain(|it| {
-            let mut varying = Vec::new();
-            it.for_each_operand(&mut |operand| {
-                varying.extend((!is_fixed(operand)).then_some(operand));
-            });
-            it.is_leakproof()
-                && matches!(varying[..], [column] if column.size() <= 2 && !column.draws())
-        });
-        [vec![of.marked(visible)], copies].concat()
     }
 
     fn write(&mut self, query: &mut Query) -> Result<()> {
@@ -235,28 +239,11 @@ impl Applier<'_, '_> {
             }
             _ => return self.restrict_target(query, &of, &with(Policy::DELETE)),
         };
-        let mut all = Vec::new();
-        for (name, commands) in SESSION_CHECKS.into_iter().zip(commands) {
-            all.extend(
-                commands
-                    .map(|it| self.assertions(&of, &it, None))
-                    .transpose()?
-                    .map(|it| (name, it)),
-            );
-        }
-        let first = &all[0].1;
-        if all.iter().all(|(_, it)| it == first)
-            && !first.iter().any(|it| it.has_subquery() || has_call(it))
-        {
-            let row = columns_as((&table, target), (&table, 0));
-            all = vec![("policy", first.iter().map(|it| substituted(it.clone(), &row)).collect())];
-        }
-        for (name, conditions) in all {
-            query.checks.extend(
-                conditions
-                    .into_iter()
-                    .map(|condition| Checked { name: name.to_owned(), condition }),
-            );
+        let new_row = columns_as((&table, target), (&table, 0));
+        for (event, commands) in [Event::Insert, Event::Update].into_iter().zip(commands) {
+            for condition in self.assertions(&of, &commands.unwrap_or_default(), None)? {
+                query.checks.push(Checked::on_event(event, substituted(condition, &new_row)));
+            }
         }
         Ok(())
     }
@@ -288,14 +275,8 @@ impl Applier<'_, '_> {
         if visible.has_subquery() || visible.draws() {
             own.iter_mut().for_each(guard);
         }
-        if let Command::Update { assignments } = &mut query.command
-            && has_call(&visible)
-        {
-            for (_, value) in assignments {
-                guard(value);
-            }
-        }
-        query.filter = Expr::all([self.filter(of, visible), own].concat());
+
+        query.filter = Expr::all([of.filter(visible), own].concat());
         Ok(())
     }
 

@@ -16,7 +16,6 @@ use phantom_types::{Datum, NO_TYPMOD, TypeId};
 
 use super::nested::only_value;
 use super::rows::RowValue;
-use super::stage::has_call;
 use super::variables::{VariableValue, Variables, is_true};
 use crate::bind::expr::coerce::Context;
 use crate::bind::expr::{fold, is_null_test};
@@ -119,7 +118,7 @@ impl Binder<'_> {
                 body.run(binder, 0)?.remove(0)
             };
             let is_allowed =
-                !has_call(&value) && !needs_session(&value) && (may_read || !value.has_subquery());
+                !value.has_call() && !needs_session(&value) && (may_read || !value.has_subquery());
             is_allowed.then_some(value).ok_or_else(too_complex)
         })?;
         if is_aggregated {
@@ -326,7 +325,7 @@ impl<'l> Symbolic<'l> {
         })?;
         let is_unfit = value.any(&mut |it| it.kind == SPENT)
             || value.has_subquery()
-            || has_call(&value)
+            || value.has_call()
             || needs_session(&value);
         (!is_unfit && value.size() <= NODES_MAX).then_some(value).ok_or_else(too_complex)
     }

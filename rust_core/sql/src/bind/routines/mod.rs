@@ -1,27 +1,32 @@
 //! Binds calls of routines, the statements inside routines, and writes that fire triggers.
 //!
-//! A call first becomes an ordinary `Call` with a number from `FIRST_ROUTINE_CALL` on, unless it can be inlined. Once
-//! the statement is bound, `stage` cuts it into parts without such calls.
+//! A call first becomes an ordinary `Call` with a number from `FIRST_SESSION_CALL` on, unless it can be inlined. Once
+//! the statement is bound, `staged` decides which calls precede it, and for which it pauses.
 //!
 //! ```text
 //! resolve    overloads, named arguments and defaults    variables  the variables that a statement can read
 //! inline     bodies that become expressions             nested     the statements and expressions of a body
 //! once       the volatile subject of a CASE
 //! load       programs, and the types of variables       rows       expressions whose value is a row
-//! triggers   the triggers that a write fires            stage      the plan of a statement with calls
+//! triggers   the triggers that a write fires            staged     the plan of a statement with calls
+//! inputs     calls that precede their statement         pauses     calls inside the executor
+//! cascades   the changes that foreign keys make
 //! pure       bodies that the executor runs              zones      the time zone of an IMMUTABLE body
 //! table_rows a view's dependency on the table whose rows a function returns
 //! ```
 
 pub(super) mod bound_names;
+mod cascades;
 mod inline;
+mod inputs;
 mod load;
 pub(super) mod nested;
 mod once;
+mod pauses;
 pub(super) mod pure;
 mod resolve;
 mod rows;
-pub(super) mod stage;
+mod staged;
 pub(super) mod stars;
 pub(super) mod table_rows;
 mod triggers;
@@ -31,10 +36,10 @@ pub(super) mod zones;
 use pg_query::protobuf;
 use pg_query::protobuf::node::Node;
 use phantom_base::sync::Arc;
-use phantom_base::{Error, Result, Set, sqlstate};
+use phantom_base::{Error, Map, Result, Set, sqlstate};
 use phantom_query::bound::{
-    Expr, ExprKind, FIRST_ROUTINE_CALL, Nested, Query, Rows, SetCall, Subquery, SubqueryKind,
-    Target,
+    Expr, ExprKind, Nested, Outer, Query, Rows, SetCall, Subquery, SubqueryKind, Target,
+    call_number, call_position,
 };
 use phantom_query::catalog::{Declared, Language};
 
@@ -43,7 +48,7 @@ use super::expr::not;
 use super::query::nested::Selected;
 use super::scope::Visible;
 use super::{Binder, Bound, BoundStatement, inner};
-use crate::routine::staged::{Op, RESULT, Staged, Verb};
+use crate::routine::staged::{Callable, Input, Staged, Verb};
 use crate::routine::{Callee, Code, Fields};
 use crate::statement::Body;
 pub(super) use inline::expression_of;
@@ -61,9 +66,9 @@ pub(super) struct Routines {
     /// See `Prepared::absent_routines`.
     pub absent: Set<crate::schema::TableName>,
     /// The calls in the statement's own text, by location: the number of words in the name, and the routine's OID.
-    pub written: phantom_base::Map<i32, (usize, u32)>,
+    pub written: Map<i32, (usize, u32)>,
     /// The table and column behind each column of a function in FROM that returns a table's rows.
-    pub table_columns: phantom_base::Map<(u16, u16), (u32, u16)>,
+    pub table_columns: Map<(u16, u16), (u32, u16)>,
     /// While a standard body is defined: the names that it relies on.
     pub bound_names: Option<std::cell::RefCell<Set<phantom_query::catalog::BoundName>>>,
     /// While a standard body is defined: the columns of its stars.
@@ -86,12 +91,13 @@ pub(super) struct Routines {
 impl Routines {
     /// The function number for a call of a callee. Equal calls get the same one, so that GROUP BY can match them.
     fn number(&mut self, callee: Arc<Callee>) -> u32 {
+        let is_volatile = !callee.shares_view();
         let at =
             self.callees.iter().position(|known| known.key == callee.key).unwrap_or_else(|| {
                 self.callees.push(callee);
                 self.callees.len() - 1
             });
-        FIRST_ROUTINE_CALL + at as u32
+        call_number(at, is_volatile)
     }
 
     /// Whether the limits allow binding a routine's body into the statement.
@@ -109,15 +115,9 @@ impl Routines {
         self.variables.is_some()
     }
 
-    /// Whether the statement calls a volatile routine.
-    pub fn may_write(&self) -> bool {
-        let mut routines = self.callees.iter().filter_map(|it| it.routine());
-        routines.any(|it| it.volatility == phantom_query::catalog::Volatility::Volatile)
-    }
-
     /// The callee of a function number, unless the function is built in.
     pub fn callee(&self, number: u32) -> Option<&Arc<Callee>> {
-        self.callees.get(number.checked_sub(FIRST_ROUTINE_CALL)? as usize)
+        self.callees.get(call_position(number)?)
     }
 }
 
@@ -198,12 +198,14 @@ impl Binder<'_> {
         query.targets =
             vec![Target { expr: value, name: String::new(), hidden: false, origin: (0, 0) }];
         let (ty, typmod) = (query.targets[0].expr.ty, query.targets[0].expr.typmod);
+        let mut nested = Nested::of(query);
+        if nested.query.is_volatile() {
+            // Only a correlated subquery runs again for each row.
+            nested.outer.push(Outer { relation: 0, attnum: 0, value: Expr::truth(true) });
+        }
         self.next_subquery += 1;
-        let subquery = Subquery {
-            number: self.next_subquery - 1,
-            kind: SubqueryKind::Scalar,
-            nested: Nested::of(query),
-        };
+        let subquery =
+            Subquery { number: self.next_subquery - 1, kind: SubqueryKind::Scalar, nested };
         Ok(Expr { kind: ExprKind::Subquery(Box::new(subquery)), ty, typmod })
     }
 
@@ -277,8 +279,11 @@ impl Binder<'_> {
 
         // The block runs as a routine without arguments.
         let callee = Callee::new(Code::Block(source.into()), Vec::new(), Fields::default(), true);
-        let call = Op::Call { callee: Arc::new(callee), arguments: Vec::new(), into: RESULT };
-        let staged = Staged::of(Verb::Do, vec![call]);
+        let staged = Staged {
+            only_call: Some(Input { arguments: None, callable: Some(0) }),
+            callables: vec![Callable::Routine(Arc::new(callee))],
+            ..Staged::new(Verb::Do)
+        };
         Ok((Bound::Other(Box::new(Body::Staged(Arc::new(staged)))), Vec::new()))
     }
 }
@@ -287,4 +292,28 @@ impl Binder<'_> {
 pub(super) fn for_all_queries(query: &mut Query, visit: &mut dyn FnMut(&mut Query)) {
     visit(query);
     query.for_each_query_mut(&mut |inside| for_all_queries(inside, visit));
+}
+
+/// Calls `visit` for each node of each expression in a query, at any depth.
+pub(super) fn for_all_nodes(query: &mut Query, visit: &mut dyn FnMut(&mut Expr)) {
+    fn walk(expr: &mut Expr, visit: &mut dyn FnMut(&mut Expr)) {
+        visit(expr);
+        expr.for_each_operand_mut(&mut |operand| walk(operand, visit));
+    }
+    for_all_queries(query, &mut |query| query.for_each_expr_mut(&mut |expr| walk(expr, visit)));
+}
+
+/// Numbers the parameters that a query reads from 0 on, and returns their former numbers.
+fn compact_parameters(query: &mut Query) -> Vec<u16> {
+    let (mut used, mut numbers) = (Vec::new(), Map::new());
+    for_all_nodes(query, &mut |expr| {
+        if let ExprKind::Param(number) = &mut expr.kind {
+            let former = *number;
+            *number = *numbers.entry(former).or_insert_with(|| {
+                used.push(former);
+                (used.len() - 1) as u16
+            });
+        }
+    });
+    used
 }

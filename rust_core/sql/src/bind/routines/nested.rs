@@ -11,8 +11,8 @@ use phantom_types::catalog::ASSIGN_ELEMENT;
 use phantom_types::{EvalContext, Meter, NO_TYPMOD, TypeId};
 
 use super::Resolved;
+use super::compact_parameters;
 use super::rows::RowValue;
-use super::stage::compact_parameters;
 use super::variables::{VariableValue, Variables};
 use crate::bind::expr::coerce::{self, can_coerce};
 use crate::bind::query::nested::Selected;

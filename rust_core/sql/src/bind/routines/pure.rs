@@ -13,7 +13,6 @@ use phantom_query::catalog::{NEXTVAL, Routine, SETVAL, Volatility};
 use phantom_types::{Datum, EvalContext, NO_TYPMOD, TimeZone, TypeId, catalog, quoted};
 
 use super::inline::{expression_of, is_repeatable, needs_session};
-use super::stage::has_call;
 use super::variables::{VariableValue, Variables};
 use crate::bind::calls::builtin::call_by_name;
 use crate::bind::expr::{collation, fold, is_null_test};
@@ -406,7 +405,7 @@ impl<'b, 'a, 'l> Lowering<'b, 'a, 'l> {
         });
         if has_effects
             || needs_session(&value)
-            || has_call(&value)
+            || value.has_call()
             || value.has_subquery()
             || depth_of(&value) > DEPTH_MAX
         {

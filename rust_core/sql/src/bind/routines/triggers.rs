@@ -3,20 +3,19 @@
 //! An inlined trigger becomes assignments, so `NEW.updated_at := now()` keeps a statement's point plan.
 
 use phantom_base::sync::Arc;
-use phantom_base::{Result, Set};
-use phantom_query::bound::{Command, Expr, ExprKind, Query};
-use phantom_query::catalog::{
-    CatalogSnapshot, Firing as Enabled, ForeignKey, Referential, Table, Timing, Trigger,
-};
-use phantom_types::{TypeId, always_quoted};
+use phantom_base::{Error, Result, Set};
+use phantom_query::bound::{Command, Expr, ExprKind, Insert, Query};
+use phantom_query::catalog::{CatalogSnapshot, Firing as Enabled, Formula, Table, Timing, Trigger};
+use phantom_types::TypeId;
 
+use super::cascades::add_cascades;
 use super::inline::{Symbolic, either, is_repeatable};
 use super::rows::RowValue;
 use super::variables::{VariableValue, Variables};
-use crate::bind::Binder;
-use crate::bind::rewrite::REFERENCING;
+use crate::bind::expr::fold::fold_query;
 use crate::bind::stored::constants::bind_stored;
 use crate::bind::stored::generation;
+use crate::bind::{Binder, Context};
 use crate::routine::program::Conflict;
 use crate::routine::staged::{Event, Firing, KeyAction, Watched};
 use crate::routine::{Callee, Code, field, fields_of};
@@ -27,112 +26,111 @@ use crate::simplify::{Values, replace};
 const NEW: u16 = u16::MAX;
 const OLD: u16 = u16::MAX - 1;
 
-/// A change of a table, with the columns that an UPDATE assigns.
-struct Change {
-    table: Arc<Table>,
-    event: Event,
-    assigned: Set<u16>,
-    is_cascade: bool,
+/// The work that a statement's writes leave to its session.
+#[derive(Default)]
+pub(super) struct Triggers {
+    pub watched: Vec<Watched>,
+    pub actions: Vec<KeyAction>,
 }
 
-impl Binder<'_> {
-    /// The triggers that the writes of a query may fire. Inlined ones are applied to the query, and left out.
-    /// Also returns the foreign keys whose actions the session must perform.
-    pub(super) fn triggers_of(&mut self, query: &mut Query) -> (Vec<Watched>, Vec<KeyAction>) {
-        let catalog = self.context.catalog;
-        let table_of =
-            |at: u16| catalog.table_by_oid(query.relations.get(usize::from(at))?.table).cloned();
-        let has_triggers = |at| table_of(at).is_some_and(|it| may_fire(catalog, &it));
-        if !query.is_write() || !(0..query.relations.len() as u16).any(has_triggers) {
-            return Default::default();
-        }
-        if self.step_kind() == Some(StepKind::Copy) {
-            return Default::default();
-        }
-        self.routines.is_used = true;
-        let (mut changes, mut written, mut routed) = (Vec::new(), Set::new(), Set::new());
-        for write in query.writes() {
-            let Some(table) = table_of(write.target) else { continue };
-            written.insert(table.oid);
-            for (event, assigned) in events_of(&write.command) {
-                for change in of_partitions(catalog, &table, event, &assigned) {
-                    routed.insert(change.table.oid);
-                    add_change(&mut changes, change);
-                }
-                add_change(
-                    &mut changes,
-                    Change { table: Arc::clone(&table), event, assigned, is_cascade: false },
-                );
-            }
-        }
-        let actions = self.add_cascades(&mut changes);
-        let mut watched: Vec<Watched> = changes.iter().map(|it| self.watched(it)).collect();
-        for of in &mut watched {
-            // Partitions fire row triggers, and the table that the statement names fires statement triggers.
-            if of.table.partitioning.is_some() {
-                of.firings.retain(|it| !it.trigger.is_for_each_row);
-            } else if routed.contains(&of.table.oid) {
-                of.firings
-                    .retain(|it| it.trigger.is_for_each_row || written.contains(&of.table.oid));
-            } else {
-                self.inline_triggers(of, query);
-            }
-        }
-        watched.retain(|it| !it.firings.is_empty());
-        (watched, actions)
+impl Triggers {
+    pub fn is_empty(&self) -> bool {
+        self.watched.is_empty() && self.actions.is_empty()
     }
 
-    /// The triggers that TRUNCATE fires on a table.
-    pub(super) fn truncate_triggers(&self, table: &Arc<Table>) -> Watched {
-        let table = Arc::clone(table);
-        self.watched(&Change {
-            table,
-            event: Event::Truncate,
-            assigned: Set::new(),
+    /// Has a query report the changed rows that this work needs.
+    pub fn request_events(&self, query: &mut Query) {
+        let watched = self.watched.iter().filter(|it| it.needs_events());
+        let tables = watched.flat_map(|it| it.partitions.keys().copied().chain([it.table.oid]));
+        let reported: Set<u32> = tables.chain(self.actions.iter().map(|it| it.key)).collect();
+        query.watched = reported.into_iter().collect();
+        for common in query.with.iter_mut().filter(|it| it.query.is_write()) {
+            common.query.watched.clone_from(&query.watched);
+        }
+    }
+}
+
+/// A change of a table.
+pub(super) struct Change {
+    pub table: Arc<Table>,
+    pub event: Event,
+    /// The columns that an UPDATE names.
+    pub assigned: Set<u16>,
+    pub is_cascade: bool,
+    /// Whether a statement names the table, and not only one of its ancestors.
+    pub is_named: bool,
+    /// See `Watched::has_moved_rows`.
+    pub has_moved_rows: bool,
+}
+
+impl Change {
+    pub fn new(table: &Arc<Table>, event: Event, assigned: Set<u16>) -> Self {
+        Self {
+            table: Arc::clone(table),
+            event,
+            assigned,
             is_cascade: false,
+            is_named: true,
+            has_moved_rows: false,
+        }
+    }
+
+    /// The columns whose values an UPDATE may change, also through its triggers.
+    pub fn changed_columns(&self, context: Context<'_>) -> Set<u16> {
+        if self.event != Event::Update {
+            return Set::new();
+        }
+        let mut columns = &self.assigned | &self.watched(context).assignable();
+        for (attnum, column) in (1..).zip(&self.table.columns) {
+            if column.generated.iter().flat_map(Formula::columns).any(|it| columns.contains(&it)) {
+                columns.insert(attnum);
+            }
+        }
+        columns
+    }
+
+    /// This change, and those that it makes to the table's partitions. A moved row is deleted and inserted.
+    pub fn with_partitions(self, context: Context<'_>) -> Vec<Self> {
+        let tree = context.catalog.partition_tree(&self.table);
+        let leaves = tree.iter().skip(1).filter(|it| it.partitioning.is_none());
+        let of_leaf = |leaf: &Arc<Table>, event| {
+            let assigned =
+                self.assigned.iter().filter_map(|it| leaf.column_like(&self.table, *it)).collect();
+            Self {
+                is_cascade: self.is_cascade,
+                is_named: false,
+                ..Self::new(leaf, event, assigned)
+            }
+        };
+        let mut all: Vec<Self> = leaves.clone().map(|leaf| of_leaf(leaf, self.event)).collect();
+        let has_moved_rows = all.iter().any(|it| it.may_move_rows(context));
+        if has_moved_rows {
+            all.extend(
+                leaves
+                    .flat_map(|leaf| [of_leaf(leaf, Event::Delete), of_leaf(leaf, Event::Insert)]),
+            );
+        }
+        all.push(Self { has_moved_rows, ..self });
+        all
+    }
+
+    /// Whether it may give a row of a partition another partition key.
+    pub fn may_move_rows(&self, context: Context<'_>) -> bool {
+        let changed = self.changed_columns(context);
+        context.catalog.ancestors(&self.table).any(|parent| {
+            let keys = parent
+                .partitioning
+                .iter()
+                .flat_map(|it| &it.keys)
+                .flat_map(|it| it.formula.columns());
+            keys.filter_map(|it| self.table.column_like(parent, it)).any(|it| changed.contains(&it))
         })
     }
 
-    /// Adds the changes that the actions of foreign keys may make. Returns those that fire BEFORE ROW triggers, which
-    /// run as statements of their own instead.
-    fn add_cascades(&self, changes: &mut Vec<Change>) -> Vec<KeyAction> {
-        let (mut next, mut actions) = (0, Vec::<KeyAction>::new());
-        while let Some(Change { table: parent, event, assigned, .. }) = changes.get(next) {
-            let mut found = Vec::new();
-            for child in
-                parent.referenced_by.iter().filter_map(|it| self.context.catalog.table_by_oid(*it))
-            {
-                for key in child.foreign_keys.iter().filter(|key| key.parent == parent.oid) {
-                    let is_delete = *event == Event::Delete;
-                    if !is_delete && !key.parent_columns.iter().any(|it| assigned.contains(it)) {
-                        continue;
-                    }
-                    let event = match key.action(is_delete) {
-                        Referential::NoAction | Referential::Restrict => continue,
-                        Referential::Cascade if is_delete => Event::Delete,
-                        _ => Event::Update,
-                    };
-                    let assigned = key.columns_set(is_delete).iter().copied().collect();
-                    let change =
-                        Change { table: Arc::clone(child), event, assigned, is_cascade: true };
-                    if self.watched(&change).before_rows().next().is_none() {
-                        found.push(change);
-                    } else if actions.iter().all(|it| it.key != key.oid) {
-                        actions.push(key_action(child, key));
-                    }
-                }
-            }
-            next += 1;
-            for change in found {
-                // A change that has gained columns may cascade further.
-                next = add_change(changes, change).map_or(next, |at| at.min(next));
-            }
-        }
-        actions
-    }
-
-    fn watched(&self, Change { table, event, assigned, is_cascade }: &Change) -> Watched {
-        let is_replica = self.context.settings.is_replica();
+    /// The triggers that it fires. Partitions fire row triggers, and the named table fires statement triggers.
+    pub fn watched(&self, context: Context<'_>) -> Watched {
+        let Self { table, event, assigned, is_cascade, is_named, has_moved_rows } = self;
+        let is_replica = context.settings.is_replica();
         let fires = |it: &&Trigger| {
             let is_enabled = match it.firing {
                 Enabled::Origin => !is_replica,
@@ -141,7 +139,10 @@ impl Binder<'_> {
                 Enabled::Disabled => false,
             };
             let is_assigned = |at: &usize| assigned.contains(&(*at as u16 + 1));
+            let has_level =
+                if it.is_for_each_row { table.partitioning.is_none() } else { *is_named };
             is_enabled
+                && has_level
                 && match event {
                     Event::Insert => it.on_insert,
                     Event::Update => {
@@ -154,11 +155,8 @@ impl Binder<'_> {
         };
         let fields = fields_of(table);
         let firing = |trigger: &Trigger| {
-            let routine = self
-                .context
-                .catalog
-                .routine(trigger.function)
-                .expect("a trigger's function exists");
+            let routine =
+                context.catalog.routine(trigger.function).expect("a trigger's function exists");
             let code = Code::Trigger(Arc::clone(routine), Arc::clone(table));
             let condition = trigger.condition(table).map(|text| {
                 let code = Code::Condition(text.into(), Arc::clone(table));
@@ -176,13 +174,65 @@ impl Binder<'_> {
             Firing { trigger: trigger.clone(), callee, condition }
         };
         let firings = table.triggers.iter().filter(fires).map(firing).collect();
+        let tree = context.catalog.partition_tree(table).into_iter().skip(1);
         Watched {
             table: Arc::clone(table),
+            partitions: tree.map(|it| (it.oid, Arc::clone(it))).collect(),
+            has_moved_rows: *has_moved_rows,
             fields,
             event: *event,
             is_cascade: *is_cascade,
             firings,
         }
+    }
+}
+
+impl Binder<'_> {
+    /// The triggers that the writes of a query may fire. Inlined ones are applied to the query, and left out.
+    pub(super) fn triggers_of(&mut self, query: &mut Query) -> Result<Triggers> {
+        let catalog = self.context.catalog;
+        let table_of =
+            |at: u16| catalog.table_by_oid(query.relations.get(usize::from(at))?.table).cloned();
+        let has_triggers = |at| table_of(at).is_some_and(|it| may_fire(catalog, &it));
+        if !query.is_write() || !(0..query.relations.len() as u16).any(has_triggers) {
+            return Ok(Triggers::default());
+        }
+        if self.step_kind() == Some(StepKind::Copy) {
+            return Ok(Triggers::default());
+        }
+        self.routines.is_used = true;
+
+        // List the changes, and the triggers of each.
+        let mut changes = Vec::new();
+        let mut routed = Set::new();
+        for write in query.writes() {
+            let Some(table) = table_of(write.target) else { continue };
+            for (event, assigned) in events_of(&write.command) {
+                for change in Change::new(&table, event, assigned).with_partitions(self.context) {
+                    routed.extend((!change.is_named).then_some(change.table.oid));
+                    add_change(&mut changes, change);
+                }
+            }
+        }
+        let actions = add_cascades(&mut changes, self.context);
+        let mut watched: Vec<Watched> = changes.iter().map(|it| it.watched(self.context)).collect();
+
+        check_transition_tables(&changes, &watched)?;
+
+        // Put the effects of BEFORE ROW triggers into the query.
+        for of in watched.iter_mut().filter(|it| !it.is_cascade) {
+            if !routed.contains(&of.table.oid) {
+                self.inline_triggers(of, query);
+            }
+            assign_changeable(of, query, catalog);
+        }
+        watched.retain(|it| !it.firings.is_empty());
+
+        // The new assignments may concern further foreign keys.
+        self.relations = std::mem::take(&mut query.relations);
+        self.connect(query);
+        query.relations = std::mem::take(&mut self.relations);
+        Ok(Triggers { watched, actions })
     }
 
     /// Applies the BEFORE ROW triggers of a change to the query and removes them, if all can be inlined.
@@ -201,11 +251,9 @@ impl Binder<'_> {
             is_applied &= apply(watched, &changed, write);
         }
         is_applied &= !is_own(&new) || apply(watched, &changed, &mut new);
-        if is_applied {
-            // The new assignments may concern further foreign keys.
-            self.relations = std::mem::take(&mut new.relations);
-            self.connect(&new);
-            new.relations = std::mem::take(&mut self.relations);
+
+        // Folding may fail in a branch that the trigger would not take.
+        if is_applied && fold_query(&mut new.clone(), self.context.eval).is_ok() {
             *query = new;
             watched
                 .firings
@@ -290,48 +338,10 @@ impl Binder<'_> {
             self.isolated(Some(variables), |binder| bind_stored(binder, text, Binder::expr))?;
         let condition = self.assigned_value(condition, TypeId::BOOL, -1)?;
         if !is_repeatable(&condition) {
-            return Err(phantom_base::Error::unsupported("inlining a volatile condition"));
+            return Err(Error::unsupported("inlining a volatile condition"));
         }
         let both = values.into_iter().zip(&new.values);
         Ok(both.map(|(yes, (_, no))| either(condition.clone(), yes, no.clone())).collect())
-    }
-}
-
-/// The statements that perform a foreign key's actions for the rows that are like `old`.
-fn key_action(table: &Arc<Table>, key: &ForeignKey) -> KeyAction {
-    let names: Vec<String> = key
-        .columns
-        .iter()
-        .filter_map(|it| table.column(*it))
-        .map(|it| always_quoted(&it.name))
-        .collect();
-    let each = |text: fn(&String) -> String, between| {
-        names.iter().map(text).collect::<Vec<_>>().join(between)
-    };
-
-    // Both statements find their rows by the old values of the key.
-    let target = format!(
-        "{}.{} AS \"{REFERENCING}\"",
-        always_quoted(&table.schema),
-        always_quoted(&table.name)
-    );
-    let filter = each(|it| format!("\"{REFERENCING}\".{it} = old.{it}"), " AND ");
-    let assignments = each(|it| format!("{it} = new.{it}"), ", ");
-
-    let callee = |text: String| {
-        Arc::new(Callee::new(
-            Code::Action(text.into(), Arc::clone(table)),
-            Vec::new(),
-            Arc::default(),
-            true,
-        ))
-    };
-    KeyAction {
-        key: key.oid,
-        table: Arc::clone(table),
-        columns: key.columns.clone(),
-        delete: callee(format!("DELETE FROM {target} WHERE {filter}")),
-        update: callee(format!("UPDATE {target} SET {assignments} WHERE {filter}")),
     }
 }
 
@@ -351,13 +361,15 @@ fn events_of(command: &Command) -> Vec<(Event, Set<u16>)> {
 }
 
 /// Adds a change, or merges it with a known one. Returns the position of a known one that has gained columns.
-fn add_change(changes: &mut Vec<Change>, new: Change) -> Option<usize> {
+pub(super) fn add_change(changes: &mut Vec<Change>, new: Change) -> Option<usize> {
     let Some(at) =
         changes.iter().position(|it| it.table.oid == new.table.oid && it.event == new.event)
     else {
         changes.push(new);
         return None;
     };
+    changes[at].is_named |= new.is_named;
+    changes[at].has_moved_rows |= new.has_moved_rows;
     let before = changes[at].assigned.len();
     changes[at].assigned.extend(new.assigned);
     (changes[at].assigned.len() > before).then_some(at)
@@ -394,10 +406,9 @@ fn apply(watched: &Watched, changed: &[(u16, Expr)], write: &mut Query) -> bool 
                     .is_some()
             });
         }
-        (
-            Command::Insert(phantom_query::bound::Insert { update: Some(update), .. }),
-            Event::Update,
-        ) => &mut update.assignments,
+        (Command::Insert(Insert { update: Some(update), .. }), Event::Update) => {
+            &mut update.assignments
+        }
         (Command::Update { assignments }, Event::Update) => assignments,
         _ => return true,
     };
@@ -425,37 +436,64 @@ fn apply(watched: &Watched, changed: &[(u16, Expr)], write: &mut Query) -> bool 
     true
 }
 
-/// Whether a table or one of its partitions has triggers, or such a partition is referenced by a table that may.
+/// Whether a table or one of its partitions has triggers, or is a partition that foreign keys connect to other tables.
 fn may_fire(catalog: &CatalogSnapshot, table: &Arc<Table>) -> bool {
-    catalog
-        .partition_tree(table)
-        .iter()
-        .any(|it| !it.triggers.is_empty() || it.oid != table.oid && !it.referenced_by.is_empty())
+    catalog.partition_tree(table).iter().any(|it| {
+        !it.triggers.is_empty()
+            || it.partition.is_some()
+                && !(it.referenced_by.is_empty() && it.foreign_keys.is_empty())
+    })
 }
 
-/// The changes that one of a partitioned table makes to its partitions. A moved row is deleted and inserted.
-fn of_partitions(
-    catalog: &CatalogSnapshot,
-    table: &Arc<Table>,
-    event: Event,
-    assigned: &Set<u16>,
-) -> Vec<Change> {
-    let tree = catalog.partition_tree(table);
-    let assigned_in = |member: &Table| {
-        assigned.iter().filter_map(|it| member.column_like(table, *it)).collect::<Set<u16>>()
-    };
-    let moves = tree.iter().any(|member| {
-        let mut keys =
-            member.partitioning.iter().flat_map(|it| &it.keys).flat_map(|it| it.formula.columns());
-        keys.any(|it| assigned_in(member).contains(&it))
-    });
-    let events = if moves { &[event, Event::Delete, Event::Insert][..] } else { &[event] };
-    let leaves = tree.iter().skip(1).filter(|it| it.partitioning.is_none());
-    let change = |leaf: &Arc<Table>, event| Change {
-        table: Arc::clone(leaf),
-        event,
-        assigned: assigned_in(leaf),
-        is_cascade: false,
-    };
-    leaves.flat_map(|leaf| events.iter().map(move |event| change(leaf, *event))).collect()
+/// Lets the updates of a table assign each column that its BEFORE ROW triggers may change, so that indexes, foreign
+/// keys and partitions take it into account.
+fn assign_changeable(watched: &Watched, query: &mut Query, catalog: &CatalogSnapshot) {
+    let changeable = if watched.event == Event::Update { watched.assignable() } else { Set::new() };
+    let of_with = query.with.iter_mut().map(|it| (&mut it.query.command, it.query.target));
+    for (command, target) in of_with.chain([(&mut query.command, query.target)]) {
+        let assignments = match command {
+            Command::Update { assignments } => assignments,
+            Command::Insert(Insert { update: Some(update), .. }) => &mut update.assignments,
+            _ => continue,
+        };
+        let mut tables = catalog.ancestors(&watched.table).chain([&watched.table]);
+        let Some(table) = tables.find(|it| it.oid == query.relations[usize::from(target)].table)
+        else {
+            continue;
+        };
+        for attnum in changeable.iter().filter_map(|it| table.column_like(&watched.table, *it)) {
+            if assignments.iter().all(|(assigned, _)| *assigned != attnum) {
+                assignments.push((
+                    attnum,
+                    Expr::column(target, attnum, table.columns[usize::from(attnum) - 1].ty),
+                ));
+            }
+        }
+        generation::add_affected(assignments, table);
+    }
+}
+
+/// Refuses a statement in whose transition tables moved rows could not be told from inserted or deleted ones.
+fn check_transition_tables(changes: &[Change], watched: &[Watched]) -> Result<()> {
+    for update in watched.iter().filter(|it| it.has_moved_rows) {
+        let is_related = |it: &Watched| {
+            it.table.oid == update.table.oid
+                || update.partitions.contains_key(&it.table.oid)
+                || it.partitions.contains_key(&update.table.oid)
+        };
+        let mut related = changes
+            .iter()
+            .zip(watched)
+            .filter(|(change, it)| change.is_named && is_related(it))
+            .map(|(_, it)| it);
+        let mut triggers = related.clone().flat_map(|it| &it.firings).map(|it| &it.trigger);
+        if related.any(|it| it.event != Event::Update)
+            && triggers.any(|it| it.old_table.is_some() || it.new_table.is_some())
+        {
+            return Err(Error::unsupported(
+                "a transition table in a statement that updates a partition key and also inserts or deletes",
+            ));
+        }
+    }
+    Ok(())
 }

@@ -1,110 +1,96 @@
 //! The plan of a statement that calls routines or fires triggers.
 //!
-//! A routine can run any statement, so only the session can run it. The binder therefore cuts the statement into
-//! *parts*, ordinary statements without calls, and writes a short program that runs the parts and the calls in order.
-//!
-//! - Single values live in *slots*. The statement's parameters fill the first ones.
-//! - Rows live in *buffers*, which are queues. Buffer 0 is the statement's result.
+//! A routine can run any statement, so only the session can run it. The session runs such a plan in stages: BEFORE
+//! STATEMENT triggers, inputs, the main statement, actions of foreign keys, and AFTER triggers. The main statement is
+//! an ordinary query, which pauses for its calls.
 
-use phantom_base::Set;
 use phantom_base::sync::Arc;
-use phantom_query::bound::SubqueryKind;
+use phantom_base::{Map, Set};
+pub use phantom_query::bound::Event;
 use phantom_query::catalog::{Table, Timing, Trigger};
 use phantom_types::{Datum, TypeId};
 
 use super::program::{self, Program};
 use super::{Callee, Fields};
-use crate::statement::Prepared;
+use crate::statement::{Planned, Prepared};
 
-/// The index of a slot.
-pub type Slot = u16;
-/// The index of a buffer.
-pub type Buffer = usize;
-/// The buffer of the statement's result.
-pub const RESULT: Buffer = 0;
-
-/// A statement as a program over its parts.
-#[derive(Debug)]
+/// A statement with the work that its session does around it.
+#[derive(Clone, Debug)]
 pub struct Staged {
     /// The kind of statement.
     pub verb: Verb,
-    /// The operations.
-    pub ops: Vec<Op>,
-    /// The number of slots.
-    pub slots: usize,
-    /// The number of buffers.
-    pub buffers: usize,
+    /// The values that are computed first. Each is appended to the statement's parameters.
+    pub inputs: Vec<Input>,
+    /// Set if the statement only returns the rows of this call. `main` then does not run.
+    pub only_call: Option<Input>,
+    /// The statement itself; `None` for CALL and DO.
+    pub main: Option<Part>,
+    /// The code of each call, by its position (`call_position`).
+    pub callables: Vec<Callable>,
     /// The tables whose triggers it may fire.
     pub watched: Vec<Watched>,
-    /// The actions of foreign keys that the session performs after the parts have run.
+    /// The actions of foreign keys that the session performs after the main statement.
     pub actions: Vec<KeyAction>,
     /// For CALL: the position of each output among the arguments.
     pub outputs: Vec<Option<usize>>,
-    /// From this operation on, no further read at the statement's view can follow. `None` if no operation makes one.
-    pub view_reads_end: Option<usize>,
-    /// Whether a part locks rows of the view after other reads of it. A conflict must then undo the statement.
-    pub locks_after_reads: bool,
+}
+
+/// A value that a statement needs at most once. Computing it first lets the statement run by key, without a pause.
+#[derive(Clone, Debug)]
+pub struct Input {
+    /// The query of the arguments, if there are any. It returns no row if the statement does not reach the value.
+    pub arguments: Option<Part>,
+    /// The position of the call; `None` if the value is the only argument.
+    pub callable: Option<usize>,
+}
+
+/// The code behind a session's call.
+#[derive(Clone, Debug)]
+pub enum Callable {
+    /// A routine.
+    Routine(Arc<Callee>),
+    /// A built-in function that uses the session, as a statement whose parameters are the arguments.
+    BuiltIn(Part),
+    /// The BEFORE ROW triggers of `Staged::watched` at this position (`SessionCalls::before_rows`).
+    BeforeRow(usize),
 }
 
 impl Staged {
-    /// A plan that needs no slots, and no buffer but its result.
-    pub fn of(verb: Verb, ops: Vec<Op>) -> Self {
-        let (watched, actions, outputs) = Default::default();
-        let view_reads_end = view_reads_end(&ops);
-        let locks_after_reads = locks_after_reads(&ops);
+    /// A plan that does nothing.
+    pub fn new(verb: Verb) -> Self {
         Self {
             verb,
-            ops,
-            slots: 0,
-            buffers: 1,
-            watched,
-            actions,
-            outputs,
-            view_reads_end,
-            locks_after_reads,
+            inputs: Vec::new(),
+            only_call: None,
+            main: None,
+            callables: Vec::new(),
+            watched: Vec::new(),
+            actions: Vec::new(),
+            outputs: Vec::new(),
         }
     }
 
-    /// The statements of its parts.
-    pub fn parts(&self) -> impl Iterator<Item = &Arc<Prepared>> {
-        self.ops.iter().filter_map(|op| match op {
-            Op::Run { part, .. } | Op::Compute { part, .. } => Some(&part.statement),
-            _ => None,
-        })
+    /// The main statement, if it writes.
+    pub fn main_write(&self) -> Option<&Prepared> {
+        self.main.as_ref().map(|it| &*it.statement).filter(|it| it.is_write())
     }
-}
 
-fn reads_view(op: &Op) -> bool {
-    match op {
-        Op::Run { part, .. } | Op::Compute { part, .. } => part.reads_view,
-        Op::Call { callee, .. } => callee.shares_view(),
-        _ => false,
+    /// The main statement's query.
+    pub fn main_query(&self) -> Option<&Arc<Planned>> {
+        self.main.as_ref()?.statement.query()
     }
-}
 
-/// The position of the last jump that leads back to the operation at `at`, if that is in a loop.
-fn loop_end(ops: &[Op], at: usize) -> Option<usize> {
-    let leads_back = |op: &Op| matches!(op, Op::Jump { to, .. } | Op::Next { to, .. } if *to <= at);
-    ops.iter().rposition(leads_back).filter(|end| *end > at)
-}
+    /// Whether it may call a routine that reads at the statement's view.
+    pub fn has_stable_routine(&self) -> bool {
+        self.callables
+            .iter()
+            .any(|it| matches!(it, Callable::Routine(callee) if callee.shares_view()))
+    }
 
-/// See `Staged::locks_after_reads`.
-fn locks_after_reads(ops: &[Op]) -> bool {
-    let last_lock = ops.iter().rposition(|op| match op {
-        Op::Run { part, .. } | Op::Compute { part, .. } => {
-            part.reads_view && part.statement.takes_locks()
-        }
-        _ => false,
-    });
-    last_lock.is_some_and(|at| ops[..at].iter().any(reads_view) || loop_end(ops, at).is_some())
-}
-
-/// See `Staged::view_reads_end`.
-fn view_reads_end(ops: &[Op]) -> Option<usize> {
-    let last = ops.iter().rposition(reads_view)?;
-    // A part reads once, but a routine may read until it returns.
-    let end = last + usize::from(matches!(ops[last], Op::Call { .. }));
-    Some(loop_end(ops, last).unwrap_or(end))
+    /// All triggers that it may fire.
+    pub fn firings(&self) -> impl Iterator<Item = &Firing> {
+        self.watched.iter().flat_map(|it| &it.firings)
+    }
 }
 
 /// The kind of a staged statement.
@@ -137,36 +123,15 @@ impl Verb {
     }
 }
 
-/// A change that fires triggers.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Event {
-    /// INSERT.
-    Insert,
-    /// UPDATE.
-    Update,
-    /// DELETE.
-    Delete,
-    /// TRUNCATE.
-    Truncate,
-}
-
-impl Event {
-    /// The value of `TG_OP`.
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::Insert => "INSERT",
-            Self::Update => "UPDATE",
-            Self::Delete => "DELETE",
-            Self::Truncate => "TRUNCATE",
-        }
-    }
-}
-
 /// The triggers that one kind of change fires on a table.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Watched {
     /// The table.
     pub table: Arc<Table>,
+    /// The partitions whose changed rows count as its own.
+    pub partitions: Map<u32, Arc<Table>>,
+    /// Whether it is an UPDATE that may move rows between those partitions.
+    pub has_moved_rows: bool,
     /// The fields of its rows.
     pub fields: Fields,
     /// The kind of change.
@@ -177,12 +142,14 @@ pub struct Watched {
     pub firings: Vec<Firing>,
 }
 
-/// The actions of a foreign key on a table with BEFORE ROW triggers. A part reports each referencing row under the
-/// key's OID, with the values that the action would give it.
-#[derive(Debug)]
+/// The actions of a foreign key that fire BEFORE ROW triggers, or may move a row to another partition. The executor
+/// reports each referencing row under the key's OID, with the values that the action would give it.
+#[derive(Clone, Debug)]
 pub struct KeyAction {
     /// The foreign key's OID.
     pub key: u32,
+    /// The OID of the key on the table that the action writes. It differs from `key` if that table is partitioned.
+    pub root_key: u32,
     /// The referencing table.
     pub table: Arc<Table>,
     /// The referencing columns.
@@ -194,7 +161,7 @@ pub struct KeyAction {
 }
 
 /// A trigger with its code.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Firing {
     /// The trigger.
     pub trigger: Trigger,
@@ -204,75 +171,32 @@ pub struct Firing {
     pub condition: Option<Arc<Callee>>,
 }
 
-/// An ordinary statement, and the slots that hold its parameters.
-#[derive(Debug)]
+/// An ordinary statement that a staged plan runs.
+#[derive(Clone, Debug)]
 pub struct Part {
     /// The statement.
     pub statement: Arc<Prepared>,
-    /// The slot of each parameter.
-    pub inputs: Vec<Slot>,
+    /// The position of each of its parameters among those of the plan.
+    pub inputs: Vec<u16>,
     /// See `Prepared::is_inline`.
     pub is_inline: bool,
-    /// Whether it scans tables at the statement's view. Otherwise it scans none, or needs the newest rows.
+    /// Whether it reads tables at the statement's view.
     pub reads_view: bool,
 }
 
-/// The reduction of a buffer's rows to a value.
-#[derive(Debug)]
-pub enum Reduction {
-    /// As a subquery in an expression does.
-    Subquery(SubqueryKind),
-    /// To packed rows, whose columns have these types.
-    Packed(Vec<TypeId>),
-}
-
-/// The condition of a jump.
-#[derive(Clone, Debug)]
-pub enum When {
-    /// None.
-    Always,
-    /// The slot has this truth value.
-    Is(Slot, bool),
-    /// The slot is false or NULL.
-    NotTrue(Slot),
-    /// The slot is not NULL.
-    NotNull(Slot),
-    /// The last part that writes has written a row.
-    Wrote,
-    /// The buffer has as many rows as the slot says.
-    Full(Buffer, Slot),
-    /// These slots have had the same values before, at this operation.
-    Repeated(Vec<Slot>),
-}
-
-/// The operations. Those with `to` may continue at that position.
-#[derive(Debug)]
-#[expect(missing_docs, reason = "each variant describes its fields")]
-pub enum Op {
-    /// Runs a part, and appends its rows to a buffer. With `counts`, its row count adds to the statement's.
-    Run { part: Part, into: Buffer, counts: bool },
-    /// Runs a part that returns one row, and stores its values from slot `first` on.
-    Compute { part: Part, first: Slot },
-    /// Calls a routine, and appends its rows to a buffer.
-    Call { callee: Arc<Callee>, arguments: Vec<Slot>, into: Buffer },
-    /// Empties a buffer into a slot.
-    Reduce { from: Buffer, how: Reduction, slot: Slot },
-    /// Empties a buffer.
-    Clear(Buffer),
-    /// Appends a row of `width` NULLs to a buffer that is empty.
-    Pad { buffer: Buffer, width: usize },
-    /// Moves a buffer's first row to the slots from `first` on. Jumps if there is none.
-    Next { from: Buffer, first: Slot, to: usize },
-    /// Jumps.
-    Jump { when: When, to: usize },
-    /// Fires the BEFORE ROW triggers of `Staged::watched[watched]`. The rows have a slot for each column, from
-    /// `old` and `new` on. Jumps if a trigger skips the row.
-    Before { watched: usize, old: Option<Slot>, new: Option<Slot>, to: usize },
-    /// Fails unless the last write has changed the row that is in the slots from `old` on. A routine may have changed
-    /// it since the view. `tables` holds the row's table, and then its partitions.
-    Verify { tables: Vec<Arc<Table>>, old: Slot, event: Event },
-    /// Fails if the last write of an upsert has changed a row whose key, in these slots, it has written before.
-    WrittenOnce(Vec<Slot>),
+impl Part {
+    /// Wraps a statement that is marked as nested.
+    pub fn new(statement: Prepared, inputs: Vec<u16>) -> Self {
+        let query = statement.query().map(|planned| &planned.query);
+        let reads_view =
+            query.is_some_and(|it| !it.scanned().is_empty() || it.pauses() && it.is_write());
+        Self {
+            is_inline: statement.is_inline(),
+            statement: Arc::new(statement),
+            inputs,
+            reads_view,
+        }
+    }
 }
 
 impl Watched {
@@ -318,6 +242,7 @@ impl Watched {
                 }
             }
         }
+        columns.retain(|it| self.table.column(*it).is_some_and(|it| it.generated.is_none()));
         columns
     }
 }

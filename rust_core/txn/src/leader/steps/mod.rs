@@ -358,6 +358,7 @@ impl GroupLeader {
             tally: tally::Tally::of(&input),
             input: Some(Box::new(input)),
             fragment: None,
+            unchecked: None,
             writes: Vec::new().into_iter(),
             finished: None,
             storage: rows,
@@ -437,6 +438,7 @@ impl GroupLeader {
             Ok(Progress::Writes(writes)) => {
                 self.store_part(context, request, stepped.running, writes);
             }
+            Ok(Progress::Paused(_)) => unreachable!("only queries at a gateway pause"),
             Ok(Progress::Run(run)) => {
                 self.active[request].steps_job().run = Some(run);
                 self.store_part(context, request, stepped.running, Vec::new());
@@ -491,7 +493,7 @@ impl GroupLeader {
         self.active[request].steps_job().parked = Some(running);
         let (locks, unused, side_effects) = Default::default();
         let part =
-            Finished { count: 0, writes, locks, looked_for_children: false, unused, side_effects };
+            Finished { unchecked: Vec::new(), count: 0, writes, locks, looked_for_children: false, unused, side_effects };
         self.latch_writes(context, request, part);
     }
 

@@ -4,7 +4,8 @@ use phantom_base::panics::contain;
 use phantom_base::sync::{Arc, AtomicBool, Ordering};
 use phantom_base::{GroupId, Result};
 use phantom_exec::{
-    Exchange, Finished, Fragment, FragmentInput, RowWrite, Step, StepBudget, Storage,
+    CallResults, ChangedRow, Exchange, Finished, Fragment, FragmentInput, Pause, RowWrite, Step,
+    StepBudget, Storage,
 };
 use phantom_mvcc::Reader;
 use phantom_mvcc::run::Run;
@@ -43,6 +44,8 @@ pub struct Running {
     /// The input from which the first step builds `fragment`.
     pub(super) input: Option<Box<FragmentInput>>,
     pub(super) fragment: Option<Box<Fragment>>,
+    /// Set if the fragment only enforces foreign keys on these rows.
+    pub unchecked: Option<Arc<[ChangedRow]>>,
     /// Writes still to be handed over in parts, when they are too large to buffer at the gateway.
     pub(super) writes: std::vec::IntoIter<RowWrite>,
     /// The rest of the result, held until all writes are handed over.
@@ -84,7 +87,7 @@ impl Stepped {
         let goes_on = match &self.result {
             Ok(Progress::Writes(_) | Progress::Run(_)) => true,
             Ok(Progress::Rows(rows)) => rows.is_empty(),
-            Ok(Progress::Done(_)) | Err(_) => false,
+            Ok(Progress::Done(_) | Progress::Paused(_)) | Err(_) => false,
         };
         let Tally { scanned, written, .. } = *self.running.tally.as_ref().filter(|_| goes_on)?;
         Some(RowCounts { group: group.0, scanned, written })
@@ -99,6 +102,8 @@ pub enum Progress {
     Writes(Vec<RowWrite>),
     /// A part of the entries of a build.
     Run(Run),
+    /// The query waits for its session.
+    Paused(Pause),
     /// The query has finished.
     Done(Finished),
 }
@@ -118,6 +123,7 @@ impl Running {
             tally: Tally::of(&input),
             input: Some(Box::new(input)),
             fragment: None,
+            unchecked: None,
             writes: Vec::new().into_iter(),
             finished: None,
             storage,
@@ -157,6 +163,18 @@ impl Running {
         }
     }
 
+    /// Ends a pause.
+    pub fn resume(&mut self, results: CallResults) {
+        self.fragment.as_mut().expect("a paused query has a fragment").resume(results);
+        // The next rows are probably followed by another pause.
+        self.peeks.count = 0;
+    }
+
+    /// Replaces the storage with one that has the transaction's newer writes.
+    pub fn set_storage(&mut self, storage: Arc<dyn Storage>) {
+        self.storage = storage;
+    }
+
     /// The values that the query has drawn from sequences so far.
     pub fn drawn(&self) -> phantom_types::SideEffects {
         self.fragment.as_ref().map(|fragment| fragment.drawn()).unwrap_or_default()
@@ -182,7 +200,11 @@ impl Running {
             check.run(&snapshot)?;
         }
         if let Some(input) = self.input.take() {
-            let fragment = self.fragment.insert(Box::new(Fragment::new(*input)?));
+            let fragment = match self.unchecked.take() {
+                Some(changes) => Fragment::enforcing_keys(*input, &changes)?,
+                None => Fragment::new(*input)?,
+            };
+            let fragment = self.fragment.insert(Box::new(fragment));
             if self.is_build {
                 fragment.write_runs(run_bytes(self.intents_from_bytes));
             }
@@ -228,6 +250,7 @@ impl Running {
                 Some(Progress::Rows(Vec::new()))
             }
             Step::Yield => None,
+            Step::Paused(pause) => Some(Progress::Paused(pause)),
             Step::Done(mut finished) => {
                 if self.is_pinned {
                     check_parents(&*self.storage, &finished)?;

@@ -448,7 +448,7 @@ impl Gather {
                 self.resume(number, flows);
             }
             Ok(Progress::Done(_)) => self.end_task(number, None, flows),
-            Ok(Progress::Writes(_) | Progress::Run(_)) => {
+            Ok(Progress::Writes(_) | Progress::Run(_) | Progress::Paused(_)) => {
                 self.end_task(number, Some(Error::internal("fragment attempted a write")), flows);
             }
             Err(error) => self.end_task(number, Some(error), flows),

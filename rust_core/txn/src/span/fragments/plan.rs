@@ -158,6 +158,7 @@ fn read_query(input: &mut Decoder<'_>, statement: &Query) -> Read<Query> {
         parameters: statement.parameters.clone(),
         indexes: statement.indexes.clone(),
         analysis: statement.analysis.clone(),
+        calls: statement.calls.clone(),
         ..query
     })
 }
@@ -177,6 +178,9 @@ fn read_pinned(input: &mut Decoder<'_>) -> Read<(Expr, bool)> {
 fn read_fragment(input: &mut Decoder<'_>, statement: &Query) -> Read<FragmentPlan> {
     expect_fields(input, 8)?;
     let mut query = read_query(input, statement)?;
+    if query.calls.take().is_some() && query.has_call() {
+        return Err(DecodeError::message("a fragment calls a routine of the session"));
+    }
     if let Some(analysis) = &mut query.analysis {
         analysis.mode = AnalysisMode::Task;
     }

@@ -94,6 +94,7 @@ impl Encoder {
         let fragment = self.fragment.as_mut().expect("the first step built the fragment");
         match fragment.step(&*self.storage, StepBudget::WORKER)? {
             Step::Done(finished) => pack(&finished, self.memory.another()).map(Some),
+            Step::Paused(_) => unreachable!("a load has no calls"),
             Step::Batch(_) | Step::Yield => Ok(None),
         }
     }

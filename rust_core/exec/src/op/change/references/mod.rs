@@ -24,6 +24,7 @@ use phantom_types::{Datum, codec};
 
 use super::lock::LockedRows;
 use crate::check::{check_row, generate};
+use crate::earlier::ChangedRow;
 use crate::entries::Holder;
 use crate::errors::{concurrent_update, duplicate_key};
 use crate::events::event;
@@ -43,14 +44,6 @@ use written::Rows;
 const WRITE_BYTES: usize = 256;
 
 type Key = Arc<[u8]>;
-
-/// A changed row, with its old and new values.
-struct ChangedRow {
-    table: u32,
-    key: Key,
-    old: Option<Vec<Datum>>,
-    new: Option<Vec<Datum>>,
-}
 
 /// A pending check that a row has a parent for one foreign key.
 struct ParentCheck {
@@ -151,6 +144,13 @@ impl References {
             queued_bytes: 0,
             held: Reservation::new("Foreign keys"),
         }
+    }
+
+    /// Makes it enforce foreign keys on rows that are in storage already.
+    pub fn after(mut self, changes: &[ChangedRow]) -> Self {
+        self.queued_bytes = changes.iter().map(ChangedRow::size_bytes).sum();
+        self.changed.extend(changes.iter().cloned());
+        self
     }
 
     fn table(&self, oid: u32) -> Result<Arc<Table>> {
@@ -295,10 +295,8 @@ impl References {
         }
 
         // Queue the searches, and count their memory.
-        let size = |value: &Datum| size_of::<Datum>() + value.heap_bytes();
-        let rows = changed.old.iter().chain(&changed.new);
-        let bytes: usize = rows.flatten().map(size).sum();
-        self.queued_bytes += if searches.is_empty() { 0 } else { bytes + WRITE_BYTES };
+        self.queued_bytes +=
+            if searches.is_empty() { 0 } else { changed.size_bytes() + WRITE_BYTES };
         let changed = Arc::new(changed);
         self.searches.extend(searches.into_iter().map(|(of, at)| (Arc::clone(&changed), of, at)));
         Ok(())
@@ -455,8 +453,8 @@ impl References {
         self.change((search.child, key), seen, (old, new), cx)
     }
 
-    /// Reports a referential action instead of applying it, because the row has BEFORE triggers. The session finds
-    /// the rows again at its snapshot, which must therefore have this one.
+    /// Reports a referential action instead of applying it, because the row has BEFORE triggers or may change its
+    /// partition. The session finds the rows again at its snapshot, which must therefore have this one.
     fn delegate(
         &mut self,
         (table, foreign_key): (u32, u32),

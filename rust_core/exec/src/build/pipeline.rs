@@ -1,0 +1,210 @@
+//! Builds the steps that a row passes between its source and its writer.
+//!
+//! Every written row takes the same path: routing to a partition, lock, new values, BEFORE ROW triggers, generated
+//! columns, policies, constraints, conflict, write, event. Writers do the steps that cannot pause. The others are
+//! operators, which exist only if the statement needs them.
+
+use phantom_base::Result;
+use phantom_query::bound::{
+    Checked, Event, Expr, ExprKind, LockStrength, Query, RowLock, Test, WaitPolicy,
+};
+use phantom_query::catalog::Table;
+
+use super::{Builder, Built};
+use crate::op::{
+    BeforeRowTriggers, ClaimRule, LockRows, LockedColumns, Project, RowByRow, SkipChanged,
+    TriggerParts,
+};
+use crate::operator::Operator;
+use crate::program::{Program, Shape, Source};
+
+/// The relation whose columns hold the new row.
+const NEW_ROW: u16 = u16::MAX;
+
+/// The pipeline of one write into one table.
+pub(super) struct Pipeline<'a> {
+    pub builder: &'a Builder<'a>,
+    pub table: &'a phantom_base::sync::Arc<Table>,
+}
+
+impl Pipeline<'_> {
+    /// Whether the rows of an event need any operator before their writer.
+    pub fn is_needed(&self, event: Event) -> bool {
+        self.builder.is_incremental() || self.policies(event).next().is_some()
+    }
+
+    /// The checks that are left to the writer.
+    pub fn plain_checks(&self) -> Vec<Checked> {
+        self.builder.query.checks.iter().filter(|it| it.event().is_none()).cloned().collect()
+    }
+
+    /// The steps of INSERT, over rows with the table's columns. Those stay the first columns.
+    pub fn insert(&self, mut input: Box<dyn Operator>) -> Result<Box<dyn Operator>> {
+        let mut shape = Shape::default();
+        self.add_new_row(&mut shape);
+        if self.builder.is_incremental() {
+            input = Box::new(RowByRow::new(input));
+        }
+        let built = self.triggers((input, shape), Event::Insert, None)?;
+        Ok(self.checked(self.generated(built)?, Event::Insert, None)?.0)
+    }
+
+    /// Locks the rows of UPDATE or DELETE before they have effects, and passes them on one by one.
+    pub fn lock(&self, (input, shape): Built, rule: &ClaimRule) -> Result<Built> {
+        let Builder { query, inputs, .. } = self.builder;
+        let strength =
+            if rule.is_delete { LockStrength::Update } else { LockStrength::NoKeyUpdate };
+        let target = LockedColumns {
+            table: self.table.clone(),
+            lock: RowLock { relation: query.target, strength, taken: WaitPolicy::Wait },
+            key: shape.find(Source::Key(query.target))?.0,
+            version: shape.find(Source::Version(query.target))?.0,
+        };
+        let unchanged =
+            |input| Box::new(SkipChanged { input, target: target.clone(), rule: rule.clone() });
+        let locked = LockRows::new(
+            unchanged(input),
+            vec![target.clone()],
+            shape.types().len(),
+            inputs.locked.clone(),
+        );
+        Ok((unchanged(one_by_one(query, locked)), shape))
+    }
+
+    /// The steps of DELETE, over the target's columns.
+    pub fn delete(&self, built: Built) -> Result<Built> {
+        self.triggers(built, Event::Delete, None)
+    }
+
+    /// The steps of UPDATE, over the target's columns. `assignments` are changed to read the resulting row.
+    /// With `may_leave`, a row outside the partition's bound is deleted here and inserted elsewhere.
+    pub fn update(
+        &self,
+        built: Built,
+        assignments: &mut [(u16, Expr)],
+        may_leave: bool,
+    ) -> Result<Built> {
+        let Builder { query, .. } = self.builder;
+
+        // Append the new row.
+        let (input, mut shape) =
+            self.builder.with_subqueries(assignments.iter().map(|(_, value)| value), built)?;
+        let mut columns = all_columns(&shape);
+        for (attnum, column) in (1..).zip(&self.table.columns) {
+            let value = match assignments.iter_mut().find(|(assigned, _)| *assigned == attnum) {
+                Some((_, value)) => {
+                    std::mem::replace(value, Expr::column(NEW_ROW, attnum, column.ty))
+                }
+                None => Expr::column(query.target, attnum, column.ty),
+            };
+            columns.push(self.builder.compiler().compile(&value, &shape)?);
+        }
+        self.add_new_row(&mut shape);
+
+        // The policies on a row that leaves are checked by its new partition.
+        let bound = query.checks.iter().find(|it| may_leave && it.is_partition_bound());
+        let leaves = bound.map(|it| over_relation(it.condition.clone(), NEW_ROW).is(Test::False));
+        let mut built =
+            self.triggers((Box::new(Project::new(input, columns)), shape), Event::Update, None)?;
+        built = self.generated(built)?;
+        if leaves.is_some() {
+            built = self.triggers(built, Event::Delete, leaves.as_ref())?;
+        }
+        self.checked(built, Event::Update, leaves.as_ref())
+    }
+
+    fn add_new_row(&self, shape: &mut Shape) {
+        for (attnum, column) in (1..).zip(&self.table.columns) {
+            shape.push(Source::Column(NEW_ROW, attnum), column.ty);
+        }
+    }
+
+    fn policies(&self, event: Event) -> impl Iterator<Item = &Checked> {
+        self.builder.query.checks.iter().filter(move |it| it.event() == Some(event))
+    }
+
+    /// Fires the BEFORE ROW triggers of an event, for the rows that meet `condition`.
+    fn triggers(
+        &self,
+        (input, shape): Built,
+        event: Event,
+        condition: Option<&Expr>,
+    ) -> Result<Built> {
+        let Some(session) = &self.builder.inputs.session else { return Ok((input, shape)) };
+        let Some(&number) = session.calls.before_rows.get(&(self.table.oid, event)) else {
+            return Ok((input, shape));
+        };
+        let positions = |relation, is_passed: bool| {
+            let columns = (1..).take(if is_passed { self.table.columns.len() } else { 0 });
+            columns
+                .map(|attnum| Ok(shape.find(Source::Column(relation, attnum))?.0))
+                .collect::<Result<_>>()
+        };
+        let parts = TriggerParts {
+            input,
+            queue: session.queue.clone(),
+            number,
+            conditions: self.builder.conditions(condition.as_slice(), &shape)?,
+            old: positions(self.builder.query.target, event != Event::Insert)?,
+            new: positions(NEW_ROW, event != Event::Delete)?,
+        };
+        Ok((Box::new(BeforeRowTriggers::new(parts)), shape))
+    }
+
+    /// Computes the generated columns that policies may read.
+    fn generated(&self, (input, shape): Built) -> Result<Built> {
+        let Builder { query, .. } = self.builder;
+        if query.generated.is_empty() || !query.has_event_checks() {
+            return Ok((input, shape));
+        }
+        let mut columns = all_columns(&shape);
+        for (attnum, value) in &query.generated {
+            let (at, _) = shape.find(Source::Column(NEW_ROW, *attnum))?;
+            let value =
+                self.builder.compiler().compile(&over_relation(value.clone(), NEW_ROW), &shape)?;
+            *columns.get_mut(at).expect("the position is in the shape") = value;
+        }
+        Ok((Box::new(Project::new(input, columns)), shape))
+    }
+
+    /// Checks the policies of an event in their order, except for the rows that meet `exempt`.
+    fn checked(&self, built: Built, event: Event, exempt: Option<&Expr>) -> Result<Built> {
+        self.policies(event).try_fold(built, |built, check| {
+            let mut condition = over_relation(check.condition.clone(), NEW_ROW);
+            if let Some(exempt) = exempt {
+                condition = Expr::condition(ExprKind::Or(vec![exempt.clone(), condition]));
+            }
+            self.builder.filtered(built, &[&condition])
+        })
+    }
+}
+
+/// Passes on a query's locked rows one by one. All are locked first, so that a wait repeats no effect, unless a call
+/// that finds them must see the effects of the earlier ones.
+pub(super) fn one_by_one(query: &Query, locked: LockRows) -> Box<dyn Operator> {
+    let search =
+        Query { filter: query.filter.clone(), ..Query::select(query.from.clone(), Vec::new()) };
+    let input = Box::new(locked);
+    Box::new(if search.has_volatile_call() {
+        RowByRow::new(input)
+    } else {
+        RowByRow::reading_ahead(input)
+    })
+}
+
+/// Programs that return all columns unchanged.
+pub(super) fn all_columns(shape: &Shape) -> Vec<Program> {
+    shape.types().iter().enumerate().map(|(at, ty)| Program::column(at, *ty)).collect()
+}
+
+/// Renumbers an expression over a single table so that it reads relation `target`.
+pub(super) fn over_relation(mut expr: Expr, target: u16) -> Expr {
+    fn renumber(expr: &mut Expr, target: u16) {
+        if let ExprKind::Column { relation, .. } = &mut expr.kind {
+            *relation = target;
+        }
+        expr.for_each_operand_mut(&mut |operand| renumber(operand, target));
+    }
+    renumber(&mut expr, target);
+    expr
+}

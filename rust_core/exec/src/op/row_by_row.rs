@@ -1,0 +1,75 @@
+//! Splits batches into single rows, so that the operators above lock a row or make its calls only on demand.
+
+use std::collections::VecDeque;
+
+use phantom_base::Result;
+use phantom_types::Batch;
+
+use crate::memory::Reservation;
+use crate::operator::{Operator, Progress, StepContext};
+
+/// Returns the rows of its input in batches of one.
+pub(crate) struct RowByRow {
+    input: Box<dyn Operator>,
+    /// Whether it reads the whole input before it returns a row.
+    reads_ahead: bool,
+    is_read: bool,
+    batches: VecDeque<Batch>,
+    bytes: usize,
+    /// The next row of the first batch.
+    row: usize,
+    held: Reservation,
+}
+
+impl RowByRow {
+    pub fn new(input: Box<dyn Operator>) -> Self {
+        let held = Reservation::new("Row buffer");
+        Self {
+            input,
+            reads_ahead: false,
+            is_read: false,
+            batches: VecDeque::new(),
+            bytes: 0,
+            row: 0,
+            held,
+        }
+    }
+
+    /// Reads the whole input first. Above `LockRows`, all rows are then locked before the first has an effect.
+    pub fn reading_ahead(input: Box<dyn Operator>) -> Self {
+        Self { reads_ahead: true, ..Self::new(input) }
+    }
+}
+
+impl Operator for RowByRow {
+    fn step(&mut self, cx: &mut StepContext<'_>) -> Result<Progress> {
+        let held = cx.eval.meter.held();
+        while !self.is_read && (self.reads_ahead || self.batches.is_empty()) {
+            match self.input.step(cx)? {
+                Progress::Batch(batch) if self.reads_ahead || batch.rows() > 1 => {
+                    self.bytes += batch.size_bytes();
+                    self.batches.push_back(batch);
+                    cx.memory.resize(&mut self.held, self.bytes)?;
+                    cx.eval.meter.settle(held);
+                }
+                Progress::Done if self.reads_ahead => self.is_read = true,
+                other => return Ok(other),
+            }
+        }
+
+        let Some(batch) = self.batches.front() else { return Ok(Progress::Done) };
+        if self.reads_ahead && cx.take(1) == 0 {
+            return Ok(Progress::Yield);
+        }
+        let columns =
+            batch.columns().iter().map(|column| column.slice(self.row..self.row + 1)).collect();
+        self.row += 1;
+        if self.row == batch.rows() {
+            self.row = 0;
+            self.bytes -= batch.size_bytes();
+            self.batches.pop_front();
+            cx.memory.resize(&mut self.held, self.bytes)?;
+        }
+        Ok(Progress::Batch(Batch::new(columns, 1)))
+    }
+}

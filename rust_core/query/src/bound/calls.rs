@@ -1,0 +1,206 @@
+//! Calls that only a session can run: routines, BEFORE ROW triggers, and built-in functions that use the session.
+//!
+//! Such a call is an `ExprKind::Call` or a `SetCall` with a number from `FIRST_SESSION_CALL` on. Its query runs at the
+//! gateway, and the executor pauses there until the session has the result.
+
+use phantom_types::catalog::{self, Volatility};
+
+use super::{Expr, ExprKind, Query, Rows, SubqueryKind, Test};
+
+/// The lowest number of a session's call. Lower ones are the OIDs of built-in functions.
+pub const FIRST_SESSION_CALL: u32 = 1 << 31;
+/// The lowest number of a call that may have effects.
+pub const FIRST_VOLATILE_CALL: u32 = 3 << 30;
+
+/// The number for the call at a position in its statement's list.
+pub fn call_number(position: usize, is_volatile: bool) -> u32 {
+    position as u32 + if is_volatile { FIRST_VOLATILE_CALL } else { FIRST_SESSION_CALL }
+}
+
+/// The inverse of `call_number`; `None` for a built-in function.
+pub fn call_position(number: u32) -> Option<usize> {
+    (number >= FIRST_SESSION_CALL).then_some((number & !FIRST_VOLATILE_CALL) as usize)
+}
+
+/// The calls of a statement that pauses.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SessionCalls {
+    /// The name of each call, by position.
+    pub names: Vec<String>,
+    /// The calls that fire BEFORE ROW triggers, by table and event. Each takes the columns of OLD and NEW, and returns
+    /// the row to write, if any.
+    pub before_rows: phantom_base::Map<(u32, Event), u32>,
+    /// Whether a call may have effects. The statement then hands over its writes at each pause, and cannot simply
+    /// run again.
+    pub has_effects: bool,
+}
+
+/// A change that fires triggers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Event {
+    /// INSERT.
+    Insert,
+    /// UPDATE.
+    Update,
+    /// DELETE.
+    Delete,
+    /// TRUNCATE.
+    Truncate,
+}
+
+impl Event {
+    /// The value of `TG_OP`.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Insert => "INSERT",
+            Self::Update => "UPDATE",
+            Self::Delete => "DELETE",
+            Self::Truncate => "TRUNCATE",
+        }
+    }
+}
+
+impl Expr {
+    /// Whether it has a call that the session runs, also in its subqueries.
+    pub fn has_call(&self) -> bool {
+        self.has_call_from(FIRST_SESSION_CALL)
+    }
+
+    /// Whether such a call may have effects.
+    pub fn has_volatile_call(&self) -> bool {
+        self.has_call_from(FIRST_VOLATILE_CALL)
+    }
+
+    fn has_call_from(&self, lowest: u32) -> bool {
+        self.any(&mut |node| match &node.kind {
+            ExprKind::Call(number, _) => *number >= lowest,
+            ExprKind::Subquery(subquery) => match subquery.kind {
+                SubqueryKind::Call(number) => number >= lowest,
+                _ => subquery.nested.query.has_call_from(lowest),
+            },
+            _ => false,
+        })
+    }
+
+    /// Whether it calls a volatile function or routine, outside its subqueries.
+    pub fn is_volatile(&self) -> bool {
+        self.any(&mut Self::is_volatile_node)
+    }
+
+    pub(super) fn is_volatile_node(&self) -> bool {
+        match &self.kind {
+            ExprKind::Call(FIRST_VOLATILE_CALL.., _) => true,
+            ExprKind::Call(oid, _) => {
+                catalog::procedure(*oid).is_some_and(|it| it.volatility == Volatility::Volatile)
+            }
+            ExprKind::Pure(pure, _) => pure.volatility == Volatility::Volatile,
+            ExprKind::Subquery(it) => matches!(it.kind, SubqueryKind::Call(FIRST_VOLATILE_CALL..)),
+            _ => false,
+        }
+    }
+
+    /// Its direct operands.
+    pub fn operands(&self) -> Vec<&Self> {
+        let mut operands = Vec::new();
+        self.for_each_operand(&mut |operand| operands.push(operand));
+        operands
+    }
+
+    /// How it chooses the operands to evaluate.
+    pub fn branching(&self) -> Branching {
+        match &self.kind {
+            ExprKind::And(_) => Branching::Until(Test::False),
+            ExprKind::Or(_) => Branching::Until(Test::True),
+            ExprKind::Coalesce(_) => Branching::WhileNull,
+            ExprKind::Case { whens, .. } => Branching::Case(whens.len()),
+            _ => Branching::None,
+        }
+    }
+}
+
+/// The rule by which an expression skips operands.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Branching {
+    /// It evaluates all of them.
+    None,
+    /// AND and OR stop at the first operand that passes a test.
+    Until(Test),
+    /// COALESCE.
+    WhileNull,
+    /// CASE, with this number of conditions.
+    Case(usize),
+}
+
+impl Branching {
+    /// Whether the operand at a position decides if later ones are evaluated.
+    pub fn is_condition(self, position: usize) -> bool {
+        match self {
+            Self::None => false,
+            Self::Until(_) | Self::WhileNull => true,
+            Self::Case(conditions) => position.is_multiple_of(2) && position < 2 * conditions,
+        }
+    }
+
+    /// Turns the *guards* of the operand at `position` into those of the next one. An operand is evaluated only if
+    /// all its guards are true.
+    pub fn advance(self, guards: &mut Vec<Expr>, position: usize, operand: &Expr) {
+        let not = |condition| Expr::condition(ExprKind::Not(Box::new(condition)));
+        let guard = match self {
+            Self::None => None,
+            Self::Until(test) => Some(not(operand.clone().is(test))),
+            Self::WhileNull => Some(operand.clone().is(Test::Null)),
+            Self::Case(_) if position.is_multiple_of(2) => {
+                self.is_condition(position).then(|| operand.clone().is(Test::True))
+            }
+            Self::Case(_) => guards.pop().map(not),
+        };
+        guards.extend(guard);
+    }
+}
+
+impl Query {
+    /// Whether it has a call that the session runs, at any depth.
+    pub fn has_call(&self) -> bool {
+        self.has_call_from(FIRST_SESSION_CALL)
+    }
+
+    /// Whether such a call may have effects.
+    pub fn has_volatile_call(&self) -> bool {
+        self.has_call_from(FIRST_VOLATILE_CALL)
+    }
+
+    fn has_call_from(&self, lowest: u32) -> bool {
+        let mut found = self.has_set_call_from(lowest)
+            || self
+                .derived()
+                .any(|it| matches!(&it.rows, Rows::Query(it) if it.query.has_call_from(lowest)));
+        self.for_each_expr(&mut |expr| found = found || expr.has_call_from(lowest));
+        self.for_each_part(&mut |part| found = found || part.has_call_from(lowest));
+        found
+    }
+
+    pub(super) fn has_set_call_from(&self, lowest: u32) -> bool {
+        self.derived().any(|derived| match &derived.rows {
+            Rows::Calls { of, .. } => of.iter().any(|call| call.procedure >= lowest),
+            _ => false,
+        })
+    }
+
+    /// Whether it calls a volatile function or routine, at any depth.
+    pub fn is_volatile(&self) -> bool {
+        let mut found = self.has_set_call_from(FIRST_VOLATILE_CALL);
+        self.for_each_expr(&mut |expr| found = found || expr.is_volatile());
+        self.for_each_query(&mut |query| found = found || query.is_volatile());
+        found
+    }
+
+    /// Whether the statement may pause for its session.
+    pub fn pauses(&self) -> bool {
+        self.calls.is_some()
+    }
+
+    /// See `SessionCalls::has_effects`.
+    pub fn pauses_for_effects(&self) -> bool {
+        self.calls.as_ref().is_some_and(|calls| calls.has_effects)
+    }
+}

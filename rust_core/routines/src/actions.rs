@@ -1,0 +1,98 @@
+//! The actions of foreign keys that run as statements (`KeyAction`), one for each referenced key.
+
+use std::collections::VecDeque;
+
+use phantom_base::sync::Arc;
+use phantom_base::{Error, Map, Result, Set};
+use phantom_query::catalog::layout_of;
+use phantom_statements::routine::Callee;
+use phantom_statements::routine::staged::KeyAction;
+use phantom_types::{Datum, RowEvent, codec};
+
+use crate::context::{Step, TriggerData};
+
+/// The OID of a foreign key, and the encoded values of its columns.
+type Reference = (u32, Vec<u8>);
+
+/// The actions that are still to run.
+#[derive(Default)]
+pub(crate) struct ActionQueue {
+    /// The number of events that were read. An action may report further ones.
+    read: usize,
+    due: VecDeque<PendingAction>,
+}
+
+struct PendingAction {
+    callee: Arc<Callee>,
+    rows: TriggerData,
+    /// The reference that an update gives its rows.
+    becomes: Option<Reference>,
+}
+
+impl ActionQueue {
+    /// Calls the next action. Succeeds once the events report no further one.
+    pub fn perform(&mut self, all: &[KeyAction], events: &[RowEvent]) -> Step {
+        if !all.is_empty() {
+            let unread = &events[std::mem::replace(&mut self.read, events.len())..];
+            self.add(all, unread)?;
+        }
+        self.due.pop_front().map_or(Ok(()), |action| Err(action.rows.call(&action.callee)))
+    }
+
+    /// Queues the actions that one statement has reported.
+    fn add(&mut self, all: &[KeyAction], events: &[RowEvent]) -> Result<()> {
+        let mut order = Vec::new();
+        let mut pending = Map::new();
+        for event in events {
+            let Some(action) = all.iter().find(|it| it.key == event.table) else { continue };
+            let Some((reference, old)) = decode(action, event.old.as_deref())? else { continue };
+            let (becomes, new) = decode(action, event.new.as_deref())?.unzip();
+            pending.entry(reference).or_insert_with_key(|reference| {
+                order.push(reference.clone());
+                PendingAction {
+                    callee: Arc::clone(if new.is_some() { &action.update } else { &action.delete }),
+                    rows: TriggerData {
+                        variables: Vec::new(),
+                        old: Some(old),
+                        new,
+                        tables: Vec::new(),
+                    },
+                    becomes: becomes.filter(|it| it != reference),
+                }
+            });
+        }
+
+        // An action finds its rows by value, so a value must be vacated before other rows take it.
+        for first in order {
+            let mut chain = Vec::new();
+            let mut seen = Set::new();
+            let mut next = Some(first);
+            while let Some(reference) = next {
+                let action = pending.remove(&reference);
+                if !seen.insert(reference) {
+                    return Err(Error::unsupported(
+                        "swapping keys that cascade to partitions or to BEFORE ROW triggers",
+                    ));
+                }
+                next = action.as_ref().and_then(|it| it.becomes.clone());
+                chain.extend(action);
+            }
+            self.due.extend(chain.into_iter().rev());
+        }
+        Ok(())
+    }
+}
+
+/// The reference and the fields of a reported row.
+fn decode(action: &KeyAction, row: Option<&[u8]>) -> Result<Option<(Reference, Vec<Datum>)>> {
+    let Some(row) = row else { return Ok(None) };
+    let layout = layout_of(&action.table);
+    let values = layout.open(row)?.values(layout.defaults())?;
+    let mut key = Vec::new();
+    for attnum in &action.columns {
+        codec::key::encode_column(&values[usize::from(*attnum) - 1], &mut key);
+    }
+    let fields =
+        values.into_iter().zip(&action.table.columns).filter(|(_, column)| !column.is_dropped);
+    Ok(Some(((action.root_key, key), fields.map(|(value, _)| value).collect())))
+}

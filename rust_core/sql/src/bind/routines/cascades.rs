@@ -1,0 +1,136 @@
+//! Finds the changes that the actions of foreign keys may make.
+//!
+//! The executor performs an action itself, unless the row must pass BEFORE ROW triggers or be routed to a partition.
+//! The session then runs the action as a statement, whose changed rows join those of the statement that caused it.
+
+use phantom_base::sync::Arc;
+use phantom_query::catalog::{ForeignKey, Referential, Table};
+use phantom_types::always_quoted;
+
+use super::triggers::{Change, add_change};
+use crate::bind::Context;
+use crate::bind::rewrite::REFERENCING;
+use crate::routine::staged::{Event, KeyAction};
+use crate::routine::{Callee, Code};
+
+/// Adds the changes that follow from `changes`. Returns the actions that the session must perform.
+pub(super) fn add_cascades(changes: &mut Vec<Change>, context: Context<'_>) -> Vec<KeyAction> {
+    let mut actions: Vec<KeyAction> = Vec::new();
+    let mut next = 0;
+    while let Some(parent) = changes.get(next) {
+        next += 1;
+        let is_delete = parent.event == Event::Delete;
+        for (root, key, event) in actions_after(parent, context) {
+            // A key that partitions have inherited acts on the table that defines it.
+            if origin(root, key, context).oid != key.oid {
+                continue;
+            }
+            let assigned = key.columns_set(is_delete).iter().copied().collect();
+            let all = Change { is_cascade: true, ..Change::new(root, event, assigned) }
+                .with_partitions(context);
+            let needs_session = |it: &Change| {
+                it.watched(context).before_rows().next().is_some()
+                    || !it.is_named && it.may_move_rows(context)
+            };
+            if all.iter().any(needs_session) && actions.iter().all(|it| it.root_key != key.oid) {
+                for table in context.catalog.partition_tree(root) {
+                    let inherited = table
+                        .foreign_keys
+                        .iter()
+                        .filter(|it| origin(table, it, context).oid == key.oid);
+                    actions.extend(inherited.map(|own| key_action(table, own, root, key)));
+                }
+            }
+
+            // A change that has gained columns may cascade further.
+            for change in all {
+                next = add_change(changes, change).map_or(next, |at| at.min(next));
+            }
+        }
+    }
+    actions
+}
+
+/// The foreign keys that act on a change of their parent, each with its table and its own change.
+fn actions_after<'c>(
+    parent: &Change,
+    context: Context<'c>,
+) -> Vec<(&'c Arc<Table>, &'c ForeignKey, Event)> {
+    let is_delete = parent.event == Event::Delete;
+    let changed = parent.changed_columns(context);
+    let mut found = Vec::new();
+    for child in
+        parent.table.referenced_by.iter().filter_map(|it| context.catalog.table_by_oid(*it))
+    {
+        for key in child.foreign_keys.iter().filter(|key| key.parent == parent.table.oid) {
+            let event = match key.action(is_delete) {
+                Referential::NoAction | Referential::Restrict => continue,
+                Referential::Cascade if is_delete => Event::Delete,
+                _ => Event::Update,
+            };
+            if is_delete || key.parent_columns.iter().any(|it| changed.contains(it)) {
+                found.push((child, key, event));
+            }
+        }
+    }
+    found
+}
+
+/// The key of the highest ancestor from which a partition has inherited a foreign key, or else that key itself.
+fn origin<'c>(table: &'c Arc<Table>, key: &'c ForeignKey, context: Context<'c>) -> &'c ForeignKey {
+    let copy_in = |ancestor: &'c Arc<Table>| {
+        let columns = || key.columns.iter().filter_map(|it| ancestor.column_like(table, *it));
+        let is_same = |other: &&ForeignKey| {
+            (other.parent, other.on_update, other.on_delete)
+                == (key.parent, key.on_update, key.on_delete)
+                && other.parent_columns == key.parent_columns
+                && columns().eq(other.columns.iter().copied())
+        };
+        ancestor.foreign_keys.iter().find(is_same)
+    };
+    context.catalog.ancestors(table).filter_map(copy_in).last().unwrap_or(key)
+}
+
+/// The statements that perform a foreign key's actions for the rows that are like `old`.
+fn key_action(
+    table: &Arc<Table>,
+    key: &ForeignKey,
+    root: &Table,
+    root_key: &ForeignKey,
+) -> KeyAction {
+    let names: Vec<String> = key
+        .columns
+        .iter()
+        .filter_map(|it| table.column(*it))
+        .map(|it| always_quoted(&it.name))
+        .collect();
+    let each = |text: fn(&String) -> String, between| {
+        names.iter().map(text).collect::<Vec<_>>().join(between)
+    };
+
+    // Both statements find their rows by the old values of the key.
+    let target = format!(
+        "{}.{} AS \"{REFERENCING}\"",
+        always_quoted(&root.schema),
+        always_quoted(&root.name)
+    );
+    let filter = each(|it| format!("\"{REFERENCING}\".{it} = old.{it}"), " AND ");
+    let assignments = each(|it| format!("{it} = new.{it}"), ", ");
+
+    let callee = |text: String| {
+        Arc::new(Callee::new(
+            Code::Action(text.into(), Arc::clone(table)),
+            Vec::new(),
+            Arc::default(),
+            true,
+        ))
+    };
+    KeyAction {
+        key: key.oid,
+        root_key: root_key.oid,
+        table: Arc::clone(table),
+        columns: key.columns.clone(),
+        delete: callee(format!("DELETE FROM {target} WHERE {filter}")),
+        update: callee(format!("UPDATE {target} SET {assignments} WHERE {filter}")),
+    }
+}

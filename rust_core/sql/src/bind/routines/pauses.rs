@@ -1,0 +1,178 @@
+//! Prepares a query for the calls that pause the executor.
+//!
+//! The session normally answers built-in functions such as `set_config` and `nextval` before a query runs, or applies
+//! them after it. Where that could change the result, each call becomes a statement of its own, run at its turn.
+
+use phantom_base::Result;
+use phantom_query::bound::{Command, Expr, ExprKind, JoinTree, Query, Rows, Target, call_number};
+use phantom_types::{TypeId, catalog};
+
+use super::inputs::try_operands;
+use super::staged::{CallList, value_part};
+use super::{for_all_nodes, for_all_queries};
+use crate::bind::Binder;
+use crate::bind::dml::insert::queries_of;
+use crate::bind::query::rows::column;
+use crate::bind::rewrite::{items, try_inside};
+use crate::routine::staged::Callable;
+use crate::statement::SessionUse;
+use crate::statement::internal_requests::{has_unknown_argument, needs_pauses};
+
+/// Whether a query must pause for a built-in function.
+pub(super) fn has_built_ins(query: &mut Query) -> bool {
+    let mut uses_session = false;
+    let mut has_computed_setting = false;
+    for_all_nodes(query, &mut |expr| {
+        let usage = SessionUse::of(expr);
+        uses_session |= usage.is_some();
+        has_computed_setting |=
+            usage == Some(SessionUse::ReadSetting) && has_unknown_argument(expr);
+    });
+    has_computed_setting || uses_session && needs_pauses(query)
+}
+
+/// Makes calls of the session of those built-in functions that need it. Returns whether one changes a setting.
+pub(super) fn convert_built_ins(
+    binder: &mut Binder<'_>,
+    query: &mut Query,
+    calls: &mut CallList,
+    has_triggers: bool,
+) -> Result<bool> {
+    let mut changes_settings = false;
+    for_all_nodes(query, &mut |it| {
+        changes_settings |= SessionUse::of(it) == Some(SessionUse::SetSetting)
+    });
+    let has_volatile_call = query.has_volatile_call();
+    let has_effects = has_triggers || has_volatile_call || changes_settings || needs_pauses(query);
+    let mut converter = Converter {
+        binder,
+        calls,
+        known: Vec::new(),
+        has_effects,
+        has_volatile_call,
+        changes_settings,
+    };
+    converter.query(query).map(|()| changes_settings)
+}
+
+struct Converter<'b, 'a> {
+    binder: &'b mut Binder<'a>,
+    calls: &'b mut CallList,
+    /// The converted calls, over their parameters, and their positions.
+    known: Vec<(Expr, usize)>,
+    /// Whether the order of the statement's effects can be observed.
+    has_effects: bool,
+    has_volatile_call: bool,
+    changes_settings: bool,
+}
+
+impl Converter<'_, '_> {
+    fn query(&mut self, query: &mut Query) -> Result<()> {
+        // A routine may change a setting too. Conditions keep reading theirs first, so that they can name keys.
+        query
+            .targets
+            .iter_mut()
+            .try_for_each(|it| self.expr(&mut it.expr, self.has_volatile_call))?;
+
+        // A table's own constraints are evaluated by its writer, which cannot pause.
+        let constraints: Vec<_> = query.checks.extract_if(.., |it| it.event().is_none()).collect();
+        let mut result = Ok(());
+        query.for_each_expr_mut(&mut |expr| {
+            if result.is_ok() {
+                result = self.expr(expr, self.changes_settings);
+            }
+        });
+        query.checks.extend(constraints);
+        result.and_then(|()| try_inside(query, &mut |inside| self.query(inside)))
+    }
+
+    fn expr(&mut self, expr: &mut Expr, may_settings_change: bool) -> Result<()> {
+        try_operands(expr, &mut |operand| self.expr(operand, may_settings_change))?;
+        match SessionUse::of(expr) {
+            Some(SessionUse::ReadSetting) if may_settings_change || has_unknown_argument(expr) => {
+                self.convert(expr, false)
+            }
+            Some(usage) if usage != SessionUse::ReadSetting && self.has_effects => {
+                self.convert(expr, true)
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn convert(&mut self, expr: &mut Expr, is_volatile: bool) -> Result<()> {
+        // A constant sequence stays in the call, where its privileges are derived from it.
+        let mut call = expr.clone();
+        let mut arguments = Vec::new();
+        call.for_each_operand_mut(&mut |argument| {
+            if argument.ty != TypeId::REGCLASS || !matches!(argument.kind, ExprKind::Const(_)) {
+                arguments.push(argument.clone());
+                argument.kind = ExprKind::Param(arguments.len() as u16 - 1);
+            }
+        });
+
+        let position =
+            if let Some((_, position)) = self.known.iter().find(|(known, _)| *known == call) {
+                *position
+            } else {
+                let ExprKind::Call(oid, _) = call.kind else {
+                    unreachable!("only a call uses the session")
+                };
+                let types: Vec<_> = arguments.iter().map(|it| it.ty).collect();
+                let part = value_part(
+                    self.binder,
+                    Query::select(Vec::new(), vec![Target::of(call.clone())]),
+                    &types,
+                )?;
+                let position = self
+                    .calls
+                    .add(catalog::procedure(oid).map_or("", |it| it.name), Callable::BuiltIn(part));
+                self.known.push((call, position));
+                position
+            };
+        expr.kind = ExprKind::Call(call_number(position, is_volatile), arguments);
+        Ok(())
+    }
+}
+
+/// Moves calls out of VALUES, which evaluates its rows without operators.
+pub(super) fn place_calls(binder: &mut Binder<'_>, query: &mut Query) {
+    for_all_queries(query, &mut |query| {
+        if let Command::Insert(insert) = &mut query.command
+            && query.from.is_empty()
+            && insert.rows.iter().flatten().any(Expr::has_call)
+        {
+            query.from.push(as_source(binder, &mut insert.rows));
+        }
+        for item in items(&mut query.from) {
+            if let JoinTree::Derived(derived) = item
+                && let Rows::Values(rows) = &mut derived.rows
+                && rows.iter().flatten().any(Expr::has_call)
+            {
+                derived.rows = queries_of(std::mem::take(rows));
+            }
+        }
+    });
+}
+
+/// Moves the rows of an INSERT into a FROM item, and leaves one row that reads it. If all calls are the same in each
+/// row, as those of defaults are, they stay in that row.
+fn as_source(binder: &mut Binder<'_>, rows: &mut Vec<Vec<Expr>>) -> JoinTree {
+    let mut values = std::mem::take(rows);
+    let mut row = values[0].clone();
+    let has_same_calls = |other: &Vec<Expr>| {
+        other.iter().zip(&row).all(|(a, b)| a == b || !a.has_call() && !b.has_call())
+    };
+    let are_calls_shared = values.iter().all(has_same_calls);
+    for value in values.iter_mut().flatten().filter(|it| are_calls_shared && it.has_call()) {
+        *value = Expr::null(value.ty);
+    }
+
+    let columns = row.iter().map(|it| column("", it.ty, it.typmod)).collect();
+    let derived = binder.derived("", Rows::Values(values), columns);
+    for (attnum, value) in (1..).zip(&mut row).filter(|(_, it)| !are_calls_shared || !it.has_call())
+    {
+        value.kind = ExprKind::Column { relation: derived.relation, attnum };
+    }
+    rows.push(row);
+    JoinTree::Derived(Box::new(derived))
+}

@@ -1,0 +1,209 @@
+//! Makes the `Staged` plan of a statement that calls routines or fires triggers.
+
+use phantom_base::sync::Arc;
+use phantom_base::{Error, Map, Result, Set};
+use phantom_query::bound::{Command, Query, SessionCalls, Target, call_number};
+use phantom_types::TypeId;
+
+use super::inputs::{self, Hoisting};
+use super::triggers::{Change, Triggers};
+use super::{compact_parameters, pauses};
+use crate::bind::expr::{collation, fold};
+use crate::bind::rewrite::policies::merge_plain_checks;
+use crate::bind::{Binder, names, temporary};
+use crate::routine::field;
+use crate::routine::staged::{Callable, Event, Part, Staged, Verb, Watched};
+use crate::schema::{SchemaChange, Truncate};
+use crate::statement::{Body, Prepared};
+
+/// The calls of a plan under construction.
+pub(super) struct CallList {
+    callables: Vec<Callable>,
+    names: Vec<String>,
+}
+
+impl CallList {
+    /// The routines that a binder has numbered.
+    fn of(binder: &Binder<'_>) -> Self {
+        let callees = binder.routines.callees.iter();
+        Self {
+            names: callees
+                .clone()
+                .map(|it| it.routine().map(|it| it.name.clone()).unwrap_or_default())
+                .collect(),
+            callables: callees.cloned().map(Callable::Routine).collect(),
+        }
+    }
+
+    /// Adds a call, and returns its position.
+    pub fn add(&mut self, name: &str, callable: Callable) -> usize {
+        self.names.push(name.to_owned());
+        self.callables.push(callable);
+        self.callables.len() - 1
+    }
+}
+
+/// Makes an ordinary statement of a query, whose parameters are those of the plan at `inputs`.
+fn part(binder: &mut Binder<'_>, query: Query, inputs: Vec<u16>) -> Result<Part> {
+    let parameters = query.parameters.clone();
+    let column = |it: &Target| field(&it.name, it.expr.ty, it.expr.typmod);
+    let columns = query.visible_targets().map(column).collect();
+    let (planned, plan_error) = binder.planned(query)?;
+    let body = Body::Query(Arc::new(planned));
+    names::refuse_system_writes(&body)?;
+    temporary::refuse_others(&body, binder.context)?;
+    let statement = Prepared {
+        plan_error,
+        exemptions: binder.exemptions.clone(),
+        nested: Some(Arc::default()),
+        ..Prepared::new(binder.text, body, parameters, columns)
+    };
+    Ok(Part::new(statement, inputs))
+}
+
+/// Makes a statement of a query without tables. It takes only those of `parameters` that it reads.
+pub(super) fn value_part(
+    binder: &mut Binder<'_>,
+    mut query: Query,
+    parameters: &[TypeId],
+) -> Result<Part> {
+    let inputs = compact_parameters(&mut query);
+    query.parameters = inputs.iter().map(|at| parameters[usize::from(*at)]).collect();
+    part(binder, query, inputs)
+}
+
+fn verb_of(query: &Query, is_call: bool) -> Verb {
+    match query.command {
+        Command::Insert(_) => Verb::Write(Event::Insert),
+        Command::Update { .. } => Verb::Write(Event::Update),
+        Command::Delete => Verb::Write(Event::Delete),
+        _ if query.is_merge() => Verb::Merge,
+        _ if is_call => Verb::Call,
+        _ => Verb::Select,
+    }
+}
+
+fn staged(binder: &mut Binder<'_>, mut query: Query, triggers: Triggers) -> Result<Staged> {
+    let outputs = binder.routines.outputs.take();
+    let verb = verb_of(&query, outputs.is_some());
+
+    // Number the calls of triggers and of built-in functions.
+    let mut calls = CallList::of(binder);
+    let mut before_rows = Map::new();
+    for (at, watched) in triggers.watched.iter().enumerate() {
+        if !watched.is_cascade && watched.before_rows().next().is_some() {
+            let position = calls.add("", Callable::BeforeRow(at));
+            before_rows.insert((watched.table.oid, watched.event), call_number(position, true));
+        }
+    }
+    let row_trigger = inputs::table_of_only_row(&query)
+        .and_then(|table| before_rows.remove(&(table, Event::Insert)));
+    let changes_settings =
+        pauses::convert_built_ins(binder, &mut query, &mut calls, !before_rows.is_empty())?;
+
+    // Move the calls that run at most once ahead of the statement.
+    let mut hoisting = Hoisting::new(binder, std::mem::take(&mut query.parameters));
+    hoisting.hoist_from_only_row(&mut query, row_trigger)?;
+    hoisting.hoist_constants(&mut query, changes_settings)?;
+    let only_call = hoisting.only_call(&mut query, verb == Verb::Call)?;
+    let inputs;
+    (inputs, query.parameters) = hoisting.finish();
+
+    // The statement pauses for the rest.
+    pauses::place_calls(binder, &mut query);
+    merge_plain_checks(&mut query);
+    triggers.request_events(&mut query);
+    let has_effects = !before_rows.is_empty() || query.has_volatile_call();
+    if has_effects || query.has_call() {
+        query.calls = Some(Arc::new(SessionCalls { names: calls.names, before_rows, has_effects }));
+    }
+    let all = (0..query.parameters.len()).map(|at| at as u16).collect();
+    let main = (verb != Verb::Call).then(|| part(binder, query, all)).transpose()?;
+
+    let Triggers { watched, actions } = triggers;
+    Ok(Staged {
+        verb,
+        inputs,
+        only_call,
+        main,
+        callables: calls.callables,
+        watched,
+        actions,
+        outputs: outputs.unwrap_or_default(),
+    })
+}
+
+impl Binder<'_> {
+    /// The body of a bound query: a staged plan if its session must run calls or triggers. Also returns the error of
+    /// constant folding.
+    pub(in crate::bind) fn query_body(
+        &mut self,
+        mut query: Query,
+    ) -> Result<(Body, Option<Error>)> {
+        let mut triggers = self.triggers_of(&mut query)?;
+        if self.routines.is_used {
+            collation::strip(&mut query);
+        }
+        if self.routines.is_explained {
+            triggers = Triggers::default();
+        }
+
+        let has_calls = !self.routines.callees.is_empty() && query.has_call()
+            || pauses::has_built_ins(&mut query);
+        if triggers.is_empty() && !has_calls {
+            merge_plain_checks(&mut query);
+            let (planned, error) = self.planned(query)?;
+            return Ok((Body::Query(Arc::new(planned)), error));
+        }
+        if self.cluster_call.is_some() {
+            return Err(Error::unsupported(
+                "combining a cluster function with a user-defined routine",
+            ));
+        }
+
+        // Folding removes the calls that no row can reach.
+        self.routines.is_used = true;
+        let error = fold::fold_query(&mut query, self.context.eval).err();
+        Ok((Body::Staged(Arc::new(staged(self, query, triggers)?)), error))
+    }
+
+    /// Wraps a TRUNCATE in a staged plan if it fires triggers.
+    pub(in crate::bind) fn with_truncate_triggers(&mut self, body: Body) -> Body {
+        let Body::Schema(SchemaChange::Truncate(Truncate { names, cascades, .. })) = &body else {
+            return body;
+        };
+        let catalog = self.context.catalog;
+        let mut tables: Vec<_> = names
+            .iter()
+            .filter_map(|(schema, name)| catalog.table(schema, name))
+            .flat_map(|it| catalog.partition_tree(it))
+            .collect();
+        let (mut seen, mut next) = (tables.iter().map(|it| it.oid).collect::<Set<u32>>(), 0);
+        while let Some(table) = tables.get(next).copied().filter(|_| *cascades) {
+            let children = table.referenced_by.iter().filter(|it| seen.insert(**it));
+            tables.extend(children.filter_map(|it| catalog.table_by_oid(*it)));
+            next += 1;
+        }
+        // A trigger that is created meanwhile must be seen.
+        self.dependencies.relations.extend(tables.iter().copied().cloned());
+        let mut watched: Vec<Watched> = tables
+            .into_iter()
+            .map(|it| Change::new(it, Event::Truncate, Set::new()).watched(self.context))
+            .collect();
+        watched.retain(|it| !it.firings.is_empty());
+        if watched.is_empty() {
+            return body;
+        }
+        self.routines.is_used = true;
+        let statement = Prepared {
+            nested: Some(Arc::default()),
+            ..Prepared::new(self.text, body, Vec::new(), Vec::new())
+        };
+        let main = Some(Part::new(statement, Vec::new()));
+        Body::Staged(Arc::new(Staged {
+            main,
+            watched,
+            ..Staged::new(Verb::Write(Event::Truncate))
+        }))
+    }
+}
