@@ -7,13 +7,14 @@ from pathlib import Path
 import pytest
 from kit.cluster import ROWS_GROUP, SYSTEM_GROUP, leader_of, running_cluster
 from kit.databases import fresh_database
+from kit.disguises import DISGUISES, Disguise
 from kit.distributing import Distributor, exceptions
 from kit.frontend import Frontend
 from kit.gauges import metric
 from kit.marks import slow_except
 from kit.rebalancing import local_groups
 from kit.rebalancing import run as run_command
-from kit.sqlfile import ask, brief, compare, differences, statements
+from kit.sqlfile import brief, compare, differences, statements
 
 from phantomdb.tools.processes import Cluster, NodeProcess
 
@@ -21,6 +22,7 @@ HERE = Path(__file__).parent
 FILES = sorted(path.name for path in HERE.glob("*.sql"))
 #: The files that run through a node without shards with every change.
 QUICK = {"change.sql"}
+QUICK_IN_DISGUISE = {"change.sql", "foreign_keys.sql", "merge.sql", "with_writes.sql"}
 DIFFERENCES = HERE / "differences.toml"
 UNDISTRIBUTED = HERE / "undistributed.toml"
 _TABLE = re.compile(r'\bCREATE TABLE (?:IF NOT EXISTS )?("[^"]+"|[\w.]+)', re.IGNORECASE)
@@ -39,9 +41,10 @@ def file_node(name: str, node: NodeProcess, tmp_path: Path) -> Iterator[NodeProc
 
 
 def run_file(
-    name: str, protocol: str, wanted: Frontend, found: Frontend, *, is_distributed: bool = False
-) -> None:
-    """Run a file on both servers, and fail with all differences."""
+    name, protocol, wanted, found, *, is_distributed=False, disguise=Disguise
+):
+    """Run a file on both servers, and fail with all differences. Return `Disguise.counts`."""
+    sessions = [disguise(wanted), disguise(found)]
     path = HERE / name
     meant = differences(DIFFERENCES)
     distributor = Distributor(found, exceptions(UNDISTRIBUTED).get(name, {}))
@@ -51,7 +54,7 @@ def run_file(
         for statement in statements(path):
             sql = statement.sql
             tables |= set(_TABLE.findall(sql))
-            theirs, ours = ask(wanted, sql, protocol), ask(found, sql, protocol)
+            theirs, ours = (session.ask(sql, protocol) for session in sessions)
             differs = compare(theirs, ours, sql)
             if is_distributed and not ours.errors:
                 wrong += [f"{name}:{statement.line}: {it}" for it in distributor.after(sql)]
@@ -64,11 +67,13 @@ def run_file(
             elif differs:
                 wrong.append("\n".join([f"{name}:{statement.line}: {sql}", *differs]))
     finally:
-        for frontend in (wanted, found):
+        for session in sessions:
             for table in sorted(tables):
-                frontend.query(f"DROP TABLE IF EXISTS {table}")
+                session.frontend.query(f"DROP TABLE IF EXISTS {table}")
+            session.close()
     if wrong:
         pytest.fail("\n".join([f"{len(wrong)} differ", *wrong]), pytrace=False)
+    return sessions[1].counts
 
 
 @pytest.mark.parametrize("protocol", ["simple", "text", "binary"])
@@ -78,6 +83,14 @@ def test_a_statement_has_postgresqls_answer(
 ) -> None:
     with Frontend.connect(oracle) as wanted, Frontend.connect(file_node.pg.port) as found:
         run_file(name, protocol, wanted, found)
+
+
+@pytest.mark.parametrize("disguise", DISGUISES)
+@pytest.mark.parametrize("name", slow_except(FILES, QUICK_IN_DISGUISE))
+def test_a_disguise_changes_no_answer(oracle, file_node, name, disguise, record_property):
+    with Frontend.connect(oracle) as wanted, Frontend.connect(file_node.pg.port) as found:
+        counts = run_file(name, "simple", wanted, found, disguise=DISGUISES[disguise])
+    record_property("statements", dict(counts))
 
 
 @pytest.fixture(scope="module")
