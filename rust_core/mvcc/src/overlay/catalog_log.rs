@@ -13,6 +13,11 @@ use rpds::ListSync;
 pub struct CatalogWrites(ListSync<Vec<u8>>);
 
 impl CatalogWrites {
+    /// Whether both are clones of one list.
+    pub fn is_same(&self, other: &Self) -> bool {
+        self.0.first().map(std::ptr::from_ref) == other.0.first().map(std::ptr::from_ref)
+    }
+
     /// The keys that were added to `earlier`; `None` if this list does not continue it.
     pub fn since(&self, earlier: &Self) -> Option<impl Iterator<Item = &Vec<u8>> + use<'_>> {
         let added = self.0.len().checked_sub(earlier.0.len())?;

@@ -1,6 +1,7 @@
 //! The catalog as each session sees it: that of its database, with its transaction's schema changes on top.
 
 use phantom_base::sync::Arc;
+use phantom_mvcc::CatalogWrites;
 use phantom_query::catalog::{CatalogSnapshot, FIRST_DATABASE};
 use phantom_sql::schema::SchemaChange;
 use phantom_system::catalog_view;
@@ -11,6 +12,13 @@ use super::state::Session;
 
 /// The first version number of catalogs that are private to a transaction.
 const OWN_CATALOGS: u64 = 1 << 63;
+
+/// A transaction's view of the catalog, and the state from which it was built.
+pub(super) struct PrivateCatalog {
+applied_version: u64,
+writes: CatalogWrites,
+catalog: Arc<CatalogSnapshot>,
+}
 
 /// Builds the catalogs of a front's sessions.
 pub(super) struct SessionCatalogs {
@@ -45,11 +53,10 @@ impl SessionCatalogs {
         let Some(rows) = transaction.catalog_rows().filter(|_| transaction.changes_catalog) else {
             return applied;
         };
-        let basis = (applied.version(), rows.revision());
-        match &transaction.catalog {
-            Some((of, catalog)) if *of == basis => return Arc::clone(catalog),
-            _ => {}
-        }
+        let writes = rows.catalog_log().map(|log| log.keys.clone()).unwrap_or_default();
+if let Some(own) = &transaction.catalog && own.applied_version == applied.version() && own.writes.is_same(&writes) {
+return Arc::clone(&own.catalog);
+}
 
         let own = self
             .applied
@@ -58,7 +65,7 @@ impl SessionCatalogs {
         // Cached plans are valid for one version, so this catalog needs one that no other has.
         let catalog =
             Arc::new(own.with(self.front.take(&mut self.next_version), OwnObjects::new()));
-        transaction.catalog = Some((basis, Arc::clone(&catalog)));
+        transaction.catalog = Some(PrivateCatalog{applied_version: applied.version(), writes, catalog: Arc::clone(&catalog)});
         pg.see(catalog_view(Arc::clone(&catalog)));
         catalog
     }

@@ -13,6 +13,7 @@ use phantom_txn::leader::work::{FlowId, Level, UncommittedResult};
 use phantom_txn::span::tables_in;
 use phantom_types::Share;
 
+use crate::session::catalogs::PrivateCatalog;
 use super::Views;
 use crate::session::internal_requests::locks::OwnLocks;
 
@@ -35,8 +36,8 @@ pub struct Transaction {
     pub locks: OwnLocks,
     /// Whether it may have changed the catalog.
     pub(in crate::session) changes_catalog: bool,
-    /// The transaction's view of the catalog, cached for this applied version and revision of its writes.
-    pub(in crate::session) catalog: Option<((u64, u64), Arc<CatalogSnapshot>)>,
+    /// The transaction's view of the catalog.
+    pub(in crate::session) catalog: Option<PrivateCatalog>,
     /// The groups whose buffers are to become intents before the next write.
     pub(super) to_flush: Vec<GroupId>,
     /// The views of its running statements.
