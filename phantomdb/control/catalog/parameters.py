@@ -1,6 +1,6 @@
 """Checks storage parameters as PostgreSQL does.
 
-They are kept for the catalogs and for dumps. Only `security_invoker` and those of the automatic
+They are kept for the catalogs and for dumps. Only those of views and those of the automatic
 ANALYZE have an effect, since there are no heap pages or TOAST tables.
 """
 
@@ -10,7 +10,6 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace
 
 from phantomdb.base.errors import UsageError
-from phantomdb.control.catalog.decisions import unsupported
 from phantomdb.control.catalog.descriptors import (
     FIRST_INVERTED_METHOD,
     PRIMARY_KEY,
@@ -42,6 +41,19 @@ class _Flag:
 
 
 @dataclass(frozen=True, slots=True)
+class _Choice:
+    words: tuple[str, ...]
+
+    def check(self, name: str, text: str) -> None:
+        if text.lower() not in self.words:
+            valid = " and ".join(f'"{word}"' for word in self.words)
+            raise UsageError(
+                f'invalid value for enum option "{name}": {text}',
+                detail=f"Valid values are {valid}.",
+            )
+
+
+@dataclass(frozen=True, slots=True)
 class _Number:
     """A range of integers if its bounds are integers, and otherwise of real numbers."""
 
@@ -67,7 +79,7 @@ class _Number:
 
 
 #: The parameters of one kind of object.
-Known = Mapping[str, _Flag | _Number]
+Known = Mapping[str, _Flag | _Choice | _Number]
 
 _COUNT = _Number(0, _INT_MAX)
 _FACTOR = _Number(0.0, 100.0)
@@ -100,7 +112,11 @@ _OF_TABLES: Known = {
     "vacuum_index_cleanup": _Flag(allows_auto=True),
     "vacuum_truncate": _Flag(),
 }
-_OF_VIEWS: Known = {"security_invoker": _Flag()}
+_OF_VIEWS: Known = {
+    "check_option": _Choice(("local", "cascaded")),
+    "security_barrier": _Flag(),
+    "security_invoker": _Flag(),
+}
 _OF_BTREE: Known = {
     "deduplicate_items": _Flag(),
     "fillfactor": _FILLFACTOR,
@@ -128,21 +144,14 @@ def of_index(method: tuple[int | None, ...] | None) -> Known:
     return _OF_INVERTED[number - FIRST_INVERTED_METHOD] if is_inverted else _OF_BTREE
 
 
-def check_supported(name: str, known: Known) -> None:
-    """Raise `NotSupported` for an absent parameter that would change results."""
-    if known is _OF_VIEWS and name in ("security_barrier", "check_option"):
-        raise unsupported(f"the option {name} of a view")
-
-
 def checked(parameters: Iterable[tuple[str, str]], known: Known) -> dict[str, str]:
-    """Return the parameters to store. Raises `UsageError`, `NotSupported`.
+    """Return the parameters to store. Raises `UsageError`.
 
     Those of the TOAST table are checked and left out, as PostgreSQL does for a table without one.
     """
     stored = {}
     for qualified, value in parameters:
         namespace, _, name = qualified.rpartition(".")
-        check_supported(name, known)
         if namespace and not (known is _OF_TABLES and namespace == "toast"):
             raise UsageError(f'unrecognized parameter namespace "{namespace}"')
         if name == "oids" and known is _OF_TABLES and _boolean(value) is False:

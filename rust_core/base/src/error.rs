@@ -110,6 +110,8 @@ pub mod sqlstate {
     pub const UNIQUE_VIOLATION: SqlState = SqlState(*b"23505");
     /// `23514`
     pub const CHECK_VIOLATION: SqlState = SqlState(*b"23514");
+    /// A row that is written through a view fails its WITH CHECK OPTION.
+    pub const WITH_CHECK_OPTION_VIOLATION: SqlState = SqlState(*b"44000");
     /// `24000`
     pub const INVALID_CURSOR_STATE: SqlState = SqlState(*b"24000");
     /// `25001`

@@ -4,12 +4,13 @@
 //! each pause moves the rows into the transaction, where routines see them. Its foreign keys are enforced afterwards,
 //! from the list of changed rows.
 
-use phantom_base::Map;
 use phantom_base::sync::{Arc, JobMutex};
+use phantom_base::{Map, Set};
 use phantom_query::catalog::Table;
 use phantom_types::Datum;
 
 use crate::key_table::KeyTable;
+use crate::operator::TableKey;
 use crate::storage::RowWrite;
 
 /// A changed row, with its old and new values.
@@ -36,6 +37,8 @@ impl ChangedRow {
 pub(crate) struct EarlierWrites {
     shared: Option<Arc<JobMutex<State>>>,
     pub is_incremental: bool,
+    /// Whether writers add each row as soon as it is complete, because they take turns or the statement is incremental.
+    pub is_eager: bool,
     has_foreign_keys: bool,
 }
 
@@ -44,6 +47,8 @@ struct State {
     /// Writes by the OID of their table or index, and by key.
     writes: Map<u32, Map<Vec<u8>, RowWrite>>,
     write_bytes: usize,
+    /// See `Writer::replaced`.
+    replaced: Set<TableKey>,
     /// The table OID and key of each row that an incremental statement has changed.
     changed_keys: KeyTable,
     changes: Vec<ChangedRow>,
@@ -60,9 +65,14 @@ impl EarlierWrites {
         Self { shared: Some(Arc::default()), ..Self::default() }
     }
 
+    /// The set of writers that take turns.
+    pub fn eager() -> Self {
+        Self { is_eager: true, ..Self::shared() }
+    }
+
     /// The set of an incremental statement.
     pub fn incremental(has_foreign_keys: bool) -> Self {
-        Self { is_incremental: true, has_foreign_keys, ..Self::shared() }
+        Self { is_incremental: true, has_foreign_keys, ..Self::eager() }
     }
 
     /// Whether earlier writes have left a row under a key; `None` if storage has the answer.
@@ -85,7 +95,11 @@ impl EarlierWrites {
         state.write_bytes += write.size_bytes();
         let of_table = state.writes.entry(write.table.oid).or_default();
         write.seen = of_table.get(&write.key).map_or(write.seen, |first| first.seen);
-        of_table.insert(write.key.clone(), write);
+        if let Some(first) = of_table.insert(write.key.clone(), write)
+            && !self.is_incremental
+        {
+            state.replaced.insert((first.table.oid, first.key.into()));
+        }
     }
 
     /// Records a row's values and key before and after its change, if the statement is incremental.
@@ -113,6 +127,11 @@ impl EarlierWrites {
         let Some(mut state) = self.shared.as_ref().map(|it| it.lock()) else { return Vec::new() };
         state.write_bytes = 0;
         std::mem::take(&mut state.writes).into_values().flat_map(Map::into_values).collect()
+    }
+
+    /// Takes the keys that were written twice.
+    pub fn take_replaced(&self) -> Set<TableKey> {
+        std::mem::take(&mut self.state().lock().replaced)
     }
 
     /// Takes the rows whose foreign keys are still to be enforced.

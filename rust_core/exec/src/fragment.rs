@@ -215,6 +215,7 @@ impl Fragment {
             chunk: if let Subject::Chunk(chunk) = subject { Some(Arc::clone(chunk)) } else { None },
             session,
             earlier,
+            merge: None,
         };
         let mut memory = reserved;
         eval.meter.begin(memory.free());

@@ -3,12 +3,9 @@
 
 use phantom_base::{Error, Map, Result, sqlstate};
 use phantom_query::bound::{
-    Branching, Expr, ExprKind, Nested, Outer, Query, Subquery, SubqueryKind, Target, call_position,
+    Branching, EVALUATE_ONCE, Expr, ExprKind, Nested, Outer, Query, Subquery, SubqueryKind, Target,
+    call_position,
 };
-
-/// The number of a call that returns its argument. It stores a volatile condition in a column, so that an expression
-/// and the guards of its calls agree on the value.
-pub(crate) const EVALUATE_ONCE: u32 = u32::MAX;
 
 /// A statement with its calls lowered; `None` if it does not pause.
 ///

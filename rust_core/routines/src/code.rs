@@ -32,6 +32,11 @@ pub(crate) struct Code {
 /// The statement of an instruction, if it has one, with the number of its rows that suffice.
 pub fn query_of<'o>(op: &'o Op, loaded: &Loaded) -> Option<(&'o Query, usize)> {
     match op {
+        Op::Run { query: query @ Query::Static { sql }, into: Some(_), strict: false, .. }
+            if sql.text.get(..6).is_some_and(|it| it.eq_ignore_ascii_case("select")) =>
+        {
+            Some((query, 1))
+        }
         // A second row is read only to refuse it.
         Op::Run { query, into: Some(_), .. } => Some((query, 2)),
         Op::ReturnQuery { query } if !loaded.callee.returns_set() => Some((query, 1)),

@@ -67,8 +67,6 @@ impl Rows {
         self.queue.get(at).map(Vec::as_slice)
     }
 
-
-
     /// The number of rows in the queue.
     pub fn len(&self) -> usize {
         self.queue.len()

@@ -226,8 +226,13 @@ impl StatementFrame {
             return Ok(());
         }
         let names = change.names();
-        let mut used =
-            planned.scanned_tables().map(|(_, table)| table).chain(planned.written_tables());
+        // A paused query still needs the tables of its foreign keys.
+        let connected = planned.tables.iter().filter(|_| matches!(self.phase, Phase::Paused(..)));
+        let mut used = planned
+            .scanned_tables()
+            .map(|(_, table)| table)
+            .chain(planned.written_tables())
+            .chain(connected);
         let Some(table) = used
             .find(|it| names.iter().any(|(schema, name)| it.schema == *schema && it.name == *name))
         else {
@@ -308,11 +313,8 @@ impl StatementFrame {
                 }
                 Phase::Actions(queue) => {
                     queue.perform(&staged.actions, &self.events)?;
-                    self.phase = Phase::After(Queue::after(
-                        &staged.watched,
-                        &self.events,
-                        &self.begun_actions,
-                    ));
+                    self.phase =
+                        Phase::After(Queue::after(&staged, &self.events, &self.begun_actions));
                 }
                 Phase::After(queue) => return queue.fire(&reply, &staged.watched, &self.events),
             }

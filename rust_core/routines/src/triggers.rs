@@ -7,7 +7,7 @@ use std::collections::VecDeque;
 
 use phantom_base::{Map, Result, Set};
 use phantom_query::catalog::{Timing, layout_of};
-use phantom_statements::routine::staged::{Event, Firing, Watched};
+use phantom_statements::routine::staged::{Event, Firing, Staged, Verb, Watched};
 use phantom_types::codec::row::RowLayout;
 use phantom_types::{Datum, RowEvent, TypeId, pack_rows};
 
@@ -64,7 +64,8 @@ impl Queue {
     }
 
     /// The AFTER triggers for these changed rows. `begun` lists the cascades whose BEFORE STATEMENT triggers have fired.
-    pub fn after(all: &[Watched], events: &[RowEvent], begun: &Set<(u32, Event)>) -> Self {
+    pub fn after(staged: &Staged, events: &[RowEvent], begun: &Set<(u32, Event)>) -> Self {
+        let all = &staged.watched;
         let mut queue = Self::default();
         let has_begun = |it: &Watched| begun.contains(&(it.table.oid, it.event));
         for is_cascade in [false, true] {
@@ -82,8 +83,11 @@ impl Queue {
                     queue.add(*watched, Timing::After, Some(number));
                 }
             }
-            // An upsert fires the triggers of UPDATE before those of INSERT.
-            due.sort_by_key(|(_, it)| it.event == Event::Insert);
+            // An upsert fires the triggers of UPDATE before those of INSERT, and MERGE those of DELETE before both.
+            let is_merge = staged.verb == Verb::Merge;
+            due.sort_by_key(|(_, it)| {
+                (it.event == Event::Insert, is_merge && it.event == Event::Update)
+            });
             for watched in due {
                 queue.add(watched, Timing::After, None);
             }

@@ -82,6 +82,8 @@ fn has_usage(catalog: &CatalogSnapshot, role: &str, schema: &str) -> bool {
 pub struct Seen {
     /// The written relations whose rows are compared with new ones, as ON CONFLICT does.
     pub compared: Vec<u16>,
+    /// The written relations whose rows only the conditions of views read.
+    pub unread: Set<u16>,
     /// The relations that views read, each with the view's owner.
     pub owners: Map<u16, u32>,
     /// The requirements on the views themselves.
@@ -149,6 +151,9 @@ pub fn of(query: &Query, seen: Seen, catalog: &CatalogSnapshot) -> Vec<Need> {
     let mut tables: Map<u16, u16> = compared.collect();
     let mut needs: Vec<Need> = Vec::new();
     add(query, &mut tables, &mut needs);
+    for relation in &seen.unread {
+        tables.entry(*relation).and_modify(|rights| *rights &= !(Right::Select as u16));
+    }
     // Writers of a table draw from its identity columns without a privilege on the sequences.
     let writes = Right::Insert as u16 | Right::Update as u16;
     let is_written = |table: u32| {
@@ -202,7 +207,7 @@ fn add(query: &Query, tables: &mut Map<u16, u16>, sequences: &mut Vec<Need>) {
             JoinTree::Derived(_) => {}
         }
     }
-    for lock in &query.locks {
+    for lock in query.locks.iter().filter(|_| !query.is_merge()) {
         need(lock.relation, Right::Update);
     }
 

@@ -10,7 +10,6 @@ from phantomdb.control.catalog.descriptors import PRIMARY_KEY, TABLE_ITSELF, Hin
 from phantomdb.control.catalog.indexes import find_index
 from phantomdb.control.catalog.parameters import (
     OF_COLUMNS,
-    check_supported,
     checked,
     of_index,
     of_relation,
@@ -38,7 +37,7 @@ class Hinted:
 def set_parameters(
     table: Table, on: Hinted, parameters: tuple[tuple[str, str], ...], *, resets: bool
 ) -> Altered:
-    """SET (..) or RESET (..). Raises `UsageError`, `NotSupported`."""
+    """SET (..) or RESET (..). Raises `UsageError`."""
     known = of_relation(table)
     if on.kind == "column":
         column_index(table, on.name)  # Refuses a missing column, whatever the parameters.
@@ -48,7 +47,6 @@ def set_parameters(
         known = of_index(index.method if index else None)
 
     for name, value in parameters if resets else checked(parameters, known).items():
-        check_supported(name, known)
         # RESET takes any name, but must not remove a hint that is no parameter.
         if name in known:
             table = set_hint(table, on, name, None if resets else value)[0]

@@ -6,7 +6,7 @@ use phantom_query::equality::same_form;
 use phantom_types::{Batch, TypeId};
 
 use super::each::push_columns;
-use super::lock::exported_by;
+use super::lock::{exported_by, identity_in};
 use super::{Builder, Built, Inputs};
 use crate::build::rerun::{Recursive, RecursiveParts};
 use crate::op::{Append, Combine, CommonReader, CommonRows, Distinct, GatheredRows, ValueRows};
@@ -19,7 +19,7 @@ impl Builder<'_> {
         let mut inputs = self.inputs.clone();
         for common in &self.query.with {
             let types = visible_types(&common.query);
-            if common.query.is_write() {
+            if common.query.is_write() || common.query.is_merge() {
                 let rows = CommonRows::empty(&types, &inputs.memory);
                 inputs.common.insert(common.number, (rows, types));
                 continue;
@@ -65,6 +65,21 @@ impl Builder<'_> {
                 }
                 let parameters = self.inputs.parameters.clone();
                 Box::new(ValueRows::new(rows.clone(), parameters, types.clone()))
+            }
+            Rows::Set { of, .. } if !exported.is_empty() => {
+                let partition = |query: &Query| {
+                    check_types(&visible_types(query), types)?;
+                    let table = query.only_table().ok_or_else(|| {
+                        Error::internal("a locked union has more than partitions")
+                    })?;
+                    let identity: Vec<_> =
+                        exported.iter().map(|it| identity_in(table, *it)).collect();
+                    Builder { query, ..*self }.subquery_rows(&identity)
+                };
+                Box::new(Append::new(
+                    of.iter().map(partition).collect::<Result<_>>()?,
+                    shape.types().to_vec(),
+                ))
             }
             Rows::Set { operation, all, of } => self.set(*operation, *all, of, types)?,
             Rows::Common(number) => {

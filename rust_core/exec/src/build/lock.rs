@@ -2,11 +2,11 @@
 //! columns after the targets until the result is limited, so only returned rows are locked.
 //!
 //! A query may lock a table inside a subquery of its FROM. The subquery then exports the identities of that
-//! table's rows as extra columns.
+//! table's rows as extra columns. So do the arms of a UNION ALL of partitions, whose own locks only skip rows.
 
 use phantom_base::{Error, Result, Set};
-use phantom_query::bound::{Derived, Rows, WaitPolicy};
-use phantom_types::TypeId;
+use phantom_query::bound::{Derived, Expr, RowLock, WaitPolicy};
+use phantom_types::{Datum, TypeId};
 
 use super::pipeline::one_by_one;
 use super::{Builder, Built};
@@ -16,15 +16,25 @@ use crate::program::{Program, Shape, Source};
 
 /// The identity columns that a subquery exports for the locks of the queries around it.
 pub(super) fn exported_by(derived: &Derived, needed: &Set<Source>) -> Vec<Source> {
-    let Rows::Query(nested) = &derived.rows else { return Vec::new() };
     let is_inside = |source: &Source| match *source {
-        Source::Key(table) | Source::Version(table) => nested.query.reads_in_from(table),
+        Source::Key(table) | Source::Version(table) | Source::Partition(table) => {
+            !derived.rows.tables_behind(table).is_empty()
+        }
         _ => false,
     };
     needed.iter().copied().filter(is_inside).collect()
 }
 
-/// The column type of a row's key or version.
+/// The same part of the identity of another table's rows.
+pub(super) fn identity_in(table: u16, source: Source) -> Source {
+    match source {
+        Source::Key(_) => Source::Key(table),
+        Source::Version(_) => Source::Version(table),
+        _ => Source::Partition(table),
+    }
+}
+
+/// The column type of a part of a row's identity.
 pub(super) fn identity_type(source: Source) -> TypeId {
     if matches!(source, Source::Key(_)) { TypeId::BYTEA } else { TypeId::INT8 }
 }
@@ -32,8 +42,12 @@ pub(super) fn identity_type(source: Source) -> TypeId {
 impl Builder<'_> {
     /// The row identities that the query's locks need.
     pub(super) fn identities(&self) -> impl Iterator<Item = Source> {
-        let of = |relation| [Source::Key(relation), Source::Version(relation)];
-        self.query.locks.iter().flat_map(move |lock| of(lock.relation))
+        self.query.locks.iter().flat_map(|&RowLock { relation, .. }| {
+            let has_partitions = self.query.tables_behind(relation).len() > 1;
+            [Source::Key(relation), Source::Version(relation)]
+                .into_iter()
+                .chain(has_partitions.then_some(Source::Partition(relation)))
+        })
     }
 
     /// Programs that output the exported identities, then those of the query's own locks.
@@ -42,17 +56,31 @@ impl Builder<'_> {
         exported: &[Source],
         shape: &Shape,
     ) -> Result<Vec<Program>> {
-        let shown = |source| shape.find(source).map(|(at, ty)| Program::column(at, ty));
-        exported.iter().copied().chain(self.identities()).map(shown).collect()
+        let shown = |source| match source {
+            Source::Partition(table) if self.query.only_table() == Some(table) => self
+                .compiler()
+                .compile(&Expr::constant(Datum::Int8(table.into()), TypeId::INT8), shape),
+            _ => shape.find(source).map(|(at, ty)| Program::column(at, ty)),
+        };
+        let own = self.identities().filter(|_| self.takes_locks(exported));
+        exported.iter().copied().chain(own).map(shown).collect()
+    }
+
+    /// Whether the query locks rows, and does not leave that to the reader of their identities.
+    pub(super) fn takes_locks(&self, exported: &[Source]) -> bool {
+        self.query.locks.iter().any(|lock| !exported.contains(&Source::Key(lock.relation)))
     }
 
     /// Locates the identity columns of each locked relation. `place` maps a source to its column.
-    fn locked(&self, place: impl Fn(Source) -> Result<usize>) -> Result<Vec<LockedColumns>> {
+    pub(super) fn locked(
+        &self,
+        place: impl Fn(Source) -> Result<usize>,
+    ) -> Result<Vec<LockedColumns>> {
         let mut rows = Vec::with_capacity(self.query.locks.len());
         for lock in &self.query.locks {
-            let table = self.inputs.tables.get(usize::from(lock.relation));
             rows.push(LockedColumns {
-                table: table.ok_or_else(|| Error::internal("locked table is missing"))?.clone(),
+                tables: self.inputs.tables.clone(),
+                partition: place(Source::Partition(lock.relation)).ok(),
                 lock: *lock,
                 key: place(Source::Key(lock.relation))?,
                 version: place(Source::Version(lock.relation))?,
@@ -73,7 +101,7 @@ impl Builder<'_> {
     /// Locks the rows before the select list is computed, if that has effects.
     pub(super) fn locked_before_effects(&self, (input, shape): Built) -> Result<Built> {
         let query = self.query;
-        if query.locks.is_empty() || !query.targets.iter().any(|it| it.expr.has_volatile_call()) {
+        if !query.targets.iter().any(|it| it.expr.has_volatile_call()) {
             return Ok((input, shape));
         }
         let rows = self.locked(|source| shape.find(source).map(|(at, _)| at))?;
@@ -99,9 +127,6 @@ impl Builder<'_> {
         input: Box<dyn Operator>,
         width: usize,
     ) -> Result<Box<dyn Operator>> {
-        if self.query.locks.is_empty() {
-            return Ok(input);
-        }
         let input = if self.locks_on_demand() { Box::new(RowByRow::new(input)) } else { input };
         let place = |source| {
             let at = self.identities().position(|identity| identity == source);

@@ -8,6 +8,7 @@
 mod derived;
 mod each;
 mod lock;
+mod merge;
 mod pipeline;
 mod rerun;
 mod scan;
@@ -90,6 +91,8 @@ pub(crate) struct Inputs {
     pub session: Option<SessionLink>,
     /// The writes of an incremental statement.
     pub earlier: EarlierWrites,
+    /// Set while the actions of a MERGE are built.
+    pub merge: Option<merge::MergeInput>,
 }
 
 /// A statement's connection to the session that runs its calls.
@@ -217,7 +220,9 @@ impl Builder<'_> {
         let cuts_late = is_ordered || query.distinct;
         if !cuts_late {
             built.0 = self.limited(built.0, offset, limit);
-            built = self.locked_before_effects(built)?;
+            if self.takes_locks(exported) {
+                built = self.locked_before_effects(built)?;
+            }
         }
         let exprs = || query.targets.iter().map(|target| &target.expr);
         let (input, shape) = self.with_subqueries(exprs(), built)?;
@@ -245,7 +250,10 @@ impl Builder<'_> {
         if cuts_late {
             operator = self.limited(operator, offset, limit);
         }
-        Ok(self.counted(Role::Locks, self.locking(operator, query.targets.len() + exported.len())?))
+        if self.takes_locks(exported) {
+            operator = self.locking(operator, query.targets.len() + exported.len())?;
+        }
+        Ok(self.counted(Role::Locks, operator))
     }
 
     /// Adds ORDER BY. With a bound, only so many rows are needed.

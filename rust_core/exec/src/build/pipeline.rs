@@ -1,19 +1,19 @@
 //! Builds the steps that a row passes between its source and its writer.
 //!
 //! Every written row takes the same path: routing to a partition, lock, new values, BEFORE ROW triggers, generated
-//! columns, policies, constraints, conflict, write, event. Writers do the steps that cannot pause. The others are
-//! operators, which exist only if the statement needs them.
+//! columns, policies, constraints, conflict, write, event, check options. Writers do the steps that cannot pause.
+//! The others are operators, which exist only if the statement needs them.
 
-use phantom_base::Result;
+use phantom_base::{Result, Set};
 use phantom_query::bound::{
-    Checked, Event, Expr, ExprKind, LockStrength, Query, RowLock, Test, WaitPolicy,
+    Checked, Command, Event, Expr, ExprKind, LockStrength, Query, RowLock, Test, WaitPolicy,
 };
 use phantom_query::catalog::Table;
 
 use super::{Builder, Built};
 use crate::op::{
-    BeforeRowTriggers, ClaimRule, LockRows, LockedColumns, Project, RowByRow, SkipChanged,
-    TriggerParts,
+    BeforeRowTriggers, CheckOptions, ClaimRule, LockRows, LockedColumns, Project, RowByRow,
+    SkipChanged, TriggerParts,
 };
 use crate::operator::Operator;
 use crate::program::{Program, Shape, Source};
@@ -35,7 +35,7 @@ impl Pipeline<'_> {
 
     /// The checks that are left to the writer.
     pub fn plain_checks(&self) -> Vec<Checked> {
-        self.builder.query.checks.iter().filter(|it| it.event().is_none()).cloned().collect()
+        self.builder.query.checks.iter().filter(|it| it.is_plain()).cloned().collect()
     }
 
     /// The steps of INSERT, over rows with the table's columns. Those stay the first columns.
@@ -55,7 +55,8 @@ impl Pipeline<'_> {
         let strength =
             if rule.is_delete { LockStrength::Update } else { LockStrength::NoKeyUpdate };
         let target = LockedColumns {
-            table: self.table.clone(),
+            tables: inputs.tables.clone(),
+            partition: None,
             lock: RowLock { relation: query.target, strength, taken: WaitPolicy::Wait },
             key: shape.find(Source::Key(query.target))?.0,
             version: shape.find(Source::Version(query.target))?.0,
@@ -111,6 +112,56 @@ impl Pipeline<'_> {
             built = self.triggers(built, Event::Delete, leaves.as_ref())?;
         }
         self.checked(built, Event::Update, leaves.as_ref())
+    }
+
+    /// All steps of a write into a view with INSTEAD OF triggers. The target's columns then hold the returned row.
+    pub fn instead(&self, inserted: Option<Box<dyn Operator>>) -> Result<Built> {
+        let builder @ Builder { query, .. } = self.builder;
+        let all: Vec<u16> = (1..).take(self.table.columns.len()).collect();
+        let row = builder.scan_shape(query.target, &all)?;
+        if let Some(rows) = inserted {
+            return Ok((self.insert(rows)?, row));
+        }
+
+        // Append the old row, whose values are the hidden targets.
+        let mut needed = Set::new();
+        query.for_each_expr(&mut |expr| needed.extend(Source::of_all([expr])));
+        let old = || query.targets.iter().filter(|it| it.hidden).map(|it| &it.expr);
+        let (input, mut shape) = builder.with_subqueries(old(), builder.source_rows(&needed)?)?;
+        let mut columns = all_columns(&shape);
+        columns.extend(builder.compiler().compile_all(old(), &shape)?);
+        shape.append(&row);
+        let built: Built = (Box::new(RowByRow::new(Box::new(Project::new(input, columns)))), shape);
+        let Command::Update { assignments } = &query.command else { return self.delete(built) };
+
+        let (input, shape) = self.update(built, &mut assignments.clone(), false)?;
+        let mut columns = all_columns(&shape);
+        for attnum in all {
+            let place = |relation| shape.find(Source::Column(relation, attnum));
+            columns.swap(place(query.target)?.0, place(NEW_ROW)?.0);
+        }
+        Ok((Box::new(Project::new(input, columns)), shape))
+    }
+
+    /// Checks written rows, which the target's columns hold, against the conditions of views.
+    pub fn check_options(&self, built: Built) -> Result<Built> {
+        let Builder { query, .. } = self.builder;
+        let checks = query.checks.iter().filter(|it| it.is_of_view());
+        let conditions: Vec<_> =
+            checks.map(|it| over_relation(it.condition.clone(), query.target)).collect();
+        if conditions.is_empty() {
+            return Ok(built);
+        }
+
+        let (input, shape) = self.builder.with_subqueries(&conditions, built)?;
+        let place = |attnum| Ok(shape.find(Source::Column(query.target, attnum))?.0);
+        let operator = CheckOptions {
+            input,
+            table: self.table.clone(),
+            columns: (1..).take(self.table.columns.len()).map(place).collect::<Result<_>>()?,
+            conditions: self.builder.conditions(&conditions.iter().collect::<Vec<_>>(), &shape)?,
+        };
+        Ok((Box::new(operator), shape))
     }
 
     fn add_new_row(&self, shape: &mut Shape) {
@@ -180,12 +231,12 @@ impl Pipeline<'_> {
 }
 
 /// Passes on a query's locked rows one by one. All are locked first, so that a wait repeats no effect, unless a call
-/// that finds them must see the effects of the earlier ones.
+/// that finds them must see the effects of the earlier ones. An action of MERGE gets its rows in turn with the others.
 pub(super) fn one_by_one(query: &Query, locked: LockRows) -> Box<dyn Operator> {
     let search =
         Query { filter: query.filter.clone(), ..Query::select(query.from.clone(), Vec::new()) };
     let input = Box::new(locked);
-    Box::new(if search.has_volatile_call() {
+    Box::new(if search.has_volatile_call() || query.is_merge() {
         RowByRow::new(input)
     } else {
         RowByRow::reading_ahead(input)

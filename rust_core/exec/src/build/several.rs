@@ -6,6 +6,7 @@ use phantom_query::bound::{Command, Common, Expr, Query, Target};
 use phantom_types::TypeId;
 
 use super::Builder;
+use super::merge::merge;
 use crate::earlier::EarlierWrites;
 use crate::op::{
     Part, PartitionWriter, PartitionedParts, PartitionedWrite, RowQueue, SeveralWrites, Watch,
@@ -29,7 +30,9 @@ impl Builder<'_> {
         let (order, of) = (query.write_order(), query.with.as_slice());
         // A lone write into partitions passes its rows on before it ends, like any other lone write.
         let updates = matches!(query.command, Command::Update { .. });
+        let join = query.merge_join();
         if order == [None]
+            && join.is_none()
             && !(updates && query.writes().any(|it| matches!(it.command, Command::Insert(_))))
         {
             return self.any_write((query, of), &mut keys, &self.inputs.earlier);
@@ -37,13 +40,18 @@ impl Builder<'_> {
         let mut parts = Vec::new();
         let earlier = if self.is_incremental() {
             self.inputs.earlier.clone()
+        } else if join.is_some() {
+            EarlierWrites::eager()
         } else {
             EarlierWrites::shared()
         };
         for position in order {
             let Some(common) = position.and_then(|at| query.with.get(at)) else {
-                parts.push(match query.command {
-                    Command::Select => Part::Select(self.select_rows(&[])?),
+                parts.push(match (&query.command, join) {
+                    (_, Some(join)) => {
+                        Part::Write(Box::new(merge(self, join, &mut keys, &earlier)?))
+                    }
+                    (Command::Select, _) => Part::Select(self.select_rows(&[])?),
                     _ => Part::Write(self.any_write((query, of), &mut keys, &earlier)?),
                 });
                 continue;
@@ -58,7 +66,7 @@ impl Builder<'_> {
             let watch = inputs.counts.map(|counts| Watch::new((write.number, Role::Write), counts));
             parts.push(Part::Common(writer, rows, watch));
         }
-        Ok(Box::new(SeveralWrites::new(parts, earlier, query.is_merge())))
+        Ok(Box::new(SeveralWrites::new(parts, earlier, query.is_merge() && join.is_none())))
     }
 
     /// Builds a write, whose target may be partitioned. `with` is the WITH of the whole statement.
@@ -125,6 +133,7 @@ impl Builder<'_> {
             shared: (moves && !inserters.is_empty()).then(|| earlier.clone()),
             modifiers,
             inserters,
+            merged: self.inputs.merge.as_ref().map(|it| it.rows.clone()),
         })))
     }
 }

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, Set};
-use phantom_query::bound::{Command, Event, Expr, Insert, Query, Upsert};
+use phantom_query::bound::{Checked, Command, Event, Expr, Insert, Query, Upsert};
 use phantom_query::catalog::Table;
 use phantom_query::equality::same_form;
 
@@ -16,7 +16,7 @@ use crate::foreign::{ForeignKeyChecks, ParentKey};
 use crate::op::{
     Analyze, Change, ClaimRule, ConflictAction, Enforce, EnforceParts, InsertParts, InsertRows,
     LoadedBatches, LoadedRows, Modify, ModifyParts, NewRows, Project, QueuedRows, References,
-    Returning, RowQueue, SubqueryValues, ValueRows,
+    Returning, RowQueue, SubqueryValues, ValueRows, ViewWrite,
 };
 use crate::operator::{Operator, Writer};
 use crate::plan::plan;
@@ -68,9 +68,12 @@ impl Builder<'_> {
             && !query.distinct
             && query.sort.is_empty()
             && query.limit.is_none()
-            && query.offset.is_none()
-            && query.targets.iter().all(|target| !target.hidden);
-        let table = self.inputs.tables.get(usize::from(query.target)).filter(|_| is_plain);
+            && query.offset.is_none();
+        let fits = |table: &&Arc<Table>| {
+            table.is_view() || query.targets.iter().all(|target| !target.hidden)
+        };
+        let table =
+            self.inputs.tables.get(usize::from(query.target)).filter(|it| is_plain && fits(it));
         table.ok_or_else(|| Error::internal("invalid plan for a write"))
     }
 
@@ -83,17 +86,36 @@ impl Builder<'_> {
     ) -> Result<Box<dyn Writer>> {
         let table = self.target()?;
         let (writer, shape) = match &query.command {
+            _ if table.is_view() => {
+                let (rows, shape) =
+                    Pipeline { builder: self, table }.instead(self.inserted_rows(query)?)?;
+                (Box::new(ViewWrite::new(Project::new(rows, self.returning(&shape)?))) as _, shape)
+            }
             Command::Insert(insert) => self.insert(table, insert, (query, hidden_keys), earlier)?,
             Command::Update { assignments } => self.modify(table, Some(assignments), earlier)?,
             Command::Delete => self.modify(table, None, earlier)?,
             _ => return Err(Error::internal("command is not a write")),
         };
-        let targets: Vec<&Expr> = query.targets.iter().map(|target| &target.expr).collect();
-        let (Some(subqueries), shape) = self.subquery_values(&targets, shape)? else {
+        if !has_later_steps(query) {
             return Ok(writer);
-        };
-        let targets = self.compiler().compile_all(targets, &shape)?;
-        Ok(Box::new(Returning::new(writer, subqueries, targets)))
+        }
+
+        // Views check the written rows before RETURNING sees them.
+        let slot = SubqueryValues::slot();
+        let checked =
+            Pipeline { builder: self, table }.check_options((Box::new(slot.clone()), shape))?;
+        let targets = || query.visible_targets().map(|target| &target.expr);
+        let (output, shape) = self.with_subqueries(targets(), checked)?;
+        let targets = self.compiler().compile_all(targets(), &shape)?;
+        Ok(Box::new(Returning::new(writer, SubqueryValues::new(slot, output), targets)))
+    }
+
+    /// The rows of a write's FROM and WHERE.
+    pub(super) fn source_rows(&self, needed: &Set<Source>) -> Result<Built> {
+        match &self.inputs.merge {
+            Some(merge) => merge.rows_of(self),
+            None => self.rows(&plan(self.query, None, &self.estimator())?, needed),
+        }
     }
 
     fn new_rows(&self, table: &Table, insert: &Insert, query: &Arc<Query>) -> Result<NewRows> {
@@ -106,8 +128,7 @@ impl Builder<'_> {
         }
         Ok(match insert.rows.as_slice() {
             [row] if !query.from.is_empty() => {
-                let plan = plan(query, None, &self.estimator())?;
-                let built = self.rows(&plan, &Source::of_all(row))?;
+                let built = self.source_rows(&Source::of_all(row))?;
                 let (input, shape) = self.with_subqueries(row, built)?;
                 NewRows::Found { input, row: self.compiler().compile_all(row, &shape)? }
             }
@@ -238,7 +259,7 @@ impl Builder<'_> {
             _ => (1..).take(table.columns.len()).collect(),
         };
         needed.extend(all.iter().map(|attnum| Source::Column(target, *attnum)));
-        let mut built = self.rows(&plan(query, None, &self.estimator())?, &needed)?;
+        let mut built = self.source_rows(&needed)?;
 
         // Add the steps that may pause.
         let pipeline = Pipeline { builder: self, table };
@@ -313,7 +334,7 @@ impl Builder<'_> {
         read.extend(parents.iter().flat_map(|(key, ..)| &key.columns));
         let mut needed: Set<Source> = [Source::Key(0), Source::Version(0)].into();
         needed.extend(read.iter().map(|attnum| Source::Column(0, *attnum)));
-        let built = self.rows(&plan(self.query, None, &self.estimator())?, &needed)?;
+        let built = self.source_rows(&needed)?;
         let (input, shape): Built = built;
         let place = |source| shape.find(source).map(|(at, _)| at);
         let column = |at: &u16| Ok((usize::from(*at) - 1, place(Source::Column(0, *at))?));
@@ -322,12 +343,12 @@ impl Builder<'_> {
         Ok(Box::new(Enforce::new(EnforceParts { table, input, key, columns, indexes, parents })))
     }
 
-    /// The programs for a writer's output: RETURNING, or all columns if RETURNING has subqueries.
+    /// The programs for a writer's output: RETURNING, or all columns if further operators follow.
     fn returning(&self, shape: &Shape) -> Result<Vec<Program>> {
-        if self.query.targets.iter().any(|target| target.expr.has_subquery()) {
+        if has_later_steps(self.query) {
             return Ok(all_columns(shape));
         }
-        self.compiler().compile_all(self.query.targets.iter().map(|target| &target.expr), shape)
+        self.compiler().compile_all(self.query.visible_targets().map(|target| &target.expr), shape)
     }
 
     fn assignments(
@@ -347,6 +368,12 @@ impl Builder<'_> {
         }
         Ok(programs)
     }
+}
+
+/// Whether written rows pass operators after their writer.
+fn has_later_steps(write: &Query) -> bool {
+    write.visible_targets().any(|it| it.expr.has_subquery())
+        || write.checks.iter().any(Checked::is_of_view)
 }
 
 fn check_row(table: &Table, row: &[Expr]) -> Result<()> {

@@ -28,10 +28,10 @@ mod window;
 pub(crate) use aggregate::{Aggregator, HashAggregate};
 pub(crate) use calls::{BeforeRowTriggers, CallColumn, Guarded, TriggerParts};
 pub(crate) use change::{
-    Analyze, Change, ClaimRule, ConflictAction, Enforce, EnforceParts, InsertParts, InsertRows,
-    LockRows, LockedColumns, LockedRows, Modify, ModifyParts, NewRows, Part, PartitionWriter,
-    PartitionedParts, PartitionedWrite, QueuedRows, References, Returning, RowQueue, SeveralWrites,
-    SkipChanged, SkipLocked,
+    ActionRows, Analyze, Change, CheckOptions, ClaimRule, ConflictAction, Enforce, EnforceParts,
+    InsertParts, InsertRows, LockRows, LockedColumns, LockedRows, Merge, MergeParts, Modify,
+    ModifyParts, NewRows, Part, PartitionWriter, PartitionedParts, PartitionedWrite, QueuedRows,
+    References, Returning, RowQueue, SeveralWrites, SkipChanged, SkipLocked, ViewWrite,
 };
 pub use change::{Chunk, ChunkRows};
 pub(crate) use change::{LoadedBatches, LoadedRows};

@@ -182,7 +182,7 @@ fn found<'q>(query: &'q Query, wanted: Option<&RowGoal<'q>>, with: &Estimator<'_
     for tree in &query.from {
         flatten(tree, &mut items, &mut conditions);
     }
-    split(query.filter.as_ref(), &mut conditions);
+    split_over(query.filter.as_ref(), &query.from, &mut conditions);
     joined(items, conditions, wanted, &Estimator { fixed: &fixed_columns(query), ..*with })
 }
 
@@ -296,6 +296,17 @@ fn split<'q>(condition: Option<&'q Expr>, into: &mut Vec<Condition<'q>>) {
     into.push(Condition { expr, relations: relations_of(expr), sides: sides_of(expr) });
 }
 
+/// Like `split`, for a condition on joined rows. A volatile conjunct without columns decides each of them by itself.
+fn split_over<'q>(condition: Option<&'q Expr>, from: &[JoinTree], into: &mut Vec<Condition<'q>>) {
+    let first = into.len();
+    split(condition, into);
+    for it in
+        into.iter_mut().skip(first).filter(|it| it.relations.is_empty() && it.expr.is_volatile())
+    {
+        it.relations = from.iter().flat_map(|tree| tree.relations().0).collect();
+    }
+}
+
 fn relations_of(expr: &Expr) -> Set<u16> {
     let sources = Source::of_all([expr]);
     let relation = |source: &Source| match source {
@@ -310,7 +321,7 @@ fn flatten<'q>(tree: &'q JoinTree, items: &mut Vec<Item<'q>>, conditions: &mut V
     if let JoinTree::Join { kind: JoinKind::Inner, left, right, on } = tree {
         flatten(left, items, conditions);
         flatten(right, items, conditions);
-        split(on.as_ref(), conditions);
+        split_over(on.as_ref(), std::slice::from_ref(tree), conditions);
         return;
     }
     let (relations, needs) = tree.relations();
@@ -432,7 +443,7 @@ fn planned<'q>(item: Item<'q>, wanted: Option<&RowGoal<'q>>, with: &Estimator<'_
                 });
             for_left.extend(through);
             let mut conditions = Vec::new();
-            split(on.as_ref(), &mut conditions);
+            split_over(on.as_ref(), std::slice::from_ref(item.tree), &mut conditions);
             if let [Item { tree: JoinTree::Derived(derived), needs, .. }] = right_items.as_slice()
                 && !needs.is_empty()
             {

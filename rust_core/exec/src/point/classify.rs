@@ -24,6 +24,7 @@ pub fn classify(query: &Arc<Query>, tables: &[Arc<Table>]) -> Option<PointPlan> 
         && query.analysis.is_none()
         && !query.pauses()
         && !query.has_event_checks()
+        && !tables.first().is_some_and(|it| it.is_view())
         && tables.first().is_none_or(|it| it.partitioning.is_none());
     // The expressions of a key are evaluated again in the filter, so they must not be volatile. The
     // rows of an INSERT are evaluated once.

@@ -13,6 +13,8 @@ pub(crate) enum Source {
     Key(u16),
     /// The versions of a table's rows, for a write.
     Version(u16),
+    /// The relation of the partition that holds each row, under the number of the first partition.
+    Partition(u16),
     /// A key of the grouping.
     GroupKey(u16),
     /// An aggregate of the grouping.

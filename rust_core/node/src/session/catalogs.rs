@@ -15,9 +15,9 @@ const OWN_CATALOGS: u64 = 1 << 63;
 
 /// A transaction's view of the catalog, and the state from which it was built.
 pub(super) struct PrivateCatalog {
-applied_version: u64,
-writes: CatalogWrites,
-catalog: Arc<CatalogSnapshot>,
+    applied_version: u64,
+    writes: CatalogWrites,
+    catalog: Arc<CatalogSnapshot>,
 }
 
 /// Builds the catalogs of a front's sessions.
@@ -54,9 +54,12 @@ impl SessionCatalogs {
             return applied;
         };
         let writes = rows.catalog_log().map(|log| log.keys.clone()).unwrap_or_default();
-if let Some(own) = &transaction.catalog && own.applied_version == applied.version() && own.writes.is_same(&writes) {
-return Arc::clone(&own.catalog);
-}
+        if let Some(own) = &transaction.catalog
+            && own.applied_version == applied.version()
+            && own.writes.is_same(&writes)
+        {
+            return Arc::clone(&own.catalog);
+        }
 
         let own = self
             .applied
@@ -65,7 +68,11 @@ return Arc::clone(&own.catalog);
         // Cached plans are valid for one version, so this catalog needs one that no other has.
         let catalog =
             Arc::new(own.with(self.front.take(&mut self.next_version), OwnObjects::new()));
-        transaction.catalog = Some(PrivateCatalog{applied_version: applied.version(), writes, catalog: Arc::clone(&catalog)});
+        transaction.catalog = Some(PrivateCatalog {
+            applied_version: applied.version(),
+            writes,
+            catalog: Arc::clone(&catalog),
+        });
         pg.see(catalog_view(Arc::clone(&catalog)));
         catalog
     }

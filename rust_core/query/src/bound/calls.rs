@@ -11,6 +11,9 @@ use super::{Expr, ExprKind, Query, Rows, SubqueryKind, Test};
 pub const FIRST_SESSION_CALL: u32 = 1 << 31;
 /// The lowest number of a call that may have effects.
 pub const FIRST_VOLATILE_CALL: u32 = 3 << 30;
+/// The number of a call that returns its argument. The executor stores a volatile condition with it, so that an
+/// expression and the guards of its calls agree on the value.
+pub const EVALUATE_ONCE: u32 = u32::MAX;
 
 /// The number for the call at a position in its statement's list.
 pub fn call_number(position: usize, is_volatile: bool) -> u32 {

@@ -7,7 +7,8 @@ use super::{JoinTree, Query, Rows};
 /// A lock on those rows of one relation that a query returns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RowLock {
-    /// The relation, a table in the query's FROM, or in that of a subquery there.
+    /// The relation, a table in the query's FROM, or in that of a subquery there. The first table of a UNION ALL of
+    /// partitions stands for all of them.
     pub relation: u16,
     /// The lock mode.
     pub strength: LockStrength,
@@ -51,23 +52,49 @@ impl Display for LockStrength {
     }
 }
 
+impl Rows {
+    /// See `Query::tables_behind`.
+    pub fn tables_behind(&self, table: u16) -> Vec<u16> {
+        match self {
+            Self::Query(nested) => nested.query.tables_behind(table),
+            Self::Set { of, .. } if of.first().and_then(Query::only_table) == Some(table) => {
+                of.iter().filter_map(Query::only_table).collect()
+            }
+            _ => Vec::new(),
+        }
+    }
+}
+
 impl Query {
-    /// Whether a table is in its FROM, or in that of a subquery there.
-    pub fn reads_in_from(&self, table: u16) -> bool {
+    /// Whether it or a query inside it locks the rows of a UNION ALL of partitions.
+    pub fn locks_partitions(&self) -> bool {
+        let mut found = self.locks.iter().any(|it| self.tables_behind(it.relation).len() > 1);
+        self.for_each_query(&mut |query| found = found || query.locks_partitions());
+        found
+    }
+
+    /// The tables that the relation of a `RowLock` stands for; none if FROM does not read it.
+    pub fn tables_behind(&self, table: u16) -> Vec<u16> {
         let mut pending: Vec<&JoinTree> = self.from.iter().collect();
         while let Some(tree) = pending.pop() {
             match tree {
-                JoinTree::Relation(relation) if *relation == table => return true,
+                JoinTree::Relation(relation) if *relation == table => return vec![table],
                 JoinTree::Relation(_) => {}
                 JoinTree::Join { left, right, .. } => pending.extend([left.as_ref(), right]),
                 JoinTree::Derived(derived) => {
-                    if let Rows::Query(nested) = &derived.rows {
-                        pending.extend(&nested.query.from);
+                    let inside = derived.rows.tables_behind(table);
+                    if !inside.is_empty() {
+                        return inside;
                     }
                 }
             }
         }
-        false
+        Vec::new()
+    }
+
+    /// The table that is its whole FROM.
+    pub fn only_table(&self) -> Option<u16> {
+        if let [JoinTree::Relation(table)] = self.from[..] { Some(table) } else { None }
     }
 
     /// Whether it or a query inside it may stop reading a subquery or a WITH query before the end: it has a

@@ -26,8 +26,8 @@ mod writes;
 
 pub use analysis::{Analysis, AnalysisMode, RelationNames};
 pub use calls::{
-    Branching, Event, FIRST_SESSION_CALL, FIRST_VOLATILE_CALL, SessionCalls, call_number,
-    call_position,
+    Branching, EVALUATE_ONCE, Event, FIRST_SESSION_CALL, FIRST_VOLATILE_CALL, SessionCalls,
+    call_number, call_position,
 };
 pub use lock::{LockStrength, RowLock, WaitPolicy};
 pub use nested::{
@@ -95,13 +95,17 @@ pub struct Query {
     pub indexes: Vec<IndexFormulas>,
     /// The tables that the actions of foreign keys may change.
     pub dependents: Vec<Dependent>,
-    /// The OIDs of the foreign keys whose timing the transaction has changed from the declared one.
+    /// The OIDs of the foreign keys whose timing the transaction has changed from the declared one, and of the tables
+    /// whose changes leave referencing rows alone.
     pub switched: Vec<u32>,
     /// The OIDs of the tables whose changed rows are reported to the session, for their triggers, and of the
     /// foreign keys whose actions are only reported, because the session performs them.
     pub watched: Vec<u32>,
     /// Set if the statement pauses for its session. It is not encoded, because such a statement never travels.
     pub calls: Option<phantom_base::sync::Arc<SessionCalls>>,
+    /// Whether it is the query of a view with `security_barrier`. It is not encoded, because only the binder moves
+    /// conditions between queries.
+    pub is_barrier: bool,
     /// The types of `$1`, `$2`, ..
     pub parameters: Vec<TypeId>,
     /// Set for EXPLAIN ANALYZE, which returns the plan instead of the rows.
@@ -543,7 +547,9 @@ impl Expr {
         let own = match &self.kind {
             // PostgreSQL's default cost of a routine.
             ExprKind::Pure(..) | ExprKind::Call(FIRST_SESSION_CALL.., _) => 100,
-            ExprKind::Subquery(it) if matches!(it.kind, SubqueryKind::Call(_)) => 100,
+            ExprKind::Subquery(it) if matches!(it.kind, SubqueryKind::Call(of) if of != EVALUATE_ONCE) => {
+                100
+            }
             ExprKind::Call(..)
             | ExprKind::Distinct(..)
             | ExprKind::NullIf(..)

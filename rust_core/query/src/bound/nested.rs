@@ -293,6 +293,7 @@ impl Query {
             switched: Vec::new(),
             watched: Vec::new(),
             calls: None,
+            is_barrier: false,
             analysis: None,
             number: 0,
             parameters: Vec::new(),

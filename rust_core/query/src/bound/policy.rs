@@ -60,7 +60,25 @@ impl Expr {
 const EVENT_CHECKS: [(Event, &str); 2] =
     [(Event::Insert, "policy on insert"), (Event::Update, "policy on update")];
 
+/// The name of the checks of views.
+const CHECK_OPTION: &str = "check option";
+
 impl Checked {
+    /// A view's WITH CHECK OPTION, which applies to a row once it is written. It may have subqueries and calls.
+    pub fn of_view(condition: Expr) -> Self {
+        Self { name: CHECK_OPTION.to_owned(), condition }
+    }
+
+    /// Whether it comes from `of_view`.
+    pub fn is_of_view(&self) -> bool {
+        self.is_of_statement() && self.name == CHECK_OPTION
+    }
+
+    /// Whether the writer evaluates it, and not an operator before or after the writer.
+    pub fn is_plain(&self) -> bool {
+        self.event().is_none() && !self.is_of_view()
+    }
+
     /// The check of a policy on inserted or on updated rows. Unlike other checks, it may have subqueries and calls.
     pub fn on_event(event: Event, condition: Expr) -> Self {
         let (_, name) =
@@ -87,16 +105,17 @@ impl Checked {
 }
 
 impl Query {
-    /// Whether one of its writes has a check from `Checked::on_event`, which earlier releases cannot run.
+    /// Whether one of its writes has a check from `Checked::on_event` or `Checked::of_view`.
     pub fn has_event_checks(&self) -> bool {
-        self.writes().flat_map(|write| &write.checks).any(|check| check.event().is_some())
+        self.writes().flat_map(|write| &write.checks).any(|check| !check.is_plain())
     }
 
-    /// Whether its filter has a policy with a subquery or a volatile call. A scan may not check that first, so
-    /// only leakproof conditions may move into the query.
+    /// Whether only leakproof conditions may move into the query: if its view says so, or if its filter has a policy
+    /// with a subquery or a volatile call, which a scan may not check first.
     pub fn is_security_barrier(&self) -> bool {
-        self.filter
-            .as_ref()
-            .is_some_and(|it| it.any(&mut |it| it.is_policy() && (it.has_subquery() || it.draws())))
+        self.is_barrier
+            || self.filter.as_ref().is_some_and(|it| {
+                it.any(&mut |it| it.is_policy() && (it.has_subquery() || it.draws()))
+            })
     }
 }

@@ -27,6 +27,14 @@ impl Query {
         found
     }
 
+    /// Whether a leader needs release level 1 to run it. The gateway can run it in any cluster.
+    pub fn needs_current_leader(&self) -> bool {
+        self.has_event_checks()
+            || self.merge_join().is_some()
+            || self.ignores_children()
+            || self.locks_partitions()
+    }
+
     /// The feature bits of the additions whose types, functions, aggregates and window functions it uses.
     pub fn additions(&self) -> u64 {
         let mut bits = 0;

@@ -14,10 +14,15 @@ impl super::Common {
     /// Numbers from here on belong to the writes into partitions. The rest of the number is the relation of the
     /// partitioned table, whose write runs them.
     pub const FIRST_OF_PARTITIONS: u16 = 0x8000;
+
+    /// Whether it is an action of MERGE, and not its copy for a partition.
+    pub fn is_merge_action(&self) -> bool {
+        self.query.is_merge() && self.query.is_write() && self.number < Self::FIRST_OF_PARTITIONS
+    }
 }
 
 impl Query {
-    /// Marks a SELECT as a MERGE, or a write in its WITH as one of its actions.
+    /// Marks a SELECT as a MERGE, or a query in its WITH as its join or one of its actions.
     pub fn mark_as_merge(&mut self) {
         let condition = super::Expr::truth(true).or_fail(
             phantom_base::sqlstate::CARDINALITY_VIOLATION,
@@ -30,6 +35,29 @@ impl Query {
     /// Whether it has that mark. The actions add to the statement's row count, and may change a row only once.
     pub fn is_merge(&self) -> bool {
         self.checks.iter().any(|it| it.is_of_statement() && it.name == MERGE)
+    }
+
+    /// The join of a MERGE. Its first column is the number of the action for the row, and its named columns are
+    /// those of the target. Earlier releases send no join, but actions that find their own rows.
+    pub fn merge_join(&self) -> Option<&super::Common> {
+        self.with.iter().find(|it| it.query.is_merge() && !it.query.is_write())
+    }
+
+    /// The OIDs of the tables that the statement names as targets of INSERT, UPDATE and DELETE.
+    pub fn target_tables(&self) -> impl Iterator<Item = u32> {
+        let named = self.with.iter().filter(|it| it.number < super::Common::FIRST_OF_PARTITIONS);
+        named
+            .map(|it| &it.query)
+            .chain([self])
+            .filter(|it| {
+                matches!(it.command, Command::Insert(_) | Command::Update { .. } | Command::Delete)
+            })
+            .filter_map(|write| Some(self.relations.get(usize::from(write.target))?.table))
+    }
+
+    /// Whether the statement's changes leave referencing rows alone, as in the replica role.
+    pub fn ignores_children(&self) -> bool {
+        self.relations.iter().any(|it| self.switched.contains(&it.table))
     }
 
     /// Whether its WITH has an INSERT, UPDATE or DELETE.
@@ -70,9 +98,11 @@ impl Query {
     }
 
     fn is_write_at(&self, at: usize) -> bool {
-        self.with
-            .get(at)
-            .is_some_and(|it| it.query.is_write() && it.number < super::Common::FIRST_OF_PARTITIONS)
+        let is_run_by_another = |it: &super::Common| {
+            it.number >= super::Common::FIRST_OF_PARTITIONS
+                || it.is_merge_action() && self.merge_join().is_some()
+        };
+        self.with.get(at).is_some_and(|it| it.query.is_write() && !is_run_by_another(it))
     }
 
     /// The positions of the WITH queries that `reader` reads, directly or indirectly. `None` is the
@@ -85,7 +115,9 @@ impl Query {
         }
         let mut needed = Set::new();
         for (at, common) in self.with.iter().enumerate().rev() {
-            if numbers.contains(&common.number) {
+            if numbers.contains(&common.number)
+                || reader.is_none() && common.query.is_merge() && self.merge_join().is_some()
+            {
                 needed.insert(at);
                 common.query.add_read(&mut numbers);
                 common.recursion.iter().for_each(|it| it.query.add_read(&mut numbers));

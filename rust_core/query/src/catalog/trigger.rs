@@ -10,6 +10,7 @@ use phantom_base::Set;
 use super::codec::never_omitted;
 use super::routine::routines_in;
 use super::{ColumnDefault, Formula, Index, Table};
+use crate::bound::Event;
 
 /// The bits of `pg_trigger.tgtype`.
 const ROW: u8 = 1;
@@ -18,6 +19,7 @@ const INSERT: u8 = 4;
 const DELETE: u8 = 8;
 const UPDATE: u8 = 16;
 const TRUNCATE: u8 = 32;
+const INSTEAD: u8 = 64;
 
 /// A trigger.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -29,7 +31,7 @@ pub struct Trigger {
     pub name: String,
     /// The OID of its function.
     pub function: u32,
-    /// BEFORE or AFTER.
+    /// BEFORE, AFTER or INSTEAD OF.
     pub timing: Timing,
     /// Whether INSERT fires it.
     pub on_insert: bool,
@@ -89,6 +91,19 @@ pub enum Timing {
     /// After the change.
     #[default]
     After,
+    /// In place of a change of a view.
+    Instead,
+}
+
+impl Timing {
+    /// Its keywords.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Before => "BEFORE",
+            Self::After => "AFTER",
+            Self::Instead => "INSTEAD OF",
+        }
+    }
 }
 
 /// The values of `session_replication_role` under which a trigger fires.
@@ -120,6 +135,16 @@ impl Firing {
 }
 
 impl Trigger {
+    /// Whether it is defined for an event.
+    pub fn is_on(&self, event: Event) -> bool {
+        match event {
+            Event::Insert => self.on_insert,
+            Event::Update => self.on_update,
+            Event::Delete => self.on_delete,
+            Event::Truncate => self.on_truncate,
+        }
+    }
+
     /// WHEN as SQL over `old.column` and `new.column`, with the table's current column names.
     pub fn condition(&self, table: &Table) -> Option<String> {
         self.when.as_ref().map(|when| when.text(table, false))
@@ -130,6 +155,7 @@ impl Trigger {
         let bits = [
             (self.is_for_each_row, ROW),
             (self.timing == Timing::Before, BEFORE),
+            (self.timing == Timing::Instead, INSTEAD),
             (self.on_insert, INSERT),
             (self.on_delete, DELETE),
             (self.on_update, UPDATE),
@@ -142,7 +168,11 @@ impl Trigger {
     pub fn of_type_bits(bits: u8) -> Self {
         let has = |bit| bits & bit != 0;
         Self {
-            timing: if has(BEFORE) { Timing::Before } else { Timing::After },
+            timing: match bits & (BEFORE | INSTEAD) {
+                0 => Timing::After,
+                BEFORE => Timing::Before,
+                _ => Timing::Instead,
+            },
             on_insert: has(INSERT),
             on_update: has(UPDATE),
             on_delete: has(DELETE),
@@ -198,6 +228,11 @@ impl Trigger {
 }
 
 impl Table {
+    /// Whether it is a view with an INSTEAD OF trigger for an event.
+    pub fn has_trigger_instead_of(&self, event: Event) -> bool {
+        self.triggers.iter().any(|it| it.timing == Timing::Instead && it.is_on(event))
+    }
+
     /// The texts of its defaults, generated columns, CHECK constraints, indexes and trigger conditions.
     pub fn stored_expressions(&self) -> impl Iterator<Item = &str> {
         let columns = self.columns.iter().filter(|column| !column.is_dropped);

@@ -5,6 +5,7 @@
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, sqlstate};
+use phantom_query::bound;
 use phantom_statements::routine::program::{Instruction, Op, Query, Raise, Target};
 use phantom_statements::routine::{self, Shape};
 use phantom_statements::statement;
@@ -413,7 +414,7 @@ impl Body {
                 return Err(refused("INTO used with a command that cannot return data").into());
             }
             (Some(targets), _) => {
-                check_one_row(rows.len(), *strict, is_static && statement.is_write())?;
+                check_one_row(rows.len(), *strict, is_static && is_write_command(statement))?;
                 self.variables.assign_row(targets, (&plan.fields, rows.get(0)), cx)?;
             }
             (None, Some(call)) if is_static => {
@@ -441,10 +442,10 @@ impl Body {
         let is_query = call.is_none()
             && (statement.query().is_some()
                 || statement.returns_rows()
-                || is_staged_write(statement));
+                || is_write_command(statement));
         self.row_count = match into {
             _ if call.is_some() => 0,
-            Some(_) if is_static && !statement.is_write() => count.min(1),
+            Some(_) if is_static && !is_write_command(statement) => count.min(1),
             _ => count,
         };
         if is_static && is_query {
@@ -563,9 +564,12 @@ impl Body {
     }
 }
 
-fn is_staged_write(statement: &statement::Prepared) -> bool {
+/// Whether the statement itself is an INSERT, UPDATE, DELETE or MERGE, whatever its WITH does.
+fn is_write_command(statement: &statement::Prepared) -> bool {
     use routine::staged::{Event, Verb};
-    matches!(&statement.body, statement::Body::Staged(it) if matches!(it.verb, Verb::Merge | Verb::Write(Event::Insert | Event::Update | Event::Delete)))
+    let is_write = |it: &bound::Query| it.command != bound::Command::Select || it.is_merge();
+    statement.query().is_some_and(|it| is_write(&it.query))
+        || matches!(&statement.body, statement::Body::Staged(it) if matches!(it.verb, Verb::Merge | Verb::Write(Event::Insert | Event::Update | Event::Delete)))
 }
 
 /// Checks the number of rows for INTO. A write must not return several, even without STRICT.

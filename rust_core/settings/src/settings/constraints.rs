@@ -6,6 +6,10 @@ use phantom_query::catalog::{Deferral, ForeignKey, Table};
 
 use super::Settings;
 
+/// The application name of a link between clusters. It has the replica role, but needs foreign keys for its repairs.
+/// The links of earlier releases can be recognized in no other way.
+const LINK: &str = "phantomdb region";
+
 /// A transaction's SET CONSTRAINTS state.
 #[derive(Clone, Debug, Default)]
 pub struct Constraints {
@@ -17,7 +21,7 @@ pub struct Constraints {
     untouched: Vec<u32>,
     /// Whether the statement copies a table's rows. Only `for_step` sets it.
     is_copy: bool,
-    /// Whether all are skipped, because the statement writes a table whose triggers are disabled.
+    /// Whether all are skipped, actions too: in the replica role, or for a table whose triggers are disabled.
     checks_none: bool,
 }
 
@@ -43,7 +47,7 @@ impl Constraints {
         }
     }
 
-    /// The foreign keys of these tables whose check time differs from their declared one.
+    /// The value of `Query::switched` for a write that uses these tables.
     pub fn switched(&self, tables: &[Arc<Table>]) -> Vec<u32> {
         if self.all.is_none()
             && self.named.is_empty()
@@ -58,7 +62,9 @@ impl Constraints {
             let is_passed_over = self.defers(key) || self.is_untouched(key);
             is_passed_over != (key.deferral == Deferral::Initial)
         };
-        keys.filter(is_switched).map(|key| key.oid).collect()
+        let parents =
+            tables.iter().filter(|table| self.checks_none && !table.referenced_by.is_empty());
+        keys.filter(is_switched).map(|key| key.oid).chain(parents.map(|table| table.oid)).collect()
     }
 }
 
@@ -93,11 +99,16 @@ impl Settings {
         self.unchecked_tables.clear();
     }
 
-    /// Notes whether the next statement writes a table whose triggers are disabled, and returns that.
-    pub fn skip_checks_of(&mut self, table: Option<u32>) -> bool {
-        self.transaction.constraints.checks_none =
-            table.is_some_and(|it| self.unchecked_tables.contains(&it));
-        self.transaction.constraints.checks_none
+    /// Notes whether the next statement, which writes these tables, ignores foreign keys, and returns that.
+    pub fn skip_checks_of(&mut self, mut written: impl Iterator<Item = u32>) -> bool {
+        let is_disabled = |table| self.unchecked_tables.contains(&table);
+        let is_replica =
+            || self.is_replica() && !self.show("application_name").is_ok_and(|it| it == LINK);
+        let checks_none = written
+            .next()
+            .is_some_and(|first| is_disabled(first) && written.all(is_disabled) || is_replica());
+        self.transaction.constraints.checks_none = checks_none;
+        checks_none
     }
 
     /// Applies SET CONSTRAINTS to the constraints with these OIDs, or to all if `named` is `None`.

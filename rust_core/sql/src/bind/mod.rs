@@ -66,7 +66,7 @@ pub use shape::prepare_shape;
 pub use split::{Piece, Splitter, split};
 use stored::constants::Origin;
 pub use stored::index_formulas;
-pub use view::{grouping_keys, system_query, used_columns, view_definition};
+pub use view::{grouping_keys, is_writable, system_query, used_columns, view_definition};
 
 /// The maximum number of expression nodes that one statement may copy. IN, BETWEEN and CASE repeat
 /// operands, so nesting them could expand a short text exponentially.
@@ -337,7 +337,7 @@ impl<'a> Binder<'a> {
                 let write = self.write(node)?;
                 return Ok(self.outermost(write));
             }
-            Node::MergeStmt(merge) => return self.merge_statement(merge),
+            Node::MergeStmt(merge) => return dml::merge::merge_statement(self, merge),
             Node::CallStmt(call) => return self.call_statement(call),
             Node::DoStmt(block) => return Self::do_statement(block),
             Node::DeclareCursorStmt(declare) => return cursor::declare_cursor(self, declare),

@@ -294,6 +294,7 @@ fn figure(node: &Node) -> Option<(String, bool)> {
         Node::FuncCall(call) => strings_of(&call.funcname).last().and_then(|name| strong(name)),
         Node::AExpr(expr) if expr.kind() == AExprKind::AexprNullif => strong("nullif"),
         Node::GroupingFunc(_) => strong("grouping"),
+        Node::MergeSupportFunc(_) => strong("merge_action"),
         Node::TypeCast(cast) => {
             let operand = inner(cast.arg.as_deref()).and_then(figure);
             if operand.as_ref().is_some_and(|(_, strong)| *strong) {

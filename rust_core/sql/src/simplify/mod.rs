@@ -51,7 +51,10 @@ fn flatten(query: &mut Query) {
 pub fn forget_unnamed(query: &mut Query) {
     for at in (0..query.with.len()).rev() {
         let common = query.with.remove(at);
-        if common.query.is_write() || references(query, common.number) > 0 {
+        if common.query.is_write()
+            || common.query.is_merge()
+            || references(query, common.number) > 0
+        {
             query.with.insert(at, common);
         }
     }

@@ -60,7 +60,11 @@ fn joinable(condition: &Expr) -> Option<(JoinKind, &Subquery)> {
         && is_simple
         && !conditions.any(is_for_pairs)
         && !query.targets.iter().any(|target| target.expr.has_subquery())
-        && !subquery.nested.outer.iter().any(|outer| outer.value.has_subquery())
+        && !subquery
+            .nested
+            .outer
+            .iter()
+            .any(|outer| outer.value.has_subquery() || outer.value.draws())
         && is_apart(query, subquery);
     fits.then_some((kind, &**subquery))
 }

@@ -13,6 +13,7 @@ use phantom_base::{Error, Result};
 use phantom_query::bound::{
     Expr, ExprKind, FIRST_SESSION_CALL, JoinTree, Query, Rows, SubqueryKind,
 };
+use phantom_query::catalog::NEXTVAL;
 use phantom_query::scalar::{NoColumns, Scope};
 use phantom_types::{Datum, EvalContext, catalog};
 
@@ -235,7 +236,12 @@ pub fn has_unknown_argument(call: &Expr) -> bool {
 /// Whether a query has a built-in call with effects that the session cannot make before it runs.
 pub fn needs_pauses(query: &mut Query) -> bool {
     let mut found = false;
+    let mut draws_repeatedly = false;
+    let mut reads_drawn = false;
     visit_query(query, true, &mut |call, is_certain| {
+        let is_draw = matches!(call.kind, ExprKind::Call(NEXTVAL, _));
+        draws_repeatedly |= is_draw && !is_certain;
+        reads_drawn |= !is_draw && SessionUse::of(call) == Some(SessionUse::Sequence);
         found |= match SessionUse::of(call) {
             Some(SessionUse::Request | SessionUse::SetSetting) => {
                 !is_certain || has_unknown_argument(call)
@@ -244,7 +250,8 @@ pub fn needs_pauses(query: &mut Query) -> bool {
             Some(SessionUse::ReadSetting | SessionUse::Reported) | None => false,
         };
     });
-    found
+    // A batch would draw all its values before `currval` has read the first.
+    found || draws_repeatedly && reads_drawn
 }
 
 /// A visitor that receives a call, and whether it is evaluated exactly once.

@@ -373,12 +373,13 @@ fn writes_temporary(planned: &Planned) -> bool {
     planned.query.is_write() && planned.written_tables().all(|table| is_temporary(&table.schema))
 }
 
-/// Whether a query calls `setval`.
-fn sets_sequences(query: &Query) -> bool {
-    let sets = |expr: &Expr| matches!(&expr.kind, ExprKind::Call(oid, _) if SETVAL.contains(oid));
+/// Whether a query calls one of these functions.
+fn calls_any(query: &Query, functions: &[u32]) -> bool {
+    let mut is_call =
+        |expr: &Expr| matches!(&expr.kind, ExprKind::Call(oid, _) if functions.contains(oid));
     let mut found = false;
-    query.for_each_expr(&mut |expr| found = found || expr.any(&mut |expr| sets(expr)));
-    query.for_each_query(&mut |inside| found = found || sets_sequences(inside));
+    query.for_each_expr(&mut |expr| found = found || expr.any(&mut is_call));
+    query.for_each_query(&mut |inside| found = found || calls_any(inside, functions));
     found
 }
 
@@ -615,10 +616,15 @@ impl Prepared {
             Body::Query(planned) if planned.query.is_write() => {
                 planned.query.command.tag(0).split(' ').next().map(str::to_owned)
             }
-            Body::Query(planned) if planned.sequences.iter().any(|(_, drawn)| *drawn > 0) => {
+            Body::Query(planned)
+                if planned.sequences.iter().any(|(_, drawn)| *drawn > 0)
+                    || calls_any(&planned.query, &[NEXTVAL]) =>
+            {
                 Some("nextval()".to_owned())
             }
-            Body::Query(planned) if sets_sequences(&planned.query) => Some("setval()".to_owned()),
+            Body::Query(planned) if calls_any(&planned.query, &SETVAL) => {
+                Some("setval()".to_owned())
+            }
             Body::Query(planned) => {
                 planned.locks.first().map(|lock| format!("SELECT {}", lock.strength))
             }
@@ -680,15 +686,9 @@ impl Prepared {
         Some(Self { body, ..self.clone() })
     }
 
-    /// The OID of the table that an INSERT, UPDATE or DELETE writes.
-    pub fn target_table(&self) -> Option<u32> {
-        let planned = self.query().filter(|it| {
-            matches!(
-                it.query.command,
-                Command::Insert(_) | Command::Update { .. } | Command::Delete
-            )
-        });
-        planned?.tables.first().map(|table| table.oid)
+    /// The OIDs of the tables that it names as targets of INSERT, UPDATE and DELETE.
+    pub fn target_tables(&self) -> impl Iterator<Item = u32> {
+        self.query().into_iter().flat_map(|planned| planned.query.target_tables())
     }
 }
 

@@ -5,6 +5,7 @@ use std::ops::Deref;
 
 use phantom_base::Result;
 use phantom_base::sync::Arc;
+use phantom_query::bound::Event;
 use phantom_query::catalog::system;
 use phantom_query::catalog::{Access, CatalogSnapshot, Column, Index, Sequence, Term, rights_to};
 use phantom_types::record::Attribute;
@@ -126,6 +127,23 @@ impl<C: Deref<Target = CatalogSnapshot> + Send + Sync> Relations for SystemCatal
 
     fn definition(&self, of: Definition, names: &CatalogView) -> Option<String> {
         super::definition(&self.0, of, names)
+    }
+
+    fn is_writable(
+        &self,
+        relation: u32,
+        write: Right,
+        column: Option<u16>,
+        uses_triggers: bool,
+    ) -> bool {
+        let event = match write {
+            Right::Insert => Event::Insert,
+            Right::Update => Event::Update,
+            _ => Event::Delete,
+        };
+        self.0.table_by_oid(relation).is_some_and(|it| {
+            phantom_sql::bind::is_writable(&self.0, it, event, column, uses_triggers)
+        })
     }
 
     fn has_column(&self, table: u32, column: &str) -> bool {

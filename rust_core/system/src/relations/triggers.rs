@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 
 use phantom_base::Result;
 use phantom_query::catalog::system::rows::{Cell, Rows};
-use phantom_query::catalog::{Table, Timing, Trigger};
+use phantom_query::catalog::{Table, Trigger};
 use phantom_types::{CatalogView, TEMPORARY, is_temporary, quoted};
 
 use super::routines::literal;
@@ -53,8 +53,7 @@ fn events(trigger: &Trigger) -> impl Iterator<Item = &'static str> + use<> {
 
 /// The keywords of a trigger's timing and level.
 fn kind(trigger: &Trigger) -> (&'static str, &'static str) {
-    let timing = if trigger.timing == Timing::Before { "BEFORE" } else { "AFTER" };
-    (timing, if trigger.is_for_each_row { "ROW" } else { "STATEMENT" })
+    (trigger.timing.name(), if trigger.is_for_each_row { "ROW" } else { "STATEMENT" })
 }
 
 fn updated_columns<'t>(table: &'t Table, trigger: &Trigger) -> Vec<&'t str> {

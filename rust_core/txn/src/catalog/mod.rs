@@ -31,8 +31,8 @@ use phantom_replication::entry::BoundTable;
 use phantom_replication::{Applied, Observer, Replaced};
 use phantom_system::SystemCatalog;
 use phantom_types::{
-    CatalogView, Datum, Definition, EncodedRows, EvalContext, Label, Part, Relations, RowRequest,
-    Securable, SequenceBounds, Sizes,
+    CatalogView, Datum, Definition, EncodedRows, EvalContext, Label, Part, Relations, Right,
+    RowRequest, Securable, SequenceBounds, Sizes,
 };
 
 use churn::Churn;
@@ -188,6 +188,16 @@ impl Relations for Catalog {
 
     fn definition(&self, of: Definition, names: &CatalogView) -> Option<String> {
         self.relations().definition(of, names)
+    }
+
+    fn is_writable(
+        &self,
+        relation: u32,
+        write: Right,
+        column: Option<u16>,
+        uses_triggers: bool,
+    ) -> bool {
+        self.relations().is_writable(relation, write, column, uses_triggers)
     }
 
     fn has_column(&self, table: u32, column: &str) -> bool {

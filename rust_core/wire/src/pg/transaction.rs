@@ -244,7 +244,7 @@ impl PgSession {
         let may_fail_late =
             is_write && statement.returns_rows() && self.settings.client_encoding().is_converted();
         // Only a part of a transaction can leave foreign keys unchecked.
-        let is_unchecked = self.settings.skip_checks_of(statement.target_table());
+        let is_unchecked = self.settings.skip_checks_of(statement.target_tables());
         let has_sequel = is_unchecked || goes_on || is_cleared || has_key || may_fail_late;
 
         // A statement commits by itself only if nothing else belongs to its transaction.

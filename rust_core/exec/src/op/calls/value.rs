@@ -5,10 +5,9 @@
 use std::fmt::Write;
 
 use phantom_base::{Map, Result};
-use phantom_query::bound::FIRST_VOLATILE_CALL;
+use phantom_query::bound::{EVALUATE_ONCE, FIRST_VOLATILE_CALL};
 use phantom_types::{Batch, Column, Datum, SessionFormat, TypeId, format};
 
-use crate::lowering::EVALUATE_ONCE;
 use crate::memory::Reservation;
 use crate::operator::{Operator, Progress, StepContext};
 use crate::pause::{CallQueue, PendingCalls};

@@ -62,7 +62,9 @@ impl Operator for SkipChanged {
         for row in 0..batch.rows() {
             let (key, version) = self.target.identity(&batch, row)?;
             kept.extend(
-                self.rule.claim(&self.target.table, &key, version, cx)?.map(|_| row as u32),
+                self.rule
+                    .claim(self.target.table(&batch, row)?, &key, version, cx)?
+                    .map(|_| row as u32),
             );
         }
         if kept.is_empty() {

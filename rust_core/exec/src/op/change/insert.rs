@@ -252,12 +252,12 @@ impl InsertRows {
         let table = self.parts.table.clone();
         self.writes.push(RowWrite { table, key, row: Some(row), seen });
 
-        if self.parts.earlier.is_incremental {
+        if self.parts.earlier.is_eager {
             for write in self.take_writes() {
                 self.parts.earlier.add(write);
             }
             self.entries.hand_over();
-            // A routine may free or take these keys, so later rows must look them up.
+            // A routine or another writer may free or take these keys, so later rows must look them up.
             self.keys = KeyTable::default();
             self.vacated = KeyTable::default();
         }

@@ -31,8 +31,11 @@ struct LockSet {
 /// Locates the rows of one locked table in a batch.
 #[derive(Clone)]
 pub(crate) struct LockedColumns {
-    pub table: Arc<Table>,
+    /// All tables of the statement.
+    pub tables: Arc<[Arc<Table>]>,
     pub lock: RowLock,
+    /// The column that has the relation of each row, if the rows come from several partitions.
+    pub partition: Option<usize>,
     /// The columns that have their keys and their versions.
     pub key: usize,
     pub version: usize,
@@ -74,6 +77,14 @@ impl LockedRows {
 }
 
 impl LockedColumns {
+    pub(super) fn table(&self, batch: &Batch, row: usize) -> Result<&Arc<Table>> {
+        let partition = self.partition.and_then(|at| batch.column(at).datum(row).as_i64());
+        let relation = usize::try_from(partition.unwrap_or(self.lock.relation.into())).ok();
+        relation
+            .and_then(|it| self.tables.get(it))
+            .ok_or_else(|| Error::internal("locked table is missing"))
+    }
+
     pub(super) fn identity(&self, batch: &Batch, row: usize) -> Result<(Arc<[u8]>, Timestamp)> {
         let version = batch.column(self.version).datum(row).as_i64();
         match (batch.column(self.key).datum(row), version) {
@@ -111,7 +122,7 @@ impl Operator for SkipLocked {
                 let mut is_taken = false;
                 for of in &self.of {
                     let (key, _) = of.identity(&batch, row)?;
-                    is_taken |= cx.storage.is_taken(&of.table, &key, of.lock.strength);
+                    is_taken |= cx.storage.is_taken(of.table(&batch, row)?, &key, of.lock.strength);
                 }
                 if !is_taken {
                     free.push(row as u32);
@@ -152,14 +163,15 @@ impl LockRows {
     fn note_locks(&self, batch: &Batch, row: usize, cx: &StepContext<'_>) -> Result<bool> {
         for of in &self.of {
             let (key, version) = of.identity(batch, row)?;
-            let version = match cx.row_state(&of.table, &key, version)? {
+            let table = Arc::clone(of.table(batch, row)?);
+            let version = match cx.row_state(&table, &key, version)? {
                 RowState::Unchanged(version) => Some(version),
                 RowState::ChangedByStatement => return Ok(false),
                 // The routine's write has locked the row.
                 RowState::ChangedByRoutine => continue,
             };
             let RowLock { strength, taken, .. } = of.lock;
-            let table = Arc::clone(&of.table);
+
             self.into.note(LockedRow { table, key, version, strength, taken });
         }
         Ok(true)

@@ -7,11 +7,13 @@ mod enforce;
 mod insert;
 mod loaded;
 mod lock;
+mod merge;
 mod modify;
 mod partitioned;
 mod references;
 mod returning;
 mod several;
+mod view;
 
 pub(crate) use analyze::Analyze;
 pub(crate) use claim::{ClaimRule, SkipChanged};
@@ -20,6 +22,7 @@ pub(crate) use insert::{ConflictAction, InsertParts, InsertRows, NewRows};
 pub use loaded::{Chunk, ChunkRows};
 pub(crate) use loaded::{LoadedBatches, LoadedRows};
 pub(crate) use lock::{LockRows, LockedColumns, LockedRows, SkipLocked};
+pub(crate) use merge::{ActionRows, Merge, MergeParts};
 pub(crate) use modify::{Change, Modify, ModifyParts};
 pub(crate) use partitioned::{
     PartitionWriter, PartitionedParts, PartitionedWrite, QueuedRows, RowQueue,
@@ -27,3 +30,4 @@ pub(crate) use partitioned::{
 pub(crate) use references::References;
 pub(crate) use returning::Returning;
 pub(crate) use several::{Part, SeveralWrites};
+pub(crate) use view::{CheckOptions, ViewWrite};

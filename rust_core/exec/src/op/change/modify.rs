@@ -200,7 +200,7 @@ impl Modify {
         Ok(batch.compact())
     }
 
-    /// Completes the rows so far, and moves their writes to those of an incremental statement.
+    /// Completes the rows so far, and moves their writes to those that the statement shares.
     fn hand_over(&mut self, cx: &StepContext<'_>) -> Result<()> {
         while let Some(moved) = self.moved.pop() {
             self.arrive(moved, cx)?;
@@ -212,7 +212,9 @@ impl Modify {
             self.parts.rule.earlier.add(write);
         }
         self.entries.hand_over();
-        self.came_from.clear();
+        if self.parts.rule.earlier.is_incremental {
+            self.came_from.clear();
+        }
         Ok(())
     }
 
@@ -391,18 +393,20 @@ impl Operator for Modify {
             match self.parts.input.step(cx)? {
                 Progress::Batch(batch) => {
                     let changed = self.change(batch, cx)?;
-                    if self.parts.rule.earlier.is_incremental {
+                    if self.parts.rule.earlier.is_eager {
                         self.hand_over(cx)?;
-                        if self.parts.leaving.as_ref().is_some_and(super::RowQueue::has_rows) {
-                            self.leaving_row = Some(changed);
-                            return Ok(Progress::Yield);
-                        }
+                    }
+                    if self.parts.rule.earlier.is_incremental
+                        && self.parts.leaving.as_ref().is_some_and(super::RowQueue::has_rows)
+                    {
+                        self.leaving_row = Some(changed);
+                        return Ok(Progress::Yield);
                     }
                     if !self.parts.returning.is_empty() && changed.rows() > 0 {
                         return self.returned(&changed, cx).map(Progress::Batch);
                     }
-                    if self.parts.rule.earlier.is_incremental {
-                        // The fragment limits the writes that pile up.
+                    if self.parts.rule.earlier.is_eager {
+                        // The caller inserts moved rows, and limits the writes that pile up.
                         return Ok(Progress::Yield);
                     }
                 }

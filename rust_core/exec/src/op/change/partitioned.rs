@@ -104,6 +104,8 @@ pub(crate) struct PartitionedParts {
     pub inserters: Map<u32, PartitionWriter>,
     /// Set if rows may move. The inserters must then see the writes of the updaters.
     pub shared: Option<EarlierWrites>,
+    /// Set for an action of MERGE, whose rows choose the modifier to run.
+    pub merged: Option<super::ActionRows>,
 }
 
 /// The operator of a write into a partitioned table.
@@ -111,6 +113,8 @@ pub(crate) struct PartitionedWrite {
     parts: PartitionedParts,
     /// The number of modifiers that have ended.
     ended: usize,
+    /// The position of each partition's modifier, by its OID.
+    positions: Map<u32, usize>,
     unrouted: VecDeque<Vec<Datum>>,
     /// The inserter that has rows left.
     busy: Option<u32>,
@@ -122,7 +126,8 @@ pub(crate) struct PartitionedWrite {
 impl PartitionedWrite {
     pub fn new(parts: PartitionedParts) -> Self {
         let open = parts.inserters.keys().copied().collect();
-        Self { parts, ended: 0, unrouted: VecDeque::new(), busy: None, open, count: 0 }
+        let positions = parts.modifiers.iter().map(|it| it.partition.oid).zip(0..).collect();
+        Self { parts, ended: 0, positions, unrouted: VecDeque::new(), busy: None, open, count: 0 }
     }
 
     fn writers(&mut self) -> impl Iterator<Item = &mut Box<dyn Writer>> {
@@ -131,6 +136,11 @@ impl PartitionedWrite {
             .iter_mut()
             .chain(self.parts.inserters.values_mut())
             .map(|it| &mut it.writer)
+    }
+
+    fn next_modifier(&self) -> usize {
+        let chosen = self.parts.merged.as_ref().and_then(|rows| self.positions.get(&rows.table()?));
+        chosen.copied().unwrap_or(self.ended)
     }
 
     /// Passes on the next rows that belong to one partition.
@@ -171,11 +181,12 @@ impl PartitionedWrite {
 
 impl Operator for PartitionedWrite {
     fn step(&mut self, cx: &mut StepContext<'_>) -> Result<Progress> {
-        let moves_at_once = self.parts.shared.as_ref().is_some_and(|it| it.is_incremental);
+        let moves_at_once = self.parts.shared.as_ref().is_some_and(|it| it.is_eager);
 
         // By priority: drain the busy inserter, route rows, change rows, read new rows, close the inserters.
         loop {
-            let modifier = self.parts.modifiers.get_mut(self.ended);
+            let next = self.next_modifier();
+            let modifier = self.parts.modifiers.get_mut(next);
             if let Some(inserter) = self.busy.and_then(|oid| self.parts.inserters.get_mut(&oid)) {
                 if let Progress::Batch(batch) = inserter.writer.step(cx)? {
                     match modifier {
@@ -255,7 +266,7 @@ impl Writer for PartitionedWrite {
             .values_mut()
             .flat_map(|it| it.writer.finish().1)
             .for_each(|it| shared.add(it));
-        (self.count, if shared.is_incremental { Vec::new() } else { shared.take() })
+        (self.count, if shared.is_eager { Vec::new() } else { shared.take() })
     }
 
     fn moved(&mut self) -> Map<TableKey, Arc<[u8]>> {

@@ -1,4 +1,4 @@
-//! RETURNING with subqueries. They read the statement's snapshot, and so do not see its writes.
+//! RETURNING after subqueries or check options. Subqueries read the statement's snapshot, and so do not see its writes.
 
 use phantom_base::sync::Arc;
 use phantom_base::{Map, Result};
@@ -35,7 +35,9 @@ impl Operator for Returning {
         }
         let batch = self.subqueries.poll(cx)?;
         self.is_supplied = batch.is_none();
-        let Some(batch) = batch else { return Ok(Progress::Yield) };
+        let Some(batch) = batch.filter(|_| !self.targets.is_empty()) else {
+            return Ok(Progress::Yield);
+        };
         let run = |target: &mut Program| target.run(batch.columns(), batch.selection(), cx.eval);
         let columns = self.targets.iter_mut().map(run).collect::<Result<_>>()?;
         Ok(Progress::Batch(Batch::new(columns, batch.rows())))

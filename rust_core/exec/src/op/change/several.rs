@@ -35,10 +35,10 @@ pub(crate) struct SeveralWrites {
     written: EarlierWrites,
     written_bytes: usize,
     count: u64,
-    /// Whether the count is that of the writes in WITH, as for MERGE.
+    /// Whether the count is that of the writes in WITH, as for a MERGE from an earlier release.
     counts_common: bool,
     moved: Map<TableKey, Arc<[u8]>>,
-    replaced: Set<TableKey>,
+
     held: Reservation,
 }
 
@@ -52,7 +52,7 @@ impl SeveralWrites {
             count: 0,
             counts_common,
             moved: Map::new(),
-            replaced: Set::new(),
+
             held: Reservation::new("Writes in WITH"),
         }
     }
@@ -63,9 +63,7 @@ impl SeveralWrites {
         self.moved.append(&mut writer.moved());
         for write in rows {
             self.written_bytes += write.size_bytes() + WRITE_BYTES;
-            if self.written.has_row(&write.table, &write.key).is_some() {
-                self.replaced.insert((write.table.oid, write.key.as_slice().into()));
-            }
+
             self.written.add(write);
         }
         cx.memory.resize(&mut self.held, self.written_bytes)?;
@@ -105,7 +103,7 @@ impl Operator for SeveralWrites {
 
 impl Writer for SeveralWrites {
     fn written_bytes(&self) -> usize {
-        self.written_bytes
+        self.written_bytes.max(self.written.write_bytes())
     }
 
     /// A later part may still write under the same key.
@@ -122,6 +120,6 @@ impl Writer for SeveralWrites {
     }
 
     fn replaced(&mut self) -> Set<TableKey> {
-        std::mem::take(&mut self.replaced)
+        self.written.take_replaced()
     }
 }

@@ -22,13 +22,19 @@ impl Session {
     pub(in crate::session) fn without_hidden_values(
         &mut self,
         catalogs: &mut SessionCatalogs,
-        error: Error,
+        mut error: Error,
     ) -> Error {
-        if error.table.is_empty() || !error.sqlstate.0.starts_with(b"23") {
+        let is_of_view = error.sqlstate == sqlstate::WITH_CHECK_OPTION_VIOLATION;
+        let has_row = is_of_view || error.sqlstate.0.starts_with(b"23");
+        if error.table.is_empty() || !has_row || error.detail.starts_with("MATCH FULL") {
             return error;
         }
         let catalog = catalogs.of(self);
         let mut table = catalog.table(schema_shown(&error.schema), &error.table);
+        if is_of_view {
+            // The table behind a view is named only for this check.
+            error = error.with_table("", "");
+        }
         let tail = [" is not present in table ", " is still referenced from table "]
             .map(|it| error.detail.rfind(it));
         if tail[1].is_some() {

@@ -49,9 +49,11 @@ impl Session {
             return None;
         }
         // The planner does not find the shards that the checks of policies read.
-        if planned.query.has_event_checks()
-            && (is_distributed(planned)
-                || ReleaseLevel::of(services.leaders.common_features()) < ReleaseLevel::CURRENT)
+        if planned.query.has_event_checks() && is_distributed(planned) {
+            return None;
+        }
+        if ReleaseLevel::of(services.leaders.common_features()) < ReleaseLevel::CURRENT
+            && planned.query.needs_current_leader()
         {
             return None;
         }

@@ -13,8 +13,8 @@ use phantom_txn::leader::work::{FlowId, Level, UncommittedResult};
 use phantom_txn::span::tables_in;
 use phantom_types::Share;
 
-use crate::session::catalogs::PrivateCatalog;
 use super::Views;
+use crate::session::catalogs::PrivateCatalog;
 use crate::session::internal_requests::locks::OwnLocks;
 
 /// Keys of advisory locks, and the modes in which they are still held.

@@ -25,6 +25,10 @@ pub struct Hint {
 impl Hint {
     /// The option by which a view reads its tables as the current role.
     pub const INVOKER: &str = "security_invoker";
+    /// The option of a view that keeps leaking conditions from the rows that it hides.
+    pub const BARRIER: &str = "security_barrier";
+    /// WITH CHECK OPTION of a view: `local` or `cascaded`.
+    pub const CHECK_OPTION: &str = "check_option";
     /// The table itself.
     pub const TABLE: u32 = 0;
     /// The index of its primary key.

@@ -239,6 +239,9 @@ pub(super) fn actions(
             if table.is_view() =>
         {
             let has_values = command.subtype() == At::AtSetRelOptions;
+            if has_values {
+                super::view::allow_new_options(binder, table, &list.items)?;
+            }
             hints::actions(HintTarget::Table, &list.items, has_values)
         }
         (kind @ (At::AtSetRelOptions | At::AtResetRelOptions), Some(Node::List(list))) => {

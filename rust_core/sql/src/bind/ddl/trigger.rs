@@ -20,8 +20,6 @@ use crate::bind::{Binder, inner, objects, strings_of, unsupported};
 use crate::schema::{Action, SchemaChange, TriggerAction, TriggerChange};
 use crate::statement::Body;
 
-/// The grammar's bit for INSTEAD OF.
-const INSTEAD: i32 = 64;
 /// The names of the rows in WHEN, by their relation numbers.
 const ROWS: [&str; 2] = ["old", "new"];
 /// The schema of the Redis protocol's tables, whose writes are merged.
@@ -40,16 +38,26 @@ fn check_relation(table: &Table, create: &CreateTrigStmt, trigger: &Trigger) -> 
     let wrong = |message: String, detail: &str| {
         Err(Error::new(sqlstate::WRONG_OBJECT_TYPE, message).with_detail(detail))
     };
-    let (name, is_instead) = (&table.name, create.timing == INSTEAD);
+    let (name, is_instead) = (&table.name, trigger.timing == Timing::Instead);
     let what = format!("\"{name}\" is a {}", table.kind());
     match table.kind() {
         "table" if is_instead => wrong(what, "Tables cannot have INSTEAD OF triggers."),
-        "view" if is_instead => Err(Error::unsupported("an INSTEAD OF trigger")),
-        "view" if create.row => {
+        "view" if create.row && !is_instead => {
             wrong(what, "Views cannot have row-level BEFORE or AFTER triggers.")
         }
         "view" if trigger.on_truncate => wrong(what, "Views cannot have TRUNCATE triggers."),
-        "view" => Err(Error::unsupported("a trigger on a view")),
+        "view" if is_instead && !create.row => {
+            Err(refused("INSTEAD OF triggers must be FOR EACH ROW"))
+        }
+        "view" if is_instead && create.when_clause.is_some() => {
+            Err(refused("INSTEAD OF triggers cannot have WHEN conditions"))
+        }
+        "view" if is_instead && !create.columns.is_empty() => {
+            Err(refused("INSTEAD OF triggers cannot have column lists"))
+        }
+        "view" if !create.transition_rels.is_empty() => {
+            wrong(what, "Triggers on views cannot have transition tables.")
+        }
         "sequence" => wrong(
             format!("relation \"{name}\" cannot have triggers"),
             "This operation is not supported for sequences.",
@@ -223,6 +231,9 @@ fn create_trigger(binder: &mut Binder<'_>, create: &CreateTrigStmt) -> Result<Tr
     let bits = create.events | create.timing | i32::from(create.row);
     let mut trigger = Trigger::of_type_bits(u8::try_from(bits).expect("tgtype has seven bits"));
     check_relation(&table, create, &trigger)?;
+    if table.is_view() {
+        binder.dependencies.additions |= phantom_types::Addition::Level(1).bit();
+    }
     let catalog = binder.context.catalog;
     if table.schema == CACHE_SCHEMA
         && catalog.database().oid == FIRST_DATABASE

@@ -5,13 +5,14 @@ use pg_query::protobuf::node::Node;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, Set, sqlstate};
 use phantom_exec::ForeignKeyChecks;
-use phantom_query::bound::{Command, Dependent, Expr, JoinTree, Query, Relation, Target};
+use phantom_query::bound::{Command, Dependent, Event, Expr, Query, Relation, Target};
 use phantom_query::catalog::{ColumnDefault, Identity, Referential, Table};
 
 use crate::bind::expr::domains::trust_domain_values;
 use crate::bind::expr::location_of;
 use crate::bind::query::nested::Selected;
 use crate::bind::stored::{checks, defaults, formulas, generation};
+use crate::bind::view::written::WriteTarget;
 use crate::bind::{Binder, constraints, inner, words};
 
 impl Binder<'_> {
@@ -27,10 +28,10 @@ impl Binder<'_> {
 
     fn update_statement(&mut self, update: &protobuf::UpdateStmt) -> Result<Selected> {
         let range = update.relation.as_ref().expect("UPDATE names a table");
-        let table = self.range_variable(range)?;
-        let (target, scope) = self.table_scope(&table, range)?;
+        let WriteTarget { table, target, scope, rows } =
+            WriteTarget::of(self, range, Event::Update)?;
         let with = self.with_clause(update.with_clause.as_ref())?;
-        let mut from = vec![JoinTree::Relation(target)];
+        let mut from = vec![rows];
         from.extend(self.bind_from(&update.from_clause)?);
         self.level.scope = scope.beside(std::mem::take(&mut self.level.scope))?;
         // PostgreSQL binds SET last, and binds all its values before coercing any to its column.
@@ -137,10 +138,10 @@ impl Binder<'_> {
 
     fn delete_statement(&mut self, delete: &protobuf::DeleteStmt) -> Result<Selected> {
         let range = delete.relation.as_ref().expect("DELETE names a table");
-        let table = self.range_variable(range)?;
-        let (target, scope) = self.table_scope(&table, range)?;
+        let WriteTarget { table, target, scope, rows } =
+            WriteTarget::of(self, range, Event::Delete)?;
         let with = self.with_clause(delete.with_clause.as_ref())?;
-        let mut from = vec![JoinTree::Relation(target)];
+        let mut from = vec![rows];
         from.extend(self.bind_from(&delete.using_clause)?);
         self.level.scope = scope.beside(std::mem::take(&mut self.level.scope))?;
         let filter = self.write_filter(delete.where_clause.as_deref())?;
@@ -285,6 +286,9 @@ impl Binder<'_> {
         self.assign_each(&mut query.filter)?;
         let collations = self.assign_targets(&mut query.targets, (&[], false), &mut [])?;
         let columns = self.shown_columns(&query.targets, &collations);
+        if let Some(view) = self.level.written_view.take() {
+            view.apply(self, &mut query)?;
+        }
         Ok(Selected { query, columns })
     }
 }

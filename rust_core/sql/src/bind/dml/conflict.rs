@@ -44,7 +44,7 @@ impl Binder<'_> {
         self.seen.compared.extend(clause.infer.as_ref().map(|_| target));
         let arbiters = match self.ranges.get(&target).cloned() {
             // Index expressions are compared as expressions over relation 0.
-            Some(range) if target != 0 => {
+            Some(range) if target != 0 && self.level.written_view.is_none() => {
                 row_scope::over_range(self, range, |it| it.arbiters(clause, table))?
             }
             _ => self.arbiters(clause, table)?,
@@ -54,7 +54,8 @@ impl Binder<'_> {
         }
         let excluded = DERIVED + self.next_derived;
         self.next_derived += 1;
-        let range = Range { table: None, ..Range::of_table("excluded", table.clone()) };
+        let named = self.level.written_view.as_ref().map_or(table, |it| &it.view);
+        let range = Range { table: None, ..Range::of_table("excluded", named.clone()) };
         let shown = Scope::of(excluded, &range, true);
         self.ranges.insert(excluded, range);
         let of_table = self.level.scope.clone();
@@ -98,8 +99,7 @@ impl Binder<'_> {
             self.add_wanted(element, (infer, table), &mut wanted)?;
         }
         if let Some(condition) = inner(infer.where_clause.as_deref()) {
-            let bound = formulas::over_row(self, condition, PREDICATES)?;
-            wanted.condition = Some(formulas::settled(self, bound)?.0);
+            wanted.condition = Some(index_formula(self, condition, PREDICATES)?.0);
         }
 
         // Every unique index that matches them is an arbiter.
@@ -141,18 +141,20 @@ impl Binder<'_> {
 
         // An expression that is only a column counts as that column.
         let own = if let Some(node) = inner(element.expr.as_deref()) {
-            let bound = formulas::over_row(self, node, EXPRESSIONS)?;
-            let (expr, collation) = formulas::settled(self, bound)?;
+            let (expr, collation) = index_formula(self, node, EXPRESSIONS)?;
             match expr.kind {
                 ExprKind::Column { attnum, .. } => drop(wanted.columns.insert(attnum)),
                 _ => wanted.expressions.push(expr),
             }
             collation
         } else {
-            let attnum = table.attnum(&element.name).ok_or_else(|| {
-                let message = format!("column \"{}\" does not exist", element.name);
-                self.error(sqlstate::UNDEFINED_COLUMN, infer.location, message)
-            })?;
+            let view = self.level.written_view.as_ref();
+            let attnum =
+                view.map_or(table, |it| &it.view).attnum(&element.name).ok_or_else(|| {
+                    let message = format!("column \"{}\" does not exist", element.name);
+                    self.error(sqlstate::UNDEFINED_COLUMN, infer.location, message)
+                })?;
+            let attnum = view.map_or(Ok(attnum), |it| it.column(attnum))?;
             wanted.columns.insert(attnum);
             table.column(attnum).map_or(Collation::Default, |column| column.collation)
         };
@@ -169,6 +171,18 @@ impl Binder<'_> {
         }
         Ok(())
     }
+}
+
+/// Binds an expression of the conflict target in the form that indexes have.
+fn index_formula(
+    binder: &mut Binder<'_>,
+    node: &Node,
+    clause: &'static str,
+) -> Result<(Expr, Collation)> {
+    let bound = formulas::over_row(binder, node, clause)?;
+    let (expr, collation) = formulas::settled(binder, bound)?;
+    let Some(view) = binder.level.written_view.clone() else { return Ok((expr, collation)) };
+    Ok((view.over_row(binder, expr, 0)?, collation))
 }
 
 /// The conflict target, from which arbiter indexes are inferred.

@@ -6,7 +6,7 @@ use pg_query::protobuf::{self, OverridingKind, SetOperation};
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
 use phantom_query::bound::{
-    Command, Expr, Insert, JoinTree, Nested, Query, Rows, SetOperation as Operation, Target,
+    Command, Event, Expr, Insert, JoinTree, Nested, Query, Rows, SetOperation as Operation, Target,
 };
 use phantom_query::catalog::{ColumnDefault, Identity, Table};
 use phantom_types::{NO_TYPMOD, TypeId};
@@ -20,6 +20,7 @@ use crate::bind::query::set;
 use crate::bind::routines::bound_names;
 use crate::bind::scope::RangeColumn;
 use crate::bind::stored::{defaults, generation};
+use crate::bind::view::written::WriteTarget;
 use crate::bind::{Binder, inner, words};
 
 /// The rows that INSERT writes, and the FROM items that they read if they come from a query.
@@ -45,8 +46,7 @@ fn row_with_sets(select: &protobuf::SelectStmt) -> Option<&[protobuf::Node]> {
 impl Binder<'_> {
     pub(super) fn insert_statement(&mut self, insert: &protobuf::InsertStmt) -> Result<Selected> {
         let range = insert.relation.as_ref().expect("INSERT names a table");
-        let table = self.range_variable(range)?;
-        let (target, scope) = self.table_scope(&table, range)?;
+        let WriteTarget { table, target, scope, .. } = WriteTarget::of(self, range, Event::Insert)?;
         let with = self.with_clause(insert.with_clause.as_ref())?;
 
         // Bind the source: DEFAULT VALUES, a VALUES list or a query.
@@ -80,8 +80,15 @@ impl Binder<'_> {
     }
 
     /// The columns that INSERT names, or all.
-    fn insert_columns(&mut self, names: &[protobuf::Node], table: &Table) -> Result<Vec<u16>> {
+    pub(super) fn insert_columns(
+        &mut self,
+        names: &[protobuf::Node],
+        table: &Table,
+    ) -> Result<Vec<u16>> {
         if names.is_empty() {
+            if let Some(view) = &self.level.written_view {
+                return Ok(view.leading_columns().0);
+            }
             let columns = (1..).zip(&table.columns).filter(|(_, column)| !column.is_dropped);
             return Ok(columns.map(|(attnum, _)| attnum).collect());
         }
@@ -108,13 +115,15 @@ impl Binder<'_> {
         if !target.indirection.is_empty() {
             return Err(self.unsupported(target.location, "INSERT into a part of a column"));
         }
+        let view = self.level.written_view.clone();
+        let table = view.as_ref().map_or(table, |it| &it.view);
         let attnum = table.attnum(&target.name).ok_or_else(|| {
             let message =
                 format!("column \"{}\" of relation \"{}\" does not exist", target.name, table.name);
             self.error(sqlstate::UNDEFINED_COLUMN, target.location, message)
         })?;
         bound_names::note_target(self, table, attnum);
-        Ok(attnum)
+        view.map_or(Ok(attnum), |it| it.column(attnum))
     }
 
     /// A row of defaults, with NULL placeholders for the `given` columns.
@@ -268,7 +277,7 @@ impl Binder<'_> {
         (vec![row.collect()], vec![JoinTree::Derived(Box::new(derived))])
     }
 
-    fn insert_rows(
+    pub(super) fn insert_rows(
         &mut self,
         select: &protobuf::SelectStmt,
         wanted: &[u16],
@@ -316,6 +325,10 @@ impl Binder<'_> {
         insert: &protobuf::InsertStmt,
     ) -> Result<()> {
         if let Some(extra) = values.get(wanted) {
+            let view = self.level.written_view.as_ref().filter(|_| insert.cols.is_empty());
+            if let Some(error) = view.and_then(|it| it.leading_columns().1) {
+                return Err(error);
+            }
             let message = "INSERT has more expressions than target columns";
             return Err(self.error(sqlstate::SYNTAX_ERROR, *extra, message));
         }

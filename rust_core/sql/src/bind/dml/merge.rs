@@ -1,266 +1,297 @@
-//! MERGE, as one statement whose WITH has a write for each WHEN.
+//! MERGE, as one statement whose WITH has the join (`Query::merge_join`) and a write for each action.
 //!
-//! All writes read one snapshot, and their conditions exclude each other. The executor adds up their row counts,
-//! and refuses to change a row twice (`Query::is_merge`).
+//! The join chooses each row's action once. An action reads the source's columns from the join, and the executor
+//! supplies the target's. The outermost query only describes RETURNING.
 
 use pg_query::protobuf::node::Node;
-use pg_query::protobuf::{
-    self, BoolExprType, CmdType, MergeMatchKind, MergeStmt, MergeWhenClause, SelectStmt,
-};
+use pg_query::protobuf::{self, CmdType, MergeMatchKind, MergeStmt, MergeWhenClause};
+use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
-use phantom_query::bound::{Common, Expr, Query};
+use phantom_query::bound::{
+    Command, Common, Derived, Event, Expr, ExprKind, Insert, JoinKind, JoinTree, LockStrength,
+    Nested, Query, ROW_KEY, RowLock, Rows, Target, Test, WaitPolicy,
+};
+use phantom_query::catalog::Table;
+use phantom_types::{Datum, TypeId};
 
+use crate::bind::expr::not;
 use crate::bind::query::nested::Selected;
+use crate::bind::query::rows::column;
+use crate::bind::scope::Scope;
 use crate::bind::{Binder, BoundStatement, inner};
-use crate::needs::{self, Seen};
-use crate::simplify::forget_unnamed;
+use crate::simplify::{Values, replace_in};
 
-/// The name of the WITH query that computes a source once for all actions.
-const SOURCE: &str = "........pg.source........";
+/// Binds MERGE.
+pub(in crate::bind) fn merge_statement(
+    binder: &mut Binder<'_>,
+    merge: &MergeStmt,
+) -> Result<BoundStatement> {
+    if merge.with_clause.as_ref().is_some_and(|it| it.recursive) {
+        return Err(Error::new(
+            sqlstate::SYNTAX_ERROR,
+            "WITH RECURSIVE is not supported for MERGE statement",
+        ));
+    }
+    let mut with = binder.with_clause(merge.with_clause.as_ref())?;
+    let clauses = when_clauses(merge)?;
+    let (sides, tree) = Sides::bind(binder, merge, &clauses)?;
 
-fn node(node: Node) -> protobuf::Node {
-    protobuf::Node { node: Some(node) }
-}
-
-fn connected(how: BoolExprType, args: Vec<protobuf::Node>) -> protobuf::Node {
-    node(Node::BoolExpr(Box::new(protobuf::BoolExpr {
-        boolop: how.into(),
-        args,
-        location: -1,
-        ..Default::default()
-    })))
-}
-
-fn is_not_true(condition: protobuf::Node) -> protobuf::Node {
-    let (arg, booltesttype) = (Some(Box::new(condition)), protobuf::BoolTestType::IsNotTrue.into());
-    node(Node::BooleanTest(Box::new(protobuf::BooleanTest {
-        xpr: None,
-        arg,
-        booltesttype,
-        location: -1,
-    })))
-}
-
-fn select(
-    values: Vec<protobuf::Node>,
-    from: protobuf::Node,
-    filter: Option<Box<protobuf::Node>>,
-) -> protobuf::Node {
-    let target = |value: protobuf::Node| {
-        let location = value.node.as_ref().map_or(-1, crate::bind::expr::location_of);
-        node(Node::ResTarget(Box::new(protobuf::ResTarget {
-            val: Some(Box::new(value)),
-            location,
-            ..Default::default()
-        })))
-    };
-    node(Node::SelectStmt(Box::new(SelectStmt {
-        target_list: values.into_iter().map(target).collect(),
-        from_clause: vec![from],
-        where_clause: filter,
-        op: protobuf::SetOperation::SetopNone.into(),
-        limit_option: protobuf::LimitOption::Default.into(),
-        ..Default::default()
-    })))
-}
-
-/// Moves a subquery or a function into WITH, and returns the FROM item that reads it there.
-fn computed_once(source: &protobuf::Node, with: &mut protobuf::WithClause) -> protobuf::Node {
-    let alias = match &source.node {
-        Some(Node::RangeSubselect(it)) => it.alias.as_ref(),
-        Some(Node::RangeFunction(it)) => it.alias.as_ref(),
-        _ => None,
-    };
-    let Some(alias) = alias else { return source.clone() };
-    let star = node(Node::ColumnRef(protobuf::ColumnRef {
-        fields: vec![node(Node::AStar(protobuf::AStar {}))],
-        location: -1,
-    }));
-    let ctequery = Some(Box::new(select(vec![star], source.clone(), None)));
-    with.ctes.push(node(Node::CommonTableExpr(Box::new(protobuf::CommonTableExpr {
-        ctename: SOURCE.to_owned(),
-        ctequery,
-        ..Default::default()
-    }))));
-    let alias = Some(protobuf::Alias { aliasname: alias.aliasname.clone(), colnames: Vec::new() });
-    node(Node::RangeVar(protobuf::RangeVar {
-        relname: SOURCE.to_owned(),
-        inh: true,
-        alias,
-        ..Default::default()
-    }))
-}
-
-/// The condition that a source row matches no row of the target.
-fn has_no_partner(merge: &MergeStmt, target: protobuf::Node) -> protobuf::Node {
-    let partner = protobuf::SubLink {
-        sub_link_type: protobuf::SubLinkType::ExistsSublink.into(),
-        subselect: Some(Box::new(select(Vec::new(), target, merge.join_condition.clone()))),
-        ..Default::default()
-    };
-    connected(BoolExprType::NotExpr, vec![node(Node::SubLink(Box::new(partner)))])
-}
-
-impl Binder<'_> {
-    pub(in crate::bind) fn merge_statement(&mut self, merge: &MergeStmt) -> Result<BoundStatement> {
-        let mut with = merge.with_clause.clone().unwrap_or_default();
-        if with.recursive {
-            return Err(Error::new(
-                sqlstate::SYNTAX_ERROR,
-                "WITH RECURSIVE is not supported for MERGE statement",
-            ));
+    let mut whens = Vec::new();
+    let mut actions = Vec::new();
+    for when in clauses {
+        let condition = sides.condition(binder, when)?;
+        let mut number = Datum::Null;
+        if let Some(event) = event_of(when) {
+            let query = sides.action(binder, when, event)?;
+            let action = part(binder, query);
+            number = Datum::Int4(action.number.into());
+            actions.push((event, action));
         }
-        if merge.returning_clause.is_some() {
-            return Err(Error::unsupported("MERGE .. RETURNING"));
-        }
-        let source =
-            computed_once(merge.source_relation.as_ref().expect("MERGE has a source"), &mut with);
-        let mut with = self.with_clause(Some(&with))?;
-        let target = node(Node::RangeVar(merge.relation.clone().expect("MERGE has a target")));
-        // The join is bound once as it is written, for its errors.
-        let join = protobuf::JoinExpr {
-            jointype: protobuf::JoinType::JoinInner.into(),
-            larg: Some(Box::new(target.clone())),
-            rarg: Some(Box::new(source.clone())),
-            quals: merge.join_condition.clone(),
-            ..Default::default()
-        };
-        let join = node(Node::JoinExpr(Box::new(join)));
-        self.inside(|binder| binder.bind_from(std::slice::from_ref(&join)))?;
-        // For matched and for other rows: the conditions that no earlier WHEN has taken them, if any are left.
-        let mut matched = merge.join_condition.clone().map(|it| vec![*it]);
-        let mut unmatched = Some(vec![has_no_partner(merge, target)]);
-        let first = with.len();
-        for when in &merge.merge_when_clauses {
-            let Some(Node::MergeWhenClause(when)) = inner(Some(when)) else { continue };
-            let left = match when.match_kind() {
-                MergeMatchKind::MergeWhenMatched => &mut matched,
-                MergeMatchKind::MergeWhenNotMatchedByTarget => &mut unmatched,
-                _ => return Err(Error::unsupported("WHEN NOT MATCHED BY SOURCE")),
-            };
+        whens.push((condition, Expr::constant(number, TypeId::INT4)));
+    }
+    let choice =
+        Expr { kind: ExprKind::Case { whens, otherwise: None }, ..Expr::null(TypeId::INT4) };
+
+    // Statement triggers fire in the order of the events.
+    actions.sort_by_key(|(event, _)| *event);
+    let mut actions: Vec<Common> = actions.into_iter().map(|(_, action)| action).collect();
+    with.push(sides.join(binder, tree, choice, &mut actions)?);
+    with.extend(actions);
+
+    let mut targets = sides.returning(binder, sides.target_scope.clone(), Event::Update)?;
+    let collations = binder.assign_targets(&mut targets, (&[], false), &mut [])?;
+    let columns = binder.shown_columns(&targets, &collations);
+    for target in &mut targets {
+        target.expr.kind = ExprKind::Const(Datum::Null);
+    }
+    let mut query =
+        Query { with, filter: Some(Expr::truth(false)), ..Query::select(Vec::new(), targets) };
+    query.mark_as_merge();
+    Ok(binder.outermost(Selected { query, columns }))
+}
+
+/// The value of `merge_action()`.
+pub(in crate::bind) fn merge_action(binder: &Binder<'_>, location: i32) -> Result<Expr> {
+    let event = binder.outer.iter().chain([&binder.level]).find_map(|it| it.merge_action);
+    event.map(|it| Expr::constant(Datum::text(it.name()), TypeId::TEXT)).ok_or_else(|| {
+        let message = "MERGE_ACTION() can only be used in the RETURNING list of a MERGE command";
+        binder.error(sqlstate::SYNTAX_ERROR, location, message)
+    })
+}
+
+fn when_clauses(merge: &MergeStmt) -> Result<Vec<&MergeWhenClause>> {
+    let mut all: Vec<&MergeWhenClause> = Vec::new();
+    for when in &merge.merge_when_clauses {
+        let Some(Node::MergeWhenClause(when)) = &when.node else { continue };
+        if all.iter().any(|it| it.match_kind == when.match_kind && it.condition.is_none()) {
             let message = "unreachable WHEN clause specified after unconditional WHEN clause";
-            let mut conditions =
-                left.take().ok_or_else(|| Error::new(sqlstate::SYNTAX_ERROR, message))?;
-            *left = when
-                .condition
-                .clone()
-                .map(|it| [conditions.clone(), vec![is_not_true(*it)]].concat());
-            conditions.extend(when.condition.as_deref().cloned());
-            let condition = in_turn(conditions);
-            let Some(write) = self.merge_action(merge, when, &source, condition.clone())? else {
-                let from = if when.match_kind() == MergeMatchKind::MergeWhenMatched {
-                    &join
-                } else {
-                    &source
-                };
-                require_reads(
-                    self,
-                    &select(Vec::new(), from.clone(), Some(Box::new(condition))),
-                    &with[..first],
-                )?;
-                continue;
-            };
-            let mut query = self.inside(|binder| binder.write(&write))?.query;
-            query.mark_as_merge();
-            // The last write of a WITH runs first.
-            with.insert(first, Common { number: self.next_common, query, recursion: None });
-            self.next_common += 1;
+            return Err(Error::new(sqlstate::SYNTAX_ERROR, message));
         }
-        let mut query = Query {
-            with,
-            filter: Some(Expr::truth(false)),
-            ..Query::select(Vec::new(), Vec::new())
-        };
-        query.mark_as_merge();
-        Ok(self.outermost(Selected { query, columns: Vec::new() }))
+        all.push(when);
     }
+    Ok(all)
+}
 
-    /// The statement that performs one WHEN; `None` for DO NOTHING.
-    fn merge_action(
-        &self,
-        merge: &MergeStmt,
-        when: &MergeWhenClause,
-        source: &protobuf::Node,
-        condition: protobuf::Node,
-    ) -> Result<Option<Node>> {
-        let (relation, where_clause, from) =
-            (merge.relation.clone(), Some(Box::new(condition)), vec![source.clone()]);
-        Ok(Some(match when.command_type() {
-            CmdType::CmdUpdate => Node::UpdateStmt(Box::new(protobuf::UpdateStmt {
-                relation,
-                where_clause,
-                target_list: when.target_list.clone(),
-                from_clause: from,
-                ..Default::default()
-            })),
-            CmdType::CmdDelete => Node::DeleteStmt(Box::new(protobuf::DeleteStmt {
-                relation,
-                where_clause,
-                using_clause: from,
-                ..Default::default()
-            })),
-            CmdType::CmdInsert => {
-                let (mut cols, mut values) = (when.target_list.clone(), when.values.clone());
-                if cols.is_empty() {
-                    let table = self.look_up(relation.as_ref().expect("MERGE has a target"))?;
-                    let names = table
-                        .columns
-                        .iter()
-                        .filter(|it| !it.is_dropped)
-                        .take(values.len())
-                        .map(|it| it.name.clone());
-                    cols.extend(names.map(|name| {
-                        node(Node::ResTarget(Box::new(protobuf::ResTarget {
-                            name,
-                            ..Default::default()
-                        })))
-                    }));
-                }
-                // A select list cannot have DEFAULT, but an omitted column gets its default too.
-                for at in (0..cols.len().min(values.len())).rev() {
-                    if matches!(values[at].node, Some(Node::SetToDefault(_))) {
-                        drop((cols.remove(at), values.remove(at)));
-                    }
-                }
-                let select_stmt = Some(Box::new(select(values, source.clone(), where_clause)));
-                Node::InsertStmt(Box::new(protobuf::InsertStmt {
-                    relation,
-                    cols,
-                    select_stmt,
-                    r#override: when.r#override,
-                    ..Default::default()
-                }))
+/// `None` for DO NOTHING.
+fn event_of(when: &MergeWhenClause) -> Option<Event> {
+    match when.command_type() {
+        CmdType::CmdInsert => Some(Event::Insert),
+        CmdType::CmdUpdate => Some(Event::Update),
+        CmdType::CmdDelete => Some(Event::Delete),
+        _ => None,
+    }
+}
+
+/// Marks and numbers a query for the statement's WITH.
+fn part(binder: &mut Binder<'_>, mut query: Query) -> Common {
+    query.mark_as_merge();
+    binder.next_common += 1;
+    Common { number: binder.next_common - 1, query, recursion: None }
+}
+
+fn joined(kind: JoinKind, left: JoinTree, right: JoinTree, on: Option<Expr>) -> JoinTree {
+    JoinTree::Join { kind, left: Box::new(left), right: Box::new(right), on }
+}
+
+/// The target and the source.
+struct Sides<'m> {
+    merge: &'m MergeStmt,
+    range: &'m protobuf::RangeVar,
+    table: Arc<Table>,
+    /// The relation under which the join reads the target.
+    target: u16,
+    target_scope: Scope,
+    source_scope: Scope,
+    /// A value that is NULL where the join has no row of the source.
+    source_witness: Expr,
+}
+
+impl<'m> Sides<'m> {
+    /// Binds both sides and their join, which keeps the unmatched rows that some clause wants.
+    fn bind(
+        binder: &mut Binder<'_>,
+        merge: &'m MergeStmt,
+        clauses: &[&MergeWhenClause],
+    ) -> Result<(Self, JoinTree)> {
+        let range = merge.relation.as_ref().expect("MERGE has a target");
+        let table = binder.range_variable(range)?;
+        let (target, target_scope) = binder.table_scope(&table, range)?;
+        let source = merge.source_relation.as_deref().expect("MERGE has a source");
+        let mut source = binder.bind_from(std::slice::from_ref(source))?.remove(0);
+        let mut source_scope = std::mem::take(&mut binder.level.scope);
+        binder.level.scope = target_scope.clone().beside(source_scope.clone())?;
+        let on = inner(merge.join_condition.as_deref()).expect("MERGE has a condition");
+        let on = Some(binder.condition(on, "JOIN/ON", "JOIN conditions")?);
+
+        let has = |kind| clauses.iter().any(|it| it.match_kind() == kind);
+        let keeps_target = has(MergeMatchKind::MergeWhenNotMatchedBySource);
+        let mut source_witness = Expr::truth(true);
+        if keeps_target {
+            let one_row = binder.derived(
+                "",
+                Rows::Values(vec![vec![source_witness]]),
+                vec![column("", TypeId::BOOL, -1)],
+            );
+            source_witness = Expr::column(one_row.relation, 1, TypeId::BOOL);
+            source = joined(JoinKind::Inner, source, JoinTree::Derived(Box::new(one_row)), None);
+            for item in source_scope.items.iter_mut().filter(|it| !it.may_lack) {
+                item.may_lack = true;
+                item.witness = Some(source_witness.clone());
             }
-            _ => return Ok(None),
-        }))
+        }
+
+        let rows = JoinTree::Relation(target);
+        let tree = match (has(MergeMatchKind::MergeWhenNotMatchedByTarget), keeps_target) {
+            (false, false) => joined(JoinKind::Inner, rows, source, on),
+            (true, false) => joined(JoinKind::Left, source, rows, on),
+            (false, true) => joined(JoinKind::Left, rows, source, on),
+            (true, true) => joined(JoinKind::Full, source, rows, on),
+        };
+        Ok((Self { merge, range, table, target, target_scope, source_scope, source_witness }, tree))
     }
-}
 
-/// Requires the privileges for the rows of a DO NOTHING, which no write reads.
-fn require_reads(binder: &mut Binder<'_>, rows: &protobuf::Node, with: &[Common]) -> Result<()> {
-    let query =
-        binder.inner_select(inner(Some(rows)).expect("the statement is a SELECT"), true)?.query;
-    let mut query = Query { with: with.to_vec(), relations: binder.relations.clone(), ..query };
-    forget_unnamed(&mut query);
-    let seen = Seen { owners: binder.seen.owners.clone(), ..Seen::default() };
-    binder.seen.others.extend(needs::of(&query, seen, binder.context.catalog));
-    Ok(())
-}
+    /// The names that a clause sees.
+    fn scope(&self, when: &MergeWhenClause, target: Scope) -> Result<Scope> {
+        match when.match_kind() {
+            MergeMatchKind::MergeWhenNotMatchedByTarget => Ok(self.source_scope.clone()),
+            MergeMatchKind::MergeWhenNotMatchedBySource => Ok(target),
+            _ => target.beside(self.source_scope.clone()),
+        }
+    }
 
-/// The first condition, which the planner joins by, and the others in their order: an earlier WHEN may exclude
-/// the rows on which a later one would fail.
-fn in_turn(mut conditions: Vec<protobuf::Node>) -> protobuf::Node {
-    let join = conditions.remove(0);
-    let chain = conditions.into_iter().rev().reduce(|later, earlier| {
-        let when = protobuf::CaseWhen {
-            expr: Some(Box::new(earlier)),
-            result: Some(Box::new(later)),
+    /// The condition under which a clause takes a row that no earlier one has taken.
+    fn condition(&self, binder: &mut Binder<'_>, when: &MergeWhenClause) -> Result<Expr> {
+        let lacks_target = Expr::column(self.target, ROW_KEY, TypeId::BYTEA).is(Test::Null);
+        let lacks_source = self.source_witness.clone().is(Test::Null);
+        let applies = match when.match_kind() {
+            MergeMatchKind::MergeWhenNotMatchedByTarget => lacks_target,
+            MergeMatchKind::MergeWhenNotMatchedBySource => lacks_source,
+            _ => not(Expr::condition(ExprKind::Or(vec![lacks_target, lacks_source]))),
+        };
+        let Some(own) = inner(when.condition.as_deref()) else { return Ok(applies) };
+        binder.level.scope = self.scope(when, self.target_scope.clone())?;
+        Ok(binder.condition(own, "WHEN", "MERGE WHEN conditions")?.only_if(applies))
+    }
+
+    /// The write of a clause, still over the source's own relations.
+    fn action(
+        &self,
+        binder: &mut Binder<'_>,
+        when: &MergeWhenClause,
+        event: Event,
+    ) -> Result<Query> {
+        let table = binder.range_variable(self.range)?;
+        let (target, scope) = binder.table_scope(&table, self.range)?;
+        binder.level.scope = self.scope(when, scope.clone())?;
+        let command = match event {
+            Event::Insert => Command::Insert(self.insert(binder, when)?),
+            Event::Update => {
+                Command::Update { assignments: binder.set_clause(&when.target_list, &table)? }
+            }
+            Event::Delete | Event::Truncate => Command::Delete,
+        };
+        if event != Event::Insert {
+            binder.seen.compared.push(target);
+        }
+        let targets = self.returning(binder, scope, event)?;
+        Ok(binder
+            .write_query(&table, Query { command, target, ..Query::select(Vec::new(), targets) })?
+            .query)
+    }
+
+    fn insert(&self, binder: &mut Binder<'_>, when: &MergeWhenClause) -> Result<Insert> {
+        let row = protobuf::Node {
+            node: Some(Node::List(protobuf::List { items: when.values.clone() })),
+        };
+        let values = protobuf::SelectStmt { values_lists: vec![row], ..Default::default() };
+        let insert = protobuf::InsertStmt {
+            cols: when.target_list.clone(),
+            r#override: when.r#override,
             ..Default::default()
         };
-        node(Node::CaseExpr(Box::new(protobuf::CaseExpr {
-            args: vec![node(Node::CaseWhen(Box::new(when)))],
-            ..Default::default()
-        })))
-    });
-    chain.into_iter().fold(join, |join, chain| connected(BoolExprType::AndExpr, vec![join, chain]))
+        let wanted = binder.insert_columns(&insert.cols, &self.table)?;
+        let rows = binder.insert_rows(&values, &wanted, &self.table, &insert)?;
+        Ok(Insert { rows, skip_conflicts: false, arbiters: Vec::new(), update: None })
+    }
+
+    fn returning(
+        &self,
+        binder: &mut Binder<'_>,
+        target: Scope,
+        event: Event,
+    ) -> Result<Vec<Target>> {
+        binder.level.scope = self.source_scope.clone().beside(target)?;
+        binder.level.merge_action = Some(event);
+        let targets = binder.returning(self.merge.returning_clause.as_ref());
+        binder.level.merge_action = None;
+        targets
+    }
+
+    /// The query of the join. The actions are changed to read it.
+    fn join(
+        &self,
+        binder: &mut Binder<'_>,
+        tree: JoinTree,
+        mut choice: Expr,
+        actions: &mut [Common],
+    ) -> Result<Common> {
+        let mut sources = tree.relations().0;
+        sources.remove(&self.target);
+        let mut from = vec![tree];
+        binder.assign_joins(&mut from)?;
+        binder.assign_each([&mut choice])?;
+
+        // It returns the choice, the columns that actions read of the source, and the target's row.
+        let read = actions.iter().flat_map(|it| Nested::of(it.query.clone()).outer);
+        let mut read: Values = read
+            .filter(|it| sources.contains(&it.relation))
+            .map(|it| ((it.relation, it.attnum), it.value))
+            .collect();
+        let mut targets: Vec<_> =
+            [choice].into_iter().chain(read.values().cloned()).map(Target::of).collect();
+        if actions.iter().any(|it| !matches!(it.query.command, Command::Insert(_))) {
+            let row = self.target_scope.visible.iter();
+            targets.extend(
+                row.map(|it| Target { name: it.name.clone(), ..Target::of(it.value.clone()) }),
+            );
+        }
+        let columns =
+            targets.iter().map(|it| column(&it.name, it.expr.ty, it.expr.typmod)).collect();
+        let lock = RowLock {
+            relation: self.target,
+            strength: LockStrength::NoKeyUpdate,
+            taken: WaitPolicy::Wait,
+        };
+        let join = part(binder, Query { locks: vec![lock], ..Query::select(from, targets) });
+
+        let rows: Derived = binder.derived("", Rows::Common(join.number), columns);
+        for (attnum, value) in (2..).zip(read.values_mut()) {
+            value.kind = ExprKind::Column { relation: rows.relation, attnum };
+        }
+        for action in actions {
+            replace_in(&mut action.query, &read);
+            action.query.from.push(JoinTree::Derived(Box::new(rows.clone())));
+        }
+        Ok(join)
+    }
 }

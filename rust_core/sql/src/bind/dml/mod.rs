@@ -4,4 +4,4 @@ mod change;
 mod conflict;
 pub(super) mod copy;
 pub(super) mod insert;
-mod merge;
+pub(super) mod merge;

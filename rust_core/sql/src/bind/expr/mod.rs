@@ -57,6 +57,7 @@ impl Binder<'_> {
             Node::TypeCast(cast) => self.type_cast(cast),
             Node::FuncCall(call) => self.function_call(call).inspect(|it| self.seen.note_call(it)),
             Node::GroupingFunc(call) => self.grouping_call(call),
+            Node::MergeSupportFunc(call) => super::dml::merge::merge_action(self, call.location),
             Node::NullTest(test) => self.null_test(test),
             Node::BooleanTest(test) => self.boolean_test(test),
             Node::CaseExpr(case) => self.without_sets("CASE", |binder| binder.case(case)),

@@ -1,10 +1,13 @@
 //! The state of one query of a statement. Each subquery is bound at a level of its own.
 
+use std::rc::Rc;
+
 use pg_query::protobuf;
-use phantom_query::bound::{Aggregate, Window};
+use phantom_query::bound::{Aggregate, Event, Window};
 
 use super::rows::Listed;
 use crate::bind::scope::Scope;
+use crate::bind::view::written::WrittenView;
 
 /// The names that a query sees, the calls found in it so far, and the restrictions of its current clause.
 pub(in crate::bind) struct QueryLevel {
@@ -27,6 +30,10 @@ pub(in crate::bind) struct QueryLevel {
     pub listed: Option<Listed>,
     /// The scopes of the preceding FROM items, if a lateral item may read them.
     pub siblings: Option<Vec<Scope>>,
+    /// The action of MERGE whose RETURNING is being bound.
+    pub merge_action: Option<Event>,
+    /// The view that the query writes.
+    pub written_view: Option<Rc<WrittenView>>,
 }
 
 impl Default for QueryLevel {
@@ -42,6 +49,8 @@ impl Default for QueryLevel {
             no_sets_in: Some("this clause"),
             listed: None,
             siblings: None,
+            merge_action: None,
+            written_view: None,
         }
     }
 }

@@ -338,6 +338,15 @@ impl Binder<'_> {
         let listed = self.level.listed.as_mut().expect("the list exists");
         let relation = listed.relation;
 
+        let mut is_listed =
+            |it: &Expr| matches!(it.kind, ExprKind::Column { relation: of, .. } if of == relation);
+        if call_of.arguments.iter().any(|it| it.any(&mut is_listed)) {
+            return Err(self.unsupported(
+                call.location,
+                "a set-returning function as the argument of another",
+            ));
+        }
+
         // Equal calls share their columns.
         let known = listed.calls.iter().position(|known| *known == call_of);
         let before = listed.calls.iter().take(known.unwrap_or(usize::MAX));

@@ -9,8 +9,8 @@
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Result, sqlstate};
 use phantom_query::bound::{
-    Checked, Command, Common, Event, Expr, ExprKind, Insert, JoinTree, Query, RowLock, Rows,
-    SetOperation,
+    Checked, Command, Common, Event, Expr, ExprKind, Insert, JoinTree, Query, Relation, RowLock,
+    Rows, SetOperation,
 };
 use phantom_query::catalog::Table;
 use phantom_query::partition_map::PartitionMap;
@@ -28,6 +28,9 @@ use crate::bind::scope::Range;
 use crate::bind::stored::{checks, generation};
 use crate::bind::{Binder, constraints};
 use crate::simplify::{Values, narrow};
+
+/// The most relations of a statement, each use of a partition included. Their numbers must stay below `DERIVED`.
+const PARTITIONS_MAX: usize = 10_000;
 
 /// A partition that has rows, and its gates.
 type Leaf = (Arc<Table>, Vec<Expr>);
@@ -73,18 +76,9 @@ pub(in crate::bind) fn expand(binder: &mut Binder<'_>, query: &mut Query) -> Res
         return Ok(());
     }
     binder.relations = std::mem::take(&mut query.relations);
-    let mut expander = Expander { binder, locks: Map::new() };
+    let mut expander = Expander { binder, partitions: Map::new() };
     expander.reads(query, true)?;
-    // The partitions get the query's conditions and limit first, so that they lock as few rows as possible.
-    narrow(query);
-    for_all_queries(query, &mut |it| {
-        let own = tables_in_from(it).into_iter();
-        it.locks.extend(
-            own.filter_map(|relation| {
-                Some(RowLock { relation, ..*expander.locks.get(&relation)? })
-            }),
-        );
-    });
+    expander.move_locks(query);
     let mut copies = Vec::new();
     for common in &mut query.with {
         copies.extend(expander.write(&mut common.query)?);
@@ -99,8 +93,8 @@ pub(in crate::bind) fn expand(binder: &mut Binder<'_>, query: &mut Query) -> Res
 
 struct Expander<'b, 'a> {
     binder: &'b mut Binder<'a>,
-    /// The locks on the rows of partitioned tables and of their partitions, by relation.
-    locks: Map<u16, RowLock>,
+    /// The relations that have taken the place of each partitioned table.
+    partitions: Map<u16, Vec<u16>>,
 }
 
 impl Expander<'_, '_> {
@@ -113,11 +107,15 @@ impl Expander<'_, '_> {
     /// relation's number. The partitioned table stays in the statement, whose leader checks its version.
     fn add(&mut self, leaf: &Arc<Table>, of: u16, replaces: bool) -> Result<u16> {
         let last = self.binder.relations.len();
-        self.binder.add_relation(leaf)?;
+        if last >= PARTITIONS_MAX {
+            let message = format!("a query can use at most {PARTITIONS_MAX} tables and partitions");
+            return Err(Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message));
+        }
+        self.binder.relations.push(Relation { table: leaf.oid, version: leaf.version });
         let relation = if replaces { of } else { last as u16 };
         self.binder.relations.swap(relation.into(), last);
         self.binder.ranges.insert(relation, Range::of_table(&leaf.name, Arc::clone(leaf)));
-        self.locks.extend(self.locks.get(&of).copied().map(|lock| (relation, lock)));
+        self.partitions.entry(of).or_default().push(relation);
         Ok(relation)
     }
 
@@ -157,11 +155,39 @@ impl Expander<'_, '_> {
         Ok(found)
     }
 
+    /// Narrows the scans of partitions, and makes the locks on partitioned tables name their partitions.
+    fn move_locks(&self, statement: &mut Query) {
+        // Each partition skips its locked rows itself, so it may get the query's limit.
+        let mut set_aside = Map::new();
+        for_all_queries(statement, &mut |query| {
+            if query.locks.iter().any(|it| self.partitions.contains_key(&it.relation)) {
+                query.number = set_aside.len() as u32 + 1;
+                set_aside.insert(query.number, std::mem::take(&mut query.locks));
+            }
+        });
+        narrow(statement);
+
+        let mut of_arms: Map<u16, RowLock> = Map::new();
+        for_all_queries(statement, &mut |query| {
+            query.locks.extend(query.only_table().and_then(|it| of_arms.remove(&it)));
+            for lock in set_aside.get(&std::mem::take(&mut query.number)).into_iter().flatten() {
+                let partitions = self.partitions.get(&lock.relation).into_iter().flatten();
+                let first = partitions.copied().find(|it| !query.tables_behind(*it).is_empty());
+                let relation = first.unwrap_or(lock.relation);
+                query.locks.push(RowLock { relation, ..*lock });
+                if query.only_table().is_none() {
+                    of_arms.extend(
+                        query
+                            .tables_behind(relation)
+                            .into_iter()
+                            .map(|relation| (relation, RowLock { relation, ..*lock })),
+                    );
+                }
+            }
+        });
+    }
+
     fn reads(&mut self, query: &mut Query, is_outermost: bool) -> Result<()> {
-        // Set aside the row locks of partitioned tables, which apply to their partitions.
-        let moved: Vec<_> =
-            query.locks.extract_if(.., |it| self.partitioned(it.relation).is_some()).collect();
-        self.locks.extend(moved.into_iter().map(|it| (it.relation, it)));
         try_inside(query, &mut |inside| self.reads(inside, false))?;
 
         for relation in tables_in_from(query) {
@@ -341,7 +367,8 @@ fn inserter(write: &Query, table: &Table) -> Query {
     let watched = write.watched.clone();
     let mut checks = write.checks.clone();
     if matches!(write.command, Command::Update { .. }) {
-        // A moved row must satisfy the policies of UPDATE.
+        // A moved row must satisfy the policies of UPDATE. Its updater checks it against views.
+        checks.retain(|it| !it.is_of_view());
         for check in checks.iter_mut().filter(|it| it.event().is_some()) {
             *check = Checked::on_event(Event::Insert, check.condition.clone());
         }

@@ -62,10 +62,11 @@ pub(in crate::bind) fn apply(binder: &mut Binder<'_>, query: &mut Query) -> Resu
         return Ok(needs::of(query, seen, catalog));
     }
     let (owners, compared) = (seen.owners.clone(), seen.compared.clone());
+    let unread = seen.unread.clone();
     let needs = needs::of(query, seen, catalog);
     binder.relations = std::mem::take(&mut query.relations);
     let mut applier =
-        Applier { binder, owners, compared, locked: Set::new(), active: Vec::new(), needs };
+        Applier { binder, owners, compared, unread, locked: Set::new(), active: Vec::new(), needs };
     applier.query(query)?;
     query.relations = std::mem::take(&mut applier.binder.relations);
     collation::strip(query);
@@ -78,6 +79,8 @@ struct Applier<'b, 'a> {
     owners: Map<u16, u32>,
     /// The targets of ON CONFLICT with a conflict target.
     compared: Vec<u16>,
+    /// See `Seen::unread`.
+    unread: Set<u16>,
     /// The relations whose rows are locked.
     locked: Set<u16>,
     /// The tables in whose policies' subqueries the walk is.
@@ -124,7 +127,11 @@ impl Restricted {
     }
 
     fn marked(&self, condition: Expr) -> Expr {
-        Expr::call(POLICY, [condition].into_iter().chain(self.witness()).collect(), TypeId::BOOL)
+        Expr::call(
+            POLICY,
+            vec![condition, self.witness().unwrap_or_else(|| Expr::truth(true))],
+            TypeId::BOOL,
+        )
     }
 }
 
@@ -138,7 +145,7 @@ impl Applier<'_, '_> {
     }
 
     fn query(&mut self, query: &mut Query) -> Result<()> {
-        self.locked.extend(query.locks.iter().map(|it| it.relation));
+        self.locked.extend(query.locks.iter().filter(|_| !query.is_merge()).map(|it| it.relation));
         try_inside(query, &mut |inside| self.query(inside))?;
         let is_write =
             matches!(query.command, Command::Insert(_) | Command::Update { .. } | Command::Delete);
@@ -218,7 +225,8 @@ impl Applier<'_, '_> {
             query.filter = Some(Expr::truth(false));
         }
         let Some(of) = self.restricted(target)? else { return Ok(()) };
-        let reads = needs::reads_target(query) || self.compared.contains(&target);
+        let reads = needs::reads_target(query) && !self.unread.contains(&target)
+            || self.compared.contains(&target);
         let with = |command| if reads { vec![command, Policy::SELECT] } else { vec![command] };
         let (inserting, updating) = (with(Policy::INSERT), with(Policy::UPDATE));
         let commands = match &mut query.command {
@@ -255,17 +263,12 @@ impl Applier<'_, '_> {
         of: &Restricted,
         commands: &[&str],
     ) -> Result<()> {
-        let visible =
-            self.visible(of, if query.is_merge() { &[Policy::SELECT] } else { commands })?;
-        let mut own = Expr::split_all(query.filter.take());
         if query.is_merge() {
-            let allowed = Expr::all(self.assertions(of, &commands[..1], Some("target"))?);
-            own.extend(
-                allowed
-                    .zip(Expr::all(own.clone()))
-                    .map(|(allowed, matched)| allowed.only_if(matched)),
-            );
+            query.filter = Expr::all(self.assertions(of, &commands[..1], Some("target"))?);
+            return Ok(());
         }
+        let visible = self.visible(of, commands)?;
+        let mut own = Expr::split_all(query.filter.take());
         // A scan may check such a policy last, so each expression that could reveal a row checks it again.
         let guard = |it: &mut Expr| {
             if !it.is_leakproof() && reads(it, |relation| relation == of.relation) {

@@ -189,8 +189,10 @@ impl<'b, 'a> Hoisting<'b, 'a> {
             ExprKind::Case { whens, .. } => {
                 whens.iter_mut().take(1).try_for_each(|(first, _)| self.hoist_stable(first))
             }
-            ExprKind::Coalesce(of) => {
-                of.iter_mut().take(1).try_for_each(|first| self.hoist_stable(first))
+            ExprKind::Coalesce(of) | ExprKind::Or(of) => {
+                of.iter_mut().take(1).try_for_each(|first| self.hoist_stable(first))?;
+                self.reuse_constants(expr);
+                Ok(())
             }
             _ => {
                 let is_call = matches!(expr.kind, ExprKind::Call(number, _) if call_position(number).is_some());
@@ -199,6 +201,14 @@ impl<'b, 'a> Hoisting<'b, 'a> {
                 }
                 try_operands(expr, &mut |operand| self.hoist_stable(operand))
             }
+        }
+    }
+
+    /// Replaces the stable calls that have been hoisted already.
+    fn reuse_constants(&self, expr: &mut Expr) {
+        match self.constants.iter().find(|(call, _)| call == expr && !call.is_volatile()) {
+            Some((_, known)) => expr.kind = known.clone(),
+            None => expr.for_each_operand_mut(&mut |operand| self.reuse_constants(operand)),
         }
     }
 

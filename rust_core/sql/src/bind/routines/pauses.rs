@@ -4,7 +4,9 @@
 //! them after it. Where that could change the result, each call becomes a statement of its own, run at its turn.
 
 use phantom_base::Result;
-use phantom_query::bound::{Command, Expr, ExprKind, JoinTree, Query, Rows, Target, call_number};
+use phantom_query::bound::{
+    Command, Expr, ExprKind, JoinTree, Nested, Outer, Query, Rows, Target, call_number,
+};
 use phantom_types::{TypeId, catalog};
 
 use super::inputs::try_operands;
@@ -13,8 +15,9 @@ use super::{for_all_nodes, for_all_queries};
 use crate::bind::Binder;
 use crate::bind::dml::insert::queries_of;
 use crate::bind::query::rows::column;
-use crate::bind::rewrite::{items, try_inside};
+use crate::bind::rewrite::{items, substituted, try_inside};
 use crate::routine::staged::Callable;
+use crate::simplify::handed;
 use crate::statement::SessionUse;
 use crate::statement::internal_requests::{has_unknown_argument, needs_pauses};
 
@@ -75,7 +78,7 @@ impl Converter<'_, '_> {
             .try_for_each(|it| self.expr(&mut it.expr, self.has_volatile_call))?;
 
         // A table's own constraints are evaluated by its writer, which cannot pause.
-        let constraints: Vec<_> = query.checks.extract_if(.., |it| it.event().is_none()).collect();
+        let constraints: Vec<_> = query.checks.extract_if(.., |it| it.is_plain()).collect();
         let mut result = Ok(());
         query.for_each_expr_mut(&mut |expr| {
             if result.is_ok() {
@@ -132,6 +135,35 @@ impl Converter<'_, '_> {
         expr.kind = ExprKind::Call(call_number(position, is_volatile), arguments);
         Ok(())
     }
+}
+
+/// Has the enclosing query compute each LIMIT and OFFSET that passes one of its columns to a call.
+pub(super) fn pass_counts_in(binder: &mut Binder<'_>, query: &mut Query) {
+    let mut pass_in = |nested: &mut Nested| {
+        let values = handed(nested);
+        let counts = nested.query.offset.iter_mut().chain(&mut nested.query.limit);
+        for count in counts.filter(|it| it.has_call() && it.reads_columns()) {
+            let relation = binder
+                .derived("", Rows::Values(Vec::new()), vec![column("", count.ty, -1)])
+                .relation;
+            let value = std::mem::replace(count, Expr::column(relation, 1, count.ty));
+            nested.outer.push(Outer { relation, attnum: 1, value: substituted(value, &values) });
+        }
+    };
+    for_all_nodes(query, &mut |expr| {
+        if let ExprKind::Subquery(subquery) = &mut expr.kind {
+            pass_in(&mut subquery.nested);
+        }
+    });
+    for_all_queries(query, &mut |query| {
+        for item in items(&mut query.from) {
+            if let JoinTree::Derived(derived) = item
+                && let Rows::Query(nested) = &mut derived.rows
+            {
+                pass_in(nested);
+            }
+        }
+    });
 }
 
 /// Moves calls out of VALUES, which evaluates its rows without operators.

@@ -97,11 +97,13 @@ fn staged(binder: &mut Binder<'_>, mut query: Query, triggers: Triggers) -> Resu
         }
     }
     let row_trigger = inputs::table_of_only_row(&query)
+        .filter(|table| binder.context.catalog.table_by_oid(*table).is_some_and(|it| !it.is_view()))
         .and_then(|table| before_rows.remove(&(table, Event::Insert)));
     let changes_settings =
         pauses::convert_built_ins(binder, &mut query, &mut calls, !before_rows.is_empty())?;
 
     // Move the calls that run at most once ahead of the statement.
+    pauses::pass_counts_in(binder, &mut query);
     let mut hoisting = Hoisting::new(binder, std::mem::take(&mut query.parameters));
     hoisting.hoist_from_only_row(&mut query, row_trigger)?;
     hoisting.hoist_constants(&mut query, changes_settings)?;

@@ -143,15 +143,10 @@ impl Change {
                 if it.is_for_each_row { table.partitioning.is_none() } else { *is_named };
             is_enabled
                 && has_level
-                && match event {
-                    Event::Insert => it.on_insert,
-                    Event::Update => {
-                        it.on_update
-                            && (it.columns.is_empty() || it.columns.iter().any(is_assigned))
-                    }
-                    Event::Delete => it.on_delete,
-                    Event::Truncate => it.on_truncate,
-                }
+                && it.is_on(*event)
+                && (*event != Event::Update
+                    || it.columns.is_empty()
+                    || it.columns.iter().any(is_assigned))
         };
         let fields = fields_of(table);
         let firing = |trigger: &Trigger| {
@@ -221,7 +216,7 @@ impl Binder<'_> {
 
         // Put the effects of BEFORE ROW triggers into the query.
         for of in watched.iter_mut().filter(|it| !it.is_cascade) {
-            if !routed.contains(&of.table.oid) {
+            if !routed.contains(&of.table.oid) && !of.table.is_view() {
                 self.inline_triggers(of, query);
             }
             assign_changeable(of, query, catalog);

@@ -7,12 +7,15 @@
 
 use std::cell::RefCell;
 
+use pg_query::protobuf::RangeVar;
 use pg_query::protobuf::node::Node;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, Set};
+use phantom_query::bound::Event;
 use phantom_query::catalog::{CatalogSnapshot, NO_COLOCATION, Table};
 use phantom_types::{quoted, with_routine_names};
 
+use super::layers::{base_column, unfold};
 use super::notes::Notes;
 use super::print::Printer;
 use crate::bind::prepare;
@@ -72,6 +75,42 @@ pub fn used_columns(catalog: &CatalogSnapshot, view: &Arc<Table>) -> Set<(u32, u
     let with_columns: Set<u32> = used.iter().map(|(oid, _)| *oid).collect();
     used.extend(tables.iter().filter(|it| !with_columns.contains(&it.oid)).map(|it| (it.oid, 0)));
     used
+}
+
+/// Whether a relation takes a kind of write, into `column` if there is one.
+pub fn is_writable(
+    catalog: &CatalogSnapshot,
+    relation: &Table,
+    event: Event,
+    column: Option<u16>,
+    uses_triggers: bool,
+) -> bool {
+    if !relation.is_view() || relation.colocation == NO_COLOCATION {
+        return relation.kind() == "table";
+    }
+    let range = RangeVar {
+        schemaname: relation.schema.clone(),
+        relname: relation.name.clone(),
+        inh: true,
+        ..RangeVar::default()
+    };
+    let mut columns = (1..)
+        .take(relation.columns.len())
+        .filter(move |it| column.is_none_or(|wanted| wanted == *it));
+    let catalog = catalog.clone();
+    let found = parse::on_parser_thread(move || {
+        with_binder(&catalog, |binder| {
+            // As in printing, literals need no values.
+            binder.notes = Some(RefCell::default());
+            let Some((item, _)) = binder.for_printing(|binder| super::expand(binder, &range))?
+            else {
+                return Ok(false);
+            };
+            let (layers, _) = unfold(binder, item, event, uses_triggers)?;
+            Ok(event == Event::Delete || columns.any(|it| base_column(&layers, it, event).is_ok()))
+        })
+    });
+    found.unwrap_or(false)
 }
 
 /// Binds a query of system views, without checking privileges.

@@ -4,10 +4,12 @@
 //! in the same way.
 
 mod definition;
+pub(super) mod layers;
 mod notes;
 mod print;
 pub(super) mod row_labels;
 pub(super) mod tokens;
+pub(super) mod written;
 
 use pg_query::protobuf;
 use phantom_base::sync::Arc;
@@ -24,7 +26,7 @@ use super::scope::Scope;
 use crate::needs::Need;
 use crate::parse;
 use crate::schema::StepKind;
-pub use definition::{grouping_keys, system_query, used_columns, view_definition};
+pub use definition::{grouping_keys, is_writable, system_query, used_columns, view_definition};
 use notes::Literal;
 pub(super) use notes::Notes;
 
@@ -125,7 +127,7 @@ pub(super) fn table_at_creation(
 
 /// The role as which the view being expanded reads its relations; `None` for the current role.
 pub(super) fn reader(binder: &Binder<'_>) -> Option<u32> {
-    binder.views.last().filter(|it| !is_security_invoker(it)).map(|it| it.access.owner)
+    binder.views.last().filter(|it| !is_on(it, Hint::INVOKER)).map(|it| it.access.owner)
 }
 
 /// Whether the text being bound computes a system view, rather than being a user's.
@@ -164,7 +166,8 @@ pub(super) fn expand(
     let bound = binder.inner_select(&query.node, true);
     binder.views.pop();
     (binder.common, binder.outer) = (common, outer);
-    let Selected { query, mut columns } = bound?;
+    let Selected { mut query, mut columns } = bound?;
+    query.is_barrier = is_on(&table, Hint::BARRIER);
 
     // Give the result the view's columns.
     for (column, of_view) in columns.iter_mut().zip(&table.columns) {
@@ -173,7 +176,7 @@ pub(super) fn expand(
     for ((attnum, column), _) in (1..).zip(&mut columns).zip(&table.columns) {
         column.origin = (table.oid, attnum);
     }
-    let mut rows = Rows::Query(Box::new(Nested::of(query)));
+
     let seen = table.columns.iter().filter(|column| !column.is_dropped).count();
     if columns.len() < seen {
         // Earlier releases let a table lose a column that a view read through a function.
@@ -181,14 +184,7 @@ pub(super) fn expand(
         return Err(Error::new(sqlstate::UNDEFINED_COLUMN, message)
             .with_hint("Drop the view, and create it again."));
     }
-    if columns.len() > seen {
-        // Inside another view, it has only the columns that it had when that view was created.
-        let all = columns.clone();
-        let mut first = binder.inside(|binder| Ok(binder.select_from(rows, all)))?.query;
-        first.targets.truncate(seen);
-        columns.truncate(seen);
-        rows = Rows::Query(Box::new(Nested::of(first)));
-    }
+    let rows = Rows::Query(Box::new(Nested::of(query)));
 
     let alias = range.alias.clone().unwrap_or_else(|| protobuf::Alias {
         aliasname: range.relname.clone(),
@@ -202,7 +198,10 @@ pub(super) fn expand(
         // Execution checks that the view is unchanged, as it does for tables.
         binder.add_relation(&table)?;
     }
-    let (tree, scope) = binder.range_of(rows, columns, Some(&alias))?;
+    let (tree, mut scope) = binder.range_of(rows, columns, Some(&alias))?;
+    // Inside another view, it shows only the columns that it had when that view was created.
+    scope.visible.truncate(seen);
+    scope.items[0].columns.truncate(seen);
     binder.seen.view_places.extend(scope.relations.iter().map(|relation| (*relation, place)));
     Ok(Some((tree, scope)))
 }
@@ -257,9 +256,11 @@ pub(super) fn columns_of(query: &Query, used: &mut Set<(u16, u16)>) {
     query.for_each_query(&mut |inside| columns_of(inside, used));
 }
 
-/// Whether a view reads its tables as the current role, not as its owner.
-fn is_security_invoker(view: &Table) -> bool {
-    view.hints
-        .iter()
-        .any(|it| it.name == Hint::INVOKER && Hint::parse_bool(&it.value) == Some(true))
+/// The value of one of a view's options.
+fn option<'v>(view: &'v Table, name: &str) -> Option<&'v str> {
+    view.hints.iter().find(|it| it.name == name).map(|it| it.value.as_str())
+}
+
+fn is_on(view: &Table, name: &str) -> bool {
+    option(view, name).and_then(Hint::parse_bool) == Some(true)
 }

@@ -200,11 +200,11 @@ impl Part {
 }
 
 impl Watched {
-    /// Its BEFORE ROW triggers.
+    /// Its BEFORE ROW triggers, or the INSTEAD OF triggers of a view.
     pub fn before_rows(&self) -> impl Iterator<Item = &Firing> {
         self.firings
             .iter()
-            .filter(|it| it.trigger.is_for_each_row && it.trigger.timing == Timing::Before)
+            .filter(|it| it.trigger.is_for_each_row && it.trigger.timing != Timing::After)
     }
 
     /// Whether the session needs the changed rows.
@@ -253,9 +253,7 @@ impl Firing {
         let Self { trigger, .. } = self;
         Some(match name {
             "tg_name" => Datum::text(&trigger.name),
-            "tg_when" => {
-                Datum::text(if trigger.timing == Timing::Before { "BEFORE" } else { "AFTER" })
-            }
+            "tg_when" => Datum::text(trigger.timing.name()),
             "tg_level" => Datum::text(if trigger.is_for_each_row { "ROW" } else { "STATEMENT" }),
             "tg_op" => Datum::text(watched.event.name()),
             "tg_relid" => Datum::Oid(watched.table.oid),

@@ -492,8 +492,15 @@ impl GroupLeader {
     ) {
         self.active[request].steps_job().parked = Some(running);
         let (locks, unused, side_effects) = Default::default();
-        let part =
-            Finished { unchecked: Vec::new(), count: 0, writes, locks, looked_for_children: false, unused, side_effects };
+        let part = Finished {
+            unchecked: Vec::new(),
+            count: 0,
+            writes,
+            locks,
+            looked_for_children: false,
+            unused,
+            side_effects,
+        };
         self.latch_writes(context, request, part);
     }
 

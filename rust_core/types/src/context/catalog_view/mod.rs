@@ -163,6 +163,15 @@ pub trait Relations: Send + Sync {
     /// An object's SQL definition, with names qualified for the search path of `names`.
     fn definition(&self, of: Definition, names: &CatalogView) -> Option<String>;
 
+    /// Whether a relation takes the writes that a privilege allows, into `column` if there is one.
+    fn is_writable(
+        &self,
+        relation: u32,
+        write: Right,
+        column: Option<u16>,
+        uses_triggers: bool,
+    ) -> bool;
+
     /// Whether a relation has a column of that name.
     fn has_column(&self, table: u32, column: &str) -> bool;
 
@@ -530,6 +539,19 @@ impl CatalogView {
     /// An object's SQL definition.
     pub fn definition(&self, of: Definition) -> Option<String> {
         self.relations.as_ref()?.definition(of, self)
+    }
+
+    /// Whether a relation takes the writes that a privilege allows, into `column` if there is one.
+    pub(crate) fn is_writable(
+        &self,
+        relation: u32,
+        write: Right,
+        column: Option<u16>,
+        uses_triggers: bool,
+    ) -> bool {
+        self.relations
+            .as_ref()
+            .is_some_and(|it| it.is_writable(relation, write, column, uses_triggers))
     }
 
     /// Whether a relation has a column of that name.

@@ -95,6 +95,23 @@ const VIEW_DEFINITION: Kernel = Kernel::scalar(|arguments, cx| {
     };
     Ok(defined(cx, Definition::View(oid)))
 });
+/// `pg_relation_is_updatable(relation, uses_triggers)`: a bit for each kind of write that it takes.
+const RELATION_IS_UPDATABLE: Kernel = Kernel::scalar(|arguments, cx| {
+    let (oid, uses_triggers) = (oid_of(&arguments[0])?, Bool::of(&arguments[1]));
+    let bits = [(Right::Update, 4), (Right::Insert, 8), (Right::Delete, 16)].into_iter();
+    let taken =
+        bits.filter(|(write, _)| cx.format.names.is_writable(oid, *write, None, uses_triggers));
+    Ok(Datum::Int4(taken.map(|(_, bit)| bit).sum()))
+});
+/// `pg_column_is_updatable(relation, number, uses_triggers)`.
+const COLUMN_IS_UPDATABLE: Kernel = Kernel::scalar(|arguments, cx| {
+    let (oid, uses_triggers) = (oid_of(&arguments[0])?, Bool::of(&arguments[2]));
+    let column = arguments[1].as_i64().and_then(|it| u16::try_from(it).ok());
+    let takes = |write| cx.format.names.is_writable(oid, write, column, uses_triggers);
+    Ok(Datum::Bool(
+        column > Some(0) && takes(Right::Update) && (!uses_triggers || takes(Right::Delete)),
+    ))
+});
 /// `pg_get_ruledef(oid[, pretty])`. The only rules are those that define views.
 const RULE_DEFINITION: Kernel =
     Kernel::scalar(|arguments, cx| Ok(defined(cx, Definition::Rule(oid_of(&arguments[0])?))));
@@ -600,6 +617,8 @@ pub(crate) const FUNCTIONS: &[Function] = &[
     // The type `aclitem` is absent.
     function("acldefault(char, oid) -> text[]", DEFAULT_RIGHTS).oid(3943),
     function("pg_relation_is_publishable(regclass)", IS_PUBLISHABLE).reads_catalog(),
+    function("pg_relation_is_updatable(regclass, bool)", RELATION_IS_UPDATABLE).reads_catalog().since(Addition::Level(1)),
+    function("pg_column_is_updatable(regclass, int2, bool)", COLUMN_IS_UPDATABLE).reads_catalog().since(Addition::Level(1)),
     function("pg_get_statisticsobjdef_columns(oid)", NOTHING).reads_catalog(),
     function("(text) -> text stable", SETTING).oid(9063),
     // Released nodes call this overload, which lacks the parameter with a default.

@@ -23,6 +23,7 @@ use crate::operator::StepContext;
 use crate::storage::RowSource;
 
 /// A pending check, with the OID of a table and the position of its foreign key.
+#[derive(PartialEq, Eq)]
 pub(super) enum PendingCheck {
     /// Check all writes of the transaction that concern this foreign key.
     Key(u32, usize),
@@ -61,6 +62,34 @@ impl References {
         let parent = self.table(key.parent)?;
         let place = ParentKey::of(key, &parent);
         Ok((parent, place.ok_or_else(|| Error::internal("referenced key is missing"))?))
+    }
+
+    /// Locks the parents of a row as it was written, because a routine may have given the row another key since. If
+    /// one is missing, all of the transaction's rows are checked at the end.
+    pub(super) fn check_written_values(
+        &mut self,
+        changed: &ChangedRow,
+        cx: &StepContext<'_>,
+    ) -> Result<()> {
+        let Some(new) = &changed.new else { return Ok(()) };
+        let table = self.table(changed.table)?;
+        for (at, key) in table.foreign_keys.iter().enumerate() {
+            let is_unchanged =
+                changed.old.as_deref().is_some_and(|old| key.values(old) == key.values(new));
+            if is_unchanged || self.deferred.contains(&key.oid) {
+                continue;
+            }
+            let (parent, place) = self.place(&table, at)?;
+            let is_valid = match place.converted_key(new, cx.eval)? {
+                Some(under) => self.has_parent(&parent, &place, under, cx)?,
+                None => !key.refuses_nulls(new),
+            };
+            let check = PendingCheck::Key(table.oid, at);
+            if !is_valid && !self.due.contains(&check) {
+                self.due.push_back(check);
+            }
+        }
+        Ok(())
     }
 
     pub(super) fn look_back(&mut self, due: PendingCheck, cx: &StepContext<'_>) -> Result<()> {

@@ -100,6 +100,8 @@ pub(crate) struct References {
     parent_checks: VecDeque<ParentCheck>,
     /// The pending deferred checks.
     due: VecDeque<PendingCheck>,
+    /// Whether routines have run since the rows were written.
+    is_late: bool,
     all: Option<ChildScan>,
     /// Deleted parent keys, by relation OID and key. They are written again to renew their locks.
     gone: Map<(u32, Key), Arc<Table>>,
@@ -122,7 +124,8 @@ impl References {
         let deferred = keys.filter(|key| defers && is_deferred(key, &query.switched));
         Self {
             writer,
-            affects_children: ForeignKeyChecks::of_statement(query, tables).children,
+            affects_children: ForeignKeyChecks::of_statement(query, tables).children
+                && !query.ignores_children(),
             tables: tables.iter().map(|table| (table.oid, Arc::clone(table))).collect(),
             formulas: Arc::clone(formulas),
             dependents: query.dependents.iter().map(|of| (of.table, of.clone())).collect(),
@@ -138,6 +141,7 @@ impl References {
             search: None,
             parent_checks: VecDeque::new(),
             due: VecDeque::new(),
+            is_late: false,
             all: None,
             gone: Map::new(),
             written_bytes: 0,
@@ -150,6 +154,7 @@ impl References {
     pub fn after(mut self, changes: &[ChangedRow]) -> Self {
         self.queued_bytes = changes.iter().map(ChangedRow::size_bytes).sum();
         self.changed.extend(changes.iter().cloned());
+        self.is_late = true;
         self
     }
 
@@ -631,6 +636,9 @@ impl References {
                 }
             }
         } else if let Some(changed) = self.changed.pop_front() {
+            if self.is_late {
+                self.check_written_values(&changed, cx)?;
+            }
             self.queue_checks(changed)?;
         } else if let Some(search) = self.searches.pop_front() {
             self.begin_search(search, cx)?;

@@ -35,26 +35,38 @@ SELECT
     NULL::name AS self_referencing_column_name, NULL::varchar AS reference_generation,
     NULL::name AS user_defined_type_catalog, NULL::name AS user_defined_type_schema,
     NULL::name AS user_defined_type_name,
-    CASE WHEN r.kind <> 'v' THEN 'YES' ELSE 'NO' END::varchar(3) AS is_insertable_into,
+    CASE
+        WHEN r.kind <> 'v' OR pg_relation_is_updatable(r.oid, false) & 8 = 8 THEN 'YES' ELSE 'NO'
+    END::varchar(3) AS is_insertable_into,
     'NO'::varchar(3) AS is_typed,
     NULL::varchar AS commit_action
 FROM _relations r
 WHERE r.kind IN ('r', 'p', 'v') AND (r.is_owned OR r.may_read OR r.may_change);
 
--- No view can be written to.
 CREATE VIEW information_schema.views WITH (oid = 13483) AS
 SELECT
     current_database()::name AS table_catalog,
     r.schema::name AS table_schema,
     r.name::name AS table_name,
     CASE WHEN r.is_owned THEN pg_get_viewdef(r.oid) END::varchar AS view_definition,
-    'NONE'::varchar AS check_option,
-    'NO'::varchar(3) AS is_updatable,
-    'NO'::varchar(3) AS is_insertable_into,
-    'NO'::varchar(3) AS is_trigger_updatable,
-    'NO'::varchar(3) AS is_trigger_deletable,
-    'NO'::varchar(3) AS is_trigger_insertable_into
+    upper(coalesce(substring(c.reloptions::text FROM 'check_option=(\w+)'), 'none'))::varchar AS check_option,
+    CASE WHEN pg_relation_is_updatable(r.oid, false) & 20 = 20 THEN 'YES' ELSE 'NO' END::varchar(3) AS is_updatable,
+    CASE WHEN pg_relation_is_updatable(r.oid, false) & 8 = 8 THEN 'YES' ELSE 'NO' END::varchar(3) AS is_insertable_into,
+    CASE WHEN instead.on_update THEN 'YES' ELSE 'NO' END::varchar(3) AS is_trigger_updatable,
+    CASE WHEN instead.on_delete THEN 'YES' ELSE 'NO' END::varchar(3) AS is_trigger_deletable,
+    CASE WHEN instead.on_insert THEN 'YES' ELSE 'NO' END::varchar(3) AS is_trigger_insertable_into
 FROM _relations r
+JOIN pg_class c ON c.oid = r.oid
+LEFT JOIN (
+    SELECT
+        tgrelid,
+        bool_or(tgtype & 16 <> 0) AS on_update,
+        bool_or(tgtype & 8 <> 0) AS on_delete,
+        bool_or(tgtype & 4 <> 0) AS on_insert
+    FROM pg_trigger
+    WHERE tgtype & 64 <> 0
+    GROUP BY tgrelid
+) instead ON instead.tgrelid = r.oid
 WHERE r.kind = 'v' AND (r.is_owned OR r.may_read OR r.may_change);
 
 CREATE VIEW information_schema.columns WITH (oid = 13295) AS
@@ -98,7 +110,10 @@ SELECT
     CASE WHEN s.seqcycle THEN 'YES' ELSE 'NO' END::varchar(3) AS identity_cycle,
     CASE WHEN c.is_generated THEN 'ALWAYS' ELSE 'NEVER' END::varchar AS is_generated,
     CASE WHEN c.is_generated THEN pg_get_expr(d.adbin, r.oid) END::varchar AS generation_expression,
-    CASE WHEN r.kind <> 'v' THEN 'YES' ELSE 'NO' END::varchar(3) AS is_updatable
+    CASE
+        WHEN r.kind <> 'v' THEN 'YES'
+        WHEN pg_column_is_updatable(r.oid, c.number::int2, false) THEN 'YES' ELSE 'NO'
+    END::varchar(3) AS is_updatable
 FROM _columns c
 JOIN _relations r ON r.oid = c.parent
 LEFT JOIN pg_attrdef d ON d.adrelid = c.parent AND d.adnum = c.number

@@ -6,17 +6,17 @@ use pg_query::DeparseOptions;
 use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, ViewCheckOption};
 use phantom_base::{Error, Map, Result, Set, sqlstate};
-use phantom_query::bound::Query;
-use phantom_query::catalog::{Column, Hint, View, ViewTable};
-use phantom_types::{KEPT_ROUTINES, TypeId, is_temporary, quoted};
+use phantom_query::bound::{JoinTree, Query, Rows};
+use phantom_query::catalog::{Column, Hint, Table, View, ViewTable};
+use phantom_types::{Addition, KEPT_ROUTINES, TypeId, is_temporary, quoted};
 
 use super::{hints, table, user_type};
 use crate::bind::access::check_named_tables;
 use crate::bind::query::nested::Selected;
-use crate::bind::scope::RangeColumn;
 use crate::bind::stored::constants::{Literals, bind_definition, write_literals};
-use crate::bind::view::columns_of;
+use crate::bind::view::layers::allow_check_option;
 use crate::bind::view::tokens::Editor;
+use crate::bind::view::{columns_of, expand};
 use crate::bind::{Binder, inner, string_of};
 use crate::parse;
 use crate::schema::{CreateView, SchemaChange};
@@ -31,14 +31,19 @@ pub(in crate::bind) fn create_view(
 
 fn new_view(binder: &mut Binder<'_>, create: &protobuf::ViewStmt) -> Result<CreateView> {
     let range = create.view.as_ref().expect("CREATE VIEW has a name");
-    if create.with_check_option() > ViewCheckOption::NoCheckOption {
-        return Err(Error::unsupported("WITH CHECK OPTION"));
-    }
+    let mut options = hints::parameters(&create.options, true)?;
+    let check_option = match create.with_check_option() {
+        ViewCheckOption::LocalCheckOption => Some("local"),
+        ViewCheckOption::CascadedCheckOption => Some("cascaded"),
+        _ => None,
+    };
+    options.extend(check_option.map(|it| (Hint::CHECK_OPTION.to_owned(), it.to_owned())));
     let node = inner(create.query.as_deref()).expect("the grammar gives a query");
     if matches!(node, Node::SelectStmt(select) if select.into_clause.is_some()) {
         return Err(Error::unsupported("SELECT INTO in a view"));
     }
-    let (view, columns) = stored_query(binder, node)?;
+    let (view, Selected { query, columns }) = stored_query(binder, node)?;
+    allow_options(binder, &query, &options)?;
     if !binder.parameters.is_empty() {
         return Err(Error::unsupported("a parameter in CREATE VIEW"));
     }
@@ -80,16 +85,45 @@ fn new_view(binder: &mut Binder<'_>, create: &protobuf::ViewStmt) -> Result<Crea
         becomes_temporary,
         bound,
         filling: None,
-        hints: hints::on(Hint::TABLE, hints::parameters(&create.options, true)?).collect(),
+        hints: hints::on(Hint::TABLE, options).collect(),
         if_not_exists: false,
     })
 }
 
-/// Binds the statement's query, and returns its stored form and its columns.
-pub(super) fn stored_query(
+/// Checks that a view with this query can have some options. Earlier releases would ignore two of them.
+fn allow_options(
     binder: &mut Binder<'_>,
-    node: &Node,
-) -> Result<(View, Vec<RangeColumn>)> {
+    query: &Query,
+    options: &[(String, String)],
+) -> Result<()> {
+    let has = |wanted| options.iter().any(|(name, _)| name == wanted);
+    if has(Hint::BARRIER) || has(Hint::CHECK_OPTION) {
+        binder.dependencies.additions |= Addition::Level(1).bit();
+    }
+    if has(Hint::CHECK_OPTION) { allow_check_option(binder, query) } else { Ok(()) }
+}
+
+/// Checks the options of ALTER VIEW .. SET.
+pub(super) fn allow_new_options(
+    binder: &mut Binder<'_>,
+    view: &Table,
+    options: &[protobuf::Node],
+) -> Result<()> {
+    let range = protobuf::RangeVar {
+        schemaname: view.schema.clone(),
+        relname: view.name.clone(),
+        ..Default::default()
+    };
+    if let Some((JoinTree::Derived(derived), _)) = expand(binder, &range)?
+        && let Rows::Query(nested) = &derived.rows
+    {
+        allow_options(binder, &nested.query, &hints::parameters(options, true)?)?;
+    }
+    Ok(())
+}
+
+/// Binds the statement's query, and returns it after its stored form.
+pub(super) fn stored_query(binder: &mut Binder<'_>, node: &Node) -> Result<(View, Selected)> {
     let (Selected { query, columns }, mut literals) =
         bind_definition(binder, |binder| binder.inner_select(node, true))?;
     check_named_tables(binder)?;
@@ -97,7 +131,7 @@ pub(super) fn stored_query(
     // The view's list of tables records the relations that literals name.
     literals.retain(|_, values| values.iter().all(|(ty, _)| *ty != TypeId::REGCLASS));
     let (tables, types) = (seen_tables(binder, &query), user_type::seen_types(binder));
-    Ok((View { text: view_text(binder, &literals)?, tables, types }, columns))
+    Ok((View { text: view_text(binder, &literals)?, tables, types }, Selected { query, columns }))
 }
 
 /// The query of the statement that was bound.
