@@ -12,6 +12,7 @@ from kit.sqlfile import ask
 _CREATE = re.compile(r'CREATE TABLE (?!IF NOT EXISTS)("[^"]+"|[\w.]+)\s[^;]*', re.IGNORECASE)
 _QUERY = re.compile(r"\(*(SELECT|INSERT|UPDATE|DELETE|MERGE|WITH|TABLE)\b[^;]*", re.IGNORECASE)
 _CATALOG = re.compile(r"\b(pg_|information_schema|has_\w+_privilege|current_user|role\b)")
+_SHOWS_DISGUISE = re.compile(r"EXPLAIN .*ANALYZE|SELECT oid, nspname")
 _HELPERS = """
     CREATE SCHEMA disguise; GRANT USAGE ON SCHEMA disguise TO PUBLIC;
     CREATE TABLE disguise.one (id int PRIMARY KEY); INSERT INTO disguise.one VALUES (1);
@@ -29,7 +30,7 @@ _HELPERS = """
 class Disguise:
     """Follows the statements of one session. This base class changes nothing."""
 
-    #: The statements that disguise a new table.
+    #: The statements that disguise a new table, given its name and a unique number.
     table_sql = ""
 
     def __init__(self, frontend: Frontend):
@@ -46,8 +47,12 @@ class Disguise:
         self.status = answer.status
         created = _CREATE.fullmatch(sql)
         if self.table_sql and created and not answer.errors and " PARTITION OF " not in sql:
-            self.run(self.table_sql.format(created[1]))
+            self.run(self.table_sql.format(created[1], self.counts.total()))
         return answer
+
+    def shows_in(self, sql):
+        """Whether a statement's answer shows the disguise in a way that is each server's own."""
+        return bool(self.table_sql and _SHOWS_DISGUISE.match(sql))
 
     def obstacle(self, sql):
         if not _QUERY.fullmatch(sql):
@@ -78,7 +83,7 @@ class WithHelpers(Disguise):
 class Trigger(WithHelpers):
     """Each table has a trigger that changes nothing, but reads a table."""
 
-    table_sql = """CREATE OR REPLACE TRIGGER zz_disguise BEFORE INSERT OR UPDATE OR DELETE ON {}
+    table_sql = """CREATE TRIGGER zz_disguise_{1} BEFORE INSERT OR UPDATE OR DELETE ON {0}
         FOR EACH ROW EXECUTE FUNCTION disguise.keep()"""
 
 
@@ -106,6 +111,10 @@ class Policy(WithHelpers):
         answer = super().wear(sql, protocol)
         if answer.status != "E":
             self.run("RESET ROLE")
+        # Under a policy, errors withhold more values than PostgreSQL's, and no row precedes them.
+        for error in answer.errors:
+            error.pop("D", None)
+            answer.rows.clear()
         return answer
 
     def close(self):

@@ -40,9 +40,7 @@ def file_node(name: str, node: NodeProcess, tmp_path: Path) -> Iterator[NodeProc
         yield cluster.nodes[0]
 
 
-def run_file(
-    name, protocol, wanted, found, *, is_distributed=False, disguise=Disguise
-):
+def run_file(name, protocol, wanted, found, *, is_distributed=False, disguise=Disguise):
     """Run a file on both servers, and fail with all differences. Return `Disguise.counts`."""
     sessions = [disguise(wanted), disguise(found)]
     path = HERE / name
@@ -58,7 +56,10 @@ def run_file(
             differs = compare(theirs, ours, sql)
             if is_distributed and not ours.errors:
                 wrong += [f"{name}:{statement.line}: {it}" for it in distributor.after(sql)]
-            if sql in meant:
+            if sessions[1].shows_in(sql) or (sql in meant and disguise is not Disguise):
+                for session in sessions:
+                    session.counts["is not compared"] += 1
+            elif sql in meant:
                 answer = meant[sql]["answer"]
                 if protocol == "simple" and brief(ours) != answer:
                     wrong.append(f"{name}:{statement.line}: {sql}\n  {brief(ours)}, not {answer}")

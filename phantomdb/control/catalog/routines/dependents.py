@@ -88,7 +88,7 @@ class _Cascade:
 
     def _callers_in(self, before: Table, oid: int, description: str) -> Iterator[tuple[str, str]]:
         draft = self.draft
-        if before.view is not None:
+        if before.view is not None and oid in named_in(before.view.text):
             yield from drop_views(draft, self._tables, [(before, description)])
             return
         for at, column in enumerate(before.columns):

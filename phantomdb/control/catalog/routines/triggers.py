@@ -21,7 +21,7 @@ _PG_TRIGGER = 2620
 
 def described(trigger: Trigger, table: Table) -> str:
     """Return a trigger's name for messages."""
-    return f"trigger {trigger.name} on table {shown(table)}"
+    return f"trigger {trigger.name} on {table.kind} {shown(table)}"
 
 
 def using_column(table: Table, at: int) -> list[Trigger]:

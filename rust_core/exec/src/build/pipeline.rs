@@ -61,6 +61,12 @@ impl Pipeline<'_> {
             key: shape.find(Source::Key(query.target))?.0,
             version: shape.find(Source::Version(query.target))?.0,
         };
+        // PostgreSQL words its error for an update if a trigger's row has been changed.
+        let has_triggers = inputs
+            .session
+            .as_ref()
+            .is_some_and(|it| it.calls.before_rows.contains_key(&(self.table.oid, Event::Delete)));
+        let rule = ClaimRule { is_delete: rule.is_delete && !has_triggers, ..rule.clone() };
         let unchanged =
             |input| Box::new(SkipChanged { input, target: target.clone(), rule: rule.clone() });
         let locked = LockRows::new(
