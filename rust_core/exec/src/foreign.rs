@@ -185,3 +185,8 @@ impl ForeignKeyChecks {
         self.parents || self.children
     }
 }
+
+/// A table's foreign key at a position.
+pub(crate) fn foreign_key_of(table: &Table, at: usize) -> Result<&ForeignKey> {
+    table.foreign_keys.get(at).ok_or_else(|| Error::internal("foreign key is missing"))
+}

@@ -186,47 +186,19 @@ impl Fragment {
             query = Arc::clone(&new.query);
             analyzed = Some(Box::new(new));
         }
-        let locked = LockedRows::default();
-        let session = query.calls.clone().map(|calls| SessionLink {
-            calls,
-            queue: CallQueue::default(),
-            may_stop_early: may_stop_early(&query),
-        });
-        let earlier = if query.pauses_for_effects() {
-            EarlierWrites::incremental(ForeignKeyChecks::of_statement(&query, &tables).any())
-        } else {
-            EarlierWrites::default()
-        };
         let inputs = Inputs {
-            tables,
-            formulas: query.indexes.as_slice().into(),
-            parameters,
-            memory,
-            common: Map::new(),
-            failures: Failures::default(),
-            locked: locked.clone(),
             defers,
             counts: analyzed.as_ref().map(|analyzed| analyzed.counts.clone()),
             known,
-            first_outer: None,
-            upcoming: None,
-            transient: Arc::default(),
-            locks_row_by_row: query.has_locks() && query.may_leave_subquery_unread(),
             chunk: if let Subject::Chunk(chunk) = subject { Some(Arc::clone(chunk)) } else { None },
-            session,
-            earlier,
-            merge: None,
+            ..inputs_of(&query, tables, parameters, memory)
         };
         let mut memory = reserved;
         eval.meter.begin(memory.free());
         let builder = Builder { query: &query, inputs: &inputs, eval: &eval };
         let root = if let Subject::Changes(changes) = subject {
-            let keys = References::new(
-                None,
-                &query,
-                (&inputs.tables, &inputs.formulas),
-                (locked.clone(), defers),
-            );
+            let tables = (&*inputs.tables, &inputs.formulas);
+            let keys = References::new(None, &query, tables, (inputs.locked.clone(), defers));
             Root::Write(Box::new(keys.after(changes)))
         } else if query.is_write() {
             Root::Write(builder.write(&query, hidden_keys)?)
@@ -249,7 +221,7 @@ impl Fragment {
             visible,
             pending: None,
             sending,
-            locked,
+            locked: inputs.locked,
             session: inputs.session,
             earlier: inputs.earlier,
             locking,
@@ -447,6 +419,45 @@ impl Fragment {
             self.pending = Some((batch, end));
         }
         Some(Batch::new(columns, end - start))
+    }
+}
+
+/// The state with which the queries of a statement begin.
+fn inputs_of(
+    query: &Query,
+    tables: Arc<[Arc<Table>]>,
+    parameters: Arc<[Datum]>,
+    memory: QueryMemory,
+) -> Inputs {
+    let session = query.calls.clone().map(|calls| SessionLink {
+        calls,
+        queue: CallQueue::default(),
+        may_stop_early: may_stop_early(query),
+    });
+    let earlier = if query.pauses_for_effects() {
+        EarlierWrites::incremental(ForeignKeyChecks::of_statement(query, &tables).any())
+    } else {
+        EarlierWrites::default()
+    };
+    Inputs {
+        tables,
+        formulas: query.indexes.as_slice().into(),
+        parameters,
+        memory,
+        common: Map::new(),
+        failures: Failures::default(),
+        locked: LockedRows::default(),
+        defers: false,
+        counts: None,
+        known: Arc::default(),
+        first_outer: None,
+        upcoming: None,
+        transient: Arc::default(),
+        locks_row_by_row: query.has_locks() && query.may_leave_subquery_unread(),
+        chunk: None,
+        session,
+        earlier,
+        merge: None,
     }
 }
 

@@ -82,7 +82,7 @@ fn has_usage(catalog: &CatalogSnapshot, role: &str, schema: &str) -> bool {
 pub struct Seen {
     /// The written relations whose rows are compared with new ones, as ON CONFLICT does.
     pub compared: Vec<u16>,
-    /// The written relations whose rows only the conditions of views read.
+    /// The written relations whose rows only the conditions of views or the join of MERGE read.
     pub unread: Set<u16>,
     /// The relations that views read, each with the view's owner.
     pub owners: Map<u16, u32>,

@@ -2,13 +2,13 @@
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Result};
-use phantom_query::bound::{Common, Expr};
+use phantom_query::bound::{Command, Common, Derived, Expr, Query};
 use phantom_types::TypeId;
 
 use super::each::push_columns;
 use super::{Builder, Built, Inputs};
 use crate::earlier::EarlierWrites;
-use crate::op::{ActionRows, Merge, MergeParts, Project, Watch};
+use crate::op::{ActionRows, Merge, MergeParts, Project, Watch, WithJoinedRow};
 use crate::plan::Role;
 use crate::program::{Program, Shape, Source};
 
@@ -16,20 +16,40 @@ use crate::program::{Program, Shape, Source};
 #[derive(Clone)]
 pub(crate) struct MergeInput {
     pub rows: ActionRows,
+    join: Arc<Derived>,
     /// The positions of the target's columns, by name, because partitions may order them differently.
     columns: Arc<Map<String, usize>>,
 }
 
 impl MergeInput {
+    /// Whether a write is an INSERT whose RETURNING reads the source.
+    pub(super) fn is_returned_by(&self, write: &Query) -> bool {
+        let read = Source::of_all(write.targets.iter().map(|it| &it.expr));
+        matches!(write.command, Command::Insert(_))
+            && read
+                .iter()
+                .any(|it| matches!(it, Source::Column(of, _) if *of == self.join.relation))
+    }
+
+    /// Appends the join's columns to the rows that such a write has inserted.
+    pub(super) fn append_to(&self, (input, mut shape): Built) -> Built {
+        push_columns(&self.join, &[], &mut shape);
+        (
+            Box::new(WithJoinedRow {
+                input,
+                rows: self.rows.clone(),
+                width: self.join.types.len(),
+            }),
+            shape,
+        )
+    }
+
     /// The rows of the action that `builder` builds, as if it had scanned its target.
     pub(super) fn rows_of(&self, builder: &Builder<'_>) -> Result<Built> {
         let query = builder.query;
-        let join = query
-            .derived()
-            .next()
-            .ok_or_else(|| Error::internal("an action of MERGE has no rows"))?;
+
         let mut shape = Shape::default();
-        push_columns(join, &[], &mut shape);
+        push_columns(&self.join, &[], &mut shape);
         shape.push(Source::Key(query.target), TypeId::BYTEA);
         shape.push(Source::Version(query.target), TypeId::INT8);
 
@@ -69,7 +89,15 @@ pub(super) fn merge(
     let mut actions = Map::new();
     for action in with.iter().filter(|it| it.is_merge_action()) {
         let write = Arc::new(action.query.clone());
-        let merge = Some(MergeInput { rows: rows.clone(), columns: Arc::clone(&columns) });
+        let join = write
+            .derived()
+            .next()
+            .ok_or_else(|| Error::internal("an action of MERGE has no rows"))?;
+        let merge = Some(MergeInput {
+            rows: rows.clone(),
+            join: Arc::new(join.clone()),
+            columns: Arc::clone(&columns),
+        });
         let inputs = Inputs { merge, ..Builder { query: &write, ..*builder }.with_common()? };
         let of_action = Builder { query: &write, inputs: &inputs, eval: builder.eval };
         let writer = of_action.any_write((&write, with), keys, earlier)?;
@@ -78,5 +106,12 @@ pub(super) fn merge(
     }
 
     let join = of_join.subquery_rows(&identity)?;
-    Ok(Merge::new(MergeParts { join, target, actions, rows, earlier: earlier.clone() }))
+    Ok(Merge::new(MergeParts {
+        join,
+        target,
+        actions,
+        rows,
+        earlier: earlier.clone(),
+        has_returning: !builder.query.targets.is_empty(),
+    }))
 }

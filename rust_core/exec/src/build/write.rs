@@ -96,14 +96,17 @@ impl Builder<'_> {
             Command::Delete => self.modify(table, None, earlier)?,
             _ => return Err(Error::internal("command is not a write")),
         };
-        if !has_later_steps(query) {
+        if !has_later_steps(self) {
             return Ok(writer);
         }
 
         // Views check the written rows before RETURNING sees them.
         let slot = SubqueryValues::slot();
-        let checked =
+        let mut checked =
             Pipeline { builder: self, table }.check_options((Box::new(slot.clone()), shape))?;
+        if let Some(merge) = self.inputs.merge.as_ref().filter(|it| it.is_returned_by(query)) {
+            checked = merge.append_to(checked);
+        }
         let targets = || query.visible_targets().map(|target| &target.expr);
         let (output, shape) = self.with_subqueries(targets(), checked)?;
         let targets = self.compiler().compile_all(targets(), &shape)?;
@@ -345,7 +348,7 @@ impl Builder<'_> {
 
     /// The programs for a writer's output: RETURNING, or all columns if further operators follow.
     fn returning(&self, shape: &Shape) -> Result<Vec<Program>> {
-        if has_later_steps(self.query) {
+        if has_later_steps(self) {
             return Ok(all_columns(shape));
         }
         self.compiler().compile_all(self.query.visible_targets().map(|target| &target.expr), shape)
@@ -371,9 +374,10 @@ impl Builder<'_> {
 }
 
 /// Whether written rows pass operators after their writer.
-fn has_later_steps(write: &Query) -> bool {
+fn has_later_steps(Builder { query: write, inputs, .. }: &Builder<'_>) -> bool {
     write.visible_targets().any(|it| it.expr.has_subquery())
         || write.checks.iter().any(Checked::is_of_view)
+        || inputs.merge.as_ref().is_some_and(|it| it.is_returned_by(write))
 }
 
 fn check_row(table: &Table, row: &[Expr]) -> Result<()> {

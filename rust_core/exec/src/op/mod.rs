@@ -32,6 +32,7 @@ pub(crate) use change::{
     InsertParts, InsertRows, LockRows, LockedColumns, LockedRows, Merge, MergeParts, Modify,
     ModifyParts, NewRows, Part, PartitionWriter, PartitionedParts, PartitionedWrite, QueuedRows,
     References, Returning, RowQueue, SeveralWrites, SkipChanged, SkipLocked, ViewWrite,
+    WithJoinedRow,
 };
 pub use change::{Chunk, ChunkRows};
 pub(crate) use change::{LoadedBatches, LoadedRows};

@@ -12,10 +12,9 @@ use super::{KEYS_MAX, Parent, PointPlan, ROWS_MAX};
 use crate::entries::Indexes;
 use crate::foreign::{ForeignKeyChecks, ParentKey, is_deferred};
 
-/// The point plan of a query over the tables of its range table; `None` if it is not one.
-pub fn classify(query: &Arc<Query>, tables: &[Arc<Table>]) -> Option<PointPlan> {
-    // Rule out the clauses that need the executor.
-    let plain = query.grouping.is_none()
+/// Whether a query has none of the clauses and targets that need the executor.
+fn is_plain(query: &Query, tables: &[Arc<Table>]) -> bool {
+    query.grouping.is_none()
         && !query.distinct
         && query.limit.is_none()
         && query.offset.is_none()
@@ -24,8 +23,14 @@ pub fn classify(query: &Arc<Query>, tables: &[Arc<Table>]) -> Option<PointPlan> 
         && query.analysis.is_none()
         && !query.pauses()
         && !query.has_event_checks()
-        && !tables.first().is_some_and(|it| it.is_view())
-        && tables.first().is_none_or(|it| it.partitioning.is_none());
+        && tables
+            .first()
+            .is_none_or(|it| it.partitioning.is_none() && !(it.is_view() && query.is_write()))
+}
+
+/// The point plan of a query over the tables of its range table; `None` if it is not one.
+pub fn classify(query: &Arc<Query>, tables: &[Arc<Table>]) -> Option<PointPlan> {
+    let plain = is_plain(query, tables);
     // The expressions of a key are evaluated again in the filter, so they must not be volatile. The
     // rows of an INSERT are evaluated once.
     let is_insert = matches!(query.command, Command::Insert(_));

@@ -71,6 +71,7 @@ impl FrontState {
         clock: &Arc<dyn Clock>,
     ) -> Self {
         sessions.heavy.clone_from(&leaders.heavy);
+        sessions.horizon.clone_from(&leaders.horizon);
         sessions.draw_from(SecureRandom::drawn(&mut leaders.random));
         let remote_reads = RemoteReads::new(runtime, leaders.memory.clone());
         Self {

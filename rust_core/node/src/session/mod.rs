@@ -60,6 +60,7 @@ mod transaction;
 
 use phantom_base::sync::{Arc, Ordering};
 use phantom_base::{Clock, Map, Nanos, SecureRandom, SeededRandom, Set};
+use phantom_mvcc::Horizon;
 use phantom_query::catalog::CatalogSnapshot;
 use phantom_runtime::{Mailbox, Runtime};
 use phantom_sql::settings::REPAIR_AFTER;
@@ -157,6 +158,8 @@ pub struct Sessions {
     local: Mailbox<run::LocalRun>,
     /// The queue of heavy statements; without it, all run at once.
     pub(crate) heavy: Option<Arc<phantom_txn::heavy::HeavyQueue>>,
+    /// The reads for which this node keeps old versions.
+    pub(crate) horizon: Arc<Horizon>,
     cache: PlanCache,
     routes: Routes,
     draws: run::SharedDraws,
@@ -238,6 +241,7 @@ impl Sessions {
             started: None,
             clock: None,
             heavy: None,
+            horizon: Arc::default(),
             catalog_waits: Vec::new(),
             build_waits: Vec::new(),
             random: SecureRandom::drawn(&mut SeededRandom::new(node.into())),

@@ -6,6 +6,7 @@
 use phantom_types::catalog::{self, Volatility};
 
 use super::{Expr, ExprKind, Query, Rows, SubqueryKind, Test};
+use crate::catalog::Event;
 
 /// The lowest number of a session's call. Lower ones are the OIDs of built-in functions.
 pub const FIRST_SESSION_CALL: u32 = 1 << 31;
@@ -36,31 +37,6 @@ pub struct SessionCalls {
     /// Whether a call may have effects. The statement then hands over its writes at each pause, and cannot simply
     /// run again.
     pub has_effects: bool,
-}
-
-/// A change that fires triggers.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Event {
-    /// INSERT.
-    Insert,
-    /// UPDATE.
-    Update,
-    /// DELETE.
-    Delete,
-    /// TRUNCATE.
-    Truncate,
-}
-
-impl Event {
-    /// The value of `TG_OP`.
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::Insert => "INSERT",
-            Self::Update => "UPDATE",
-            Self::Delete => "DELETE",
-            Self::Truncate => "TRUNCATE",
-        }
-    }
 }
 
 impl Expr {

@@ -26,8 +26,8 @@ mod writes;
 
 pub use analysis::{Analysis, AnalysisMode, RelationNames};
 pub use calls::{
-    Branching, EVALUATE_ONCE, Event, FIRST_SESSION_CALL, FIRST_VOLATILE_CALL, SessionCalls,
-    call_number, call_position,
+    Branching, EVALUATE_ONCE, FIRST_SESSION_CALL, FIRST_VOLATILE_CALL, SessionCalls, call_number,
+    call_position,
 };
 pub use lock::{LockStrength, RowLock, WaitPolicy};
 pub use nested::{
@@ -43,6 +43,7 @@ pub use window::{Frame, FrameEnd, Window, WindowCall};
 use phantom_types::{Datum, TypeId};
 
 use crate::catalog::Collation;
+pub use crate::catalog::Event;
 
 /// The most parameters that a statement can have: the protocol counts them in 16 bits.
 pub const PARAMETERS_MAX: usize = 65_535;

@@ -50,6 +50,6 @@ pub use snapshot::{CatalogSnapshot, counted, descriptors_visited};
 pub use statistics::{BY_OID, ColumnStatistics, KeyedValue, STATISTICS, Statistics, place_of};
 pub use system::NO_COLOCATION;
 pub use terms::Term;
-pub use trigger::{Firing, Timing, Trigger};
+pub use trigger::{Event, Firing, Timing, Trigger};
 pub use user_type::UserType;
 pub use view::{View, ViewTable, ViewType};

@@ -10,7 +10,6 @@ use phantom_base::Set;
 use super::codec::never_omitted;
 use super::routine::routines_in;
 use super::{ColumnDefault, Formula, Index, Table};
-use crate::bound::Event;
 
 /// The bits of `pg_trigger.tgtype`.
 const ROW: u8 = 1;
@@ -81,6 +80,31 @@ struct Stored {
     firing: Firing,
     #[cbor(n(9), encode_with = "Encode::encode", is_nil = "never_omitted")]
     when: Option<Formula>,
+}
+
+/// A change that fires triggers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Event {
+    /// INSERT.
+    Insert,
+    /// UPDATE.
+    Update,
+    /// DELETE.
+    Delete,
+    /// TRUNCATE.
+    Truncate,
+}
+
+impl Event {
+    /// The value of `TG_OP`.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Insert => "INSERT",
+            Self::Update => "UPDATE",
+            Self::Delete => "DELETE",
+            Self::Truncate => "TRUNCATE",
+        }
+    }
 }
 
 /// When a trigger fires.

@@ -14,6 +14,7 @@
 //! Relations have one number in the whole statement, so parts move without being renamed.
 
 mod factor;
+mod merged;
 mod narrow;
 mod pull_up;
 mod push_down;
@@ -30,6 +31,7 @@ pub use narrow::narrow;
 /// Simplifies a query and its subqueries.
 pub fn simplify(query: &mut Query) {
     flatten(query);
+    merged::compute_in_actions(query);
     narrow(query);
     if query.pauses() {
         unread::drop_unread_calls(query);

@@ -19,6 +19,7 @@ mod load;
 mod parents;
 mod references;
 mod remote;
+mod run;
 mod snapshot;
 mod statement;
 mod storage;

@@ -18,23 +18,18 @@
 //!   transaction, and only the session can then start the statement again. Its foreign keys get a run of their own.
 
 use phantom_base::sync::{Arc, AtomicBool, Ordering};
-use phantom_base::{Error, GroupId, Map, Result, Set, Timestamp, mark, sqlstate};
-use phantom_exec::{
-    CallRequest, ChangedRow, Finished, FragmentInput, LockedRow, Pause, RowWrite, Seen, Storage,
-    concurrent_update,
-};
+use phantom_base::{Error, GroupId, Map, Result, Timestamp, mark, sqlstate};
+use phantom_exec::{CallRequest, ChangedRow, Finished, Pause, Storage, concurrent_update};
 use phantom_mvcc::Mode;
-use phantom_mvcc::key::group_of_set;
 use phantom_query::bound::Command;
 use phantom_query::catalog::NO_COLOCATION;
 use phantom_replication::features::TABLE_QUEUES;
-use phantom_types::{EvalContext, Meter, SequenceValues, Share, VolatileState, has_used_up_values};
+use phantom_types::{SequenceValues, has_used_up_values};
 
 use super::fragments::{Gather, TaskEvent};
-use super::parents::lock_proxies;
+use super::run::{Run, applies_of, delivery_of, input_of, is_plain_insert, schema_locks};
 use super::snapshot::{Fences, check_schemas, groups_of};
-use super::storage::ShardedStorage;
-use super::writes::{Applying, empty, split};
+use super::writes::{Applying, empty};
 use super::{Flows, Query, Resumption, TableLocking, Wait};
 use crate::gateway::{Delivery, FlowEvent, SpanResult};
 use crate::leader::work::{
@@ -42,8 +37,8 @@ use crate::leader::work::{
     Work,
 };
 use crate::leader::{
-    CREDIT_BYTES, Progress, Restarts, Running, Stepped, changed_reads, hidden_keys,
-    is_snapshot_conflict, lost_locks, removal_locks, too_much_returned,
+    CREDIT_BYTES, Progress, Restarts, Running, Stepped, hidden_keys, is_snapshot_conflict,
+    lost_locks, removal_locks,
 };
 
 /// A statement that has ended this many deadlocks by running again reports the next one.
@@ -69,29 +64,6 @@ enum Stage {
     Locking(TableLocking),
     /// Returning unused sequence values to their leader.
     Returning(Finished),
-}
-
-/// One execution of a statement.
-#[derive(Default)]
-struct Run {
-    storage: Option<Arc<ShardedStorage>>,
-    parked: Option<Box<Running>>,
-    /// The tasks of its fragments.
-    gather: Option<Box<Gather>>,
-    /// Result rows that are held back until the run is final.
-    held: Vec<Delivery>,
-    held_bytes: usize,
-    /// The writes that the leaders have accepted.
-    kept: Vec<(GroupId, UncommittedResult)>,
-    has_intents: bool,
-    /// Whether its timestamp has come from a clock round, and the leaders have not confirmed it.
-    has_round: bool,
-    /// The fences of a run that may have to open its storage again.
-    fences: Option<Fences>,
-    /// The calls that follow the writes in flight.
-    request: Option<CallRequest>,
-    /// The memory of the writes in flight.
-    writing: Share,
 }
 
 /// The outcome of a run with effects, while further runs enforce its foreign keys.
@@ -241,7 +213,11 @@ impl Statement {
         let Stage::Fences(fences) = std::mem::replace(&mut self.stage, Stage::Working) else {
             unreachable!("matched above")
         };
-        if self.has_effects { self.reopen(fences, flows) } else { self.open(fences, keys, flows) }
+        if !self.has_effects {
+            return self.open(fences, keys, flows);
+        }
+        self.run.reopen(&self.query, fences, flows)?;
+        self.send_rows(Vec::new(), flows)
     }
 
     /// Opens the snapshot and gives the run to a worker.
@@ -251,7 +227,6 @@ impl Statement {
         hidden_keys: Vec<[u8; 12]>,
         flows: &mut Flows<'_, '_>,
     ) -> Result<()> {
-        let Query { planned, parameters, eval, defers, .. } = &self.query;
         if !self.is_unfenced {
             check_schemas(&self.query, flows.context)?;
         }
@@ -259,35 +234,18 @@ impl Statement {
         let read_ts = snapshot.unwrap_or(fences.at());
         let indexes = fences.indexes();
         let (storage, check) = fences.open(&self.query, snapshot, None, flows.context)?;
-        let is_incremental = planned.query.pauses_for_effects() && self.unchecked.is_none();
+        let is_incremental =
+            self.query.planned.query.pauses_for_effects() && self.unchecked.is_none();
         self.run.fences = is_incremental.then_some(fences);
-        let clock_ms = flows.context.cluster.clock_now().ms();
-        let node = &mut *flows.context.node;
-        let draws = VolatileState::of(&mut node.random)
-            .at(clock_ms)
-            .with_clock(Some(Arc::clone(&node.clock)));
-        draws.add(self.values.clone());
-        let memory = node.memory.for_fragments();
-        let meter = Meter::of_query(&memory, Arc::clone(&self.is_cancelled));
-        let has_choice = planned.needs_statistics();
-        let (overlay, _) = self.query.written_in(GroupId::ROWS);
-        let input = FragmentInput {
-            query: Arc::clone(&planned.query),
-            tables: planned.tables.clone(),
-            parameters: Arc::clone(parameters),
-            eval: EvalContext { meter, draws, ..eval.clone() },
-            hidden_keys,
-            memory,
-            defers: *defers,
-            clock: Some(Arc::clone(&node.clock)),
-            known: if has_choice { node.catalog.known(&planned.tables, &overlay) } else { vec![] },
-        };
+        let input =
+            input_of(&self.query, hidden_keys, self.values.clone(), &self.is_cancelled, flows);
         let storage = Arc::new(storage);
         self.run.storage = Some(Arc::clone(&storage));
         let cancelled = Arc::clone(&self.is_cancelled);
 
         // An incremental run limits its writes by pausing.
-        let part_bytes = if is_incremental { usize::MAX } else { node.intents_from_bytes };
+        let part_bytes =
+            if is_incremental { usize::MAX } else { flows.context.node.intents_from_bytes };
         let mut rows: Arc<dyn Storage> = storage.clone();
         if let Some(pushdown) = &self.query.pushdown {
             let (gather, gathered) =
@@ -307,28 +265,21 @@ impl Statement {
         Pause { request, writes, locks }: Pause,
         flows: &mut Flows<'_, '_>,
     ) -> Result<()> {
-        self.check_snapshot(&writes)?;
-        let then = self.action_for(&writes, flows);
-        let mut applies = self.split((&writes, &locks), (then, true), flows);
+        self.run.check_snapshot(&self.query, &writes)?;
+        let then = self.run.action_for(&self.query, &writes, flows);
+        let mut applies = applies_of(&self.query, (&writes, &locks), (then, true), flows);
 
-        // The schema must not change once a call has had an effect. A lock in one of a table's groups prevents that.
-        let planned = &self.query.planned;
-        if applies.is_empty() && !self.has_effects && planned.query.pauses_for_effects() {
-            let groups: Set<_> = planned
-                .written_tables()
-                .filter_map(|it| it.read_sets().next())
-                .map(group_of_set)
-                .collect();
-            let lock =
-                |group| (group, Apply { needs_locks: true, ..empty(&planned.tables, group, then) });
-            applies.extend(groups.into_iter().map(lock));
+        // The schema must not change once a call has had an effect.
+        if applies.is_empty() && !self.has_effects && self.query.planned.query.pauses_for_effects()
+        {
+            applies = schema_locks(&self.query, then);
         }
 
         if applies.is_empty() {
             self.report_pause(request, flows);
         } else {
             self.run.request = Some(request);
-            self.reserve(&applies, flows)?;
+            self.run.reserve(&applies, flows)?;
             self.apply(applies, then, None, flows);
         }
         Ok(())
@@ -362,21 +313,11 @@ impl Statement {
         if let Some(fences) =
             self.run.fences.take().filter(|_| self.query.intent_count() == intents)
         {
-            return self.reopen(fences, flows);
+            self.run.reopen(&self.query, fences, flows)?;
+            return self.send_rows(Vec::new(), flows);
         }
         self.stage = Stage::Fences(Fences::send(&self.query, flows));
         self.resume(flows)
-    }
-
-    /// Continues a paused run over the transaction's present writes. Its scans stay at the statement's view.
-    fn reopen(&mut self, fences: Fences, flows: &mut Flows<'_, '_>) -> Result<()> {
-        let fetcher = self.run.storage.as_ref().and_then(|it| it.fetcher.clone());
-        let storage =
-            Arc::new(fences.open(&self.query, self.query.read_ts(), fetcher, flows.context)?.0);
-        self.run.parked.as_mut().expect("a paused run is parked").set_storage(storage.clone());
-        self.run.storage = Some(storage);
-        self.run.fences = Some(fences);
-        self.send_rows(Vec::new(), flows)
     }
 
     /// Starts the run that enforces foreign keys. Like a statement of its own, it sees all rows and can be repeated.
@@ -464,9 +405,14 @@ impl Statement {
             }
             Ok(Progress::Writes(writes)) => {
                 self.run.parked = Some(stepped.running);
-                self.check_snapshot(&writes)?;
-                let applies = self.split((&writes, &[]), (ApplyAction::WriteIntents, true), flows);
-                self.reserve(&applies, flows)?;
+                self.run.check_snapshot(&self.query, &writes)?;
+                let applies = applies_of(
+                    &self.query,
+                    (&writes, &[]),
+                    (ApplyAction::WriteIntents, true),
+                    flows,
+                );
+                self.run.reserve(&applies, flows)?;
                 self.apply(applies, ApplyAction::WriteIntents, None, flows);
                 Ok(())
             }
@@ -490,7 +436,7 @@ impl Statement {
             Err(_) if self.is_unfenced => self.run_again(flows),
             Err(error) => {
                 flows.report_sequences(stepped.running.drawn());
-                Err(self.conflict_or(error))
+                Err(self.run.conflict_or(&self.query, error))
             }
         }
     }
@@ -532,35 +478,15 @@ impl Statement {
         Ok(())
     }
 
-    /// A constraint violation becomes `40001` where a serializable transaction or a view could not see its cause.
-    fn conflict_or(&self, error: Error) -> Error {
-        let violations = [sqlstate::UNIQUE_VIOLATION, sqlstate::FOREIGN_KEY_VIOLATION];
-        let is_conflict = violations.contains(&error.sqlstate)
-            && self.run.storage.as_ref().is_some_and(|storage| storage.has_met_newer_row());
-        match self.query.level() {
-            Level::Serializable if is_conflict => changed_reads(),
-            Level::ReadCommitted if is_conflict => concurrent_update(),
-            _ => error,
-        }
-    }
-
     fn send_rows(&mut self, rows: Vec<Rows>, flows: &mut Flows<'_, '_>) -> Result<()> {
         let planned = &self.query.planned;
         let may_run_again = planned.takes_locks() || !planned.sequences.is_empty();
         for rows in rows {
-            let Rows::Local(batch) = rows else { unreachable!("the statement runs on this node") };
-            let (bytes, limit) = (batch.size_bytes(), flows.context.node.memory.bytes);
-            let mut memory = flows.context.node.memory.share();
-            memory.resize(bytes)?;
-            let delivery = Delivery { batch, credit: bytes, memory };
+            let delivery = delivery_of(rows, flows)?;
             if may_run_again {
-                self.run.held.push(delivery);
-                self.run.held_bytes += bytes;
-                if self.run.held_bytes > limit {
-                    return Err(too_much_returned(limit));
-                }
+                self.run.hold(delivery, flows.context.node.memory.bytes)?;
             } else {
-                self.credit = self.credit.saturating_sub_unsigned(bytes as u64);
+                self.credit = self.credit.saturating_sub_unsigned(delivery.credit as u64);
                 self.has_sent_rows = true;
                 flows.notify(FlowEvent::Rows(delivery));
             }
@@ -607,7 +533,7 @@ impl Statement {
         }
         let (writes, locks) =
             (std::mem::take(&mut finished.writes), std::mem::take(&mut finished.locks));
-        self.check_snapshot(&writes)?;
+        self.run.check_snapshot(&self.query, &writes)?;
         if finished.looked_for_children && !self.has_tables {
             let has_new = self.restarts.add_parents(removal_locks(&planned.tables, &writes));
             if self.run.has_intents || has_new && self.restarts.needs_tables() {
@@ -616,56 +542,22 @@ impl Statement {
             }
             if has_new {
                 mark!("a_spanning_statement_looks_for_children_again");
-                let applies = self.split((&writes, &locks), (ApplyAction::Hold, true), flows);
+                let applies =
+                    applies_of(&self.query, (&writes, &locks), (ApplyAction::Hold, true), flows);
                 self.apply(applies, ApplyAction::Hold, None, flows);
                 return Ok(());
             }
         }
-        let then = self.action_for(&writes, flows);
-        let applies = self.split((&writes, &locks), (then, finished.looked_for_children), flows);
+        let then = self.run.action_for(&self.query, &writes, flows);
+        let applies =
+            applies_of(&self.query, (&writes, &locks), (then, finished.looked_for_children), flows);
         if applies.is_empty() {
             self.finish(finished, flows);
         } else {
-            self.reserve(&applies, flows)?;
+            self.run.reserve(&applies, flows)?;
             self.apply(applies, then, Some(finished), flows);
         }
         Ok(())
-    }
-
-    /// Whether writes stay in the transaction's buffer, or become intents.
-    fn action_for(&self, writes: &[RowWrite], flows: &Flows<'_, '_>) -> ApplyAction {
-        let bytes = writes.iter().map(RowWrite::size_bytes).sum::<usize>();
-        let is_large = self.query.written_bytes() + bytes > flows.context.node.intents_from_bytes;
-        if is_large || self.run.has_intents { ApplyAction::WriteIntents } else { ApplyAction::Keep }
-    }
-
-    /// Splits writes and locks by group, and adds the proxies of removed parents.
-    fn split(
-        &self,
-        rows: (&[RowWrite], &[LockedRow]),
-        (then, needs_locks): (ApplyAction, bool),
-        flows: &Flows<'_, '_>,
-    ) -> Map<GroupId, Apply> {
-        let tables = &self.query.planned.tables;
-        let mut applies = split(tables, rows, then, needs_locks);
-        lock_proxies(&mut applies, (tables, &flows.context.node.catalog.snapshot()), rows, then);
-        applies
-    }
-
-    /// Refuses to overwrite a row that is newer than the transaction's snapshot, as a cascade could.
-    fn check_snapshot(&self, writes: &[RowWrite]) -> Result<()> {
-        let storage = self.run.storage.as_ref().filter(|_| self.query.read_ts().is_some());
-        let Some(storage) = storage else { return Ok(()) };
-        let is_newer = |write: &RowWrite| match write.seen {
-            Seen::Version(version) => !storage.sees(&write.table, &write.key, version),
-            Seen::Nothing | Seen::Covered => false,
-        };
-        if writes.iter().any(is_newer) { Err(concurrent_update()) } else { Ok(()) }
-    }
-
-    fn reserve(&mut self, applies: &Map<GroupId, Apply>, flows: &Flows<'_, '_>) -> Result<()> {
-        self.run.writing = flows.context.node.memory.share();
-        self.run.writing.resize(applies.values().map(Apply::size_bytes).sum())
     }
 
     fn apply(
@@ -793,11 +685,7 @@ impl Statement {
         if run.has_intents {
             self.release_locks(flows);
         }
-        let with_grant = run.kept.into_iter().filter(|(_, kept)| kept.grant.is_some());
-        self.grants.extend(with_grant.map(|(group, UncommittedResult { grant, .. })| {
-            let (writes, intents) = (Vec::new(), Vec::new());
-            (group, UncommittedResult { count: 0, read_ts: Timestamp::MIN, writes, grant, intents })
-        }));
+        self.grants.extend(run.into_grants());
     }
 
     /// The run is final: returns the values of sequences that it has not used, then ends.
@@ -834,16 +722,4 @@ impl Statement {
             None => FlowEvent::Finished(finished.count, Timestamp::MIN),
         });
     }
-}
-
-/// Whether a statement is an INSERT that needs no snapshot, because the leaders validate its reads.
-fn is_plain_insert(query: &Query) -> bool {
-    let bound = &query.planned.query;
-    let Command::Insert(insert) = &bound.command else { return false };
-    let has_conflict_clause = insert.skip_conflicts || insert.update.is_some();
-    let reads_rows =
-        !bound.from.is_empty() || !bound.with.is_empty() || bound.is_nested() || bound.pauses();
-    let needs_snapshot = has_conflict_clause && query.read_ts().is_some();
-    // A session's advisory locks are checked by a fence.
-    !reads_rows && !needs_snapshot && bound.analysis.is_none() && query.caller.held.is_none()
 }

@@ -4,7 +4,7 @@
 
 use phantom_base::sync::{Arc, JobMutex};
 use phantom_base::{Error, Map, Result};
-use phantom_types::Batch;
+use phantom_types::{Batch, Column};
 
 use super::LockedColumns;
 use crate::earlier::EarlierWrites;
@@ -20,6 +20,8 @@ pub(crate) struct ActionRows(Arc<JobMutex<Turn>>);
 #[derive(Default)]
 struct Turn {
     rows: Option<Batch>,
+    /// For RETURNING: a copy of the turn's only row.
+    returned_with: Vec<Column>,
     /// The table or partition of the matched rows; `None` once the join has ended.
     table: Option<u32>,
     /// Whether the action has requested more rows, and so has completed these.
@@ -42,6 +44,24 @@ impl Operator for ActionRows {
     }
 }
 
+/// Appends the join's columns to an inserted row, for RETURNING.
+pub(crate) struct WithJoinedRow {
+    pub input: Box<dyn Operator>,
+    pub rows: ActionRows,
+    pub width: usize,
+}
+
+impl Operator for WithJoinedRow {
+    fn step(&mut self, cx: &mut StepContext<'_>) -> Result<Progress> {
+        let mut columns = match self.input.step(cx)? {
+            Progress::Batch(row) => row.into_columns(),
+            other => return Ok(other),
+        };
+        columns.extend(self.rows.0.lock().returned_with.iter().take(self.width).cloned());
+        Ok(Progress::Batch(Batch::new(columns, 1)))
+    }
+}
+
 /// The configuration of a `Merge`.
 pub(crate) struct MergeParts {
     /// See `Query::merge_join`.
@@ -51,6 +71,7 @@ pub(crate) struct MergeParts {
     pub actions: Map<i64, (Box<dyn Writer>, Option<Watch>)>,
     pub rows: ActionRows,
     pub earlier: EarlierWrites,
+    pub has_returning: bool,
 }
 
 /// The operator of MERGE. It leaves its writes in `MergeParts::earlier`.
@@ -89,13 +110,18 @@ impl Merge {
         };
         let (action, table) = destination(first)?;
         let mut end = first + 1;
-        while end < batch.rows() && destination(end)? == (action, table) {
+        while !self.parts.has_returning
+            && end < batch.rows()
+            && destination(end)? == (action, table)
+        {
             end += 1;
         }
 
-        let columns = batch.columns().iter().map(|it| it.slice(first..end)).collect();
+        let columns: Vec<_> = batch.columns().iter().map(|it| it.slice(first..end)).collect();
+        let returned_with = if self.parts.has_returning { columns.clone() } else { Vec::new() };
         let rows = Some(Batch::new(columns, end - first));
-        *self.parts.rows.0.lock() = Turn { rows, table: Some(table), is_drained: false };
+        *self.parts.rows.0.lock() =
+            Turn { rows, returned_with, table: Some(table), is_drained: false };
         self.busy = action;
         self.joined = (end < batch.rows()).then_some((batch, end));
         Ok(())

@@ -22,7 +22,7 @@ pub(crate) use insert::{ConflictAction, InsertParts, InsertRows, NewRows};
 pub use loaded::{Chunk, ChunkRows};
 pub(crate) use loaded::{LoadedBatches, LoadedRows};
 pub(crate) use lock::{LockRows, LockedColumns, LockedRows, SkipLocked};
-pub(crate) use merge::{ActionRows, Merge, MergeParts};
+pub(crate) use merge::{ActionRows, Merge, MergeParts, WithJoinedRow};
 pub(crate) use modify::{Change, Modify, ModifyParts};
 pub(crate) use partitioned::{
     PartitionWriter, PartitionedParts, PartitionedWrite, QueuedRows, RowQueue,

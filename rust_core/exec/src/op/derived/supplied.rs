@@ -62,7 +62,7 @@ impl SubqueryValues {
             match (self.output.step(cx)?, &mut self.returned) {
                 (Progress::Batch(batch), None) => self.returned = Some(batch),
                 (Progress::Batch(batch), Some(returned)) => {
-                    (0..batch.rows()).for_each(|row| returned.push_row(&batch.row(row)))
+                    (0..batch.rows()).for_each(|row| returned.push_row(&batch.row(row)));
                 }
                 (Progress::Yield, _) if !self.slot.0.lock().is_drained => return Ok(None),
                 (Progress::Yield | Progress::Done, _) => break,

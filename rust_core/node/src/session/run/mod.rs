@@ -432,7 +432,7 @@ impl Sessions {
     ) {
         let catalog = self.snapshot();
         let session = &mut self.live[id];
-        if session.lacks_snapshot(services, &work) {
+        if session.lacks_snapshot(services, &self.catalog, group, &work) {
             let running = session.running.as_mut().expect("a statement is running");
             running.group = group;
             let stage = Stage::AwaitingSnapshot(Box::new((work, catalog)));

@@ -184,7 +184,13 @@ impl Session {
     }
 
     /// Whether work must wait for a snapshot of all groups, which a leader's clock alone cannot give.
-    pub(super) fn lacks_snapshot(&mut self, services: &mut TxnServices<'_>, work: &Work) -> bool {
+    pub(super) fn lacks_snapshot(
+        &mut self,
+        services: &mut TxnServices<'_>,
+        catalog: &Catalog,
+        group: GroupId,
+        work: &Work,
+    ) -> bool {
         let has_shards = match work {
             Work::Query(query) => match &query.call {
                 Call::Local { planned, .. } => {
@@ -195,7 +201,10 @@ impl Session {
             Work::WriteRows(_) => services.leaders.has_shards(),
             _ => false,
         };
-        has_shards && self.wants_snapshot(services)
+        let Work::Query(query) = work else { return has_shards && self.wants_snapshot(services) };
+        // Without shards a leader chooses the snapshot, but a spanning query meets none.
+        self.wants_snapshot(services)
+            && (has_shards || self.place(services, catalog, group, query).is_none())
     }
 }
 

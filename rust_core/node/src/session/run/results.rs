@@ -91,6 +91,9 @@ impl Sessions {
             FlowEvent::Uncommitted(kept) => {
                 running.stage = Stage::Local;
                 let end = session.keep_writes(*kept);
+                if let Some(transaction) = &mut session.transaction {
+                    transaction.keep_versions(&self.horizon);
+                }
                 return self.part_ended(services, id, end);
             }
             FlowEvent::Spanned(spanned) => {

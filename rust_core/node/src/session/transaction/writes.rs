@@ -3,7 +3,7 @@
 use phantom_base::sync::Arc;
 use phantom_base::{Error, GroupId, Map, Timestamp, sqlstate};
 use phantom_mvcc::key::RelationId;
-use phantom_mvcc::{Mode, Overlay, Own, Reading};
+use phantom_mvcc::{Horizon, Mode, Overlay, Own, Reading};
 use phantom_query::catalog::{CatalogSnapshot, Table};
 use phantom_replication::entry::{BoundTable, TxnId};
 use phantom_sql::routine::view::{OpenView, ViewUse};
@@ -28,6 +28,8 @@ pub struct Transaction {
     pub(super) has_begun: bool,
     /// The snapshot, if this node chose it rather than a leader.
     pub(in crate::session) snapshot: Option<Snapshot>,
+    /// Keeps this node's versions at a snapshot that a leader has chosen.
+    kept_versions: Option<Reading>,
     /// Set if other sessions can import the snapshot.
     pub(super) exported: Option<super::exports::Export>,
     /// The tables that it has written, by the group of the writes.
@@ -101,6 +103,7 @@ impl Transaction {
             state: gateway::Transaction { txn, level, read_ts: None, groups },
             has_begun: false,
             snapshot: None,
+            kept_versions: None,
             exported: None,
             tables: Vec::new(),
             locks: OwnLocks::default(),
@@ -132,6 +135,13 @@ impl Transaction {
     /// See `Views::update`.
     pub fn update_views(&mut self, open: &[OpenView], usage: ViewUse) {
         self.views.update(open, usage, &self.state.groups);
+    }
+
+    /// Protects a leader's snapshot on this node too, where a later statement with calls would read it.
+    pub(in crate::session) fn keep_versions(&mut self, horizon: &Arc<Horizon>) {
+        if let (Some(at), None, None) = (self.state.read_ts, &self.snapshot, &self.kept_versions) {
+            self.kept_versions = horizon.read(GroupId::ROWS, at, &Arc::default());
+        }
     }
 
     /// The buffered writes in the catalog's group.

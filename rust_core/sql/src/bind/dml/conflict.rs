@@ -99,7 +99,7 @@ impl Binder<'_> {
             self.add_wanted(element, (infer, table), &mut wanted)?;
         }
         if let Some(condition) = inner(infer.where_clause.as_deref()) {
-            wanted.condition = Some(index_formula(self, condition, PREDICATES)?.0);
+            wanted.condition = Some(index_formula(self, table, condition, PREDICATES)?.0);
         }
 
         // Every unique index that matches them is an arbiter.
@@ -127,7 +127,7 @@ impl Binder<'_> {
     fn add_wanted(
         &mut self,
         element: &protobuf::IndexElem,
-        (infer, table): (&protobuf::InferClause, &Table),
+        (infer, table): (&protobuf::InferClause, &Arc<Table>),
         wanted: &mut ConflictTarget,
     ) -> Result<()> {
         let clauses = [
@@ -141,7 +141,7 @@ impl Binder<'_> {
 
         // An expression that is only a column counts as that column.
         let own = if let Some(node) = inner(element.expr.as_deref()) {
-            let (expr, collation) = index_formula(self, node, EXPRESSIONS)?;
+            let (expr, collation) = index_formula(self, table, node, EXPRESSIONS)?;
             match expr.kind {
                 ExprKind::Column { attnum, .. } => drop(wanted.columns.insert(attnum)),
                 _ => wanted.expressions.push(expr),
@@ -176,13 +176,16 @@ impl Binder<'_> {
 /// Binds an expression of the conflict target in the form that indexes have.
 fn index_formula(
     binder: &mut Binder<'_>,
+    table: &Arc<Table>,
     node: &Node,
     clause: &'static str,
 ) -> Result<(Expr, Collation)> {
     let bound = formulas::over_row(binder, node, clause)?;
-    let (expr, collation) = formulas::settled(binder, bound)?;
-    let Some(view) = binder.level.written_view.clone() else { return Ok((expr, collation)) };
-    Ok((view.over_row(binder, expr, 0)?, collation))
+    let Some(view) = binder.level.written_view.clone() else {
+        return formulas::settled(binder, bound);
+    };
+    let bound = view.over_row(binder, bound, 0)?;
+    row_scope::over_table(binder, table, |binder| formulas::settled(binder, bound))
 }
 
 /// The conflict target, from which arbiter indexes are inferred.

@@ -6,7 +6,7 @@
 use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, CmdType, MergeMatchKind, MergeStmt, MergeWhenClause};
 use phantom_base::sync::Arc;
-use phantom_base::{Error, Result, sqlstate};
+use phantom_base::{Error, Result, Set, sqlstate};
 use phantom_query::bound::{
     Command, Common, Derived, Event, Expr, ExprKind, Insert, JoinKind, JoinTree, LockStrength,
     Nested, Query, ROW_KEY, RowLock, Rows, Target, Test, WaitPolicy,
@@ -18,6 +18,7 @@ use crate::bind::expr::not;
 use crate::bind::query::nested::Selected;
 use crate::bind::query::rows::column;
 use crate::bind::scope::Scope;
+use crate::bind::view::columns_of;
 use crate::bind::{Binder, BoundStatement, inner};
 use crate::simplify::{Values, replace_in};
 
@@ -210,9 +211,7 @@ impl<'m> Sides<'m> {
             }
             Event::Delete | Event::Truncate => Command::Delete,
         };
-        if event != Event::Insert {
-            binder.seen.compared.push(target);
-        }
+
         let targets = self.returning(binder, scope, event)?;
         Ok(binder
             .write_query(&table, Query { command, target, ..Query::select(Vec::new(), targets) })?
@@ -247,6 +246,18 @@ impl<'m> Sides<'m> {
         targets
     }
 
+    /// Only if the conditions read the target do its rows need SELECT, before and after an action.
+    fn note_reads(&self, binder: &mut Binder<'_>, conditions: &Query, actions: &[Common]) {
+        let mut read = Set::new();
+        columns_of(conditions, &mut read);
+        if read.range((self.target, 0)..(self.target, ROW_KEY)).next().is_none() {
+            binder.seen.unread.insert(self.target);
+            return;
+        }
+        let changes = actions.iter().filter(|it| !matches!(it.query.command, Command::Insert(_)));
+        binder.seen.compared.extend(changes.map(|it| it.query.target));
+    }
+
     /// The query of the join. The actions are changed to read it.
     fn join(
         &self,
@@ -260,6 +271,11 @@ impl<'m> Sides<'m> {
         let mut from = vec![tree];
         binder.assign_joins(&mut from)?;
         binder.assign_each([&mut choice])?;
+        self.note_reads(
+            binder,
+            &Query::select(from.clone(), vec![Target::of(choice.clone())]),
+            actions,
+        );
 
         // It returns the choice, the columns that actions read of the source, and the target's row.
         let read = actions.iter().flat_map(|it| Nested::of(it.query.clone()).outer);

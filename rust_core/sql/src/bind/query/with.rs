@@ -23,7 +23,7 @@ pub(in crate::bind) fn refusal_of_writes(statement: &Node) -> Option<&'static st
         Node::DeclareCursorStmt(_) => {
             Some("DECLARE CURSOR must not contain data-modifying statements in WITH")
         }
-        node if is_write(node) => None,
+        node if is_write(node) || matches!(node, Node::MergeStmt(_)) => None,
         _ => Some("a write in WITH is not supported in this statement"),
     }
 }

@@ -15,9 +15,9 @@ use phantom_query::bound::{Command, IndexFormulas, Query};
 use phantom_query::catalog::Table;
 use phantom_types::Datum;
 
-use super::{ChangedRow, Key, ParentCheck, References, foreign_key_of};
+use super::{ChangedRow, Key, ParentCheck, References};
 use crate::entries::names_no_row;
-use crate::foreign::{ParentKey, still_referenced};
+use crate::foreign::{ParentKey, foreign_key_of, still_referenced};
 use crate::op::change::LockedRows;
 use crate::operator::StepContext;
 use crate::storage::RowSource;

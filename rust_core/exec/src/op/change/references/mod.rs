@@ -29,7 +29,8 @@ use crate::entries::Holder;
 use crate::errors::{concurrent_update, duplicate_key};
 use crate::events::event;
 use crate::foreign::{
-    ForeignKeyChecks, ParentKey, is_deferred, missing_parent, mixed_nulls, still_referenced,
+    ForeignKeyChecks, ParentKey, foreign_key_of, is_deferred, missing_parent, mixed_nulls,
+    still_referenced,
 };
 use crate::keys::updated_key;
 use crate::memory::Reservation;
@@ -259,13 +260,9 @@ impl References {
                 }
                 let values = |row| foreign_key.values(row);
                 if changed.old.as_deref().map(values) != Some(values(new)) {
-                    let (row, left) = (Arc::clone(&row), None);
-                    self.parent_checks.push_back(ParentCheck {
-                        table: table.oid,
-                        foreign_key: at,
-                        row,
-                        left,
-                    });
+                    let row = Arc::clone(&row);
+                    let check = ParentCheck { table: table.oid, foreign_key: at, row, left: None };
+                    self.parent_checks.push_back(check);
                 }
             }
         }
@@ -653,10 +650,6 @@ impl References {
         }
         Ok(true)
     }
-}
-
-fn foreign_key_of(table: &Table, at: usize) -> Result<&ForeignKey> {
-    table.foreign_keys.get(at).ok_or_else(|| Error::internal("foreign key is missing"))
 }
 
 impl Operator for References {
