@@ -1,0 +1,127 @@
+"""Statements under policies, triggers and partitions make few calls and read few keys.
+
+Each routine raises a notice, so that the client can count its calls.
+"""
+
+from contextlib import contextmanager
+
+import pytest
+from kit.databases import Database, fresh_database
+from kit.gauges import metric
+from kit.marks import slow_except
+from kit.waiting import result
+
+ROLE = "counted_reader"
+SCHEMA = f"""
+CREATE TABLE doc (id int PRIMARY KEY, team int, n int);
+CREATE TABLE member (team int PRIMARY KEY);
+CREATE TABLE audit (id int, n int);
+INSERT INTO member VALUES (0), (2), (4), (6), (8);
+ALTER TABLE doc ENABLE ROW LEVEL SECURITY;
+GRANT SELECT ON doc, member TO {ROLE};
+CREATE FUNCTION may_read(doc int) RETURNS bool LANGUAGE plpgsql AS $$ BEGIN
+    RAISE NOTICE 'call'; RETURN EXISTS (SELECT FROM member WHERE team = doc % 10); END $$;
+CREATE FUNCTION my_teams() RETURNS SETOF int STABLE LANGUAGE plpgsql AS $$ BEGIN
+    RAISE NOTICE 'call'; RETURN QUERY SELECT team FROM member; END $$;
+CREATE FUNCTION audit() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
+    RAISE NOTICE 'call'; INSERT INTO audit VALUES (NEW.id, NEW.n); RETURN NEW; END $$;
+CREATE FUNCTION validate() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
+    RAISE NOTICE 'call'; IF NEW.n < 0 THEN RAISE 'negative: %', NEW.n; END IF; RETURN NEW; END $$;
+"""
+#: For the catalog, and for the node's own reads.
+KEYS_SPARE = 100
+PAGE_ROWS = 20
+
+pytestmark = pytest.mark.timeout(600)
+
+
+@pytest.fixture(params=slow_except([1000, 20_000], {1000}))
+def rows(request):
+    return request.param
+
+
+@pytest.fixture(scope="module")
+def port(quiet_node):
+    with Database(quiet_node.pg.port, "postgres").connect() as admin:
+        admin.execute(f"CREATE ROLE {ROLE}")
+    return quiet_node.pg.port
+
+
+@pytest.fixture
+def db(port, rows):
+    with fresh_database(port) as database, database.connect() as session:
+        session.execute(SCHEMA)
+        session.execute(f"INSERT INTO doc SELECT k, k % 10, 0 FROM generate_series(1, {rows}) k")
+        yield session
+
+
+@pytest.fixture
+def at_most(quiet_node, db):
+    """Give a context manager that bounds the calls and the keys read in its block."""
+
+    @contextmanager
+    def bounded(*, calls, keys):
+        notices = []
+        db.add_notice_handler(notices.append)
+        before = metric(quiet_node, "phantomdb_keys_read_total")
+        yield
+        keys_read = metric(quiet_node, "phantomdb_keys_read_total") - before
+        assert len(notices) <= calls
+        assert keys_read <= keys + KEYS_SPARE
+
+    return bounded
+
+
+@pytest.mark.parametrize(("volatility", "calls_per_row"), [("VOLATILE", 2), ("STABLE", 6)])
+def test_a_first_page_judges_few_rows(db, at_most, volatility, calls_per_row):
+    db.execute(f"ALTER FUNCTION may_read {volatility}")
+    db.execute(f"CREATE POLICY readable ON doc USING (may_read(id)); SET ROLE {ROLE}")
+    with at_most(calls=calls_per_row * PAGE_ROWS, keys=12 * PAGE_ROWS):
+        page = result(db, f"SELECT id FROM doc ORDER BY id LIMIT {PAGE_ROWS}")
+    assert page == [(2 * key + 2,) for key in range(PAGE_ROWS)]
+
+
+def test_a_policy_computes_its_set_once(db, at_most, rows):
+    db.execute(f"CREATE POLICY own ON doc USING (team IN (SELECT my_teams())); SET ROLE {ROLE}")
+    with at_most(calls=1, keys=rows):
+        assert result(db, "SELECT count(*) FROM doc") == [(rows // 2,)]
+
+
+@pytest.mark.parametrize("timing", ["BEFORE", "AFTER"])
+def test_an_audited_update_after_a_schema_change_is_linear(db, at_most, rows, timing):
+    db.execute(f"CREATE TRIGGER audit {timing} UPDATE ON doc FOR EACH ROW EXECUTE FUNCTION audit()")
+    db.execute("BEGIN; ALTER TABLE doc ADD extra int")
+    with at_most(calls=rows, keys=12 * rows):
+        db.execute("UPDATE doc SET extra = id; COMMIT")
+    assert result(db, "SELECT count(DISTINCT id) FROM audit") == [(rows,)]
+
+
+def test_a_loop_with_a_handler_for_each_row_is_linear(db, at_most, rows):
+    loop = f"""DO $$ BEGIN FOR k IN 1..{rows} LOOP
+        BEGIN RAISE NOTICE 'call'; INSERT INTO doc VALUES (2 * k);
+        EXCEPTION WHEN unique_violation THEN NULL; END;
+    END LOOP; END $$"""
+    with at_most(calls=rows, keys=4 * rows):
+        db.execute(loop)
+    assert result(db, "SELECT count(*) FROM doc") == [(rows + rows // 2,)]
+
+
+def test_copy_calls_a_trigger_that_may_raise_once_for_each_row(db, at_most, rows):
+    db.execute("CREATE TRIGGER valid BEFORE INSERT ON doc FOR EACH ROW EXECUTE FUNCTION validate()")
+    with at_most(calls=rows, keys=4 * rows), db.cursor().copy("COPY doc FROM STDIN") as copy:
+        copy.write("".join(f"{-key}\t0\t0\n" for key in range(rows)))
+    assert result(db, "SELECT count(*) FROM doc") == [(2 * rows,)]
+
+
+def test_an_insert_reads_no_keys_for_other_partitions(db, at_most, rows):
+    days = min(365, rows // 25)
+    inserts = 20
+    db.execute(
+        "CREATE TABLE event (id int, day int, PRIMARY KEY (id, day)) PARTITION BY LIST (day)"
+    )
+    for day in range(days):
+        db.execute(f"CREATE TABLE event_{day} PARTITION OF event FOR VALUES IN ({day})")
+    db.execute(f"INSERT INTO event SELECT id, id % {days} FROM doc")
+    with at_most(calls=0, keys=4 * inserts):
+        for day in range(inserts):
+            db.execute("INSERT INTO event VALUES (0, %s)", [day])
