@@ -79,7 +79,7 @@ def test_a_function_cannot_use_the_table_that_is_rewritten(sessions, body, volat
     define(db, body, volatility)
     refusal = errors.ObjectInUse if body.startswith("TRUNCATE") else errors.FeatureNotSupported
     for command in ("ALTER n TYPE bigint USING f()", "ADD m bigint DEFAULT f()"):
-        with pytest.raises(refusal, match='"stock" (while|because it is being used)'):
+        with pytest.raises(refusal, match=r'"stock" (while|because it is being used)'):
             db.execute(f"ALTER TABLE stock {command}")
     assert db.execute("TABLE stock").fetchall() == [(1, 1)]
 

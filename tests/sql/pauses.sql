@@ -80,7 +80,7 @@ DELETE FROM log RETURNING *
 
 DO $$ DECLARE k int; BEGIN SELECT logged(id) INTO k FROM t ORDER BY id FOR UPDATE; END $$
 
-DELETE FROM log RETURNING *
+WITH locked AS (DELETE FROM log RETURNING *) SELECT count(*) FROM locked
 
 # A volatile call is not copied, merged or moved.
 SELECT k, k FROM (SELECT logged(id) AS k FROM t) once WHERE k > 1
@@ -101,15 +101,15 @@ DELETE FROM log RETURNING *
 
 SELECT (logged(id), logged(n)) < (2, 21) FROM t
 
-DELETE FROM log RETURNING *
+WITH compared AS (DELETE FROM log RETURNING *) SELECT count(*) FROM compared
 
 SELECT sum(logged(id)), sum(logged(id)) FROM t
 
-DELETE FROM log RETURNING *
+WITH summed AS (DELETE FROM log RETURNING *) SELECT count(*) FROM summed
 
 SELECT id FROM t ORDER BY id LIMIT logged(1) OFFSET logged(1)
 
-DELETE FROM log RETURNING *
+WITH counted AS (DELETE FROM log RETURNING *) SELECT count(*) FROM counted
 
 SELECT count(*) FROM t a, t b WHERE logged(1) = 1
 
@@ -117,7 +117,7 @@ DELETE FROM log RETURNING *
 
 SELECT (SELECT count(*) FROM logged(1) k WHERE k = id) FROM t
 
-DELETE FROM log RETURNING *
+WITH rescanned AS (DELETE FROM log RETURNING *) SELECT count(*) FROM rescanned
 
 # Any clause may have calls.
 SELECT same(id), grouping(same(id)), sum(same(n)) FROM t GROUP BY ROLLUP (same(id))

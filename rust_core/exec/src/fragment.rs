@@ -457,6 +457,7 @@ fn inputs_of(
         chunk: None,
         session,
         earlier,
+        partition_feeds: Map::new(),
         merge: None,
     }
 }

@@ -203,12 +203,7 @@ impl Machine {
                 return Err(action);
             }
             Stop::Call(_) if self.depth >= DEPTH_MAX => {
-                let error =
-                    Error::new(sqlstate::STATEMENT_TOO_COMPLEX, "stack depth limit exceeded")
-                        .with_hint(format!(
-                            "Routine calls can be nested at most {DEPTH_MAX} deep."
-                        ));
-                return Ok(Err(Stop::Fail(error)));
+                return Ok(Err(Stop::Fail(too_deep())));
             }
             Stop::Call(invocation) => {
                 self.depth += 1;
@@ -228,13 +223,9 @@ impl Machine {
                     Some(Frame::Routine(caller)) if caller.shares_view() => FrameView::Shared,
                     _ => FrameView::Own(cx.host.next_view()),
                 };
-                let mut frame = StatementFrame::new(
-                    statement,
-                    parameters,
-                    (course, Vec::new()),
-                    self.effects,
-                    view,
-                );
+                let share = (course, Vec::new());
+                let mut frame =
+                    StatementFrame::new(statement, parameters, share, self.effects, view);
                 frame.rows_max = rows_max;
                 self.push(Frame::Statement(Box::new(frame)));
                 Reply::None
@@ -370,4 +361,9 @@ impl Machine {
         }
         Err(Action::Done(Err(error)))
     }
+}
+
+fn too_deep() -> Error {
+    Error::new(sqlstate::STATEMENT_TOO_COMPLEX, "stack depth limit exceeded")
+        .with_hint(format!("Routine calls can be nested at most {DEPTH_MAX} deep."))
 }

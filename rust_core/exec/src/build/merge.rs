@@ -8,8 +8,7 @@ use phantom_types::TypeId;
 use super::each::push_columns;
 use super::{Builder, Built, Inputs};
 use crate::earlier::EarlierWrites;
-use crate::op::{ActionRows, Merge, MergeParts, Project, Watch, WithJoinedRow};
-use crate::plan::Role;
+use crate::op::{ActionRows, Merge, MergeParts, Project, WithJoinedRow};
 use crate::program::{Program, Shape, Source};
 
 /// The rows of the join, as its actions read them: its columns, then the key and version of the target's row.
@@ -101,8 +100,8 @@ pub(super) fn merge(
         let inputs = Inputs { merge, ..Builder { query: &write, ..*builder }.with_common()? };
         let of_action = Builder { query: &write, inputs: &inputs, eval: builder.eval };
         let writer = of_action.any_write((&write, with), keys, earlier)?;
-        let watch = inputs.counts.map(|counts| Watch::new((write.number, Role::Write), counts));
-        actions.insert(action.number.into(), (writer, watch));
+
+        actions.insert(action.number.into(), writer);
     }
 
     let join = of_join.subquery_rows(&identity)?;

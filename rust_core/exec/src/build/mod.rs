@@ -41,7 +41,7 @@ use crate::op::{
 use crate::operator::Operator;
 use crate::path::RowGoal;
 use crate::pause::CallQueue;
-use crate::plan::{Join, Plan, Role, plan};
+use crate::plan::{Join, KeyFeed, Plan, Role, plan};
 use crate::program::{Compiler, Failures, Program, Shape, Source};
 use lock::identity_type;
 
@@ -91,6 +91,8 @@ pub(crate) struct Inputs {
     pub session: Option<SessionLink>,
     /// The writes of an incremental statement.
     pub earlier: EarlierWrites,
+    /// The feeds of the join above, by the relations of the partitions that they reach.
+    pub partition_feeds: Map<u16, Arc<KeyFeed>>,
     /// Set while the actions of a MERGE are built.
     pub merge: Option<merge::MergeInput>,
 }
@@ -193,7 +195,10 @@ impl Builder<'_> {
 
         // Plan and build FROM and WHERE.
         let wanted = RowGoal::of(query, &self.estimator());
-        let plan = plan(query, wanted.as_ref(), &self.estimator())?;
+        let mut plan = plan(query, wanted.as_ref(), &self.estimator())?;
+        if let Some(scan) = plan.as_scan_mut() {
+            scan.feeds.extend(self.inputs.partition_feeds.get(&scan.relation).cloned());
+        }
         let mut needed = self.needed();
         needed.extend(self.identities().chain(exported.iter().copied()));
         let mut built = self.without_taken(self.rows(&plan, &needed)?)?;
@@ -369,7 +374,12 @@ impl Builder<'_> {
         let mut below = Source::of_all(keys.iter().flat_map(|(left, right)| [*left, *right]));
         below.extend(&of_pairs);
         below.extend(needed);
-        let (left, left_shape) = self.rows(left, &below)?;
+        let feeds: Map<_, _> =
+            join.feeds.iter().filter_map(|it| Some((it.partition?, Arc::clone(it)))).collect();
+        let fed =
+            (!feeds.is_empty()).then(|| Inputs { partition_feeds: feeds, ..self.inputs.clone() });
+        let (left, left_shape) =
+            Builder { inputs: fed.as_ref().unwrap_or(self.inputs), ..*self }.rows(left, &below)?;
         let (right, right_shape) = self.rows(right, &below)?;
         let sides = Sides { left: &left_shape, right: &right_shape };
         let (residual_shape, residual_columns) = sides.of(&of_pairs);

@@ -126,6 +126,18 @@ impl Explainer<'_> {
     }
 
     fn done(&self, query: &Query) -> Result<Step> {
+        if let Some(join) = query.merge_join() {
+            let relation = query
+                .with
+                .iter()
+                .find(|it| it.is_merge_action())
+                .and_then(|it| self.table(it.query.target));
+            let count = self.count(query, Role::Write);
+            let merged = Step { relation, count, ..Step::over("Merge", self.found(&join.query)?) };
+            let with = query.with.iter().filter(|it| !it.query.is_merge()).cloned().collect();
+            return self
+                .with_queries(&Query { with, ..Query::select(Vec::new(), Vec::new()) }, merged);
+        }
         let verb = match &query.command {
             Command::Select => return self.query(query),
             Command::Insert(_) => "Insert",

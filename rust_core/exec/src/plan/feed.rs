@@ -26,6 +26,9 @@ pub(crate) struct KeyFeed {
     pub scan_cost: f64,
     /// The estimated rows of the built side.
     expected_keys: Option<f64>,
+    /// The scanned relation, if it is a partition below a UNION ALL. A join may have many such feeds, so they serve
+    /// only look-ups.
+    pub partition: Option<u16>,
     /// The keys, from the end of the build until the scan starts.
     pub keys: JobMutex<Option<FedKeys>>,
 }
@@ -48,7 +51,15 @@ impl KeyFeed {
         scan_cost: f64,
         expected_keys: Option<f64>,
     ) -> Self {
-        Self { positions, columns, lookup, scan_cost, expected_keys, keys: JobMutex::new(None) }
+        Self {
+            positions,
+            columns,
+            lookup,
+            scan_cost,
+            expected_keys,
+            partition: None,
+            keys: JobMutex::new(None),
+        }
     }
 
     /// The number of keys from which a scan is cheaper than look-ups.
@@ -87,6 +98,9 @@ impl KeyFeed {
                     (to.prefixes, to.prefix_bytes) = (None, 0);
                 }
             }
+        }
+        if self.partition.is_some() {
+            return to.prefixes.is_some() && to.hashes.len() as f64 <= self.scan_cost;
         }
         to.hashes.len() <= FILTERED_MAX
     }

@@ -3,7 +3,7 @@
 
 use phantom_base::Map;
 use phantom_base::sync::Arc;
-use phantom_query::bound::{Expr, ExprKind, JoinKind};
+use phantom_query::bound::{Derived, Expr, ExprKind, JoinKind, Query, Rows, SetOperation};
 use phantom_query::catalog::{Index, Table};
 use phantom_query::equality::{is_equality, same_keys};
 use phantom_types::codec;
@@ -147,6 +147,10 @@ pub(super) fn add_feeds(plan: &mut Plan<'_>, with: &Estimator<'_>) {
 
             // Only a large table is worth a feed.
             for (relation, (positions, columns)) in by_relation {
+                for arm in arms_in(&join.left, relation) {
+                    join.feeds
+                        .extend(partition_feed(arm, &positions, &columns, with).map(Arc::new));
+                }
                 if with.table_rows(relation).is_none_or(|rows| rows < FED_ROWS_MIN) {
                     continue;
                 }
@@ -159,6 +163,49 @@ pub(super) fn add_feeds(plan: &mut Plan<'_>, with: &Estimator<'_>) {
             }
         }
     }
+}
+
+/// The queries of a relation that is a UNION ALL.
+fn arms_in<'q>(plan: &Plan<'q>, wanted: u16) -> &'q [Query] {
+    match plan {
+        Plan::Derived(Derived {
+            relation,
+            rows: Rows::Set { operation: SetOperation::Union, all: true, of },
+            ..
+        }) if *relation == wanted => of,
+        Plan::Filter { input, .. } => arms_in(input, wanted),
+        _ => &[],
+    }
+}
+
+/// The feed for a query that only scans a large partition. `columns` are those of its result.
+fn partition_feed(
+    arm: &Query,
+    positions: &[usize],
+    columns: &[u16],
+    with: &Estimator<'_>,
+) -> Option<KeyFeed> {
+    let relation = arm.only_table()?;
+    let is_scan = arm.grouping.is_none()
+        && arm.windows.is_empty()
+        && !arm.distinct
+        && arm.sort.is_empty()
+        && arm.limit.is_none()
+        && arm.offset.is_none();
+    let is_partition = with.tables.get(usize::from(relation))?.partition.is_some();
+    if !is_scan || !is_partition || with.table_rows(relation)? < FED_ROWS_MIN {
+        return None;
+    }
+
+    let scanned =
+        |at: &u16| column_of(&arm.targets.get(usize::from(*at).checked_sub(1)?)?.expr, relation);
+    let columns = columns.iter().map(scanned).collect::<Option<Vec<_>>>()?;
+    let plan = super::plan(arm, None, with).ok()?;
+    let scan = plan.as_scan()?;
+    let lookup = Lookup::best(scan, &columns, with)?;
+    let mut feed = KeyFeed::new(positions.to_vec(), columns, Some(lookup), scan.access.cost, None);
+    feed.partition = Some(relation);
+    Some(feed)
 }
 
 /// The scan of a relation. It may be on the nullable side of an outer join: if a feed drops its row,

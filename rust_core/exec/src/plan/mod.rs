@@ -102,7 +102,7 @@ impl<'q> Plan<'q> {
         }
     }
 
-    fn as_scan_mut(&mut self) -> Option<&mut ScanPlan<'q>> {
+    pub fn as_scan_mut(&mut self) -> Option<&mut ScanPlan<'q>> {
         match self {
             Self::Scan(scan) => Some(scan),
             Self::Filter { input, .. } => input.as_scan_mut(),

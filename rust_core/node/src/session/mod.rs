@@ -381,14 +381,11 @@ impl Sessions {
             }
             Request::Run { statement, parameters, is_part } => {
                 self.metrics.started += 1;
-                self.begin(
-                    services,
-                    id,
-                    PendingStatement::new(statement, parameters.into(), is_part),
-                );
+                let pending = PendingStatement::new(statement, parameters.into(), is_part);
+                self.begin(services, id, pending);
             }
             Request::Resume(number, results) => {
-                run::pauses::request_resume(self, services, id, number, results)
+                run::pauses::request_resume(self, services, id, number, results);
             }
             Request::Abandon(number) => session.paused.abandon(services, id, number),
             Request::Load { insert, chunks, writes } => {

@@ -260,7 +260,10 @@ fn show_event(event: FlowEvent) -> String {
         FlowEvent::RowsRead(count) => format!("{count} rows read"),
         FlowEvent::Finished(count, commit) => format!("finished {count} at {}", commit.0),
         FlowEvent::Shard(reply) => format!("{reply:?}"),
-        FlowEvent::Spanned(_) | FlowEvent::Loaded(_) | FlowEvent::Snapshot(_) => {
+        FlowEvent::Spanned(_)
+        | FlowEvent::Paused(..)
+        | FlowEvent::Loaded(_)
+        | FlowEvent::Snapshot(_) => {
             unreachable!("only spanning jobs report these")
         }
         FlowEvent::Uncommitted(kept) => format!("kept {}", kept.count),

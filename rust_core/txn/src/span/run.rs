@@ -2,9 +2,7 @@
 
 use phantom_base::sync::{Arc, AtomicBool};
 use phantom_base::{Error, GroupId, Map, Result, Set, Timestamp, sqlstate};
-use phantom_exec::{
-    CallRequest, FragmentInput, LockedRow, RowWrite, Seen, Storage, concurrent_update,
-};
+use phantom_exec::{CallRequest, FragmentInput, LockedRow, RowWrite, Seen, concurrent_update};
 use phantom_mvcc::key::group_of_set;
 use phantom_query::bound::Command;
 use phantom_types::{EvalContext, Meter, SequenceValues, Share, VolatileState};

@@ -9,7 +9,6 @@ use phantom_types::{Batch, Column};
 use super::LockedColumns;
 use crate::earlier::EarlierWrites;
 use crate::memory::Reservation;
-use crate::op::Watch;
 use crate::operator::{Operator, Progress, StepContext, TableKey, Writer};
 use crate::storage::RowWrite;
 
@@ -67,8 +66,8 @@ pub(crate) struct MergeParts {
     /// See `Query::merge_join`.
     pub join: Box<dyn Operator>,
     pub target: LockedColumns,
-    /// The writers by the numbers of their actions, with their counters for EXPLAIN ANALYZE.
-    pub actions: Map<i64, (Box<dyn Writer>, Option<Watch>)>,
+    /// The writers by the numbers of their actions.
+    pub actions: Map<i64, Box<dyn Writer>>,
     pub rows: ActionRows,
     pub earlier: EarlierWrites,
     pub has_returning: bool,
@@ -129,13 +128,10 @@ impl Merge {
 
     /// Steps an action, and returns its rows of RETURNING.
     fn run(&mut self, action: i64, cx: &mut StepContext<'_>) -> Result<Option<Batch>> {
-        let Some((writer, watch)) = self.parts.actions.get_mut(&action) else {
+        let Some(writer) = self.parts.actions.get_mut(&action) else {
             return Err(Error::internal("a row of MERGE has chosen an unknown action"));
         };
-        let progress = match watch {
-            Some(watch) => watch.step(&mut **writer, cx)?,
-            None => writer.step(cx)?,
-        };
+        let progress = writer.step(cx)?;
         if !self.parts.earlier.is_incremental {
             cx.memory.resize(&mut self.held, self.parts.earlier.size_bytes())?;
         }

@@ -95,9 +95,7 @@ impl Sessions {
                 Err(error) => (statement.clone(), Some(error)),
             };
         let session = &mut self.live[id];
-        if let Some(switched) = runs.switched(session.pg.settings().constraints()) {
-            runs = Arc::new(switched);
-        }
+        runs = runs.switched(session.pg.settings().constraints()).map_or(runs, Arc::new);
         let views = session.transaction.as_mut().map(|transaction| &mut transaction.views);
         let view = views.and_then(|it| it.begin_read(&runs, services.gateway.next_flow()));
         let running = Running::new(Some(runs.clone()), extended.clone(), is_part);

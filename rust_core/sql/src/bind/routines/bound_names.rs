@@ -221,7 +221,7 @@ pub(in crate::bind) fn note_constant(binder: &Binder<'_>, value: &Datum) {
             note(binder, || BoundName::global(catalog, *oid));
         }
         Datum::Registered(ty, oid) if !ty.is_enum() => {
-            note(binder, || BoundName::object(catalog, *oid))
+            note(binder, || BoundName::object(catalog, *oid));
         }
         Datum::Packed(ty, row) if ty.is_composite() && is_recording(binder) => {
             for (_, field) in record::unpack(row) {

@@ -43,7 +43,7 @@ pub(super) fn convert_built_ins(
 ) -> Result<bool> {
     let mut changes_settings = false;
     for_all_nodes(query, &mut |it| {
-        changes_settings |= SessionUse::of(it) == Some(SessionUse::SetSetting)
+        changes_settings |= SessionUse::of(it) == Some(SessionUse::SetSetting);
     });
     let has_volatile_call = query.has_volatile_call();
     let has_effects = has_triggers || has_volatile_call || changes_settings || needs_pauses(query);

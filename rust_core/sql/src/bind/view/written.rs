@@ -9,7 +9,7 @@ use pg_query::protobuf;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
 use phantom_query::bound::{
-    Checked, Command, Event, Expr, ExprKind, JoinTree, Query, Target, Test,
+    Checked, Command, Event, Expr, ExprKind, JoinTree, Nested, Query, SubqueryKind, Target, Test,
 };
 use phantom_query::catalog::{Hint, Table};
 use phantom_types::Right;
@@ -191,19 +191,18 @@ impl WrittenView {
             .iter()
             .rev()
             .map(|it| (Expr::split_all(it.filter.clone()), is_on(&it.view, Hint::BARRIER)));
-        let is_of_views = |relation| self.layers.iter().any(|it| it.relation == relation);
 
-        // A condition above a barrier that could reveal a row is evaluated only for the rows that pass it.
+        // The guard holds for the rows that pass all barriers so far.
         let mut all: Vec<Expr> = Vec::new();
         let mut passed: Option<Expr> = None;
         let mut guard: Option<Expr> = None;
         for (conditions, is_barrier) in of_layers.chain([(own, false)]) {
-            all.extend(conditions.iter().map(|it| match &guard {
-                Some(guard) if reads(it, is_of_views) && !self.is_leakproof(it) => {
-                    it.clone().only_if(guard.clone())
+            for mut condition in conditions.iter().cloned() {
+                if let Some(guard) = &guard {
+                    self.protect(&mut condition, guard);
                 }
-                _ => it.clone(),
-            }));
+                all.push(condition);
+            }
             if let Some(filter) = Expr::all(conditions) {
                 passed = Some(passed.into_iter().fold(filter, Expr::only_if));
             }
@@ -214,14 +213,29 @@ impl WrittenView {
         write.filter = Expr::all(all);
     }
 
-    /// Whether a condition is leakproof, and reads no column that a layer computes.
-    fn is_leakproof(&self, condition: &Expr) -> bool {
-        condition.is_leakproof()
-            && !condition.any(&mut |it| {
-                let ExprKind::Column { relation, attnum } = it.kind else { return false };
-                let layer = self.layers.iter().position(|it| it.relation == relation);
-                layer.is_some_and(|at| base_column(&self.layers[at..], attnum, self.event).is_err())
-            })
+    /// Makes the parts of a condition that could reveal a row NULL unless `guard` is true. The rest can still join.
+    fn protect(&self, expr: &mut Expr, guard: &Expr) {
+        let layer_of = |relation| self.layers.iter().position(|it| it.relation == relation);
+        if !reads(expr, |relation| layer_of(relation).is_some()) {
+            return;
+        }
+        let is_safe = match &expr.kind {
+            ExprKind::Column { relation, attnum } => layer_of(*relation)
+                .is_some_and(|at| base_column(&self.layers[at..], *attnum, self.event).is_ok()),
+            ExprKind::Subquery(subquery) => {
+                only_compares_outer_values(&subquery.nested, subquery.kind)
+            }
+            _ => {
+                let mut itself = expr.clone();
+                itself.for_each_operand_mut(&mut |it| *it = Expr::column(0, 1, it.ty));
+                itself.is_leakproof()
+            }
+        };
+        if is_safe {
+            expr.for_each_operand_mut(&mut |operand| self.protect(operand, guard));
+        } else {
+            *expr = expr.clone().only_if(guard.clone());
+        }
     }
 
     /// The checks of the layers with WITH CHECK OPTION, and of those below a cascaded one, innermost first.
@@ -246,6 +260,21 @@ impl WrittenView {
         checks.reverse();
         Ok(checks)
     }
+}
+
+/// Whether a subquery is an EXISTS or an IN over one table, in which nothing can fail or have an effect.
+fn only_compares_outer_values(Nested { query, .. }: &Nested, kind: SubqueryKind) -> bool {
+    let mut is_safe = kind != SubqueryKind::Scalar
+        && query.only_table().is_some()
+        && !query.is_nested()
+        && !query.draws()
+        && !query.has_locks()
+        && query.grouping.is_none()
+        && query.windows.is_empty()
+        && query.limit.is_none()
+        && query.offset.is_none();
+    query.for_each_expr(&mut |expr| is_safe &= expr.is_leakproof());
+    is_safe
 }
 
 fn reads(expr: &Expr, is_meant: impl Fn(u16) -> bool) -> bool {
