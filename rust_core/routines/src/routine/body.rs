@@ -470,7 +470,8 @@ impl Body {
         }
         let is_next = matches!(op, Op::ReturnNext { .. });
         if is_set && !is_next {
-            return Err(Stop::Return(std::mem::take(&mut self.result)));
+            let rows = std::mem::take(&mut self.result);
+            return Err(Stop::Return(result::finished_set(&loaded.callee, rows)));
         }
         // A body in SQL has left the rows of its last statement.
         let row = match loaded.is_sql.then(|| self.result.pop()).flatten() {

@@ -174,7 +174,7 @@ impl RoutineFrame {
 
 /// The result of a STRICT routine for a NULL argument.
 fn null_result(callee: &Callee) -> crate::rows::Rows {
-    if callee.returns_set() {
+    if callee.returns_set() || callee.marks_null {
         return crate::rows::Rows::default();
     }
     crate::rows::Rows::of(vec![phantom_types::Datum::Null; callee.columns.len()])

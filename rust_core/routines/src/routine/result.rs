@@ -1,7 +1,7 @@
 //! The result of a routine: converts the values of RETURN, RETURN NEXT and RETURN QUERY to its columns.
 
 use phantom_base::{Error, sqlstate};
-use phantom_statements::routine::{Code, Loaded};
+use phantom_statements::routine::{Callee, Code, Loaded};
 use phantom_statements::statement::ResultColumn;
 use phantom_types::{Datum, TypeId};
 
@@ -11,15 +11,30 @@ use super::variables::{Value, converted};
 use crate::context::{Context, Step};
 use crate::rows::Rows;
 
-/// The row that a routine without a set returns for NULL. A trigger returns no row instead.
+/// The row that a routine without a set returns for NULL. A trigger returns no row instead, as
+/// does a callee with `marks_null`.
 pub(super) fn nothing(loaded: &Loaded) -> Rows {
     let null = |column: &ResultColumn| {
         if column.ty == TypeId::VOID && !loaded.is_sql { Datum::text("") } else { Datum::Null }
     };
     match loaded.callee.code {
         Code::Trigger(..) => Rows::default(),
+        _ if loaded.callee.marks_null => Rows::default(),
         _ => Rows::of(loaded.callee.columns.iter().map(null).collect()),
     }
+}
+
+/// Adds the presence column to the rows of a set. As in PostgreSQL, RETURN NEXT NULL gives a row of NULLs.
+pub(super) fn finished_set(callee: &Callee, mut rows: Rows) -> Rows {
+    if !callee.marks_null {
+        return rows;
+    }
+    let mut marked = Rows::default();
+    while let Some(mut row) = rows.pop() {
+        row.push(Datum::Bool(true));
+        marked.push(row);
+    }
+    marked
 }
 
 /// The row that a value, or else the output parameters, give; `None` for a NULL row.

@@ -6,7 +6,7 @@
 //! ```text
 //! resolve    overloads, named arguments and defaults    variables  the variables that a statement can read
 //! inline     bodies that become expressions             nested     the statements and expressions of a body
-//! once       the volatile subject of a CASE
+//! once       the volatile subject of a CASE             presence   NULL, as opposed to a row of NULLs
 //! load       programs, and the types of variables       rows       expressions whose value is a row
 //! triggers   the triggers that a write fires            staged     the plan of a statement with calls
 //! inputs     calls that precede their statement         pauses     calls inside the executor
@@ -23,6 +23,7 @@ mod load;
 pub(super) mod nested;
 mod once;
 mod pauses;
+mod presence;
 pub(super) mod pure;
 mod resolve;
 mod rows;
@@ -38,14 +39,12 @@ use pg_query::protobuf::node::Node;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Result, Set, sqlstate};
 use phantom_query::bound::{
-    Expr, ExprKind, Nested, Outer, Query, Rows, SetCall, Subquery, SubqueryKind, Target,
-    call_number, call_position,
+    Expr, ExprKind, Nested, Outer, Query, Rows, Subquery, SubqueryKind, Target, call_number,
+    call_position,
 };
-use phantom_query::catalog::{Declared, Language};
+use phantom_types::TypeId;
 
-use super::expr::composites::{named_row, row_is_null};
-use super::expr::not;
-use super::query::nested::Selected;
+use super::expr::composites::named_row;
 use super::scope::Visible;
 use super::{Binder, Bound, BoundStatement, inner};
 use crate::routine::staged::{Callable, Input, Staged, Verb};
@@ -156,9 +155,11 @@ impl Binder<'_> {
         resolved: Resolved,
         field: Option<&str>,
     ) -> Result<Expr> {
-        let (rows, columns, is_set, is_row) = match (resolved, field) {
-            (Resolved::Rows { call, columns, is_set, is_row }, _) if is_row || field.is_none() => {
-                (call, columns, is_set, is_row)
+        let (mut rows, columns, is_set, is_row, base) = match (resolved, field) {
+            (Resolved::Rows { call, columns, is_set, is_row, base }, _)
+                if is_row || field.is_none() =>
+            {
+                (call, columns, is_set, is_row, base)
             }
             (Resolved::Value(value, _), None) => return Ok(value),
             (resolved, field) => {
@@ -175,26 +176,33 @@ impl Binder<'_> {
         if let Some(table) = TableRows::of(self, &rows).filter(|_| field.is_some()) {
             table.record(self, names.iter().map(|(at, _)| *at));
         }
+
+        // The fields of a set share one call with its whole rows.
+        let is_whole = is_row && field.is_none();
+        if is_whole || is_row && is_set {
+            presence::mark_null(self, &mut rows, base)?;
+        }
         let combined = |mut fields: Vec<Visible>| {
-            if is_row && field.is_none() { named_row(fields) } else { fields.swap_remove(0).value }
+            if is_whole { named_row(fields) } else { fields.swap_remove(0).value }
         };
         if is_set {
             self.check_set_allowed(call)?;
             let listed =
                 |(at, name)| Ok(Visible { name, value: self.list_call(call, rows.clone(), at)? });
-            return names.into_iter().map(listed).collect::<Result<_>>().map(combined);
+            let value = combined(names.into_iter().map(listed).collect::<Result<_>>()?);
+            if !is_whole {
+                return Ok(value);
+            }
+            let presence = self.list_call(call, rows, columns.len())?;
+            return Ok(inline::either(presence, value, Expr::null(TypeId::RECORD)));
         }
-        let routine = self.routines.callee(rows.procedure).and_then(|it| it.routine());
-        let has_outputs =
-            routine.is_some_and(|it| it.result == Declared::Record && it.language != Language::Sql);
-        let mut query = self.inside(|binder| Ok(binder.select_from_call((rows, columns))))?.query;
+
+        // A single row is a scalar subquery.
+        let mut query =
+            self.inside(|binder| Ok(presence::select_fields(binder, rows, columns)))?.query;
         let selected =
             |(at, name): (usize, _)| Visible { name, value: query.targets[at].expr.clone() };
         let value = combined(names.into_iter().map(selected).collect());
-        if is_row && field.is_none() && !has_outputs {
-            // The interpreter returns NULL as a row of NULLs.
-            query.filter = Some(not(row_is_null(value.clone(), true)));
-        }
         query.targets =
             vec![Target { expr: value, name: String::new(), hidden: false, origin: (0, 0) }];
         let (ty, typmod) = (query.targets[0].expr.ty, query.targets[0].expr.typmod);
@@ -237,14 +245,6 @@ impl Binder<'_> {
             fields.extend(self.field_of_call(call, &name)?.map(|value| Visible { name, value }));
         }
         Ok(Some(fields))
-    }
-
-    /// A query of all columns that a call of a routine returns.
-    fn select_from_call(
-        &mut self,
-        (call, columns): (SetCall, Vec<super::scope::RangeColumn>),
-    ) -> Selected {
-        self.select_from(Rows::Calls { of: vec![call], counted: false }, columns)
     }
 
     /// Binds DO.

@@ -12,6 +12,7 @@ use phantom_types::{EvalContext, Meter, NO_TYPMOD, TypeId};
 
 use super::Resolved;
 use super::compact_parameters;
+use super::presence;
 use super::rows::RowValue;
 use super::variables::{VariableValue, Variables};
 use crate::bind::expr::coerce::{self, can_coerce};
@@ -217,8 +218,11 @@ impl Binder<'_> {
                 Resolved::Value(value, _) => {
                     (self.select_values(vec![(String::new(), value)], None)?, false)
                 }
-                Resolved::Rows { call, columns, is_row, .. } => {
-                    let selected = self.select_from_call((call, columns));
+                Resolved::Rows { mut call, columns, is_row, base, .. } => {
+                    if is_row && is_expression {
+                        presence::mark_null(self, &mut call, base)?;
+                    }
+                    let selected = presence::select_fields(self, call, columns);
                     (self.outermost(selected), is_row)
                 }
             });

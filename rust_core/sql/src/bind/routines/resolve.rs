@@ -29,7 +29,14 @@ pub(in crate::bind) enum Resolved {
     /// It yields one value, with the name of its OUT parameter or an empty one.
     Value(Expr, String),
     /// It yields rows, with these columns. A single value has a column without a name.
-    Rows { call: SetCall, columns: Vec<RangeColumn>, is_set: bool, is_row: bool },
+    Rows {
+        call: SetCall,
+        columns: Vec<RangeColumn>,
+        is_set: bool,
+        is_row: bool,
+        /// The row that `json_populate_record` or a related function starts from.
+        base: Option<RowValue>,
+    },
 }
 
 /// An argument as it was written.
@@ -247,7 +254,7 @@ impl Binder<'_> {
         let (is_set, is_row) = (chosen.routine.returns_set, callee.is_row);
         if is_set || is_row {
             let (call, columns) = self.rows_call(callee, arguments)?;
-            return Ok(Some(Resolved::Rows { call, columns, is_set, is_row }));
+            return Ok(Some(Resolved::Rows { call, columns, is_set, is_row, base: None }));
         }
         let inlined = self.executable_call(&strings_of(&call.funcname), &callee, &arguments);
         let inlined = self.at(call.location, inlined)?;

@@ -22,7 +22,7 @@ use crate::statement::ResultColumn;
 
 /// A row.
 #[derive(Clone, Debug)]
-pub(super) struct RowValue {
+pub(in crate::bind) struct RowValue {
     /// True, or NULL if the row is NULL as a whole.
     pub presence: Expr,
     /// Its fields, with their names.
@@ -122,10 +122,11 @@ impl Binder<'_> {
 
         // The base row determines the result's columns.
         let (mut columns, mut fields) = (Vec::new(), Vec::new());
-        for (name, value) in self.row(base)?.values {
-            let value = self.settle(value, call.location)?;
-            columns.push(column(&name, value.ty, value.typmod));
-            fields.push(Visible { name, value });
+        let mut base = self.row(base)?;
+        for (name, value) in &mut base.values {
+            *value = self.settle(value.clone(), call.location)?;
+            columns.push(column(name, value.ty, value.typmod));
+            fields.push(Visible { name: name.clone(), value: value.clone() });
         }
 
         // The arguments are the base row, the source, and each column's name and modifier.
@@ -141,7 +142,8 @@ impl Binder<'_> {
         self.assign_each(&mut arguments)?;
         let call =
             SetCall { procedure, arguments, types: columns.iter().map(|it| it.ty).collect() };
-        Ok(Some(Resolved::Rows { call, columns, is_set: procedure == POPULATE_ROWS, is_row: true }))
+        let is_set = procedure == POPULATE_ROWS;
+        Ok(Some(Resolved::Rows { call, columns, is_set, is_row: true, base: Some(base) }))
     }
 
     fn row(&mut self, node: &Node) -> Result<RowValue> {

@@ -74,7 +74,7 @@ pub enum Code {
 }
 
 /// A routine with the types that one call gives to its polymorphic parameters and its result.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Callee {
     /// The code to run.
     pub code: Code,
@@ -85,6 +85,9 @@ pub struct Callee {
     pub columns: Fields,
     /// Whether it returns rows rather than single values.
     pub is_row: bool,
+    /// Whether its result distinguishes NULL from a row of NULLs. A set then has an extra last column, which
+    /// is true, unlike the NULLs that pad it beside a longer set. Other routines return no row for NULL.
+    pub marks_null: bool,
     /// Identifies all of the above within one version of the catalog.
     pub key: u128,
 }
@@ -102,7 +105,14 @@ impl Callee {
         };
         let described = format!("{parameters:?} {columns:?} {identity}");
         let key = xxhash_rust::xxh3::xxh3_128(described.as_bytes());
-        Self { code, parameters, columns, is_row, key }
+        Self { code, parameters, columns, is_row, marks_null: false, key }
+    }
+
+    /// The same callee with `marks_null`.
+    #[must_use]
+    pub fn marking_null(&self) -> Self {
+        let key = xxhash_rust::xxh3::xxh3_128(&self.key.to_le_bytes());
+        Self { marks_null: true, key, ..self.clone() }
     }
 
     /// The stored routine, if the code is one.
