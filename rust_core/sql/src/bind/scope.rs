@@ -88,6 +88,17 @@ pub(super) struct Item {
     pub is_join: bool,
     /// Its columns.
     pub columns: Vec<Visible>,
+    /// The type of its whole row, if that is the row type of a table or a view.
+    pub row_type: Option<RowType>,
+}
+
+/// The source of an item's whole row. Inside a view, that row may have more columns than the item shows.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct RowType {
+    /// The OID of the table or view that defines the fields.
+    pub table: u32,
+    /// The relation with their values: that table, or derived rows with one column for each field.
+    pub relation: u16,
 }
 
 /// A column under its name in this scope.
@@ -135,8 +146,17 @@ impl Scope {
             is_scalar: false,
             is_join: false,
             columns: visible.clone(),
+            row_type: range.table.as_ref().map(|it| RowType { table: it.oid, relation }),
         };
         Self { items: vec![item], visible, relations: vec![relation] }
+    }
+
+    /// Gives the scope of one derived relation the row type of a table or view. Only the first `shown`
+    /// columns can be named.
+    pub fn set_row_type(&mut self, table: u32, shown: usize) {
+        self.visible.truncate(shown);
+        self.items[0].columns.truncate(shown);
+        self.items[0].row_type = Some(RowType { table, relation: self.relations[0] });
     }
 
     /// Both scopes side by side.

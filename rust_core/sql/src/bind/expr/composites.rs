@@ -14,8 +14,9 @@ use phantom_types::{Array, Datum, NO_TYPMOD, TypeId};
 
 use super::coerce::{Context, can_coerce};
 use super::location_of;
+use super::whole_rows::use_columns;
 use crate::bind::scope::{Scope, Visible};
-use crate::bind::{Binder, inner, string_of, strings_of};
+use crate::bind::{Binder, inner, string_of, strings_of, view};
 
 /// PostgreSQL's limit on the fields of `ROW(..)`.
 const FIELDS_MAX: usize = 1664;
@@ -153,7 +154,9 @@ impl Binder<'_> {
         };
 
         // Coerce a row constructor field by field.
-        let mut given = arguments.into_iter().skip(2);
+        let mut given = arguments.into_iter().skip(2).collect();
+        view::fit_row(self, &mut given, of.columns.iter().map(|it| it.ty));
+        let mut given = given.into_iter();
         let mut fields = Vec::with_capacity(of.columns.len());
         for (number, column) in (1..).zip(&of.columns) {
             let Some(field) = given.next() else {
@@ -237,7 +240,7 @@ impl Binder<'_> {
         // A FROM item or a function call may supply its columns directly.
         let row = with_parts(of, before);
         if let Some(item) = self.whole_row(inner(Some(&row))).cloned() {
-            return self.columns_of_row(&item, location_of(target)).map(Some);
+            return use_columns(self, &item.columns, location_of(target)).map(Some);
         }
         if let Some(Node::FuncCall(call)) = inner(Some(&row))
             && let Some(fields) = self.fields_of_call(call)?

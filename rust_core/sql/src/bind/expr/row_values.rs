@@ -6,6 +6,7 @@ use pg_query::protobuf::{self, AExpr};
 use phantom_base::{Result, sqlstate};
 use phantom_query::bound::{Expr, ExprKind};
 
+use super::whole_rows::use_columns;
 use super::{is_null_test, not};
 use crate::bind::{Binder, inner, words};
 
@@ -26,8 +27,11 @@ impl Binder<'_> {
             // `ROW(t.*)` has the columns of `t`.
             let star = inner(Some(field))
                 .filter(|it| matches!(it, Node::ColumnRef(it) if it.fields.len() > 1));
-            match self.values_of_row(star)? {
-                Some(all) => values.extend(all),
+            match self.whole_row(star).map(|item| item.columns.clone()) {
+                Some(columns) => {
+                    let columns = use_columns(self, &columns, star.map_or(-1, super::location_of))?;
+                    values.extend(columns.into_iter().map(|it| it.value));
+                }
                 None => values.push(self.child(Some(field))?),
             }
         }

@@ -11,8 +11,9 @@ use phantom_types::{Datum, TypeId};
 use super::fields::row_of;
 use super::{location_of, not};
 use crate::bind::routines::bound_names;
-use crate::bind::scope::{Item, Visible};
+use crate::bind::scope::{Item, RowType, Visible};
 use crate::bind::{Binder, inner, strings_of};
+use crate::routine::fields_of;
 
 /// The name prefix of dropped columns. `excluded` still lists such columns.
 const DROPPED: &str = "........pg.dropped.";
@@ -26,6 +27,47 @@ struct Row {
 
 fn truth() -> Expr {
     Expr::constant(Datum::Bool(true), TypeId::BOOL)
+}
+
+/// The fields of an item's row type, if it has one. Column aliases do not rename them, and inside a view
+/// they are the present ones.
+fn typed_fields(binder: &Binder<'_>, item: &Item) -> Option<Vec<Visible>> {
+    let RowType { table, relation } = item.row_type?;
+    let fields = fields_of(binder.context.catalog.table_by_oid(table)?);
+    let mut visible = Vec::with_capacity(fields.len());
+    for (position, field) in (1..).zip(fields.iter()) {
+        // The item shows the leading fields, since a column is always added last.
+        let value = item.columns.get(visible.len()).map_or_else(
+            || {
+                let attnum = if item.table.is_some() { field.attnum } else { position };
+                Expr {
+                    kind: ExprKind::Column { relation, attnum },
+                    ty: field.ty,
+                    typmod: field.typmod,
+                }
+            },
+            |it| it.value.clone(),
+        );
+        visible.push(Visible { name: field.name.clone(), value });
+    }
+    Some(visible)
+}
+
+/// Copies the columns of a row, and records their use.
+pub(super) fn use_columns(
+    binder: &mut Binder<'_>,
+    columns: &[Visible],
+    location: i32,
+) -> Result<Vec<Visible>> {
+    let mut copies = Vec::with_capacity(columns.len());
+    for column in columns.iter().filter(|column| !column.name.starts_with(DROPPED)) {
+        if row_of(&column.name).is_some() {
+            return Err(binder.unsupported(location, "a row value"));
+        }
+        binder.note_use(&column.value, location);
+        copies.push(Visible { name: column.name.clone(), value: binder.copy(&column.value)? });
+    }
+    Ok(copies)
 }
 
 impl Binder<'_> {
@@ -60,15 +102,8 @@ impl Binder<'_> {
         item: &Item,
         location: i32,
     ) -> Result<Vec<Visible>> {
-        let mut columns = Vec::with_capacity(item.columns.len());
-        for column in item.columns.iter().filter(|column| !column.name.starts_with(DROPPED)) {
-            if row_of(&column.name).is_some() {
-                return Err(self.unsupported(location, "a row value"));
-            }
-            self.note_use(&column.value, location);
-            columns.push(Visible { name: column.name.clone(), value: self.copy(&column.value)? });
-        }
-        Ok(columns)
+        let typed = typed_fields(self, item);
+        use_columns(self, typed.as_ref().unwrap_or(&item.columns), location)
     }
 
     /// The column values of a whole-row reference; `None` for other expressions.

@@ -290,6 +290,7 @@ impl Binder<'_> {
             is_scalar: false,
             is_join: true,
             columns: columns.to_vec(),
+            row_type: None,
         };
 
         if let Some(alias) = &join.join_using_alias {

@@ -161,11 +161,18 @@ impl Binder<'_> {
         }
         let around = self.level.no_aggregates_in.replace("functions in FROM");
         let functions: Vec<&Node> = functions.iter().map(|node| &**node).collect();
-        let bound =
-            self.looking_back(|binder| match (functions.first(), range.coldeflist.as_slice()) {
-                (Some(function), defined @ [_, ..]) => binder.defined_rows(function, defined),
-                _ => binder.rows_of(&functions, range.ordinality),
-            });
+        let mut table = None;
+        let bound = self.looking_back(|binder| {
+            let resolved = match (functions.as_slice(), range.coldeflist.as_slice()) {
+                ([function, ..], defined @ [_, ..]) => {
+                    return binder.defined_rows(function, defined);
+                }
+                ([Node::FuncCall(call)], _) => binder.routine_call(call, None)?,
+                _ => None,
+            };
+            table = resolved.as_ref().and_then(|it| TableRows::of(binder, it));
+            binder.rows_of(&functions, resolved, range.ordinality)
+        });
         self.level.no_aggregates_in = around;
         let (rows, mut columns) = bound?;
         let first = functions.first().map_or_else(String::new, |node| column_name(node));
@@ -174,7 +181,7 @@ impl Binder<'_> {
             .clone()
             .unwrap_or_else(|| protobuf::Alias { aliasname: first.clone(), colnames: Vec::new() });
         let call = if let Rows::Calls { of, .. } = &rows { of.first() } else { None };
-        if let Some(table) = call.and_then(|call| TableRows::of(self, call)) {
+        if let Some(table) = table {
             return table.range(self, rows, columns, alias);
         }
         let callee = call.and_then(|call| self.routines.callee(call.procedure));
@@ -205,13 +212,14 @@ impl Binder<'_> {
     }
 
     /// The rows and columns of functions in FROM. A column that is named after its function has an
-    /// empty name here.
-    fn rows_of(&mut self, functions: &[&Node], counted: bool) -> Result<(Rows, Vec<RangeColumn>)> {
+    /// empty name here. `resolved` is the call, if a single routine is called.
+    fn rows_of(
+        &mut self,
+        functions: &[&Node],
+        resolved: Option<Resolved>,
+        counted: bool,
+    ) -> Result<(Rows, Vec<RangeColumn>)> {
         // A single user-defined routine that returns rows.
-        let resolved = match functions {
-            [Node::FuncCall(call)] => self.routine_call(call, None)?,
-            _ => None,
-        };
         if let Some(Resolved::Rows { call, mut columns, .. }) = resolved {
             columns.extend(counted.then(|| column("ordinality", TypeId::INT8, NO_TYPMOD)));
             return Ok((Rows::Calls { of: vec![call], counted }, columns));

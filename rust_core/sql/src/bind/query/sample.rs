@@ -38,9 +38,11 @@ impl Binder<'_> {
         // The primary key identifies a row, or else all of its values do.
         let is_key =
             |attnum: &u16| table.primary_key.is_empty() || table.primary_key.contains(attnum);
+        // Inside a view, the whole row also has the columns that were added later.
+        let current = self.table_of(relation);
         let (mut targets, mut columns) = (Vec::new(), Vec::<RangeColumn>::new());
         for ((attnum, column), _) in
-            (1..).zip(&range.columns).zip(&table.columns).filter(|(_, it)| !it.is_dropped)
+            (1..).zip(&range.columns).zip(&current.columns).filter(|(_, it)| !it.is_dropped)
         {
             let expr = range.column(relation, attnum);
             if sample.repeatable.is_some() && is_key(&attnum) {
@@ -55,12 +57,13 @@ impl Binder<'_> {
             columns.push(column.clone());
         }
         arguments.push(Expr::null(TypeId::INT4));
-        self.note(|notes| notes.fixed_names.extend(columns.iter().map(|it| it.name.clone())));
+        self.note(|notes| notes.fixed_names.extend(item.columns.iter().map(|it| it.name.clone())));
         let filter = Some(Expr::condition(ExprKind::Call(catalog::IS_SAMPLED, arguments)));
         let query = Query { filter, ..Query::select(vec![tree], targets) };
         let derived = self.derived(&item.name, Rows::Query(Box::new(Nested::of(query))), columns);
         let range = self.ranges.get(&derived.relation).expect("the relation is in scope");
         let mut sampled = Scope::of(derived.relation, range, item.aliased);
+        sampled.set_row_type(table.oid, item.columns.len());
         sampled.items.iter_mut().for_each(|it| it.schema.clone_from(&item.schema));
         Ok((JoinTree::Derived(Box::new(derived)), sampled))
     }

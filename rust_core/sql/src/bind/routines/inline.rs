@@ -289,6 +289,7 @@ impl<'l> Symbolic<'l> {
         let held = |held: &VariableValue| match held {
             VariableValue::Scalar(value) => VariableValue::Scalar(readable(value)),
             VariableValue::Row(row) => VariableValue::Row(RowValue {
+                table: row.table,
                 presence: row.presence.clone(),
                 values: row
                     .values

@@ -155,7 +155,8 @@ impl Binder<'_> {
         resolved: Resolved,
         field: Option<&str>,
     ) -> Result<Expr> {
-        let (mut rows, columns, is_set, is_row, base) = match (resolved, field) {
+        let table = field.and_then(|_| TableRows::of(self, &resolved));
+        let (mut rows, mut columns, is_set, is_row, base) = match (resolved, field) {
             (Resolved::Rows { call, columns, is_set, is_row, base }, _)
                 if is_row || field.is_none() =>
             {
@@ -167,13 +168,16 @@ impl Binder<'_> {
                 return self.field_named(value, field.unwrap_or_default(), call.location);
             }
         };
+        if let Some(table) = &table {
+            table.restore_names(self, &mut columns);
+        }
         let mut names: Vec<_> = columns.iter().map(|it| it.name.clone()).enumerate().collect();
         names.retain(|(_, name)| field.is_none_or(|it| it == name));
         if let Some(field) = field.filter(|_| names.is_empty()) {
             let message = format!("could not identify column \"{field}\" in record data type");
             return Err(self.error(sqlstate::UNDEFINED_COLUMN, call.location, message));
         }
-        if let Some(table) = TableRows::of(self, &rows).filter(|_| field.is_some()) {
+        if let Some(table) = table {
             table.record(self, names.iter().map(|(at, _)| *at));
         }
 
@@ -232,12 +236,11 @@ impl Binder<'_> {
         &mut self,
         call: &protobuf::FuncCall,
     ) -> Result<Option<Vec<Visible>>> {
-        let Some(Resolved::Rows { call: rows, mut columns, is_row: true, .. }) =
-            self.routine_call(call, None)?
-        else {
-            return Ok(None);
-        };
-        if let Some(table) = TableRows::of(self, &rows) {
+        let Some(resolved) = self.routine_call(call, None)? else { return Ok(None) };
+        let table = TableRows::of(self, &resolved);
+        let Resolved::Rows { mut columns, is_row: true, .. } = resolved else { return Ok(None) };
+        if let Some(table) = table {
+            table.restore_names(self, &mut columns);
             columns.truncate(table.added(self).start);
         }
         let mut fields = Vec::with_capacity(columns.len());

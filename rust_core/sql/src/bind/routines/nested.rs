@@ -163,7 +163,7 @@ impl Binder<'_> {
                 let values = values.map(|(at, it)| {
                     (it.name.clone(), parameter(Source::Field(slot, at), it.ty, it.typmod))
                 });
-                VariableValue::Row(RowValue { presence, values: values.collect() })
+                VariableValue::Row(RowValue { presence, values: values.collect(), table: None })
             }
         };
         let values = environment.shapes.iter().enumerate().map(&mut held).collect();

@@ -9,14 +9,14 @@ use phantom_types::{Datum, NO_TYPMOD, TypeId};
 
 use super::Resolved;
 use super::inline::either;
-use super::table_rows::row_type;
+use super::table_rows::{TableRows, row_type};
 use super::variables::is_true;
 use crate::bind::expr::coerce::Context;
 use crate::bind::expr::composites::named_row;
 use crate::bind::expr::{is_null_test, location_of, not};
 use crate::bind::query::rows::column;
 use crate::bind::scope::Visible;
-use crate::bind::{Binder, inner, strings_of};
+use crate::bind::{Binder, inner, strings_of, view};
 use crate::routine::{Fields, field};
 use crate::statement::ResultColumn;
 
@@ -27,18 +27,20 @@ pub(in crate::bind) struct RowValue {
     pub presence: Expr,
     /// Its fields, with their names.
     pub values: Vec<(String, Expr)>,
+    /// The OID of the table or view whose row type it is known to have.
+    pub table: Option<u32>,
 }
 
 impl RowValue {
     /// A row that is not NULL.
     pub fn of(values: Vec<(String, Expr)>) -> Self {
-        Self { presence: Expr::constant(Datum::Bool(true), TypeId::BOOL), values }
+        Self { presence: Expr::constant(Datum::Bool(true), TypeId::BOOL), values, table: None }
     }
 
     /// NULL, as a row of these fields.
     pub fn null(fields: &[ResultColumn]) -> Self {
         let values = fields.iter().map(|it| (it.name.clone(), Expr::null(it.ty))).collect();
-        Self { presence: Expr::null(TypeId::BOOL), values }
+        Self { presence: Expr::null(TypeId::BOOL), values, table: None }
     }
 
     /// Whether it is known not to be NULL.
@@ -157,7 +159,7 @@ impl Binder<'_> {
             }
             Node::CaseExpr(case) => self.row_case(case),
             Node::TypeCast(cast) if self.yields_row(node) => {
-                let fields = row_type(self, cast)?;
+                let TableRows { table, fields } = row_type(self, cast);
                 let operand = inner(cast.arg.as_deref()).filter(|it| !is_null(it));
                 let row = operand.map(|it| self.row(it)).transpose()?;
                 let mut values = self.row_arguments(row, &fields)?.into_iter();
@@ -165,6 +167,7 @@ impl Binder<'_> {
                 Ok(RowValue {
                     presence,
                     values: fields.iter().map(|it| it.name.clone()).zip(values).collect(),
+                    table: Some(table),
                 })
             }
             node if is_null(node) => Ok(RowValue::null(&[])),
@@ -183,7 +186,11 @@ impl Binder<'_> {
                     self.columns_of_row(&item, location)?.into_iter().map(|it| (it.name, it.value));
                 let presence =
                     self.presence_of_row(Some(node))?.expect("the node is a whole-row reference");
-                Ok(RowValue { presence, values: values.collect() })
+                Ok(RowValue {
+                    presence,
+                    values: values.collect(),
+                    table: item.row_type.map(|it| it.table),
+                })
             }
         }
     }
@@ -242,6 +249,7 @@ impl Binder<'_> {
         Ok(RowValue {
             presence,
             values: fields.iter().map(|it| it.name.clone()).zip(cases).collect(),
+            table: first.and_then(|it| it.table),
         })
     }
 
@@ -251,7 +259,9 @@ impl Binder<'_> {
         row: Option<RowValue>,
         fields: &[ResultColumn],
     ) -> Result<Vec<Expr>> {
-        let RowValue { presence, values } = row.unwrap_or_else(|| RowValue::null(fields));
+        let RowValue { presence, values, .. } = row.unwrap_or_else(|| RowValue::null(fields));
+        let mut values: Vec<Expr> = values.into_iter().map(|(_, value)| value).collect();
+        view::fit_row(self, &mut values, fields.iter().map(|it| it.ty));
         if values.len() != fields.len() {
             let how = if values.len() < fields.len() { "few" } else { "many" };
             return Err(Error::new(
@@ -261,7 +271,7 @@ impl Binder<'_> {
             .with_detail(format!("Input has too {how} columns.")));
         }
         let mut arguments = vec![presence];
-        for ((_, value), field) in values.into_iter().zip(fields) {
+        for (value, field) in values.into_iter().zip(fields) {
             arguments.push(self.coerce(value, field.ty, field.typmod, Context::Assignment, -1)?);
         }
         Ok(arguments)

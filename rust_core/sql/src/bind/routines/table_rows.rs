@@ -1,7 +1,7 @@
 //! A view that calls a function which returns a table's rows depends on that table's columns.
 //!
 //! The view records them as it does for a table that it names. The columns that it reads then cannot be
-//! dropped or changed, and those that are added later stay out of it.
+//! dropped or changed, and those that are added later appear only in its whole rows.
 
 use std::ops::Range;
 
@@ -9,15 +9,13 @@ use pg_query::protobuf;
 use pg_query::protobuf::node::Node;
 use phantom_base::Result;
 use phantom_base::sync::Arc;
-use phantom_query::bound::{JoinTree, Rows, SetCall};
+use phantom_query::bound::{JoinTree, Rows};
 use phantom_query::catalog::{Declared, FIRST_USER_OID, ViewTable};
 
-use super::bound_names;
-use super::stars::has_unnamed_columns;
+use super::{Resolved, bound_names};
 use crate::bind::scope::{RangeColumn, Scope};
 use crate::bind::stored::constants::Origin;
 use crate::bind::view::record_read;
-use crate::bind::view::tokens::Editor;
 use crate::bind::{Binder, inner};
 use crate::routine::{Fields, fields_of};
 
@@ -26,16 +24,21 @@ const RETURNED: &str = "()";
 
 /// The result of a call that returns a table's rows.
 pub(in crate::bind) struct TableRows {
-    table: u32,
-    fields: Fields,
+    pub(super) table: u32,
+    pub(super) fields: Fields,
 }
 
 impl TableRows {
     /// `None` if the call returns anything else.
-    pub fn of(binder: &Binder<'_>, call: &SetCall) -> Option<Self> {
-        let callee = binder.routines.callee(call.procedure)?;
-        let Declared::Row(table) = callee.routine()?.result else { return None };
-        (table >= FIRST_USER_OID).then(|| Self { table, fields: Arc::clone(&callee.columns) })
+    pub fn of(binder: &Binder<'_>, resolved: &Resolved) -> Option<Self> {
+        let Resolved::Rows { call, base, .. } = resolved else { return None };
+        let routine = binder.routines.callee(call.procedure).and_then(|it| it.routine());
+        let table = match routine.map(|it| it.result) {
+            Some(Declared::Row(table)) => table,
+            _ => base.as_ref()?.table?,
+        };
+        let fields = fields_of(binder.context.catalog.table_by_oid(table)?);
+        (table >= FIRST_USER_OID).then_some(Self { table, fields })
     }
 
     fn is_recorded_by(&self, record: &ViewTable) -> bool {
@@ -70,10 +73,23 @@ impl TableRows {
         self.record(binder, 0..used);
     }
 
+    /// The table as of the creation of the view being expanded.
+    fn at_creation<'b>(&self, binder: &'b Binder<'_>) -> Option<&'b ViewTable> {
+        binder.views.last()?.view.as_ref()?.tables.iter().find(|it| it.oid == self.table)
+    }
+
+    /// Gives the call's columns the names that the view being expanded uses. Newer ones get no name.
+    pub fn restore_names(&self, binder: &Binder<'_>, columns: &mut [RangeColumn]) {
+        let Some(record) = self.at_creation(binder) else { return };
+        for (column, field) in columns.iter_mut().zip(self.fields.iter()) {
+            let known = record.columns.iter().find(|(attnum, _)| *attnum == field.attnum);
+            column.name = known.map(|(_, name)| name.clone()).unwrap_or_default();
+        }
+    }
+
     /// The positions of the fields that are newer than the view being expanded.
     pub fn added(&self, binder: &Binder<'_>) -> Range<usize> {
-        let view = binder.views.last().and_then(|it| it.view.as_ref());
-        let record = view.and_then(|view| view.tables.iter().find(|it| self.is_recorded_by(it)));
+        let record = self.at_creation(binder);
         let last = record.map_or(u16::MAX, |it| it.columns.last().map_or(0, |(attnum, _)| *attnum));
         self.fields.partition_point(|it| it.attnum <= last)..self.fields.len()
     }
@@ -83,7 +99,7 @@ impl TableRows {
         &self,
         binder: &mut Binder<'_>,
         rows: Rows,
-        columns: Vec<RangeColumn>,
+        mut columns: Vec<RangeColumn>,
         mut alias: protobuf::Alias,
     ) -> Result<(JoinTree, Scope)> {
         // Column aliases go by position, so each of them uses its column.
@@ -94,10 +110,15 @@ impl TableRows {
             alias.colnames.splice(added.start..added.start, vec![unnamed; added.len()]);
         }
 
+        self.restore_names(binder, &mut columns);
+        let has_ordinality = columns.len() > self.fields.len();
         let (tree, mut scope) = binder.range_of(rows, columns, Some(&alias))?;
         scope.visible.drain(added.clone());
         for item in &mut scope.items {
             item.columns.drain(added.clone());
+        }
+        if !has_ordinality {
+            scope.set_row_type(self.table, added.start);
         }
         for relation in &scope.relations {
             for (at, field) in (1..).zip(self.fields.iter()) {
@@ -108,22 +129,18 @@ impl TableRows {
     }
 }
 
-/// The fields of the table whose row type a cast names. A new definition keeps that table.
-pub(super) fn row_type(binder: &mut Binder<'_>, cast: &protobuf::TypeCast) -> Result<Fields> {
+/// The table whose row type a cast names. A new definition keeps that table.
+pub(super) fn row_type(binder: &mut Binder<'_>, cast: &protobuf::TypeCast) -> TableRows {
     let name = cast.type_name.as_ref().expect("a cast has a type");
     let named = binder.table_named(name).expect("the row type's table exists");
     let current = binder.context.catalog.table_by_oid(named.oid).unwrap_or(&named);
     binder.dependencies.relations.push(Arc::clone(current));
     binder.note(|notes| notes.row_types.extend([(name.location, (name.names.len(), named.oid))]));
 
-    // A view's row gains the table's later columns, unless a star would take them in.
-    if let Some(view) = binder.views.last().and_then(|it| it.view.as_ref()) {
-        let has_star = has_unnamed_columns(&Editor::new(&view.text)?);
-        return Ok(fields_of(if has_star { &named } else { current }));
-    }
-    let rows = TableRows { table: named.oid, fields: fields_of(&named) };
-    if !matches!(binder.origin, Origin::Definition(_)) || named.oid < FIRST_USER_OID {
-        return Ok(rows.fields);
+    let rows = TableRows { table: named.oid, fields: fields_of(current) };
+    let is_new = binder.views.is_empty() && matches!(binder.origin, Origin::Definition(_));
+    if !is_new || named.oid < FIRST_USER_OID {
+        return rows;
     }
 
     // A view may use the fields by position. A standard body does so if it casts a row.
@@ -134,5 +151,5 @@ pub(super) fn row_type(binder: &mut Binder<'_>, cast: &protobuf::TypeCast) -> Re
     if !matches!(inner(cast.arg.as_deref()), Some(Node::AConst(_))) {
         bound_names::note_leading(binder, &named, usize::MAX);
     }
-    Ok(rows.fields)
+    rows
 }

@@ -88,6 +88,7 @@ impl Variables {
             witness: Some(row.presence),
             is_scalar: false,
             is_join: false,
+            row_type: None,
             columns: row.values.into_iter().map(|(name, value)| Visible { name, value }).collect(),
         });
     }

@@ -125,6 +125,19 @@ pub(super) fn table_at_creation(
     Some(Arc::new(table))
 }
 
+/// Fits the values of a row to the fields of a type, inside a view. They matched at its creation, but either
+/// side may have gained columns since.
+pub(super) fn fit_row(
+    binder: &Binder<'_>,
+    values: &mut Vec<Expr>,
+    types: impl ExactSizeIterator<Item = TypeId>,
+) {
+    if !binder.views.is_empty() {
+        values.truncate(types.len());
+        values.extend(types.skip(values.len()).map(Expr::null));
+    }
+}
+
 /// The role as which the view being expanded reads its relations; `None` for the current role.
 pub(super) fn reader(binder: &Binder<'_>) -> Option<u32> {
     binder.views.last().filter(|it| !is_on(it, Hint::INVOKER)).map(|it| it.access.owner)
@@ -200,8 +213,7 @@ pub(super) fn expand(
     }
     let (tree, mut scope) = binder.range_of(rows, columns, Some(&alias))?;
     // Inside another view, it shows only the columns that it had when that view was created.
-    scope.visible.truncate(seen);
-    scope.items[0].columns.truncate(seen);
+    scope.set_row_type(table.oid, seen);
     binder.seen.view_places.extend(scope.relations.iter().map(|relation| (*relation, place)));
     Ok(Some((tree, scope)))
 }
