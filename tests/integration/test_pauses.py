@@ -4,7 +4,7 @@ from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
-from kit.cluster import wait_until
+from kit.cluster import running_cluster, wait_until
 from kit.databases import fresh_database
 from kit.frontend import Frontend, query
 from kit.layouts import LAYOUTS, layout_of
@@ -20,6 +20,8 @@ CREATE FUNCTION paused(n int) RETURNS int LANGUAGE plpgsql AS $$
     BEGIN PERFORM pg_advisory_xact_lock(7701); RETURN n; END $$;
 CREATE FUNCTION logged(n int) RETURNS int LANGUAGE plpgsql AS $$
     BEGIN INSERT INTO log VALUES (n); RAISE NOTICE '%', n; RETURN n; END $$;
+CREATE FUNCTION dynamic(n int) RETURNS int LANGUAGE plpgsql AS $$
+    BEGIN EXECUTE 'SELECT 1'; RETURN n; END $$;
 CREATE FUNCTION read_item() RETURNS trigger LANGUAGE plpgsql AS $$
     BEGIN PERFORM FROM item WHERE id = 1 FOR SHARE; RETURN coalesce(NEW, OLD); END $$;
 """
@@ -80,6 +82,19 @@ def test_a_key_that_is_freed_during_a_pause_can_be_taken(pair):
     assert around(pair, f"{insert} ON CONFLICT DO NOTHING", delete) == "INSERT 0 1"
     assert around(pair, insert, delete) == "INSERT 0 1"
     assert around(pair, "UPDATE item SET id = paused(3) WHERE id = 1", delete) == "UPDATE 1"
+
+
+@pytest.mark.parametrize("level", ["REPEATABLE READ", "SERIALIZABLE"])
+def test_a_first_statement_that_pauses_takes_the_snapshot(tmp_path, level):
+    # Only a cluster without shards leaves the snapshot to a leader.
+    with running_cluster(tmp_path, nodes=1) as cluster:
+        port = cluster.nodes[0].pg.port
+        with Frontend.connect(port) as a, Frontend.connect(port) as b:
+            a.query(SCHEMA)
+            a.query(f"BEGIN ISOLATION LEVEL {level}")
+            assert len(a.query("SELECT dynamic(n) FROM item").rows) == 3
+            b.query("DELETE FROM item")
+            assert len(a.query(ITEMS).rows) == 3
 
 
 def test_foreign_keys_see_the_commits_during_a_pause(pair):

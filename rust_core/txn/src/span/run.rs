@@ -5,6 +5,7 @@ use phantom_base::{Error, GroupId, Map, Result, Set, Timestamp, sqlstate};
 use phantom_exec::{CallRequest, FragmentInput, LockedRow, RowWrite, Seen, concurrent_update};
 use phantom_mvcc::key::group_of_set;
 use phantom_query::bound::Command;
+use phantom_query::catalog::Index;
 use phantom_types::{EvalContext, Meter, SequenceValues, Share, VolatileState};
 
 use super::fragments::Gather;
@@ -180,4 +181,19 @@ pub(super) fn delivery_of(rows: Rows, flows: &Flows<'_, '_>) -> Result<Delivery>
     let mut memory = flows.context.node.memory.share();
     memory.resize(credit)?;
     Ok(Delivery { batch, credit, memory })
+}
+
+/// Whether a statement may give a row a primary or unique key that another row has.
+pub(super) fn takes_keys(query: &Query) -> bool {
+    query.planned.query.writes().zip(query.planned.written_tables()).any(|(write, table)| {
+        let unique = table.indexes.iter().filter(|it| it.is_unique).flat_map(Index::reads);
+        let mut columns = table.primary_key.iter().copied().chain(unique);
+        match &write.command {
+            Command::Insert(_) => columns.next().is_some(),
+            Command::Update { assignments } => {
+                columns.any(|it| assignments.iter().any(|(assigned, _)| *assigned == it))
+            }
+            _ => false,
+        }
+    })
 }

@@ -27,7 +27,9 @@ use phantom_replication::features::TABLE_QUEUES;
 use phantom_types::{SequenceValues, has_used_up_values};
 
 use super::fragments::{Gather, TaskEvent};
-use super::run::{Run, applies_of, delivery_of, input_of, is_plain_insert, schema_locks};
+use super::run::{
+    Run, applies_of, delivery_of, input_of, is_plain_insert, schema_locks, takes_keys,
+};
 use super::snapshot::{Fences, check_schemas, groups_of};
 use super::writes::{Applying, empty};
 use super::{Flows, Query, Resumption, TableLocking, Wait};
@@ -309,10 +311,9 @@ impl Statement {
         self.query.caller = caller;
         self.query.view = Some(view);
 
-        // The replicas may not have applied the new intents yet.
-        if let Some(fences) =
-            self.run.fences.take().filter(|_| self.query.intent_count() == intents)
-        {
+        // The replicas may not have applied the new intents yet, or a commit that has freed a key during the calls.
+        let is_current = self.query.intent_count() == intents && !takes_keys(&self.query);
+        if let Some(fences) = self.run.fences.take().filter(|_| is_current) {
             self.run.reopen(&self.query, fences, flows)?;
             return self.send_rows(Vec::new(), flows);
         }
