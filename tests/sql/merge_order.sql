@@ -83,3 +83,36 @@ SELECT tableoid::regclass::text, * FROM halls
 DROP TABLE halls
 
 DROP FUNCTION halls_note
+
+# The privilege and the policies of SELECT apply once the target is read.
+INSERT INTO seats VALUES (1, 'seen'), (2, 'hidden')
+
+CREATE ROLE usher
+
+GRANT UPDATE ON seats TO usher
+
+ALTER TABLE seats ENABLE ROW LEVEL SECURITY
+
+CREATE POLICY sees ON seats FOR SELECT USING (id = 1)
+
+CREATE POLICY changes ON seats FOR UPDATE USING (true)
+
+SET ROLE usher
+
+MERGE INTO seats USING (SELECT 1) s ON true WHEN MATCHED THEN DO NOTHING
+
+MERGE INTO seats USING (SELECT 1) s ON true WHEN MATCHED THEN UPDATE SET turn = 1
+
+RESET ROLE
+
+GRANT SELECT ON seats TO usher
+
+SET ROLE usher
+
+MERGE INTO seats USING (SELECT 1) s ON true WHEN MATCHED THEN UPDATE SET turn = turn + 1
+
+RESET ROLE
+
+DROP TABLE seats
+
+DROP ROLE usher

@@ -376,10 +376,11 @@ impl Builder<'_> {
         below.extend(needed);
         let feeds: Map<_, _> =
             join.feeds.iter().filter_map(|it| Some((it.partition?, Arc::clone(it)))).collect();
-        let fed =
+        let with_feeds =
             (!feeds.is_empty()).then(|| Inputs { partition_feeds: feeds, ..self.inputs.clone() });
         let (left, left_shape) =
-            Builder { inputs: fed.as_ref().unwrap_or(self.inputs), ..*self }.rows(left, &below)?;
+            Builder { inputs: with_feeds.as_ref().unwrap_or(self.inputs), ..*self }
+                .rows(left, &below)?;
         let (right, right_shape) = self.rows(right, &below)?;
         let sides = Sides { left: &left_shape, right: &right_shape };
         let (residual_shape, residual_columns) = sides.of(&of_pairs);

@@ -20,6 +20,7 @@ use crate::bind::query::rows::column;
 use crate::bind::scope::Scope;
 use crate::bind::view::columns_of;
 use crate::bind::{Binder, BoundStatement, inner};
+use crate::needs::reads_target;
 use crate::simplify::{Values, replace_in};
 
 /// Binds MERGE.
@@ -246,11 +247,14 @@ impl<'m> Sides<'m> {
         targets
     }
 
-    /// Only if the conditions read the target do its rows need SELECT, before and after an action.
+    /// The target's rows need SELECT, before and after an action, if the statement reads them or has a DO NOTHING.
     fn note_reads(&self, binder: &mut Binder<'_>, conditions: &Query, actions: &[Common]) {
         let mut read = Set::new();
         columns_of(conditions, &mut read);
-        if read.range((self.target, 0)..(self.target, ROW_KEY)).next().is_none() {
+        let has_do_nothing = actions.len() < self.merge.merge_when_clauses.len();
+        let is_read = read.range((self.target, 0)..(self.target, ROW_KEY)).next().is_some()
+            || actions.iter().any(|it| reads_target(&it.query));
+        if !is_read && !has_do_nothing {
             binder.seen.unread.insert(self.target);
             return;
         }

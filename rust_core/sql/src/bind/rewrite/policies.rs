@@ -197,7 +197,9 @@ impl Applier<'_, '_> {
             vec![Expr::truth(false)]
         } else if self.binder.is_maintained(relation) && self.has_alias(relation, MISPLACED) {
             self.binder.partition_bound(&table)?.map(|it| it.is(Test::False)).into_iter().collect()
-        } else if let Some(of) = self.restricted(relation)? {
+        } else if let Some(of) =
+            self.restricted(relation)?.filter(|_| !self.unread.contains(&relation))
+        {
             let commands =
                 if is_locked { &[Policy::UPDATE, Policy::SELECT][..] } else { &[Policy::SELECT] };
             of.filter(self.visible(&of, commands)?)
