@@ -44,7 +44,8 @@ pub(crate) struct SubqueryColumn {
     /// The account of the inner operators, which are rebuilt for each run.
     memory: Memory,
     known: KeyTable,
-    answers: Vec<Answer>,
+    /// Each with its outer values, because those with equal keys may still differ, as 1.0 and 1.00 do.
+    answers: Vec<(Vec<Datum>, Answer)>,
     answer_bytes: usize,
     /// The size of its errors, which are kept until the statement ends.
     failure_bytes: usize,
@@ -116,11 +117,13 @@ impl SubqueryColumn {
             }
             row_key(asking.outer.iter(), row, &mut key);
             let known = if self.run.is_some() { None } else { self.known.find(&key) };
-            let answer = match known.and_then(|at| self.answers.get(at as usize)) {
-                Some(answer) => answer.clone(),
+            let outer: Vec<Datum> = asking.outer.iter().map(|it| it.datum(row)).collect();
+            let known = known.and_then(|at| self.answers.get(at as usize));
+            let answer = match known.filter(|(of, _)| *of == outer) {
+                Some((_, answer)) => answer.clone(),
                 None => match self.answer(row, cx)? {
                     Some(answer) => {
-                        self.remember(&key, &answer, cx)?;
+                        self.remember(&key, outer, &answer, cx)?;
                         answer
                     }
                     None => return Ok(false),
@@ -133,7 +136,13 @@ impl SubqueryColumn {
         Ok(false)
     }
 
-    fn remember(&mut self, key: &[u8], answer: &Answer, cx: &mut StepContext<'_>) -> Result<()> {
+    fn remember(
+        &mut self,
+        key: &[u8],
+        outer: Vec<Datum>,
+        answer: &Answer,
+        cx: &mut StepContext<'_>,
+    ) -> Result<()> {
         if self.draws {
             return Ok(());
         }
@@ -142,9 +151,12 @@ impl SubqueryColumn {
             self.answers.clear();
             self.answer_bytes = 0;
         }
-        self.known.insert(key);
-        self.answer_bytes += answer.as_ref().map_or(0, Datum::heap_bytes);
-        self.answers.push(answer.clone());
+        if self.known.insert(key).1 {
+            let values = outer.iter().chain(answer);
+            self.answer_bytes +=
+                values.map(|it| size_of::<Datum>() + it.heap_bytes()).sum::<usize>();
+            self.answers.push((outer, answer.clone()));
+        }
         self.reserve(cx)
     }
 
