@@ -8,6 +8,8 @@ INSERT INTO blank_inputs VALUES (1, '{}'), (2, NULL), (3, '{"k": 3}'), (4, '{"k"
 
 SELECT to_json(json_populate_record(NULL::blank, '{}')), to_json(jsonb_populate_record(NULL::blank, '{}'))
 
+SELECT to_json(json_populate_record(NULL::blank, json_object_agg('other', 1)))
+
 SELECT to_json(json_populate_record(NULL::blank, NULL)), to_json(jsonb_populate_record(ROW(NULL, NULL)::blank, NULL))
 
 SELECT n, json_populate_record(NULL::blank, j)::text, json_populate_record(NULL::blank, j) IS NULL FROM blank_inputs ORDER BY n

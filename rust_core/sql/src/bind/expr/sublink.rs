@@ -190,7 +190,7 @@ impl Binder<'_> {
 
     /// Passes a value into a subquery. Returns the expression to use inside and, if that is a
     /// placeholder column, its relation and value.
-    fn handed_in(&mut self, value: Expr) -> (Expr, Option<(u16, Expr)>) {
+    pub(in crate::bind) fn handed_in(&mut self, value: Expr) -> (Expr, Option<(u16, Expr)>) {
         if matches!(value.kind, ExprKind::Const(_) | ExprKind::Param(_) | ExprKind::Column { .. }) {
             return (value, None);
         }

@@ -49,6 +49,7 @@ use super::scope::Visible;
 use super::{Binder, Bound, BoundStatement, inner};
 use crate::routine::staged::{Callable, Input, Staged, Verb};
 use crate::routine::{Callee, Code, Fields};
+use crate::simplify::{Values, replace};
 use crate::statement::Body;
 pub(super) use inline::expression_of;
 pub(super) use resolve::Resolved;
@@ -202,6 +203,7 @@ impl Binder<'_> {
         }
 
         // A single row is a scalar subquery.
+        let aggregates = hand_in_aggregates(self, &mut rows.arguments);
         let mut query =
             self.inside(|binder| Ok(presence::select_fields(binder, rows, columns)))?.query;
         let selected =
@@ -211,6 +213,9 @@ impl Binder<'_> {
             vec![Target { expr: value, name: String::new(), hidden: false, origin: (0, 0) }];
         let (ty, typmod) = (query.targets[0].expr.ty, query.targets[0].expr.typmod);
         let mut nested = Nested::of(query);
+        for outer in &mut nested.outer {
+            replace(&mut outer.value, &aggregates);
+        }
         if nested.query.is_volatile() {
             // Only a correlated subquery runs again for each row.
             nested.outer.push(Outer { relation: 0, attnum: 0, value: Expr::truth(true) });
@@ -289,6 +294,19 @@ impl Binder<'_> {
         };
         Ok((Bound::Other(Box::new(Body::Staged(Arc::new(staged)))), Vec::new()))
     }
+}
+
+/// Replaces the arguments that have aggregates with placeholders, which a subquery can read. Returns their values.
+fn hand_in_aggregates(binder: &mut Binder<'_>, arguments: &mut [Expr]) -> Values {
+    let mut values = Values::new();
+    for argument in arguments {
+        if argument.any(&mut |it| matches!(it.kind, ExprKind::AggregateRef(_))) {
+            let (placeholder, handed) = binder.handed_in(argument.clone());
+            *argument = placeholder;
+            values.extend(handed.map(|(relation, value)| ((relation, 1), value)));
+        }
+    }
+    values
 }
 
 /// Calls `visit` for a query and for all queries inside it.
