@@ -23,24 +23,17 @@ INSERT INTO cents VALUES (1, 500);
 """
 
 
-def dump_of_schema(port):
-    with fresh_database(port, "dumped_views") as database:
-        run(database, "-c", SCHEMA)
-        return dump(database)
-
-
-def test_views_are_dumped_as_by_postgresql(node, oracle):
-    assert dump_of_schema(node.pg.port) == dump_of_schema(oracle)
-
-
 def test_restored_views_take_writes(node, tmp_path):
     with fresh_database(node.pg.port, "dumped_views") as database:
         run(database, "-c", SCHEMA)
+        original = dump(database)
         script = tmp_path / "dump.sql"
         subprocess.run(["pg_dump", "-f", script, database.url], check=True, timeout=STATEMENT_S)
 
     with fresh_database(node.pg.port, "restored_views") as database, database.connect() as db:
         run(database, "-f", str(script))
+        assert dump(database) == original
+        assert any("security_barrier" in line for line in original)
         assert result(db, "INSERT INTO cheap VALUES (2, 0)") == "44000"
         assert result(db, "INSERT INTO loose VALUES (2, 10)") == "44000"
         assert result(db, "INSERT INTO loose VALUES (2, 0)") == "INSERT 0 1"

@@ -86,6 +86,21 @@ def test_a_missing_source_is_null_even_if_it_is_constant(db):
     assert rows(db, sql) == [("DELETE", None, 3, 30, None), ("UPDATE", None, 2, 0, None)]
 
 
+def test_a_source_column_is_computed_only_for_rows_whose_action_reads_it(db):
+    db.execute("CREATE TABLE imported (item, amount) AS VALUES (1, '11'), (2, 'none')")
+    sql = """MERGE INTO stock USING (SELECT *, amount::int AS parsed FROM imported) s ON id = item
+        WHEN MATCHED AND amount <> 'none' THEN UPDATE SET n = parsed RETURNING id, n"""
+    assert rows(db, sql) == [(1, 11)]
+
+
+def test_the_source_may_drain_another_table(db):
+    db.execute("CREATE TABLE staged (item, more) AS VALUES (1, 1), (4, 4)")
+    sql = f"""WITH s AS (DELETE FROM staged RETURNING *)
+        MERGE INTO stock USING s ON id = item {UPSERT} RETURNING id, n"""
+    assert rows(db, sql) == [(1, 11), (4, 4)]
+    assert rows(db, "TABLE staged") == []
+
+
 def test_a_clause_sees_only_its_own_names(db):
     assert result(db, f"{MERGE} WHEN NOT MATCHED BY SOURCE THEN UPDATE SET n = more") == "42703"
     assert result(db, f"{MERGE} WHEN MATCHED AND merge_action() = '' THEN DELETE") == "42601"

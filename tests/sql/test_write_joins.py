@@ -29,8 +29,8 @@ STATEMENTS = {
 
 
 @pytest.fixture(scope="module")
-def db(node):
-    with connections(node) as (db,):
+def db(shared_node):
+    with connections(shared_node) as (db,):
         db.execute(SCHEMA)
         db.execute("ANALYZE plain, split, few")
         yield db

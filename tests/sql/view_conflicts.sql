@@ -16,3 +16,5 @@ INSERT INTO people VALUES ('active', 'b', 1) ON CONFLICT (id) WHERE status = 'ac
 WITH added AS (INSERT INTO people VALUES ('gone', 'c', 1) ON CONFLICT (id, abs(id)) DO NOTHING RETURNING id) TABLE added
 
 TABLE members
+
+DROP VIEW people

@@ -9,7 +9,7 @@ use pg_query::protobuf;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
 use phantom_query::bound::{
-    Checked, Command, Event, Expr, ExprKind, JoinTree, Nested, Query, SubqueryKind, Target, Test,
+    Checked, Command, Event, Expr, ExprKind, JoinTree, Query, Rows, SubqueryKind, Target, Test,
 };
 use phantom_query::catalog::{Hint, Table};
 use phantom_types::Right;
@@ -223,7 +223,7 @@ impl WrittenView {
             ExprKind::Column { relation, attnum } => layer_of(*relation)
                 .is_some_and(|at| base_column(&self.layers[at..], *attnum, self.event).is_ok()),
             ExprKind::Subquery(subquery) => {
-                only_compares_outer_values(&subquery.nested, subquery.kind)
+                subquery.kind != SubqueryKind::Scalar && only_compares(&subquery.nested.query)
             }
             _ => {
                 let mut itself = expr.clone();
@@ -262,18 +262,21 @@ impl WrittenView {
     }
 }
 
-/// Whether a subquery is an EXISTS or an IN over one table, in which nothing can fail or have an effect.
-fn only_compares_outer_values(Nested { query, .. }: &Nested, kind: SubqueryKind) -> bool {
-    let mut is_safe = kind != SubqueryKind::Scalar
-        && query.only_table().is_some()
-        && !query.is_nested()
+/// Whether a query only compares and returns columns of one table, so that nothing in it can fail or have an effect.
+fn only_compares(query: &Query) -> bool {
+    let has_plain_rows = match query.from.as_slice() {
+        [JoinTree::Relation(_)] => true,
+        [JoinTree::Derived(it)] => matches!(&it.rows, Rows::Query(it) if only_compares(&it.query)),
+        _ => false,
+    };
+    let mut is_safe = has_plain_rows
         && !query.draws()
         && !query.has_locks()
         && query.grouping.is_none()
         && query.windows.is_empty()
         && query.limit.is_none()
         && query.offset.is_none();
-    query.for_each_expr(&mut |expr| is_safe &= expr.is_leakproof());
+    query.for_each_expr(&mut |expr| is_safe &= expr.is_leakproof() && !expr.has_subquery());
     is_safe
 }
 
