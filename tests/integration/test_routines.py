@@ -68,7 +68,7 @@ def trigger(name, when, body, level="ROW"):
     return f"{made} CREATE TRIGGER {name} {when} FOR EACH {level} EXECUTE FUNCTION {name}();"
 
 
-#: Records a call in three ways, each of which a restart must undo.
+#: Records a call in three ways. A restart must undo the row and the notification.
 NOTE = (
     "INSERT INTO audit VALUES ({0}); PERFORM pg_notify('audit', {0}::text); RAISE NOTICE 'noted';"
 )
@@ -87,7 +87,6 @@ CONTENDED = {
 @pytest.mark.parametrize("caller", CONTENDED)
 @pytest.mark.parametrize("site", SITES[1:], indirect=True)
 def test_a_statement_that_runs_again_has_its_effects_once(site, caller, is_large):
-    """PostgreSQL calls a function in WHERE again after it has waited for a row."""
     routine, condition = CONTENDED[caller]
     db, sessions, rounds = site.connect(), 20, 3
     db.execute(
@@ -118,7 +117,9 @@ def test_a_statement_that_runs_again_has_its_effects_once(site, caller, is_large
     heard = [int(it.payload) for it in db.notifies(timeout=WAIT_S, stop_after=total)]
     assert rows(db, "SELECT n FROM hot") == [(total,)]
     assert [who for (who,) in rows(db, "TABLE audit")] == sorted(heard) == list(range(total))
-    assert noticed == [rounds] * sessions
+    # As in PostgreSQL, a function in WHERE runs again after the wait for its row.
+    most = 2 * rounds if caller == "where" else rounds
+    assert all(rounds <= count <= most for count in noticed), noticed
 
 
 @everywhere

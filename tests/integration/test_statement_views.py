@@ -115,8 +115,10 @@ def test_a_statement_without_effects_starts_again_after_a_conflict(pair):
 
 
 def test_a_rewrite_during_a_statement_does_not_fail_it(pair):
-    rewrite = "ALTER TABLE account ALTER n TYPE bigint"
-    assert around(pair, "SELECT pause(), balance(1)", rewrite) == [(True, 50)]
+    # A node that has not applied the change yet must bind the function's query a second time.
+    for type_name in ("bigint", "int") * 6:
+        rewrite = f"ALTER TABLE account ALTER n TYPE {type_name}"
+        assert around(pair, "SELECT pause(), balance(1)", rewrite) == [(True, 50)]
 
 
 def test_a_view_outlasts_the_flush_of_its_write_buffer(pair):

@@ -49,6 +49,12 @@ impl Sessions {
         else {
             return false;
         };
+        let has_view = session.running.as_ref().is_some_and(|it| it.view_snapshot().is_some());
+        if let Some(transaction) =
+            session.transaction.as_mut().filter(|_| has_view && !again.has_effects)
+        {
+            transaction.views.cancel_read();
+        }
         if may_be_current
             && !again.has_effects
             && is_current(&again.statement, &self.catalogs.of(session))

@@ -154,6 +154,13 @@ impl Views {
             .then(|| Box::new(ViewRead { snapshot, writes, former_locks, renewals: view.renewals }))
     }
 
+    /// Takes back `begin_read` for a query that must be bound again, and so has read nothing.
+    pub fn cancel_read(&mut self) {
+        if let Some(view) = self.stack.last_mut() {
+            view.reads = view.reads.saturating_sub(1);
+        }
+    }
+
     /// Continues a query whose calls have had effects. Returns the writes of its view, if it writes or locks.
     pub fn resume(&mut self, planned: &Planned, locks_from: FlowId) -> Option<ViewWrites> {
         self.locks_from = locks_from;
