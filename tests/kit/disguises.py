@@ -111,6 +111,10 @@ class Policy(WithHelpers):
         answer = super().wear(sql, protocol)
         if answer.status != "E":
             self.run("RESET ROLE")
+        return answer
+
+    def ask(self, sql, protocol):
+        answer = super().ask(sql, protocol)
         # Under a policy, errors withhold more values than PostgreSQL's, and no row precedes them.
         for error in answer.errors:
             error.pop("D", None)

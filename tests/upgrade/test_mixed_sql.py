@@ -91,3 +91,26 @@ def test_stored_zones_and_enum_positions_wait_for_the_last_node(tmp_path):
         old.start()
         old.wait_ready()
         wait_until(first, "all of it is allowed", lambda: not newer_sql.refusals(db, statements))
+
+
+@pytest.mark.slow
+def test_options_and_triggers_of_views_wait_but_merge_does_not(tmp_path):
+    statements = (
+        "CREATE VIEW checked AS TABLE t WITH CHECK OPTION",
+        "CREATE VIEW guarded WITH (security_barrier) AS TABLE t",
+        "ALTER VIEW v SET (security_barrier)",
+        "CREATE TRIGGER skip INSTEAD OF INSERT ON v FOR EACH ROW EXECUTE FUNCTION skip()",
+    )
+    (is_old := tmp_path / "old").touch()
+    command = (sys.executable, "-P", "-c", START_AT_LEVEL_0, str(is_old), "start")
+    with running_cluster(tmp_path, command=command) as cluster, session(cluster.nodes[0]) as db:
+        schema = """CREATE TABLE t (id int PRIMARY KEY); CREATE VIEW v AS TABLE t;
+            CREATE FUNCTION skip() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NULL; END'"""
+        settled(lambda: db.execute(schema))
+        assert newer_sql.refusals(db, statements) == dict.fromkeys(statements, "55000")
+        db.execute("INSERT INTO v VALUES (1)")
+        db.execute("""MERGE INTO t USING generate_series(1, 2) n ON id = n
+            WHEN MATCHED THEN DELETE WHEN NOT MATCHED THEN INSERT VALUES (n)""")
+        assert db.execute("TABLE t").fetchall() == [(2,)]
+        updatable = "SELECT is_updatable FROM information_schema.views WHERE table_name = 'v'"
+        assert db.execute(updatable).fetchall() == [("YES",)]
