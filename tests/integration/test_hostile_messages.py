@@ -5,6 +5,7 @@ the next statement is answered.
 """
 
 import struct
+import time
 from collections.abc import Iterator
 
 import pytest
@@ -139,6 +140,16 @@ def test_a_client_hears_why_its_message_is_too_large(node: NodeProcess) -> None:
         db.send(parse("SELECT length($1::text)"), bind([b"x" * (100 << 20)]), execute(), SYNC)
         error = db.rest().error
         assert (error["S"], error["C"]) == ("FATAL", "54000")
+
+
+def test_a_slow_client_hears_it_too(node: NodeProcess) -> None:
+    with Frontend.connect(node.pg.port) as db:
+        db.send(b"Q" + (100 << 20).to_bytes(4))
+        # Longer than the node waits for a silent client.
+        for _ in range(30):
+            db.send(b"x" * 1000)
+            time.sleep(0.1)
+        assert db.rest().sqlstate == "54000"
 
 
 def test_a_short_timeout_ends_a_statement_and_nothing_else(ports: tuple[int, int]) -> None:

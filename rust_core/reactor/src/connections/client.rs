@@ -2,7 +2,7 @@
 
 use std::io;
 
-use phantom_base::{Error, Severity, sqlstate};
+use phantom_base::{Error, Nanos, Severity, sqlstate};
 use phantom_node::session::{Protocol, SessionId};
 use phantom_wire::pg::Refusal;
 
@@ -24,8 +24,8 @@ enum Phase {
     SaidAll,
     /// The client's input ended the session, whose final output is still to be sent.
     Misspoken,
-    /// The final output is sent; input is drained until the client closes.
-    Lingering,
+    /// The final output is sent; input is drained until the client closes or falls silent, at most up to this time.
+    Lingering(Nanos),
 }
 
 /// Reads a new client's first bytes, then opens a session or refuses it.
@@ -95,7 +95,7 @@ impl Client {
         match self.phase {
             Phase::Starting | Phase::Serving => self.held.is_empty(),
             Phase::SaidAll | Phase::Misspoken => false,
-            Phase::Lingering => true,
+            Phase::Lingering(_) => true,
         }
     }
 
@@ -111,7 +111,8 @@ impl Client {
         let Some(count) = socket.recv(context.net, context.buffer)? else {
             return Ok(Disposition::Stays);
         };
-        if self.phase == Phase::Lingering {
+        if let Phase::Lingering(end) = self.phase {
+            socket.deadline = Some(end.min(context.now + context.limits.linger_ns));
             return Ok(if count == 0 {
                 Disposition::Closes(Ending::SessionEnded)
             } else {
@@ -198,14 +199,14 @@ impl Client {
 
         // Close a finished session. After bad input, linger so that the client can read the error.
         let is_over = socket.has_sent_all() && front.session_is_closing(self.session);
-        if is_over && self.phase != Phase::Lingering {
+        if is_over && !matches!(self.phase, Phase::Lingering(_)) {
             if self.phase != Phase::Misspoken || socket.has_ended() {
                 let has_left = self.phase == Phase::SaidAll;
                 let ending = if has_left { Ending::ClientLeft } else { Ending::SessionEnded };
                 return Ok(Disposition::Closes(ending));
             }
             socket.finish(context.net)?;
-            self.phase = Phase::Lingering;
+            self.phase = Phase::Lingering(context.now + context.limits.linger_max_ns);
             socket.deadline = Some(context.now + context.limits.linger_ns);
         }
         Ok(Disposition::Stays)

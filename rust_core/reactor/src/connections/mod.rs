@@ -103,6 +103,8 @@ pub struct Limits {
     pub handshake_ns: Nanos,
     /// How long input is drained after a final response, so that the client can read it.
     pub linger_ns: Nanos,
+    /// The same for a SQL client that keeps sending, such as the rest of a message that is too large.
+    pub linger_max_ns: Nanos,
     /// How long a link's second stream may stay open after EOF on the first.
     pub other_stream_ns: Nanos,
 }
@@ -117,6 +119,7 @@ impl Default for Limits {
             startup_ns: 60 * S,
             handshake_ns: 5 * S,
             linger_ns: 2 * S,
+            linger_max_ns: 30 * S,
             other_stream_ns: S,
         }
     }
