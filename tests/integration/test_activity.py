@@ -7,6 +7,7 @@ from typing import Any
 import psycopg
 import pytest
 from kit.cluster import session, wait_until
+from kit.frontend import Frontend
 
 from phantomdb.tools.processes import Cluster, NodeProcess
 
@@ -81,11 +82,11 @@ def test_a_session_cancels_or_terminates_others(node: NodeProcess) -> None:
 
 
 def test_a_session_of_another_node_is_ended_by_its_pid(shared_cluster: Cluster) -> None:
-    with session(shared_cluster.nodes[0]) as db, session(shared_cluster.nodes[1]) as other:
-        assert value(db, "SELECT pg_terminate_backend($1::int)", other.info.backend_pid) is True
-        # One long statement: between two, libpq would take the error for a notice.
-        with pytest.raises(psycopg.errors.AdminShutdown):
-            other.execute("SELECT pg_sleep(30)")
+    first, second, _ = shared_cluster.nodes
+    with session(first) as db, Frontend.connect(second.pg.port) as other:
+        [(pid,)] = other.query("SELECT pg_backend_pid()").values()
+        assert value(db, "SELECT pg_terminate_backend($1::int)", pid) is True
+        assert other.rest().sqlstate == "57P01"
 
 
 def test_sleepers_hold_up_nobody(node: NodeProcess) -> None:

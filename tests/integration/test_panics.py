@@ -63,13 +63,14 @@ def assert_nothing_is_left(node):
 def test_a_panic_fails_only_its_statement(lone, name):
     fail_point, skipped, statement = STATEMENTS[name]
     before = len(panics.contained(lone))
+    counted = metric(lone, "phantomdb_contained_panics_total")
     with session(lone) as db:
         panics.inject(lone, fail_point, skipped=skipped)
         with pytest.raises(psycopg.errors.InternalError_, match=f"in the {fail_point}, at "):
             db.execute(statement)
         assert db.execute("SELECT 1").fetchall() == [(1,)]
     wait_until(lone, "it is logged", lambda: len(panics.contained(lone)) == before + 1)
-    assert metric(lone, "phantomdb_contained_panics_total") == before + 1
+    assert metric(lone, "phantomdb_contained_panics_total") == counted + 1
     assert_nothing_is_left(lone)
 
 
