@@ -2,7 +2,9 @@
 
 use phantom_base::sync::{Arc, AtomicBool};
 use phantom_base::{Error, GroupId, Map, Result, Set, Timestamp, sqlstate};
-use phantom_exec::{CallRequest, FragmentInput, LockedRow, RowWrite, Seen, concurrent_update};
+use phantom_exec::{
+    CallRequest, ChangedRow, Finished, FragmentInput, LockedRow, RowWrite, Seen, concurrent_update,
+};
 use phantom_mvcc::key::group_of_set;
 use phantom_query::bound::Command;
 use phantom_query::catalog::Index;
@@ -10,7 +12,7 @@ use phantom_types::{EvalContext, Meter, SequenceValues, Share, VolatileState};
 
 use super::fragments::Gather;
 use super::parents::lock_proxies;
-use super::snapshot::Fences;
+use super::snapshot::{Fences, groups_of};
 use super::storage::ShardedStorage;
 use super::writes::{empty, split};
 use super::{Flows, Query};
@@ -92,6 +94,12 @@ impl Run {
         Ok(())
     }
 
+    /// Whether a node that ran a fragment was lost, and another can take its place.
+    pub fn may_gather_again(&self, query: &mut Query) -> bool {
+        let both = self.gather.as_ref().zip(query.pushdown.as_mut());
+        both.is_some_and(|(gather, pushdown)| gather.prepare_retry(pushdown))
+    }
+
     /// Holds result rows back, up to `limit` bytes.
     pub fn hold(&mut self, rows: Delivery, limit: usize) -> Result<()> {
         self.held_bytes += rows.credit;
@@ -107,6 +115,13 @@ impl Run {
             (group, UncommittedResult { count: 0, read_ts: Timestamp::MIN, writes, grant, intents })
         })
     }
+}
+
+/// The outcome of a run with effects, while further runs enforce its foreign keys.
+pub(super) struct UncheckedRun {
+    pub changes: Arc<[ChangedRow]>,
+    pub finished: Finished,
+    pub held: Vec<Delivery>,
 }
 
 /// The executor's input for a run.
@@ -172,6 +187,15 @@ pub(super) fn schema_locks(query: &Query, then: ApplyAction) -> Map<GroupId, App
     let lock =
         |group| (group, Apply { needs_locks: true, ..empty(&query.planned.tables, group, then) });
     groups.into_iter().map(lock).collect()
+}
+
+/// Requests that keep other writers out of a statement's tables.
+pub(super) fn table_locks(query: &Query) -> Map<GroupId, Apply> {
+    let lock = |group| {
+        let apply = empty(&query.planned.tables, group, ApplyAction::HoldTables);
+        (group, Apply { needs_locks: true, ..apply })
+    };
+    groups_of(query).into_iter().map(lock).collect()
 }
 
 /// Result rows with their memory reserved.

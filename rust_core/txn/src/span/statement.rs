@@ -19,7 +19,7 @@
 
 use phantom_base::sync::{Arc, AtomicBool, Ordering};
 use phantom_base::{Error, GroupId, Map, Result, Timestamp, mark, sqlstate};
-use phantom_exec::{CallRequest, ChangedRow, Finished, Pause, Storage, concurrent_update};
+use phantom_exec::{CallRequest, Finished, Pause, Storage, concurrent_update};
 use phantom_mvcc::Mode;
 use phantom_query::bound::Command;
 use phantom_query::catalog::NO_COLOCATION;
@@ -28,12 +28,13 @@ use phantom_types::{SequenceValues, has_used_up_values};
 
 use super::fragments::{Gather, TaskEvent};
 use super::run::{
-    Run, applies_of, delivery_of, input_of, is_plain_insert, schema_locks, takes_keys,
+    Run, UncheckedRun, applies_of, delivery_of, input_of, is_plain_insert, schema_locks,
+    table_locks, takes_keys,
 };
-use super::snapshot::{Fences, check_schemas, groups_of};
+use super::snapshot::{Fences, check_schemas};
 use super::writes::{Applying, empty};
 use super::{Flows, Query, Resumption, TableLocking, Wait};
-use crate::gateway::{Delivery, FlowEvent, SpanResult};
+use crate::gateway::{FlowEvent, SpanResult};
 use crate::leader::work::{
     Apply, ApplyAction, FlowId, Level, Rows, ShardReply, ShardWork, UncommittedResult, Verdict,
     Work,
@@ -66,13 +67,6 @@ enum Stage {
     Locking(TableLocking),
     /// Returning unused sequence values to their leader.
     Returning(Finished),
-}
-
-/// The outcome of a run with effects, while further runs enforce its foreign keys.
-struct UncheckedRun {
-    changes: Arc<[ChangedRow]>,
-    finished: Finished,
-    held: Vec<Delivery>,
 }
 
 /// The state of a statement that spans groups and executes on this node.
@@ -241,8 +235,7 @@ impl Statement {
         self.run.fences = is_incremental.then_some(fences);
         let input =
             input_of(&self.query, hidden_keys, self.values.clone(), &self.is_cancelled, flows);
-        let storage = Arc::new(storage);
-        self.run.storage = Some(Arc::clone(&storage));
+        let storage = Arc::clone(self.run.storage.insert(Arc::new(storage)));
         let cancelled = Arc::clone(&self.is_cancelled);
 
         // An incremental run limits its writes by pausing.
@@ -407,12 +400,8 @@ impl Statement {
             Ok(Progress::Writes(writes)) => {
                 self.run.parked = Some(stepped.running);
                 self.run.check_snapshot(&self.query, &writes)?;
-                let applies = applies_of(
-                    &self.query,
-                    (&writes, &[]),
-                    (ApplyAction::WriteIntents, true),
-                    flows,
-                );
+                let how = (ApplyAction::WriteIntents, true);
+                let applies = applies_of(&self.query, (&writes, &[]), how, flows);
                 self.run.reserve(&applies, flows)?;
                 self.apply(applies, ApplyAction::WriteIntents, None, flows);
                 Ok(())
@@ -433,7 +422,9 @@ impl Statement {
                 self.draw(flows);
                 Ok(())
             }
-            Err(_) if self.may_gather_again() => self.run_again(flows),
+            Err(_) if !self.has_sent_rows && self.run.may_gather_again(&mut self.query) => {
+                self.run_again(flows)
+            }
             Err(_) if self.is_unfenced => self.run_again(flows),
             Err(error) => {
                 flows.report_sequences(stepped.running.drawn());
@@ -459,12 +450,6 @@ impl Statement {
             flows.end(FlowEvent::Failed(error));
         }
         Ok(())
-    }
-
-    /// Whether a node that ran a fragment was lost before any rows reached the client.
-    fn may_gather_again(&mut self) -> bool {
-        let both = self.run.gather.as_ref().zip(self.query.pushdown.as_mut());
-        !self.has_sent_rows && both.is_some_and(|(gather, pushdown)| gather.prepare_retry(pushdown))
     }
 
     /// Handles an event from a fragment's task.
@@ -550,8 +535,8 @@ impl Statement {
             }
         }
         let then = self.run.action_for(&self.query, &writes, flows);
-        let applies =
-            applies_of(&self.query, (&writes, &locks), (then, finished.looked_for_children), flows);
+        let how = (then, finished.looked_for_children);
+        let applies = applies_of(&self.query, (&writes, &locks), how, flows);
         if applies.is_empty() {
             self.finish(finished, flows);
         } else {
@@ -584,12 +569,7 @@ impl Statement {
             self.stage = Stage::Locking(locking);
             return;
         }
-        let lock = |group| {
-            let apply = empty(&self.query.planned.tables, group, ApplyAction::HoldTables);
-            (group, Apply { needs_locks: true, ..apply })
-        };
-        let applies = groups_of(&self.query).into_iter().map(lock).collect();
-        self.apply(applies, ApplyAction::HoldTables, None, flows);
+        self.apply(table_locks(&self.query), ApplyAction::HoldTables, None, flows);
     }
 
     fn on_tables_locked(&mut self, flows: &mut Flows<'_, '_>) -> Result<()> {
