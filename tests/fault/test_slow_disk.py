@@ -22,7 +22,7 @@ from kit.cluster import (
     wait_ready,
     wait_until,
 )
-from kit.shims.troubled import Trouble, build_slow_sync
+from kit.shims.troubled import Trouble, build_library
 from kit.steady import settled
 
 from phantomdb.client import view
@@ -43,7 +43,7 @@ def test_the_library_resumes_a_hung_sync_on_request(tmp_path: Path) -> None:
     told = tmp_path / "told"
     told.write_text(f"{FOR_EVER_MS}\n")
     trouble = {
-        "LD_PRELOAD": str(build_slow_sync(tmp_path)),
+        "LD_PRELOAD": str(build_library("slow_sync", tmp_path)),
         "PHANTOM_SLOW_SYNC": str(told),
     }
     command = [sys.executable, "-c", SYNC_A_FILE, str(told)]

@@ -4,8 +4,11 @@ Both servers wear the disguise, because queries of the catalog can see it.
 """
 
 import re
+import tomllib
 from collections import Counter
+from pathlib import Path
 
+from kit.cold import ColdNode
 from kit.frontend import Frontend
 from kit.sqlfile import ask
 
@@ -26,6 +29,26 @@ _HELPERS = """
         RETURN NEW;
     END $$"""
 
+#: The columns that can be a partition key: those that are in every unique index.
+_KEY_COLUMNS = """
+    SELECT quote_ident(attname), typname FROM pg_attribute JOIN pg_type t ON t.oid = atttypid
+    WHERE attrelid = $name${0}$name$::regclass AND attnum > 0 AND attgenerated = ''
+        AND typname NOT IN ('json', 'jsonpath')
+        AND NOT EXISTS (SELECT FROM pg_index
+            WHERE indrelid = attrelid AND indisunique AND attnum <> ALL (indkey))
+    ORDER BY attnum"""
+#: Most keys in the files are small, so these bounds put rows into each partition.
+_BY_RANGE = (
+    "RANGE",
+    ["FOR VALUES FROM (MINVALUE) TO (2)", "FOR VALUES FROM (2) TO (4)", "DEFAULT"],
+)
+_BY_HASH = ("HASH", [f"FOR VALUES WITH (MODULUS 3, REMAINDER {n})" for n in range(3)])
+_BY_LIST = ("LIST", ["FOR VALUES IN (NULL)", "DEFAULT"])
+_PARTITIONING = {
+    **dict.fromkeys(["int2", "int4", "int8", "numeric", "float4", "float8"], _BY_RANGE),
+    **dict.fromkeys(["text", "varchar", "bytea", "uuid", "date", "timestamp"], _BY_HASH),
+}
+
 
 class Disguise:
     """Follows the statements of one session. This base class changes nothing."""
@@ -33,8 +56,10 @@ class Disguise:
     #: The statements that disguise a new table, given its name and a unique number.
     table_sql = ""
 
-    def __init__(self, frontend: Frontend):
+    def __init__(self, frontend: Frontend, script: str):
         self.frontend = frontend
+        #: The text of the whole file.
+        self.script = script
         self.status = "I"
         #: The statements, by the reason why the disguise did not apply, or "disguised".
         self.counts = Counter()
@@ -72,8 +97,8 @@ class Disguise:
 
 
 class WithHelpers(Disguise):
-    def __init__(self, frontend):
-        super().__init__(frontend)
+    def __init__(self, frontend, script):
+        super().__init__(frontend, script)
         self.run(_HELPERS)
 
     def close(self):
@@ -93,8 +118,8 @@ class Policy(WithHelpers):
     table_sql = """ALTER TABLE {0} ENABLE ROW LEVEL SECURITY, FORCE ROW LEVEL SECURITY;
         CREATE POLICY zz_disguise ON {0} USING (disguise.yes())"""
 
-    def __init__(self, frontend):
-        super().__init__(frontend)
+    def __init__(self, frontend, script):
+        super().__init__(frontend, script)
         # A member of a superuser has its privileges, but does not bypass policies.
         self.run("CREATE ROLE disguised; GRANT postgres TO disguised")
 
@@ -142,4 +167,96 @@ class Savepoint(Disguise):
         return answer
 
 
-DISGUISES = {"trigger": Trigger, "policy": Policy, "savepoint": Savepoint}
+class Partitions(WithHelpers):
+    """Each new table is replaced by one with partitions."""
+
+    def __init__(self, frontend, script):
+        super().__init__(frontend, script)
+        self.run("GRANT CREATE ON SCHEMA disguise TO PUBLIC")
+        #: Why a table has no partitions, or `None`, by its unqualified name.
+        self.tables = {}
+        #: Partitions are numbered for each name, so that new tables do not change pinned answers.
+        self.partitions = Counter()
+
+    def ask(self, sql, protocol):
+        answer = super().ask(sql, protocol)
+        created = _CREATE.fullmatch(sql)
+        if created and not answer.errors:
+            name = created[1].split(".")[-1].strip('"')
+            self.tables[name] = self.table_obstacle(name, sql) or self.partition(created[1], sql)
+        return answer
+
+    def shows_in(self, sql):
+        return bool(_SHOWS_DISGUISE.match(sql))
+
+    def obstacle(self, sql):
+        if found := super().obstacle(sql):
+            return found
+        reasons = [self.tables[word] for word in re.findall(r"\w+", sql) if word in self.tables]
+        if not reasons:
+            return "names no permanent table"
+        return f"its table {reasons[0]}" if all(reasons) else None
+
+    def table_obstacle(self, name, sql):
+        if re.search(r"\bPARTITION (BY|OF)\b", sql):
+            return "has its own partitioning"
+        if re.match(r"CREATE TABLE \S+ (\([\w, ]*\) )?AS\b", sql):
+            return "is created from a query"
+        if re.search(r"\sWITH \([^()]*\)( AS .*)?$", sql) or not sql.endswith(")"):
+            return "has storage options"
+        unvalidated = rf"ALTER TABLE {re.escape(name)} .*REFERENCES .*NOT VALID"
+        if "EXCLUDE (" in sql or re.search(unvalidated, self.script):
+            return "has a constraint that PostgreSQL refuses with partitions"
+        if re.search(rf'REFERENCES (\w+\.)?"?{re.escape(name)}\b', self.script):
+            return "is referenced by a foreign key, which PhantomDB refuses"
+        return None
+
+    def partition(self, table, sql):
+        """Create a table again with partitions, or return why it cannot have any."""
+        persistence = f"SELECT relpersistence FROM pg_class WHERE oid = $n${table}$n$::regclass"
+        if self.run(persistence).values() == [("t",)]:
+            return "is temporary"
+        columns = self.run(_KEY_COLUMNS.format(table)).values()
+        if not columns:
+            return "has no column that is in all its unique keys"
+
+        column, type_name = columns[0]
+        strategy, bounds = _PARTITIONING.get(type_name, _BY_LIST)
+        self.run(f"DROP TABLE {table}")
+        self.run(f"{sql} PARTITION BY {strategy} ({column})")
+        stem = re.sub(r"\W", "_", table)[:20]
+        for bound in bounds:
+            self.partitions[stem] += 1
+            partition = f"disguise.part_{stem}_{self.partitions[stem]}"
+            self.run(f"CREATE TABLE {partition} PARTITION OF {table} {bound}")
+        return None
+
+
+class ColdCache(Disguise):
+    """Each statement starts with all committed rows on disk, and none of their blocks cached."""
+
+    def __init__(self, cold: ColdNode, frontend, script):
+        super().__init__(frontend, script)
+        self.cold = cold
+
+    def ask(self, sql, protocol):
+        is_oracle = self.frontend.socket.getpeername()[1] != self.cold.node.pg.port
+        if is_oracle:
+            return self.wear(sql, protocol)
+
+        self.cold.evict()
+        misses = self.cold.misses()
+        answer = self.wear(sql, protocol)
+        self.counts["disguised" if self.cold.misses() > misses else "reads no block"] += 1
+        return answer
+
+
+def pinned_differences(path: Path, name: str) -> set[tuple[str, str]]:
+    """Return the statements of a file that differ under a disguise, with PhantomDB's answers."""
+    entries = tomllib.loads(path.read_text())["difference"]
+    assert all(entry["reason"] for entry in entries), f"an entry of {path} has no reason"
+    cases = [case for entry in entries for case in entry["cases"]]
+    return {(sql, answer) for file, sql, answer in cases if file == name}
+
+
+DISGUISES = {"trigger": Trigger, "policy": Policy, "savepoint": Savepoint, "partitions": Partitions}

@@ -2,12 +2,14 @@
 
 import re
 from collections.abc import Iterator
+from functools import partial
 from pathlib import Path
 
 import pytest
 from kit.cluster import ROWS_GROUP, SYSTEM_GROUP, leader_of, running_cluster
+from kit.cold import cold_node
 from kit.databases import fresh_database
-from kit.disguises import DISGUISES, Disguise
+from kit.disguises import DISGUISES, ColdCache, Disguise, pinned_differences
 from kit.distributing import Distributor, exceptions
 from kit.frontend import Frontend
 from kit.gauges import metric
@@ -23,6 +25,8 @@ FILES = sorted(path.name for path in HERE.glob("*.sql"))
 #: The files that run through a node without shards with every change.
 QUICK = {"change.sql"}
 QUICK_IN_DISGUISE = {"change.sql", "foreign_keys.sql", "merge.sql", "with_writes.sql"}
+QUICK_WHEN_COLD = {"merge.sql"}
+PARTITIONED = HERE / "partitioned.toml"
 DIFFERENCES = HERE / "differences.toml"
 UNDISTRIBUTED = HERE / "undistributed.toml"
 _TABLE = re.compile(r'\bCREATE TABLE (?:IF NOT EXISTS )?("[^"]+"|[\w.]+)', re.IGNORECASE)
@@ -40,13 +44,17 @@ def file_node(name: str, node: NodeProcess, tmp_path: Path) -> Iterator[NodeProc
         yield cluster.nodes[0]
 
 
-def run_file(name, protocol, wanted, found, *, is_distributed=False, disguise=Disguise):
-    """Run a file on both servers, and fail with all differences. Return `Disguise.counts`."""
-    sessions = [disguise(wanted), disguise(found)]
+def run_file(name, protocol, wanted, found, *, is_distributed=False, disguise=Disguise, pinned=()):
+    """Run a file on both servers, and fail with all differences. Return `Disguise.counts`.
+
+    `pinned` has the statements that must differ under the disguise, each with its answer.
+    """
     path = HERE / name
+    sessions = [disguise(frontend, path.read_text()) for frontend in (wanted, found)]
     meant = differences(DIFFERENCES)
     distributor = Distributor(found, exceptions(UNDISTRIBUTED).get(name, {}))
     wrong = []
+    unseen = set(pinned)
     tables: set[str] = set()
     try:
         for statement in statements(path):
@@ -65,6 +73,9 @@ def run_file(name, protocol, wanted, found, *, is_distributed=False, disguise=Di
                     wrong.append(f"{name}:{statement.line}: {sql}\n  {brief(ours)}, not {answer}")
                 elif not differs:
                     wrong.append(f"{name}:{statement.line}: {sql}\n  differs no more")
+            elif differs and (sql, brief(ours)) in pinned:
+                unseen.discard((sql, brief(ours)))
+                sessions[1].counts["differs as pinned"] += 1
             elif differs:
                 wrong.append("\n".join([f"{name}:{statement.line}: {sql}", *differs]))
     finally:
@@ -72,6 +83,7 @@ def run_file(name, protocol, wanted, found, *, is_distributed=False, disguise=Di
             for table in sorted(tables):
                 session.frontend.query(f"DROP TABLE IF EXISTS {table}")
             session.close()
+    wrong += [f"{name}: {sql}\n  differs no more as pinned" for sql, _ in sorted(unseen)]
     if wrong:
         pytest.fail("\n".join([f"{len(wrong)} differ", *wrong]), pytrace=False)
     return sessions[1].counts
@@ -89,9 +101,36 @@ def test_a_statement_has_postgresqls_answer(
 @pytest.mark.parametrize("disguise", DISGUISES)
 @pytest.mark.parametrize("name", slow_except(FILES, QUICK_IN_DISGUISE))
 def test_a_disguise_changes_no_answer(oracle, file_node, name, disguise, record_property):
+    pinned = pinned_differences(PARTITIONED, name) if disguise == "partitions" else ()
     with Frontend.connect(oracle) as wanted, Frontend.connect(file_node.pg.port) as found:
-        counts = run_file(name, "simple", wanted, found, disguise=DISGUISES[disguise])
+        counts = run_file(
+            name, "simple", wanted, found, disguise=DISGUISES[disguise], pinned=pinned
+        )
     record_property("statements", dict(counts))
+
+
+@pytest.mark.parametrize("name", slow_except(FILES, QUICK_WHEN_COLD))
+def test_a_cold_cache_changes_no_answer(oracle, tmp_path, name, record_property):
+    with (
+        cold_node(tmp_path) as cold,
+        Frontend.connect(oracle) as wanted,
+        Frontend.connect(cold.node.pg.port) as found,
+    ):
+        counts = run_file(name, "simple", wanted, found, disguise=partial(ColdCache, cold))
+    record_property("statements", dict(counts))
+
+
+def test_a_cold_node_finds_no_block_in_its_cache(tmp_path):
+    lookup = "SELECT v FROM t WHERE k = 1;"
+    with cold_node(tmp_path) as cold, Frontend.connect(cold.node.pg.port) as db:
+        db.query("CREATE TABLE t (k int PRIMARY KEY, v int)")
+        for earlier in ["INSERT INTO t VALUES (1, 1)", lookup * 5, "UPDATE t SET v = 1"]:
+            assert not db.query(earlier).errors
+            cold.evict()
+            misses = cold.misses()
+            assert db.query(lookup).values() == [("1",)]
+            # The event loop misses the block, and then so does the worker that waits for the disk.
+            assert cold.misses() - misses >= 2, earlier
 
 
 @pytest.fixture(scope="module")

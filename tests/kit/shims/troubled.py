@@ -17,7 +17,6 @@ from pathlib import Path
 
 from phantomdb.tools.processes import COMMAND
 
-SOURCE = Path(__file__).with_name("slow_sync.c")
 #: Where Debian puts libfaketime for programs with threads.
 FAKETIME = "faketime/libfaketimeMT.so.1"
 #: How long the compiler may take, in seconds.
@@ -37,7 +36,10 @@ class Trouble:
         """Build the library; `clocks` asks for libfaketime too."""
         self._directory = directory / "trouble"
         self._directory.mkdir()
-        libraries = [build_slow_sync(self._directory), *([find_faketime()] if clocks else [])]
+        libraries = [
+            build_library("slow_sync", self._directory),
+            *([find_faketime()] if clocks else []),
+        ]
         preload = ":".join(map(str, libraries))
         settings = ["FAKETIME_DONT_FAKE_MONOTONIC=1", "FAKETIME_NO_CACHE=1", f"PRELOAD={preload}"]
         self.command = ("env", *settings, "sh", "-c", SCRIPT, str(self._directory), *COMMAND)
@@ -61,10 +63,11 @@ class Trouble:
         new.replace(self._directory / name)
 
 
-def build_slow_sync(directory: Path) -> Path:
-    """Compile the library that makes syncs slow."""
-    library = directory / "slow_sync.so"
-    command = ["cc", "-O2", "-fPIC", "-shared", "-o", str(library), str(SOURCE), "-ldl"]
+def build_library(name: str, directory: Path) -> Path:
+    """Compile one of this folder's C files into a library in `directory`."""
+    source = Path(__file__).with_name(f"{name}.c")
+    library = directory / f"{name}.so"
+    command = ["cc", "-O2", "-fPIC", "-shared", "-o", str(library), str(source), "-ldl"]
     subprocess.run(command, check=True, timeout=COMPILE_S)
     return library
 
