@@ -142,6 +142,12 @@ def test_a_client_hears_why_its_message_is_too_large(node: NodeProcess) -> None:
         assert (error["S"], error["C"]) == ("FATAL", "54000")
 
 
+def test_it_hears_that_behind_a_running_statement(node: NodeProcess) -> None:
+    with Frontend.connect(node.pg.port) as db:
+        db.send(query("SELECT pg_sleep(0.2)"), query("x" * (100 << 20)))
+        assert db.rest().sqlstate == "54000"
+
+
 def test_a_slow_client_hears_it_too(node: NodeProcess) -> None:
     with Frontend.connect(node.pg.port) as db:
         db.send(b"Q" + (100 << 20).to_bytes(4))

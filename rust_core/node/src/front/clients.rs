@@ -53,6 +53,11 @@ impl Front<'_> {
         self.state.sessions.is_closing(id)
     }
 
+    /// Whether a bad message has ended a session.
+    pub fn session_has_refused_input(&self, id: SessionId) -> bool {
+        self.state.sessions.has_refused_input(id)
+    }
+
     /// Whether a session's client has not authenticated yet.
     pub fn session_is_starting(&self, id: SessionId) -> bool {
         self.state.sessions.is_starting(id)

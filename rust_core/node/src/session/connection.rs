@@ -88,6 +88,11 @@ impl Sessions {
         self.live.get(id).is_none_or(|session| session.closing)
     }
 
+    /// Whether a bad message has ended a session.
+    pub fn has_refused_input(&self, id: SessionId) -> bool {
+        self.live.get(id).is_some_and(|session| session.pg.has_refused_input())
+    }
+
     /// Whether a session's client has yet to authenticate.
     pub fn is_starting(&self, id: SessionId) -> bool {
         self.live.get(id).is_some_and(|session| session.pg.is_starting())

@@ -200,7 +200,10 @@ impl Client {
         // Close a finished session. After bad input, linger so that the client can read the error.
         let is_over = socket.has_sent_all() && front.session_is_closing(self.session);
         if is_over && !matches!(self.phase, Phase::Lingering(_)) {
-            if self.phase != Phase::Misspoken || socket.has_ended() {
+            // A bad message may have waited behind a statement, and so ended the session after it was fed.
+            let has_misspoken = self.phase == Phase::Misspoken
+                || self.phase != Phase::SaidAll && front.session_has_refused_input(self.session);
+            if !has_misspoken || socket.has_ended() {
                 let has_left = self.phase == Phase::SaidAll;
                 let ending = if has_left { Ending::ClientLeft } else { Ending::SessionEnded };
                 return Ok(Disposition::Closes(ending));

@@ -215,6 +215,11 @@ impl PgSession {
         self.input.feed(input, self.phase)
     }
 
+    /// Whether a bad message has ended the session. The client may still be sending it.
+    pub fn has_refused_input(&self) -> bool {
+        self.input.is_refused
+    }
+
     /// The size of the unprocessed input, or 0 while it is within every session's normal allowance.
     pub fn arriving_bytes(&self) -> usize {
         self.input.arriving_bytes()
@@ -277,7 +282,10 @@ impl PgSession {
                     self.out.flush();
                 }
                 Ok(false) => return Progress::Idle,
-                Err(error) => self.end(&error),
+                Err(error) => {
+                    self.input.is_refused = true;
+                    self.end(&error);
+                }
             }
         }
         Progress::More
