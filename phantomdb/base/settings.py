@@ -103,12 +103,17 @@ class Slots:
     pg: int
     peer: int
     admin: int
+    #: How many table files the engine keeps open beside them.
+    table_files: int
 
     #: The fewest file descriptors that a node without session threads can run with.
     DESCRIPTORS_MIN: ClassVar[int] = 64
     #: Each session thread holds an epoll instance and two eventfds.
     _PER_SESSION_THREAD: ClassVar[int] = 3
-    #: Descriptors reserved for files. The engine keeps at most half as many table files open.
+    #: Descriptors that every node holds: standard streams, listeners, event loops and lock files.
+    _FIXED: ClassVar[int] = 24
+    _TABLE_FILES_MAX: ClassVar[int] = 2_048
+    #: Descriptors reserved for files: open tables, segments of the log, and files being written.
     _FILES_MAX: ClassVar[int] = 4_096
     #: The most connections that the peer and admin listeners each need.
     _SMALL_LISTENER_MAX: ClassVar[int] = 1_024
@@ -126,10 +131,11 @@ class Slots:
 
         Without the reserve, a flood of connections would stop the node from creating its next file.
         """
-        descriptors -= session_threads * cls._PER_SESSION_THREAD
+        descriptors -= cls._FIXED + session_threads * cls._PER_SESSION_THREAD
         connections = descriptors - min(descriptors // 2, cls._FILES_MAX)
         small = min(connections // 4, cls._SMALL_LISTENER_MAX)
-        return cls(pg=connections - 2 * small, peer=small, admin=small)
+        table_files = min(descriptors // 8, cls._TABLE_FILES_MAX)
+        return cls(pg=connections - 2 * small, peer=small, admin=small, table_files=table_files)
 
     def sessions(self, limits: Limits) -> int:
         """Return the session limit, which leaves some connections for rejecting clients."""

@@ -119,6 +119,7 @@ class Node:
         log_bytes: int = LOG_BYTES_DEFAULT,
         tracked_statements: int = 0,
         session_threads: int = 0,
+        open_tables_max: int = 128,
     ) -> "Node":
         """Open a formed directory, replay its log, and attach the core to the reactor.
 
@@ -143,6 +144,7 @@ class Node:
                     log_bytes,
                     tracked_statements,
                     session_threads,
+                    open_tables_max,
                 ]
             )
             try:

@@ -79,18 +79,18 @@ def test_connections_do_not_take_the_descriptors_of_files(tmp_path, count, threa
     with lone_node(tmp_path, with_descriptors(count, threads)) as node, ExitStack() as stack:
         with Frontend.connect(node.pg.port) as db:
             assert not db.query("CREATE TABLE t (k int PRIMARY KEY, v text)").errors
-            for listener in (node.pg, node.peer):
+            for listener in (node.pg, node.peer, node.admin):
                 held(stack, listener, 100)
             # Segments of the log and tables are made all the while; and the admin API is another.
             value = b"x" * (3 << 20)
-            for k in range(12):
+            for k in range(24):
                 answer = db.extended(f"INSERT INTO t VALUES ({k}, $1)", [value])
                 assert not answer.errors
                 assert view.is_ready(node.admin, 30)
-            assert db.query("SELECT count(*) FROM t").values() == [("12",)]
+            assert db.query("SELECT count(*) FROM t").values() == [("24",)]
         stack.close()
         with Frontend.connect(node.pg.port) as db:
-            assert db.query("SELECT count(*) FROM t").values() == [("12",)]
+            assert db.query("SELECT count(*) FROM t").values() == [("24",)]
         said = node.log.read_text()
         assert said.count(f"{node.pg} is at its connection limit") == 1
         assert "Too many open files" not in said

@@ -240,6 +240,7 @@ class Launcher:
             slow_statement_ms=settings.slow_statement_ms,
             tracked_statements=settings.tracked_statements,
             session_threads=self._session_threads,
+            open_tables_max=self._slots.table_files,
             log_bytes=settings.log_bytes,
             network=settings.network,
         )

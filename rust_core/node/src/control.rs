@@ -40,6 +40,8 @@ pub struct NodeSettings {
     pub tracked_statements: usize,
     /// The threads that serve clients' sessions; with 0, the core's thread does.
     pub session_threads: u8,
+    /// The most table files that the engine keeps open.
+    pub open_tables_max: usize,
 }
 
 /// A read starts within milliseconds of getting its timestamp, unless the process was paused.
@@ -53,7 +55,7 @@ fn invalid(what: &str, error: &minicbor::decode::Error) -> Error {
 }
 
 /// Reads [memory bytes, cores, sessions, SQL memory bytes, milliseconds of a slow statement,
-/// `lan` | `shared` | `wan`, log bytes, tracked statements, session threads].
+/// `lan` | `shared` | `wan`, log bytes, tracked statements, session threads, open table files].
 pub fn decode_settings(bytes: &[u8]) -> Result<NodeSettings, Error> {
     let mut input = Decoder::new(bytes);
     let mut read = || -> Read<NodeSettings> {
@@ -73,6 +75,7 @@ pub fn decode_settings(bytes: &[u8]) -> Result<NodeSettings, Error> {
             log_bytes_max: input.u64()?,
             tracked_statements: input.decode()?,
             session_threads: input.u8()?,
+            open_tables_max: input.decode()?,
         })
     };
     read().map_err(|error| invalid("settings", &error))

@@ -70,11 +70,6 @@ pub fn trim() {
     let _ = unsafe { libc::malloc_trim(0) };
 }
 
-/// How many file descriptors the process may have.
-pub fn descriptor_limit() -> u64 {
-    rustix::process::getrlimit(rustix::process::Resource::Nofile).current.unwrap_or(u64::MAX)
-}
-
 /// Exits the process immediately, without running exit handlers.
 #[allow(unsafe_code, reason = "a call of the C library; see the SAFETY comment")]
 pub fn end_at_once(code: i32) -> ! {

@@ -169,6 +169,7 @@ fn replication_settings(
         ingest_bytes: settings.intents_from_bytes / 8,
         cores: settings.cores,
         log_bytes_max: settings.log_bytes_max,
+        open_tables_max: settings.open_tables_max,
         lazy_ns: settings.lazy_ns,
         limits: phantom_raft::Limits::of(settings.network),
         observer,

@@ -387,6 +387,7 @@ impl Simulation for Cluster {
         self.net.crash(n, true);
         let settings = NodeSettings {
             tracked_statements: 10,
+            open_tables_max: 128,
             memory_bytes: 16 << 20,
             cores: 2,
             sessions_max: self.plan.sessions,

@@ -75,6 +75,7 @@ fn open(fs: Arc<dyn Vfs>, clock: Arc<dyn Clock>) -> (NodeCore, Arc<Runtime>) {
     let runtime = Arc::new(Runtime::threads(Arc::new(RealSpawner), 2).unwrap());
     let settings = NodeSettings {
         tracked_statements: 10,
+        open_tables_max: 128,
         memory_bytes: 16 << 20,
         cores: 2,
         sessions_max: 100,

@@ -64,7 +64,6 @@ use phantom_lsm::{Engine, EngineOptions};
 use phantom_raft::{
     BarrierAnswer, Done, Event, GroupStatus, Identity, Limits, Machine, Network, Token,
 };
-use phantom_runtime::real::descriptor_limit;
 use phantom_runtime::{Mailbox, Runtime};
 use phantom_vfs::Vfs;
 
@@ -99,9 +98,6 @@ use workers::{EngineWorker, LogWorker};
 use crate::entry::NewEntry;
 use crate::link::Link;
 
-/// The most table files that the engine keeps open.
-const OPEN_TABLES_MAX: u64 = 2_048;
-
 /// The settings with which replication is opened.
 pub struct Settings {
     /// The cluster that the directory must belong to; `None` takes any.
@@ -112,6 +108,8 @@ pub struct Settings {
     pub memory_bytes: usize,
     /// Size of a memtable in bytes; 0 follows from `memory_bytes`.
     pub memtable_bytes: usize,
+    /// The most table files that the engine keeps open.
+    pub open_tables_max: usize,
     /// The size in bytes from which intents and the rows of snapshots are written straight to tables.
     pub ingest_bytes: usize,
     /// Size of a log segment in bytes, a multiple of 32 KiB.
@@ -143,6 +141,7 @@ impl Default for Settings {
             limits: Limits::default(),
             memory_bytes: 256 << 20,
             memtable_bytes: 0,
+            open_tables_max: 128,
             ingest_bytes: 256 << 10,
             segment_bytes: 4 << 20,
             log_bytes_max: 1 << 30,
@@ -411,8 +410,7 @@ fn open_engine(
     } else {
         // One thread applies the entries of all groups, so it must not run compactions.
         options.writers_work = false;
-        // The listeners leave half of the descriptors, which the log and running reads need too.
-        options.open_tables_max = (descriptor_limit() / 8).clamp(1, OPEN_TABLES_MAX) as usize;
+        options.open_tables_max = settings.open_tables_max;
     }
     Ok(Arc::new(Engine::open(fs, dir, options)?))
 }
