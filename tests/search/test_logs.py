@@ -62,6 +62,8 @@ def test_a_viewer_sorts_by_one_object_and_filters_terms_by_expressions(server):
 def test_an_external_version_replaces_only_an_older_one(server):
     create(server, name := new_name(), settings=TUNING)
     for method, query, status, version in (
+        ("PUT", "version=0&version_type=external", 201, 0),
+        ("DELETE", "", 200, 1),
         ("PUT", "version=7&version_type=external", 201, 7),
         ("PUT", "version=7&version_type=external", 409, None),
         ("PUT", "version=7&version_type=external_gte", 200, 7),

@@ -161,8 +161,8 @@ class Rows:
         for write in writes:
             if row := written.get(write.key):
                 _, write.version, write.seq_no = row
-                existed = "deleted" if action == "delete" else "updated"
-                write.result = "created" if write.version == 1 else existed
+                stored = "created" if write.version == 1 else "updated"
+                write.result = "deleted" if action == "delete" else stored
             elif action == "delete":
                 write.result = "not_found"
             else:
