@@ -170,6 +170,45 @@ def test_a_script_publishes_its_events_only_if_it_commits(port):
     assert events[1:] == [[b"__keyevent@0__:hset", b"written"]]
 
 
+def test_the_messages_of_a_script_keep_their_place_among_its_events(port):
+    script = "redis.call('hset', 'o', 1, 1) redis.call('publish', '__key', 1)"
+    with events_of(port, "Kh") as events, Raw(port) as raw:
+        raw.pipeline([["EVAL", script, 1, "o"], ["HDEL", "o", 1], ["EVAL", script, 1, "o"]])
+    assert [message for _, message in events[1:]] == [b"hset", b"1", b"hdel", b"hset", b"1"]
+
+
+#: Runs commands, each of which follows its number of words. It then fails if ARGV[1] is 1.
+CALLER = """local replies, at = {}, 2
+while ARGV[at] do
+  replies[#replies + 1] = redis.pcall(unpack(ARGV, at + 1, at + ARGV[at]))
+  at = at + ARGV[at] + 1
+end
+if ARGV[1] == '1' then error('midway') end
+return replies"""
+INEXACT = UNORDERED | RANDOM | {"HGETALL", "TTL", "PTTL", "XINFO", "XPENDING"}
+
+
+def draw_script(random, family):
+    drawn = (draw(random, family) for _ in range(4))
+    calls = [it for it in drawn if it[0] not in INEXACT and not it[0].endswith("SCAN")]
+    words = [word for it in calls for word in (len(it), *it)]
+    name = "EVAL_RO" if random.random() < 0.15 else "EVAL"
+    return [name, CALLER, 1, "l1", int(random.random() < 0.3), *words]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("family", FAMILIES)
+def test_drawn_scripts_that_may_fail_midway_leave_the_keys_of_redis(cache_node, redis_port, family):
+    random = Random(f"{family} {FIRST_SEED}")
+    with Raw(cache_node.resp.port) as ours, Raw(redis_port) as theirs:
+        for raw in (ours, theirs):
+            raw.pipeline([["FLUSHALL"], *large_collections()])
+        for _ in range(20):
+            scripts = [draw_script(random, family) for _ in range(4)]
+            assert ours.pipeline(scripts) == theirs.pipeline(scripts), [it[4:] for it in scripts]
+        assert contents(ours) == contents(theirs)
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize("family", FAMILIES)
 def test_drawn_keys_move_to_and_from_redis_by_their_dumps(cache_node, redis_port, family):

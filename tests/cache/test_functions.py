@@ -2,6 +2,8 @@
 
 from kit.resp import Raw
 
+from phantomdb.server.redis.scripts.messages import sha1_of
+
 COUNTERS = """#!lua name=counters
 local function add(keys, args)
   local sum = redis.call('incrby', keys[1], args[1])
@@ -59,3 +61,36 @@ def test_a_library_has_the_limits_of_a_script_and_keeps_nothing_between_calls(ra
         "for n = 1, 2000 do redis.register_function('f' .. n, type) end"
     )
     assert raw.pipeline([["FCALL", "f", 0]] * 2) == [":1", ":1"]
+
+
+def test_a_script_without_writes_publishes_nothing(same_replies):
+    calls = ("'publish', 'a', 'b'", "'spublish', 'a', 'b'", "'pfcount', 'a'", "'get', 'a'")
+    same_replies([["EVAL_RO", f"return redis.call({it})", 0] for it in calls])
+
+
+def test_the_first_line_of_a_script_gives_its_flags(same_replies):
+    lines = ("lua", "lua flags=", "lua flags=allow-oom,no-writes", "lua flags=x", "js", "lua a=b")
+    scripts = ["#!lua", *(f"#!{it}\nreturn redis.call('incr', 'n')" for it in lines)]
+    same_replies([[name, it, 0] for it in scripts for name in ("EVAL", "EVAL_RO")])
+    same_replies([["SCRIPT", "LOAD", it] for it in scripts])
+
+
+def test_a_library_sees_the_version_and_registers_only_while_it_loads(same_replies):
+    code = """#!lua name=late
+    local register, number = redis.register_function, redis.REDIS_VERSION_NUM
+    register('version', function() return {number / 256, redis.REDIS_VERSION:sub(1, 4)} end)
+    register('late', function() register('later', function() end) end)"""
+    calls = [["FCALL", it, 0] for it in ("version", "late")]
+    same_replies([["FUNCTION", "LOAD", "REPLACE", code], *calls])
+
+
+def test_a_transaction_runs_the_script_that_it_loads(same_replies):
+    calls = [["SCRIPT", "LOAD", "return 1"], ["EVALSHA", sha1_of(b"return 1"), 0]]
+    same_replies([["SCRIPT", "FLUSH"], ["MULTI"], *calls, ["SCRIPT", "LOAD", "x"], ["EXEC"]])
+
+
+def test_a_transaction_never_calls_a_function_that_it_has_replaced(raw):
+    load = ["FUNCTION", "LOAD", "REPLACE", READER]
+    *_, call, outcome = raw.pipeline([load, ["MULTI"], load, ["FCALL", "read", 1, "a"], ["EXEC"]])
+    assert "FCALL cannot follow" in call
+    assert outcome.startswith("-EXECABORT")

@@ -12,7 +12,7 @@ from phantomdb.base.budget import Budget, OverBudget, Spending, current
 from phantomdb.base.errors import PhantomError
 from phantomdb.core.pacing import Slices
 from phantomdb.server.redis.clients.jobs import job_of, run_alone
-from phantomdb.server.redis.clients.logins import roles_for
+from phantomdb.server.redis.clients.logins import ADMIN, roles_for
 from phantomdb.server.redis.clients.pubsub import NO_MULTI
 from phantomdb.server.redis.clients.state import Client, Queue, Version
 from phantomdb.server.redis.commands.arguments import database
@@ -46,6 +46,9 @@ def enqueue(queue: Queue, command: Command[Keyspace] | Command[Client], words: A
     """Add a command to a transaction."""
     if NO_MULTI in command.flags:
         raise ReplyError("ERR Command not allowed inside a transaction")
+    if queue.changes_functions and command.name.startswith("fcall"):
+        raise ReplyError("ERR FCALL cannot follow a change of functions inside a transaction")
+    queue.changes_functions |= command.name.startswith("function|") and ADMIN in command.flags
     queue.size_bytes += sum(map(len, words)) + len(words)
     if len(queue.commands) >= QUEUED_MAX or queue.size_bytes > QUEUED_BYTES_MAX:
         raise ReplyError(
@@ -165,6 +168,11 @@ async def _jobs(client: Client, queue: Queue) -> dict[int, Job]:
             elif command.name == "select":
                 with suppress(ReplyError):
                     number = database(words[1])
+            elif command.name == "script|load":
+                # An EVALSHA may follow. The command runs again after the commit, for its reply.
+                await client.server.budget.wait()
+                with suppress(ReplyError):
+                    await client.server.scripts.add(words[2])
     return jobs
 
 

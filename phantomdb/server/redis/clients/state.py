@@ -80,6 +80,8 @@ class Queue:
     size_bytes: int = 0
     #: Whether a command was refused, so that EXEC must fail.
     has_failed: bool = False
+    #: Whether a command changes the libraries of functions, which happens after the commit.
+    changes_functions: bool = False
 
 
 class Client:

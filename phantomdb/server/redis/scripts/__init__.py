@@ -6,5 +6,5 @@ So a child has no session and no role of its own, and its death commits nothing.
     in the serving process   evaluation, lending, library, registry, processes
     in the child             child, calls, borrowed, read_ahead, interpreter, values, sandbox.lua;
                              loading; functions, cmsgpack and structs for Lua's libraries
-    between them             messages
+    between them             messages, flags
 """

@@ -126,7 +126,7 @@ class BorrowedDatabases(Databases):
             entries,
             self.transaction.take_queued(),
             self.filled,
-            self.events,
+            self.take_events(),
             self._touched.copy(),
             counts.hits,
             counts.misses,
@@ -136,6 +136,5 @@ class BorrowedDatabases(Databases):
             db.entries.clear()
         self._touched.clear()
         self.filled = {}
-        self.events = []
         self.store.counts = Counts()
         return changes

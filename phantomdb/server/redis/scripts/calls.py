@@ -37,6 +37,7 @@ _FORBIDDEN = frozenset(
 #: The commands that reach keys which are not among their words, or are in another database.
 _INDIRECT = ("sort", "sort_ro", "copy", "move")
 _NOT_ALLOWED = "ERR This Redis command is not allowed from script"
+_READ_ONLY = "ERR Write commands are not allowed from read-only scripts."
 _WRONG_COUNT = "ERR Wrong number of args calling Redis command from script"
 
 
@@ -123,21 +124,21 @@ class ScriptRun:
         return reply
 
     def _admit(self, command: Command[Keyspace], words: Args) -> None:
-        if "blocking" in command.flags:
-            if command.group != "stream":
-                raise ReplyError(_NOT_ALLOWED)
-            if would_block(words):
-                raise ReplyError(
-                    f"ERR {words[0].decode()} command is not allowed with BLOCK option from scripts"
-                )
+        is_blocking = "blocking" in command.flags and command.name not in ("blmpop", "bzmpop")
+        if is_blocking and command.group != "stream":
+            raise ReplyError(_NOT_ALLOWED)
         if not command.accepts(words):
             raise ReplyError(_WRONG_COUNT)
+        if not self._script.may_write and (command.writes or command.name == "pfcount"):
+            raise ReplyError(_READ_ONLY)
+        if is_blocking and would_block(words):
+            raise ReplyError(
+                f"ERR {words[0].decode()} command is not allowed with BLOCK option from scripts"
+            )
         if command.writes and not self._has_written:
-            if not self._script.may_write:
-                raise ReplyError("ERR Write commands are not allowed from read-only scripts.")
-            # A script that has begun to write may finish, as in Redis. A function was admitted
-            # as a whole, by its flags.
-            is_limited = self._db.store.is_full and not self._script.is_function
+            # A script that has begun to write may finish, as in Redis. One with flags, which a
+            # library always has, was admitted as a whole.
+            is_limited = self._db.store.is_full and not self._script.body.startswith(b"#!")
             if is_limited and "denyoom" in command.flags:
                 raise out_of_memory()
             self._has_written = True
@@ -167,9 +168,12 @@ class ScriptRun:
                 self._db = self._databases[database(args[0])]
                 return OK
             case b"publish" | b"spublish":
+                if not self._script.may_write:
+                    raise ReplyError(_READ_ONLY)
                 check_names(args[:1])
                 check_values(args)
-                return cast("Reply", self._databases.ask(Publish(name, *args)))
+                request = Publish(name, args[0], args[1], self._databases.take_events())
+                return cast("Reply", self._databases.ask(request))
             case _:
                 return args[0] if args else "PONG"
 

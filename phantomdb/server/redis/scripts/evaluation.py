@@ -12,6 +12,7 @@ from phantomdb.server.redis.commands.table import NO_KEY, READ, WRITE, Args, Com
 from phantomdb.server.redis.limits import ELEMENT_BYTES, SCRIPT_MEMORY_BYTES_MAX, ScriptOverrun
 from phantomdb.server.redis.replies import Reply, ReplyError
 from phantomdb.server.redis.reply_sizes import size_of
+from phantomdb.server.redis.scripts.flags import flags_of
 from phantomdb.server.redis.scripts.lending import conditions_of, lend, take_back
 from phantomdb.server.redis.scripts.library import Library
 from phantomdb.server.redis.scripts.messages import (
@@ -109,7 +110,7 @@ class ScriptJob(Job):
                 raise ReplyError("NOSCRIPT No matching script. Please use EVAL.")
         else:
             body, name = given, (await library.add(given)).encode()
-        may_write = self.access is Access.WRITE
+        may_write = self._admit(store, flags_of(body))
         return Script(body, name, self._number, keys, arguments, may_write)
 
     async def _resolve_function(self, store: Store, found: _Found) -> Script:
@@ -118,12 +119,19 @@ class ScriptJob(Job):
             found[given] = await self._evaluator.library.registry.find(given)
         (name, _, flags), code = found[given]
         keys, arguments = self._split(integer(self._words[2], "Bad number of keys provided"))
+        may_write = self._admit(store, flags)
+        return Script(code, name, self._number, keys, arguments, may_write, is_function=True)
+
+    def _admit(self, store: Store, flags: list[str] | None) -> bool:
+        """Return whether a script may write. Raises `ReplyError` if its flags forbid the call."""
+        if flags is None:
+            return self.access is Access.WRITE
         may_write = "no-writes" not in flags
         if may_write and self.access is not Access.WRITE:
             raise ReplyError("ERR Can not execute a script with write flag using *_ro command.")
         if may_write and store.is_full and "allow-oom" not in flags:
             raise out_of_memory()
-        return Script(code, name, self._number, keys, arguments, may_write, is_function=True)
+        return may_write
 
     def _split(self, count: int) -> tuple[Args, Args]:
         """Return the keys and the other arguments."""
@@ -207,7 +215,8 @@ class Evaluator:
         return None
 
     async def _publish(self, databases: Databases, request: Publish) -> Reply:
-        command, channel, message = request
+        command, channel, message, earlier_events = request
+        databases.events += earlier_events
         try:
             await databases.caller.require(command.decode(), KEYS_ROLE)
         except ReplyError as error:
@@ -215,7 +224,7 @@ class Evaluator:
         charge(len(channel) + len(message) + ELEMENT_BYTES)
         broker = self._brokers[command]
         publish = partial(broker.publish_without_waiting, channel, message)
-        databases.transaction.on_commit.append(publish)
+        databases.publish_after_events(publish)
         return broker.own_receivers(channel)
 
 

@@ -6,6 +6,7 @@ from phantomdb.core.sql.pool import Pool, byte_rows
 from phantomdb.server.redis.limits import SCRIPT_BYTES_MAX
 from phantomdb.server.redis.peers import Peers
 from phantomdb.server.redis.replies import ReplyError
+from phantomdb.server.redis.scripts.flags import flags_of
 from phantomdb.server.redis.scripts.messages import Compile, Compiled, sha1_of
 from phantomdb.server.redis.scripts.processes import LuaProcesses
 from phantomdb.server.redis.scripts.registry import Registry
@@ -34,6 +35,7 @@ class Library:
             raise ReplyError(f"ERR script is longer than {SCRIPT_BYTES_MAX} bytes")
         sha1 = sha1_of(body)
         if sha1 not in self._cached:
+            flags_of(body)
             with await self.processes.acquire() as process:
                 checked = await process.ask(Compile(body))
             if isinstance(checked, Compiled) and checked.error:

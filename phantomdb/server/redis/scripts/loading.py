@@ -4,14 +4,13 @@ from typing import cast
 
 from phantomdb.server.redis.limits import SCRIPT_BYTES_MAX
 from phantomdb.server.redis.replies import ReplyError
+from phantomdb.server.redis.scripts.flags import FLAGS
 from phantomdb.server.redis.scripts.functions import compute
 from phantomdb.server.redis.scripts.interpreter import Interpreter, Value
 from phantomdb.server.redis.scripts.messages import Function
 from phantomdb.server.redis.scripts.values import error_text
 
 FUNCTIONS_MAX = 1_024
-#: In the order in which Redis lists them.
-_FLAGS = ("no-writes", "allow-oom", "allow-stale", "no-cluster", "allow-cross-slot-keys")
 _FAILED = b"ERR Error registering functions: "
 
 
@@ -36,8 +35,8 @@ def functions_of(interpreter: Interpreter, code: bytes) -> list[Function]:
     functions = []
     for name, it in registered.items():
         flags = it[b"flags"].decode(errors="replace").lower().split()
-        if not set(flags) <= set(_FLAGS):
+        if not set(flags) <= set(FLAGS):
             raise ReplyError(_FAILED + b"ERR unknown flag given")
-        ordered = [flag for flag in _FLAGS if flag in flags]
+        ordered = [flag for flag in FLAGS if flag in flags]
         functions.append(Function(name, it.get(b"description"), ordered))
     return functions

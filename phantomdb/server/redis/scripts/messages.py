@@ -131,6 +131,8 @@ class Publish(NamedTuple):
     command: bytes
     channel: bytes
     message: bytes
+    #: The keyspace notifications that precede the message.
+    earlier_events: list[Event]
 
 
 class Log(NamedTuple):

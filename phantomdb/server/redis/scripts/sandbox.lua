@@ -105,6 +105,7 @@ local libraries = {
     end),
     replicate_commands = function() return true end,
     LOG_DEBUG = 0, LOG_VERBOSE = 1, LOG_NOTICE = 2, LOG_WARNING = 3,
+    REDIS_VERSION = "7.0.15", REDIS_VERSION_NUM = 0x07000f,
   },
 }
 libraries.cjson.null = null
@@ -170,9 +171,11 @@ end
 local function load_library(body)
   local globals, registered, loader = environment(), {}, { log = function() end }
   for name, value in pairs(libraries.redis) do
-    if type(value) == "number" then loader[name] = value end
+    if type(value) ~= "function" then loader[name] = value end
   end
+  local is_loaded = false
   function loader.register_function(...)
+    if is_loaded then refuse("redis.register_function can only be called on FUNCTION LOAD command") end
     local name, record = definition(...)
     if registered[name] then refuse("Function already exists in the library") end
     registered[name] = record
@@ -181,6 +184,7 @@ local function load_library(body)
   globals.redis = read_only(setmetatable(loader, getmetatable(functions)))
   setfenv(body, globals._G)()
   globals.redis = redis
+  is_loaded = true
   return registered
 end
 
@@ -200,7 +204,7 @@ local sandbox = { null = null }
 
 -- Returns the function of a script, or nil and a message. Bytecode could corrupt the interpreter.
 function sandbox.compile(text, is_library)
-  if is_library then text = text:match("\n.*") or "" end -- The first line names the library.
+  if text:sub(1, 2) == "#!" then text = text:match("\n.*") or "" end -- Python reads that line.
   if text:byte(1) == 27 then return nil, "user_script:1: unexpected symbol near 'char(27)'" end
   local body, failure = loadstring(text, is_library and "@user_function" or "@user_script")
   return body, failure

@@ -7,6 +7,7 @@ missing row. Commands then change entries in memory, and the changes are written
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 from functools import partial
+from itertools import chain
 from typing import Protocol, TypeAlias, cast
 
 from phantomdb.base.budget import charge
@@ -139,6 +140,22 @@ class Databases:
             self.keyspaces[number] = Keyspace(self, number)
         return self.keyspaces[number]
 
+    def take_events(self) -> list[Event]:
+        """Remove and return the keyspace notifications so far."""
+        events, self.events = self.events, []
+        return events
+
+    def publish_after_events(self, publish: Callable[[], None]) -> None:
+        """Publish a message after the commit, behind the keyspace notifications so far."""
+        self._schedule_events()
+        self.transaction.on_commit.append([publish])
+
+    def _schedule_events(self) -> None:
+        publish, events = self.store.on_event, self.take_events()
+        self.transaction.on_commit.append(
+            partial(publish, number, name, [key]) for number, name, key in events
+        )
+
     async def finish(self) -> None:
         """Write all changes and end the transaction."""
         transaction, keyspaces = self.transaction, self.keyspaces.values()
@@ -154,14 +171,14 @@ class Databases:
             await transaction.commit()
         else:
             await transaction.roll_back()
+        if self.events:
+            self._schedule_events()
         if transaction.on_commit:
-            async for effects in Slices(transaction.on_commit, _EFFECTS_AT_ONCE):
+            async for effects in Slices(
+                chain.from_iterable(transaction.on_commit), _EFFECTS_AT_ONCE
+            ):
                 for effect in effects:
                     effect()
-        if self.events:
-            async for events in Slices(self.events, _EFFECTS_AT_ONCE):
-                for number, name, key in events:
-                    self.store.on_event(number, name, [key])
 
 
 class Keyspace:
@@ -347,7 +364,7 @@ class Keyspace:
         if is_final and self._expired:
             self.store.counts.expired += len(self._expired)
             notify = partial(self.store.on_event, self.number, "expired", self._expired)
-            self.transaction.on_commit.append(notify)
+            self.transaction.on_commit.insert(0, [notify])
         async for entries in Slices(self.entries.values()):
             changed = [it for it in entries if it.is_changed and (it.exists or not is_final)]
             for chunk in in_chunks(changed):

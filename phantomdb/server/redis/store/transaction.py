@@ -1,6 +1,6 @@
 """One attempt at a SQL transaction, which saves round trips by queueing statements."""
 
-from collections.abc import AsyncIterator, Callable, Sequence
+from collections.abc import AsyncIterator, Callable, Iterable, Sequence
 from contextlib import asynccontextmanager
 from enum import Enum
 
@@ -65,8 +65,8 @@ class Transaction:
         self._is_optimistic = access is Access.OPTIMISTIC
         #: Whether anything other than a lock was written.
         self.has_changes = False
-        #: Effects outside the database. They are dropped if the attempt fails.
-        self.on_commit: list[Callable[[], object]] = []
+        #: Runs of effects outside the database. They are dropped if the attempt fails.
+        self.on_commit: list[Iterable[Callable[[], object]]] = []
         self._queued: list[Statement] = [(access.value, ())] if access.value else []
         self._queued_parameters = 0
         self._queued_bytes = 0
