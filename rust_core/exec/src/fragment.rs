@@ -424,7 +424,7 @@ impl Fragment {
 
 /// The state with which the queries of a statement begin.
 fn inputs_of(
-    query: &Query,
+    query: &Arc<Query>,
     tables: Arc<[Arc<Table>]>,
     parameters: Arc<[Datum]>,
     memory: QueryMemory,
@@ -457,7 +457,9 @@ fn inputs_of(
         chunk: None,
         session,
         earlier,
-        partition_feeds: Map::new(),
+        statement: Arc::clone(query),
+        partition_feeds: Arc::default(),
+        merged_partition: None,
         merge: None,
     }
 }

@@ -12,6 +12,7 @@ pub mod catalog;
 pub mod equality;
 pub mod membership;
 pub mod partition_map;
+pub mod pruning;
 pub mod scalar;
 pub mod statistics;
 pub mod window_functions;

@@ -5,19 +5,25 @@
 
 use phantom_base::Map;
 use phantom_base::sync::Arc;
-use phantom_types::catalog::{self, PARTITION_HASH, PARTITION_MATCHES, PARTITION_OF};
-use phantom_types::{Array, Column, Datum, NO_TYPMOD, TypeId, codec};
+use phantom_types::catalog::{self, PARTITION_HASH, PARTITION_OF};
+use phantom_types::{
+    Array, Column, Datum, NO_TYPMOD, TypeId, codec, partition_hash, partition_span,
+};
 
 use crate::bound::{Expr, ExprKind, Test};
-use crate::catalog::{BoundValue, CatalogSnapshot, PartitionBound, Partitioning, Strategy, Table};
+use crate::catalog::{BoundValue, CatalogSnapshot, PartitionBound, Strategy, Table};
 use crate::equality::{is_equality, same_keys};
+use crate::pruning::{KeySpan, KeyTest};
 
 /// Sorts after the encoding of every value.
 const AFTER: u8 = 0xFF;
 
 /// The partitions of one table, by their keys.
-pub struct PartitionMap<'c> {
-    partitioning: &'c Partitioning,
+#[derive(Clone, Debug)]
+pub struct PartitionMap {
+    strategy: Strategy,
+    /// The types of the key's parts.
+    types: Vec<TypeId>,
     /// The greatest modulus of hash partitions.
     modulus: u32,
     /// The first key of each span, with its partition. The spans cover all keys.
@@ -43,11 +49,15 @@ fn without_label(expr: &Expr) -> &Expr {
     }
 }
 
-impl<'c> PartitionMap<'c> {
+impl PartitionMap {
     /// The map of a table, if it is partitioned.
-    pub fn of(catalog: &CatalogSnapshot, table: &'c Table) -> Option<Self> {
+    pub fn of(catalog: &CatalogSnapshot, table: &Table) -> Option<Self> {
+        Self::of_some(table, &catalog.partitions(table))
+    }
+
+    /// The map of some of a table's partitions. The keys of the others count as unclaimed.
+    pub fn of_some(table: &Table, partitions: &[&Arc<Table>]) -> Option<Self> {
         let partitioning = table.partitioning.as_ref()?;
-        let partitions = catalog.partitions(table);
         let bounds =
             || partitions.iter().filter_map(|it| Some((it.oid, &it.partition.as_ref()?.bound)));
         let rest = bounds()
@@ -56,7 +66,8 @@ impl<'c> PartitionMap<'c> {
         let moduli = bounds()
             .map(|(_, it)| if let PartitionBound::Hash(modulus, _) = it { *modulus } else { 1 });
         let mut map = Self {
-            partitioning,
+            strategy: partitioning.strategy,
+            types: partitioning.keys.iter().map(|it| it.ty).collect(),
             modulus: moduli.max().unwrap_or(1),
             owners: [(Vec::new(), rest)].into(),
             rest,
@@ -71,8 +82,7 @@ impl<'c> PartitionMap<'c> {
     }
 
     /// The spans of a bound, each with its first key and the first key after it.
-    pub fn spans(&self, bound: &PartitionBound) -> Vec<(Vec<u8>, Vec<u8>)> {
-        let keys = &self.partitioning.keys;
+    pub fn spans(&self, bound: &PartitionBound) -> Vec<KeySpan> {
         let only = |value: Datum| {
             let mut key = Vec::new();
             codec::key::encode_column(&value, &mut key);
@@ -82,10 +92,12 @@ impl<'c> PartitionMap<'c> {
         // The values after a MINVALUE or MAXVALUE do not affect a bound.
         let edge = |values: &[BoundValue]| {
             let mut edge = Vec::new();
-            for (value, key) in
-                values.iter().zip(keys).take_while(|(it, _)| matches!(it, BoundValue::Binary(_)))
+            for (value, ty) in values
+                .iter()
+                .zip(&self.types)
+                .take_while(|(it, _)| matches!(it, BoundValue::Binary(_)))
             {
-                codec::key::encode_column(&value.datum(key.ty), &mut edge);
+                codec::key::encode_column(&value.datum(*ty), &mut edge);
             }
             edge.extend(values.contains(&BoundValue::Max).then_some(AFTER));
             edge
@@ -94,7 +106,7 @@ impl<'c> PartitionMap<'c> {
         match bound {
             PartitionBound::Default => Vec::new(),
             PartitionBound::List(values) => {
-                values.iter().map(|it| only(it.datum(keys[0].ty))).collect()
+                values.iter().map(|it| only(it.datum(self.types[0]))).collect()
             }
             PartitionBound::Range(from, to) => vec![(edge(from), edge(to))],
             PartitionBound::Hash(modulus, remainder) => {
@@ -106,10 +118,26 @@ impl<'c> PartitionMap<'c> {
     }
 
     /// The first partition, other than the default one, that holds a key of a span.
-    pub fn overlapping(&self, (from, to): &(Vec<u8>, Vec<u8>)) -> Option<u32> {
+    pub fn overlapping(&self, span: &KeySpan) -> Option<u32> {
+        self.owners_of(span).find(|oid| *oid != self.rest)
+    }
+
+    /// The partitions that may hold keys of a span, some of them repeatedly.
+    pub fn owners_of(&self, (from, to): &KeySpan) -> impl Iterator<Item = u32> + use<'_> {
         let around = self.owners.range(..=from.clone()).next_back();
         let all = around.into_iter().chain(self.owners.range(from.clone()..to.clone()));
-        all.map(|(_, oid)| *oid).find(|oid| *oid != self.rest)
+        // A NULL in a later column sends any first value to the default partition.
+        all.map(|(_, oid)| *oid).chain((self.types.len() > 1).then_some(self.rest))
+    }
+
+    /// The keys whose first part has this value; `None` if that says nothing about their partition.
+    pub fn span_of(&self, value: Datum) -> Option<KeySpan> {
+        let value = match (self.strategy, self.types.len()) {
+            (Strategy::Hash, 1) => partition_hash(self.modulus.into(), &[value]).ok()?,
+            (Strategy::Hash, _) => return None,
+            _ => value,
+        };
+        Some(partition_span("=", &value))
     }
 
     fn hashed(&self, keys: Vec<Expr>) -> Expr {
@@ -126,11 +154,7 @@ impl<'c> PartitionMap<'c> {
         let starts =
             list(TypeId::BYTEA, spans.iter().map(|(it, _)| Datum::Bytes(it.as_slice().into())));
         let owners = list(TypeId::OID, spans.into_iter().map(|(_, it)| it));
-        let keys = if self.partitioning.strategy == Strategy::Hash {
-            vec![self.hashed(keys)]
-        } else {
-            keys
-        };
+        let keys = if self.strategy == Strategy::Hash { vec![self.hashed(keys)] } else { keys };
         // No range holds a key with a NULL.
         let if_null = |key: &Expr| {
             (key.clone().is(Test::Null), Expr::constant(shown(self.rest), TypeId::OID))
@@ -147,7 +171,7 @@ impl<'c> PartitionMap<'c> {
         }
     }
 
-    /// The partitions in the order of their bounds, each with the starts and ends of its spans, for `gate`.
+    /// The partitions in the order of their bounds, each with the starts and ends of its spans, for `KeyTest::gate`.
     pub fn edges(&self) -> Vec<(u32, Expr)> {
         let (mut all, mut before) = (Map::<u32, Vec<&[u8]>>::new(), None);
         for (start, oid) in &self.owners {
@@ -156,7 +180,7 @@ impl<'c> PartitionMap<'c> {
             }
         }
         // A NULL in a later column sends any first value to the default partition.
-        if self.partitioning.keys.len() > 1 {
+        if self.types.len() > 1 {
             all.insert(self.rest, vec![&[]]);
         }
         let mut all: Vec<_> = all.into_iter().collect();
@@ -167,37 +191,38 @@ impl<'c> PartitionMap<'c> {
         all.into_iter().map(|(oid, edges)| (oid, constant(edges))).collect()
     }
 
-    /// A condition without columns that is false if no row of a partition satisfies `condition`. `key` is the
-    /// first part of the partition key. `None` if the condition says nothing about it.
-    pub fn gate(&self, condition: &Expr, key: &Expr, edges: &Expr) -> Option<Expr> {
+    /// The demand that a condition makes of `key`, the first part of the partition key, if it makes one.
+    /// `is_fixed` tells the values that stay the same for a whole scan.
+    pub fn test(
+        &self,
+        condition: &Expr,
+        key: &Expr,
+        is_fixed: &dyn Fn(&Expr) -> bool,
+    ) -> Option<KeyTest> {
         let is_key = |it: &Expr| without_label(it).kind == without_label(key).kind;
 
         // Only a value that is fixed for the whole scan can prune, and a hash only by equality.
-        let test = |operator: &str, value: &Expr| {
+        let test = |operator: &'static str, value: &Expr| {
             let ty = if operator == "any" { value.ty.element()? } else { value.ty };
-            if !same_keys(ty, key.ty)
-                || value.reads_columns()
-                || value.draws()
-                || value.has_subquery()
-            {
+            if !same_keys(ty, key.ty) || !is_fixed(value) {
                 return None;
             }
-            let value = match (self.partitioning.strategy, operator, self.partitioning.keys.len()) {
+            let value = match (self.strategy, operator, self.types.len()) {
                 (Strategy::Hash, "=", 1) => self.hashed(vec![value.clone()]),
                 (Strategy::Hash, ..) => return None,
                 _ => value.clone(),
             };
-            let operator = Expr::constant(Datum::text(operator), TypeId::TEXT);
-            Some(Expr::call(PARTITION_MATCHES, vec![edges.clone(), operator, value], TypeId::BOOL))
+            Some(KeyTest::Compare(operator, value))
         };
 
-        // AND can ignore operands without a gate, but OR needs a gate for each.
-        let any = |of: Option<Vec<Expr>>| of.map(|it| Expr::condition(ExprKind::Or(it)));
+        // AND can ignore operands without a test, but OR needs a test for each.
+        let any = |of: Option<Vec<KeyTest>>| of.map(KeyTest::Any);
         match &condition.kind {
             ExprKind::And(of) => {
-                Expr::all(of.iter().filter_map(|it| self.gate(it, key, edges)).collect())
+                let all: Vec<_> = of.iter().filter_map(|it| self.test(it, key, is_fixed)).collect();
+                (!all.is_empty()).then_some(KeyTest::All(all))
             }
-            ExprKind::Or(of) => any(of.iter().map(|it| self.gate(it, key, edges)).collect()),
+            ExprKind::Or(of) => any(of.iter().map(|it| self.test(it, key, is_fixed)).collect()),
             ExprKind::Is(Test::Null, of) if is_key(of) => test("=", &Expr::null(key.ty)),
             ExprKind::In { equal, needle, list } if is_equality(*equal) && is_key(needle) => {
                 any(list.iter().map(|it| test("=", it)).collect())

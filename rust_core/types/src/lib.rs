@@ -67,6 +67,7 @@ pub use context::{
 pub use datetime::{DateOrder, DateOutput, Interval, IntervalOutput, TimeZone};
 pub use format::record;
 pub use functions::names::system::size_pretty;
+pub use functions::tables::{partition_hash, partition_span};
 pub use kernel::{Argument, Kernel};
 pub use meter::{Meter, Pace};
 pub use numeric::Numeric;

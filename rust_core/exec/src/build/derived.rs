@@ -1,23 +1,25 @@
 //! Builds the operators for subqueries and for FROM items other than tables.
 
 use phantom_base::{Error, Map, Result, Set, sqlstate};
-use phantom_query::bound::{Derived, Expr, ExprKind, Nested, Query, Rows, SetOperation};
+use phantom_query::bound::{Common, Derived, Expr, ExprKind, Nested, Query, Rows, SetOperation};
 use phantom_query::equality::same_form;
 use phantom_types::{Batch, TypeId};
 
 use super::each::push_columns;
-use super::lock::{exported_by, identity_in};
+use super::lock::exported_by;
+use super::partitions::PartitionScans;
 use super::{Builder, Built, Inputs};
 use crate::build::rerun::{Recursive, RecursiveParts};
 use crate::op::{Append, Combine, CommonReader, CommonRows, Distinct, GatheredRows, ValueRows};
 use crate::operator::Operator;
+use crate::plan::partition_arms;
 use crate::program::{Shape, Source};
 
 impl Builder<'_> {
     /// The inputs of the query, extended by the queries of its WITH.
     pub(super) fn with_common(&self) -> Result<Inputs> {
         let mut inputs = self.inputs.clone();
-        for common in &self.query.with {
+        for common in self.query.with.iter().filter(|it| it.number < Common::FIRST_OF_PARTITIONS) {
             let types = visible_types(&common.query);
             if common.query.is_write() || common.query.is_merge() {
                 let rows = CommonRows::empty(&types, &inputs.memory);
@@ -66,20 +68,13 @@ impl Builder<'_> {
                 let parameters = self.inputs.parameters.clone();
                 Box::new(ValueRows::new(rows.clone(), parameters, types.clone()))
             }
-            Rows::Set { of, .. } if !exported.is_empty() => {
-                let partition = |query: &Query| {
-                    check_types(&visible_types(query), types)?;
-                    let table = query.only_table().ok_or_else(|| {
-                        Error::internal("a locked union has more than partitions")
-                    })?;
-                    let identity: Vec<_> =
-                        exported.iter().map(|it| identity_in(table, *it)).collect();
-                    Builder { query, ..*self }.subquery_rows(&identity)
-                };
-                Box::new(Append::new(
-                    of.iter().map(partition).collect::<Result<_>>()?,
-                    shape.types().to_vec(),
-                ))
+            Rows::Set { of, .. }
+                if !exported.is_empty()
+                    || !partition_arms(derived, &self.inputs.tables).is_empty() =>
+            {
+                of.iter().try_for_each(|arm| check_types(&visible_types(arm), types))?;
+                PartitionScans { builder: self, derived, exported: &exported, types: shape.types() }
+                    .build(of)?
             }
             Rows::Set { operation, all, of } => self.set(*operation, *all, of, types)?,
             Rows::Common(number) => {

@@ -99,7 +99,7 @@ pub(super) fn merge(
         });
         let inputs = Inputs { merge, ..Builder { query: &write, ..*builder }.with_common()? };
         let of_action = Builder { query: &write, inputs: &inputs, eval: builder.eval };
-        let writer = of_action.any_write((&write, with), keys, earlier)?;
+        let writer = of_action.any_write(&write, keys, earlier)?;
 
         actions.insert(action.number.into(), writer);
     }

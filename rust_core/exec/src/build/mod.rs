@@ -9,6 +9,7 @@ mod derived;
 mod each;
 mod lock;
 mod merge;
+mod partitions;
 mod pipeline;
 mod rerun;
 mod scan;
@@ -56,6 +57,8 @@ pub(crate) struct Builder<'a> {
 /// build others keep a copy.
 #[derive(Clone)]
 pub(crate) struct Inputs {
+    /// The whole statement.
+    pub statement: Arc<Query>,
     /// The tables of the statement.
     pub tables: Arc<[Arc<Table>]>,
     /// The expressions and predicates of their indexes.
@@ -91,8 +94,10 @@ pub(crate) struct Inputs {
     pub session: Option<SessionLink>,
     /// The writes of an incremental statement.
     pub earlier: EarlierWrites,
-    /// The feeds of the join above, by the relations of the partitions that they reach.
-    pub partition_feeds: Map<u16, Arc<KeyFeed>>,
+    /// The feeds of the join above, by the relations that they reach: partitions, or their union.
+    pub partition_feeds: Arc<Map<u16, Arc<KeyFeed>>>,
+    /// Set for a partition whose rows are merged with others: its relation, and the number of merged inputs.
+    pub merged_partition: Option<(u16, usize)>,
     /// Set while the actions of a MERGE are built.
     pub merge: Option<merge::MergeInput>,
 }
@@ -196,9 +201,7 @@ impl Builder<'_> {
         // Plan and build FROM and WHERE.
         let wanted = RowGoal::of(query, &self.estimator());
         let mut plan = plan(query, wanted.as_ref(), &self.estimator())?;
-        if let Some(scan) = plan.as_scan_mut() {
-            scan.feeds.extend(self.inputs.partition_feeds.get(&scan.relation).cloned());
-        }
+        partitions::adapt_plan(self, &mut plan, wanted.as_ref());
         let mut needed = self.needed();
         needed.extend(self.identities().chain(exported.iter().copied()));
         let mut built = self.without_taken(self.rows(&plan, &needed)?)?;
@@ -376,8 +379,8 @@ impl Builder<'_> {
         below.extend(needed);
         let feeds: Map<_, _> =
             join.feeds.iter().filter_map(|it| Some((it.partition?, Arc::clone(it)))).collect();
-        let with_feeds =
-            (!feeds.is_empty()).then(|| Inputs { partition_feeds: feeds, ..self.inputs.clone() });
+        let with_feeds = (!feeds.is_empty())
+            .then(|| Inputs { partition_feeds: feeds.into(), ..self.inputs.clone() });
         let (left, left_shape) =
             Builder { inputs: with_feeds.as_ref().unwrap_or(self.inputs), ..*self }
                 .rows(left, &below)?;

@@ -10,7 +10,7 @@ use phantom_types::{Column, TypeId, codec};
 use super::rerun::LateScan;
 use super::{Builder, Built, Inputs};
 use crate::op::{
-    Append, Correlated, FedScan, NearestScan, OneRow, PathScan, Project, ScanConditions, ScanParts,
+    Correlated, FedScan, NearestScan, OneRow, PathScan, Project, ScanConditions, ScanParts,
     TransientScan,
 };
 use crate::operator::Operator;
@@ -52,15 +52,6 @@ impl Builder<'_> {
         if with_identity {
             shape.push(Source::Key(relation), TypeId::BYTEA);
             shape.push(Source::Version(relation), TypeId::INT8);
-        }
-
-        // A pruned partition has no rows.
-        if table.partition.is_some()
-            && plan.late.is_empty()
-            && plan.feeds.is_empty()
-            && self.is_pruned(plan)
-        {
-            return Ok((Box::new(Append::new(Vec::new(), shape.types().to_vec())), shape));
         }
 
         let conditions = self.scan_conditions(relation, &plan.conditions)?;
@@ -114,12 +105,6 @@ impl Builder<'_> {
         let one: Built = (Box::new(OneRow::default()), Shape::default());
         let (input, shape) = Builder { inputs: &inputs, ..*self }.with_subqueries([expr], one)?;
         Ok(Box::new(Project::new(input, vec![self.compiler().compile(expr, &shape)?])))
-    }
-
-    /// Whether the values of parameters rule out all rows of a partition.
-    fn is_pruned(&self, plan: &ScanPlan<'_>) -> bool {
-        let mut gates = plan.conditions.iter().filter(|it| !it.reads_columns() && !it.draws());
-        gates.any(|it| self.compiler().constant(it).is_some_and(|it| it.as_bool() == Some(false)))
     }
 
     pub(super) fn scan_shape(&self, relation: u16, columns: &[u16]) -> Result<Shape> {

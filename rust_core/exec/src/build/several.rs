@@ -2,15 +2,14 @@
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Result};
-use phantom_query::bound::{Command, Common, Expr, Query, Target};
+use phantom_query::bound::{Command, Common, Expr, Query};
 use phantom_types::TypeId;
 
 use super::Builder;
 use super::merge::merge;
+use super::partitions::{PartitionWriters, is_ruled_out};
 use crate::earlier::EarlierWrites;
-use crate::op::{
-    Part, PartitionWriter, PartitionedParts, PartitionedWrite, RowQueue, SeveralWrites, Watch,
-};
+use crate::op::{Part, PartitionedParts, PartitionedWrite, SeveralWrites, Watch};
 use crate::operator::Writer;
 use crate::plan::Role;
 
@@ -27,7 +26,7 @@ impl Builder<'_> {
             (write.target, all_keys.by_ref().take(wanted).collect::<Vec<_>>())
         };
         let mut keys: Map<u16, _> = query.writes().map(&mut keys_of).collect();
-        let (order, of) = (query.write_order(), query.with.as_slice());
+        let order = query.write_order();
         // A lone write into partitions passes its rows on before it ends, like any other lone write.
         let updates = matches!(query.command, Command::Update { .. });
         let join = query.merge_join();
@@ -35,7 +34,7 @@ impl Builder<'_> {
             && join.is_none()
             && !(updates && query.writes().any(|it| matches!(it.command, Command::Insert(_))))
         {
-            return self.any_write((query, of), &mut keys, &self.inputs.earlier);
+            return self.any_write(query, &mut keys, &self.inputs.earlier);
         }
         let mut parts = Vec::new();
         let earlier = if self.is_incremental() {
@@ -52,7 +51,7 @@ impl Builder<'_> {
                         Part::Write(Box::new(merge(self, join, &mut keys, &earlier)?))
                     }
                     (Command::Select, _) => Part::Select(self.select_rows(&[])?),
-                    _ => Part::Write(self.any_write((query, of), &mut keys, &earlier)?),
+                    _ => Part::Write(self.any_write(query, &mut keys, &earlier)?),
                 });
                 continue;
             };
@@ -62,60 +61,52 @@ impl Builder<'_> {
             let rows = rows.ok_or_else(|| Error::internal("nested WITH contains a write"))?;
             let inputs = Builder { query: &write, ..*self }.with_common()?;
             let builder = Builder { query: &write, inputs: &inputs, eval: self.eval };
-            let writer = builder.any_write((&write, of), &mut keys, &earlier)?;
+            let writer = builder.any_write(&write, &mut keys, &earlier)?;
             let watch = inputs.counts.map(|counts| Watch::new((write.number, Role::Write), counts));
             parts.push(Part::Common(writer, rows, watch));
         }
         Ok(Box::new(SeveralWrites::new(parts, earlier, query.is_merge() && join.is_none())))
     }
 
-    /// Builds a write, whose target may be partitioned. `with` is the WITH of the whole statement.
+    /// Builds a write, whose target may have partitions.
     pub(super) fn any_write(
         &self,
-        (query, with): (&Arc<Query>, &[Common]),
+        query: &Arc<Query>,
         keys: &mut Map<u16, Vec<[u8; 12]>>,
         earlier: &EarlierWrites,
     ) -> Result<Box<dyn Writer>> {
-        let mut keys_of = |write: &Query| keys.remove(&write.target).unwrap_or_default();
         let table = self.target()?;
-        if table.partitioning.is_none() {
-            return self.one_write(query, keys_of(query), (earlier, None));
+        let with = self.inputs.statement.with.iter().enumerate();
+        let mut copies = with
+            .filter(|(_, it)| it.number == Common::FIRST_OF_PARTITIONS + query.target)
+            .peekable();
+        if table.partitioning.is_none() && copies.peek().is_none() {
+            return self.one_write(
+                query,
+                keys.remove(&query.target).unwrap_or_default(),
+                (earlier, None),
+            );
         }
 
-        // Build a writer for each partition. An UPDATE may move rows between them.
+        // List the writers of the partitions. An UPDATE may move rows between them.
         let route = query.checks.iter().find(|it| it.is_partition_bound());
         let moves = route.is_some() && matches!(query.command, Command::Update { .. });
-        let (mut modifiers, mut inserters) = (Vec::new(), Map::new());
-        for common in
-            with.iter().filter(|it| it.number == Common::FIRST_OF_PARTITIONS + query.target)
-        {
-            let mut write = common.query.clone();
-            if moves && self.is_incremental() && matches!(write.command, Command::Insert(_)) {
-                // The updater computes RETURNING from the row that the new partition's triggers have left.
-                let builder = Builder { query: &write, ..*self };
-                let columns = (1..).zip(&builder.target()?.columns);
-                write.targets = columns
-                    .map(|(attnum, it)| Target::of(Expr::column(write.target, attnum, it.ty)))
-                    .collect();
-            }
-            let write = Arc::new(write);
-            let queue = RowQueue::default();
-            let builder = Builder { query: &write, ..*self };
-            let (partition, inserts) =
-                (builder.target()?, matches!(write.command, Command::Insert(_)));
-            let writer = builder.one_write(
-                &write,
-                keys_of(&write),
-                (earlier, (inserts || moves).then_some(&queue)),
-            )?;
-            let (from, to) = if inserts { (table, partition) } else { (partition, table) };
-            let columns = to.columns.iter().map(|it| from.attnum(&it.name)).collect();
-            let writer =
-                PartitionWriter { partition: Arc::clone(partition), writer, queue, columns };
-            if inserts {
-                inserters.insert(partition.oid, writer);
-            } else {
-                modifiers.push(writer);
+        let mut writers = PartitionWriters {
+            inputs: self.inputs.clone(),
+            table: Arc::clone(table),
+            earlier: earlier.clone(),
+            keys: Map::new(),
+            moves,
+        };
+        let mut modifiers = Vec::new();
+        let mut inserters = Map::new();
+        for (number, Common { query: write, .. }) in copies {
+            let oid = Builder { query: write, ..*self }.target()?.oid;
+            writers.keys.extend(keys.remove_entry(&write.target));
+            if matches!(write.command, Command::Insert(_)) {
+                inserters.insert(oid, number);
+            } else if self.inputs.merge.is_some() || !is_ruled_out(write, self.compiler()) {
+                modifiers.push((oid, number));
             }
         }
 
@@ -133,6 +124,7 @@ impl Builder<'_> {
             shared: (moves && !inserters.is_empty()).then(|| earlier.clone()),
             modifiers,
             inserters,
+            open: Box::new(move |number, eval| writers.open(number, eval)),
             merged: self.inputs.merge.as_ref().map(|it| it.rows.clone()),
         })))
     }

@@ -46,7 +46,7 @@ impl Builder<'_> {
             }
             _ => {
                 let keys = &mut [(query.target, hidden_keys)].into();
-                builder.any_write((query, &[]), keys, &self.inputs.earlier)?
+                builder.any_write(query, keys, &self.inputs.earlier)?
             }
         };
         if self.is_incremental() || !ForeignKeyChecks::of_statement(query, tables).any() {

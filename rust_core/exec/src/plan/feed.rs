@@ -1,9 +1,11 @@
 //! The channel through which a join passes the keys of one side to a scan of the other (`op::index::feed`).
 #![expect(clippy::cast_precision_loss, reason = "costs are estimates")]
 
+use phantom_base::Set;
 use phantom_base::sync::JobMutex;
 use phantom_types::{Column, codec};
 
+use super::partitions::JoinPruning;
 use crate::key_table::hash_rows;
 use crate::plan::{KeyPart, Lookup};
 
@@ -29,6 +31,8 @@ pub(crate) struct KeyFeed {
     /// The scanned relation, if it is a partition below a UNION ALL. A join may have many such feeds, so they serve
     /// only look-ups.
     pub partition: Option<u16>,
+    /// Set if the keys only rule out partitions. `partition` is then the relation of their union.
+    pub pruning: Option<JoinPruning>,
     /// The keys, from the end of the build until the scan starts.
     pub keys: JobMutex<Option<FedKeys>>,
 }
@@ -40,6 +44,8 @@ pub(crate) struct FedKeys {
     /// Encoded key prefixes for the look-up, unless they are too many.
     pub prefixes: Option<Vec<Vec<u8>>>,
     pub prefix_bytes: usize,
+    /// The OIDs of the partitions that may have the keys.
+    reached: Set<u32>,
 }
 
 impl KeyFeed {
@@ -58,6 +64,7 @@ impl KeyFeed {
             scan_cost,
             expected_keys,
             partition: None,
+            pruning: None,
             keys: JobMutex::new(None),
         }
     }
@@ -73,6 +80,15 @@ impl KeyFeed {
         Some(keys * self.lookup.as_ref()?.key_cost)
     }
 
+    /// Whether all keys are known, and a partition has none of them.
+    pub fn rules_out(&self, relation: u16) -> bool {
+        let keys = self.keys.lock();
+        self.pruning
+            .as_ref()
+            .zip(keys.as_ref())
+            .is_some_and(|(pruning, keys)| pruning.rules_out(relation, &keys.reached))
+    }
+
     /// No keys yet.
     pub fn begin(&self) -> FedKeys {
         FedKeys { prefixes: self.lookup.as_ref().map(|_| Vec::new()), ..FedKeys::default() }
@@ -81,6 +97,9 @@ impl KeyFeed {
     /// Adds a batch of the join's keys; false once they are too many to be useful.
     pub fn add(&self, to: &mut FedKeys, keys: &[Column], rows: usize) -> bool {
         let fed: Vec<&Column> = self.positions.iter().filter_map(|at| keys.get(*at)).collect();
+        if let Some(pruning) = &self.pruning {
+            return pruning.add(&mut to.reached, &fed, rows);
+        }
         to.hashes.extend(hash_rows(fed.iter().copied(), rows));
         if let (Some(prefixes), Some(lookup)) = (&mut to.prefixes, &self.lookup) {
             for row in (0..rows).filter(|row| !fed.iter().any(|column| column.is_null(*row))) {

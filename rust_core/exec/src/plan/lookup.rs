@@ -3,11 +3,12 @@
 
 use phantom_base::Map;
 use phantom_base::sync::Arc;
-use phantom_query::bound::{Derived, Expr, ExprKind, JoinKind, Query, Rows, SetOperation};
+use phantom_query::bound::{Expr, ExprKind, JoinKind, Query};
 use phantom_query::catalog::{Index, Table};
 use phantom_query::equality::{is_equality, same_keys};
 use phantom_types::codec;
 
+use super::partitions::{JoinPruning, partition_arms};
 use super::{Join, KeyFeed, Plan, ScanPlan};
 use crate::estimate::{Estimator, plain_column};
 use crate::path::{Finder, GET, SEEK};
@@ -147,7 +148,15 @@ pub(super) fn add_feeds(plan: &mut Plan<'_>, with: &Estimator<'_>) {
 
             // Only a large table is worth a feed.
             for (relation, (positions, columns)) in by_relation {
-                for arm in arms_in(&join.left, relation) {
+                let arms = arms_in(&join.left, relation, with);
+                if let Some(pruning) = JoinPruning::of(arms, &columns, with.tables) {
+                    let mut feed =
+                        KeyFeed::new(positions.clone(), columns.clone(), None, 0.0, None);
+                    feed.partition = Some(relation);
+                    feed.pruning = Some(pruning);
+                    join.feeds.push(Arc::new(feed));
+                }
+                for arm in arms {
                     join.feeds
                         .extend(partition_feed(arm, &positions, &columns, with).map(Arc::new));
                 }
@@ -165,15 +174,13 @@ pub(super) fn add_feeds(plan: &mut Plan<'_>, with: &Estimator<'_>) {
     }
 }
 
-/// The queries of a relation that is a UNION ALL.
-fn arms_in<'q>(plan: &Plan<'q>, wanted: u16) -> &'q [Query] {
+/// The queries of a relation that is a UNION ALL of partitions.
+fn arms_in<'q>(plan: &Plan<'q>, wanted: u16, with: &Estimator<'_>) -> &'q [Query] {
     match plan {
-        Plan::Derived(Derived {
-            relation,
-            rows: Rows::Set { operation: SetOperation::Union, all: true, of },
-            ..
-        }) if *relation == wanted => of,
-        Plan::Filter { input, .. } => arms_in(input, wanted),
+        Plan::Derived(derived) if derived.relation == wanted => {
+            partition_arms(derived, with.tables)
+        }
+        Plan::Filter { input, .. } => arms_in(input, wanted, with),
         _ => &[],
     }
 }
@@ -186,14 +193,13 @@ fn partition_feed(
     with: &Estimator<'_>,
 ) -> Option<KeyFeed> {
     let relation = arm.only_table()?;
-    let is_scan = arm.grouping.is_none()
-        && arm.windows.is_empty()
+    let is_scan = arm.windows.is_empty()
         && !arm.distinct
         && arm.sort.is_empty()
         && arm.limit.is_none()
         && arm.offset.is_none();
-    let is_partition = with.tables.get(usize::from(relation))?.partition.is_some();
-    if !is_scan || !is_partition || with.table_rows(relation)? < FED_ROWS_MIN {
+
+    if !is_scan || with.table_rows(relation)? < FED_ROWS_MIN {
         return None;
     }
 

@@ -18,11 +18,13 @@
 mod chain;
 mod feed;
 mod lookup;
+mod partitions;
 mod scan;
 mod search;
 
 pub(crate) use feed::{FedKeys, KeyFeed};
 pub(crate) use lookup::{KeyPart, Lookup, column_of};
+pub(crate) use partitions::{key_column, partition_arms};
 pub(crate) use scan::ScanPlan;
 
 use phantom_agg::Function;

@@ -13,12 +13,14 @@ use phantom_sql::parse::{CHUNK_BYTES, Shape};
 use phantom_sql::routine::Binding;
 use phantom_sql::schema::Exemptions;
 use phantom_sql::statement;
+use phantom_sql::statement::partition_choice::Selection;
 use phantom_types::ENUM_IN;
 use phantom_wire::pg::{Outcome, Piece};
 
 use super::decisions::routes::Route;
 use super::plan_cache::refuses_role;
 use super::slow::Timing;
+use super::state::PendingStatement;
 pub(super) use super::texts::is_current;
 use super::texts::{Bound, Stepped, Task, TextWork, bound_anew, declared_types, is_valid};
 use super::{SessionId, Sessions};
@@ -49,6 +51,40 @@ pub(super) enum PreparePurpose {
     Again,
     /// A part of a routine.
     Nested(Arc<Binding>),
+    /// The partitions that the waiting statement has selected.
+    Partitions(Selection),
+}
+
+impl PreparePurpose {
+    /// The text and the work on it. `waiting` is the statement that has begun, if one has.
+    fn work(&self, waiting: Option<Arc<statement::Prepared>>) -> (Arc<str>, TextWork) {
+        let waiting = || waiting.expect("a statement waits to be bound again");
+        match self {
+            Self::Split(text, shape) => {
+                (text.clone(), TextWork::Split(Splitter::new(text.clone()), shape.clone()))
+            }
+            Self::Statement(text, types) => {
+                (text.clone(), TextWork::Prepare(text.clone(), types.clone()))
+            }
+            Self::Step(text, exemptions) => {
+                (text.clone(), TextWork::Step(text.clone(), Arc::clone(exemptions)))
+            }
+            Self::Nested(binding) => {
+                let text = if let Binding::Sql(text, ..) = &**binding {
+                    text.clone()
+                } else {
+                    Arc::default()
+                };
+                (text, TextWork::Nested(Arc::clone(binding)))
+            }
+            Self::Renewed(old) => bound_anew(old),
+            Self::Again => bound_anew(&waiting()),
+            Self::Partitions(selection) => {
+                let statement = waiting();
+                (statement.text.clone(), TextWork::Partitions(statement, selection.clone()))
+            }
+        }
+    }
 }
 
 impl Sessions {
@@ -134,29 +170,7 @@ impl Sessions {
         };
 
         let again = session.rebinding.as_ref().map(|again| again.statement.clone());
-        let (text, text_work): (Arc<str>, _) = match &wanted {
-            PreparePurpose::Split(text, shape) => {
-                (text.clone(), TextWork::Split(Splitter::new(text.clone()), shape.clone()))
-            }
-            PreparePurpose::Statement(text, types) => {
-                (text.clone(), TextWork::Prepare(text.clone(), types.clone()))
-            }
-            PreparePurpose::Step(text, exemptions) => {
-                (text.clone(), TextWork::Step(text.clone(), Arc::clone(exemptions)))
-            }
-            PreparePurpose::Nested(binding) => {
-                let text = if let Binding::Sql(text, ..) = &**binding {
-                    text.clone()
-                } else {
-                    Arc::default()
-                };
-                (text, TextWork::Nested(Arc::clone(binding)))
-            }
-            PreparePurpose::Renewed(old) => bound_anew(old),
-            PreparePurpose::Again => {
-                bound_anew(&again.expect("a statement waits to be bound again"))
-            }
-        };
+        let (text, text_work) = wanted.work(again);
 
         // The job runs in steps, and stops between them if the session abandons it.
         let given_up = Arc::new(AtomicBool::new(false));
@@ -217,7 +231,14 @@ impl Sessions {
             (PreparePurpose::Again, Ok(Bound::Statement(statement))) => {
                 self.run_again(services, id, statement);
             }
-            (PreparePurpose::Again, Err(error)) => self.fail_running(services, id, error),
+            (PreparePurpose::Partitions(_), Ok(Bound::Statement(plan))) => {
+                if let Some(begun) = session.rebinding.take() {
+                    self.begin(services, id, PendingStatement { chosen: Some(plan), ..begun });
+                }
+            }
+            (PreparePurpose::Again | PreparePurpose::Partitions(_), Err(error)) => {
+                self.fail_running(services, id, error)
+            }
             (wanted, Ok(bound)) => {
                 // Cache the result only if the catalog has not changed meanwhile.
                 let version = prepared.catalog_version;

@@ -128,7 +128,7 @@ pub struct Running {
     pub spans: bool,
     /// The result of the statement's call of a cluster function: its relation's OID, and the rows.
     pub call_result: Option<(u32, EncodedRows)>,
-    /// The statement and its own parameters, if a `SharedPlan` runs in its place.
+    /// The statement and its own parameters, if a `SharedPlan` or the plan for its partitions runs in its place.
     pub original: Option<(Arc<Prepared>, Arc<[Datum]>)>,
     /// Set if the statement is a long operation, such as an index build.
     pub progress: Option<Box<Progress>>,
@@ -455,6 +455,8 @@ pub struct PendingStatement {
     pub has_effects: bool,
     /// Set if it is a paused query: its number, and the results of its calls.
     pub resumes: Option<(u64, CallResults)>,
+    /// The plan for the partitions that it has selected.
+    pub chosen: Option<Arc<Prepared>>,
 }
 
 impl PendingStatement {
@@ -467,6 +469,7 @@ impl PendingStatement {
             values: Vec::new(),
             has_effects: false,
             resumes: None,
+            chosen: None,
         }
     }
 }

@@ -7,6 +7,7 @@ use phantom_sql::bind::{self, Splitter};
 use phantom_sql::parse::Shape;
 use phantom_sql::schema::{Exemptions, Password};
 use phantom_sql::settings::Settings;
+use phantom_sql::statement::partition_choice::Selection;
 use phantom_sql::{routine, statement};
 use phantom_types::EvalContext;
 use phantom_wire::pg::Piece;
@@ -36,6 +37,7 @@ pub enum TextWork {
     Prepare(Arc<str>, Vec<u32>),
     Step(Arc<str>, Arc<Exemptions>),
     Nested(Arc<routine::Binding>),
+    Partitions(Arc<statement::Prepared>, Selection),
 }
 
 pub enum Stepped {
@@ -88,6 +90,9 @@ impl Task {
                 let step = bind::prepare_step(&text, exemptions, self.context())?;
                 Stepped::Done(Bound::Statement(Arc::new(step)))
             }
+            TextWork::Partitions(statement, selection) => Stepped::Done(Bound::Statement(
+                bind::prepare_partitions(&statement, selection, self.context())?,
+            )),
             TextWork::Nested(binding) => {
                 Stepped::Done(Bound::Nested(match bind::bind_nested(&binding, self.context())? {
                     routine::Bound::Statement(it) => {
@@ -193,6 +198,10 @@ pub fn is_current(prepared: &statement::Prepared, catalog: &CatalogSnapshot) -> 
     }
     let Some(planned) = prepared.query() else { return true };
     let mut sequences = planned.sequences.iter();
-    planned.tables.iter().all(|table| catalog.holds(table))
+    let has_tables = || planned.tables.iter().all(|table| catalog.holds(table));
+    planned
+        .choice
+        .as_ref()
+        .map_or_else(has_tables, |it| it.check_tables(catalog.version(), has_tables))
         && sequences.all(|(oid, _)| catalog.table_by_oid(*oid).is_some())
 }

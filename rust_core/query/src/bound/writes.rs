@@ -84,6 +84,9 @@ impl Query {
     /// A write runs before the queries that read its rows. As in PostgreSQL, those that the query
     /// itself does not need run after it, the last one first.
     pub fn write_order(&self) -> Vec<Option<usize>> {
+        if !(0..self.with.len()).any(|at| self.is_write_at(at)) {
+            return vec![None];
+        }
         let mut order = Vec::new();
         for next in [None].into_iter().chain((0..self.with.len()).rev().map(Some)) {
             if order.contains(&next) || next.is_some_and(|at| !self.is_write_at(at)) {

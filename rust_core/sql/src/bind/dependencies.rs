@@ -30,17 +30,17 @@ pub(super) struct Dependencies {
 }
 
 impl Dependencies {
-    /// Records them in a statement that was bound in `catalog`.
-    pub fn record_in(self, prepared: Prepared, catalog: &CatalogSnapshot) -> Prepared {
-        Prepared {
-            is_single_use: self.is_single_use,
-            looked_for: self.looked_for.into_inner(),
-            named: self.named,
-            view_dependencies: self.relations,
-            additions: self.additions,
-            types: self.types,
-            catalog_version: self.follows_catalog.then(|| catalog.version()),
-            ..prepared
+    /// Adds them to a statement that was bound in `catalog`.
+    pub fn record_in(self, mut prepared: Prepared, catalog: &CatalogSnapshot) -> Prepared {
+        prepared.is_single_use |= self.is_single_use;
+        prepared.looked_for.extend(self.looked_for.into_inner());
+        prepared.named.extend(self.named);
+        prepared.view_dependencies.extend(self.relations);
+        prepared.additions |= self.additions;
+        prepared.types.extend(self.types);
+        if self.follows_catalog {
+            prepared.catalog_version = Some(catalog.version());
         }
+        prepared
     }
 }

@@ -13,7 +13,7 @@ use phantom_query::catalog::Table;
 use phantom_types::{NO_TYPMOD, TypeId, format};
 
 use super::scope::Range;
-use super::{Context, inner, prepare_node, words};
+use super::{Binder, Context, inner, words};
 use crate::parse::position_of;
 use crate::routine::staged::{Part, Staged};
 use crate::statement::{Body, Planned, Prepared, ResultColumn};
@@ -50,9 +50,12 @@ pub(super) fn explain(
         return Err(Error::unsupported(format!("EXPLAIN {}", words::of(Some(node)))));
     }
 
-    // Prepare the explained statement.
-    let (prepared, ranges) =
-        prepare_node(text, (node, !options.analyzes), parameter_types, context)?;
+    // Prepare the explained statement. It fires triggers only if it runs.
+    let mut binder = Binder::new(text, parameter_types, context)?;
+    binder.routines.is_explained = !options.analyzes;
+    binder.shows_plan = true;
+    let bound = binder.statement(node)?;
+    let (prepared, ranges) = binder.finish(bound)?;
     let (planned, staged) = match &prepared.body {
         Body::Query(planned) => (planned, None),
         Body::Staged(staged) if let Some(planned) = staged.main_query() => (planned, Some(staged)),

@@ -3,15 +3,18 @@
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Result};
 use phantom_query::bound::{Query, depth};
+use phantom_query::catalog::Table;
+use phantom_types::{EvalContext, Meter};
 
 use super::expr::{collation, fold};
-use super::rewrite::{partitions, policies};
+use super::rewrite::{partitions, policies, selectors};
 use super::scope::Range;
-use super::{Binder, Bound, BoundStatement, access, names, temporary};
+use super::{Binder, Bound, BoundStatement, Context, access, names, temporary};
 use crate::bind::stored::formulas;
 use crate::needs;
 use crate::schema::SchemaChange;
 use crate::simplify::{forget_unnamed, simplify};
+use crate::statement::partition_choice::Selection;
 use crate::statement::{Body, Planned, Prepared};
 
 impl Binder<'_> {
@@ -89,20 +92,77 @@ impl Binder<'_> {
         // Folding and inlined triggers can name further sequences.
         self.seen.others.extend(needs::of_sequences(&query, &self.lookups.identities));
         simplify(&mut query);
-        partitions::expand(self, &mut query)?;
-        depth::bound(&mut query)?;
-        query.indexes = formulas::index_formulas(self, &query.relations)?;
-        query.dependents = self.dependents(&query)?;
-        let tables = query.relations.iter().map(|relation| {
-            let table = self.context.catalog.table_by_oid(relation.table);
-            table.cloned().expect("a bound table is in the catalog snapshot")
-        });
-        let tables = tables.collect();
-        let mut planned = Planned::new(query, tables);
-        if self.context.eval.format.quotes_all {
-            // The setting is sent with those of text search, which older nodes cannot decode.
-            planned.additions |= phantom_types::Addition::Inverted.bit();
-        }
+        let choice = if self.shows_plan { None } else { selectors::choice_of(self, &mut query)? };
+        let planned = match choice {
+            Some(choice) => {
+                depth::bound(&mut query.clone())?;
+                let tables = tables_of(&query, self.context);
+                Planned {
+                    point: None,
+                    shared: None,
+                    choice: Some(Arc::new(choice)),
+                    ..Planned::new(query, tables)
+                }
+            }
+            None => with_partitions(self, query, &Selection::new())?,
+        };
         Ok((planned, plan_error))
     }
+}
+
+fn tables_of(query: &Query, context: Context<'_>) -> Vec<Arc<Table>> {
+    let tables = query.relations.iter().map(|it| context.catalog.table_by_oid(it.table).cloned());
+    tables.collect::<Option<_>>().expect("a bound table is in the catalog snapshot")
+}
+
+/// Completes a simplified query for a selection of its partitions, if it has any.
+fn with_partitions(
+    binder: &mut Binder<'_>,
+    mut query: Query,
+    selection: &Selection,
+) -> Result<Planned> {
+    partitions::expand(binder, &mut query, selection)?;
+    depth::bound(&mut query)?;
+    query.indexes = formulas::index_formulas(binder, &query.relations)?;
+    query.dependents = binder.dependents(&query)?;
+
+    let tables = tables_of(&query, binder.context);
+    let mut planned = Planned::new(query, tables);
+    if binder.context.eval.format.quotes_all {
+        // The setting is sent with those of text search, which older nodes cannot decode.
+        planned.additions |= phantom_types::Addition::Inverted.bit();
+    }
+    Ok(planned)
+}
+
+/// Binds and keeps the plan for a selection of a statement's partitions. The statement must have a `PartitionChoice`,
+/// and be current in the catalog.
+///
+/// # Errors
+/// `54000` for too many partitions; `42P10` if one lacks the index of ON CONFLICT.
+pub fn prepare_partitions(
+    statement: &Prepared,
+    selection: Selection,
+    context: Context<'_>,
+) -> Result<Arc<Prepared>> {
+    let general = statement.query().expect("the statement is a query");
+    let choice = general.choice.as_ref().expect("the statement chooses partitions");
+    let eval = EvalContext { meter: Meter::folding(), ..context.eval.clone() };
+    let mut binder = Binder::new(&statement.text, &[], Context { eval: &eval, ..context })?;
+    binder.next_derived = choice.counts.derived;
+    binder.next_common = choice.counts.common;
+
+    let mut query = Query::clone(&general.query);
+    query.relations.truncate(choice.counts.relations);
+    let body = Body::Query(Arc::new(with_partitions(&mut binder, query, &selection)?));
+
+    // The partitions' own constraints may use further objects.
+    let mut plan = Prepared { body, ..statement.clone() };
+    plan.needs.extend(binder.seen.routines.iter().copied().map(needs::Need::execute));
+    binder.dependencies.follows_catalog |= binder.routines.is_used;
+    let plan = Arc::new(binder.dependencies.record_in(plan, context.catalog));
+    if !plan.is_single_use {
+        choice.keep(selection, Arc::clone(&plan));
+    }
+    Ok(plan)
 }

@@ -57,6 +57,7 @@ use crate::statement::{Body, Declared, Prepared, ResultColumn};
 use crate::{needs, parse};
 use dependencies::Dependencies;
 use dml::copy;
+pub use finish::prepare_partitions;
 use query::cluster_calls;
 use query::level::QueryLevel;
 use query::with::{self, Named};
@@ -116,7 +117,9 @@ pub fn prepare(text: &str, parameter_types: &[u32], context: Context<'_>) -> Res
     if let Node::ExplainStmt(explain) = &statement.node {
         return explain::explain(text, explain, parameter_types, context);
     }
-    Ok(prepare_node(text, (&statement.node, false), parameter_types, context)?.0)
+    let mut binder = Binder::new(text, parameter_types, context)?;
+    let bound = binder.statement(&statement.node)?;
+    Ok(binder.finish(bound)?.0)
 }
 
 /// Parses and binds a step of a schema change that has exemptions.
@@ -134,19 +137,6 @@ pub fn prepare_step(
     binder.dependencies.is_single_use = true;
     let bound = binder.statement(&ddl::inherit::statement_of(text)?)?;
     Ok(binder.finish(bound)?.0)
-}
-
-/// Binds one parsed statement of `text`. Also returns its range table. An explained statement fires no triggers.
-fn prepare_node(
-    text: &str,
-    (node, is_explained): (&Node, bool),
-    parameter_types: &[u32],
-    context: Context<'_>,
-) -> Result<(Prepared, Map<u16, Range>)> {
-    let mut binder = Binder::new(text, parameter_types, context)?;
-    binder.routines.is_explained = is_explained;
-    let bound = binder.statement(node)?;
-    binder.finish(bound)
 }
 
 /// A bound statement whose parameter types may still be open.
@@ -231,6 +221,8 @@ struct Binder<'a> {
     keeps_keywords: bool,
     /// Whether result columns record their domains, which only CREATE TABLE AS needs.
     tracks_domains: bool,
+    /// Whether EXPLAIN shows the plan, which must then have its partitions.
+    shows_plan: bool,
     routines: routines::Routines,
 }
 
@@ -277,6 +269,7 @@ impl<'a> Binder<'a> {
             exemptions: None,
             keeps_keywords: false,
             tracks_domains: false,
+            shows_plan: false,
             routines: routines::Routines::default(),
         })
     }

@@ -9,7 +9,7 @@ use phantom_query::bound::{Expr, ExprKind, Query};
 use phantom_types::{Datum, EvalContext};
 
 use super::expr::fold;
-use super::{Context, prepare};
+use super::{Context, prepare, prepare_partitions};
 use crate::parse::Shape;
 use crate::simplify::simplify;
 use crate::statement::{Body, Planned, Prepared};
@@ -23,8 +23,14 @@ pub fn prepare_shape(
 ) -> Option<(Prepared, Vec<Datum>)> {
     let wanted = plain(whole)?;
     let prepared = prepare(&shape.text, &shape.types(), context).ok()?;
-    let query = plain(&prepared)?.query.as_ref().clone();
     let values = shape.values(&prepared.parameters, context.eval)?;
+    let chosen = match &plain(&prepared)?.choice {
+        Some(choice) => Some(
+            prepare_partitions(&prepared, choice.select(&values, context.eval), context).ok()?,
+        ),
+        None => None,
+    };
+    let query = plain(chosen.as_deref().unwrap_or(&prepared))?.query.as_ref().clone();
     let is_same = with_values(query, &values, context.eval)? == *wanted.query
         && prepared.columns == whole.columns
         && prepared.needs == whole.needs;

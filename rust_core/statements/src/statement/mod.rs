@@ -2,6 +2,7 @@
 
 pub mod cluster_calls;
 pub mod internal_requests;
+pub mod partition_choice;
 pub mod routine;
 mod session_calls;
 mod shared_plan;
@@ -29,6 +30,7 @@ use crate::schema::{
 use crate::settings::{Constraints, Settings};
 use cluster_calls::ClusterCall;
 use internal_requests::{is_internal_request, locks_for_transaction};
+use partition_choice::PartitionChoice;
 use routine::NestedUse;
 use routine::staged::{Staged, Verb};
 pub use session_calls::{Fact, SessionRequest};
@@ -238,6 +240,8 @@ pub struct Planned {
     pub explained: Option<Arc<Planned>>,
     /// The plan that runs in its place, if its policies read settings.
     pub shared: Option<SharedPlan>,
+    /// Set if each execution chooses partitions, and runs their plan instead. `tables` then lists all that it may use.
+    pub choice: Option<Arc<PartitionChoice>>,
 }
 
 /// The state that a query reads besides tables.
@@ -303,6 +307,7 @@ impl Planned {
             has_application_sql,
             additions,
             explained: None,
+            choice: None,
         }
     }
 

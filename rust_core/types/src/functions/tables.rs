@@ -64,22 +64,28 @@ pub(crate) const PARTITION_OF: Kernel = Kernel::scalar(|arguments, _| {
     at.filter(|at| *at < owners.len()).map(|at| owners.elements().datum(at)).ok_or_else(malformed)
 });
 
+/// The encoded keys whose first column compares with a value as `operator` says: the first of them,
+/// and the first key after them.
+pub fn partition_span(operator: &str, value: &Datum) -> (Vec<u8>, Vec<u8>) {
+    let mut first = Vec::new();
+    codec::key::encode_column(value, &mut first);
+    let after = [first.as_slice(), &[0xFF]].concat();
+    match operator {
+        "<" => (Vec::new(), first),
+        "<=" => (Vec::new(), after),
+        ">" => (after, vec![0xFF]),
+        ">=" => (first, vec![0xFF]),
+        _ => (first, after),
+    }
+}
+
 /// See `catalog::PARTITION_MATCHES`.
 pub(crate) const PARTITION_MATCHES: Kernel = Kernel::scalar(|arguments, _| {
     let [Datum::Array(edges), Datum::Text(operator), value] = arguments else {
         return Err(malformed());
     };
     let matches = |value: &Datum| {
-        let mut first = Vec::new();
-        codec::key::encode_column(value, &mut first);
-        let after = [first.as_slice(), &[0xFF]].concat();
-        let (from, to) = match &**operator {
-            "<" => (Vec::new(), first),
-            "<=" => (Vec::new(), after),
-            ">" => (after, vec![0xFF]),
-            ">=" => (first, vec![0xFF]),
-            _ => (first, after),
-        };
+        let (from, to) = partition_span(operator, value);
         let before = count_before(edges.elements(), |edge| edge <= from.as_slice());
         before % 2 == 1 || before < count_before(edges.elements(), |edge| edge < to.as_slice())
     };
@@ -94,6 +100,14 @@ pub(crate) const PARTITION_MATCHES: Kernel = Kernel::scalar(|arguments, _| {
 /// See `catalog::PARTITION_HASH`.
 pub(crate) const PARTITION_HASH: Kernel = Kernel::scalar(|arguments, _| {
     let [Datum::Int8(modulus @ 1..), values @ ..] = arguments else { return Err(malformed()) };
+    partition_hash(modulus.cast_unsigned(), values)
+});
+
+/// The remainder of a key's hash.
+///
+/// # Errors
+/// `22023` for a type that cannot be in a hash key.
+pub fn partition_hash(modulus: u64, values: &[Datum]) -> Result<Datum> {
     let mut all = 0_u64;
     for value in values.iter().filter(|it| !it.is_null()) {
         all ^= hash(value)?
@@ -101,8 +115,8 @@ pub(crate) const PARTITION_HASH: Kernel = Kernel::scalar(|arguments, _| {
             .wrapping_add(all << 54)
             .wrapping_add(all >> 7);
     }
-    Ok(Datum::Int8((all % modulus.cast_unsigned()).cast_signed()))
-});
+    Ok(Datum::Int8((all % modulus).cast_signed()))
+}
 
 /// The result of PostgreSQL's extended hash function. Dumps load each partition directly, so the two must agree.
 fn hash(value: &Datum) -> Result<u64> {

@@ -1,4 +1,4 @@
-//! A write into a partitioned table, which drives one ordinary writer for each partition.
+//! A write into a partitioned table, which drives one ordinary writer for each partition that it reaches.
 //!
 //! Updates and deletes run one partition after the other. New rows, and rows that an update has moved out of
 //! their partition, are routed to the inserters in their order, so RETURNING keeps that order too. An
@@ -11,7 +11,7 @@ use phantom_base::{Error, Map, Result, sqlstate};
 use phantom_query::bound::Expr;
 use phantom_query::catalog::Table;
 use phantom_query::scalar::Scope;
-use phantom_types::{Batch, Datum, TypeId};
+use phantom_types::{Batch, Datum, EvalContext, TypeId};
 
 use crate::check::outside_partition;
 use crate::earlier::EarlierWrites;
@@ -91,6 +91,9 @@ impl PartitionWriter {
     }
 }
 
+/// Builds the writer that has a number.
+type OpenWriter = Box<dyn FnMut(usize, &EvalContext) -> Result<PartitionWriter> + Send>;
+
 /// The configuration of a `PartitionedWrite`.
 pub(crate) struct PartitionedParts {
     pub table: Arc<Table>,
@@ -100,8 +103,11 @@ pub(crate) struct PartitionedParts {
     pub route: Expr,
     /// The rows of an INSERT.
     pub source: Option<Box<dyn Operator>>,
-    pub modifiers: Vec<PartitionWriter>,
-    pub inserters: Map<u32, PartitionWriter>,
+    /// The updaters or deleters in their order, each as the OID of its partition and its number for `open`.
+    pub modifiers: Vec<(u32, usize)>,
+    /// The same for the inserters.
+    pub inserters: Map<u32, usize>,
+    pub open: OpenWriter,
     /// Set if rows may move. The inserters must then see the writes of the updaters.
     pub shared: Option<EarlierWrites>,
     /// Set for an action of MERGE, whose rows choose the modifier to run.
@@ -113,8 +119,12 @@ pub(crate) struct PartitionedWrite {
     parts: PartitionedParts,
     /// The number of modifiers that have ended.
     ended: usize,
-    /// The position of each partition's modifier, by its OID.
-    positions: Map<u32, usize>,
+    /// The number of each partition's modifier, by its OID.
+    numbers: Map<u32, usize>,
+    /// The modifiers that were opened, by their numbers.
+    modifiers: Map<usize, PartitionWriter>,
+    /// The inserters that were opened, by the OIDs of their partitions.
+    inserters: Map<u32, PartitionWriter>,
     unrouted: VecDeque<Vec<Datum>>,
     /// The inserter that has rows left.
     busy: Option<u32>,
@@ -125,22 +135,41 @@ pub(crate) struct PartitionedWrite {
 
 impl PartitionedWrite {
     pub fn new(parts: PartitionedParts) -> Self {
-        let open = parts.inserters.keys().copied().collect();
-        let positions = parts.modifiers.iter().map(|it| it.partition.oid).zip(0..).collect();
-        Self { parts, ended: 0, positions, unrouted: VecDeque::new(), busy: None, open, count: 0 }
+        let numbers = parts.modifiers.iter().copied().collect();
+        Self {
+            parts,
+            ended: 0,
+            numbers,
+            modifiers: Map::new(),
+            inserters: Map::new(),
+            unrouted: VecDeque::new(),
+            busy: None,
+            open: Vec::new(),
+            count: 0,
+        }
     }
 
     fn writers(&mut self) -> impl Iterator<Item = &mut Box<dyn Writer>> {
-        self.parts
-            .modifiers
-            .iter_mut()
-            .chain(self.parts.inserters.values_mut())
-            .map(|it| &mut it.writer)
+        self.modifiers.values_mut().chain(self.inserters.values_mut()).map(|it| &mut it.writer)
     }
 
-    fn next_modifier(&self) -> usize {
-        let chosen = self.parts.merged.as_ref().and_then(|rows| self.positions.get(&rows.table()?));
-        chosen.copied().unwrap_or(self.ended)
+    /// Opens the modifier whose turn it is, and returns its number.
+    fn next_modifier(&mut self, cx: &StepContext<'_>) -> Result<Option<usize>> {
+        let in_order = |at: usize| self.parts.modifiers.get(at).map(|(_, number)| *number);
+        // Once one modifier of a MERGE has ended, no more rows come.
+        while self.parts.merged.is_some()
+            && self.ended > 0
+            && in_order(self.ended).is_some_and(|it| !self.modifiers.contains_key(&it))
+        {
+            self.ended += 1;
+        }
+
+        let chosen = self.parts.merged.as_ref().and_then(|rows| self.numbers.get(&rows.table()?));
+        let next = chosen.copied().or_else(|| in_order(self.ended));
+        if let Some(number) = next.filter(|it| !self.modifiers.contains_key(it)) {
+            self.modifiers.insert(number, (self.parts.open)(number, cx.eval)?);
+        }
+        Ok(next)
     }
 
     /// Passes on the next rows that belong to one partition.
@@ -155,8 +184,12 @@ impl PartitionedWrite {
             if *self.busy.get_or_insert(oid) != oid {
                 break;
             }
+            if let Some(number) = self.parts.inserters.remove(&oid) {
+                self.inserters.insert(oid, (self.parts.open)(number, cx.eval)?);
+                self.open.push(oid);
+            }
             let inserter =
-                self.parts.inserters.get(&oid).ok_or_else(|| self.no_partition(oid, row, cx))?;
+                self.inserters.get(&oid).ok_or_else(|| self.no_partition(oid, row, cx))?;
             inserter.queue.push(inserter.converted(row));
             self.unrouted.pop_front();
         }
@@ -185,9 +218,8 @@ impl Operator for PartitionedWrite {
 
         // By priority: drain the busy inserter, route rows, change rows, read new rows, close the inserters.
         loop {
-            let next = self.next_modifier();
-            let modifier = self.parts.modifiers.get_mut(next);
-            if let Some(inserter) = self.busy.and_then(|oid| self.parts.inserters.get_mut(&oid)) {
+            let modifier = self.next_modifier(cx)?.and_then(|it| self.modifiers.get_mut(&it));
+            if let Some(inserter) = self.busy.and_then(|oid| self.inserters.get_mut(&oid)) {
                 if let Progress::Batch(batch) = inserter.writer.step(cx)? {
                     match modifier {
                         Some(updater) => updater.note_stored(&inserter.partition, &batch),
@@ -224,7 +256,7 @@ impl Operator for PartitionedWrite {
                     Progress::Done => self.parts.source = None,
                 }
             } else if let Some(inserter) =
-                self.open.last().and_then(|oid| self.parts.inserters.get_mut(oid))
+                self.open.last().and_then(|oid| self.inserters.get_mut(oid))
             {
                 inserter.queue.0.lock().is_closed = true;
                 match inserter.writer.step(cx)? {
@@ -240,10 +272,9 @@ impl Operator for PartitionedWrite {
 
 impl Writer for PartitionedWrite {
     fn written_bytes(&self) -> usize {
-        self.parts
-            .modifiers
-            .iter()
-            .chain(self.parts.inserters.values())
+        self.modifiers
+            .values()
+            .chain(self.inserters.values())
             .map(|it| it.writer.written_bytes())
             .sum()
     }
@@ -261,8 +292,7 @@ impl Writer for PartitionedWrite {
             return (counts.iter().sum(), writes.into_iter().flatten().collect());
         };
         // The updaters have counted the moved rows.
-        self.parts
-            .inserters
+        self.inserters
             .values_mut()
             .flat_map(|it| it.writer.finish().1)
             .for_each(|it| shared.add(it));

@@ -88,6 +88,17 @@ impl Sessions {
         id: SessionId,
         (statement, parameters): (&Arc<Prepared>, &mut Arc<[Datum]>),
     ) -> Result<Arc<Prepared>, LoadEnd> {
+        // The rows may belong to any partition.
+        let whole;
+        let mut statement = statement;
+        if let Some(choice) = statement.query().and_then(|it| it.choice.as_ref()) {
+            let catalog = self.catalogs.of(&mut self.live[id]);
+            whole = choice
+                .request_whole(|it| plans::is_current(it, &catalog))
+                .ok_or(LoadEnd::Postponed)?;
+            statement = &whole;
+        }
+
         // Every member must support bulk loads, and the plan must qualify.
         let features = services.leaders.common_features();
         let is_supported = |planned: &Arc<Planned>| {

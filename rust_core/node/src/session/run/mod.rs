@@ -7,13 +7,14 @@
 //! planning distributed plans                   pins         the shard of a query that has only one
 //! draws    sequence values for shards          own_rows     reads of the transaction's own writes
 //! loads    the steps of a bulk load            views        the view of a nested statement
-//! pauses   queries that wait for calls
+//! pauses   queries that wait for calls         partitions   the plan for the selected partitions
 //! ```
 
 mod draws;
 mod here;
 mod loads;
 mod own_rows;
+mod partitions;
 pub(super) mod pauses;
 mod pins;
 mod placing;
@@ -81,16 +82,32 @@ impl Sessions {
             return pauses::resume(self, services, id, number, results);
         }
 
+        if let Some(begun) = partitions::choose(self, services, id, begun) {
+            self.begin_chosen(services, id, begun);
+        }
+    }
+
+    /// Starts a statement that has its view and its partitions.
+    fn begin_chosen(
+        &mut self,
+        services: &mut TxnServices<'_>,
+        id: SessionId,
+        mut begun: PendingStatement,
+    ) {
         // Apply the session's settings, and make it the running statement.
+        let session = &mut self.live[id];
+        let chosen = begun.chosen.take();
         let PendingStatement { statement, parameters, is_part, rebound, .. } = begun;
-        let is_current = plans::is_current(&statement, &self.catalogs.of(session));
+        let plan = chosen.as_ref().unwrap_or(&statement);
+        let lacks_partitions = plan.query().is_some_and(|it| it.choice.is_some());
+        let is_current = !lacks_partitions && plans::is_current(plan, &self.catalogs.of(session));
         session.timing.wait(services.now, None);
         if self.metrics.is_tracked(session) {
             session.timing.track(&statement);
         }
         let mut extended = parameters.clone();
         let (mut runs, failed) =
-            match self.with_settings(services, id, (&statement, &mut extended), is_part) {
+            match self.with_settings(services, id, (plan, &mut extended), is_part) {
                 Ok(runs) => (runs, None),
                 Err(error) => (statement.clone(), Some(error)),
             };
@@ -99,8 +116,8 @@ impl Sessions {
         let views = session.transaction.as_mut().map(|transaction| &mut transaction.views);
         let view = views.and_then(|it| it.begin_read(&runs, services.gateway.next_flow()));
         let running = Running::new(Some(runs.clone()), extended.clone(), is_part);
-        let original =
-            (extended.len() > parameters.len()).then(|| (statement.clone(), parameters.clone()));
+        let original = (chosen.is_some() || extended.len() > parameters.len())
+            .then(|| (statement.clone(), parameters.clone()));
         let progress = first_progress(session, &mut self.catalogs, &runs).map(Box::new);
         self.run_next(services, id, Running { rebound, original, progress, view, ..running });
 
@@ -109,7 +126,7 @@ impl Sessions {
         let allowed = match failed {
             Some(error) if error.place.routine == Settings::ROLE_CHECK => Err(error),
             Some(error) => return self.fail_running(services, id, error),
-            None => session.check_needs(&mut self.catalogs, &statement.needs),
+            None => session.check_needs(&mut self.catalogs, &plan.needs),
         };
         if let Err(error) = allowed {
             if rebound > 0 {

@@ -30,7 +30,7 @@ pub(super) fn row_key(relation: u16) -> Expr {
     Expr { kind: ExprKind::Column { relation, attnum: ROW_KEY }, ..Expr::null(TypeId::BYTEA) }
 }
 
-fn belongs_to(partition: u32, map: &PartitionMap<'_>, keys: Vec<Expr>) -> Expr {
+fn belongs_to(partition: u32, map: &PartitionMap, keys: Vec<Expr>) -> Expr {
     let sides = vec![
         map.partition_of(keys, Some(partition)),
         Expr::constant(Datum::Oid(partition), TypeId::OID),

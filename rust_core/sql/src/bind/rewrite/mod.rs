@@ -6,6 +6,7 @@
 pub(super) mod bounds;
 pub(super) mod partitions;
 pub(super) mod policies;
+pub(super) mod selectors;
 mod shared;
 
 use phantom_base::{Map, Result};

@@ -1,23 +1,25 @@
 //! Replaces the partitioned tables of a simplified query with their partitions.
 //!
-//! - Conditions on constants prune partitions here. Those on parameters become *gates*: conditions without
-//!   columns, which a partition's scan evaluates before it reads.
+//! - Conditions on constants prune partitions here, and so does the selection of an execution (`selectors`). Other
+//!   conditions become *gates*: conditions without columns, which the executor evaluates before it opens a partition.
 //! - If one partition is left, it takes the table's place, so the statement can have a point plan.
 //! - Otherwise a read becomes UNION ALL, and a write gets a copy for each partition in the statement's WITH
 //!   (`Common::FIRST_OF_PARTITIONS`).
 
 use phantom_base::sync::Arc;
-use phantom_base::{Error, Map, Result, sqlstate};
+use phantom_base::{Error, Map, Result, Set, sqlstate};
 use phantom_query::bound::{
     Checked, Command, Common, Event, Expr, ExprKind, Insert, JoinTree, Query, Relation, RowLock,
     Rows, SetOperation,
 };
 use phantom_query::catalog::Table;
 use phantom_query::partition_map::PartitionMap;
+use phantom_query::pruning::{KeyTest, Selector};
 use phantom_types::Datum;
 use phantom_types::catalog::PARTITION_OF;
 
 use super::bounds::columns_as;
+use super::selectors::{has_row_triggers, route_of, routes_of, values_of};
 use super::shared::share_subqueries;
 use super::{
     conditions_on, derive_item, replace_item, select, substituted, tables_in_from, try_inside,
@@ -27,13 +29,32 @@ use crate::bind::routines::{for_all_nodes, for_all_queries};
 use crate::bind::scope::Range;
 use crate::bind::stored::{checks, generation};
 use crate::bind::{Binder, constraints};
-use crate::simplify::{Values, narrow};
+use crate::simplify::narrow;
+use crate::statement::partition_choice::{PartitionUse, Selection};
 
 /// The most relations of a statement, each use of a partition included. Their numbers must stay below `DERIVED`.
 const PARTITIONS_MAX: usize = 10_000;
 
 /// A partition that has rows, and its gates.
 type Leaf = (Arc<Table>, Vec<Expr>);
+
+/// The demands on the partitions of one relation.
+struct Search<'s> {
+    /// The table and the relation whose columns the conditions read.
+    row: (&'s Table, u16),
+    conditions: Vec<Expr>,
+    /// The relations whose rows change during a scan, unlike those of outer queries.
+    joined: Set<u16>,
+    selected: Option<&'s Set<u32>>,
+}
+
+/// The destinations of a write's rows.
+#[derive(Default)]
+struct Receivers {
+    leaves: Vec<Leaf>,
+    /// Whether each row is known to belong to one of them.
+    take_all_rows: bool,
+}
 
 /// Replaces each `tableoid` of a partitioned table (`Item::table_oid`) with the partition of the row.
 pub(in crate::bind) fn resolve_table_oids(
@@ -64,19 +85,24 @@ pub(in crate::bind) fn resolve_table_oids(
     result
 }
 
-fn values_of(row: &[Expr]) -> Values {
-    (1..).map(|attnum| (0, attnum)).zip(row.iter().cloned()).collect()
-}
-
 /// Expands the partitioned tables of a statement.
-pub(in crate::bind) fn expand(binder: &mut Binder<'_>, query: &mut Query) -> Result<()> {
+pub(in crate::bind) fn expand(
+    binder: &mut Binder<'_>,
+    query: &mut Query,
+    selection: &Selection,
+) -> Result<()> {
     let mut tables =
         query.relations.iter().filter_map(|it| binder.context.catalog.table_by_oid(it.table));
     if !tables.any(|it| it.partitioning.is_some()) {
         return Ok(());
     }
     binder.relations = std::mem::take(&mut query.relations);
-    let mut expander = Expander { binder, partitions: Map::new() };
+    let mut expander = Expander {
+        binder,
+        selection,
+        has_triggers: has_row_triggers(query),
+        partitions: Map::new(),
+    };
     expander.reads(query, true)?;
     expander.move_locks(query);
     let mut copies = Vec::new();
@@ -93,6 +119,8 @@ pub(in crate::bind) fn expand(binder: &mut Binder<'_>, query: &mut Query) -> Res
 
 struct Expander<'b, 'a> {
     binder: &'b mut Binder<'a>,
+    selection: &'b Selection,
+    has_triggers: bool,
     /// The relations that have taken the place of each partitioned table.
     partitions: Map<u16, Vec<u16>>,
 }
@@ -119,37 +147,57 @@ impl Expander<'_, '_> {
         Ok(relation)
     }
 
-    /// The partitions under `table` that may hold rows which satisfy conditions over `row`.
-    fn leaves(
-        &mut self,
-        table: &Arc<Table>,
-        row: (&Table, u16),
-        conditions: &[Expr],
-    ) -> Result<Vec<Leaf>> {
+    /// The partitions in which a query may find the rows of one of its relations.
+    fn scanned(&mut self, query: &Query, table: &Arc<Table>, relation: u16) -> Result<Vec<Leaf>> {
+        let joined =
+            query.from.iter().flat_map(|tree| tree.relations().0).chain([relation]).collect();
+        let selected = self.selection.get(&PartitionUse::Scan(relation));
+        self.leaves(
+            table,
+            &Search {
+                row: (table, relation),
+                conditions: conditions_on(query, relation),
+                joined,
+                selected,
+            },
+        )
+    }
+
+    /// The partitions under `table` that have rows and meet a search, in the order of their bounds.
+    fn leaves(&mut self, table: &Arc<Table>, search: &Search<'_>) -> Result<Vec<Leaf>> {
         let catalog = self.binder.context.catalog;
         let Some(map) = PartitionMap::of(catalog, table) else {
             return Ok(vec![(Arc::clone(table), Vec::new())]);
         };
-        if conditions.contains(&Expr::truth(false)) {
+        if search.conditions.contains(&Expr::truth(false)) {
             return Ok(Vec::new());
         }
-
         constraints::connect_table(self.binder, table);
-        let (key, mut found) = (self.binder.partition_key(table, row)?.remove(0), Vec::new());
-        for (oid, edges) in map.edges() {
-            let Some(child) = catalog.table_by_oid(oid).filter(|_| oid != table.oid) else {
-                continue;
-            };
 
-            // A gate that folds to false prunes the partition now. Undecided ones go with the leaf.
-            let mut gates: Vec<Expr> =
-                conditions.iter().filter_map(|it| map.gate(it, &key, &edges)).collect();
-            gates.retain_mut(|it| {
-                fold::fold(it, self.binder.context.eval).is_ok() && *it != Expr::truth(true)
-            });
-            if !gates.contains(&Expr::truth(false)) {
-                let inside = self.leaves(child, row, conditions)?.into_iter();
-                found.extend(inside.map(|(leaf, own)| (leaf, [gates.clone(), own].concat())));
+        // Constants prune now.
+        let key = self.binder.partition_key(table, search.row)?.remove(0);
+        let is_fixed = |value: &Expr| {
+            let mut is_joined = |it: &Expr| matches!(&it.kind, ExprKind::Column { relation, .. } if search.joined.contains(relation));
+            !(value.draws() || value.has_subquery() || value.any(&mut is_joined))
+        };
+        let mut tests: Vec<_> =
+            search.conditions.iter().filter_map(|it| map.test(it, &key, &is_fixed)).collect();
+        let passed = KeyTest::All(tests.clone()).partitions(&map, &|it| self.constant(it));
+        let is_needed = |child: &&Arc<Table>| {
+            child.oid != table.oid
+                && passed.as_ref().is_none_or(|it| it.contains(&child.oid))
+                && (child.partitioning.is_some()
+                    || search.selected.is_none_or(|it| it.contains(&child.oid)))
+        };
+
+        // The undecided tests go with each leaf.
+        tests.retain(KeyTest::has_variables);
+        let mut found = Vec::new();
+        for (oid, edges) in map.edges() {
+            let Some(child) = catalog.table_by_oid(oid).filter(is_needed) else { continue };
+            for (leaf, mut gates) in self.leaves(child, search)? {
+                gates.extend(tests.iter().map(|it| it.gate(&edges)));
+                found.push((leaf, gates));
             }
         }
         Ok(found)
@@ -193,8 +241,7 @@ impl Expander<'_, '_> {
         for relation in tables_in_from(query) {
             let is_target = query.command != Command::Select && relation == query.target;
             let Some(table) = self.partitioned(relation).filter(|_| !is_target) else { continue };
-            let leaves =
-                self.leaves(&table, (&table, relation), &conditions_on(query, relation))?;
+            let leaves = self.scanned(query, &table, relation)?;
             let (replaces, mut arms) = (is_outermost && leaves.len() == 1, Vec::new());
             for (leaf, gates) in leaves {
                 let number = self.add(&leaf, relation, replaces)?;
@@ -236,19 +283,21 @@ impl Expander<'_, '_> {
         write.generated.clear();
 
         // Find the partitions whose rows may change, and those that may receive rows.
-        let (row, route) = ((&*table, write.target), self.route(&table, &write.command)?);
-        let receivers = if route.is_some() { self.leaves(&table, row, &[])? } else { Vec::new() };
-        let (changed, only) =
-            if let (Command::Insert(insert), Some(route)) = (&write.command, &route) {
-                let oid = self.only_partition(insert, route);
-                (Vec::new(), receivers.iter().find(|(it, _)| Some(it.oid) == oid).cloned())
-            } else {
-                let leaves = self.leaves(&table, row, &conditions_on(write, write.target))?;
-                let only = leaves.first().filter(|_| leaves.len() == 1 && route.is_none()).cloned();
-                (leaves, only)
-            };
-        if let Some((leaf, _)) = only {
-            return self.redirect(write, &table, &leaf, true).map(|()| Vec::new());
+        let route = route_of(self.binder, &table, &write.command)?;
+        let receivers = match &route {
+            Some(route) => self.receivers(write, &table, route)?,
+            None => Receivers::default(),
+        };
+        let inserts = matches!(write.command, Command::Insert(_));
+        let changed = if inserts { Vec::new() } else { self.scanned(write, &table, write.target)? };
+        let only = match (changed.as_slice(), receivers.leaves.as_slice()) {
+            ([(leaf, _)], _) if route.is_none() => Some(leaf),
+            ([], [(leaf, _)]) if receivers.take_all_rows && inserts => Some(leaf),
+            ([(from, _)], [(to, _)]) if receivers.take_all_rows && from.oid == to.oid => Some(to),
+            _ => None,
+        };
+        if let Some(leaf) = only {
+            return self.redirect(write, &table, leaf, true).map(|()| Vec::new());
         }
 
         // Copy the write for each changed partition, and add an INSERT for each receiving one.
@@ -257,7 +306,7 @@ impl Expander<'_, '_> {
         }
         let changing = Query { with: Vec::new(), parameters: Vec::new(), ..write.clone() };
         let (inserting, mut copies) = (inserter(&changing, &table), Vec::new());
-        for (pattern, leaves) in [(changing, changed), (inserting, receivers)] {
+        for (pattern, leaves) in [(changing, changed), (inserting, receivers.leaves)] {
             for (leaf, gates) in leaves {
                 let mut query = pattern.clone();
                 query.filter = Expr::all([Expr::split_all(query.filter.take()), gates].concat());
@@ -275,27 +324,27 @@ impl Expander<'_, '_> {
         Ok(copies)
     }
 
-    /// The partition of a written row, if the command inserts rows or may move them.
-    fn route(&mut self, table: &Arc<Table>, command: &Command) -> Result<Option<Expr>> {
-        let route = self.binder.partition_route(table, table)?;
-        let is_routed = match command {
-            Command::Update { assignments } => route.any(&mut |it| {
-                matches!(it.kind, ExprKind::Column { attnum, .. } if assignments.iter().any(|(it, _)| *it == attnum))
-            }),
-            other => *other != Command::Delete,
+    /// The partitions that may receive the new or moved rows of a write.
+    fn receivers(&mut self, write: &Query, table: &Arc<Table>, route: &Expr) -> Result<Receivers> {
+        let selected =
+            self.selection.get(&PartitionUse::Receive(write.target)).cloned().or_else(|| {
+                Selector::Routed(routes_of(&write.command, route, self.has_triggers)?)
+                    .select(&|it| self.constant(it))
+            });
+        let search = Search {
+            row: (table, write.target),
+            conditions: Vec::new(),
+            joined: Set::new(),
+            selected: selected.as_ref(),
         };
-        Ok(is_routed
-            .then_some(self.binder.partition_bound(table)?.into_iter().fold(route, Expr::only_if)))
+        let leaves = self.leaves(table, &search)?;
+        Ok(Receivers { take_all_rows: selected.is_some_and(|it| it.len() == leaves.len()), leaves })
     }
 
-    /// The partition of all new rows, if their keys are constants and agree on it.
-    fn only_partition(&self, insert: &Insert, route: &Expr) -> Option<u32> {
-        let mut all = insert.rows.iter().map(|row| {
-            let mut found = substituted(route.clone(), &values_of(row));
-            fold::fold(&mut found, self.binder.context.eval).ok()?;
-            if let ExprKind::Const(Datum::Oid(oid)) = found.kind { Some(oid) } else { None }
-        });
-        all.next()?.filter(|first| all.all(|it| it == Some(*first)))
+    fn constant(&self, value: &Expr) -> Option<Datum> {
+        let mut value = value.clone();
+        fold::fold(&mut value, self.binder.context.eval).ok()?;
+        if let ExprKind::Const(value) = value.kind { Some(value) } else { None }
     }
 
     /// Makes a partition the target of a write.
