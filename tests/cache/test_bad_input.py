@@ -34,7 +34,7 @@ def test_the_largest_keys_fields_and_values_are_stored(raw):
         (["XADD", "a", "*", "f", bytes(limits.VALUE_BYTES_MAX)], "string exceeds"),
         (["XGROUP", "CREATE", "a", LONG_KEY, 0, "MKSTREAM"], "name is longer"),
         (["SETBIT", "a", 8 * limits.VALUE_BYTES_MAX, 1], "at most 32000000 bits"),
-        (["CONFIG", "SET", "notify-keyspace-events", "KEA"], "need --no-resp-shortcut"),
+        (["CONFIG", "SET", "notify-keyspace-events", "KEA"], "open connection"),
         (["CONFIG", "SET", "notify-keyspace-events", "Em"], "not supported"),
         (["SADD", "a", *range(limits.ARGUMENTS_MAX)], "at most 65536 arguments"),
         (["SRANDMEMBER", "a", -(2**62)], "out of range"),

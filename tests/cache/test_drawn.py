@@ -157,7 +157,7 @@ def events_of(port, flags):
 @pytest.mark.parametrize("family", FAMILIES)
 def test_a_sequence_publishes_the_events_of_redis(request, port, redis_port, family):
     has_shortcut = request.node.callspec.params["port"] == "shortcut"
-    flags, length = ("E$lshzt", 30) if has_shortcut else ("KEg$lshzt", 400)
+    flags, length = ("E$lshztn", 30) if has_shortcut else ("KEg$lshztn", 400)
     with events_of(port, flags) as ours, events_of(redis_port, flags) as theirs:
         compare(port, redis_port, family, seed=FIRST_SEED, length=length)
     assert ours == theirs

@@ -3,6 +3,7 @@
 from contextlib import contextmanager
 
 import pytest
+from kit.cluster import running_cluster, session, wait_until
 from kit.resp import Raw, memory_limit
 from redis.cluster import RedisCluster
 from redis.crc import key_slot
@@ -75,3 +76,27 @@ def test_each_expired_or_evicted_key_is_announced_once(cache_node, cache, raw):
         )
         with memory_limit(cache, 1, "volatile-ttl"):
             assert received(1) == [(b"__keyevent@0__:evicted", b"kept")]
+
+
+@pytest.mark.slow
+def test_generic_events_start_once_no_connection_could_delete_unannounced(tmp_path):
+    configure = ("CONFIG", "SET", "notify-keyspace-events")
+    with running_cluster(tmp_path, nodes=3, serves_resp=True) as cluster:
+        one, two, _ = cluster.nodes
+        with Raw(one.resp.port) as operator, Raw(two.resp.port) as subscriber:
+            subscriber("SUBSCRIBE", "__keyevent@0__:del")
+            wait_until(one, "it knows its peers", lambda: operator("PUBSUB", "CHANNELS"))
+            with Raw(two.resp.port) as early:
+                early("SET", "session", 1)
+                assert "1 open connection" in operator(*configure, "Egx")
+            wait_until(one, "it is accepted", lambda: operator(*configure, "Egx") == "+OK")
+            with Raw(two.resp.port) as late:
+                assert late("DEL", "session") == ":1"
+            assert subscriber.read()[2] == b"session"
+
+            # A node that learns of the setting without having been asked closes such connections.
+            assert operator(*configure, "") == "+OK"
+            with session(one) as db:
+                db.execute("UPDATE kv.settings SET value = 'Eg' WHERE name LIKE 'notify%'")
+            with pytest.raises(EOFError):
+                operator.read()

@@ -16,6 +16,8 @@ _CLASSES = {
     "d": "",
 }
 _ALL = "".join(_CLASSES)
+#: `A` does not include `n`.
+_EVENTS = _CLASSES | {"n": "new"}
 
 
 def normalized(flags: str) -> str:
@@ -23,12 +25,12 @@ def normalized(flags: str) -> str:
     letters = set(flags.replace("A", _ALL))
     if not letters <= set(f"{_ALL}KEmn"):
         raise ValueError("Invalid event class character. Use 'Ag$lshzxeKEtmdn'.")
-    if letters & set("mn"):
-        raise ValueError("the events m (key miss) and n (new key) are not supported")
-    return "".join(it for it in f"{_ALL}KE" if it in letters).replace(_ALL, "A")
+    if "m" in letters:
+        raise ValueError("the event m (key miss) is not supported")
+    return "".join(it for it in f"{_ALL}nKE" if it in letters).replace(_ALL, "A")
 
 
 def enabled_by(flags: str) -> frozenset[str]:
     """Return the events that some letters publish."""
     letters = flags.replace("A", _ALL) if set(flags) & set("KE") else ""
-    return frozenset(event for it in letters for event in _CLASSES.get(it, "").split())
+    return frozenset(event for it in letters for event in _EVENTS.get(it, "").split())

@@ -10,6 +10,7 @@ from phantomdb.core.resp import Resp
 from phantomdb.core.sql.pool import Pool
 from phantomdb.server.redis import events
 from phantomdb.server.redis.peers import Peers, Values, integers, strings
+from phantomdb.server.redis.shortcut import ShortcutUsers
 from phantomdb.server.redis.space.eviction import Evictor
 from phantomdb.server.redis.space.settings import Settings
 from phantomdb.server.redis.space.sweeper import Sweeper
@@ -34,13 +35,13 @@ class Maintenance:
         self._store = store
         self._peers = peers
         self.settings = Settings(pool, store.tables)
+        self.shortcut_users = ShortcutUsers(resp, peers)
         self._sweeper = Sweeper(pool, store)
         self._evictor = Evictor(pool, store, self._uses, self._sweeper.large_bytes)
         self._reported_bytes = 0
         self._changed = trio.Event()
         peers.handlers |= {"report": self._on_report, "settings": self._on_settings}
         peers.handlers["uses"] = self._on_uses
-        peers.handlers["shortcut"] = lambda _peer, _values: [int(resp.has_shortcut)]
 
     async def load(self) -> None:
         """Read the settings."""
@@ -60,10 +61,6 @@ class Maintenance:
         self._apply()
         pairs = self.settings.values.items()
         await self._peers.ask("settings", [part.encode() for pair in pairs for part in pair])
-
-    async def has_any_shortcut(self) -> bool:
-        """Whether the core of this node, or of one that it reaches, answers commands itself."""
-        return self._resp.has_shortcut or [1] in await self._peers.ask("shortcut", [])
 
     async def report(self) -> None:
         """Send the bytes written since the last report, and whether writes are refused."""
@@ -110,6 +107,8 @@ class Maintenance:
 
     def _apply(self) -> None:
         self._store.published_events = events.enabled_by(self.settings.event_flags)
+        if "del" in self._store.published_events:
+            self.shortcut_users.close_all()
         self._evictor.invalidate()
         self._configure(is_full=self._store.is_full)
         self._changed.set()
@@ -118,7 +117,7 @@ class Maintenance:
     def _configure(self, *, is_full: bool) -> None:
         self._store.is_full = is_full and self.settings.limit.size_bytes > 0
         # The shortcut publishes no events. While the cache is full, it passes on SET and INCR.
-        needs_writes = self._store.is_full or "set" in self._store.published_events
+        needs_writes = self._store.is_full or bool(self._store.published_events & {"set", "new"})
         self._resp.configure(is_full=needs_writes, tracks_uses=self._tracks_uses())
         self._store.touch = self._resp.touch if self._tracks_uses() else None
 

@@ -150,6 +150,7 @@ class CacheService:
                 server.clients[event.connection].end()
             case RespClosed():
                 client = server.clients.pop(event.connection)
+                server.maintenance.shortcut_users.remove(client.number)
                 client.end()
                 client.unsubscribe_all()
 
@@ -166,10 +167,11 @@ class CacheService:
     async def _greet(self, client: Client) -> None:
         with suppress(PhantomError):
             client.login = await self._server.logins.without_password(client.opened)
-        self._node.resp.reply(client.number, b"", client.mode())
+        client.end_batch(b"")
 
     def _start(self, client: Client, batch: list[Args]) -> None:
         """Start a batch. A lone command on keys needs no task: that of its lane answers it."""
+        client.begin_batch()
         if (job := dispatch.lone_job(client, batch)) is None:
             self._server.budget.renew()  # The core's events have just been dispatched.
             self._serve_in_task(client, partial(dispatch.run_batch, client, batch))
@@ -181,7 +183,7 @@ class CacheService:
     def _answer(self, client: Client, job: Job) -> None:
         is_long = isinstance(job.reply, bytes) and len(job.reply) > _SHORT_REPLY_BYTES
         if not is_long and (encoded := encode_scalar(job.reply)):
-            self._node.resp.reply(client.number, encoded, client.mode())
+            client.end_batch(encoded)
         else:
             self._serve_in_task(client, partial(dispatch.write_reply, client, job.reply))
 
@@ -205,7 +207,7 @@ class CacheService:
             client.flush()
             resp.close(client.number)
         else:
-            resp.reply(client.number, client.take_output(), client.mode())
+            client.end_batch(client.take_output())
 
     async def _refresh_roles(self) -> None:
         """Apply revocations, and close the connections that a role may no longer have."""

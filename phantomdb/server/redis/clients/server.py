@@ -190,8 +190,11 @@ async def _check_events(server: Server, flags: str) -> None:
         server.require_level("events other than x and e")
     # An open connection cannot be taken off the shortcut. Later ones never get it.
     is_new = "del" in events.enabled_by(flags) - server.store.published_events
-    if is_new and await server.maintenance.has_any_shortcut():
-        raise ReplyError("ERR the events g and A need --no-resp-shortcut on every node")
+    if is_new and (count := await server.maintenance.shortcut_users.count_in_cluster()):
+        raise ReplyError(
+            f"ERR the events g and A would miss the deletes of {count} open connection(s); "
+            "close those first, or start every node with --no-resp-shortcut"
+        )
 
 
 @TABLE.add("config|resetstat", 2, ADMIN)

@@ -145,6 +145,17 @@ class Client:
         has_shortcut = self.is_plain and "del" not in self.server.store.published_events
         return _mode(role, self.database, self.protocol, has_shortcut and role is not None)
 
+    def begin_batch(self) -> None:
+        """Record that the core has passed on commands, and waits for their replies."""
+        self.server.maintenance.shortcut_users.remove(self.number)
+
+    def end_batch(self, replies: bytes) -> None:
+        """Send the remaining replies, and let the core go on with the connection."""
+        if self.number in self.server.clients:
+            mode = self.mode()
+            self.server.maintenance.shortcut_users.on_reply(self.number, mode)
+            self.server.node.resp.reply(self.number, replies, mode)
+
     async def require(self, command: str, *roles: str) -> None:
         """Raise NOPERM unless the client, which has logged in, is a member of one of `roles`."""
         assert self.login is not None, "only AUTH and its relatives run before a login"

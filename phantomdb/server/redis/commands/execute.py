@@ -77,6 +77,8 @@ async def _on_keys(db: Keyspace, command: Command[Keyspace], named: Args, args: 
         for key in followed:
             if not db[key].exists:
                 await bindings.on_miss(db[key], db.databases.caller.number)
+    elif "new" in store.published_events:
+        db.absent = {key for key in named if not db[key].exists}
     try:
         reply = await command.run(db, args)
     except ReplyError as error:

@@ -127,6 +127,7 @@ async def _persist(db: Keyspace, args: Args) -> Reply:
 
 async def _copy_entry(db: Keyspace, key: bytes, to_db: Keyspace, to_key: bytes) -> None:
     source = db[key]
+    to_db.notify("new", to_key)
     if source.kind is Kind.STRING:
         charge(len(source.value))
         to_db[to_key].reset(Kind.STRING, source.value)

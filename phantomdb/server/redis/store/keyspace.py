@@ -195,6 +195,8 @@ class Keyspace:
         #: The collections that the running command has opened.
         self._opened: list[Items] = []
         self._hidden: set[bytes] = set()
+        #: The keys that the running command may create, while the event `new` is enabled.
+        self.absent: set[bytes] = set()
         #: The keys that a writer has found expired. Its commit replaces or deletes their rows.
         self._expired: list[bytes] = []
         self._pacer: Pacer | None = None
@@ -304,6 +306,10 @@ class Keyspace:
 
     def notify(self, event: str, key: bytes) -> None:
         """Publish a keyspace notification after the commit, if it is enabled."""
+        if key in self.absent:
+            self.absent.remove(key)
+            if event != "new":
+                self.notify("new", key)
         if event in self.store.published_events:
             charge(ELEMENT_BYTES + len(key))
             self.databases.events.append((self.number, event, key))
@@ -328,6 +334,10 @@ class Keyspace:
 
     async def end_command(self) -> None:
         """Delete the collections that a command has left empty."""
+        for key in sorted(self.absent):
+            if self.entries[key].kind is Kind.STRING or self.entries[key].count:
+                self.notify("new", key)  # It was created without an event of its own.
+        self.absent.clear()
         opened, self._opened = self._opened, []
         for items in opened:
             entry = items.entry

@@ -196,5 +196,6 @@ async def _restore(db: Keyspace, args: Args) -> Reply:
     entry.reset()
     await (stream.store(Stream(db, key)) if stream else _store_words(db, key, kind, words))
     entry.expire(expires)
+    db.notify("new", key)
     db.notify("restore", key)
     return OK
