@@ -135,3 +135,9 @@ def test_a_script_sorts_a_large_list(cache):
     script = """local t = redis.call('lrange', KEYS[1], 0, -1)
         table.sort(t, function(a, b) return tonumber(a) < tonumber(b) end) return t"""
     assert cache.eval(script, 1, "l") == [b"%d" % it for it in range(150_000)]
+
+
+def test_a_command_may_write_more_values_than_fit_one_log_entry(raw):
+    keys, value = range(8), bytes(700_000)
+    assert raw("MSET", *(word for key in keys for word in (key, value))) == "+OK"
+    assert raw("MGET", *keys) == [value] * 8

@@ -26,6 +26,7 @@ from phantomdb.server.redis.store.tables import (
     LIVE,
     Kind,
     Tables,
+    in_bounded_chunks,
     in_chunks,
     values_list,
 )
@@ -377,7 +378,7 @@ class Keyspace:
             self.transaction.on_commit.insert(0, [notify])
         async for entries in Slices(self.entries.values()):
             changed = [it for it in entries if it.is_changed and (it.exists or not is_final)]
-            for chunk in in_chunks(changed):
+            for chunk in in_bounded_chunks(changed, lambda it: len(it.value)):
                 values = [value for entry in chunk for value in await self._row(entry, version)]
                 await write(
                     f"INSERT INTO {self.table} VALUES {values_list(len(chunk), 9)} "

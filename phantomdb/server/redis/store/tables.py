@@ -9,7 +9,7 @@ The core's shortcut shares `keys`. It must get no index or foreign key, or upser
 go straight to their shard's leader.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from enum import IntEnum
 from functools import cache
 from typing import TypeVar
@@ -38,6 +38,8 @@ LIVE = "kind <> 0 AND (expires IS NULL OR expires > phantom.clock())"
 #: What a key costs towards `maxmemory` beyond its name and content.
 ROW_BYTES = 48
 
+#: The values of a statement with several rows. Keys and small collections come on top.
+_STATEMENT_BYTES_MAX = 1 << 20
 #: Nodes that create the same objects at once get these errors.
 _RACES = WRITE_RACE | SqlStates("42710", "42P06", "42P07")
 _ATTEMPTS = 20
@@ -210,6 +212,16 @@ def in_chunks(rows: Sequence[_T]) -> Iterator[Sequence[_T]]:
         while len(rows) - start >= size:
             yield rows[start : start + size]
             start += size
+
+
+def in_bounded_chunks(rows: Sequence[_T], size_of: Callable[[_T], int]) -> Iterator[Sequence[_T]]:
+    """Like `in_chunks`, but each chunk is small enough for one log entry."""
+    for chunk in in_chunks(rows):
+        if (half := len(chunk) // 2) and sum(map(size_of, chunk)) > _STATEMENT_BYTES_MAX:
+            yield from in_bounded_chunks(chunk[:half], size_of)
+            yield from in_bounded_chunks(chunk[half:], size_of)
+        else:
+            yield chunk
 
 
 @cache
