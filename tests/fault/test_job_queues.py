@@ -30,6 +30,7 @@ PROGRAMS = {
     "huey": ["venv/bin/python", "-c", "import huey_tasks; huey_tasks.main()"],
     "channels": ["venv/bin/python", "channels_messages.py"],
     "bullmq": ["node", "bullmq_jobs.js"],
+    "node-redis": ["node", "node_redis_cache.js"],
 }
 PATIENT = {"retry": Retry(ConstantBackoff(0.5), 60), "socket_timeout": STATEMENT_S}
 

@@ -41,6 +41,7 @@ from phantomdb.core.events import LinkDown, LinkUp
 from phantomdb.core.messages import RECOVERY, NodeReport
 from phantomdb.core.messages.catalog import CATALOG_BARRIERS
 from phantomdb.core.messages.search import SEARCH
+from phantomdb.server.admin.changes.recent import read_recent
 from phantomdb.server.node.arrival import Arrival
 from phantomdb.server.node.events import Events, ListenerEvents
 from phantomdb.server.node.health import NodeHealth
@@ -134,7 +135,7 @@ class Parts:
         self.health.impaired_links = self._detours.impaired
         #: Serves other nodes' searches while this node has no serving process.
         self._search_peers = Peers(node, partial(self.links.reading, SEARCH), world.random)
-        self.serving = self._make_serving(listening, Layouts(survey, roster))
+        self.serving = self._make_serving(listening, Layouts(survey, roster), survey)
         self.scaling = self._make_scaling(survey, world)
         self._activity = activity.Peers(node, partial(self.links.reading, RECOVERY))
         self.sessions = Sessions(self._activity)
@@ -164,13 +165,14 @@ class Parts:
         self.health.paused_policies = lambda: scaling.store.state.paused_count
         return scaling
 
-    def _make_serving(self, listening: Listening, layouts: Layouts) -> Supervisor:
+    def _make_serving(self, listening: Listening, layouts: Layouts, survey: Survey) -> Supervisor:
         node, health = self.node, self.health
         metrics = health.search_metrics
         Replicas(node, layouts.lag_ms, metrics, listening.search_address).serve(self._search_peers)
         serving = Supervisor(
             node, listening, self.links, layouts, metrics, self.membership.has_feature
         )
+        serving.on_call["changes"] = partial(read_recent, survey)
         health.cache_stats, health.serving_stats = serving.cache_stats, serving.stats
         return serving
 

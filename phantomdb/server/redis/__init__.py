@@ -4,6 +4,7 @@ The core parses the protocol and answers the most frequent string commands itsel
 arrives at `service`, and the packages below it import only downwards:
 
     clients   connections: login, pipelines, MULTI, pub/sub, INFO, CONFIG and failover
+    tracking  invalidations for the caches of clients
     scripts   EVAL, in a Lua sandbox
     commands  commands on keys, one module for each type
     space     sweeping and eviction

@@ -21,6 +21,11 @@ QUEUED_BYTES_MAX = 64 << 20
 #: A connection's watched keys, and its subscriptions.
 WATCHED_MAX = 65_536
 SUBSCRIPTIONS_MAX = 65_536
+#: The keys that a node tracks for the caches of its clients.
+TRACKED_BYTES_MAX = 128 << 20
+#: A tracking connection's prefixes, and its unsent invalidations.
+TRACKED_PREFIXES_MAX = 256
+INVALIDATIONS_MAX = 10_000
 #: The distinct patterns on a node. Each is tried for each message.
 PATTERNS_MAX = 4_096
 #: The sum of `patterns.cost_of` over them, which bounds the time to match one message.

@@ -42,6 +42,8 @@ from phantomdb.server.redis.store.tables import Tables
 from phantomdb.server.redis.store.transaction import Access
 from phantomdb.server.redis.store.waiters import Waiters
 from phantomdb.server.redis.topology import Listener, Topology
+from phantomdb.server.redis.tracking.changed_keys import ChangedKeys, ReadChanges
+from phantomdb.server.redis.tracking.invalidator import Invalidator
 
 logger = logging.getLogger("phantomdb.caching.service")
 
@@ -68,6 +70,7 @@ class CacheService:
         is_restart: bool,
         is_upgraded: Callable[[], bool],
         has_level: Callable[[], bool],
+        read_changes: ReadChanges,
     ) -> None:
         """`linked` returns the connected peers that read the cache's control messages.
 
@@ -93,6 +96,8 @@ class CacheService:
         maintenance = Maintenance(node.resp, pool, store, peers)
         runner, scripts = Runner(node, store, waiters), Library(pool, tables, peers)
         evaluator = Evaluator(scripts, {b"publish": broker, b"spublish": shard_broker}, waiters)
+        changes = ChangedKeys(node, pool, store.bindings, read_changes)
+        clients: dict[int, Client] = {}
         self._server = Server(
             node,
             Topology(node, peers, *address, lambda: len(linked())),
@@ -106,9 +111,11 @@ class CacheService:
             scripts,
             evaluator,
             maintenance,
+            Invalidator(changes, store.bindings, clients.get, node.resp.push),
             execute.COMMANDS | evaluation.TABLE.commands,
             dispatch.COMMANDS,
             has_level,
+            clients=clients,
         )
         self._server.topology.on_switch = self._publish_switch
 
@@ -125,6 +132,7 @@ class CacheService:
                 ("delete expired keys", maintenance.sweep_keys),
                 ("delete orphaned items", maintenance.sweep_items),
                 ("read the roles of Redis clients", self._refresh_roles),
+                ("invalidate tracked keys", self._server.invalidator.poll),
                 ("announce the Redis listener", self._announce),
             ):
                 self._nursery.start_soon(self._repeat, what, step)
@@ -151,6 +159,7 @@ class CacheService:
             case RespClosed():
                 client = server.clients.pop(event.connection)
                 server.maintenance.shortcut_users.remove(client.number)
+                server.invalidator.stop(client)
                 client.end()
                 client.unsubscribe_all()
 

@@ -32,7 +32,7 @@ _TABLES_MAX = 256
 
 
 @dataclass(slots=True)
-class _Reading:
+class Reading:
     """The parts of a window that remain to be read, each with its table's position."""
 
     changes: Changes
@@ -83,12 +83,14 @@ class _Reading:
         return results
 
     def cursor(self, oids: list[int]) -> str | None:
+        """Return the position of the next page, if there is one."""
         if self.done == len(self.parts):
             return None
         _, keys = self.parts[self.done]
         return f"{','.join(map(str, oids))}:{self.done}:{keys.resume}:{keys.start.hex()}"
 
     def seek(self, part: int, resume: int, start: bytes) -> None:
+        """Continue at a cursor's position. Raises `UsageError`."""
         if part >= len(self.parts) or start[:8] != self.parts[part][1].start:
             raise UsageError('"cursor" does not belong to this window')
         table, keys = self.parts[part]
@@ -141,7 +143,7 @@ async def read_changes(call: Call) -> Response:
 
     # Read the next pages from the cursor's position.
     parts = [(at, keys) for at, table in enumerate(tables) for keys in table.parts()]
-    reading = _Reading(changes, oids[0], tables, upto, parts)
+    reading = Reading(changes, oids[0], tables, upto, parts)
     if position:
         reading.seek(int(position[2]), int(position[3]), bytes.fromhex(position[4]))
     pages = await reading.read(1 if position or after is None else _WIDTH_MAX)

@@ -44,6 +44,9 @@ class Setup(NamedTuple):
     orphaned_points: list[str]
 
 
+CallHandler = Callable[..., Awaitable[object]]
+
+
 class Calls:
     """One side's calls and handlers. A handler of calls may raise `PhantomError`."""
 
@@ -53,7 +56,7 @@ class Calls:
         self._tokens = count(1)
         self._pending: dict[int, trio.MemorySendChannel[list[Any]]] = {}
         self.on_note: dict[str, Callable[..., None]] = {}
-        self.on_call: dict[str, Callable[..., Awaitable[object]]] = {}
+        self.on_call: dict[str, CallHandler] = {}
 
     def note(self, topic: str, *arguments: object) -> None:
         """Run a handler of notes on the other side, without waiting."""

@@ -149,6 +149,7 @@ class Child:
             is_restart=self._node.incarnation > 1 or setup.generation > 1,
             is_upgraded=self._has_streams,
             has_level=partial(self._ask_node, "has_feature", messages.LEVEL_1),
+            read_changes=partial(self._calls.call, "changes"),
         )
 
     def _has_streams(self) -> bool:

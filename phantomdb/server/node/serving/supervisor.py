@@ -20,7 +20,7 @@ from phantomdb.core.messages.cache import CACHE
 from phantomdb.core.messages.search import SEARCH
 from phantomdb.core.remote import VERSION, Route
 from phantomdb.server.admin.search_metrics import SearchMetrics
-from phantomdb.server.node.serving.calls import REPORT_S, Calls, Setup
+from phantomdb.server.node.serving.calls import REPORT_S, CallHandler, Calls, Setup
 from phantomdb.server.node.serving.counts import Counts, Report
 from phantomdb.server.node.serving.layouts import Layouts
 from phantomdb.server.node.serving.system import Process
@@ -91,6 +91,8 @@ class Supervisor:
         self._retired_s = self._used_s = 0.0
         self._visits = count(1)
         self._routes: dict[int, AdminRoute] = {}
+        #: The handlers of the process's calls, by topic.
+        self.on_call: dict[str, CallHandler] = {"route": self._route}
         if listening.modules:
             self._is_needed.set()
 
@@ -191,7 +193,7 @@ class Supervisor:
         try:
             async with trio.open_nursery() as nursery:
                 calls = Calls(route.send, nursery)
-                calls.on_call["route"] = self._route
+                calls.on_call |= self.on_call
                 self._current = process, calls
                 self._replaced.set()
                 self._replaced = trio.Event()

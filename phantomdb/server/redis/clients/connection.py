@@ -46,6 +46,7 @@ async def _quit(client: Client, _args: Args) -> Reply:
 @TABLE.add("reset", 1, NO_AUTH)
 async def _reset(client: Client, _args: Args) -> Reply:
     client.unsubscribe_all()
+    client.server.invalidator.stop(client)
     client.queue, client.watched, client.muted = None, {}, 0
     client.database, client.protocol, client.login = 0, RESP2, None
     client.labels.pop("name", None)
@@ -163,6 +164,7 @@ def _type(client: Client) -> bytes:
 
 def _described(client: Client) -> str:
     flags = "P" * bool(client.subscriptions) + "x" * bool(client.queue) + "b" * bool(client.waiter)
+    flags += "t" * bool(client.tracker)
     fields = {
         "id": client.number,
         "addr": client.opened.whence,
@@ -183,7 +185,7 @@ def _described(client: Client) -> str:
     return " ".join(f"{name}={value}" for name, value in fields.items()) + "\n"
 
 
-def _visible(client: Client) -> list[Client]:
+def visible_clients(client: Client) -> list[Client]:
     """Return the connections to this node that a client may see and close."""
     sees_all = client.login is not None and client.login.is_member(*OPERATORS)
     others = client.server.clients.values()
@@ -203,7 +205,7 @@ async def _client_info(client: Client, _args: Args) -> Reply:
 
 @TABLE.add("client|list", -2)
 async def _client_list(client: Client, args: Args) -> Reply:
-    clients = _visible(client)
+    clients = visible_clients(client)
     match [word.lower() for word in args[1:]]:
         case [b"type", name]:
             wanted = _client_type(name)
@@ -231,7 +233,7 @@ async def _client_kill(client: Client, args: Args) -> Reply:
     if b"type" in filters:
         filters[b"type"] = _client_type(filters[b"type"])
     count = 0
-    for other in _visible(client):
+    for other in visible_clients(client):
         facts = {
             b"id": b"%d" % other.number,
             b"addr": other.opened.whence.encode(),

@@ -1,6 +1,14 @@
 """Runs a connection's commands in order, after the checks that Redis makes before each."""
 
-from phantomdb.server.redis.clients import connection, failover, functions, multi, pubsub, server
+from phantomdb.server.redis.clients import (
+    connection,
+    failover,
+    functions,
+    multi,
+    pubsub,
+    server,
+    tracking,
+)
 from phantomdb.server.redis.clients.blocking import may_block, run_blocking
 from phantomdb.server.redis.clients.connection import NO_AUTH
 from phantomdb.server.redis.clients.jobs import job_of, run_some
@@ -17,7 +25,7 @@ from phantomdb.server.redis.store.transaction import Access
 
 _TABLES = (
     *(connection.TABLE, failover.TABLE, multi.TABLE, pubsub.TABLE),
-    *(server.TABLE, server.SCRIPT_TABLE, functions.TABLE),
+    *(server.TABLE, server.SCRIPT_TABLE, functions.TABLE, tracking.TABLE),
 )
 COMMANDS = {name: command for table in _TABLES for name, command in table.commands.items()}
 
@@ -61,9 +69,16 @@ async def run_batch(client: Client, batch: list[Args]) -> None:
             break
         client.server.store.counts.commands += 1
         await _dispatch(client, words, jobs)
+        if client.tracker and client.queue is None and words[0].lower() != b"client":
+            client.tracker.has_exception = False
         if len(jobs) >= BATCH_MAX:
             await _finish(client, jobs)
     await _finish(client, jobs)
+
+    # A client must not find in its cache a value that it has just replaced.
+    if client.tracker and client.tracker.has_written:
+        client.tracker.has_written = False
+        await client.server.invalidator.catch_up()
 
 
 async def _dispatch(client: Client, words: Args, jobs: list[Job]) -> None:

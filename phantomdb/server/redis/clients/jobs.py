@@ -41,10 +41,16 @@ class CommandJob(SingleJob):
 
 
 def job_of(client: Client, command: Command[Keyspace], words: Args, number: int) -> Job:
-    """Return the job of any command on the database `number`."""
+    """Return the job of any command on the database `number`, and track the keys that it reads."""
+    job: Job
     if command.group == "scripting":
-        return ScriptJob(client.server.evaluator, client, command, words, number)
-    return CommandJob(client, command, words, number)
+        job = ScriptJob(client.server.evaluator, client, command, words, number)
+    else:
+        job = CommandJob(client, command, words, number)
+    tracker = client.tracker
+    if tracker and tracker.is_tracking_reads and (job.has_scripts or not command.writes):
+        client.server.invalidator.remember(tracker, job.keys)
+    return job
 
 
 async def run_alone(client: Client, job: Job) -> Reply:

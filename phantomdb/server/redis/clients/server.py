@@ -90,6 +90,7 @@ def _sections(server: Server, usages: dict[int, Usage] | None) -> dict[str, Mapp
         "Clients": {
             "connected_clients": len(server.clients),
             "blocked_clients": server.waiters.count,
+            "tracking_clients": len(server.invalidator.trackers),
         },
         "Memory": {
             **({} if usages is None else {"used_memory": used, "used_memory_human": _human(used)}),

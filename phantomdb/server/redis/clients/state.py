@@ -26,6 +26,8 @@ from phantomdb.server.redis.store.runner import Runner
 from phantomdb.server.redis.store.tables import KEYS_ROLE
 from phantomdb.server.redis.store.waiters import Waiter, Waiters
 from phantomdb.server.redis.topology import Topology
+from phantomdb.server.redis.tracking.invalidator import Invalidator
+from phantomdb.server.redis.tracking.tracker import Tracker
 
 #: The version of Redis whose behaviour is followed.
 REDIS_VERSION = "7.0.15"
@@ -56,6 +58,7 @@ class Server:
     scripts: Library
     evaluator: Evaluator
     maintenance: Maintenance
+    invalidator: Invalidator
     #: By lower-case name.
     key_commands: dict[bytes, Command[Keyspace]]
     client_commands: "dict[bytes, Command[Client]]"
@@ -106,6 +109,8 @@ class Client:
         #: The number of coming replies to drop; infinite after CLIENT REPLY OFF.
         self.muted: float = 0
         self.waiter: Waiter | None = None
+        self.tracker: Tracker | None = None
+        self._is_in_batch = False
         #: Whether the client has stopped sending, so that no command may block any more.
         self.has_ended = False
         #: Whether the server closes the connection, so that no further command runs.
@@ -128,8 +133,13 @@ class Client:
 
     @property
     def is_plain(self) -> bool:
-        """Whether each command runs at once, and gets its reply."""
-        return self.queue is None and not self.subscriptions and not self.muted
+        """Whether each command runs at once, untracked, and gets its reply."""
+        return self.queue is None and not (self.subscriptions or self.muted or self.tracker)
+
+    @property
+    def has_unsent_replies(self) -> bool:
+        """Whether a batch is running. A command sends the earlier replies before it blocks."""
+        return self._is_in_batch and self.waiter is None
 
     def topics(self, prefix: bytes) -> tuple[Topics, dict[bytes, None]]:
         """Return the node's subscriptions and its own, by the letter before SUBSCRIBE."""
@@ -147,10 +157,14 @@ class Client:
 
     def begin_batch(self) -> None:
         """Record that the core has passed on commands, and waits for their replies."""
+        self._is_in_batch = True
         self.server.maintenance.shortcut_users.remove(self.number)
 
     def end_batch(self, replies: bytes) -> None:
         """Send the remaining replies, and let the core go on with the connection."""
+        self._is_in_batch = False
+        if self.tracker:
+            replies += self.server.invalidator.take_messages(self)
         if self.number in self.server.clients:
             mode = self.mode()
             self.server.maintenance.shortcut_users.on_reply(self.number, mode)
@@ -165,12 +179,15 @@ class Client:
             raise from_sql(error, command) from error
 
     def has_lost_channels(self) -> bool:
-        """Whether it has subscriptions that its role no longer allows."""
-        return bool(self.subscriptions and self.login and not self.login.is_member(KEYS_ROLE))
+        """Whether it has subscriptions, or tracks keys, and its role no longer allows that."""
+        is_listening = self.subscriptions or self.tracker
+        return bool(is_listening and self.login and not self.login.is_member(KEYS_ROLE))
 
     def new_budget(self, *, writes: bool) -> Budget:
         """Return the budget of the next command. As in Redis, a write outlives its client."""
         budget = Budget(trio.current_time)
+        if writes and self.tracker:
+            self.tracker.has_written = True
         self._reading = None if writes else budget
         if self.has_ended and not writes:
             budget.abandon(LEFT_S if self.number in self.server.clients else 0)
