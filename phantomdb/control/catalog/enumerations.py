@@ -328,7 +328,8 @@ def drop_column(
     yield from ((it, what) for it in draft.drop_policies(lambda it: it.reads(now.oid, at + 1)))
     for child, key in list(draft.references(now)):
         if not has_unique_key(now, key.parent_columns):
-            yield f"constraint {key.name} on table {shown(child)}", what
+            if not draft.is_inherited(child, key):
+                yield f"constraint {key.name} on table {shown(child)}", what
             draft.put(without_keys(draft.get(child.oid) or child, [key]))
     views = [(view, what) for view in views_using_column(tables, before, at + 1)]
     yield from drop_views(draft, tables, views)

@@ -113,6 +113,13 @@ class Draft:
         referenced_by = (*others, child) if refers else others
         self._now[parent] = replace(table, referenced_by=referenced_by)
 
+    def is_inherited(self, table: Table, key: ForeignKey) -> bool:
+        """Return whether a foreign key is a partition's copy, which messages do not list."""
+        parent = self._before.get(table.partition[0]) if table.partition else None
+        return parent is not None and any(
+            it.name == key.name and it.parent == key.parent for it in parent.foreign_keys
+        )
+
     def references(self, parent: Table) -> Iterator[tuple[Table, ForeignKey]]:
         """Yield the foreign keys that reference a table, each with its child table."""
         for oid in parent.referenced_by:
@@ -286,14 +293,15 @@ def drop_dependents(
     """
     if not dependent and not views and not defaults:
         return []
+    listed = [(child, key) for child, key in dependent if not draft.is_inherited(child, key)]
     named = [description for description, _ in defaults]
-    named += [f"constraint {key.name} on table {child.name}" for child, key in dependent]
+    named += [f"constraint {key.name} on table {child.name}" for child, key in listed]
     named += [f"{view.kind} {shown(view)}" for view, _ in views]
     if not cascades:
         it = "them" if what == MANY else "it"
         message = f"cannot drop {what} because other objects depend on {it}"
         on_what = [relation for _, relation in defaults]
-        on_what += [on(key) for _, key in dependent] + [read for _, read in views]
+        on_what += [on(key) for _, key in listed] + [read for _, read in views]
         pairs = zip(named, on_what, strict=True)
         detail = "\n".join(f"{name} depends on {other}" for name, other in pairs)
         raise DependentObjectsExist(message, detail=detail, hint=CASCADE_HINT)

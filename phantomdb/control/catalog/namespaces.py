@@ -249,10 +249,12 @@ class DropSchema:
                 gone.append(default)
                 why.append(relation)
             for child, key in draft.references(table):
-                if child.oid not in oids:
+                if child.oid in oids:
+                    continue
+                if not draft.is_inherited(child, key):
                     gone.append(f"constraint {key.name} on table {shown(child)}")
                     why.append(description)
-                    draft.put(without_keys(draft.get(child.oid) or child, [key]))
+                draft.put(without_keys(draft.get(child.oid) or child, [key]))
         for view, read in dependent_views(self.related, inside):
             gone.append(f"{view.kind} {shown(view)}")
             why.append(f"{read.kind} {shown(read)}")
