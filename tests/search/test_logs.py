@@ -1,12 +1,14 @@
 """What log shippers and viewers use: rollover, policies, versions, and pages of many indexes."""
 
+import base64
 import json
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from itertools import product
 
 import pytest
-from kit.cluster import session, wait_until
+from kit.cluster import running_cluster, session, wait_until
+from kit.resp import login_role
 from kit.search import new_name, ok, refusal, send
 
 FIELDS = {
@@ -215,3 +217,30 @@ def test_pages_of_overlapping_indexes_have_every_line_once_and_in_order(request,
         lines.sort(key=lambda it: it[0], reverse=by_time == "desc")
         assert [(it["_source"]["at"], it["_index"], it["_id"]) for it in hits] == lines
         assert page(sort=sort, **{"from": 77}) == hits[77:178]
+
+
+@pytest.mark.slow
+def test_indexes_that_share_groups_keep_their_own_documents_and_owners(tmp_path):
+    def count(path, body=None):
+        return ok(node, "POST", path, body)["hits"]["total"]["value"]
+
+    parts = {"settings": {"number_of_shards": 32, "number_of_replicas": 0}}
+    with running_cluster(tmp_path, nodes=3, serves_search=True) as cluster:
+        node = cluster.nodes[0]
+        for day in range(3):
+            create(node, f"day-{day}", [{}] * 10 * (day + 1), aliases={f"to{day}": {}}, **parts)
+        assert ok(node, "POST", "/to2/_rollover", parts)["rolled_over"]
+        with session(node) as db, login_role(node) as login:
+            db.execute(f"GRANT CREATE ON SCHEMA es TO {login['username']}")
+            secret = base64.b64encode(":".join(login.values()).encode()).decode()
+            headers = {"authorization": f"Basic {secret}"}
+            assert send(node.search, "PUT", "/other", parts, headers)[0] == 200
+            colocations = "SELECT count(*), count(DISTINCT colocation_id) FROM citus_tables"
+            assert db.execute(colocations).fetchone() == (5, 2)
+
+        point = {"id": ok(node, "POST", "/day-*/_pit?keep_alive=1m")["id"]}
+        ok(node, "POST", "/day-*/_delete_by_query", {"query": {"ids": {"values": ["000"]}}})
+        assert (count("/_search", {"pit": point}), count("/_search")) == (60, 57)
+        assert ok(node, "DELETE", "/_pit", point)["num_freed"] == 4 * 32
+        ok(node, "DELETE", "/day-0")
+        assert ok(node, "GET", "/day-2/_stats")["_all"]["primaries"]["docs"]["count"] == 29

@@ -35,6 +35,8 @@ from phantomdb.server.search.values import Json
 CLOSE_S = 2.0
 #: About the memory of one shard's call and its task.
 _CALL_BYTES = 4 << 10
+#: A group and a table's OID. A pin whose indexes share no group has only the group.
+ShardId = tuple[int, ...]
 
 
 class Outdated(Exception):
@@ -43,11 +45,16 @@ class Outdated(Exception):
 
 @dataclass(frozen=True, slots=True)
 class Pin:
-    """The use of a point in time. `nodes` has the replica of each group, once it is open."""
+    """The use of a point in time. `nodes` has the replica of each shard, once it is open."""
 
     id: str
     keep_ms: int
-    nodes: Mapping[int, int] | None = None
+    nodes: Mapping[ShardId, int] | None = None
+
+    def node_of(self, index: Index, group: int) -> int:
+        """Return the node that keeps a shard's state, or 0."""
+        nodes = self.nodes or {}
+        return nodes.get((group, index.oid)) or nodes.get((group,), 0)
 
     def for_core(self) -> Json:
         """Return the `pin` of a shard's request."""
@@ -57,11 +64,11 @@ class Pin:
 
 @dataclass(frozen=True, slots=True)
 class Result:
-    """The body of a reply, the hits of its page, and the node that answered for each group."""
+    """The body of a reply, the hits of its page, and the node that answered for each shard."""
 
     body: Json
     hits: Sequence[Hit]
-    nodes: dict[int, int]
+    nodes: dict[ShardId, int]
     follow_ups: Sequence[FollowUp] = ()
     #: Whether the mapping of an index, as this node has cached it, made its shards fail.
     has_misfits: bool = False
@@ -254,7 +261,9 @@ class Coordinator:
             parts = [(index, reply["aggs"]) for index, reply in replies if "aggs" in reply]
             body["aggregations"] = await reduce_all(search.aggregations, parts, round_)
             self._metrics.timings["aggregation_merge_seconds"].add(trio.current_time() - merging)
-        nodes = {it.group: it.node for it in calls if it.reply is not None}
+        nodes: dict[ShardId, int] = {
+            (it.group, it.table): it.node for it in calls if it.reply is not None
+        }
         has_misfits = any(isinstance(it.error, Misfit) for it in calls)
         return Result(body, hits, nodes, round_.follow_ups, has_misfits)
 
@@ -312,13 +321,14 @@ def shard_calls(
 ) -> list[ShardCall]:
     """Return one call for each of an index's shards to search."""
     request = request | {"pin": pin.for_core()} if pin else request
-    nodes = (pin and pin.nodes) or {}
-    return [
-        ShardCall(
-            index.name, at, it, index.oid, index.version, request, staleness_ms, nodes.get(it, 0)
+    calls = []
+    for at in index.searched:
+        group = index.groups[at]
+        node = pin.node_of(index, group) if pin else 0
+        calls.append(
+            ShardCall(index.name, at, group, index.oid, index.version, request, staleness_ms, node)
         )
-        for at, it in ((at, index.groups[at]) for at in index.searched)
-    ]
+    return calls
 
 
 def _scoped(query: Json, search: Search, index: Index | None, compiler: Compiler) -> Json:

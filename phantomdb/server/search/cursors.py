@@ -59,11 +59,16 @@ class PointInTime:
         """Return the point in time that a search with `pin` has opened."""
         tables = tuple((it.name, it.oid) for it in indexes)
         filters = {it.name: list(it.filters) for it in indexes if it.filters}
-        return cls(replace(pin, nodes=result.nodes), tables, filters)
+        nodes = result.nodes
+        groups = [group for it in indexes for group in it.groups]
+        if len(set(groups)) == len(groups):  # Earlier releases read only this form of the id.
+            nodes = {shard[:1]: node for shard, node in nodes.items()}
+        return cls(replace(pin, nodes=nodes), tables, filters)
 
     def encode(self) -> str:
         """Return its id."""
-        fields = [self.pin.id, self.pin.keep_ms, list((self.pin.nodes or {}).items()), self.tables]
+        nodes = [(*shard, node) for shard, node in (self.pin.nodes or {}).items()]
+        fields = [self.pin.id, self.pin.keep_ms, nodes, self.tables]
         fields += [self.filters] if self.filters else []
         return base64.urlsafe_b64encode(values.dumps(fields)).decode()
 
@@ -74,7 +79,8 @@ class PointInTime:
             name, keep_ms, nodes, tables, *more = values.loads(base64.urlsafe_b64decode(str(text)))
             filters = {k: list(it) for k, it in values.members((more or [{}])[0], "id").items()}
             placed = {
-                values.integer(group, "id"): values.integer(it, "id", 1) for group, it in nodes
+                tuple(values.integer(it, "id") for it in shard): values.integer(node, "id", 1)
+                for *shard, node in nodes
             }
             pin = Pin(str(name), values.integer(keep_ms, "id", 1, KEEP_MAX_MS), placed)
             return cls(pin, tuple({str(index): int(oid) for index, oid in tables}.items()), filters)
@@ -94,7 +100,10 @@ class PointInTime:
         )
         pinned = self.pin.nodes or {}
         # With `routing`, it has pinned only some shards.
-        shards = [tuple(at for at, it in enumerate(own.groups) if it in pinned) for own in found]
+        shards = [
+            tuple(at for at, it in enumerate(own.groups) if self.pin.node_of(own, it))
+            for own in found
+        ]
         is_same = [(it.name, it.oid) for it in found] == list(self.tables)
         if not is_same or not all(shards) or sum(map(len, shards)) != len(pinned):
             raise context_missing("one of its indexes was deleted")

@@ -12,16 +12,17 @@ from phantomdb.core.messages import LEVEL_1
 from phantomdb.core.messages.search import ROUTING
 from phantomdb.core.sql.pool import SUPERUSER
 from phantomdb.server.search.errors import SearchError, illegal, no_index
-from phantomdb.server.search.indexes import aliases
+from phantomdb.server.search.indexes import aliases, sharing
 from phantomdb.server.search.indexes.catalog import SCHEMA, Catalog, Index, table_name
 from phantomdb.server.search.indexes.mapping import Definition
 from phantomdb.server.search.indexes.names import bad_name, check_name
 from phantomdb.server.search.indexes.sessions import ATTEMPTS, Sessions
-from phantomdb.server.search.indexes.settings import CREATED, DEFAULTS
+from phantomdb.server.search.indexes.settings import CREATED
 from phantomdb.server.search.indexes.template_store import TemplateStore
 from phantomdb.server.search.values import Json
 
 _NO_SCHEMA, _DUPLICATE_SCHEMA, _DUPLICATE_TABLE = "3F000", "42P06", "42P07"
+_NO_TABLE = "42P01"
 _RETRY_S = 0.02
 _COLUMNS = """_id text, _source json NOT NULL,
     _version int8 NOT NULL DEFAULT 1, _seq_no int8 NOT NULL DEFAULT 0"""
@@ -35,15 +36,15 @@ def _literal(text: str) -> str:
     return "E'" + text.replace("\\", "\\\\").replace("'", "''") + "'"
 
 
-def _creating(name: str, definition: Definition) -> list[str]:
-    shards, replicas = (int(definition.settings[it]) for it in DEFAULTS)
+def _creating(name: str, definition: Definition, neighbour: Index | None) -> list[str]:
+    shards = int(definition.settings["number_of_shards"])
+    colocation = _literal(neighbour.table if neighbour else "none")
     table, key = table_name(name), quote_identifier(f"_{name}")
     return [
-        # A Raft group with an even number of voters survives no more than a smaller one.
-        f"SET LOCAL phantom.shard_copies = {(replicas + 1) | 1}",
+        f"SET LOCAL phantom.shard_copies = {sharing.copies_of(definition)}",
         f"CREATE TABLE {table} ({_COLUMNS}, CONSTRAINT {key} PRIMARY KEY (_id))",
         f"""SELECT create_distributed_table({_literal(table)}, '_id',
-            colocate_with => 'none', shard_count => {shards})""",
+            colocate_with => {colocation}, shard_count => {shards})""",
         f"ALTER TABLE {table} SET (phantom.search_mapping = {_literal(definition.text)})",
     ]
 
@@ -69,10 +70,12 @@ class Lifecycle:
         random: Random,
         has_feature: Callable[[int], bool],
         now_ms: Callable[[], int],
+        has_quorum: Callable[[int], bool],
     ) -> None:
         """`has_feature` tests whether all members have announced a feature."""
         self._has_feature = has_feature
         self._now_ms = now_ms
+        self._has_quorum = has_quorum
         self._catalog = catalog
         self._sessions = sessions
         self._random = random
@@ -82,6 +85,11 @@ class Lifecycle:
 
     def _definitions(self) -> dict[str, Definition]:
         return {name: it.definition for name, it in self._catalog.indexes.items()}
+
+    def _neighbour_for(self, new: Definition) -> Index | None:
+        found = sharing.choose_neighbour(new, self._catalog.indexes.values(), self._has_quorum)
+        # A node of an earlier release cannot keep a point in time on indexes that share a group.
+        return found if found and self._has_feature(LEVEL_1) else None
 
     def require_level(self, subject: str) -> None:
         """Raise a 400 while a node of an earlier release could not read something."""
@@ -106,12 +114,12 @@ class Lifecycle:
                 raise changed_meanwhile(old)
             before = self._definitions()
             aliases.check(before | {old.name: retired, name: new}, before)
+            creating = _creating(name, new, self._neighbour_for(new))
             try:
-                await self._replace(role, {old: retired}, _creating(name, new))
+                await self._replace(role, {old: retired}, creating)
             except PhantomError as error:
-                raise (
-                    changed_meanwhile(old) if error.sqlstate == _DUPLICATE_TABLE else error
-                ) from None
+                is_stale = error.sqlstate in (_DUPLICATE_TABLE, _NO_TABLE)
+                raise (changed_meanwhile(old) if is_stale else error) from None
         await self._catalog.refresh()
 
     async def create(self, role: str, name: str, parts: Json) -> None:
@@ -121,9 +129,11 @@ class Lifecycle:
         """
         definition = await self.define(name, parts)
         aliases.check((others := self._definitions()) | {name: definition}, others)
-        texts = ["BEGIN", *_creating(name, definition), "COMMIT"]
         async with self._changing:
             for attempt in range(ATTEMPTS + 1):
+                await self._catalog.reload_if_changed()
+                neighbour = self._neighbour_for(definition)
+                texts = ["BEGIN", *_creating(name, definition, neighbour), "COMMIT"]
                 try:
                     async with self._sessions.session(role) as session:
                         await session.execute_many([(text, ()) for text in texts])
@@ -133,6 +143,8 @@ class Lifecycle:
                         raise already_exists(name) from None
                     if error.sqlstate == _NO_SCHEMA and attempt < ATTEMPTS:
                         await self._create_schema(attempt)
+                    elif error.sqlstate == _NO_TABLE and attempt < ATTEMPTS:
+                        await self._catalog.confirm()  # The neighbour has been deleted.
                     else:
                         await self._back_off(error, attempt)
         await self._catalog.refresh()

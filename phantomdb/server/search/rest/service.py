@@ -101,7 +101,7 @@ class SearchService:
         executor = QueryExecutor(topology, metrics)
         coordinator = Coordinator(executor, metrics, now_ms)
         cursors = Cursors(node.id, peers, coordinator, catalog, random)
-        lifecycle = Lifecycle(catalog, sessions, random, has_feature, now_ms)
+        lifecycle = Lifecycle(catalog, sessions, random, has_feature, now_ms, topology.has_quorum)
         rollovers = Rollovers(catalog, lifecycle, executor, topology, now_ms)
         settings = ClusterSettings(lifecycle.templates)
         self.enforcer = Enforcer(
