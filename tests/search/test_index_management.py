@@ -304,7 +304,10 @@ def _query(**query):
         (_field(type="dense_vector", dims=2, copy_to="b"), "copy_to"),
         (_query(function_score={"script_score": {}}), "script_score"),
         (_query(regexp={"a": "a&b"}), "&"),
-        (_query(multi_match={"query": "x", "type": "cross_fields"}), "cross_fields"),
+        (
+            _query(multi_match={"query": "x", "type": "cross_fields", "fuzziness": 1}),
+            "cross_fields",
+        ),
         *((("POST", "/_search", {it: {}}), it) for it in ("rescore", "suggest")),
         (("POST", "/_search", {"highlight": {"fields": {"a": {"type": "fvh"}}}}), "fvh"),
         (("GET", "/_search?preference=_shards:0"), "_shards:0"),

@@ -21,6 +21,7 @@ from phantomdb.server.search.errors import Misfit, SearchError, misfit
 from phantomdb.server.search.indexes import routing
 from phantomdb.server.search.indexes.catalog import Index
 from phantomdb.server.search.indexes.mapping import Definition
+from phantomdb.server.search.query.blending import Blends
 from phantomdb.server.search.query.compiler import Compiler
 from phantomdb.server.search.query.details import Details
 from phantomdb.server.search.query.leaves import boolean, boosted, either
@@ -35,6 +36,8 @@ from phantomdb.server.search.values import Json
 CLOSE_S = 2.0
 #: About the memory of one shard's call and its task.
 _CALL_BYTES = 4 << 10
+#: The share of a search's time in which the shards may count the terms of `cross_fields`.
+_COUNTING_SHARE = 0.5
 #: A group and a table's OID. A pin whose indexes share no group has only the group.
 ShardId = tuple[int, ...]
 
@@ -89,8 +92,9 @@ class _Compiled(NamedTuple):
     #: Whether the documents that its shards send may have a routing.
     has_routing: bool
     request_bytes: int
-    #: Whether it holds for every index of the same shape, since it depends on no name or alias.
+    #: Whether it holds for every index of the same shape, since it depends on no name or counts.
     is_general: bool
+    blends: Blends
 
 
 def context_missing(why: str) -> SearchError:
@@ -211,6 +215,8 @@ class Coordinator:
             raise misfits[0].error
         deadline = began + search.timeout_s
         try:
+            if search.size or search.min_score is not None:
+                await self._blend(search, calls, compiled, began, pin)
             if not pin and pruning.is_worthwhile(search, indexes):
                 page_of = partial(_first_hits, search, compiled, round_)
                 calls = await pruning.run_pruned(search, calls, self._executor, deadline, page_of)
@@ -221,6 +227,41 @@ class Coordinator:
             if pin and pin.nodes is None:
                 await self._close_unused_pin(pin.id, calls)
             raise
+
+    async def _blend(
+        self,
+        search: Search,
+        calls: Sequence[ShardCall],
+        compiled: Mapping[str, _Compiled],
+        began: float,
+        pin: Pin | None,
+    ) -> None:
+        """Set the boosts of `cross_fields` in the calls' requests."""
+        requests = {name: it.blends.request() for name, it in compiled.items() if it.blends}
+        if not requests:
+            return
+        # All pages of a pin must get the same scores, so the count opens it and must be whole.
+        pinned = {"pin": pin.for_core()} if pin else {}
+        counts = {
+            it: replace(it, request=requests[it.index] | pinned, history=it.history if pin else {})
+            for it in calls
+            if it.index in requests
+        }
+        await self._executor.run([*counts.values()], began + _COUNTING_SHARE * search.timeout_s)
+        if pin:
+            self._check([*counts.values()], search, pin)
+            for call, count in counts.items():
+                call.node = count.node
+                call.request = call.request | {"pin": replace(pin, nodes={}).for_core()}
+
+        replies: dict[str, list[Json]] = {}
+        for count in counts.values():
+            if count.reply and "aggs" in count.reply:
+                replies.setdefault(count.index, []).append(count.reply)
+        pacer = Pacer()
+        for name, own in replies.items():
+            compiled[name].blends.apply(own)
+            await pacer.pause()
 
     async def _close_unused_pin(self, name: str, calls: Sequence[ShardCall]) -> None:
         """Release a pin whose id no client will get, also where the answer is outstanding."""
@@ -387,7 +428,13 @@ def _compile(
         details,
         has_routing=bool(definition.routing_fields),
         request_bytes=len(values.dumps(request)),
-        is_general=not (compiler.has_used_name or compiler.alias_filters or search.index_boosts),
+        is_general=not (
+            compiler.has_used_name
+            or compiler.alias_filters
+            or search.index_boosts
+            or compiler.blends
+        ),
+        blends=compiler.blends,
     )
 
 

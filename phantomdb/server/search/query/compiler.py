@@ -10,6 +10,7 @@ from phantomdb.server.search import values
 from phantomdb.server.search.errors import illegal, malformed, misfit, unsupported
 from phantomdb.server.search.indexes.mapping import Definition
 from phantomdb.server.search.query import (
+    cross_fields,
     functions,
     patterns,
     query_string,
@@ -204,17 +205,32 @@ class Compiler(Leaves):
         kind = values.choice(
             options.get("type", "best_fields"),
             "type",
-            (*words.KINDS, "phrase_prefix", "bool_prefix"),
+            (*words.KINDS, "phrase_prefix", "bool_prefix", "cross_fields"),
         )
         boosts, is_all = self.boosts(options.get("fields"))
         options = {"lenient": is_all} | options
         self.count(len(boosts))
         each = "match" if kind.endswith("_fields") else kind
         self._words(each, "", options)  # Validates the options even if no field matches.
-        queries = [boosted(self._words(each, name, options), it) for name, it in boosts.items()]
+        if kind == "cross_fields":
+            groups = cross_fields.groups_of(self, boosts, options)
+            queries = [self._across(it, options) for it in groups]
+        else:
+            queries = [boosted(self._words(each, name, options), it) for name, it in boosts.items()]
         return best(
             queries, options.get("tie_breaker", int(kind in ("most_fields", "bool_prefix")))
         ), options
+
+    def _across(self, boosts: dict[str, float], options: Json) -> Json:
+        # The core's `match` takes all synonyms, but ignores a minimum if all words are required.
+        if len(boosts) == 1 and not {"operator", "minimum_should_match"} <= options.keys():
+            [(name, boost)] = boosts.items()
+            return boosted(self._words("match", name, options), boost)
+        for name, boost in boosts.items():
+            if not self.has_terms(name, options):
+                empty = self._words("match", name, options)
+                return boosted(empty, boost) if len(boosts) == 1 else empty
+        return cross_fields.compile_group(self, boosts, options)
 
     def _query_string(self, body: object) -> tuple[Json, Json]:
         options = values.members(body, "query_string", query_string.OPTIONS)

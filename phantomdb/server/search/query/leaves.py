@@ -18,6 +18,7 @@ from phantomdb.server.search.errors import Misfit, SearchError, illegal, misfit
 from phantomdb.server.search.indexes import routing
 from phantomdb.server.search.indexes.mapping import FIELDS_MAX, Definition, Field, address_span
 from phantomdb.server.search.query import metadata, patterns
+from phantomdb.server.search.query.blending import Blends
 from phantomdb.server.search.values import LONG_MAX, LONG_MIN, Json
 
 DEPTH_MAX = 20
@@ -52,6 +53,7 @@ class Leaves:
         self.alias_filters: list[Json] = []
         #: Whether the matching documents will be deleted.
         self.is_delete = False
+        self.blends = Blends()
         self._depth = self._clauses = self._terms = 0
 
     @property
