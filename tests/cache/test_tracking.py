@@ -40,9 +40,9 @@ def tracking(port, *options, login=()):
 
 
 def invalidated(reader):
-    """Return the keys of all invalidations so far. A write of the client itself brings them."""
+    """Return the keys of all invalidations so far. A script of the client itself brings them."""
     keys = set()
-    for words in (["DEL", "missing"], ["PING"]):
+    for words in (["EVAL", "return 1", 0], ["PING"]):
         reader.send(*words)
         while isinstance(reply := reader.read(), tuple):
             _, named = reply[1]
@@ -79,7 +79,8 @@ def test_an_invalidation_follows_the_reply_and_reaches_a_blocked_client(cache_no
     message = (">", [b"invalidate", [b"a"]])
     with tracking(cache_node.resp.port) as reader:
         assert reader.pipeline(commands("GET a; SET a 1")) == ["_", "+OK"]
-        assert (reader("GET", "a"), reader.read()) == (message, b"1")
+        assert (reader("PING"), reader.read()) == (message, "+PONG")
+        assert (invalidated(reader), reader("GET", "a")) == (set(), b"1")
         reader.send("BLPOP", "never", 0)
         raw("SET", "a", 2)
         assert reader.read() == message
@@ -119,6 +120,8 @@ def test_sql_invalidates_rows_in_any_spelling_and_their_followers(cache_node, pr
         assert invalidated(reader) == {"price:1", "price:01", "label:1"}
         prices.execute("UPDATE prices SET id = 3 WHERE id = 2")
         assert invalidated(reader) == {"price:2", "price:3"}
+        reader.pipeline(commands("GET label:3; DEL price:3"))
+        assert (reader("PING"), reader.read()) == ((">", [b"invalidate", [b"label:3"]]), "+PONG")
         for change in ("ADD note text", "RESET (phantom.key_prefix, phantom.follow_prefix)"):
             prices.execute(f"ALTER TABLE prices {change}")
             assert invalidated(reader) == {ALL}
@@ -127,7 +130,7 @@ def test_sql_invalidates_rows_in_any_spelling_and_their_followers(cache_node, pr
 @pytest.mark.slow
 def test_a_role_learns_no_key_of_a_row_that_it_may_not_read(cache_node, prices, raw):
     port = cache_node.resp.port
-    with login_role(cache_node, "phantom_cache") as login:
+    with login_role(cache_node, "phantom_cache", "phantom_scripts") as login:
         role = login["username"]
         for change, is_named in (
             ("SELECT", False),

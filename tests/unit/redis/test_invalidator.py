@@ -56,3 +56,11 @@ async def test_the_largest_tracker_gives_way_at_the_limit(monkeypatch):
         await own.start(client, Options())
         own.remember(client.tracker, [(0, bytes(size_bytes))] * 2)
     assert (large.tracker.take_unsent(), small.tracker.take_unsent()) == ([None], [])
+
+
+async def test_a_plain_write_invalidates_its_keys_without_a_round():
+    own = invalidator_of(NoChanges())
+    await own.start(client := Client(), Options())
+    own.remember(client.tracker, [(0, b"a"), (0, b"b")])
+    own.on_own_write(client.tracker, [(0, b"a"), (0, b"c")])
+    assert (client.tracker.take_unsent(), client.tracker.needs_round) == ([[b"a"]], False)

@@ -76,8 +76,8 @@ async def run_batch(client: Client, batch: list[Args]) -> None:
     await _finish(client, jobs)
 
     # A client must not find in its cache a value that it has just replaced.
-    if client.tracker and client.tracker.has_written:
-        client.tracker.has_written = False
+    if client.tracker and client.tracker.needs_round:
+        client.tracker.needs_round = False
         await client.server.invalidator.catch_up()
 
 
@@ -108,6 +108,9 @@ async def _dispatch(client: Client, words: Args, jobs: list[Job]) -> None:
     await _finish(client, jobs)
     if on_keys is not None:
         reply = await run_blocking(client, on_keys, words)
+        if client.tracker and on_keys.writes:
+            keys = [(client.database, it) for it in on_keys.keys(words)]
+            client.server.invalidator.on_own_write(client.tracker, keys)
     else:
         reply = await multi.run_command(
             client, COMMANDS[name], words, client.new_budget(writes=False)

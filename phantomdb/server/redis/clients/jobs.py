@@ -41,13 +41,15 @@ class CommandJob(SingleJob):
 
 
 def job_of(client: Client, command: Command[Keyspace], words: Args, number: int) -> Job:
-    """Return the job of any command on the database `number`, and track the keys that it reads."""
+    """Return the job of any command on the database `number`, and track its keys."""
     job: Job
     if command.group == "scripting":
         job = ScriptJob(client.server.evaluator, client, command, words, number)
     else:
         job = CommandJob(client, command, words, number)
     tracker = client.tracker
+    if tracker and command.writes:
+        client.server.invalidator.on_own_write(tracker, () if job.has_scripts else job.keys)
     if tracker and tracker.is_tracking_reads and (job.has_scripts or not command.writes):
         client.server.invalidator.remember(tracker, job.keys)
     return job

@@ -186,8 +186,6 @@ class Client:
     def new_budget(self, *, writes: bool) -> Budget:
         """Return the budget of the next command. As in Redis, a write outlives its client."""
         budget = Budget(trio.current_time)
-        if writes and self.tracker:
-            self.tracker.has_written = True
         self._reading = None if writes else budget
         if self.has_ended and not writes:
             budget.abandon(LEFT_S if self.number in self.server.clients else 0)

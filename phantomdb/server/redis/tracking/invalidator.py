@@ -95,6 +95,16 @@ class Invalidator:
         while self._memory.size_bytes > TRACKED_BYTES_MAX:
             max(self.trackers.values(), key=lambda it: it.size_bytes).invalidate_all()
 
+    def on_own_write(self, tracker: Tracker, keys: Sequence[Key]) -> None:
+        """Invalidate the keys that a tracking client writes. None at all stands for any.
+
+        A round reads all recent versions, so a write waits for one only if its keys do not suffice.
+        """
+        if keys and not any(self._scope_of(*it).prefix for it in keys):
+            tracker.on_change((b"",), {key for _, key in keys})
+        else:
+            tracker.needs_round = True
+
     async def poll(self) -> None:
         """Run the next round once it is due. Without trackers, none is."""
         if not self.trackers:

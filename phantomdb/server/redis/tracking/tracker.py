@@ -48,8 +48,8 @@ class Tracker:
         #: Whether CLIENT CACHING has made an exception for the next command.
         self.has_exception = False
         self.has_broken_redirect = False
-        #: Whether the connection's running batch may have changed keys.
-        self.has_written = False
+        #: Whether the connection's running batch may have changed keys that it has not named.
+        self.needs_round = False
         self.size_bytes = 0
         self._memory = memory
         self._keys: dict[Scope, set[bytes]] = {}
