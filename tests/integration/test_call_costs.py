@@ -125,3 +125,24 @@ def test_an_insert_reads_no_keys_for_other_partitions(db, at_most, rows):
     with at_most(calls=0, keys=4 * inserts):
         for day in range(inserts):
             db.execute("INSERT INTO event VALUES (0, %s)", [day])
+
+
+@pytest.mark.parametrize("security", ["INVOKER", "DEFINER SET search_path = public"])
+def test_a_condition_reaches_the_scan_inside_a_set_function(db, at_most, security):
+    db.execute(
+        f"CREATE FUNCTION docs() RETURNS SETOF doc STABLE SECURITY {security} LANGUAGE sql "
+        "AS 'SELECT * FROM doc'"
+    )
+    with at_most(calls=0, keys=1):
+        assert result(db, "SELECT team FROM docs() WHERE id = 17") == [(7,)]
+
+
+@pytest.mark.parametrize("security", ["INVOKER", "DEFINER SET search_path = public"])
+def test_a_policy_function_of_one_query_runs_no_statements(quiet_node, db, rows, security):
+    db.execute(f"""
+        CREATE FUNCTION is_readable(doc int) RETURNS bool STABLE SECURITY {security} LANGUAGE plpgsql
+            AS 'BEGIN RETURN EXISTS (SELECT FROM member WHERE team = doc % 10); END';
+        CREATE POLICY readable ON doc USING (is_readable(id)); SET ROLE {ROLE}""")
+    before = metric(quiet_node, "phantomdb_statements_total")
+    assert result(db, "SELECT count(*) FROM doc") == [(rows // 2,)]
+    assert metric(quiet_node, "phantomdb_statements_total") - before < PAGE_ROWS

@@ -106,3 +106,15 @@ pub(crate) fn outside_partition(table: &Table, row: &[Datum], eval: &EvalContext
         .with_detail(format!("Failing row contains ({}).", shown_row(table, row, &eval.format)))
         .with_table(&table.schema, &table.name)
 }
+
+/// Rewords `outside_partition` for DO UPDATE, which cannot move a row.
+pub(crate) fn as_error_of_upsert(error: Error) -> Error {
+    if error.sqlstate != sqlstate::CHECK_VIOLATION
+        || !error.message.ends_with("violates partition constraint")
+    {
+        return error;
+    }
+    Error::new(sqlstate::FEATURE_NOT_SUPPORTED, "invalid ON UPDATE specification").with_detail(
+        "The result tuple would appear in a different partition than the original tuple.",
+    )
+}

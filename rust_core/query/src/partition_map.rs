@@ -131,7 +131,10 @@ impl PartitionMap {
     }
 
     /// The keys whose first part has this value; `None` if that says nothing about their partition.
-    pub fn span_of(&self, value: Datum) -> Option<KeySpan> {
+    pub fn span_of(&self, value: Datum, ty: TypeId) -> Option<KeySpan> {
+        if !same_keys(ty, self.types[0]) {
+            return None;
+        }
         let value = match (self.strategy, self.types.len()) {
             (Strategy::Hash, 1) => partition_hash(self.modulus.into(), &[value]).ok()?,
             (Strategy::Hash, _) => return None,

@@ -11,7 +11,7 @@ use phantom_types::{Datum, EvalContext, Meter, RowEvent, TypeId};
 
 use crate::code::Code;
 use crate::host::{Action, Host, PausedQuery};
-use crate::rows::Rows;
+use crate::rows::{Continuation, Rows};
 use crate::shortcut::Shortcut;
 
 /// The limit on the entries of each map of the cache. A full one is emptied.
@@ -66,10 +66,14 @@ pub(crate) enum Stop {
     Ask(Action),
     /// It waits for a routine, in a new frame.
     Call(Box<Invocation>),
-    /// It waits for a statement, and needs at most so many rows.
+    /// It waits for a statement, and needs at most so many rows. With `OPEN`, it asks for them later.
     Run(Arc<Prepared>, Vec<Datum>, usize),
     /// It waits for its paused query, which gets these results.
     Resume(u64, phantom_exec::CallResults),
+    /// It waits for at least so many further rows of a cursor.
+    Fetch(Continuation, usize),
+    /// It has the rows that were fetched, and leaves the stack until the next fetch.
+    Suspend(Rows),
     /// It waits for the lines of the call stack.
     Trace,
     /// It has ended.

@@ -3,7 +3,7 @@
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result};
 use phantom_exec::{CallRequest, CallResults};
-use phantom_statements::routine::view::ViewUse;
+use phantom_statements::routine::view::{Suspension, ViewUse};
 use phantom_statements::routine::{Binding, Bound};
 use phantom_statements::settings::{Replaced, Settings};
 use phantom_statements::statement::Prepared;
@@ -31,6 +31,8 @@ pub trait Host {
     fn end_savepoint(&mut self, keeps: bool);
     /// Ends a paused query that will not be resumed.
     fn abandon(&mut self, query: u64);
+    /// Keeps a paused query for a later FETCH.
+    fn suspend(&mut self, suspension: Suspension);
     /// See `Settings::enter_routine`.
     fn enter(&mut self, definer: Option<&str>, clauses: &[(String, String)]) -> Result<Replaced>;
     /// See `Settings::leave_routine`.

@@ -28,5 +28,5 @@ mod triggers;
 pub use context::Cache;
 pub use host::{Action, Finished, Host, Input, PausedQuery};
 pub use machine::Machine;
-pub use rows::Rows;
+pub use rows::{Continuation, Rows};
 pub use statement::StatementShare;

@@ -7,9 +7,11 @@ use phantom_statements::routine::{Binding, Bound};
 use phantom_statements::statement::{Body, Prepared};
 use phantom_types::{Datum, RowEvent};
 
+use crate::code::OPEN;
 use crate::context::{Cache, Context, Reply, Stop};
 use crate::host::{Action, Finished, Host, Input};
 use crate::routine::RoutineFrame;
+use crate::rows::Continuation;
 use crate::statement::{FrameView, StatementFrame, StatementShare, has_effects};
 
 /// The limit on routines that run inside each other.
@@ -45,6 +47,8 @@ pub struct Machine {
     depth: usize,
     /// The memory of all frames but the top one, in bytes.
     below: Vec<usize>,
+    /// The rows that the client has requested, if it may fetch the others later.
+    wanted: Option<usize>,
 }
 
 impl Machine {
@@ -74,7 +78,21 @@ impl Machine {
             renewals: 0,
             depth: 0,
             below: Vec::new(),
+            wanted: None,
         }
+    }
+
+    /// Lets a new machine end after `wanted` rows, and return the others as `Rows::rest`. With `rest`, it continues
+    /// those of an earlier one.
+    pub fn fetch(&mut self, wanted: usize, rest: Option<Continuation>) {
+        let [Frame::Statement(frame)] = self.frames.as_mut_slice() else {
+            unreachable!("the machine has not begun")
+        };
+        if let Some(rest) = rest {
+            *frame = frame_of(rest);
+        }
+        frame.fetch(wanted);
+        self.wanted = Some(wanted);
     }
 
     /// The number of trigger functions that are running.
@@ -211,24 +229,24 @@ impl Machine {
                 Reply::None
             }
             Stop::Run(ref statement, parameters, rows_max)
-                if let Body::Staged(staged) = &statement.body =>
+                if matches!(statement.body, Body::Staged(_)) =>
             {
-                let course = if self.frames.is_empty() {
-                    self.course
-                } else {
-                    self.cause_of_action()
-                        .map_or(StatementShare::Whole, |cause| cause.begin_action(staged))
-                };
-                let view = match self.frames.last() {
-                    Some(Frame::Routine(caller)) if caller.shares_view() => FrameView::Shared,
-                    _ => FrameView::Own(cx.host.next_view()),
-                };
-                let share = (course, Vec::new());
-                let mut frame =
-                    StatementFrame::new(statement, parameters, share, self.effects, view);
-                frame.rows_max = rows_max;
-                self.push(Frame::Statement(Box::new(frame)));
+                self.begin_statement(statement, parameters, rows_max, cx);
                 Reply::None
+            }
+            Stop::Fetch(rest, wanted) => {
+                let mut frame = frame_of(rest);
+                frame.fetch(wanted);
+                self.push(Frame::Statement(frame));
+                Reply::None
+            }
+            Stop::Suspend(mut rows) => {
+                let Some(Frame::Statement(frame)) = self.frames.pop() else {
+                    unreachable!("only a statement is suspended")
+                };
+                self.below.pop();
+                rows.rest = Some(Continuation(frame));
+                Reply::Rows(rows, Vec::new())
             }
             Stop::Resume(query, results) => {
                 return Err(Action::Resume { query, results, view: self.view_use() });
@@ -239,6 +257,7 @@ impl Machine {
                 }
                 let view = self.view_use();
                 self.effects += u64::from(has_effects(&statement));
+                let rows_max = if rows_max == OPEN { usize::MAX } else { rows_max };
                 return Err(Action::Run { statement, parameters, rows_max, view });
             }
             Stop::Trace => Reply::Trace(self.trace(false)),
@@ -259,6 +278,38 @@ impl Machine {
             Stop::Fail(error) => return Ok(Err(Stop::Reraise(self.with_trace(error)))),
             Stop::Reraise(error) => return self.unwind(error, cx),
         }))
+    }
+
+    /// Pushes the frame of a staged statement.
+    fn begin_statement(
+        &mut self,
+        statement: &Prepared,
+        parameters: Vec<Datum>,
+        rows_max: usize,
+        cx: &mut Context<'_>,
+    ) {
+        let Body::Staged(staged) = &statement.body else { unreachable!("the statement is staged") };
+        let (course, wanted) = if self.frames.is_empty() {
+            (self.course, self.wanted)
+        } else {
+            (
+                self.cause_of_action()
+                    .map_or(StatementShare::Whole, |cause| cause.begin_action(staged)),
+                (rows_max == OPEN).then_some(0),
+            )
+        };
+        let view = match self.frames.last() {
+            Some(Frame::Routine(caller)) if caller.shares_view() => FrameView::Shared,
+            _ => FrameView::Own(cx.host.next_view()),
+        };
+
+        let mut frame =
+            StatementFrame::new(statement, parameters, (course, Vec::new()), self.effects, view);
+        match wanted {
+            Some(wanted) => frame.fetch(wanted),
+            None => frame.rows_max = rows_max,
+        }
+        self.push(Frame::Statement(Box::new(frame)));
     }
 
     /// If the top frame is the action of a foreign key: the statement that has caused it.
@@ -361,6 +412,10 @@ impl Machine {
         }
         Err(Action::Done(Err(error)))
     }
+}
+
+fn frame_of(rest: Continuation) -> Box<StatementFrame> {
+    rest.0.downcast().expect("a continuation holds a frame")
 }
 
 fn too_deep() -> Error {

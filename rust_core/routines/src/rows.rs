@@ -1,8 +1,14 @@
 //! The rows that a frame holds.
 
+use std::any::Any;
 use std::collections::VecDeque;
 
 use phantom_types::{BATCH_ROWS, Batch, Datum, TypeId};
+
+/// The suspended frame of a cursor's query, which makes calls with effects only as its rows are fetched.
+/// Dropping it ends the query.
+#[derive(Debug)]
+pub struct Continuation(pub(crate) Box<dyn Any + Send>);
 
 /// A queue of rows.
 #[derive(Debug, Default)]
@@ -11,6 +17,8 @@ pub struct Rows {
     bytes: usize,
     /// The number of rows that the statement returned or changed.
     pub count: u64,
+    /// Set if a cursor has further rows to compute.
+    pub rest: Option<Continuation>,
 }
 
 fn size_of_row(row: &[Datum]) -> usize {
@@ -40,6 +48,7 @@ impl Rows {
     pub(crate) fn append(&mut self, mut other: Self) {
         self.bytes += other.bytes;
         self.queue.append(&mut other.queue);
+        self.rest = other.rest;
     }
 
     /// Removes the first row.

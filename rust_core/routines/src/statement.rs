@@ -5,7 +5,7 @@ use phantom_base::{Error, Result, Set, sqlstate};
 use phantom_exec::CallResults;
 use phantom_query::bound::call_position;
 use phantom_statements::routine::staged::{Callable, Event, Input, Staged, Verb};
-use phantom_statements::routine::view::OpenView;
+use phantom_statements::routine::view::{OpenView, Suspension};
 use phantom_statements::schema::SchemaChange;
 use phantom_statements::statement::{Body, Prepared};
 use phantom_types::{Datum, RowEvent};
@@ -68,8 +68,12 @@ pub(crate) struct StatementFrame {
     parameter_count: usize,
     call: Option<RunningCall>,
     rows: Rows,
-    /// The number of rows after which a query may be abandoned.
+    /// The number of rows after which a query may be abandoned, or a cursor is suspended.
     pub rows_max: usize,
+    /// Set if it is a cursor (`Suspension::lease`).
+    lease: Option<Arc<()>>,
+    /// Whether its query has been suspended, so that it can no longer start again.
+    is_continued: bool,
     /// The changed rows that were reported, and their size.
     events: Vec<RowEvent>,
     event_bytes: usize,
@@ -110,6 +114,8 @@ impl StatementFrame {
             call: None,
             rows: Rows::default(),
             rows_max: usize::MAX,
+            lease: None,
+            is_continued: false,
             event_bytes: events.iter().map(RowEvent::size_bytes).sum(),
             events,
             begun_actions: Set::new(),
@@ -118,6 +124,35 @@ impl StatementFrame {
             can_undo_triggers: false,
             can_undo_calls: false,
         }
+    }
+
+    /// Makes it a cursor that stops after `wanted` rows, if its calls have effects. A query that locks rows returns none
+    /// before its end.
+    pub fn fetch(&mut self, wanted: usize) {
+        let is_lazy = self.staged.main_query().is_some_and(|it| {
+            !it.takes_locks() && (it.query.pauses_for_effects() || self.view == FrameView::Unused)
+        });
+        if is_lazy && self.is_select() {
+            self.lease.get_or_insert_default();
+            self.rows_max = wanted;
+        }
+    }
+
+    /// Stops a cursor that has its rows.
+    fn suspend(&mut self, cx: &mut Context<'_>) -> Step {
+        let Some(lease) = self.lease.as_ref().filter(|_| self.rows.len() >= self.rows_max) else {
+            return Ok(());
+        };
+        if let Phase::Paused(paused, _) = &self.phase {
+            let view = if let FrameView::Own(number) = self.view { Some(number) } else { None };
+            cx.host.suspend(Suspension {
+                query: paused.number,
+                view,
+                lease: Arc::downgrade(lease),
+            });
+        }
+        self.is_continued = true;
+        Err(Stop::Suspend(std::mem::take(&mut self.rows)))
     }
 
     pub fn view(&self) -> FrameView {
@@ -152,7 +187,8 @@ impl StatementFrame {
     /// Whether the main statement has not ended, and all effects since its inputs can be undone. `effects` is the
     /// machine's count.
     pub fn can_rewind(&self, effects: u64) -> bool {
-        (self.can_undo_calls || self.effects == effects)
+        !self.is_continued
+            && (self.can_undo_calls || self.effects == effects)
             && matches!(self.phase, Phase::Input(_) | Phase::Main | Phase::Paused(..))
     }
 
@@ -174,9 +210,10 @@ impl StatementFrame {
     pub fn undo(&mut self, effects: u64, cx: &mut Context<'_>) -> bool {
         let main = self.staged.main.as_ref().filter(|_| matches!(self.phase, Phase::Main));
         let failed_effects = u64::from(main.is_some_and(|it| has_effects(&it.statement)));
-        if !(self.can_undo_triggers
-            || self.can_undo_calls
-            || self.effects + failed_effects == effects)
+        if self.is_continued
+            || !(self.can_undo_triggers
+                || self.can_undo_calls
+                || self.effects + failed_effects == effects)
         {
             return false;
         }
@@ -199,7 +236,9 @@ impl StatementFrame {
     }
 
     fn enter(&mut self, phase: Phase, cx: &mut Context<'_>) {
-        if let Phase::Paused(paused, _) = std::mem::replace(&mut self.phase, phase) {
+        if let Phase::Paused(paused, _) = std::mem::replace(&mut self.phase, phase)
+            && !self.is_continued
+        {
             cx.host.abandon(paused.number);
         }
     }
@@ -297,7 +336,13 @@ impl StatementFrame {
         loop {
             let reply = std::mem::replace(&mut next_reply, Reply::None);
             match &mut self.phase {
-                Phase::Start => self.start(cx)?,
+                Phase::Start => {
+                    // A cursor without tables has no snapshot to take, and so does nothing before its first fetch.
+                    if self.view == FrameView::Unused {
+                        self.suspend(cx)?;
+                    }
+                    self.start(cx)?;
+                }
                 Phase::Before(queue) => {
                     queue.fire(&reply, &staged.watched, &[])?;
                     match self.course {
@@ -402,6 +447,7 @@ impl StatementFrame {
             (None, Reply::Paused(rows, paused)) => {
                 self.rows.append(rows);
                 self.phase = Phase::Paused(paused, Vec::new());
+                self.suspend(cx)?;
                 if self.rows.len() >= self.rows_max && !self.can_undo_calls {
                     self.release(cx);
                 }

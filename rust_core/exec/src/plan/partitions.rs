@@ -80,7 +80,7 @@ impl JoinPruning {
         for (position, map) in &self.maps {
             let column = fed.get(*position).expect("the feed has the key's column");
             for row in (0..rows).filter(|row| !column.is_null(*row)) {
-                let Some(span) = map.span_of(column.datum(row)) else { return false };
+                let Some(span) = map.span_of(column.datum(row), column.ty()) else { return false };
                 reached.extend(map.owners_of(&span));
             }
         }

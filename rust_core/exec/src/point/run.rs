@@ -9,7 +9,7 @@ use phantom_query::scalar::{Columns, NoColumns, Scope};
 use phantom_types::{Batch, Datum, EvalContext, RowEvent, SideEffects, TypeId, codec};
 
 use super::PointPlan;
-use crate::check::{check_row, generate};
+use crate::check::{as_error_of_upsert, check_row, generate};
 use crate::entries::{Entry, MaintainedIndex};
 use crate::errors::{changed_twice, duplicate_key};
 use crate::events::event;
@@ -520,7 +520,9 @@ impl PointRun<'_> {
         {
             return Ok(None);
         }
-        self.completed(updated((&old, &both), &update.assignments, scope)?).map(Some)
+        self.completed(updated((&old, &both), &update.assignments, scope)?)
+            .map(Some)
+            .map_err(as_error_of_upsert)
     }
 
     /// Records the change of a row, if the query watches its table.

@@ -388,6 +388,7 @@ impl Sessions {
                 run::pauses::request_resume(self, services, id, number, results);
             }
             Request::Abandon(number) => session.paused.abandon(services, id, number),
+            Request::Suspend(suspension) => run::pauses::suspend(session, services, suspension),
             Request::Load { insert, chunks, writes } => {
                 self.load(services, id, &insert, chunks, writes);
             }

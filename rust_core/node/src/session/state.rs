@@ -25,7 +25,7 @@ use super::roles::logins::PendingLogin;
 use super::roles::rights::SuperuserCache;
 use super::run::pauses::PausedQueries;
 use super::slow::{Timing, Wait, cut};
-use super::transaction::{Snapshot, Transaction, ViewRead, Views};
+use super::transaction::{Snapshot, Transaction, ViewRead};
 use super::{Protocol, SessionEvent, SessionId};
 
 /// One session.
@@ -393,7 +393,7 @@ impl Session {
     /// Drops the views of the statements that have ended.
     pub fn close_views(&mut self) {
         if let Some(transaction) = &mut self.transaction {
-            transaction.views = Views::default();
+            transaction.views.close_all();
         }
     }
 

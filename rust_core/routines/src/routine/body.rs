@@ -293,6 +293,11 @@ impl Body {
                     .loops
                     .get_mut(number)
                     .ok_or_else(|| Error::internal("a loop has not begun"))?;
+                let is_over_cursor = instruction.is_some_and(|it| it.what == "FOR over cursor");
+                running.fill(
+                    std::mem::replace(reply, Reply::None),
+                    !cx.may_commit && !is_over_cursor,
+                )?;
                 return Ok((!running.advance(targets, &mut self.variables, cx)?).then_some(*exit));
             }
             op => {
@@ -364,7 +369,9 @@ impl Body {
                 };
                 self.variables.assign(target, &value, cx)?;
             }
-            Op::Open { .. } | Op::Fetch { .. } | Op::Close { .. } => self.use_cursor(op, cx)?,
+            Op::Open { .. } | Op::Fetch { .. } | Op::Close { .. } => {
+                self.use_cursor(op, reply, cx)?
+            }
             Op::EndTransaction { commits, chain } => self.end_transaction(*commits, *chain, cx)?,
             Op::Assert { .. }
             | Op::Assign { .. }
@@ -488,7 +495,7 @@ impl Body {
     }
 
     /// Runs OPEN, FETCH, MOVE or CLOSE.
-    fn use_cursor(&mut self, op: &Op, cx: &mut Context<'_>) -> Step {
+    fn use_cursor(&mut self, op: &Op, reply: Reply, cx: &mut Context<'_>) -> Step {
         let (Op::Open { slot, .. } | Op::Fetch { slot, .. } | Op::Close { slot }) = op else {
             unreachable!("the caller matched the variant");
         };
@@ -531,6 +538,7 @@ impl Body {
                 let count = count
                     .as_i64()
                     .ok_or_else(|| Error::new(sqlstate::NULL_VALUE_NOT_ALLOWED, message))?;
+                cursor.fill(direction, count, reply)?;
                 let (position, count) = cursor.moved(direction, count);
                 self.variables.assign_row(
                     targets,

@@ -1,4 +1,4 @@
-//! The state of FOR loops and of cursors. Both hold all rows of their query.
+//! The state of FOR loops and of cursors. Both hold all rows of their query, unless its calls have effects.
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
@@ -7,7 +7,12 @@ use phantom_types::{Array, Datum, TypeId};
 
 use super::operands::Answer;
 use super::variables::{Value, Variables};
-use crate::context::{Context, Step};
+use crate::context::{Context, Reply, Step, Stop};
+use crate::rows::Rows;
+
+/// The rows that a loop fetches at first and later, as in PostgreSQL.
+const FIRST_ROWS: usize = 10;
+const LATER_ROWS: usize = 50;
 
 /// A running FOR loop.
 pub(super) struct Loop {
@@ -76,6 +81,17 @@ impl Loop {
         Some(std::mem::replace(next, *next + *step) as i32)
     }
 
+    /// Fetches the next rows of its query, if it has none left.
+    pub fn fill(&mut self, reply: Reply, may_read_ahead: bool) -> Step {
+        let Values::Rows(answer) = &mut self.values else { return Ok(()) };
+        let ahead = match (may_read_ahead, self.has_run) {
+            (false, _) => 1,
+            (true, false) => FIRST_ROWS,
+            (true, true) => LATER_ROWS,
+        };
+        fill(&mut answer.rows, reply, |held| if held == 0 { ahead } else { 0 })
+    }
+
     /// Assigns the next value, and returns whether there was one.
     #[inline]
     pub fn advance(
@@ -132,6 +148,15 @@ impl Loop {
     }
 }
 
+/// Appends the rows that a fetch has returned, and fetches those that are still `missing`, given the number of all.
+fn fill(rows: &mut Rows, reply: Reply, missing: impl Fn(usize) -> usize) -> Step {
+    if let Reply::Rows(fetched, _) = reply {
+        rows.append(fetched);
+    }
+    let wanted = missing(rows.len());
+    rows.rest.take_if(|_| wanted > 0).map_or(Ok(()), |rest| Err(Stop::Fetch(rest, wanted)))
+}
+
 /// Takes the result of a statement that must return rows.
 pub(super) fn rows_of(answer: &mut Option<Answer>) -> Result<Answer> {
     let tag = answer.as_ref().map_or_else(String::new, |it| it.plan.statement.tag(0));
@@ -177,15 +202,25 @@ pub(super) struct Cursor {
 }
 
 impl Cursor {
+    /// Fetches the rows up to the one that a FETCH or MOVE reaches.
+    pub fn fill(&mut self, direction: &str, count: i64, reply: Reply) -> Step {
+        let last = usize::try_from(self.target(direction, count).unwrap_or(i64::MAX)).unwrap_or(0);
+        fill(&mut self.answer.rows, reply, |held| last.saturating_sub(held))
+    }
+
+    /// The position that a FETCH or MOVE asks for; `None` if it counts from the end.
+    fn target(&self, direction: &str, count: i64) -> Option<i64> {
+        match direction {
+            "absolute" => (count >= 0).then_some(count),
+            "backward" => Some(self.position.saturating_sub(count)),
+            _ => Some(self.position.saturating_add(count)),
+        }
+    }
+
     /// The position after a FETCH or MOVE, and the number of rows that it counts.
     pub fn moved(&self, direction: &str, count: i64) -> (i64, u64) {
         let rows = i64::try_from(self.answer.rows.len()).unwrap_or(i64::MAX);
-        let position = match direction {
-            "absolute" if count < 0 => (rows + 1).saturating_add(count),
-            "absolute" => count,
-            "backward" => self.position.saturating_sub(count),
-            _ => self.position.saturating_add(count),
-        };
+        let position = self.target(direction, count).unwrap_or((rows + 1).saturating_add(count));
         let position = position.clamp(0, rows + 1);
         let is_on_row = (1..=rows).contains(&position);
         if !matches!(direction, "forward" | "backward") || count == 0 {

@@ -8,6 +8,7 @@ use phantom_types::{EvalContext, Meter};
 
 use super::expr::{collation, fold};
 use super::rewrite::{partitions, policies, selectors};
+use super::routines::subqueries;
 use super::scope::Range;
 use super::{Binder, Bound, BoundStatement, Context, access, names, temporary};
 use crate::bind::stored::formulas;
@@ -32,6 +33,7 @@ impl Binder<'_> {
         let body = match body {
             Bound::Query(mut query) => {
                 query.parameters.clone_from(&parameters);
+                subqueries::inline_sets(&mut self, &mut query);
                 collation::strip(&mut query);
                 forget_unnamed(&mut query);
                 needs = policies::apply(&mut self, &mut query)?;

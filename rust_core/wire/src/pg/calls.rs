@@ -202,7 +202,10 @@ impl PgSession {
         let types = statement.columns.iter().map(|column| column.ty).collect();
         let (course, events) = course.unwrap_or((StatementShare::Whole, Vec::new()));
         let view = self.calls.views.view_for(course);
-        let machine = Machine::new(statement, parameters, (course, events), is_alone, view);
+        let mut machine = Machine::new(statement, parameters, (course, events), is_alone, view);
+        if let Some((rest, wanted)) = self.portals.fetched_by(&caller) {
+            machine.fetch(wanted, rest.continuation.take());
+        }
         let steps = self.steps.take();
         self.calls.running.push(Call {
             machine,
@@ -346,7 +349,10 @@ impl PgSession {
             self.requests.send(Request::CloseViews);
         }
         match result {
-            Ok(Finished { rows, events }) => {
+            Ok(Finished { mut rows, events }) => {
+                if let Some((rest, _)) = self.portals.fetched_by(&caller) {
+                    rest.continuation = rows.rest.take();
+                }
                 if let Some(incoming) =
                     self.incoming.as_mut().filter(|_| matches!(caller, Activity::CopyingIn))
                 {

@@ -4,6 +4,7 @@ use phantom_base::Error;
 use phantom_base::sync::Arc;
 use phantom_exec::{CallResults, Chunk};
 use phantom_routines::PausedQuery;
+use phantom_sql::routine::view::Suspension;
 use phantom_sql::routine::{Binding, Bound};
 use phantom_sql::schema::Exemptions;
 use phantom_sql::statement::Prepared;
@@ -73,6 +74,8 @@ pub enum Request {
     Stop,
     /// Abort the paused query with this number.
     Abandon(u64),
+    /// Keep a cursor's paused query while other statements run.
+    Suspend(Suspension),
     /// Roll back the session's transaction.
     Rollback,
     /// Create a savepoint, starting the transaction if necessary.

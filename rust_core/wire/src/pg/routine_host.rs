@@ -2,6 +2,7 @@
 
 use phantom_base::{Error, Result};
 use phantom_routines::{Host, StatementShare};
+use phantom_sql::routine::view::Suspension;
 use phantom_sql::settings::{Replaced, Settings};
 use phantom_types::EvalContext;
 
@@ -64,6 +65,10 @@ impl Host for RoutineHost<'_> {
 
     fn abandon(&mut self, query: u64) {
         self.savepoints.requests.send(Request::Abandon(query));
+    }
+
+    fn suspend(&mut self, suspension: Suspension) {
+        self.savepoints.requests.send(Request::Suspend(suspension));
     }
 
     fn enter(&mut self, definer: Option<&str>, clauses: &[(String, String)]) -> Result<Replaced> {

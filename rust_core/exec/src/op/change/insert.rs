@@ -11,7 +11,7 @@ use phantom_query::catalog::{Table, layout_of};
 use phantom_types::codec::row::RowLayout;
 use phantom_types::{BATCH_ROWS, Batch, Datum};
 
-use crate::check::{check_row, generate};
+use crate::check::{as_error_of_upsert, check_row, generate};
 use crate::earlier::EarlierWrites;
 use crate::entries::{Entry, EntryWrites, Holder, Indexes, names_no_row};
 use crate::errors::{changed_by_routine, changed_twice, duplicate_key};
@@ -298,7 +298,9 @@ impl InsertRows {
         let types = self.layout.types();
         let mut both = Batch::with_types(&[types, types].concat());
         both.push_row(&[old.as_slice(), excluded].concat());
-        if self.parts.earlier.is_incremental {
+        // A row that is updated is locked by its write, but one that WHERE rejects must be locked too.
+        let has_filter = matches!(&self.parts.taken, ConflictAction::Update { filter, subqueries, .. } if !filter.is_empty() || subqueries.is_some());
+        if self.parts.earlier.is_incremental || has_filter {
             self.parts.locked.note(LockedRow {
                 table: self.parts.table.clone(),
                 key: key.as_slice().into(),
@@ -360,7 +362,8 @@ impl InsertRows {
 
         // Validate the row and its key.
         generate(&self.parts.generated, &mut new, cx.eval)?;
-        check_row(&self.parts.table, (&self.parts.checks, &self.parts.parameters), &new, cx.eval)?;
+        check_row(&self.parts.table, (&self.parts.checks, &self.parts.parameters), &new, cx.eval)
+            .map_err(as_error_of_upsert)?;
         let new_key = updated_key(&self.parts.table, &key, &new)?;
         if new_key != key && !self.find_conflict(&new_key, &[], cx)?.is_empty() {
             return Err(duplicate_key(&self.parts.table, &new, &cx.eval.format));

@@ -1,7 +1,10 @@
 //! Queries that wait for their session's calls. They are set aside, because routines run statements of their own.
 
-use phantom_base::{Error, Map};
+use std::sync::Weak;
+
+use phantom_base::{Error, Map, sqlstate};
 use phantom_exec::{CallRequest, CallResults};
+use phantom_sql::routine::view::Suspension;
 use phantom_txn::gateway::{Input, Owner};
 use phantom_txn::leader::work::FlowId;
 use phantom_txn::span::Resumption;
@@ -12,9 +15,14 @@ use crate::session::slow::Wait;
 use crate::session::state::{PendingStatement, Running, Session, Stage};
 use crate::session::{SessionId, Sessions, TxnServices};
 
-/// A session's paused queries, by their numbers. A later one runs inside a call of an earlier one.
+/// A session's paused queries.
 #[derive(Default)]
-pub struct PausedQueries(Map<u64, Box<Parked>>);
+pub struct PausedQueries {
+    /// By their numbers. Apart from cursors, a later one runs inside a call of an earlier one.
+    parked: Map<u64, Box<Parked>>,
+    /// The lease of each cursor's query (`Suspension`).
+    leases: Map<u64, Weak<()>>,
+}
 
 struct Parked {
     running: Running,
@@ -25,12 +33,35 @@ struct Parked {
 }
 
 impl PausedQueries {
-    /// Aborts the queries from a number on.
+    /// Aborts the queries from a number on, except those of open cursors, and those of all closed cursors.
     pub fn abandon(&mut self, services: &mut TxnServices<'_>, id: SessionId, from: u64) {
-        for number in self.0.split_off(&from).into_keys() {
-            services.send(Input::Cancel(Owner::Session(id, number)));
-        }
+        self.parked.retain(|number, _| {
+            let stays =
+                self.leases.get(number).map_or(*number < from, |lease| lease.strong_count() > 0);
+            if !stays {
+                services.send(Input::Cancel(Owner::Session(id, *number)));
+            }
+            stays
+        });
+        self.leases.retain(|_, lease| lease.strong_count() > 0);
     }
+
+    /// Aborts all queries, at the end of their transaction.
+    pub fn clear(&mut self, services: &mut TxnServices<'_>, id: SessionId) {
+        self.leases.clear();
+        self.abandon(services, id, 0);
+    }
+}
+
+/// Keeps a cursor's query and view, and drops those of the cursors that have been closed.
+pub(in crate::session) fn suspend(
+    session: &mut Session,
+    services: &mut TxnServices<'_>,
+    suspension: Suspension,
+) {
+    session.transaction(services).views.lease(&suspension);
+    session.paused.leases.insert(suspension.query, suspension.lease);
+    session.paused.abandon(services, session.id, u64::MAX);
 }
 
 /// Sets the running query aside, and asks its session for calls.
@@ -39,7 +70,7 @@ pub(super) fn park(session: &mut Session, request: CallRequest, local: Option<Bo
     running.has_effects = running.query().is_some_and(|it| it.query.pauses_for_effects());
     let number = running.number;
     let locks_from = session.transaction.as_ref().map_or(0, |it| it.views.locks_from);
-    session.paused.0.insert(number, Box::new(Parked { running, local, locks_from }));
+    session.paused.parked.insert(number, Box::new(Parked { running, local, locks_from }));
     session.pg.resume(Outcome::Paused(PausedQuery { number, request }));
 }
 
@@ -51,7 +82,12 @@ pub(in crate::session) fn request_resume(
     number: u64,
     results: CallResults,
 ) {
-    let Running { statement, parameters, .. } = &sessions.live[id].paused.0[&number].running;
+    let Some(parked) = sessions.live[id].paused.parked.get(&number) else {
+        let error =
+            Error::new(sqlstate::INVALID_CURSOR_STATE, "the cursor's transaction has ended");
+        return sessions.resume(id, Outcome::Failed(error));
+    };
+    let Running { statement, parameters, .. } = &parked.running;
     let statement = statement.clone().expect("a paused statement is a query");
     let pending = PendingStatement::new(statement, parameters.clone(), true);
     sessions.begin(services, id, PendingStatement { resumes: Some((number, results)), ..pending });
@@ -65,7 +101,7 @@ pub(super) fn resume(
     number: u64,
     results: CallResults,
 ) {
-    let parked = sessions.live[id].paused.0.remove(&number).expect("the query is paused");
+    let parked = sessions.live[id].paused.parked.remove(&number).expect("the query is paused");
     let Parked { running, local, locks_from } = *parked;
     sessions.run_next(services, id, running);
     let session = &mut sessions.live[id];

@@ -41,6 +41,7 @@ impl Sessions {
     pub(in crate::session) fn commit(&mut self, services: &mut TxnServices<'_>, id: SessionId) {
         let done = Outcome::Done { rows: 0, notices: Vec::new() };
         let session = &mut self.live[id];
+        session.paused.clear(services, id);
         let Some(mut transaction) = session.take_transaction(&self.catalog) else {
             return self.resume(id, done);
         };

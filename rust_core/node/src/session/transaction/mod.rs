@@ -29,7 +29,7 @@ use phantom_types::CatalogView;
 use phantom_wire::pg::Outcome;
 
 pub(super) use self::exports::Exports;
-pub use self::views::{Renewal, ViewRead, Views, has_stored_table};
+pub use self::views::{Renewal, ViewRead, has_stored_table};
 pub use self::writes::{Snapshot, Transaction};
 use super::TxnServices;
 use super::decisions::change::Change;
@@ -157,7 +157,7 @@ impl Session {
 
     /// Rolls back the session's transaction, and releases its locks at the leaders.
     pub(super) fn roll_back(&mut self, services: &mut TxnServices<'_>, applied: &Catalog) {
-        self.paused.abandon(services, self.id, 0);
+        self.paused.clear(services, self.id);
         if let Some(transaction) = self.take_transaction(applied) {
             services.send(Input::End(transaction.id()));
         }

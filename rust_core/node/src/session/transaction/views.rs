@@ -4,11 +4,13 @@
 //! before the first of several queries; higher levels use the transaction's. A query that would write or lock a row
 //! which has changed since that timestamp gives the view a new one.
 
+use std::sync::Weak;
+
 use phantom_base::sync::Arc;
 use phantom_base::{GroupId, Map, Set};
 use phantom_mvcc::key::RelationId;
 use phantom_query::catalog::{NO_COLOCATION, Table};
-use phantom_sql::routine::view::{OpenView, ViewUse};
+use phantom_sql::routine::view::{OpenView, Suspension, ViewUse};
 use phantom_sql::statement::{Planned, Prepared};
 use phantom_txn::gateway::Written;
 use phantom_txn::leader::work::{FlowId, UncommittedResult};
@@ -30,6 +32,8 @@ pub enum Renewal {
 #[derive(Default)]
 pub struct Views {
     stack: Vec<View>,
+    /// The views of cursors between their fetches, by number.
+    suspended: Map<u64, View>,
     /// The running statement's relation to the innermost view.
     usage: ViewUse,
     /// The first flow of the last statement that has taken locks.
@@ -47,8 +51,10 @@ struct View {
     writes: ViewWrites,
     /// The OIDs of the tables that were written since the view began.
     written: Set<u32>,
-    /// Whether the transaction has changed a schema since.
-    has_schema_change: bool,
+    /// Whether that list may be incomplete, after a schema change or a suspension.
+    has_unlisted_writes: bool,
+    /// Lives while the view belongs to an open cursor.
+    lease: Weak<()>,
 }
 
 /// The differences between a view and the newest state, as far as they concern one query.
@@ -81,13 +87,13 @@ impl Views {
     /// Closes the views that are no longer `open`, and opens the new ones over the transaction's writes.
     pub fn update(&mut self, open: &[OpenView], usage: ViewUse, groups: &Map<GroupId, Written>) {
         self.usage = usage;
-        self.stack.truncate(open.len());
+        self.close_from(open.len());
         for (at, open) in open.iter().copied().enumerate() {
             match self.stack.get_mut(at) {
                 Some(view) if view.open.number == open.number => view.open = open,
                 _ => {
-                    self.stack.truncate(at);
-                    self.stack.push(View {
+                    self.close_from(at);
+                    let view = self.suspended.remove(&open.number).unwrap_or_else(|| View {
                         open,
                         snapshot: None,
                         reads: 0,
@@ -97,10 +103,37 @@ impl Views {
                             written_by_routines: Set::new(),
                         },
                         written: Set::new(),
-                        has_schema_change: false,
+                        has_unlisted_writes: false,
+                        lease: Weak::new(),
                     });
+                    self.stack.push(view);
                 }
             }
+        }
+    }
+
+    /// Closes the views from a position on, but keeps those of open cursors.
+    fn close_from(&mut self, at: usize) {
+        for view in
+            self.stack.drain(at.min(self.stack.len())..).filter(|it| it.lease.strong_count() > 0)
+        {
+            self.suspended.insert(view.open.number, View { has_unlisted_writes: true, ..view });
+        }
+        self.suspended.retain(|_, view| view.lease.strong_count() > 0);
+    }
+
+    /// Closes the views of the client's statement, which has ended.
+    pub fn close_all(&mut self) {
+        self.close_from(0);
+        *self = Self { suspended: std::mem::take(&mut self.suspended), ..Self::default() };
+    }
+
+    /// Makes the innermost view last as long as its cursor.
+    pub fn lease(&mut self, suspension: &Suspension) {
+        if let Some(view) =
+            self.stack.last_mut().filter(|it| Some(it.open.number) == suspension.view)
+        {
+            view.lease = suspension.lease.clone();
         }
     }
 
@@ -143,7 +176,7 @@ impl Views {
         let view = self.stack.last_mut().filter(|_| matches!(self.usage, ViewUse::Reads { .. }))?;
         let planned = statement.query().filter(|planned| has_stored_table(planned))?;
         view.reads += 1;
-        let is_written = view.has_schema_change
+        let is_written = view.has_unlisted_writes
             || planned.scanned_tables().any(|(_, table)| view.written.contains(&table.oid));
         let snapshot = view.snapshot.as_ref().map(Snapshot::again);
         let writes = is_written.then(|| view.writes_for(planned, self.usage));
@@ -190,7 +223,7 @@ impl Views {
     /// Records that the running statement has changed a schema.
     pub fn note_schema_change(&mut self) {
         for view in &mut self.stack {
-            view.has_schema_change = true;
+            view.has_unlisted_writes = true;
         }
     }
 }

@@ -13,7 +13,7 @@ use phantom_txn::leader::work::{FlowId, Level, UncommittedResult};
 use phantom_txn::span::tables_in;
 use phantom_types::Share;
 
-use super::Views;
+use super::views::Views;
 use crate::session::catalogs::PrivateCatalog;
 use crate::session::internal_requests::locks::OwnLocks;
 

@@ -95,7 +95,10 @@ impl Binder<'_> {
         location: i32,
     ) -> Result<Expr> {
         let ty = aggregate.ty;
-        let at = self.level.aggregates.iter().position(|known| *known == aggregate);
+        let mut operands =
+            aggregate.arguments.iter().chain(&aggregate.keys).chain(&aggregate.filter);
+        let is_shared = self.level.may_repeat_target || !operands.any(Expr::is_volatile);
+        let at = self.level.aggregates.iter().position(|known| is_shared && *known == aggregate);
         let at = at.unwrap_or_else(|| {
             self.level.aggregates.push(aggregate);
             self.level.aggregates.len() - 1

@@ -36,6 +36,7 @@ use super::{Binder, inner, names, strings_of, words};
 use crate::bind::calls::builtin::call_by_name;
 use crate::bind::calls::extensions;
 use crate::bind::rewrite::bounds;
+use crate::bind::routines::once::with_subjects_once;
 use crate::bind::stored::{checks, domain_rules, formulas, generation};
 use crate::bind::user_types::is_kept;
 
@@ -398,7 +399,7 @@ impl Binder<'_> {
         let kind = ExprKind::Case { whens, otherwise: Some(Box::new(otherwise)) };
         let case = Expr { kind, ty, typmod };
         match subject {
-            Some(subject) => self.with_subject_once(subject, case),
+            Some(subject) => with_subjects_once(self, vec![subject], case, false),
             None => Ok(case),
         }
     }

@@ -8,6 +8,7 @@ use phantom_query::bound::{Expr, ExprKind};
 
 use super::whole_rows::use_columns;
 use super::{is_null_test, not};
+use crate::bind::routines::once::with_subjects_once;
 use crate::bind::{Binder, inner, words};
 
 /// The fields of a row constructor.
@@ -104,10 +105,20 @@ impl Binder<'_> {
         let strictly = name.trim_end_matches('=');
         let mut first = None;
         for (a, b) in pairs.rev() {
-            first = Some((self.again(&a)?, self.again(&b)?));
+            let volatile: Vec<_> =
+                [&a, &b].into_iter().filter(|it| it.is_volatile()).cloned().collect();
+            first = Some((self.again(&a)?, self.again(&b)?)).filter(|_| volatile.is_empty());
             let again = (self.again(&a)?, self.again(&b)?);
             let differs = self.binary_operator(strictly, a, b, location)?;
             let equal = self.binary_operator("=", again.0, again.1, location)?;
+            if !volatile.is_empty() {
+                let case = ExprKind::Case {
+                    whens: vec![(equal, condition)],
+                    otherwise: Some(Box::new(differs)),
+                };
+                condition = with_subjects_once(self, volatile, Expr::condition(case), true)?;
+                continue;
+            }
             let further = Expr::condition(ExprKind::And(vec![equal, condition]));
             condition = Expr::condition(ExprKind::Or(vec![differs, further]));
         }

@@ -24,6 +24,8 @@ pub(in crate::bind) struct QueryLevel {
     pub no_windows_in: Option<&'static str>,
     /// Whether an aggregate's argument is being bound: they do not nest.
     pub inside_aggregate: bool,
+    /// Whether a sort key is being bound, which means a target if it equals one.
+    pub may_repeat_target: bool,
     /// The current clause's name if it forbids set-returning functions; `None` in a select list.
     pub no_sets_in: Option<&'static str>,
     /// The set-returning functions of the select list.
@@ -46,6 +48,7 @@ impl Default for QueryLevel {
             named_windows: Vec::new(),
             no_windows_in: None,
             inside_aggregate: false,
+            may_repeat_target: false,
             no_sets_in: Some("this clause"),
             listed: None,
             siblings: None,

@@ -349,7 +349,10 @@ impl Binder<'_> {
         }
         let mut bound = None;
         if found.is_none() {
-            let expr = self.expr(node)?;
+            self.level.may_repeat_target = true;
+            let expr = self.expr(node);
+            self.level.may_repeat_target = false;
+            let expr = expr?;
             found = targets.iter().position(|target| is_same(&target.expr, &expr));
             bound = Some(expr);
         }
@@ -557,7 +560,8 @@ impl Binder<'_> {
         self.level.no_aggregates_in = Some(clause);
         let bound = self.expr(node);
         self.level.no_aggregates_in = None;
-        let bound = bound?;
+        let mut bound = bound?;
+        self.routines.make_distinct(&mut bound);
         if bound.has_subquery() {
             return Err(self.unsupported(location_of(node), format!("a subquery in {clause}")));
         }

@@ -7,7 +7,7 @@ pub(super) mod bounds;
 pub(super) mod partitions;
 pub(super) mod policies;
 pub(super) mod selectors;
-mod shared;
+pub(super) mod shared;
 
 use phantom_base::{Map, Result};
 use phantom_query::bound::{

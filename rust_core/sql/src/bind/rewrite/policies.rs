@@ -271,6 +271,19 @@ impl Applier<'_, '_> {
         }
         let visible = self.visible(of, commands)?;
         let mut own = Expr::split_all(query.filter.take());
+        // A volatile policy must run once for a row, so the conditions that could reveal the row follow it in one CASE.
+        let follows = |it: &mut Expr| {
+            visible.is_volatile()
+                && !it.is_leakproof()
+                && !it.has_subquery()
+                && !reads(it, |relation| relation != of.relation)
+        };
+        let following = Expr::all(own.extract_if(.., follows).collect());
+        let mut filter = of.filter(visible.clone());
+        if let Some(following) = following {
+            filter[0] = of.marked(following.only_if(visible.clone()));
+        }
+
         // A scan may check such a policy last, so each expression that could reveal a row checks it again.
         let guard = |it: &mut Expr| {
             if !it.is_leakproof() && reads(it, |relation| relation == of.relation) {
@@ -281,7 +294,7 @@ impl Applier<'_, '_> {
             own.iter_mut().for_each(guard);
         }
 
-        query.filter = Expr::all([of.filter(visible), own].concat());
+        query.filter = Expr::all([filter, own].concat());
         Ok(())
     }
 

@@ -20,7 +20,7 @@ struct Sharing<'b, 'a> {
     with: Vec<Common>,
 }
 
-fn all_columns(derived: Derived) -> Query {
+pub(in crate::bind) fn all_columns(derived: Derived) -> Query {
     let relation = derived.relation;
     let column =
         |(attnum, ty)| Expr { kind: ExprKind::Column { relation, attnum }, ty, typmod: NO_TYPMOD };

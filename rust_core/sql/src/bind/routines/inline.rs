@@ -10,7 +10,7 @@ use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, SubLinkType, a_const::Val};
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result};
-use phantom_query::bound::{DERIVED, Expr, ExprKind};
+use phantom_query::bound::{Branching, DERIVED, Expr, ExprKind};
 use phantom_query::catalog::{Routine, Volatility};
 use phantom_types::{Datum, NO_TYPMOD, TypeId};
 
@@ -34,8 +34,11 @@ const SOURCE_BYTES_MAX: usize = 4 << 10;
 const INSTRUCTIONS_MAX: usize = 128;
 const NODES_MAX: usize = 1_000;
 
+/// The casts from `smallint` to `integer` and `bigint`, and from `integer` to `bigint`.
+const WIDENING_CASTS: [u32; 3] = [313, 754, 481];
+
 /// The reason to give up. Nobody sees it.
-fn too_complex() -> Error {
+pub(super) fn too_complex() -> Error {
     Error::unsupported("inlining this routine")
 }
 
@@ -106,19 +109,23 @@ impl Binder<'_> {
             _ => None,
         };
         let mut value = self.try_inlining(callee, |binder, loaded| {
-            let mut body = Symbolic::new(loaded);
-            for (slot, argument) in loaded.inputs.iter().zip(arguments) {
-                let mut argument = argument.clone();
-                rewrite(&mut argument, &as_column);
-                body.values[*slot] = VariableValue::Scalar(argument);
+            let mut given = arguments.to_vec();
+            for argument in &mut given {
+                rewrite(argument, &as_column);
             }
+            let body = Symbolic::called_with(loaded, given.iter().cloned());
             let value = if loaded.is_sql {
                 binder.sql_body(&body, ty)?
             } else {
                 body.run(binder, 0)?.remove(0)
             };
-            let is_allowed =
-                !value.has_call() && !needs_session(&value) && (may_read || !value.has_subquery());
+            // Only a body in SQL may skip an argument's error, as when PostgreSQL inlines it.
+            let keeps_errors = loaded.is_sql
+                || given.iter().all(|it| !may_fail(it) || always_evaluates(&value, it));
+            let is_allowed = keeps_errors
+                && !value.has_call()
+                && !needs_session(&value)
+                && (may_read || !value.has_subquery());
             is_allowed.then_some(value).ok_or_else(too_complex)
         })?;
         if is_aggregated {
@@ -140,7 +147,7 @@ impl Binder<'_> {
     ) -> Option<T> {
         let routine = callee.routine()?;
         let routines = &mut self.routines;
-        let is_plain = !routine.is_security_definer;
+        let is_plain = !routine.is_security_definer || routines.definer == Some(routine.oid);
         let fits = routine.source.len() <= SOURCE_BYTES_MAX
             && routines.may_enter(routine.oid)
             && parse::check_depth_of([self.text, &routine.source].into_iter()).is_ok();
@@ -177,7 +184,7 @@ impl Binder<'_> {
     }
 
     /// The value of a body in SQL that is one SELECT of one column.
-    fn sql_body(&mut self, body: &Symbolic<'_>, ty: TypeId) -> Result<Expr> {
+    pub(super) fn sql_body(&mut self, body: &Symbolic<'_>, ty: TypeId) -> Result<Expr> {
         let [first, _] = body.loaded.program.code.as_slice() else { return Err(too_complex()) };
         let Op::ReturnQuery { query: Query::Static { sql } } = &first.op else {
             return Err(too_complex());
@@ -221,17 +228,24 @@ impl Binder<'_> {
 }
 
 /// Whether evaluating an expression may raise an error or have an effect.
-fn may_fail(expr: &Expr) -> bool {
+pub(super) fn may_fail(expr: &Expr) -> bool {
     match &expr.kind {
         ExprKind::Const(_) | ExprKind::Param(_) | ExprKind::Column { .. } => false,
-        ExprKind::Relabel(of) => may_fail(of),
+        ExprKind::Relabel(of) | ExprKind::Collate(_, of) => may_fail(of),
+        ExprKind::Call(oid, arguments) if WIDENING_CASTS.contains(oid) => may_fail(&arguments[0]),
         ExprKind::Call(_, arguments) if arguments.is_empty() => expr.draws(),
         _ => true,
     }
 }
 
+/// Whether each evaluation of an expression reaches a part of it.
+pub(super) fn always_evaluates(expr: &Expr, part: &Expr) -> bool {
+    let reached = if expr.branching() == Branching::None { usize::MAX } else { 1 };
+    expr == part || expr.operands().into_iter().take(reached).any(|it| always_evaluates(it, part))
+}
+
 /// Makes the value of a STRICT function NULL if an argument is.
-fn strict(routine: &Routine, arguments: &[Expr], value: Expr) -> Expr {
+pub(super) fn strict(routine: &Routine, arguments: &[Expr], value: Expr) -> Expr {
     if !routine.is_strict || arguments.is_empty() {
         return value;
     }
@@ -253,7 +267,7 @@ pub(super) fn either(condition: Expr, yes: Expr, no: Expr) -> Expr {
 /// A body in PL/pgSQL whose variables hold expressions.
 #[derive(Clone)]
 pub(super) struct Symbolic<'l> {
-    loaded: &'l Loaded,
+    pub loaded: &'l Loaded,
     /// The value of each slot.
     pub values: Vec<VariableValue>,
     /// The instructions that all paths together may still run.
@@ -278,7 +292,16 @@ impl<'l> Symbolic<'l> {
         Self { loaded, values, budget: std::rc::Rc::new(INSTRUCTIONS_MAX.into()) }
     }
 
-    fn variables(&self, sql: &Sql) -> Variables {
+    /// A body whose input parameters have these values.
+    pub fn called_with(loaded: &'l Loaded, arguments: impl Iterator<Item = Expr>) -> Self {
+        let mut body = Self::new(loaded);
+        for (slot, argument) in loaded.inputs.iter().zip(arguments) {
+            body.values[*slot] = VariableValue::Scalar(argument);
+        }
+        body
+    }
+
+    pub(super) fn variables(&self, sql: &Sql) -> Variables {
         let readable = |value: &Expr| {
             if is_repeatable(value) {
                 value.clone()

@@ -6,11 +6,11 @@
 //! ```text
 //! resolve    overloads, named arguments and defaults    variables  the variables that a statement can read
 //! inline     bodies that become expressions             nested     the statements and expressions of a body
-//! once       the volatile subject of a CASE             presence   NULL, as opposed to a row of NULLs
+//! once       volatile values that are reused             presence   NULL, as opposed to a row of NULLs
 //! load       programs, and the types of variables       rows       expressions whose value is a row
 //! triggers   the triggers that a write fires            staged     the plan of a statement with calls
 //! inputs     calls that precede their statement         pauses     calls inside the executor
-//! cascades   the changes that foreign keys make
+//! cascades   the changes that foreign keys make         subqueries bodies that become subqueries
 //! pure       bodies that the executor runs              zones      the time zone of an IMMUTABLE body
 //! table_rows a view's dependency on the table whose rows a function returns
 //! ```
@@ -21,7 +21,7 @@ mod inline;
 mod inputs;
 mod load;
 pub(super) mod nested;
-mod once;
+pub(super) mod once;
 mod pauses;
 mod presence;
 pub(super) mod pure;
@@ -29,6 +29,7 @@ mod resolve;
 mod rows;
 mod staged;
 pub(super) mod stars;
+pub(super) mod subqueries;
 pub(super) mod table_rows;
 mod triggers;
 pub(super) mod variables;
@@ -78,6 +79,8 @@ pub(super) struct Routines {
     /// The bodies being inlined, innermost last, and the count of all so far.
     inlining: Vec<u32>,
     inlined: usize,
+    /// The SECURITY DEFINER function whose role this binder has.
+    definer: Option<u32>,
     /// For CALL: the position of each output among the arguments.
     outputs: Option<Vec<Option<usize>>>,
     /// Whether the statement depends on routines, so that any change of the catalog may change it.
@@ -98,6 +101,17 @@ impl Routines {
                 self.callees.len() - 1
             });
         call_number(at, is_volatile)
+    }
+
+    /// Renumbers the volatile calls of an expression, so that it equals no other.
+    pub fn make_distinct(&mut self, expr: &mut Expr) {
+        expr.for_each_operand_mut(&mut |operand| self.make_distinct(operand));
+        if let ExprKind::Call(number, _) = &mut expr.kind
+            && let Some(callee) = self.callee(*number).filter(|it| !it.shares_view()).cloned()
+        {
+            *number = call_number(self.callees.len(), true);
+            self.callees.push(callee);
+        }
     }
 
     /// Whether the limits allow binding a routine's body into the statement.

@@ -5,7 +5,8 @@
 
 use phantom_base::Result;
 use phantom_query::bound::{
-    Command, Expr, ExprKind, JoinTree, Nested, Outer, Query, Rows, Target, call_number,
+    Command, Common, Derived, Expr, ExprKind, JoinTree, Nested, Outer, Query, Rows, Target,
+    call_number,
 };
 use phantom_types::{TypeId, catalog};
 
@@ -15,6 +16,7 @@ use super::{for_all_nodes, for_all_queries};
 use crate::bind::Binder;
 use crate::bind::dml::insert::queries_of;
 use crate::bind::query::rows::column;
+use crate::bind::rewrite::shared::all_columns;
 use crate::bind::rewrite::{items, substituted, try_inside};
 use crate::routine::staged::Callable;
 use crate::simplify::handed;
@@ -46,7 +48,11 @@ pub(super) fn convert_built_ins(
         changes_settings |= SessionUse::of(it) == Some(SessionUse::SetSetting);
     });
     let has_volatile_call = query.has_volatile_call();
-    let has_effects = has_triggers || has_volatile_call || changes_settings || needs_pauses(query);
+    let has_effects = has_triggers
+        || has_volatile_call
+        || changes_settings
+        || needs_pauses(query)
+        || has_routed_effect(binder, query);
     let mut converter = Converter {
         binder,
         calls,
@@ -164,6 +170,63 @@ pub(super) fn pass_counts_in(binder: &mut Binder<'_>, query: &mut Query) {
             }
         }
     });
+}
+
+/// Moves a volatile function from the FROM of a subquery into the statement's WITH, if its arguments read no row. As in
+/// PostgreSQL, it then runs once however often the subquery does.
+pub(super) fn share_function_rows(binder: &mut Binder<'_>, statement: &mut Query) {
+    let mut shared = Vec::new();
+    for_all_nodes(statement, &mut |expr| {
+        let ExprKind::Subquery(subquery) = &mut expr.kind else { return };
+        if subquery.nested.outer.is_empty() {
+            return;
+        }
+        for item in items(&mut subquery.nested.query.from) {
+            // The calls of a select list have no name.
+            if let JoinTree::Derived(derived) = item
+                && is_function(&derived.rows)
+                && binder.ranges.get(&derived.relation).is_some_and(|it| !it.name.is_empty())
+            {
+                let Nested { query, outer } = Nested::of(all_columns(Derived::clone(derived)));
+                if outer.is_empty() && query.has_volatile_call() {
+                    derived.rows = Rows::Common(binder.next_common);
+                    shared.push(Common { number: binder.next_common, query, recursion: None });
+                    binder.next_common += 1;
+                }
+            }
+        }
+    });
+    statement.with.splice(..0, shared);
+}
+
+/// Whether a FROM item is a function without subqueries. A scalar one is a query of one unnamed value.
+fn is_function(rows: &Rows) -> bool {
+    match rows {
+        Rows::Calls { of, .. } => !of.iter().flat_map(|it| &it.arguments).any(Expr::has_subquery),
+        Rows::Query(nested) => {
+            nested.query.from.is_empty()
+                && !nested.query.is_nested()
+                && matches!(&nested.query.targets[..], [only] if only.name.is_empty())
+        }
+        _ => false,
+    }
+}
+
+/// Whether a write into partitions, which become several writes, has a built-in function with an effect.
+pub(super) fn has_routed_effect(binder: &Binder<'_>, query: &mut Query) -> bool {
+    let catalog = binder.context.catalog;
+    let mut found = false;
+    if query
+        .target_tables()
+        .filter_map(|it| catalog.table_by_oid(it))
+        .any(|it| it.partitioning.is_some())
+    {
+        for_all_nodes(query, &mut |it| {
+            found |=
+                matches!(SessionUse::of(it), Some(SessionUse::Request | SessionUse::SetSetting))
+        });
+    }
+    found
 }
 
 /// Moves calls out of VALUES, which evaluates its rows without operators.

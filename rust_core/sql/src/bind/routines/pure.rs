@@ -9,10 +9,10 @@
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Result, SqlState};
 use phantom_query::bound::{Expr, ExprKind, Pure, PureOp, depth};
-use phantom_query::catalog::{NEXTVAL, Routine, SETVAL, Volatility};
+use phantom_query::catalog::{Language, NEXTVAL, Routine, SETVAL, Volatility};
 use phantom_types::{Datum, EvalContext, NO_TYPMOD, TimeZone, TypeId, catalog, quoted};
 
-use super::inline::{expression_of, is_repeatable, needs_session};
+use super::inline::{always_evaluates, expression_of, is_repeatable, may_fail, needs_session};
 use super::variables::{VariableValue, Variables};
 use crate::bind::calls::builtin::call_by_name;
 use crate::bind::expr::{collation, fold, is_null_test};
@@ -178,6 +178,11 @@ impl Binder<'_> {
         if let Some(mut value) = self.inlined(callee, &variables, true)
             && volatility_of(&value) == Volatility::Immutable
             && !value.has_subquery()
+            && (routine.language == Language::Sql
+                || arguments
+                    .iter()
+                    .zip(&variables)
+                    .all(|(given, slot)| !may_fail(given) || always_evaluates(&value, slot)))
             && depth_of(&value) <= DEPTH_MAX
         {
             self.assign_each([&mut value])?;

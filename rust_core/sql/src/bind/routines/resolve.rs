@@ -344,6 +344,9 @@ impl Binder<'_> {
             let zone = &self.context.eval.format.time_zone;
             found = self.pure_call(callee, arguments, false, zone);
         }
+        if found.is_none() && clause.is_none() {
+            found = super::subqueries::inlined_condition(self, callee, arguments);
+        }
         let Some(clause) = clause.filter(|_| found.is_none()) else { return Ok(found) };
         Err(Error::unsupported(format!("a call of function {} in {clause}", routine.name)).with_detail(
             "Such a function can only compute its result from its arguments, with built-in functions.",

@@ -112,6 +112,7 @@ fn staged(binder: &mut Binder<'_>, mut query: Query, triggers: Triggers) -> Resu
     (inputs, query.parameters) = hoisting.finish();
 
     // The statement pauses for the rest.
+    pauses::share_function_rows(binder, &mut query);
     pauses::place_calls(binder, &mut query);
     merge_plain_checks(&mut query);
     triggers.request_events(&mut query);
@@ -151,7 +152,8 @@ impl Binder<'_> {
         }
 
         let has_calls = !self.routines.callees.is_empty() && query.has_call()
-            || pauses::has_built_ins(&mut query);
+            || pauses::has_built_ins(&mut query)
+            || pauses::has_routed_effect(self, &mut query);
         if triggers.is_empty() && !has_calls {
             merge_plain_checks(&mut query);
             let (planned, error) = self.planned(query)?;

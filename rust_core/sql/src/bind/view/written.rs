@@ -196,10 +196,13 @@ impl WrittenView {
         let mut all: Vec<Expr> = Vec::new();
         let mut passed: Option<Expr> = None;
         let mut guard: Option<Expr> = None;
+        let mut repeats_effects = false;
         for (conditions, is_barrier) in of_layers.chain([(own, false)]) {
             for mut condition in conditions.iter().cloned() {
                 if let Some(guard) = &guard {
+                    let given = condition.clone();
                     self.protect(&mut condition, guard);
+                    repeats_effects |= condition != given && guard.is_volatile();
                 }
                 all.push(condition);
             }
@@ -209,6 +212,12 @@ impl WrittenView {
             if is_barrier {
                 guard.clone_from(&passed);
             }
+        }
+
+        // One chain of all layers evaluates each condition once.
+        if repeats_effects {
+            all.retain(|it| !it.is_volatile() && !it.has_subquery());
+            all.extend(passed);
         }
         write.filter = Expr::all(all);
     }

@@ -3,6 +3,8 @@
 //! All parts of a staged statement, and the stable routines that it calls, read at its view. The interpreter names the
 //! views with these types, and the session's transaction holds their contents.
 
+use std::sync::Weak;
+
 use phantom_base::Error;
 
 /// Marks the error that restarts a statement.
@@ -42,4 +44,15 @@ pub fn outdated(conflict: Error) -> Error {
 /// Whether an error comes from `outdated`.
 pub fn is_outdated(error: &Error) -> bool {
     error.place.routine == OUTDATED
+}
+
+/// A cursor's paused query and view, which its transaction keeps while other statements run.
+#[derive(Clone, Debug)]
+pub struct Suspension {
+    /// The number of the query.
+    pub query: u64,
+    /// The number of the view, if the cursor has its own.
+    pub view: Option<u64>,
+    /// Lives as long as the cursor.
+    pub lease: Weak<()>,
 }

@@ -2,7 +2,7 @@
 
 use phantom_base::Error;
 
-use super::{Portal, Portals, UnsentRows};
+use super::{Lifetime, Portal, Portals, SuspendedWork, UnsentRows};
 use crate::pg::activity::{Activity, After};
 use crate::pg::codec;
 use crate::pg::message::{Outcome, Request};
@@ -31,6 +31,25 @@ pub(in crate::pg) enum FetchCommand {
 impl Portals {
     fn portal(&self, name: &str) -> &Portal {
         self.get(name).expect("portals outlive their runs")
+    }
+
+    /// If an activity reads a portal whose other rows can be fetched later: its unsent rows, and the number wanted now.
+    pub(in crate::pg) fn fetched_by(
+        &mut self,
+        activity: &Activity,
+    ) -> Option<(&mut UnsentRows, usize)> {
+        let (name, wanted) = match activity {
+            Activity::Keeping {
+                portal,
+                then: SuspendedWork::Declare(_, Lifetime::Transaction),
+            } => (portal, 0),
+            Activity::Executing(Fetch { portal, wanted, got, .. }) => {
+                (portal, wanted.map_or(u64::MAX, |wanted| wanted - got))
+            }
+            _ => return None,
+        };
+        let rest = self.get_mut(name)?.rest.as_mut().filter(|it| it.candidates.is_none())?;
+        Some((rest, usize::try_from(wanted).unwrap_or(usize::MAX)))
     }
 
     pub(in crate::pg) fn rest_of(&mut self, name: &str) -> &mut UnsentRows {
@@ -107,6 +126,11 @@ impl PgSession {
             rest.end = None;
             let request = self.run_request(locking, parameters, false);
             return self.ask(request, Activity::Executing(fetch));
+        }
+
+        if matches!(rest.end, Some(Ok(_))) && rest.continuation.is_some() {
+            rest.end = None;
+            return self.begin_call(statement, Vec::new(), Activity::Executing(fetch));
         }
 
         // Request more rows, or report the end.

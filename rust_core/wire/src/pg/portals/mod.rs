@@ -23,6 +23,7 @@ use std::collections::VecDeque;
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
+use phantom_routines::Continuation;
 use phantom_sql::settings::Settings;
 use phantom_sql::statement::{Body, Prepared};
 use phantom_types::{Batch, Datum};
@@ -103,6 +104,8 @@ pub(super) struct UnsentRows {
     end: Option<Result<u64>>,
     /// For a locking cursor, the rows that follow once the running query has ended.
     candidates: Option<Box<Candidates>>,
+    /// The same for a query whose calls have effects.
+    pub continuation: Option<Continuation>,
 }
 
 impl UnsentRows {
@@ -151,9 +154,9 @@ impl Portal {
 
     /// Whether fetching from it may start a query.
     pub fn starts_query(&self) -> bool {
-        self.rest
-            .as_ref()
-            .is_none_or(|rest| rest.candidates.as_ref().is_some_and(|it| !it.is_empty()))
+        self.rest.as_ref().is_none_or(|rest| {
+            rest.continuation.is_some() || rest.candidates.as_ref().is_some_and(|it| !it.is_empty())
+        })
     }
 
     /// Whether the driver still runs it.
