@@ -27,7 +27,8 @@ _UNBOUNDED = {"character": "bpchar", "bit": "varbit"}
 _NUMBER = re.compile(r"smallint|integer|bigint|numeric(\(.*\))?|real|double precision")
 _NEXTVAL = re.compile(r"nextval\('((?:[^']|'')+)'")
 _RELATION = """
-    SELECT c.oid, quote_ident(n.nspname) || '.' || quote_ident(c.relname), c.relkind::text, nspname
+    SELECT c.oid, quote_ident(n.nspname) || '.' || quote_ident(c.relname),
+        CASE WHEN c.relhassubclass THEN 'p' ELSE c.relkind::text END, nspname
     FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace WHERE c.oid = to_regclass($1)
 """
 _COLUMNS = """

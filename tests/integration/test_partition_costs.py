@@ -34,7 +34,7 @@ def database(quiet_node):
         ("SELECT FROM event ORDER BY id LIMIT 100", 100, 2 * ROWS_A_DAY),
         ("SELECT FROM event JOIN (VALUES (3), (9)) v (day) USING (day)", 400, 2 * ROWS_A_DAY),
         (
-            "SELECT (SELECT sum(n) FROM event WHERE day > k) FROM unnest('{18}'::int[]) k",
+            "SELECT (SELECT sum(n) FROM event WHERE day >= k) FROM unnest('{19}'::int[]) k",
             1,
             ROWS_A_DAY,
         ),

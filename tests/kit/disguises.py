@@ -200,6 +200,8 @@ class Partitions(WithHelpers):
     def table_obstacle(self, name, sql):
         if re.search(r"\bPARTITION (BY|OF)\b", sql):
             return "has its own partitioning"
+        if " INHERITS " in self.script:
+            return "may use inheritance, which PostgreSQL refuses with partitions"
         if re.match(r"CREATE TABLE \S+ (\([\w, ]*\) )?AS\b", sql):
             return "is created from a query"
         if re.search(r"\sWITH \([^()]*\)( AS .*)?$", sql) or not sql.endswith(")"):

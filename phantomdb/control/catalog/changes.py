@@ -13,7 +13,14 @@ from typing import ClassVar, get_origin
 import cbor2
 
 from phantomdb.base.errors import Notice
-from phantomdb.control.catalog import domains, enumerations, inheritance, namespaces, statements
+from phantomdb.control.catalog import (
+    children,
+    domains,
+    enumerations,
+    inheritance,
+    namespaces,
+    statements,
+)
 from phantomdb.control.catalog.alter import AlterTable, Truncate
 from phantomdb.control.catalog.alter.rules import check_documents
 from phantomdb.control.catalog.decisions import (
@@ -148,7 +155,8 @@ class CreateTable:
             made = key.added_to(made, next(unused))
         draft = Draft(self.related)
         draft.put(replace(made, comments=tuple(_with_object_oid(it, made) for it in made.comments)))
-        return Decision({**draft.decision().objects, **tables})
+        notices = tuple(children.merge_notices(made, self.related))
+        return Decision({**draft.decision().objects, **tables}, notices)
 
 
 @dataclass(frozen=True, slots=True)
@@ -235,7 +243,14 @@ class Drop:
             else:
                 raise UndefinedTable(f'{self.kind} "{name}" does not exist')
         draft = Draft([*self.related, *self.existing])
-        dropped = {it.oid: it for table in dropped.values() for it in draft.tree(table)}
+        named = dropped
+        dropped = {it.oid: it for table in named.values() for it in draft.family(table)}
+        heirs = {
+            oid: (f"table {shown(dropped[oid])}", f"table {shown(parent)}")
+            for parent in dropped.values()
+            for oid in parent.inheritance.children
+            if oid not in named
+        }
         lost = [it for table in dropped.values() for it in draft.references(table)]
         lost = [(child, key) for child, key in lost if child.oid not in dropped]
         views = dependent_views([*self.related, *self.existing], list(dropped.values()))
@@ -248,7 +263,7 @@ class Drop:
             lambda key: f"table {dropped[key.parent].name}",
             cascades=self.cascades,
             views=[(it, f"{read.kind} {read.name}") for it, read in views],
-            defaults=drop_dependent_defaults(draft, self.related, removed),
+            defaults=[*heirs.values(), *drop_dependent_defaults(draft, self.related, removed)],
         )
         for table in dropped.values():
             draft.drop(table)
@@ -327,6 +342,8 @@ class Request:
     #: The OIDs of the routines that it names.
     target_routines: tuple[int, ...] = ()
     inherited: tuple[inheritance.Inherited, ...] = ()
+    #: Whether it is a step of another change.
+    is_step: bool = False
 
 
 def decode(encoded: bytes, check_syntax: SyntaxCheck | None = None) -> Change:
@@ -360,8 +377,11 @@ def decode(encoded: bytes, check_syntax: SyntaxCheck | None = None) -> Change:
     inheritance.check(change, request.inherited)
     steps = partition_steps(change, request.related)
 
+    alter = change if isinstance(change, AlterTable) else None
     if reached:
         change = _with_routines(change, request.related, tuple(reached.values()))
+    if alter:
+        change = children.guarded(change, alter, is_step=request.is_step)
     if steps:
         change = WithSteps(change, steps)
     return change if request.new_schema is None else WithSchema(change, request.new_schema)

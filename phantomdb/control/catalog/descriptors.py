@@ -35,6 +35,8 @@ FORMAT_WITH_ROUTINES = 8
 FORMAT_WITH_INVERTED = 9
 #: The formats of a table with row security, of one in a partition tree, and of a materialized view.
 FORMAT_WITH_POLICIES, FORMAT_WITH_PARTITIONS, FORMAT_MATERIALIZED = 10, 11, 12
+#: The format of a table with parents or children.
+FORMAT_WITH_INHERITANCE = 13
 #: The number of the first access method that builds an inverted index.
 FIRST_INVERTED_METHOD = 64
 #: The minimum number of fields in a descriptor that lists indexes and constraints.
@@ -268,15 +270,19 @@ class Check:
     shown: str
     #: NOT VALID: rows that predate the constraint may violate it.
     is_not_valid: bool = False
+    #: NO INHERIT: children do not get it.
+    is_no_inherit: bool = False
 
     @classmethod
     def read(cls, fields: Sequence[Any]) -> "Check":
         """Decode the stored form."""
-        return cls(*fields[:5])
+        return cls(*fields[:6])
 
     def fields(self) -> list[Any]:
         """Return the stored form."""
         more = [True] if self.is_not_valid else []
+        if self.is_no_inherit:
+            more = [self.is_not_valid, True]
         return [self.oid, self.name, self.condition, self.shown, *more]
 
     @property
@@ -382,6 +388,15 @@ class Partitioning:
         return [self.strategy, [key.fields() for key in self.keys], self.partitions]
 
 
+class Inheritance(NamedTuple):
+    """The OIDs of a table's parents and children, and the parts that only its parents define."""
+
+    parents: tuple[int, ...] = ()
+    children: tuple[int, ...] = ()
+    columns: tuple[str, ...] = ()
+    checks: tuple[str, ...] = ()
+
+
 def _read_distribution(fields: Sequence[Any] | None) -> Reference | Sharding | None:
     if fields is None:
         return None
@@ -446,6 +461,7 @@ class Table:
     partition: tuple[Any, ...] | None = None
     #: Of a materialized view: whether it has been filled.
     is_populated: bool | None = None
+    inheritance: Inheritance = field(default_factory=Inheritance)
 
     @property
     def partitions(self) -> tuple[int, ...]:
@@ -500,6 +516,8 @@ class Table:
         """Return the fields after the triggers, and the format that they need."""
         partitioning = self.partitioning and self.partitioning.fields()
         fields = [self.security.fields(), partitioning, self.partition, self.is_populated]
+        if any(self.inheritance):
+            return FORMAT_WITH_INHERITANCE, [*fields, list(self.inheritance)]
         if self.is_populated is not None:
             return FORMAT_MATERIALIZED, fields
         if partitioning or self.partition:
@@ -572,7 +590,7 @@ class Table:
     def decode(cls, encoded: bytes) -> "Table":
         """Decode a descriptor, ignoring fields that a newer release has appended."""
         values = cbor2.loads(encoded)
-        assert values[0] <= FORMAT_MATERIALIZED, f"unknown descriptor format {values[0]}"
+        assert values[0] <= FORMAT_WITH_INHERITANCE, f"unknown descriptor format {values[0]}"
         _, oid, version, storage_id, colocation, kind, schema, name, columns, key, key_name = (
             values[:11]
         )
@@ -615,6 +633,9 @@ class Table:
             Partitioning.read(partitioning) if partitioning else None,
             tuple(partition) if partition else None,
             values[27] if values[0] >= FORMAT_MATERIALIZED else None,
+            Inheritance(
+                *map(tuple, values[28][:4] if values[0] >= FORMAT_WITH_INHERITANCE else ())
+            ),
         )
 
 

@@ -28,7 +28,7 @@ from phantomdb.control.catalog.descriptors import (
     Table,
     UserType,
 )
-from phantomdb.control.catalog.partitions import check_partitioned
+from phantomdb.control.catalog.partitions import check_inheriting, check_partitioned
 from phantomdb.control.catalog.policies import without_policies
 from phantomdb.control.catalog.stored_queries import Policy
 
@@ -57,6 +57,9 @@ class Draft:
         before = self.get(table.oid)
         old = () if before is None else before.foreign_keys
         self._now[table.oid] = table
+        parents = set(table.inheritance.parents)
+        for parent in parents.symmetric_difference(before.inheritance.parents if before else ()):
+            self._adopt(table.oid, parent, is_child=parent in parents)
         for key in table.foreign_keys:
             if key not in old:
                 self._refer(table.oid, key.parent, refers=True)
@@ -66,11 +69,13 @@ class Draft:
                 self._refer(table.oid, parent, refers=False)
 
     def drop(self, table: Table) -> None:
-        """Remove a table with its partitions, and the policies that read them."""
+        """Remove a table with its partitions or descendants, and the policies that read them."""
         if table.partition and self.get(table.oid):
             self.set_partition(table, None)
-        for gone in self.tree(table):
+        for gone in self.family(table):
             self._now[gone.oid] = None
+            for parent in gone.inheritance.parents:
+                self._adopt(gone.oid, parent, is_child=False)
             for parent in dict.fromkeys(key.parent for key in gone.foreign_keys):
                 self._refer(gone.oid, parent, refers=False)
             self.drop_policies(partial(Policy.reads, oid=gone.oid))
@@ -79,6 +84,23 @@ class Draft:
         """Return a table and its partitions at all levels."""
         below = filter(None, map(self.get, table.partitions))
         return [table, *(it for child in below for it in self.tree(child))]
+
+    def family(self, table: Table) -> list[Table]:
+        """Return a table and its partitions or descendants, each once."""
+        found = self.tree(table)
+        seen = {table.oid}
+        for parent in found:  # The list grows during the loop.
+            new = [oid for oid in parent.inheritance.children if oid not in seen]
+            seen.update(new)
+            found.extend(filter(None, map(self.get, new)))
+        return found
+
+    def _adopt(self, child: int, parent: int, *, is_child: bool) -> None:
+        if table := self.get(parent):
+            others = set(table.inheritance.children) - {child}
+            children = tuple(sorted(others | {child} if is_child else others))
+            inheritance = table.inheritance._replace(children=children)
+            self._now[parent] = replace(table, inheritance=inheritance)
 
     def set_partition(self, table: Table, place: tuple[Any, ...] | None) -> None:
         """Attach a table at a `place`, or detach it. Each table whose bound changes is renewed."""
@@ -133,6 +155,7 @@ class Draft:
         for oid, table in self._now.items():
             if table is not None:
                 check_partitioned(table)
+                check_inheriting(table)
             before = self._before.get(oid)
             if before is not None and table is not None:
                 objects[oid] = replace(table, version=before.version + 1)

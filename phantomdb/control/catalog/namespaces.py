@@ -224,7 +224,7 @@ class DropSchema:
             dropped |= _move_defaults(self.database, _PUBLIC_OID, None)
         inside = [table for table in self.related if table.schema in gone]
         draft = Draft(self.related)
-        inside = list({it.oid: it for table in inside for it in draft.tree(table)}.values())
+        inside = list({it.oid: it for table in inside for it in draft.family(table)}.values())
         notices += self._drop_dependents(draft, inside)
         for table in inside:
             draft.drop(table)

@@ -1,4 +1,4 @@
-"""The rules that the descriptor of a partitioned table obeys.
+"""The rules that the descriptor of a partitioned table, a parent or a child obeys.
 
 The core checks bounds, and repeats a change on each partition as a statement of its own
 (`rust_core/sql/src/bind/ddl/inherit.rs`).
@@ -7,7 +7,7 @@ The core checks bounds, and repeats a change on each partition as a statement of
 from collections.abc import Collection
 
 from phantomdb.base.errors import NotSupported
-from phantomdb.control.catalog.decisions import InvalidDefinition
+from phantomdb.control.catalog.decisions import InvalidDefinition, WrongObjectType
 from phantomdb.control.catalog.descriptors import KeyExpression, Table, columns_in
 
 
@@ -29,6 +29,23 @@ def check_partitioned(table: Table) -> None:
         for index in table.indexes:
             if index.is_unique:
                 _check_unique(table, "UNIQUE", dict(index.keys), key)
+
+
+def check_inheriting(table: Table) -> None:
+    """Refuse the features that do not combine with INHERITS."""
+    if table.partitioning and any(it.is_no_inherit for it in table.checks):
+        raise InvalidDefinition(
+            f'cannot add NO INHERIT constraint to partitioned table "{table.name}"'
+        )
+    if not any(table.inheritance):
+        return
+    if table.partitioning or table.partition:
+        raise WrongObjectType(f'table "{table.name}" cannot use both partitioning and inheritance')
+    if table.distribution:
+        raise NotSupported(f'inheritance of distributed table "{table.name}" is not supported')
+    if table.inheritance.children and (any(table.prefixes) or table.search_mapping):
+        what = f'a key prefix or search mapping on parent table "{table.name}"'
+        raise NotSupported(f"{what} is not supported")
 
 
 def _check_unique(table: Table, kind: str, columns: Collection[int], key: KeyExpression) -> None:

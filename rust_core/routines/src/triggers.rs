@@ -79,7 +79,9 @@ impl Queue {
                 queue.add(*watched, Timing::Before, None);
             }
             for (number, event) in events.iter().enumerate() {
-                for watched in due.iter().filter(|(_, it)| is_of(event, it)) {
+                for watched in
+                    due.iter().filter(|(_, it)| event.table == it.table.oid && is_of(event, it))
+                {
                     queue.add(*watched, Timing::After, Some(number));
                 }
             }

@@ -296,7 +296,7 @@ class AlterTable:
                 )
             if kind == "drop_column":
                 gone = [it for it in self.related if changed.get(it.oid, it) is None]
-                tree = draft.tree(before)[1:]  # Their columns are dropped next.
+                tree = draft.family(before)[1:]  # Their columns are dropped next.
                 _check_sequences_unused(
                     draft,
                     [it for it in self.related if it not in tree],
@@ -406,6 +406,12 @@ def _drop_dependents(
 
 def _rename(table: Table, name: str) -> Altered:
     return replace(table, name=name), None
+
+
+def _set_parent(table: Table, parent: int, *, inherits: bool) -> Altered:
+    others = tuple(oid for oid in table.inheritance.parents if oid != parent)
+    parents = (*others, parent) if inherits else others
+    return replace(table, inheritance=table.inheritance._replace(parents=parents)), None
 
 
 def _set_schema(
@@ -621,6 +627,7 @@ _ACTIONS: dict[str, Callable[..., Altered]] = {
     "rename": _rename,
     "set_schema": _set_schema,
     "set_owner": _set_owner,
+    "set_parent": _set_parent,
     "set_prefix": _set_prefix,
     "set_search_mapping": lambda table, text: (replace(table, search_mapping=text), None),
     "rename_column": _rename_column,

@@ -9,11 +9,12 @@ use phantom_types::Column;
 
 use super::column_of;
 
-/// The queries of a UNION ALL, if each returns rows of one partition. Otherwise there are none.
+/// The queries of a UNION ALL, if each returns rows of one partition, parent or child. Otherwise there are none.
 pub(crate) fn partition_arms<'q>(derived: &'q Derived, tables: &[Arc<Table>]) -> &'q [Query] {
     let reads_partition = |arm: &Query| {
         let table = arm.only_table().and_then(|it| tables.get(usize::from(it)));
-        table.is_some_and(|it| it.partition.is_some()) && arm.grouping.is_none()
+        table.is_some_and(|it| it.partition.is_some() || it.has_inheritance())
+            && arm.grouping.is_none()
     };
     match &derived.rows {
         Rows::Set { operation: SetOperation::Union, all: true, of }

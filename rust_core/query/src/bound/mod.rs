@@ -51,6 +51,8 @@ pub const PARAMETERS_MAX: usize = 65_535;
 /// The column number of a row's encoded key, a `bytea`. It identifies the rows of a table without a primary key.
 /// A query can return it, and find a row by the condition `key = parameter`.
 pub const ROW_KEY: u16 = u16::MAX;
+/// The column number of `tableoid` in a table with children. The binder replaces it with constants.
+pub const TABLE_OID: u16 = u16::MAX - 1;
 
 /// A bound statement that reads or writes rows.
 #[derive(Clone, Debug, PartialEq)]

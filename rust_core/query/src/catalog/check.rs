@@ -84,7 +84,7 @@ impl Check {
     pub fn renumbered(&self, number: &impl Fn(u16) -> u16) -> Self {
         let (condition, shown) =
             (renumbered(&self.condition, number), renumbered(&self.shown, number));
-        Self { oid: 0, name: self.name.clone(), condition, shown, is_not_valid: false }
+        Self { oid: 0, condition, shown, is_not_valid: false, ..self.clone() }
     }
 
     /// Its distinct column numbers, in order of appearance.
@@ -151,6 +151,7 @@ mod tests {
     fn columns_are_known_by_their_numbers() {
         let condition = r#"(($2 > 1) AND ("a$1"($3) <> 'it''s $1'::text) AND ($2 < 9))"#.to_owned();
         let check = Check {
+            is_no_inherit: false,
             oid: 1,
             name: "c".into(),
             shown: condition.clone(),

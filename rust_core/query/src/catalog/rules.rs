@@ -94,6 +94,8 @@ pub struct Check {
     pub shown: String,
     /// NOT VALID: older rows may violate it.
     pub is_not_valid: bool,
+    /// NO INHERIT: children do not get it.
+    pub is_no_inherit: bool,
 }
 
 /// A FOREIGN KEY constraint. Each row has a NULL in one of its columns, or matches a parent row.
@@ -357,14 +359,16 @@ fn write_formulas<W: Write>(
 }
 
 impl Check {
-    /// Writes [oid, name, condition, condition as it is shown], and true if it is NOT VALID.
+    /// Writes [oid, name, condition, condition as it is shown], then NOT VALID and NO INHERIT, up to the last that is true.
     ///
     /// # Errors
     /// Errors from the encoder.
     pub fn write<W: Write>(&self, out: &mut Encoder<W>) -> Written<W> {
-        out.array(if self.is_not_valid { 5 } else { 4 })?.u32(self.oid)?.str(&self.name)?;
+        let flags = [self.is_not_valid, self.is_no_inherit];
+        let count = flags.iter().rposition(|it| *it).map_or(0, |last| last + 1);
+        out.array(4 + count as u64)?.u32(self.oid)?.str(&self.name)?;
         out.str(&self.condition)?.str(&self.shown)?;
-        if self.is_not_valid { out.bool(true).map(drop) } else { Ok(()) }
+        flags[..count].iter().try_for_each(|flag| out.bool(*flag).map(drop))
     }
 
     pub(super) fn read(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
@@ -372,8 +376,9 @@ impl Check {
         let (oid, name) = (input.u32()?, input.str()?.to_owned());
         let (condition, shown) = (input.str()?.to_owned(), input.str()?.to_owned());
         let is_not_valid = fields > 4 && input.bool()?;
-        skip(input, fields, 5)?;
-        Ok(Self { oid, name, condition, shown, is_not_valid })
+        let is_no_inherit = fields > 5 && input.bool()?;
+        skip(input, fields, 6)?;
+        Ok(Self { oid, name, condition, shown, is_not_valid, is_no_inherit })
     }
 }
 

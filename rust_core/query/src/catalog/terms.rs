@@ -122,6 +122,7 @@ fn dependencies_of(table: &Table) -> Set<u32> {
     oids.extend(table.columns.iter().flat_map(Column::default_relations));
     oids.extend(table.foreign_keys.iter().map(|key| key.parent));
     oids.extend(table.partition.as_ref().map(|partition| partition.parent));
+    oids.extend(&table.inheritance.parents);
     oids.extend(table.sequence.and_then(|sequence| sequence.owner).map(|(owner, _)| owner));
     oids
 }

@@ -85,7 +85,11 @@ impl Binder<'_> {
                 }
                 _ => return None,
             };
-            for attnum in &range.table.as_ref().filter(|it| !it.primary_key.is_empty())?.primary_key
+            for attnum in &range
+                .table
+                .as_ref()
+                .filter(|it| !it.primary_key.is_empty() && !it.has_children())?
+                .primary_key
             {
                 let column =
                     range.columns.get(usize::from(*attnum) - 1).filter(|it| !it.ty.is_array())?;

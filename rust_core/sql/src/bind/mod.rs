@@ -211,8 +211,8 @@ struct Binder<'a> {
     /// The depths of the outer queries that are binding a subquery in an expression.
     sublink_depths: Vec<usize>,
     lookups: access::Lookups,
-    /// The partitioned tables that are named with ONLY.
-    without_partitions: Set<u16>,
+    /// The relations that are named with ONLY.
+    named_with_only: Set<u16>,
     /// See `Prepared::partition_steps`.
     partition_steps: Option<Vec<crate::schema::Step>>,
     /// See `Prepared::exemptions`.
@@ -264,7 +264,7 @@ impl<'a> Binder<'a> {
             outer_aggregates: Map::new(),
             sublink_depths: Vec::new(),
             lookups: access::Lookups::default(),
-            without_partitions: Set::new(),
+            named_with_only: Set::new(),
             partition_steps: None,
             exemptions: None,
             keeps_keywords: false,

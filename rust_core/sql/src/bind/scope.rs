@@ -9,7 +9,7 @@
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
-use phantom_query::bound::{Expr, ExprKind, Test};
+use phantom_query::bound::{Expr, ExprKind, TABLE_OID, Test};
 use phantom_query::catalog::{Collation, Table};
 use phantom_types::{Datum, NO_TYPMOD, TypeId, catalog};
 
@@ -58,6 +58,9 @@ impl Range {
 
     /// A reference to a column by its number.
     pub fn column(&self, relation: u16, attnum: u16) -> Expr {
+        if attnum == TABLE_OID {
+            return Expr::column(relation, attnum, TypeId::OID);
+        }
         let column = self.columns.get(usize::from(attnum) - 1).expect("scopes hold their columns");
         let kind = ExprKind::Column { relation, attnum };
         Expr { kind, ty: column.ty, typmod: column.typmod }
@@ -248,6 +251,13 @@ impl Item {
                 }
             }
             oid = Expr::call(catalog::PARTITION_OF, row, TypeId::OID);
+        } else if table.has_children() {
+            let Some(ExprKind::Column { relation, .. }) =
+                self.columns.first().map(|it| &it.value.kind)
+            else {
+                return Err(Error::unsupported("tableoid of a parent without columns"));
+            };
+            oid = Expr::column(*relation, TABLE_OID, TypeId::OID);
         }
         self.unless_lacking(oid, "tableoid").map(Some)
     }

@@ -37,7 +37,7 @@ pub(super) fn lock_tables(
     for relation in &lock.relations {
         let Some(Node::RangeVar(range)) = inner(Some(relation)) else { continue };
         let table = binder.look_up(range).map_err(|error| error.with_position(0))?;
-        let all = binder.context.catalog.partition_tree(&table).into_iter();
+        let all = binder.context.catalog.family(&table).into_iter();
         tables.extend(all.filter(|it| range.inh || it.oid == table.oid).cloned());
     }
     binder.dependencies.relations.extend(tables.iter().cloned());

@@ -231,6 +231,13 @@ pub enum Action {
     Policy(PolicyAction),
     /// ATTACH PARTITION of the table with this OID, or DETACH PARTITION without a bound.
     SetPartition(u32, Option<Partition>),
+    /// INHERIT or NO INHERIT.
+    SetParent {
+        /// The OID of the parent.
+        parent: u32,
+        /// False for NO INHERIT.
+        inherits: bool,
+    },
     /// REFRESH MATERIALIZED VIEW.
     Refresh {
         /// WITH DATA.

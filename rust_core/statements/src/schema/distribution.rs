@@ -616,6 +616,12 @@ fn with_partitions(
 ) -> Result<Vec<(Arc<Table>, u16)>> {
     let (oids, mut all): (Set<u32>, _) = (named.iter().map(|(it, _)| it.oid).collect(), Vec::new());
     for (table, column) in named {
+        if table.has_inheritance() {
+            return Err(Error::unsupported(format!(
+                "distributing \"{}\", which has parents or children,",
+                table.name
+            )));
+        }
         match catalog.parent_of(&table) {
             Some(parent) if oids.contains(&parent.oid) => continue,
             // Only a table that is being attached is local under a parent that is not.

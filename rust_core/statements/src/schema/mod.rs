@@ -22,8 +22,8 @@ use std::sync::Arc;
 
 use phantom_query::bound::IndexFormulas;
 use phantom_query::catalog::{
-    CatalogSnapshot, Check, Column, Comment, Formula, Hint, Identity, KeyExpression, KeyPrefixes,
-    Sequence, Table, Term, View,
+    CatalogSnapshot, Check, Column, Comment, Formula, Hint, Identity, Inheritance, KeyExpression,
+    KeyPrefixes, Sequence, Table, Term, View,
 };
 use phantom_types::is_temporary;
 use serde::Serialize;
@@ -241,6 +241,8 @@ pub struct CreateTable {
     pub comments: Vec<Comment>,
     /// PARTITION BY.
     pub partitioning: Option<phantom_query::catalog::Partitioning>,
+    /// INHERITS.
+    pub inheritance: Inheritance,
     /// The position of its name in the text, for errors; 0 means none.
     pub position: u32,
 }
@@ -510,11 +512,16 @@ impl SchemaChange {
             contents.extend(change.contents(catalog));
         }
         contents.extend(self.resting_on_relations(catalog));
-        if let Self::AlterTable(alter) = self
-            && let [Action::SetPartition(oid, _)] = *alter.actions
-        {
-            contents.extend(catalog.table_by_oid(oid).map(|it| &**it));
-        }
+        let other = |action: &Action| match action {
+            Action::SetPartition(oid, _) | Action::SetParent { parent: oid, .. } => Some(*oid),
+            _ => None,
+        };
+        let others = match self {
+            Self::AlterTable(alter) => alter.actions.iter().filter_map(other).collect(),
+            Self::CreateTable(create) => create.inheritance.parents.clone(),
+            _ => Vec::new(),
+        };
+        contents.extend(others.into_iter().filter_map(|oid| Some(&**catalog.table_by_oid(oid)?)));
         contents
     }
 

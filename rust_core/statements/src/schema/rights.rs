@@ -286,8 +286,13 @@ impl PrivilegeCheck<'_> {
         let mut pending: Vec<TableName> = truncate.names.iter().rev().cloned().collect();
         let mut emptied = Set::new();
         while let Some(name) = pending.pop() {
-            self.may(&name, Right::Truncate)?;
-            let Some(table) = self.catalog.table(&name.0, &name.1) else { continue };
+            let table = self.catalog.table(&name.0, &name.1);
+            if !table.is_some_and(|it| {
+                it.inheritance.parents.iter().any(|parent| emptied.contains(parent))
+            }) {
+                self.may(&name, Right::Truncate)?;
+            }
+            let Some(table) = table else { continue };
             for member in self.catalog.partition_tree(table) {
                 if emptied.insert(member.oid) && truncate.cascades {
                     pending.extend(

@@ -149,11 +149,12 @@ impl LockTables {
             TableLockMode::RowExclusive => changes | Right::Insert as u16,
             _ => changes,
         };
-        // Partitions are locked with the privileges on their parent.
+        // Partitions and children are locked with the privileges on their parent.
         let oids: phantom_base::Set<u32> = self.tables.iter().map(|it| it.oid).collect();
         self.tables
             .iter()
             .filter(|it| it.partition.as_ref().is_none_or(|it| !oids.contains(&it.parent)))
+            .filter(|it| !it.inheritance.parents.iter().any(|it| oids.contains(it)))
             .map(|table| Need { of: table.oid, rights, any: true, by: None, is_named: true })
             .collect()
     }

@@ -354,7 +354,10 @@ pub fn pg_class(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
             // set.
             ("relhastriggers", has_triggers(table).into()),
             ("relreplident", identity.into()),
-            ("relhassubclass", (!catalog.partitions(table).is_empty()).into()),
+            (
+                "relhassubclass",
+                (table.has_children() || !catalog.partitions(table).is_empty()).into(),
+            ),
             ("relrowsecurity", table.security.is_enabled.into()),
             ("relforcerowsecurity", table.security.is_forced.into()),
             ("relispopulated", table.is_populated.unwrap_or(true).into()),
@@ -416,11 +419,14 @@ pub fn pg_attribute(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
                 ("attgenerated", if column.generated.is_some() { "s" } else { "" }.into()),
                 ("attidentity", identity.into()),
                 ("attisdropped", column.is_dropped.into()),
-                ("attislocal", table.partition.is_none().into()),
-                ("attinhcount", i32::from(table.partition.is_some()).into()),
             ];
+            let more = more.into_iter().chain(super::partitions::column_inheritance(
+                catalog,
+                table,
+                &column.name,
+            ));
             let hints = of_column(table, attnum, &options);
-            attribute(rows, table.oid, attnum.into(), column, more.into_iter().chain(hints))?;
+            attribute(rows, table.oid, attnum.into(), column, more.chain(hints))?;
         }
         for index in indexes_of(table) {
             for (attnum, (_, column)) in (1_i64..).zip(index.attributes()) {
@@ -515,7 +521,8 @@ pub fn check_definition(catalog: &CatalogSnapshot, oid: u32, brief: bool) -> Opt
     let table = catalog.table_by_oid(catalog.container_of(oid))?;
     let check = table.checks.iter().find(|check| check.oid == oid)?;
     let unproven = if check.is_not_valid { " NOT VALID" } else { "" };
-    Some(format!("CHECK ({}){unproven}", check.text(table, brief)))
+    let scope = if check.is_no_inherit { " NO INHERIT" } else { "" };
+    Some(format!("CHECK ({}){scope}{unproven}", check.text(table, brief)))
 }
 
 /// The `_RETURN` rule of each view.

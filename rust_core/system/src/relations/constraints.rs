@@ -91,7 +91,7 @@ pub fn pg_constraint(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
             [
                 ("oid", check.oid.into()),
                 ("contype", "c".into()),
-                ("connoinherit", false.into()),
+                ("connoinherit", check.is_no_inherit.into()),
                 ("convalidated", (!check.is_not_valid).into()),
                 ("conkey", Cell::Numbers(check.columns().into_iter().map(i64::from).collect())),
                 ("conbin", (&check.text(table, false)).into()),

@@ -15,20 +15,47 @@ use super::types::collation_of;
 
 pub fn pg_inherits(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
     for table in catalog.tables() {
-        let Some(parent) = catalog.parent_of(table) else { continue };
-        let indexes = indexes_of(table)
-            .into_iter()
-            .filter_map(|it| Some((it.oid, parent_index(catalog, table, it.name)?)));
-        for (own, parent) in [(table.oid, parent.oid)].into_iter().chain(indexes) {
+        let mut links: Vec<_> = table
+            .inheritance
+            .parents
+            .iter()
+            .zip(1..)
+            .map(|(parent, number)| (table.oid, *parent, number))
+            .collect();
+        if let Some(parent) = catalog.parent_of(table) {
+            links.push((table.oid, parent.oid, 1));
+            links.extend(
+                indexes_of(table)
+                    .into_iter()
+                    .filter_map(|it| Some((it.oid, parent_index(catalog, table, it.name)?, 1))),
+            );
+        }
+        for (own, parent, number) in links {
             rows.add(&[
                 ("inhrelid", own.into()),
                 ("inhparent", parent.into()),
-                ("inhseqno", 1.into()),
+                ("inhseqno", number.into()),
                 ("inhdetachpending", false.into()),
             ])?;
         }
     }
     Ok(())
+}
+
+/// The columns of `pg_attribute` that tell whether a column is inherited.
+pub(super) fn column_inheritance(
+    catalog: &CatalogSnapshot,
+    table: &Table,
+    name: &String,
+) -> [(&'static str, Cell<'static>); 2] {
+    let parents = catalog.parents(table).iter().filter(|it| it.attnum(name).is_some()).count();
+    [
+        (
+            "attislocal",
+            (table.partition.is_none() && !table.inheritance.columns.contains(name)).into(),
+        ),
+        ("attinhcount", (parents + usize::from(table.partition.is_some())).into()),
+    ]
 }
 
 /// Adds to `pg_depend` that the indexes of partitions, and their constraints, belong to those of their parents.
@@ -121,10 +148,18 @@ pub(super) fn inheritance(
                 .unwrap_or(0),
         )
     });
+    let parents = catalog
+        .parents(table)
+        .iter()
+        .filter(|it| it.inheritable_checks().any(|it| it.name == name))
+        .count();
     [
         ("conparentid", inherited.unwrap_or(0).into()),
-        ("conislocal", inherited.is_none().into()),
-        ("coninhcount", i32::from(inherited.is_some()).into()),
+        (
+            "conislocal",
+            (inherited.is_none() && table.inheritance.checks.iter().all(|it| it != name)).into(),
+        ),
+        ("coninhcount", (parents + usize::from(inherited.is_some())).into()),
     ]
 }
 

@@ -113,6 +113,9 @@ pub fn pg_depend(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
                 add((CONSTRAINTS, check.oid), (table.oid, column.into()), "a")?;
             }
         }
+        for parent in &table.inheritance.parents {
+            add((CLASSES, table.oid), (*parent, 0), "n")?;
+        }
         if let Some(partition) = &table.partition {
             add((CLASSES, table.oid), (partition.parent, 0), "a")?;
         }

@@ -364,7 +364,9 @@ fn has_other_partitions(
     catalog: &CatalogSnapshot,
 ) -> bool {
     let is_in_tree = |(schema, name): &(String, String)| {
-        catalog.holder(schema, name).is_some_and(|it| it.is_in_partition_tree())
+        catalog
+            .holder(schema, name)
+            .is_some_and(|it| it.is_in_partition_tree() || it.has_inheritance())
     };
     match statement.partition_steps {
         Some(_) => statement.view_dependencies.iter().any(|it| !catalog.holds(it)),

@@ -242,6 +242,10 @@ impl Table {
             .filter_map(TypeId::addition)
             .chain(self.security.is_used().then_some(Addition::RowSecurity))
             .chain((self.is_view() && !self.hints.is_empty()).then_some(Addition::RowSecurity))
+            .chain(
+                (self.has_inheritance() || self.checks.iter().any(|it| it.is_no_inherit))
+                    .then_some(Addition::Level(1)),
+            )
             .chain(self.is_in_partition_tree().then_some(Addition::Partitions))
             .chain(self.is_materialized().then_some(Addition::MaterializedViews))
             .chain(self.has_inverted().then_some(Addition::Inverted));

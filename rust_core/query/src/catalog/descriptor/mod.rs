@@ -20,8 +20,8 @@ use phantom_types::codec::row::RowLayout;
 use phantom_types::{KEPT_SCHEMA, TypeId};
 
 use super::{
-    Access, Check, Comment, Distribution, ForeignKey, Index, Partition, Partitioning, Policy,
-    RowSecurity, Sequence, Trigger, View,
+    Access, Check, Comment, Distribution, ForeignKey, Index, Inheritance, Partition, Partitioning,
+    Policy, RowSecurity, Sequence, Trigger, View,
 };
 pub use column::{Column, ColumnDefault, Identity};
 pub use hints::Hint;
@@ -55,6 +55,8 @@ const FORMAT_WITH_POLICIES: u32 = 10;
 const FORMAT_WITH_PARTITIONS: u32 = 11;
 /// The format of a materialized view.
 const FORMAT_MATERIALIZED: u32 = 12;
+/// The format of a table with parents or children.
+const FORMAT_WITH_INHERITANCE: u32 = 13;
 
 /// The kind tag of a table's descriptor.
 const TABLE: u8 = 0;
@@ -127,6 +129,8 @@ pub struct Table {
     pub partition: Option<Partition>,
     /// Set if it is a materialized view: whether it has been filled.
     pub is_populated: Option<bool>,
+    /// Its parents and children.
+    pub inheritance: Inheritance,
 }
 
 impl Table {
@@ -163,6 +167,7 @@ impl Table {
     /// Its format and the number of fields after the triggers, if it has any such field.
     fn later_format(&self) -> Option<(u32, u64)> {
         match () {
+            () if self.inheritance != Inheritance::default() => Some((FORMAT_WITH_INHERITANCE, 5)),
             () if self.is_materialized() => Some((FORMAT_MATERIALIZED, 4)),
             () if self.is_in_partition_tree() => Some((FORMAT_WITH_PARTITIONS, 3)),
             () => self.security.is_used().then_some((FORMAT_WITH_POLICIES, 1)),
@@ -309,7 +314,13 @@ impl Table {
         if format >= FORMAT_WITH_PARTITIONS {
             out.encode(&self.partitioning)?.encode(&self.partition)?;
         }
-        self.is_populated.map_or(Ok(()), |it| out.bool(it).map(drop))
+        if format >= FORMAT_MATERIALIZED {
+            out.encode(self.is_populated)?;
+        }
+        if format >= FORMAT_WITH_INHERITANCE {
+            out.encode(&self.inheritance)?;
+        }
+        Ok(())
     }
 
     /// Whether it has a generated column.
@@ -408,9 +419,9 @@ impl Table {
         // A newer format is reported as unsupported, not as damage.
         let fields = counted(input)?;
         let format = input.u32()?;
-        if format > FORMAT_MATERIALIZED {
+        if format > FORMAT_WITH_INHERITANCE {
             let what = format!(
-                "table descriptor of format {format} (this release reads {FORMAT_MATERIALIZED})"
+                "table descriptor of format {format} (this release reads {FORMAT_WITH_INHERITANCE})"
             );
             return Ok(Err(Error::unsupported(what)));
         }
@@ -501,6 +512,10 @@ impl Table {
         }
         if format >= FORMAT_MATERIALIZED {
             self.is_populated = input.decode()?;
+            known += 1;
+        }
+        if format >= FORMAT_WITH_INHERITANCE {
+            self.inheritance = input.decode()?;
             known += 1;
         }
         skip(input, fields, known)

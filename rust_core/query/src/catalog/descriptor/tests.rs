@@ -67,7 +67,14 @@ fn with_rules() -> Table {
         ..Index::default()
     };
     let (condition, shown) = ("($3 > 0)".into(), "$3 > 0".into());
-    let check = Check { oid: 16_402, name: "late".into(), condition, shown, is_not_valid: false };
+    let check = Check {
+        is_no_inherit: false,
+        oid: 16_402,
+        name: "late".into(),
+        condition,
+        shown,
+        is_not_valid: false,
+    };
     let foreign_key = ForeignKey {
         oid: 16_403,
         name: "flights_carrier_fkey".into(),

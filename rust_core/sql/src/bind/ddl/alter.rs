@@ -14,7 +14,8 @@ use phantom_types::format;
 
 use super::column::{self, Constraints};
 use super::{
-    check, generated, hints, key, partition, retype, table, table_options, trigger, user_type,
+    check, generated, hints, key, parents, partition, retype, table, table_options, trigger,
+    user_type,
 };
 use crate::bind::stored::{defaults, domain_rules};
 use crate::bind::{Binder, inner, names, objects, words};
@@ -172,7 +173,18 @@ pub(in crate::bind) fn truncate(
             {
                 return Err(Error::new(sqlstate::WRONG_OBJECT_TYPE, "cannot truncate only a partitioned table").with_hint("Do not specify the ONLY keyword, or use TRUNCATE ONLY on the partitions directly."));
             }
-            Some(Node::RangeVar(range)) => names.push(changed_name(binder, range)?),
+            Some(Node::RangeVar(range)) => {
+                let name = changed_name(binder, range)?;
+                let catalog = binder.context.catalog;
+                let table = catalog.table(&name.0, &name.1).filter(|_| range.inh);
+                names.push(name);
+                names.extend(
+                    table
+                        .into_iter()
+                        .flat_map(|it| catalog.descendants(it))
+                        .map(|it| (it.schema.clone(), it.name.clone())),
+                );
+            }
             other => return Err(Error::unsupported(words::of(other))),
         }
     }
@@ -257,6 +269,12 @@ pub(super) fn actions(
         ),
         (At::AtSetLogged | At::AtSetUnLogged | At::AtDropOids, _) => Ok(Vec::new()),
         (At::AtAddInherit, _) if binder.is_maintained(0) => Ok(Vec::new()),
+        (At::AtAddInherit, Some(Node::RangeVar(range))) => {
+            Ok(vec![parents::inherit(binder, table, range)?])
+        }
+        (At::AtDropInherit, Some(Node::RangeVar(range))) => {
+            Ok(vec![parents::disinherit(binder, table, range)?])
+        }
         (At::AtSetTableSpace, _) if command.name == "pg_default" => Ok(Vec::new()),
         _ => Ok(vec![action(binder, command, table)?]),
     }

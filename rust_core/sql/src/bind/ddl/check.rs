@@ -28,13 +28,17 @@ pub(super) fn new_checks(
 ) -> Result<Vec<Check>> {
     let mut checks: Vec<Check> = Vec::with_capacity(constraints.len());
     for constraint in constraints {
-        if constraint.is_no_inherit {
-            return Err(binder.unsupported(constraint.location, "NO INHERIT"));
-        }
         let node = inner(constraint.raw_expr.as_deref()).expect("CHECK has a condition");
         let (condition, shown) = kept_condition(binder, table, node)?;
         let (name, is_not_valid) = (constraint.conname.clone(), constraint.skip_validation);
-        let mut check = Check { oid: 0, name, condition, shown, is_not_valid };
+        let mut check = Check {
+            oid: 0,
+            name,
+            condition,
+            shown,
+            is_not_valid,
+            is_no_inherit: constraint.is_no_inherit,
+        };
 
         // Generate a name as PostgreSQL does: the table, the column if there is only one, and a
         // number if needed.
@@ -94,6 +98,7 @@ pub(super) fn kept_condition(
         _ => keyword(expr),
     };
     let check = Check {
+        is_no_inherit: false,
         oid: 0,
         name: String::new(),
         condition: shown(&bound, false, &names),

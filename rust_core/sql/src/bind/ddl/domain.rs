@@ -237,7 +237,14 @@ fn domain_check(
     let mut names = [constraint.conname.clone()].into_iter().chain(generated);
     let name =
         names.find(|it| !it.is_empty() && !is_taken(it)).expect("some numbered name is unused");
-    Ok(Check { oid: 0, name, condition, shown, is_not_valid: constraint.skip_validation })
+    Ok(Check {
+        is_no_inherit: false,
+        oid: 0,
+        name,
+        condition,
+        shown,
+        is_not_valid: constraint.skip_validation,
+    })
 }
 
 fn alter_domain(binder: &mut Binder<'_>, alter: &protobuf::AlterDomainStmt) -> Result<Body> {

@@ -17,7 +17,7 @@ use crate::bind::stored::generation::{self, CLAUSE};
 use crate::bind::stored::{defaults, formulas, row_scope};
 use crate::schema::NewType;
 
-const INVALID_COLUMN_DEFINITION: SqlState = SqlState(*b"42611");
+pub(super) const INVALID_COLUMN_DEFINITION: SqlState = SqlState(*b"42611");
 
 /// Marks a new column as generated until its expression is bound.
 pub(super) const UNBOUND: Formula = Formula { text: String::new(), shown: String::new() };

@@ -51,7 +51,32 @@ fn repeated(mut node: Node, table: &Table) -> Result<Step> {
     text_of(&node).map(Step::of)
 }
 
-fn altering(table: &Table, commands: Vec<AlterTableCmd>) -> Result<Step> {
+/// The commands of an ALTER TABLE.
+pub(super) fn commands_of(node: &Node) -> Vec<&AlterTableCmd> {
+    let Node::AlterTableStmt(alter) = node else { return Vec::new() };
+    alter
+        .cmds
+        .iter()
+        .filter_map(
+            |it| if let Some(Node::AlterTableCmd(it)) = &it.node { Some(&**it) } else { None },
+        )
+        .collect()
+}
+
+/// ADD COLUMN without the constraints that have names.
+pub(super) fn without_keys(command: &AlterTableCmd) -> AlterTableCmd {
+    let mut plain = command.clone();
+    if let Some(Node::ColumnDef(column)) = plain.def.as_mut().and_then(|it| it.node.as_mut()) {
+        let kept =
+            [ConstrType::ConstrNotnull, ConstrType::ConstrDefault, ConstrType::ConstrGenerated];
+        column.constraints.retain(
+            |it| matches!(&it.node, Some(Node::Constraint(it)) if kept.contains(&it.contype())),
+        );
+    }
+    plain
+}
+
+pub(super) fn altering(table: &Table, commands: Vec<AlterTableCmd>) -> Result<Step> {
     let cmds = commands
         .into_iter()
         .map(|it| protobuf::Node { node: Some(Node::AlterTableCmd(Box::new(it))) })
@@ -93,6 +118,9 @@ pub(in crate::bind) fn steps(
         && let Some(Node::RangeVar(parent)) = inner(create.inh_relations.first())
         && catalog.holder(&new.name.0, &new.name.1).is_none()
     {
+        if create.partbound.is_none() {
+            return Ok(Some(Vec::new()));
+        }
         let attach = protobuf::PartitionCmd {
             name: Some(range_of(&new.described())),
             bound: create.partbound.clone(),
@@ -109,13 +137,16 @@ pub(in crate::bind) fn steps(
         binder.dependencies.is_single_use = true;
         return Ok(Some(vec![altering(&*binder.look_up(parent)?, vec![command])?]));
     }
-    let mut found: Option<Vec<Step>> = None;
+    let has_new_parent = commands_of(node).iter().any(|it| it.subtype() == At::AtAddInherit);
+    let mut found = has_new_parent.then(Vec::new);
     for (at, (schema, name)) in change.names().iter().enumerate() {
-        let Some(table) = catalog.holder(schema, name).filter(|it| it.is_in_partition_tree())
+        let Some(table) = catalog
+            .holder(schema, name)
+            .filter(|it| it.is_in_partition_tree() || it.has_inheritance())
         else {
             continue;
         };
-        binder.dependencies.relations.extend(catalog.partition_tree(table).into_iter().cloned());
+        binder.dependencies.relations.extend(catalog.family(table).into_iter().cloned());
         binder.dependencies.is_single_use = true;
         let family =
             Family { catalog, names: &binder.context.eval.format.names, table, text: binder.text };
@@ -124,6 +155,9 @@ pub(in crate::bind) fn steps(
                 family.drop_index(name, drop)
             }
             _ if at > 0 || table.name != *name => Vec::new(),
+            (SchemaChange::AlterTable(alter), _) if table.has_inheritance() => {
+                super::children::steps(binder, table, alter, node)?
+            }
             (SchemaChange::AlterTable(alter), _) => family.alter(&alter.actions, node)?,
             (SchemaChange::Trigger(change), _) => family.trigger(change, node)?,
             _ => Vec::new(),
@@ -170,9 +204,7 @@ impl Family<'_> {
             (_, Node::AlterTableStmt(alter)) => alter,
             _ => return Ok(Vec::new()),
         };
-        let commands = alter.cmds.iter().filter_map(|it| {
-            if let Some(Node::AlterTableCmd(it)) = &it.node { Some(&**it) } else { None }
-        });
+        let commands = commands_of(node).into_iter();
         if commands.clone().any(|it| it.subtype() == At::AtAddInherit) {
             return self
                 .catalog
@@ -198,14 +230,7 @@ impl Family<'_> {
     fn command_for(&self, child: &Table, command: &AlterTableCmd) -> Option<AlterTableCmd> {
         let mut own = command.clone();
         match (command.subtype(), own.def.as_mut().and_then(|it| it.node.as_mut())) {
-            (At::AtAddColumn, Some(Node::ColumnDef(column))) => {
-                let kept = [
-                    ConstrType::ConstrNotnull,
-                    ConstrType::ConstrDefault,
-                    ConstrType::ConstrGenerated,
-                ];
-                column.constraints.retain(|it| matches!(&it.node, Some(Node::Constraint(it)) if kept.contains(&it.contype())));
-            }
+            (At::AtAddColumn, _) => own = without_keys(command),
             (At::AtDropConstraint | At::AtValidateConstraint, _) => {
                 child.name_like(self.table, &command.name)?.clone_into(&mut own.name);
             }

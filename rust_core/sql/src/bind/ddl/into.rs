@@ -5,7 +5,7 @@ use pg_query::DeparseOptions;
 use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, ObjectType};
 use phantom_base::{Error, Result, sqlstate};
-use phantom_query::catalog::Column;
+use phantom_query::catalog::{Column, Inheritance};
 use phantom_types::{TypeId, quoted};
 
 use super::table::{self, refuse_absent_options};
@@ -112,6 +112,7 @@ fn table_of_query(
         hints: super::hints::of_new_table(&like.options)?,
         is_invalid: false,
         partitioning: None,
+        inheritance: Inheritance::default(),
         name,
         columns: made,
         primary_key: Vec::new(),

@@ -2,7 +2,7 @@
 
 use pg_query::protobuf;
 use phantom_base::sync::Arc;
-use phantom_base::{Error, Result, sqlstate};
+use phantom_base::{Error, Map, Result, sqlstate};
 use phantom_query::catalog::system::numbers::{CLASSES, CONSTRAINTS};
 use phantom_query::catalog::{
     Column, ColumnDefault, Comment, Hint, Identity, Index, KeyExpression, REGCLASS_CAST, Sequence,
@@ -53,8 +53,8 @@ pub(super) fn is_composite_type(binder: &Binder<'_>, schema: &str, name: &str) -
 pub(in crate::bind) struct Like {
     source: Arc<Table>,
     options: u32,
-    /// The number of columns that precede the copies in the new table.
-    offset: usize,
+    /// The number of each of its columns in the new table.
+    numbers: Map<u16, u16>,
 }
 
 /// Copies the columns and the primary key. The rest follows the table's own constraints (`Like::add_rules`).
@@ -85,7 +85,8 @@ pub(in crate::bind) fn like(
     // Append its columns, with the properties that INCLUDING selects.
     binder.dependencies.relations.push(Arc::clone(&source));
     table.like.push((source.schema.clone(), source.name.clone()));
-    let like = Like { source, options: clause.options, offset: table.columns.len() };
+    let like =
+        Like { numbers: new_numbers(&source, &table.described()), source, options: clause.options };
     for (attnum, column) in (1..).zip(&like.source.columns).filter(|(_, it)| !it.is_dropped) {
         let identity = identity_of(binder, column).filter(|_| like.has(Including::Identity));
         add_column(table, like.column(column), identity)?;
@@ -105,6 +106,26 @@ pub(in crate::bind) fn like(
         });
     }
     Ok(like)
+}
+
+/// The numbers that the columns of `source` get in `table`. They follow its columns, unless they merge with inherited ones.
+fn new_numbers(source: &Table, table: &Table) -> Map<u16, u16> {
+    let mut free = (1..).skip(table.columns.len());
+    let columns = (1..).zip(&source.columns).filter(|(_, it)| !it.is_dropped);
+    columns
+        .filter_map(|(attnum, it)| Some((attnum, table.attnum(&it.name).or_else(|| free.next())?)))
+        .collect()
+}
+
+/// The default of a column's copy. That of a `serial` shares its sequence.
+pub(super) fn copied_default(column: &Column) -> Option<ColumnDefault> {
+    match column.default.as_ref()? {
+        ColumnDefault::Sequence(oid, Identity::Serial) => {
+            Some(ColumnDefault::Expression(format!("nextval('{oid}'{REGCLASS_CAST})")))
+        }
+        ColumnDefault::Sequence(..) => None,
+        expression @ ColumnDefault::Expression(_) => Some(expression.clone()),
+    }
 }
 
 /// A new sequence with the options of an identity column's.
@@ -127,20 +148,11 @@ impl Like {
 
     /// The number that a source column has in the new table.
     fn number(&self, attnum: u16) -> u16 {
-        let up_to = self.source.columns.iter().take(attnum.into());
-        let number = self.offset + up_to.filter(|column| !column.is_dropped).count();
-        u16::try_from(number).expect("the columns of two tables fit 16 bits")
+        self.numbers[&attnum]
     }
 
     fn column(&self, column: &Column) -> Column {
-        let default = match column.default.as_ref().filter(|_| self.has(Including::Defaults)) {
-            // The copy of a `serial` shares its sequence.
-            Some(ColumnDefault::Sequence(oid, Identity::Serial)) => {
-                Some(ColumnDefault::Expression(format!("nextval('{oid}'{REGCLASS_CAST})")))
-            }
-            Some(ColumnDefault::Sequence(..)) | None => None,
-            expression => expression.cloned(),
-        };
+        let default = copied_default(column).filter(|_| self.has(Including::Defaults));
         let generated = column.generated.as_ref().filter(|_| self.has(Including::Generated));
         let generated = generated.map(|formula| formula.renumbered(&|at| self.number(at)));
         Column { default, generated, missing: None, ..column.clone() }

@@ -2,6 +2,7 @@
 
 mod alter;
 mod check;
+mod children;
 pub(super) mod citus;
 mod column;
 mod composite;
@@ -19,6 +20,7 @@ mod key;
 mod labels;
 mod like;
 mod namespace;
+mod parents;
 mod partition;
 mod passes;
 mod policy;

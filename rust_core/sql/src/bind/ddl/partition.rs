@@ -381,11 +381,12 @@ fn check_attachable(child: &Table, parent: &Table) -> Result<()> {
 }
 
 /// Checks that a table has the columns and the CHECK constraints of its new parent.
-fn check_definition(child: &Table, parent: &Table) -> Result<()> {
+pub(super) fn check_definition(child: &Table, parent: &Table) -> Result<()> {
     let (table, mismatch) =
         (&child.name, |message| Error::new(sqlstate::DATATYPE_MISMATCH, message));
     if let Some(extra) =
         child.columns.iter().find(|it| !it.is_dropped && parent.attnum(&it.name).is_none())
+        && parent.partitioning.is_some()
     {
         return Err(mismatch(format!(
             "table \"{table}\" contains column \"{}\" not found in parent \"{}\"",
@@ -418,9 +419,9 @@ fn check_definition(child: &Table, parent: &Table) -> Result<()> {
             Some(_) => continue,
         }));
     }
-    for wanted in &parent.checks {
+    for wanted in parent.inheritable_checks() {
         let name = &wanted.name;
-        return Err(match child.checks.iter().find(|it| it.name == *name) {
+        return Err(match child.inheritable_checks().find(|it| it.name == *name) {
             None => mismatch(format!("child table is missing constraint \"{name}\"")),
             Some(it) if it.text(child, false) != wanted.text(parent, false) => mismatch(format!(
                 "child table \"{table}\" has different definition for check constraint \"{name}\""

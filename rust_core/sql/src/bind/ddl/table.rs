@@ -4,10 +4,13 @@ use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, ConstrType, DropBehavior, ObjectType};
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
-use phantom_query::catalog::{Column, Deferral, Hint, Identity, Referential, Sequence};
+use phantom_query::catalog::{
+    Column, Deferral, Hint, Identity, Inheritance, Referential, Sequence,
+};
 use phantom_types::TypeId;
 
 use super::column::{self, Constraints, Key};
+use super::parents::{Parents, merge_column};
 use super::{check, generated, hints, key, like, partition, table_options, trigger};
 use crate::bind::temporary::on_commit;
 use crate::bind::{Binder, inner, string_of, strings_of, words};
@@ -50,6 +53,7 @@ pub(in crate::bind) fn create_table(
         hints: hints::of_new_table(&create.options)?,
         is_invalid: false,
         partitioning: None,
+        inheritance: Inheritance::default(),
         like: Vec::new(),
         comments: Vec::new(),
         position: parse::position_of(binder.text, range.location),
@@ -81,7 +85,10 @@ fn table_definition(
         }
         elements.insert(0, super::like::of_parent(range));
     }
+    let inherited = if create.partbound.is_some() { &[][..] } else { &create.inh_relations };
+    let parents = Parents::add_to(binder, table, inherited)?;
     table_elements(binder, table, &elements)?;
+    parents.complete(table)?;
     table.partitioning = create
         .partspec
         .as_ref()
@@ -120,8 +127,8 @@ fn table_elements(
             Some(Node::ColumnDef(definition)) => {
                 let defined =
                     column::column_definition(binder, definition, &table.name.1, &mut found)?;
-                generations.extend(defined.generation.map(|node| (table.columns.len(), node)));
-                add_column(table, defined.column, defined.sequence)?;
+                let at = add_column(table, defined.column, defined.sequence)?;
+                generations.extend(defined.generation.map(|node| (at, node)));
             }
             Some(Node::TableLikeClause(like)) => {
                 copies.push(like::like(binder, like, table, &mut found)?);
@@ -345,7 +352,7 @@ pub(in crate::bind) fn drop_table(binder: &Binder<'_>, drop: &protobuf::DropStmt
     Ok(Body::Schema(SchemaChange::Drop(drop)))
 }
 
-/// Appends a column to a new table, with its own sequence if it has one.
+/// Adds a column to a new table, with its own sequence if it has one. Returns its index.
 ///
 /// # Errors
 /// `42701` for a duplicate name, `54011` for too many columns.
@@ -353,7 +360,16 @@ pub(super) fn add_column(
     table: &mut CreateTable,
     column: Column,
     sequence: Option<(Identity, Sequence)>,
-) -> Result<()> {
+) -> Result<usize> {
+    let at = merge_column(table, &column)?.map_or_else(|| append_column(table, column), Ok)?;
+    if let Some((identity, sequence)) = sequence {
+        let column = u16::try_from(at + 1).expect("COLUMNS_MAX fits");
+        table.sequences.push(OwnSequence { column, identity, sequence });
+    }
+    Ok(at)
+}
+
+pub(super) fn append_column(table: &mut CreateTable, column: Column) -> Result<usize> {
     if table.columns.len() >= COLUMNS_MAX {
         let message = format!("tables can have at most {COLUMNS_MAX} columns");
         return Err(Error::new(sqlstate::TOO_MANY_COLUMNS, message));
@@ -363,11 +379,7 @@ pub(super) fn add_column(
         return Err(Error::new(sqlstate::DUPLICATE_COLUMN, message));
     }
     table.columns.push(column);
-    if let Some((identity, sequence)) = sequence {
-        let column = u16::try_from(table.columns.len()).expect("COLUMNS_MAX fits");
-        table.sequences.push(OwnSequence { column, identity, sequence });
-    }
-    Ok(())
+    Ok(table.columns.len() - 1)
 }
 
 /// # Errors
@@ -404,7 +416,6 @@ fn other_database(names: &[&str]) -> Error {
 /// UNLOGGED is accepted and ignored: every write is replicated.
 pub(super) fn refuse_absent_options(create: &protobuf::CreateStmt) -> Result<()> {
     let absent = match create {
-        _ if !create.inh_relations.is_empty() && create.partbound.is_none() => "INHERITS",
         _ if create.of_typename.is_some() => "CREATE TABLE OF",
         _ if !create.tablespacename.is_empty() => "TABLESPACE",
         _ if !create.access_method.is_empty() => "USING an access method",

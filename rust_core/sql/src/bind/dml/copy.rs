@@ -139,7 +139,7 @@ pub(in crate::bind) fn copy_statement(
                 let columns: Vec<_> = columns.iter().map(|(name, _)| always_quoted(name)).collect();
                 let (columns, from) =
                     (columns.join(","), (always_quoted(&name.0), always_quoted(&name.1)));
-                CopyWith::Query(format!("SELECT {columns} FROM {}.{}", from.0, from.1))
+                CopyWith::Query(format!("SELECT {columns} FROM ONLY {}.{}", from.0, from.1))
             }
         }
         (None, Some(query @ Node::SelectStmt(select))) => {

@@ -110,8 +110,8 @@ impl Binder<'_> {
     ) -> Result<Arc<Table>> {
         let table = self.look_up(range)?;
         view::record_read(self, range, &table);
-        if !range.inh && table.partitioning.is_some() {
-            self.without_partitions.insert(self.relations.len() as u16);
+        if !range.inh {
+            self.named_with_only.insert(self.relations.len() as u16);
         }
         self.add_relation(&table)?;
         self.note_gathered_view(&table)?;

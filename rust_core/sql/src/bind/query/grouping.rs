@@ -147,7 +147,8 @@ impl Binder<'_> {
             keys.exprs.push(column.clone());
             return key_reference(keys.exprs.len() - 1, &column);
         }
-        let name = range.columns.get(usize::from(attnum) - 1).map_or("?", |column| &column.name);
+        let name =
+            range.columns.get(usize::from(attnum) - 1).map_or("tableoid", |column| &column.name);
         let name = format!("\"{}.{name}\"", range.name);
         let message = if keys.is_inside {
             format!("subquery uses ungrouped column {name} from outer query")

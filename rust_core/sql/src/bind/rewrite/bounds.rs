@@ -2,7 +2,7 @@
 
 use phantom_base::Result;
 use phantom_base::sync::Arc;
-use phantom_query::bound::{Expr, ExprKind, ROW_KEY};
+use phantom_query::bound::{Expr, ExprKind, ROW_KEY, TABLE_OID};
 use phantom_query::catalog::Table;
 use phantom_query::partition_map::PartitionMap;
 use phantom_types::{Datum, NO_TYPMOD, TypeId};
@@ -23,7 +23,8 @@ pub(super) fn columns_as((from, old): (&Table, u16), (to, relation): (&Table, u1
             to.attnum(&column.name).map_or(dropped, |attnum| ExprKind::Column { relation, attnum });
         ((old, at), Expr { kind, ty: column.ty, typmod: column.typmod })
     });
-    columns.chain([((old, ROW_KEY), row_key(relation))]).collect()
+    let oid = Expr::constant(Datum::Oid(to.oid), TypeId::OID);
+    columns.chain([((old, ROW_KEY), row_key(relation)), ((old, TABLE_OID), oid)]).collect()
 }
 
 pub(super) fn row_key(relation: u16) -> Expr {

@@ -1,4 +1,5 @@
-//! Replaces the partitioned tables of a simplified query with their partitions.
+//! Replaces the partitioned tables of a simplified query with their partitions. A table with children is replaced
+//! with itself and its descendants in the same way.
 //!
 //! - Conditions on constants prune partitions here, and so does the selection of an execution (`selectors`). Other
 //!   conditions become *gates*: conditions without columns, which the executor evaluates before it opens a partition.
@@ -12,7 +13,7 @@ use phantom_query::bound::{
     Checked, Command, Common, Event, Expr, ExprKind, Insert, JoinTree, Query, Relation, RowLock,
     Rows, SetOperation,
 };
-use phantom_query::catalog::Table;
+use phantom_query::catalog::{Column, Table};
 use phantom_query::partition_map::PartitionMap;
 use phantom_query::pruning::{KeyTest, Selector};
 use phantom_types::Datum;
@@ -93,7 +94,7 @@ pub(in crate::bind) fn expand(
 ) -> Result<()> {
     let mut tables =
         query.relations.iter().filter_map(|it| binder.context.catalog.table_by_oid(it.table));
-    if !tables.any(|it| it.partitioning.is_some()) {
+    if !tables.any(|it| it.partitioning.is_some() || it.has_children()) {
         return Ok(());
     }
     binder.relations = std::mem::take(&mut query.relations);
@@ -127,13 +128,17 @@ struct Expander<'b, 'a> {
 
 impl Expander<'_, '_> {
     fn partitioned(&self, relation: u16) -> Option<Arc<Table>> {
-        Some(self.binder.table_of(relation))
-            .filter(|it| it.partitioning.is_some() && !self.binder.is_maintained(relation))
+        Some(self.binder.table_of(relation)).filter(|it| {
+            (it.partitioning.is_some() || it.has_children()) && !self.binder.is_maintained(relation)
+        })
     }
 
     /// Adds a partition of a relation to the statement, and returns its number. With `replaces`, it takes the
     /// relation's number. The partitioned table stays in the statement, whose leader checks its version.
     fn add(&mut self, leaf: &Arc<Table>, of: u16, replaces: bool) -> Result<u16> {
+        if replaces && self.binder.table_of(of).oid == leaf.oid {
+            return Ok(of);
+        }
         let last = self.binder.relations.len();
         if last >= PARTITIONS_MAX {
             let message = format!("a query can use at most {PARTITIONS_MAX} tables and partitions");
@@ -149,6 +154,15 @@ impl Expander<'_, '_> {
 
     /// The partitions in which a query may find the rows of one of its relations.
     fn scanned(&mut self, query: &Query, table: &Arc<Table>, relation: u16) -> Result<Vec<Leaf>> {
+        if table.has_children() {
+            let is_only = self.binder.named_with_only.contains(&relation)
+                || matches!(query.command, Command::Insert(_)) && relation == query.target;
+            let family = self.binder.context.catalog.family(table).into_iter();
+            return Ok(family
+                .filter(|it| !is_only || it.oid == table.oid)
+                .map(|it| (Arc::clone(it), Vec::new()))
+                .collect());
+        }
         let joined =
             query.from.iter().flat_map(|tree| tree.relations().0).chain([relation]).collect();
         let selected = self.selection.get(&PartitionUse::Scan(relation));
@@ -289,7 +303,11 @@ impl Expander<'_, '_> {
             None => Receivers::default(),
         };
         let inserts = matches!(write.command, Command::Insert(_));
-        let changed = if inserts { Vec::new() } else { self.scanned(write, &table, write.target)? };
+        let changed = if inserts && route.is_some() {
+            Vec::new()
+        } else {
+            self.scanned(write, &table, write.target)?
+        };
         let only = match (changed.as_slice(), receivers.leaves.as_slice()) {
             ([(leaf, _)], _) if route.is_none() => Some(leaf),
             ([], [(leaf, _)]) if receivers.take_all_rows && inserts => Some(leaf),
@@ -355,6 +373,13 @@ impl Expander<'_, '_> {
         leaf: &Arc<Table>,
         replaces: bool,
     ) -> Result<()> {
+        if write.is_merge() && own_columns(leaf, table).next().is_some() {
+            return Err(Error::unsupported(format!(
+                "MERGE into \"{}\", whose child \"{}\" has further columns,",
+                table.name, leaf.name
+            )));
+        }
+
         // A partition may order its columns differently, so map them by name.
         let (old, new) = (write.target, self.add(leaf, write.target, replaces)?);
         let mut values = columns_as((table, old), (leaf, new));
@@ -365,7 +390,16 @@ impl Expander<'_, '_> {
             generation::add_affected(assignments, leaf);
         };
         match &mut write.command {
-            Command::Update { assignments } => renumber(assignments),
+            Command::Update { assignments } => {
+                renumber(assignments);
+                // A child's triggers may also change the columns that its parent lacks.
+                if self.has_triggers && !leaf.triggers.is_empty() {
+                    let own = own_columns(leaf, table).filter(|(_, it)| it.is_writable());
+                    assignments
+                        .extend(own.map(|(attnum, it)| (attnum, Expr::column(new, attnum, it.ty))));
+                    generation::add_affected(assignments, leaf);
+                }
+            }
             Command::Insert(insert) => {
                 let places: Vec<_> =
                     leaf.columns.iter().map(|it| (table.attnum(&it.name), it.ty)).collect();
@@ -402,6 +436,16 @@ impl Expander<'_, '_> {
         }
         Ok(())
     }
+}
+
+/// The columns of a child that its ancestor lacks.
+fn own_columns<'t>(
+    child: &'t Table,
+    ancestor: &'t Table,
+) -> impl Iterator<Item = (u16, &'t Column)> {
+    (1..)
+        .zip(&child.columns)
+        .filter(|(_, it)| !it.is_dropped && ancestor.attnum(&it.name).is_none())
 }
 
 /// The INSERT by which a partition receives the new or moved rows of a write. Its own row is a placeholder.

@@ -193,7 +193,9 @@ impl Applier<'_, '_> {
         if self.binder.exemptions.as_ref().is_some_and(|it| it.emptied == Some(table.oid)) {
             return Err(emptied_table_error(&table.name));
         }
-        let filter = if self.binder.without_partitions.contains(&relation) {
+        let filter = if table.partitioning.is_some()
+            && self.binder.named_with_only.contains(&relation)
+        {
             vec![Expr::truth(false)]
         } else if self.binder.is_maintained(relation) && self.has_alias(relation, MISPLACED) {
             self.binder.partition_bound(&table)?.map(|it| it.is(Test::False)).into_iter().collect()
@@ -221,7 +223,8 @@ impl Applier<'_, '_> {
             let message = format!("cannot change materialized view \"{}\"", table.name);
             return Err(Error::new(sqlstate::WRONG_OBJECT_TYPE, message));
         }
-        if self.binder.without_partitions.contains(&target)
+        if table.partitioning.is_some()
+            && self.binder.named_with_only.contains(&target)
             && !matches!(query.command, Command::Insert(_))
         {
             query.filter = Some(Expr::truth(false));

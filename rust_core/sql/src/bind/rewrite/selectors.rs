@@ -31,7 +31,11 @@ pub(in crate::bind) fn choice_of(
         .iter()
         .map(|it| catalog.table_by_oid(it.table).filter(|it| it.partitioning.is_some()))
         .collect();
-    if tables.iter().all(Option::is_none) || binder.step_kind().is_some() || changes_settings(query)
+    let mut all = query.relations.iter().filter_map(|it| catalog.table_by_oid(it.table));
+    if tables.iter().all(Option::is_none)
+        || all.any(|it| it.has_children())
+        || binder.step_kind().is_some()
+        || changes_settings(query)
     {
         return Ok(None);
     }

@@ -110,7 +110,8 @@ fn key_action(
 
     // Both statements find their rows by the old values of the key.
     let target = format!(
-        "{}.{} AS \"{REFERENCING}\"",
+        "{}{}.{} AS \"{REFERENCING}\"",
+        if root.has_children() { "ONLY " } else { "" },
         always_quoted(&root.schema),
         always_quoted(&root.name)
     );

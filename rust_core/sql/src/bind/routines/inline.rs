@@ -176,6 +176,7 @@ impl Binder<'_> {
         if inlined.is_none() {
             self.relations.truncate(before.0);
             self.seen.owners.retain(|relation, _| usize::from(*relation) < before.0);
+            self.named_with_only.retain(|relation| usize::from(*relation) < before.0);
             self.seen.views.truncate(before.1);
             self.seen.routines = needed;
             (self.copied, self.dependencies.is_single_use) = (before.2, before.3);

@@ -219,7 +219,7 @@ pub(super) fn has_routed_effect(binder: &Binder<'_>, query: &mut Query) -> bool 
     if query
         .target_tables()
         .filter_map(|it| catalog.table_by_oid(it))
-        .any(|it| it.partitioning.is_some())
+        .any(|it| it.partitioning.is_some() || it.has_children())
     {
         for_all_nodes(query, &mut |it| {
             found |=

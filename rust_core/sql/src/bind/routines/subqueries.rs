@@ -169,7 +169,7 @@ fn inlined(
         let reader = inner.seen.owners.get(&relation).copied().or(definer);
         binder.seen.owners.extend(reader.map(|reader| (relation, reader)));
     }
-    binder.without_partitions.extend(inner.without_partitions);
+    binder.named_with_only.extend(inner.named_with_only);
     Some(query)
 }
 

@@ -91,7 +91,12 @@ impl Change {
 
     /// This change, and those that it makes to the table's partitions. A moved row is deleted and inserted.
     pub fn with_partitions(self, context: Context<'_>) -> Vec<Self> {
-        let tree = context.catalog.partition_tree(&self.table);
+        // Inserts and the actions of foreign keys do not reach children.
+        let tree = if self.is_cascade || self.event == Event::Insert {
+            context.catalog.partition_tree(&self.table)
+        } else {
+            context.catalog.family(&self.table)
+        };
         let leaves = tree.iter().skip(1).filter(|it| it.partitioning.is_none());
         let of_leaf = |leaf: &Arc<Table>, event| {
             let assigned =
@@ -169,7 +174,7 @@ impl Change {
             Firing { trigger: trigger.clone(), callee, condition }
         };
         let firings = table.triggers.iter().filter(fires).map(firing).collect();
-        let tree = context.catalog.partition_tree(table).into_iter().skip(1);
+        let tree = context.catalog.family(table).into_iter().skip(1);
         Watched {
             table: Arc::clone(table),
             partitions: tree.map(|it| (it.oid, Arc::clone(it))).collect(),
@@ -216,7 +221,7 @@ impl Binder<'_> {
 
         // Put the effects of BEFORE ROW triggers into the query.
         for of in watched.iter_mut().filter(|it| !it.is_cascade) {
-            if !routed.contains(&of.table.oid) && !of.table.is_view() {
+            if !routed.contains(&of.table.oid) && !of.table.is_view() && !of.table.has_children() {
                 self.inline_triggers(of, query);
             }
             assign_changeable(of, query, catalog);
@@ -433,9 +438,9 @@ fn apply(watched: &Watched, changed: &[(u16, Expr)], write: &mut Query) -> bool 
 
 /// Whether a table or one of its partitions has triggers, or is a partition that foreign keys connect to other tables.
 fn may_fire(catalog: &CatalogSnapshot, table: &Arc<Table>) -> bool {
-    catalog.partition_tree(table).iter().any(|it| {
+    catalog.family(table).iter().any(|it| {
         !it.triggers.is_empty()
-            || it.partition.is_some()
+            || (it.partition.is_some() || it.has_inheritance())
                 && !(it.referenced_by.is_empty() && it.foreign_keys.is_empty())
     })
 }
@@ -451,8 +456,12 @@ fn assign_changeable(watched: &Watched, query: &mut Query, catalog: &CatalogSnap
             Command::Insert(Insert { update: Some(update), .. }) => &mut update.assignments,
             _ => continue,
         };
-        let mut tables = catalog.ancestors(&watched.table).chain([&watched.table]);
-        let Some(table) = tables.find(|it| it.oid == query.relations[usize::from(target)].table)
+        let is_above = |table: &&Arc<Table>| {
+            catalog.ancestors(&watched.table).chain([&watched.table]).any(|it| it.oid == table.oid)
+                || catalog.descendants(table).iter().any(|it| it.oid == watched.table.oid)
+        };
+        let Some(table) =
+            catalog.table_by_oid(query.relations[usize::from(target)].table).filter(is_above)
         else {
             continue;
         };

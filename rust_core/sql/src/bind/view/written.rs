@@ -48,7 +48,7 @@ impl WriteTarget {
             let table = view_of(binder, triggered).expect("the item is a view");
             let writer = binder.seen.views[binder.seen.view_places[&triggered.relation]].by;
             binder.relations.truncate(target.into());
-            binder.without_partitions.retain(|it| *it < target);
+            binder.named_with_only.retain(|it| *it < target);
             binder.seen.owners.retain(|it, _| *it < target);
             binder.seen.views.truncate(known_views);
 

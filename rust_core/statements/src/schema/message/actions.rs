@@ -29,6 +29,7 @@ pub(super) enum ActionMessage<'a> {
     AlterPolicy { policy: Bytes },
     DropPolicy { name: &'a str, if_exists: bool },
     SetPartition { child: u32, bound: Option<Bytes> },
+    SetParent { parent: u32, inherits: bool },
     Refresh { is_populated: bool, keeps_rows: bool },
 
     AddColumn { column: Bytes, missing: Option<Bytes>, if_not_exists: bool },
@@ -101,6 +102,7 @@ impl<'a> ActionMessage<'a> {
             Action::Policy(PolicyAction::Drop(name, if_exists)) => {
                 Self::DropPolicy { name, if_exists: *if_exists }
             }
+            &Action::SetParent { parent, inherits } => Self::SetParent { parent, inherits },
             Action::SetPartition(child, bound) => {
                 Self::SetPartition { child: *child, bound: bound.as_ref().map(Bytes::part) }
             }

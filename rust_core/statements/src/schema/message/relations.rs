@@ -68,6 +68,7 @@ impl<'a> RelationMessage<'a> {
             comments: create.comments.clone(),
             hints: create.hints.clone(),
             partitioning: create.partitioning.clone(),
+            inheritance: create.inheritance.clone(),
             ..create.described()
         };
 
@@ -163,7 +164,7 @@ impl<'a> RelationMessage<'a> {
             return Self::DropIndex { names, if_exists, cascades };
         }
         let tables = drop.names.iter().filter_map(|(schema, name)| catalog.table(schema, name));
-        let all = tables.flat_map(|it| catalog.partition_tree(it)).map(|it| it.oid).collect();
+        let all = tables.flat_map(|it| catalog.family(it)).map(|it| it.oid).collect();
         let owned = owned_by(&all, catalog).iter().map(|it| it.oid).collect();
         Self::Drop { kind: kind.name(), names, if_exists, cascades, owned }
     }

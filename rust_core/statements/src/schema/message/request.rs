@@ -24,6 +24,7 @@ struct Request<'a> {
     routines: Vec<ReachedRoutine>,
     target_routines: Vec<u32>,
     inherited: Vec<Inherited<'a>>,
+    is_step: bool,
 }
 
 #[derive(Serialize)]
@@ -105,6 +106,7 @@ pub fn encode_request(
             SchemaChange::Routine(change) => change.targets.iter().map(|it| it.oid).collect(),
             _ => Vec::new(),
         },
+        is_step: step.is_some(),
         inherited: guarded.filter_map(|table| inherited(catalog, table)).collect(),
     }))
 }
@@ -169,6 +171,8 @@ fn connected<'c>(
         found.extend(table.foreign_keys.iter().map(|key| key.parent));
         found.extend(&table.referenced_by);
         found.extend(catalog.ancestors(table).map(|it| it.oid));
+        found.extend(&table.inheritance.parents);
+        next.extend(table.inheritance.children.iter().filter(|child| seen.insert(**child)));
         // The bound of a default partition changes with its siblings.
         let siblings = catalog
             .parent_of(table)

@@ -90,6 +90,8 @@ fn change_since(
         && !has_same_partitions(snapshot, &then, table, catalog)?
     {
         Some("had its partitions changed")
+    } else if !has_same_children(snapshot, &then, table, catalog)? {
+        Some("had its children changed")
     } else {
         None
     })
@@ -120,6 +122,27 @@ fn has_same_partitions(
     }
     // The rows of a new partition's keys were in the default partition.
     Ok(!(has_new && has_default))
+}
+
+/// Whether `now` has all children of `then`, and no further descendant with rows in a snapshot.
+fn has_same_children(
+    snapshot: &Reader,
+    then: &Table,
+    now: &Table,
+    catalog: &CatalogSnapshot,
+) -> Result<bool> {
+    let [before, after] =
+        [then, now].map(|it| it.inheritance.children.iter().copied().collect::<Set<_>>());
+    for new in after
+        .difference(&before)
+        .filter_map(|oid| catalog.table_by_oid(*oid))
+        .flat_map(|it| catalog.family(it))
+    {
+        if table_in(snapshot, new.oid)?.is_some() {
+            return Ok(false);
+        }
+    }
+    Ok(before.is_subset(&after))
 }
 
 /// A table's descriptor in a snapshot.
