@@ -52,6 +52,11 @@ CREATE TABLE "Other".letters (
 CREATE TABLE answers (letter int REFERENCES "Other".letters, text text);
 INSERT INTO "Other".letters VALUES (1, 1, 2);
 INSERT INTO answers VALUES (1, 'yes');
+CREATE TABLE ranks (rank int PRIMARY KEY DEFERRABLE, name text UNIQUE INITIALLY DEFERRED);
+INSERT INTO ranks VALUES (1, 'first');
+CREATE FUNCTION "Other".accept() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NULL; END';
+CREATE CONSTRAINT TRIGGER accepted AFTER INSERT ON ranks FROM answers INITIALLY DEFERRED
+    FOR EACH ROW EXECUTE FUNCTION "Other".accept();
 CREATE TYPE mood AS ENUM ('sad', 'it''s ok', 'happy');
 COMMENT ON TYPE mood IS 'how people are';
 CREATE TYPE "Other".size AS ENUM ('S', 'M');
@@ -75,7 +80,7 @@ CREATE VIEW called AS
 
 DROP = """
     DROP VIEW {0} called, "the views";
-    DROP TABLE {0} answers, "Other".letters, people, notes, plain, numbered, moods;
+    DROP TABLE {0} ranks, answers, "Other".letters, people, notes, plain, numbered, moods;
     DROP TYPE {0} mood;
     DROP SEQUENCE {0} free, untouched;
     DROP SCHEMA {0} "Other" CASCADE

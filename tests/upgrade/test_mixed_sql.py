@@ -94,12 +94,14 @@ def test_stored_zones_and_enum_positions_wait_for_the_last_node(tmp_path):
 
 
 @pytest.mark.slow
-def test_options_and_triggers_of_views_wait_but_merge_does_not(tmp_path):
+def test_newer_views_and_constraints_wait_but_merge_does_not(tmp_path):
     statements = (
         "CREATE VIEW checked AS TABLE t WITH CHECK OPTION",
         "CREATE VIEW guarded WITH (security_barrier) AS TABLE t",
         "ALTER VIEW v SET (security_barrier)",
         "CREATE TRIGGER skip INSTEAD OF INSERT ON v FOR EACH ROW EXECUTE FUNCTION skip()",
+        "CREATE CONSTRAINT TRIGGER late AFTER INSERT ON t FOR EACH ROW EXECUTE FUNCTION skip()",
+        "ALTER TABLE t ADD UNIQUE (id) DEFERRABLE",
     )
     (is_old := tmp_path / "old").touch()
     command = (sys.executable, "-P", "-c", START_AT_LEVEL_0, str(is_old), "start")

@@ -6,7 +6,7 @@ node may append fields. `object.rs` has the fields that all descriptors share.
 
 import re
 from collections.abc import Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import astuple, dataclass, field, replace
 from typing import Any, NamedTuple
 
 import cbor2
@@ -43,6 +43,8 @@ FIRST_INVERTED_METHOD = 64
 _FIELDS_WITH_RULES = 16
 #: The OID of `pg_class`.
 PG_CLASS = 1259
+#: Makes the OID of a constraint from that of its table, index or trigger.
+CONSTRAINT_BIT = 1 << 29
 #: The kinds of objects in descriptors.
 TABLE = 0
 SEQUENCE = 2
@@ -184,6 +186,19 @@ class KeyExpression:
 
 
 @dataclass(frozen=True, slots=True)
+class DeferrableKey:
+    """A deferrable UNIQUE or PRIMARY KEY constraint. `deferral` is as in a foreign key's flags."""
+
+    deferral: int
+    is_primary: bool
+
+    @classmethod
+    def read(cls, fields: Sequence[Any]) -> "DeferrableKey":
+        """Decode the stored form."""
+        return cls(*fields[:2])
+
+
+@dataclass(frozen=True, slots=True)
 class Index:
     """An index, which may back a UNIQUE constraint.
 
@@ -204,6 +219,8 @@ class Index:
     method: tuple[int | None, ...] | None = None
     #: The columns of INCLUDE.
     included: tuple[int, ...] = ()
+    #: Its values may repeat until such a constraint is checked, so it is not `is_unique`.
+    deferrable: DeferrableKey | None = None
 
     @classmethod
     def read(cls, fields: Sequence[Any]) -> "Index":
@@ -213,7 +230,13 @@ class Index:
         expressions, condition = _read_formulas(fields[7:9])
         method = tuple(fields[9]) if fields[9:] and fields[9] else None
         plain = replace(plain, included=tuple(fields[10]) if fields[10:] else ())
+        plain = replace(plain, deferrable=DeferrableKey.read(fields[11]) if fields[11:] else None)
         return replace(plain, expressions=expressions, condition=condition, method=method)
+
+    @property
+    def is_primary(self) -> bool:
+        """Whether the index backs a deferrable primary key."""
+        return self.deferrable is not None and self.deferrable.is_primary
 
     @property
     def is_inverted(self) -> bool:
@@ -241,11 +264,12 @@ class Index:
         """Return the stored form."""
         flags = [self.is_unique, self.is_constraint, self.nulls_are_equal]
         plain = [self.oid, self.storage_id, self.name, self.keys, *flags]
-        if self.is_plain and self.method is None and not self.included:
+        more: list[Any] = [self.method, self.included, self.deferrable and astuple(self.deferrable)]
+        while more and not more[-1]:
+            more.pop()
+        if self.is_plain and not more:
             return plain
         condition = self.condition and [self.condition.text, self.condition.shown]
-        more: list[Any] = [self.method] if self.method or self.included else []
-        more += [self.included] if self.included else []
         return [*plain, [expression.fields() for expression in self.expressions], condition, *more]
 
 
@@ -496,6 +520,23 @@ class Table:
     def schema_key_value(self) -> bytes:
         """The row that each of its groups stores under its OID, to check statements against."""
         return self.version.to_bytes(4, "big") + self.oid.to_bytes(4, "big")
+
+    @property
+    def key_columns(self) -> frozenset[int]:
+        """The columns of its primary key, which may be deferrable."""
+        deferrable = (index.columns for index in self.indexes if index.is_primary)
+        return frozenset(self.primary_key).union(*deferrable)
+
+    def has_constraint(self, name: str) -> bool:
+        """Return whether any of its constraints has that name."""
+        names = [check.name for check in self.checks] + [key.name for key in self.foreign_keys]
+        names += [index.name for index in self.indexes if index.is_constraint]
+        return name in (self.primary_key_name, *names) or self.constraint_trigger(name) is not None
+
+    def constraint_trigger(self, name: str) -> Trigger | None:
+        """Return the trigger whose constraint has that name."""
+        found = (it for it in self.triggers if it.constraint and it.constraint.name == name)
+        return next(found, None)
 
     def is_placed_by_its_key(self, index: Index) -> bool:
         """Whether an index's entries may lie in other shards than their rows."""

@@ -28,6 +28,7 @@ from phantomdb.control.catalog.foreign_keys import (
     has_unique_key,
     shown,
     without_keys,
+    without_triggers,
 )
 from phantomdb.control.catalog.routines import triggers
 from phantomdb.control.catalog.routines.descriptor import named_in
@@ -359,7 +360,7 @@ def drop_expressions(
     left = tuple(check for check in table.checks if check not in checks)
     others = tuple(index for index in table.indexes if index not in indexes)
     now = replace(table, columns=tuple(columns), checks=left, indexes=others)
-    now = triggers.without_triggers(now, conditional)
+    now = without_triggers(now, conditional)
     if now != table:
         draft.put(now)
 

@@ -5,7 +5,7 @@ change can therefore affect several tables. A `Draft` collects them, and gives e
 version.
 """
 
-from collections.abc import Callable, Container, Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Container, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any, ClassVar
@@ -20,6 +20,7 @@ from phantomdb.control.catalog.decisions import (
     cascaded,
 )
 from phantomdb.control.catalog.descriptors import (
+    CONSTRAINT_BIT,
     DEFERRAL,
     NOT_VALID,
     SERIAL,
@@ -30,6 +31,7 @@ from phantomdb.control.catalog.descriptors import (
 )
 from phantomdb.control.catalog.partitions import check_inheriting, check_partitioned
 from phantomdb.control.catalog.policies import without_policies
+from phantomdb.control.catalog.routines.descriptor import Trigger
 from phantomdb.control.catalog.stored_queries import Policy
 
 #: The prefix of temporary schemas.
@@ -47,6 +49,12 @@ class Draft:
         self._before = {table.oid: table for table in tables if table is not None}
         self._now: dict[int, Table | None] = {}
         self._guarded = [oid for oid, it in self._before.items() if it.security.policies]
+        #: The constraint triggers with their tables, by the OID of the table that their FROM names.
+        self._triggers_from: dict[int, list[tuple[int, Trigger]]] = {}
+        for oid, table in self._before.items():
+            for it in table.triggers:
+                if it.constraint:
+                    self._triggers_from.setdefault(it.constraint.referenced, []).append((oid, it))
 
     def get(self, oid: int) -> Table | None:
         """Return a table with the changes so far."""
@@ -69,7 +77,7 @@ class Draft:
                 self._refer(table.oid, parent, refers=False)
 
     def drop(self, table: Table) -> None:
-        """Remove a table with its partitions or descendants, and the policies that read them."""
+        """Remove a table with its descendants, and the policies and triggers that name them."""
         if table.partition and self.get(table.oid):
             self.set_partition(table, None)
         for gone in self.family(table):
@@ -79,6 +87,9 @@ class Draft:
             for parent in dict.fromkeys(key.parent for key in gone.foreign_keys):
                 self._refer(gone.oid, parent, refers=False)
             self.drop_policies(partial(Policy.reads, oid=gone.oid))
+            for oid, trigger in self._triggers_from.get(gone.oid, ()):
+                if owner := self.get(oid):
+                    self._now[oid] = without_triggers(owner, [trigger])
 
     def tree(self, table: Table) -> list[Table]:
         """Return a table and its partitions at all levels."""
@@ -215,6 +226,14 @@ def without_keys(table: Table, keys: Iterable[ForeignKey]) -> Table:
     return replace(table, foreign_keys=tuple(it for it in table.foreign_keys if it.oid not in gone))
 
 
+def without_triggers(table: Table, gone: Collection[Trigger]) -> Table:
+    """Return `table` without some triggers and their comments."""
+    oids = {trigger.oid | bit for trigger in gone for bit in (0, CONSTRAINT_BIT)}
+    triggers = tuple(it for it in table.triggers if it.oid not in oids)
+    comments = tuple(it for it in table.comments if it.oid not in oids)
+    return replace(table, triggers=triggers, comments=comments)
+
+
 def deferred(table: Table, name: str, deferral: int) -> tuple[Table, None]:
     """Return `table` with the named foreign key's deferral changed.
 
@@ -228,14 +247,9 @@ def deferred(table: Table, name: str, deferral: int) -> tuple[Table, None]:
     if any(it.name == name for it in now.foreign_keys):
         return now, None
     description = f'constraint "{name}" of relation "{table.name}"'
-    if name in _key_constraints(table) or any(it.name == name for it in table.checks):
+    if table.has_constraint(name):
         raise WrongObjectType(f"{description} is not a foreign key constraint")
     raise UndefinedObject(f"{description} does not exist")
-
-
-def _key_constraints(table: Table) -> list[str]:
-    unique = [index.name for index in table.indexes if index.is_constraint]
-    return [*unique, table.primary_key_name] if table.primary_key else unique
 
 
 def validated(table: Table, name: str) -> tuple[Table, None]:
@@ -252,7 +266,7 @@ def validated(table: Table, name: str) -> tuple[Table, None]:
     if name in [it.name for it in now.checks] + [it.name for it in now.foreign_keys]:
         return now, None
     description = f'constraint "{name}" of relation "{table.name}"'
-    if name in _key_constraints(table):
+    if table.has_constraint(name):
         raise WrongObjectType(f"{description} is not a foreign key or check constraint")
     raise UndefinedObject(f"{description} does not exist")
 

@@ -15,6 +15,7 @@ from phantomdb.control.catalog.decisions import (
     Decision,
     DependentObjectsExist,
     DuplicateTable,
+    InvalidDefinition,
     UndefinedColumn,
     UndefinedObject,
     UndefinedTable,
@@ -22,6 +23,7 @@ from phantomdb.control.catalog.decisions import (
     skipped,
 )
 from phantomdb.control.catalog.descriptors import (
+    DeferrableKey,
     ForeignKey,
     Formula,
     Hint,
@@ -56,12 +58,15 @@ class NewIndex:
     method: tuple[int | None, ...] | None = None
     included: tuple[str, ...] = ()
     parameters: tuple[tuple[str, str], ...] = ()
+    deferrable: DeferrableKey | None = None
 
     #: The OIDs needed: one for the index, and one for its storage.
     OIDS_NEEDED: ClassVar[int] = 2
 
     def added_to(self, table: Table, numbers: Iterator[int]) -> Table:
         """Return `table` with this index. Raises `UndefinedColumn` or `DuplicateTable`."""
+        if self.deferrable and self.deferrable.is_primary:
+            check_keyless(table)
         names = {table.name, *(index.name for index in table.indexes)}
         if self.name in names or (table.primary_key and self.name == table.primary_key_name):
             raise DuplicateTable(f'relation "{self.name}" already exists')
@@ -81,6 +86,7 @@ class NewIndex:
             self.condition,
             self.method,
             tuple(self._number(table, name) for name in self.included),
+            self.deferrable,
         )
         stored = parameters.checked(self.parameters, parameters.of_index(self.method))
         hints = (Hint(index.oid, 0, name, value) for name, value in stored.items())
@@ -93,6 +99,12 @@ class NewIndex:
             in_key = " named in key" if self.is_constraint else ""
             raise UndefinedColumn(f'column "{name}"{in_key} does not exist')
         return at + 1
+
+
+def check_keyless(table: Table) -> None:
+    """Raise `InvalidDefinition` if a table has a primary key."""
+    if table.key_columns:
+        raise InvalidDefinition(f'multiple primary keys for table "{table.name}" are not allowed')
 
 
 def check_names_free(names: Sequence[str], existing: Sequence[Table | None]) -> None:

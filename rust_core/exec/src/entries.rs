@@ -335,6 +335,26 @@ impl EntryWrites {
         }
     }
 
+    /// Whether several entries of the index at a position begin with `prefix`, after these writes.
+    ///
+    /// # Errors
+    /// Errors from storage.
+    pub fn has_several(&self, at: usize, prefix: &[u8], storage: &dyn Storage) -> Result<bool> {
+        let own = self.writes.range((at, prefix.to_vec())..);
+        let own = own.take_while(|((index, key), _)| *index == at && key.starts_with(prefix));
+        let mut count = own.filter(|(_, (row, _))| row.is_some()).take(2).count();
+
+        let end = codec::key::after_prefix(prefix);
+        let mut stored =
+            storage.scan_unordered(&self.indexes.get(at).relation, Some(prefix), end.as_deref())?;
+        while count < 2
+            && let Some(entry) = stored.next()?
+        {
+            count += usize::from(!self.writes.contains_key(&(at, entry.key.to_vec())));
+        }
+        Ok(count > 1)
+    }
+
     /// Deletes a row's entry.
     ///
     /// # Errors

@@ -3,7 +3,7 @@
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, Set, sqlstate};
 use phantom_query::bound::{Command, Expr, Query};
-use phantom_query::catalog::{Deferral, ForeignKey, Table};
+use phantom_query::catalog::{Deferral, ForeignKey, Index, Table};
 use phantom_query::equality::refers_directly;
 use phantom_types::{Datum, EvalContext, SessionFormat, TypeId, codec};
 
@@ -15,7 +15,7 @@ use crate::referring::referenced_key;
 pub(crate) struct ParentKey {
     /// The parent, or the relation of its index.
     pub relation: Arc<Table>,
-    /// The position of the index among the parent's; `None` is the primary key.
+    /// The position of the index among the parent's that have entries; `None` is the primary key.
     pub index: Option<usize>,
     /// The columns of the child that are looked up, in the order of that key.
     columns: Vec<u16>,
@@ -40,8 +40,12 @@ impl ParentKey {
         if let Some((columns, types)) = in_order(&parent.primary_key) {
             return Some(Self { relation: Arc::clone(parent), index: None, columns, types });
         }
-        let mut unique =
-            parent.indexes.iter().enumerate().filter(|(_, index)| index.keeps_columns());
+        let mut unique = parent
+            .indexes
+            .iter()
+            .filter(|index| index.method.has_entries())
+            .enumerate()
+            .filter(|(_, index)| index.keeps_columns());
         unique.find_map(|(at, index)| {
             let (columns, types) = in_order(&index.columns().collect::<Vec<u16>>())?;
             Some(Self { relation: index.relation(parent).into(), index: Some(at), columns, types })
@@ -94,10 +98,10 @@ fn violated(child: &Table, key: &ForeignKey) -> Error {
         .with_constraint(&key.name)
 }
 
-/// Whether a foreign key is checked at commit. `switched` lists those whose timing the transaction
-/// has changed.
-pub(crate) fn is_deferred(key: &ForeignKey, switched: &[u32]) -> bool {
-    (key.deferral == Deferral::Initial) != switched.contains(&key.oid)
+/// Whether the foreign key or index with this OID is checked at commit. `switched` lists those whose timing the
+/// transaction has changed.
+pub(crate) fn is_deferred(oid: u32, deferral: Deferral, switched: &[u32]) -> bool {
+    (deferral == Deferral::Initial) != switched.contains(&oid)
 }
 
 /// The error for a row whose parent does not exist.
@@ -132,13 +136,15 @@ pub(crate) fn still_referenced(
         .with_constraint(&key.name)
 }
 
-/// The foreign key checks that a write needs.
+/// The checks that follow a statement's writes: those of foreign keys, and of deferrable unique keys.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ForeignKeyChecks {
     /// Whether the written rows may lack a parent.
     pub parents: bool,
     /// Whether other rows may lose their parent.
     pub children: bool,
+    /// Whether the written rows may repeat a deferrable key.
+    pub duplicates: bool,
 }
 
 impl ForeignKeyChecks {
@@ -150,11 +156,12 @@ impl ForeignKeyChecks {
             Command::Select | Command::Enforce(_) | Command::Settle(_) | Command::Analyze(_) => {
                 Self::default()
             }
-            Command::Delete => Self { parents: false, children: is_referenced },
+            Command::Delete => Self { children: is_referenced, ..Self::default() },
             Command::Insert(insert) => {
                 let update = insert.update.as_ref().map(|update| &update.assignments);
                 let children = update.is_some_and(|of| Self::of_update(table, of).children);
-                Self { parents: has_keys, children }
+                let duplicates = table.deferrable_keys().next().is_some();
+                Self { parents: has_keys, children, duplicates }
             }
             Command::Update { assignments } => Self::of_update(table, assignments),
         }
@@ -166,6 +173,7 @@ impl ForeignKeyChecks {
         query.writes().filter_map(of).fold(Self::default(), |all, one| Self {
             parents: all.parents || one.parents,
             children: all.children || one.children,
+            duplicates: all.duplicates || one.duplicates,
         })
     }
 
@@ -177,12 +185,13 @@ impl ForeignKeyChecks {
         Self {
             parents: table.foreign_keys.iter().any(|key| key.columns.iter().any(is_assigned)),
             children: changes_key && !table.referenced_by.is_empty(),
+            duplicates: table.deferrable_keys().flat_map(Index::columns).any(|it| is_assigned(&it)),
         }
     }
 
     /// Whether any check is needed.
     pub fn any(self) -> bool {
-        self.parents || self.children
+        self.parents || self.children || self.duplicates
     }
 }
 

@@ -9,6 +9,7 @@ use phantom_statements::settings::{Replaced, Settings};
 use phantom_statements::statement::Prepared;
 use phantom_types::{Datum, EvalContext, RowEvent};
 
+use crate::deferred::DeferredTriggers;
 use crate::rows::Rows;
 
 /// The operations of a session that complete at once.
@@ -23,6 +24,8 @@ pub trait Host {
     fn notice(&mut self, notice: Error);
     /// A number that no earlier view of the session has.
     fn next_view(&mut self) -> u64;
+    /// The transaction's deferred triggers.
+    fn deferred_triggers(&mut self) -> &mut DeferredTriggers;
     /// Creates a savepoint.
     fn savepoint(&mut self) -> Result<()>;
     /// Creates a savepoint from which a statement can start again. A rollback to it releases no lock.

@@ -10,13 +10,14 @@
 //! context    bound code, and the budget of a turn             routine    the frame of a routine
 //! rows       rows that a frame holds                          code       a loaded routine
 //! shortcut   faster forms of the expressions of loops         call       one call of a staged statement
-//! actions    the statements of foreign keys
+//! actions    the statements of foreign keys                   deferred   the triggers that wait for the commit
 //! ```
 
 mod actions;
 mod call;
 mod code;
 mod context;
+mod deferred;
 mod host;
 mod machine;
 mod routine;
@@ -26,6 +27,7 @@ mod statement;
 mod triggers;
 
 pub use context::Cache;
+pub use deferred::{DeferredMark, DeferredTriggers};
 pub use host::{Action, Finished, Host, Input, PausedQuery};
 pub use machine::Machine;
 pub use rows::{Continuation, Rows};

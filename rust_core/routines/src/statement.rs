@@ -344,7 +344,7 @@ impl StatementFrame {
                     self.start(cx)?;
                 }
                 Phase::Before(queue) => {
-                    queue.fire(&reply, &staged.watched, &[])?;
+                    queue.fire(&reply, &staged.watched, &[], cx)?;
                     match self.course {
                         StatementShare::End { .. } => self.release(cx),
                         _ => self.phase = Phase::Input(0),
@@ -361,12 +361,21 @@ impl StatementFrame {
                     self.phase =
                         Phase::After(Queue::after(&staged, &self.events, &self.begun_actions));
                 }
-                Phase::After(queue) => return queue.fire(&reply, &staged.watched, &self.events),
+                Phase::After(queue) => {
+                    return queue.fire(&reply, &staged.watched, &self.events, cx);
+                }
             }
         }
     }
 
     fn start(&mut self, cx: &mut Context<'_>) -> Result<()> {
+        if self.staged.verb == Verb::SetConstraints {
+            let firings = cx.host.deferred_triggers().take(&self.staged.deferred);
+            self.phase = Phase::After(Queue::deferred(&self.staged.watched, &firings));
+            self.add_events(firings.into_iter().map(|it| it.event).collect());
+            return Ok(());
+        }
+
         // When a statement runs in batches, only the first fires BEFORE STATEMENT triggers.
         let queue = match self.course {
             StatementShare::Batch { is_first: false } | StatementShare::End { is_first: false } => {

@@ -11,7 +11,8 @@ use phantom_statements::routine::staged::{Event, Firing, Staged, Verb, Watched};
 use phantom_types::codec::row::RowLayout;
 use phantom_types::{Datum, RowEvent, TypeId, pack_rows};
 
-use crate::context::{Reply, Step, TriggerData};
+use crate::context::{Context, Reply, Step, TriggerData};
+use crate::deferred::DeferredFiring;
 
 /// One firing of a trigger: positions in the watched changes, in their firings, and in the events.
 #[derive(Clone, Copy)]
@@ -27,6 +28,8 @@ pub(crate) struct Queue {
     jobs: VecDeque<Job>,
     /// Whether the first job waits for its WHEN.
     is_testing: bool,
+    /// Whether the jobs have been deferred already, and so have passed their WHEN.
+    were_deferred: bool,
     /// The row layouts, by table.
     layouts: Map<u32, RowLayout>,
     /// The packed transition tables, by watched change and by whether they hold the new rows.
@@ -57,6 +60,18 @@ impl Queue {
             queue.add((at, watched), Timing::Before, None);
         }
         queue
+    }
+
+    /// The firings that were deferred. Those of dropped triggers are left out.
+    pub fn deferred(all: &[Watched], firings: &[DeferredFiring]) -> Self {
+        let job = |(at, deferred): (usize, &DeferredFiring)| {
+            let watched = all.iter().position(|it| is_of(&deferred.event, it))?;
+            let firing =
+                all[watched].firings.iter().position(|it| it.trigger.oid == deferred.trigger)?;
+            Some(Job { watched, firing, event: Some(at) })
+        };
+        let jobs = firings.iter().enumerate().filter_map(job).collect();
+        Self { jobs, were_deferred: true, ..Self::default() }
     }
 
     pub fn is_empty(&self) -> bool {
@@ -106,12 +121,32 @@ impl Queue {
     }
 
     /// Calls the next trigger or its WHEN. Succeeds once all have fired. `reply` is that of the last call.
-    pub fn fire(&mut self, reply: &Reply, all: &[Watched], events: &[RowEvent]) -> Step {
+    pub fn fire(
+        &mut self,
+        reply: &Reply,
+        all: &[Watched],
+        events: &[RowEvent],
+        cx: &mut Context<'_>,
+    ) -> Step {
         // Skip a trigger whose WHEN condition did not hold.
         let mut is_tested = std::mem::take(&mut self.is_testing);
         if is_tested && !has_passed(reply) {
             self.jobs.pop_front();
             is_tested = false;
+        }
+        is_tested |= self.were_deferred;
+
+        // Leave deferred triggers to the transaction, once they have passed their WHEN.
+        while let Some(&Job { watched, firing, event: Some(event) }) = self.jobs.front()
+            && let Firing { trigger, condition, .. } = &all[watched].firings[firing]
+            && !self.were_deferred
+            && (is_tested || condition.is_none())
+            && cx.host.settings().constraints().is_deferred(trigger.oid, trigger.deferral())
+        {
+            cx.host.deferred_triggers().add(trigger.oid, &events[event]);
+            self.jobs.pop_front();
+            is_tested = false;
+            cx.tick()?;
         }
 
         // Decode OLD and NEW for the next trigger.

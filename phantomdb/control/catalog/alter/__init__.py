@@ -15,7 +15,6 @@ from phantomdb.control.catalog.alter.rules import (
     Altered,
     Others,
     column_index,
-    has_constraint,
     with_column,
     without_key,
 )
@@ -51,6 +50,7 @@ from phantomdb.control.catalog.foreign_keys import (
     invalidated,
     validated,
     without_keys,
+    without_triggers,
 )
 from phantomdb.control.catalog.indexes import (
     NewIndex,
@@ -513,7 +513,7 @@ def without_column(table: Table, at: int) -> Table:
         generated=None,
         domain=None,
     )
-    table = triggers.without_triggers(table, triggers.using_column(table, at))
+    table = without_triggers(table, triggers.using_column(table, at))
     # Indexes, constraints and comments that involve the column are dropped with it.
     indexes = (index for index in table.indexes if at + 1 not in (*index.columns, *index.included))
     checks = (check for check in table.checks if at + 1 not in check.columns)
@@ -555,13 +555,14 @@ def _move_rows(table: Table, old: str, oid: int, storage_id: int) -> Altered:
 
 def _add_check(table: Table, check: Check, oid: int) -> Altered:
     added = replace(check, oid=oid)
-    if has_constraint(table, added.name):
+    if table.has_constraint(added.name):
         message = f'constraint "{added.name}" for relation "{table.name}" already exists'
         raise DuplicateObject(message)
     return replace(table, checks=(*table.checks, added)), None
 
 
 def _drop_constraint(table: Table, name: str, *, if_exists: bool) -> Altered:
+    triggers.check_constraint_droppable(table, name)
     if table.primary_key and table.primary_key_name == name:
         return without_key(table), None
     index = find_index(table, name)
@@ -582,13 +583,12 @@ def _drop_constraint(table: Table, name: str, *, if_exists: bool) -> Altered:
 
 
 def _rename_constraint(table: Table, name: str, new: str) -> Altered:
-    checks = tuple(
-        replace(check, name=new) if check.name == name else check for check in table.checks
-    )
+    if table.has_constraint(name) and table.has_constraint(new):
+        raise DuplicateObject(f'constraint "{new}" for relation "{table.name}" already exists')
+    if table.constraint_trigger(name):
+        return triggers.with_constraint_renamed(table, name, new), None
+    checks = tuple(replace(it, name=new) if it.name == name else it for it in table.checks)
     if checks != table.checks:
-        if has_constraint(table, new):
-            message = f'constraint "{new}" for relation "{table.name}" already exists'
-            raise DuplicateObject(message)
         return replace(table, checks=checks), None
     if any(key.name == name for key in table.foreign_keys):
         renamed = (replace(it, name=new) if it.name == name else it for it in table.foreign_keys)

@@ -23,7 +23,7 @@ from phantomdb.control.catalog.descriptors import (
     Table,
 )
 from phantomdb.control.catalog.distribution import tables as distribution
-from phantomdb.control.catalog.indexes import find_index, without_index
+from phantomdb.control.catalog.indexes import check_keyless, find_index, without_index
 
 #: New descriptors of other tables and sequences, by OID; `None` drops one.
 Others = dict[int, Table | None]
@@ -56,13 +56,6 @@ def with_comment(table: Table, comment: Comment) -> Table:
     of = (comment.class_oid, comment.oid, comment.column)
     others = [other for other in table.comments if (other.class_oid, other.oid, other.column) != of]
     return replace(table, comments=(*others, *([comment] if comment.text else [])))
-
-
-def has_constraint(table: Table, name: str) -> bool:
-    """Return whether any constraint of a table has that name."""
-    names = [check.name for check in table.checks] + [key.name for key in table.foreign_keys]
-    names += [index.name for index in table.indexes if index.is_constraint]
-    return name in (table.primary_key_name, *names)
 
 
 def _describe(table: Table, name: str) -> str:
@@ -136,9 +129,8 @@ def drop_identity(table: Table, name: str, *, if_exists: bool) -> Altered:
 
 def add_key(table: Table, name: str, columns: tuple[str, ...]) -> Altered:
     """ADD PRIMARY KEY. An earlier action has given the table empty storage."""
-    if table.primary_key:
-        raise InvalidDefinition(f'multiple primary keys for table "{table.name}" are not allowed')
-    if has_constraint(table, name):
+    check_keyless(table)
+    if table.has_constraint(name):
         message = f'constraint "{name}" for relation "{table.name}" already exists'
         raise DuplicateObject(message)
     if name == table.name or find_index(table, name):
@@ -183,7 +175,7 @@ def use_index(table: Table, index_name: str, name: str, *, is_primary: bool) -> 
     if is_primary:
         hints = (it._replace(of=PRIMARY_KEY) if it.of == index.oid else it for it in table.hints)
         return without_index(replace(table, hints=tuple(hints)), index), notice
-    if has_constraint(table, name):
+    if table.has_constraint(name):
         raise DuplicateObject(f'constraint "{name}" for relation "{table.name}" already exists')
     used = replace(index, name=name, is_constraint=True)
     indexes = tuple(used if it == index else it for it in table.indexes)
@@ -223,7 +215,7 @@ def drop_not_null(table: Table, name: str) -> Altered:
     at = column_index(table, name)
     if _identity_sequence(table.columns[at]) is not None:
         raise InvalidSyntax(f"{_describe(table, name)} is an identity column")
-    if at + 1 in table.primary_key:
+    if at + 1 in table.key_columns:
         raise InvalidDefinition(f'column "{name}" is in a primary key')
     return with_column(table, at, replace(table.columns[at], not_null=False)), None
 

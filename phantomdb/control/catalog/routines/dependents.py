@@ -17,9 +17,15 @@ from phantomdb.control.catalog.decisions import (
 )
 from phantomdb.control.catalog.descriptors import Descriptor, Table
 from phantomdb.control.catalog.enumerations import drop_column, drop_expressions, drop_views
-from phantomdb.control.catalog.foreign_keys import CASCADE_HINT, MANY, Draft, shown
+from phantomdb.control.catalog.foreign_keys import (
+    CASCADE_HINT,
+    MANY,
+    Draft,
+    shown,
+    without_triggers,
+)
 from phantomdb.control.catalog.routines.descriptor import Routine, named_in
-from phantomdb.control.catalog.routines.triggers import described, without_triggers
+from phantomdb.control.catalog.routines.triggers import described
 
 
 def _users(routines: Iterable[Routine], table: Table, number: int) -> list[Routine]:

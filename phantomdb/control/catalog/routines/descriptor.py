@@ -160,6 +160,15 @@ class Routine:
 
 
 @dataclass(frozen=True, slots=True)
+class TriggerConstraint:
+    """The constraint of a constraint trigger. `referenced` is the OID of FROM's table, or 0."""
+
+    name: str
+    deferral: int
+    referenced: int
+
+
+@dataclass(frozen=True, slots=True)
 class Trigger:
     """A trigger. `type_bits` and `firing` are as `tgtype` and `tgenabled` in `pg_trigger`."""
 
@@ -175,6 +184,7 @@ class Trigger:
     firing: str = "O"
     #: WHEN, with all parentheses and without redundant ones.
     when: tuple[str, str] | None = None
+    constraint: TriggerConstraint | None = None
 
     @property
     def is_for_each_row(self) -> bool:
@@ -190,8 +200,9 @@ class Trigger:
     def read(cls, fields: Sequence[Any]) -> "Trigger":
         """Decode the stored form."""
         values: list[Any] = [tuple(it) if isinstance(it, list) else it for it in fields[:10]]
+        values += [TriggerConstraint(*it[:3]) for it in fields[10:11] if it]
         return cls(*values)
 
     def fields(self) -> tuple[Any, ...]:
         """Return the stored form."""
-        return astuple(self)
+        return astuple(self) if self.constraint else astuple(self)[:-1]

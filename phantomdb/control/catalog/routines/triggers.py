@@ -1,18 +1,19 @@
 """CREATE, ALTER, DROP and COMMENT ON TRIGGER, and the triggers that depend on a column."""
 
-from collections.abc import Collection, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
 from phantomdb.control.catalog.actions import Rename, SetComment
 from phantomdb.control.catalog.decisions import (
     Decision,
+    DependentObjectsExist,
     DuplicateObject,
     UndefinedObject,
     skipped,
     updated,
 )
 from phantomdb.control.catalog.descriptors import Comment, Table, columns_in
-from phantomdb.control.catalog.foreign_keys import shown
+from phantomdb.control.catalog.foreign_keys import shown, without_triggers
 from phantomdb.control.catalog.routines.descriptor import Trigger
 
 #: The OID of `pg_trigger`.
@@ -28,14 +29,6 @@ def using_column(table: Table, at: int) -> list[Trigger]:
     """Return the triggers whose UPDATE OF or WHEN names the column at index `at`."""
     found = (it for it in table.triggers if at + 1 in (*it.columns, *columns_in(it.condition)))
     return sorted(found, key=lambda it: it.oid)
-
-
-def without_triggers(table: Table, gone: Collection[Trigger]) -> Table:
-    """Return `table` without some triggers and their comments."""
-    oids = {trigger.oid for trigger in gone}
-    triggers = tuple(it for it in table.triggers if it.oid not in oids)
-    comments = tuple(it for it in table.comments if it.oid not in oids)
-    return replace(table, triggers=triggers, comments=comments)
 
 
 def _find(table: Table, name: str) -> Trigger | None:
@@ -56,6 +49,27 @@ def _with_trigger(table: Table, trigger: Trigger) -> Table:
         message = f'trigger "{trigger.name}" for relation "{table.name}" already exists'
         raise DuplicateObject(message)
     return replace(table, triggers=tuple(sorted([*others, trigger], key=lambda it: it.name)))
+
+
+def check_constraint_droppable(table: Table, name: str) -> None:
+    """Raise `DependentObjectsExist` if the named constraint is that of a trigger."""
+    if trigger := table.constraint_trigger(name):
+        owner = described(trigger, table)
+        raise DependentObjectsExist(
+            f"cannot drop constraint {name} on table {shown(table)} because {owner} requires it",
+            hint=f"You can drop {owner} instead.",
+        )
+
+
+def with_constraint_renamed(table: Table, name: str, new: str) -> Table:
+    """Return `table` with the constraint of a trigger renamed."""
+    triggers = (
+        replace(it, constraint=replace(it.constraint, name=new))
+        if it.constraint and it.constraint.name == name
+        else it
+        for it in table.triggers
+    )
+    return replace(table, triggers=tuple(triggers))
 
 
 def set_firing(table: Table, name: str | None, firing: str) -> tuple[Table, None]:
@@ -106,6 +120,12 @@ class ChangeTrigger:
         match self.action:
             case CreateTrigger(trigger, replaces):
                 old = _find(table, self.name) if replaces else None
+                of = f'"{self.name}" for relation "{table.name}"'
+                if old and old.constraint:
+                    raise DuplicateObject(f"trigger {of} is a constraint trigger")
+                is_new_constraint = trigger.constraint and not _find(table, self.name)
+                if is_new_constraint and table.has_constraint(self.name):
+                    raise DuplicateObject(f"constraint {of} already exists")
                 oid = numbers[0] if old is None else old.oid
                 return _with_trigger(table, replace(trigger, oid=oid))
             case Rename(new):

@@ -9,7 +9,7 @@ from phantomdb.control.catalog.decisions import (
     WrongObjectType,
     updated,
 )
-from phantomdb.control.catalog.descriptors import PG_CLASS, Comment, Table
+from phantomdb.control.catalog.descriptors import CONSTRAINT_BIT, PG_CLASS, Comment, Table
 from phantomdb.control.catalog.indexes import find_index
 from phantomdb.control.catalog.namespaces import CommentSchema
 from phantomdb.control.catalog.roles.access import FIRST_ROLE, Access
@@ -20,9 +20,8 @@ from phantomdb.control.catalog.statements.syntax import List, ObjectType, String
 
 #: The OID of `pg_constraint`.
 _PG_CONSTRAINT = 2606
-#: The bits that derive the OID of a primary key's index, and that of a key's constraint
-#: (`rust_core/query/src/catalog/system/numbers.rs`).
-_INDEX_BIT, _CONSTRAINT_BIT = 1 << 30, 1 << 29
+#: Makes the OID of a primary key's index (`rust_core/query/src/catalog/system/numbers.rs`).
+_INDEX_BIT = 1 << 30
 
 
 def comment_on(
@@ -78,11 +77,13 @@ def _index_oid(table: Table, name: str) -> int:
 
 
 def _constraint_oid(table: Table, name: str) -> int:
-    oids = {it.name: it.oid | _CONSTRAINT_BIT for it in table.indexes if it.is_constraint}
+    oids = {it.name: it.oid | CONSTRAINT_BIT for it in table.indexes if it.is_constraint}
     oids |= {it.name: it.oid for it in table.foreign_keys}
     oids |= {it.name: it.oid for it in table.checks}
+    if trigger := table.constraint_trigger(name):
+        oids[name] = trigger.oid | CONSTRAINT_BIT
     if table.primary_key:
-        oids[table.primary_key_name] = table.oid | _CONSTRAINT_BIT
+        oids[table.primary_key_name] = table.oid | CONSTRAINT_BIT
     if name not in oids:
         raise UndefinedObject(f'constraint "{name}" for table "{table.name}" does not exist')
     return oids[name]

@@ -40,7 +40,7 @@ pub fn classify(query: &Arc<Query>, tables: &[Arc<Table>]) -> Option<PointPlan> 
     // The foreign key checks for existing rows are unknown until those rows are read.
     let concerns = tables.first().map(|table| ForeignKeyChecks::of(table, &query.command));
     let concerns = concerns.unwrap_or_default();
-    if concerns.children || concerns.parents && !is_insert {
+    if concerns.children || concerns.duplicates || concerns.parents && !is_insert {
         return None;
     }
     // The number of entries that a row has in an inverted index is unbounded.
@@ -120,7 +120,7 @@ fn parents(query: &Query, tables: &[Arc<Table>]) -> Option<Vec<Parent>> {
     let parent = |(foreign_key, key): (usize, &ForeignKey)| {
         let table = tables.iter().find(|table| table.oid == key.parent)?.clone();
         let place = ParentKey::of(key, &table).filter(|it| it.is_direct(&tables[0]))?;
-        let is_deferred = is_deferred(key, &query.switched);
+        let is_deferred = is_deferred(key.oid, key.deferral, &query.switched);
         Some(Parent { foreign_key, table, place, is_deferred })
     };
     keys.map(parent).collect()

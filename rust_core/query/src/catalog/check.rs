@@ -6,7 +6,7 @@
 use phantom_base::Set;
 use phantom_types::quoted;
 
-use super::{Check, Column, ColumnDefault, Formula, KeyExpression, Table};
+use super::{Check, Column, ColumnDefault, Formula, Index, KeyExpression, Table};
 
 /// A part of a condition.
 enum Part<'a> {
@@ -139,6 +139,17 @@ impl Table {
             || self.checks.iter().any(|check| check.name == name)
             || self.foreign_keys.iter().any(|key| key.name == name)
             || self.indexes.iter().any(|index| index.is_constraint && index.name == name)
+            || self.constraint_triggers().any(|(_, constraint)| constraint.name == name)
+    }
+
+    /// The indexes of its deferrable UNIQUE and PRIMARY KEY constraints.
+    pub fn deferrable_keys(&self) -> impl Iterator<Item = &Index> {
+        self.indexes.iter().filter(|index| index.deferrable.is_some())
+    }
+
+    /// Whether it has a constraint that a release of level 0 would enforce wrongly.
+    pub(super) fn has_newer_constraints(&self) -> bool {
+        self.deferrable_keys().next().is_some() || self.constraint_triggers().next().is_some()
     }
 }
 

@@ -45,13 +45,14 @@ pub use roles::database::{Database, DefaultAccess, FIRST_DATABASE, PLACE_MARK, s
 pub use roles::{Attribute, Membership, POSTGRES, Role};
 pub use routine::{Declared, Language, Mode, Parameter, Routine, RoutineHints};
 pub use rules::{
-    Check, Comment, Deferral, ForeignKey, Formula, Index, IndexKey, KeyExpression, Referential,
+    Check, Comment, DeferrableKey, Deferral, ForeignKey, Formula, Index, IndexKey, KeyExpression,
+    Referential,
 };
 pub use sequence::{NEXTVAL, SETVAL, STATE, Sequence};
 pub use snapshot::{CatalogSnapshot, counted, descriptors_visited};
 pub use statistics::{BY_OID, ColumnStatistics, KeyedValue, STATISTICS, Statistics, place_of};
 pub use system::NO_COLOCATION;
 pub use terms::Term;
-pub use trigger::{Event, Firing, Timing, Trigger};
+pub use trigger::{Event, Firing, Timing, Trigger, TriggerConstraint};
 pub use user_type::UserType;
 pub use view::{View, ViewTable, ViewType};

@@ -180,6 +180,7 @@ impl Table {
                 it.is_unique,
                 it.is_constraint,
                 it.nulls_are_equal,
+                it.deferrable,
             )
         };
         let wanted = definition(other, index);

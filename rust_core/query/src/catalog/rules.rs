@@ -37,6 +37,26 @@ pub struct Index {
     pub method: Method,
     /// The columns of INCLUDE. They are only recorded: entries do not hold them.
     pub included: Vec<u16>,
+    /// Set if it backs a deferrable constraint. Its values may repeat until the check, so `is_unique` is false.
+    pub deferrable: Option<DeferrableKey>,
+}
+
+/// A deferrable UNIQUE or PRIMARY KEY constraint.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct DeferrableKey {
+    /// When it is checked.
+    #[n(0)]
+    pub deferral: Deferral,
+    /// Whether it is a primary key. The rows are still stored under hidden keys.
+    #[n(1)]
+    pub is_primary: bool,
+}
+
+impl DeferrableKey {
+    /// The key of a constraint, unless that is not deferrable.
+    pub fn of(deferral: Deferral, is_primary: bool) -> Option<Self> {
+        (deferral != Deferral::Never).then_some(Self { deferral, is_primary })
+    }
 }
 
 /// A key column of an index. The order is only recorded: entries are always ascending.
@@ -126,15 +146,19 @@ pub struct ForeignKey {
     pub is_not_valid: bool,
 }
 
-/// When a foreign key is checked.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+/// When a constraint is checked. It is stored as its `flags`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
+#[cbor(index_only)]
 pub enum Deferral {
     /// At the end of each statement.
     #[default]
+    #[n(0)]
     Never,
     /// DEFERRABLE: at the end of each statement, unless SET CONSTRAINTS defers it.
+    #[n(1)]
     Possible,
     /// INITIALLY DEFERRED: at commit, unless SET CONSTRAINTS makes it immediate.
+    #[n(3)]
     Initial,
 }
 
@@ -211,6 +235,15 @@ impl Deferral {
         }
     }
 
+    /// Its clause in a constraint's definition, with a leading blank.
+    pub fn clause(self) -> &'static str {
+        match self {
+            Self::Never => "",
+            Self::Possible => " DEFERRABLE",
+            Self::Initial => " DEFERRABLE INITIALLY DEFERRED",
+        }
+    }
+
     fn from_flags(flags: u8) -> Self {
         Self::of(flags & DEFERRABLE != 0, flags & DEFERRED != 0)
     }
@@ -253,6 +286,16 @@ impl Index {
         self.expressions.is_empty() && self.condition.is_none()
     }
 
+    /// When its constraint is checked.
+    pub fn deferral(&self) -> Deferral {
+        self.deferrable.map_or(Deferral::Never, |key| key.deferral)
+    }
+
+    /// Whether it backs a deferrable primary key.
+    pub fn is_primary(&self) -> bool {
+        self.deferrable.is_some_and(|key| key.is_primary)
+    }
+
     /// Whether it is a plain unique index, which a foreign key can reference.
     pub fn keeps_columns(&self) -> bool {
         self.is_unique && self.is_plain()
@@ -277,13 +320,15 @@ impl Index {
 
     /// Writes [oid, storage id, name, [[column, flags]..], unique, constraint, nulls are equal], and if it is
     /// not plain [expression..] and its condition or null, then its method (`Method::write`),
-    /// then the columns of INCLUDE. The flags of a column
+    /// the columns of INCLUDE, and its `DeferrableKey`. The flags of a column
     /// are 1: descending, 2: NULLs first.
     ///
     /// # Errors
     /// Errors from the encoder.
     pub fn write<W: Write>(&self, out: &mut Encoder<W>) -> Written<W> {
-        let more = more_fields(&self.method, &self.included);
+        let optional =
+            [!self.method.is_ordered(), !self.included.is_empty(), self.deferrable.is_some()];
+        let more = optional.iter().rposition(|is_set| *is_set).map_or(0, |at| at as u64 + 1);
         let is_short = self.is_plain() && more == 0;
         out.array(if is_short { 7 } else { 9 + more })?;
         out.u32(self.oid)?.u32(self.storage_id)?.str(&self.name)?;
@@ -297,7 +342,13 @@ impl Index {
         if !is_short {
             write_formulas(&self.expressions, self.condition.as_ref(), out)?;
         }
-        write_more(&self.method, &self.included, out)
+        if more > 0 {
+            self.method.write(out)?;
+        }
+        if more > 1 {
+            out.encode(&self.included)?;
+        }
+        self.deferrable.map_or(Ok(()), |key| out.encode(key).map(drop))
     }
 
     pub(super) fn read(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
@@ -323,27 +374,19 @@ impl Index {
         }
         let method = if fields > 9 { Method::read(input, keys.len())? } else { Method::BTree };
         let included = if fields > 10 { input.decode()? } else { Vec::new() };
-        skip(input, fields, 11)?;
+        let deferrable = if fields > 11 { input.decode()? } else { None };
+        skip(input, fields, 12)?;
         let index = Self { oid, storage_id, name, keys, is_unique, method, ..Self::default() };
-        Ok(Self { is_constraint, nulls_are_equal, expressions, condition, included, ..index })
+        Ok(Self {
+            is_constraint,
+            nulls_are_equal,
+            expressions,
+            condition,
+            included,
+            deferrable,
+            ..index
+        })
     }
-}
-
-/// The number of fields that `write_more` writes.
-fn more_fields<T>(method: &Method, included: &[T]) -> u64 {
-    if included.is_empty() { u64::from(!method.is_ordered()) } else { 2 }
-}
-
-/// Writes the optional last fields of an index: its method, and INCLUDE.
-fn write_more<W: Write>(
-    method: &Method,
-    included: &[impl minicbor::Encode<()>],
-    out: &mut Encoder<W>,
-) -> Written<W> {
-    if more_fields(method, included) > 0 {
-        method.write(out)?;
-    }
-    if included.is_empty() { Ok(()) } else { out.encode(included).map(drop) }
 }
 
 /// Writes the key expressions of an index as an array, then its predicate or null.

@@ -111,6 +111,7 @@ fn names_of(table: &Table) -> Vec<&String> {
     names.extend(table.indexes.iter().map(|index| &index.name));
     names.extend(table.checks.iter().map(|check| &check.name));
     names.extend(table.foreign_keys.iter().map(|key| &key.name));
+    names.extend(table.constraint_triggers().map(|(_, constraint)| &constraint.name));
     names
 }
 
@@ -121,6 +122,7 @@ fn dependencies_of(table: &Table) -> Set<u32> {
     oids.extend(table.columns.iter().filter_map(Column::sequence));
     oids.extend(table.columns.iter().flat_map(Column::default_relations));
     oids.extend(table.foreign_keys.iter().map(|key| key.parent));
+    oids.extend(table.constraint_triggers().map(|(_, it)| it.referenced).filter(|oid| *oid != 0));
     oids.extend(table.partition.as_ref().map(|partition| partition.parent));
     oids.extend(&table.inheritance.parents);
     oids.extend(table.sequence.and_then(|sequence| sequence.owner).map(|(owner, _)| owner));

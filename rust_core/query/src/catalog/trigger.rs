@@ -9,7 +9,7 @@ use phantom_base::Set;
 
 use super::codec::never_omitted;
 use super::routine::routines_in;
-use super::{ColumnDefault, Formula, Index, Table};
+use super::{ColumnDefault, Deferral, Formula, Index, Table};
 
 /// The bits of `pg_trigger.tgtype`.
 const ROW: u8 = 1;
@@ -54,6 +54,22 @@ pub struct Trigger {
     pub new_table: Option<String>,
     /// The replication roles under which it fires.
     pub firing: Firing,
+    /// Set for a constraint trigger.
+    pub constraint: Option<TriggerConstraint>,
+}
+
+/// The constraint of a constraint trigger.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct TriggerConstraint {
+    /// Its name. It starts as that of the trigger, but each is renamed by itself.
+    #[n(0)]
+    pub name: String,
+    /// When the trigger fires.
+    #[n(1)]
+    pub deferral: Deferral,
+    /// The OID of the table of FROM, with which the trigger is dropped; 0 if there is none.
+    #[n(2)]
+    pub referenced: u32,
 }
 
 /// The stored form of a trigger.
@@ -80,6 +96,8 @@ struct Stored {
     firing: Firing,
     #[cbor(n(9), encode_with = "Encode::encode", is_nil = "never_omitted")]
     when: Option<Formula>,
+    #[n(10)]
+    constraint: Option<TriggerConstraint>,
 }
 
 /// A change that fires triggers.
@@ -169,6 +187,11 @@ impl Trigger {
         }
     }
 
+    /// Whether it may fire at the end of the transaction.
+    pub fn deferral(&self) -> Deferral {
+        self.constraint.as_ref().map_or(Deferral::Never, |it| it.deferral)
+    }
+
     /// WHEN as SQL over `old.column` and `new.column`, with the table's current column names.
     pub fn condition(&self, table: &Table) -> Option<String> {
         self.when.as_ref().map(|when| when.text(table, false))
@@ -226,6 +249,7 @@ impl Trigger {
             new_table,
             firing,
             when,
+            constraint: self.constraint.clone(),
         };
         out.encode(stored).map(drop)
     }
@@ -246,12 +270,18 @@ impl Trigger {
             old_table: it.old_table,
             new_table: it.new_table,
             firing: it.firing,
+            constraint: it.constraint,
             ..Self::of_type_bits(it.type_bits)
         })
     }
 }
 
 impl Table {
+    /// Its constraint triggers.
+    pub fn constraint_triggers(&self) -> impl Iterator<Item = (&Trigger, &TriggerConstraint)> {
+        self.triggers.iter().filter_map(|it| Some((it, it.constraint.as_ref()?)))
+    }
+
     /// Whether it is a view with an INSTEAD OF trigger for an event.
     pub fn has_trigger_instead_of(&self, event: Event) -> bool {
         self.triggers.iter().any(|it| it.timing == Timing::Instead && it.is_on(event))

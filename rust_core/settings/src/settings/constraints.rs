@@ -1,4 +1,4 @@
-//! SET CONSTRAINTS: a transaction's overrides of when foreign keys are checked.
+//! SET CONSTRAINTS: a transaction's overrides of when constraints are checked.
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Result, sqlstate};
@@ -38,9 +38,14 @@ impl Constraints {
 
     /// Whether the running statement defers a foreign key's check to the commit.
     pub fn defers(&self, key: &ForeignKey) -> bool {
-        let specified = self.named.get(&key.oid).copied().or(self.all);
-        match key.deferral {
-            _ if self.is_copy || self.is_untouched(key) => false,
+        !self.is_untouched(key) && self.is_deferred(key.oid, key.deferral)
+    }
+
+    /// Whether the constraint of the foreign key, index or trigger with this OID is deferred.
+    pub fn is_deferred(&self, oid: u32, deferral: Deferral) -> bool {
+        let specified = self.named.get(&oid).copied().or(self.all);
+        match deferral {
+            _ if self.is_copy => false,
             Deferral::Never => false,
             Deferral::Possible => specified.unwrap_or(false),
             Deferral::Initial => specified.unwrap_or(true),
@@ -64,7 +69,14 @@ impl Constraints {
         };
         let parents =
             tables.iter().filter(|table| self.checks_none && !table.referenced_by.is_empty());
-        keys.filter(is_switched).map(|key| key.oid).chain(parents.map(|table| table.oid)).collect()
+        let indexes = tables.iter().flat_map(|table| table.deferrable_keys()).filter(|index| {
+            self.is_deferred(index.oid, index.deferral()) != (index.deferral() == Deferral::Initial)
+        });
+        keys.filter(is_switched)
+            .map(|key| key.oid)
+            .chain(indexes.map(|index| index.oid))
+            .chain(parents.map(|table| table.oid))
+            .collect()
     }
 }
 

@@ -1,16 +1,17 @@
-//! SET CONSTRAINTS, which controls when foreign keys are checked.
+//! SET CONSTRAINTS, which controls when deferrable constraints are checked.
 //!
-//! The check is itself a statement, which lists foreign keys by OID (`foreign_keys::due`). A
+//! The check is itself a statement, which lists constraints by OID (`foreign_keys::due`). A
 //! session runs it before commit, or on request.
 
 use pg_query::protobuf;
 use pg_query::protobuf::node::Node;
-use phantom_base::{Error, Result, sqlstate};
+use phantom_base::{Error, Result, Set, sqlstate};
 use phantom_query::bound::{Command, Query, Relation};
-use phantom_query::catalog::{Deferral, ForeignKey, Table, Term};
+use phantom_query::catalog::{Deferral, Table, Term};
 
+use super::routines::staged::deferred_firings;
 use super::{Binder, Bound, BoundStatement, inner};
-use crate::schema::foreign_keys::BY_OID;
+use crate::schema::foreign_keys::{BY_OID, TRIGGERS_BY_OID};
 use crate::statement::{Body, Utility};
 
 pub(super) fn set_constraints(
@@ -21,7 +22,11 @@ pub(super) fn set_constraints(
     for range in &set.constraints {
         let Some(Node::RangeVar(range)) = inner(Some(range)) else { continue };
         if range.schemaname == BY_OID {
-            return Ok(due_constraints(binder, &set.constraints));
+            return Ok(due_constraints(binder, oids_of(set)));
+        }
+        if range.schemaname == TRIGGERS_BY_OID {
+            let body = deferred_firings(binder, oids_of(set));
+            return Ok((Bound::Other(Box::new(body)), Vec::new()));
         }
         named_constraints(binder, range, set.deferred, &mut named)?;
     }
@@ -63,29 +68,50 @@ fn named_constraints(
     };
     let of_schema = catalog.tables_with(Term::name(schema, name));
     for table in of_schema.filter(|table| table.has_constraint(name)) {
-        let is_it = |key: &&ForeignKey| key.name == *name && key.deferral != Deferral::Never;
-        match table.foreign_keys.iter().find(is_it) {
-            Some(key) => named.push(key.oid),
-            None if deferred => {
-                let message = format!("constraint \"{name}\" is not deferrable");
-                return Err(Error::new(sqlstate::WRONG_OBJECT_TYPE, message));
-            }
-            None => {}
+        if deferred && deferrable_oid(table, name).is_none() {
+            let message = format!("constraint \"{name}\" is not deferrable");
+            return Err(Error::new(sqlstate::WRONG_OBJECT_TYPE, message));
         }
-        // Recreating the constraints changes their OIDs, so depend on the table.
-        binder.dependencies.relations.push(table.clone());
+        for part in catalog.partition_tree(table) {
+            named.extend(part.name_like(table, name).and_then(|own| deferrable_oid(part, own)));
+            // Recreating the constraints changes their OIDs, so depend on the table.
+            binder.dependencies.relations.push(part.clone());
+        }
     }
     Ok(())
 }
 
-/// Binds the statement that checks deferred foreign keys. Keys that were dropped are skipped.
-fn due_constraints(binder: &mut Binder<'_>, constraints: &[protobuf::Node]) -> BoundStatement {
+/// The OID of the foreign key, index or trigger of a table's constraint, if that is deferrable.
+fn deferrable_oid(table: &Table, name: &str) -> Option<u32> {
+    let keys = table.foreign_keys.iter().map(|it| (it.oid, &it.name, it.deferral));
+    let indexes = table.deferrable_keys().map(|it| (it.oid, &it.name, it.deferral()));
+    let triggers =
+        table.constraint_triggers().map(|(trigger, it)| (trigger.oid, &it.name, it.deferral));
+    keys.chain(indexes).chain(triggers).find_map(|(oid, own, deferral)| {
+        (own == name && deferral != Deferral::Never).then_some(oid)
+    })
+}
+
+/// The OIDs that a statement lists in place of names.
+fn oids_of(set: &protobuf::ConstraintsSetStmt) -> Set<u32> {
+    let oid = |node| match inner(Some(node))? {
+        Node::RangeVar(range) => range.relname.parse().ok(),
+        _ => None,
+    };
+    set.constraints.iter().filter_map(oid).collect()
+}
+
+/// Binds the statement that checks deferred keys. Keys that were dropped are skipped.
+fn due_constraints(binder: &mut Binder<'_>, oids: Set<u32>) -> BoundStatement {
     let catalog = binder.context.catalog;
-    let mut keys = Vec::with_capacity(constraints.len());
-    for range in constraints {
-        let Some(Node::RangeVar(range)) = inner(Some(range)) else { continue };
-        let found = range.relname.parse().ok().and_then(|oid| catalog.foreign_key_by_oid(oid));
-        let Some((table, key)) = found else {
+    let mut keys = Vec::with_capacity(oids.len());
+    for oid in oids {
+        if let Some((table, _)) = catalog.index_by_oid(oid) {
+            keys.push(oid);
+            connect_table(binder, table);
+            continue;
+        }
+        let Some((table, key)) = catalog.foreign_key_by_oid(oid) else {
             // The transaction that dropped the key may roll back, so this plan must not be
             // cached.
             binder.dependencies.is_single_use = true;

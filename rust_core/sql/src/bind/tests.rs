@@ -319,7 +319,6 @@ fn errors_name_the_unsupported_feature() {
         ("select 'a' is document", "IS DOCUMENT"),
         ("select (row(1, 2)).f1", "selecting a field of an anonymous record"),
         ("create table t (a int4, exclude using gist (a with =))", "EXCLUDE constraint"),
-        ("create table t (a int4, unique (a) deferrable)", "a deferrable UNIQUE constraint"),
         (
             "create index on flights (lower(delay::text))",
             "the text of type double precision in an index expression",

@@ -295,7 +295,12 @@ impl Action {
                 };
                 let (name, keys) =
                     (index.name.clone(), index.keys.iter().filter_map(key).collect());
-                let unique = Index { is_unique: true, is_constraint: true, ..Index::default() };
+                let unique = Index {
+                    is_unique: index.is_unique,
+                    is_constraint: true,
+                    deferrable: index.deferrable,
+                    ..Index::default()
+                };
                 table.indexes.push(Index { name, keys, ..unique });
             }
             Self::UseIndex { index, name, .. } => {

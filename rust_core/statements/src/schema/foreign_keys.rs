@@ -4,12 +4,14 @@
 //! created since the statement was bound.
 
 use phantom_base::{Error, Result, Set, sqlstate};
-use phantom_query::catalog::{CatalogSnapshot, Column, Deferral, ForeignKey, Referential, Table};
+use phantom_query::catalog::{
+    CatalogSnapshot, Column, DeferrableKey, Deferral, ForeignKey, Referential, Table,
+};
 use phantom_query::equality::can_refer;
 use phantom_types::is_temporary;
 use serde::Serialize;
 
-use crate::schema::{Action, SchemaChange, Step, TableName, object_name};
+use crate::schema::{Action, NewIndex, SchemaChange, Step, TableName, object_name};
 
 /// A FOREIGN KEY or REFERENCES.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -51,12 +53,23 @@ pub struct ResolvedKey {
     flags: u8,
 }
 
-/// The reserved pseudo-schema in which foreign keys are named by OID.
+/// The reserved pseudo-schema in which foreign keys and deferrable indexes are named by OID.
 pub const BY_OID: &str = "pg_constraint";
+/// The same for constraint triggers.
+pub const TRIGGERS_BY_OID: &str = "pg_trigger";
 
-/// The step that checks these foreign keys against the transaction's writes.
+/// The step that checks these foreign keys and indexes against the transaction's writes.
 pub fn due(keys: &Set<u32>) -> Step {
-    let names: Vec<String> = keys.iter().map(|oid| format!("{BY_OID}.\"{oid}\"")).collect();
+    immediate(BY_OID, keys)
+}
+
+/// The step that runs the deferred firings of these triggers.
+pub fn due_triggers(triggers: &Set<u32>) -> Step {
+    immediate(TRIGGERS_BY_OID, triggers)
+}
+
+fn immediate(schema: &str, oids: &Set<u32>) -> Step {
+    let names: Vec<String> = oids.iter().map(|oid| format!("{schema}.\"{oid}\"")).collect();
     Step::of(format!("SET CONSTRAINTS {} IMMEDIATE", names.join(", ")))
 }
 
@@ -67,6 +80,8 @@ struct TableOutline {
     columns: Vec<Column>,
     primary_key: Vec<u16>,
     unique: Vec<Vec<u16>>,
+    /// The deferrable keys, which cannot be referenced.
+    deferrable: Vec<(DeferrableKey, Vec<u16>)>,
     /// Names of constraints.
     taken: Vec<String>,
 }
@@ -85,11 +100,12 @@ impl SchemaChange {
                 own.columns.clone_from(&create.columns);
                 own.primary_key.clone_from(&create.primary_key);
                 own.taken.push(create.primary_key_name.clone());
-                for index in create.indexes.iter().filter(|it| it.is_unique && it.is_plain()) {
-                    own.add_unique(
-                        &index.keys.iter().map(|key| key.column.as_str()).collect::<Vec<_>>(),
-                    );
-                    own.taken.push(index.name.clone());
+                for index in create
+                    .indexes
+                    .iter()
+                    .filter(|it| it.is_constraint || it.is_unique && it.is_plain())
+                {
+                    own.add_unique(index);
                 }
                 for key in &create.foreign_keys {
                     resolved.push(own.resolve(key, catalog)?);
@@ -120,6 +136,7 @@ impl TableOutline {
         let constraints = table.indexes.iter().filter(|index| index.is_constraint);
         let keys = table.foreign_keys.iter().map(|key| key.name.clone());
         let keys = keys.chain(table.checks.iter().map(|check| check.name.clone()));
+        let keys = keys.chain(table.constraint_triggers().map(|(_, it)| it.name.clone()));
         let names = [table.primary_key_name.clone()].into_iter();
         let names = names.chain(constraints.map(|index| index.name.clone())).chain(keys);
         Self {
@@ -127,14 +144,23 @@ impl TableOutline {
             columns: table.columns.clone(),
             primary_key: table.primary_key.clone(),
             unique: unique.map(|index| index.columns().collect()).collect(),
+            deferrable: table
+                .indexes
+                .iter()
+                .filter_map(|it| Some((it.deferrable?, it.columns().collect())))
+                .collect(),
             taken: names.filter(|name| !name.is_empty()).collect(),
         }
     }
 
-    fn add_unique(&mut self, columns: &[&str]) {
-        let numbers = columns.iter().filter_map(|name| number_of(&self.columns, name));
-        let numbers = numbers.collect();
-        self.unique.push(numbers);
+    fn add_unique(&mut self, index: &NewIndex) {
+        let numbers =
+            index.keys.iter().filter_map(|key| number_of(&self.columns, &key.column)).collect();
+        match index.deferrable {
+            Some(key) => self.deferrable.push((key, numbers)),
+            None => self.unique.push(numbers),
+        }
+        self.taken.push(index.name.clone());
     }
 
     fn resolve(&mut self, key: &NewForeignKey, catalog: &CatalogSnapshot) -> Result<ResolvedKey> {
@@ -212,7 +238,14 @@ impl TableOutline {
     /// The columns of this table that a foreign key references.
     fn referenced(&self, key: &NewForeignKey) -> Result<Vec<u16>> {
         let name = &self.name.1;
+        let deferrable = |kind| {
+            let message = format!("cannot use a deferrable {kind} for referenced table \"{name}\"");
+            Err(Error::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message))
+        };
         if key.parent_columns.is_empty() {
+            if self.deferrable.iter().any(|(key, _)| key.is_primary) {
+                return deferrable("primary key");
+            }
             if self.primary_key.is_empty() {
                 let message = format!("there is no primary key for referenced table \"{name}\"");
                 return Err(Error::new(sqlstate::UNDEFINED_OBJECT, message));
@@ -223,6 +256,9 @@ impl TableOutline {
         let set = |of: &[u16]| of.iter().copied().collect::<Set<u16>>();
         let mut keys = self.unique.iter().chain([&self.primary_key]);
         if set(&columns).len() < columns.len() || !keys.any(|of| set(of) == set(&columns)) {
+            if self.deferrable.iter().any(|(_, of)| set(of) == set(&columns)) {
+                return deferrable("unique constraint");
+            }
             let message = format!(
                 "there is no unique constraint matching given keys for referenced table \"{name}\""
             );

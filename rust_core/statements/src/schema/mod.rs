@@ -22,7 +22,7 @@ use std::sync::Arc;
 
 use phantom_query::bound::IndexFormulas;
 use phantom_query::catalog::{
-    CatalogSnapshot, Check, Column, Comment, Formula, Hint, Identity, Inheritance, KeyExpression,
+    CatalogSnapshot, Check, Column, Comment, DeferrableKey, Formula, Hint, Identity, Inheritance, KeyExpression,
     KeyPrefixes, Sequence, Table, Term, View,
 };
 use phantom_types::is_temporary;
@@ -141,6 +141,8 @@ pub struct NewIndex {
     pub is_constraint: bool,
     /// NULLS NOT DISTINCT.
     pub nulls_are_equal: bool,
+    /// See `Index::deferrable`.
+    pub deferrable: Option<DeferrableKey>,
     /// The expressions of the keys that have no column name, in key order.
     pub expressions: Vec<KeyExpression>,
     /// WHERE.

@@ -271,6 +271,11 @@ impl PrivilegeCheck<'_> {
             return owns.map_err(|_| no_owner(kind, &change.table.1));
         };
         self.may(&change.table, Right::Trigger)?;
+        if let Some(other) =
+            trigger.constraint.as_ref().and_then(|it| self.catalog.table_by_oid(it.referenced))
+        {
+            self.may(&(other.schema.clone(), other.name.clone()), Right::Trigger)?;
+        }
         let execute = Right::Execute as u16;
         match self.catalog.routine(trigger.function) {
             Some(it) if self.catalog.rights_of(self.role, &it.granted_access(), execute) == 0 => {

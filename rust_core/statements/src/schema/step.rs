@@ -11,7 +11,8 @@ use phantom_base::Error;
 pub struct Step {
     /// Its text.
     pub text: String,
-    /// The error to raise if the statement returns a row, or fails with the same SQLSTATE.
+    /// The error to raise if the statement returns a row, or fails with the same SQLSTATE. If the row
+    /// begins with a text, that is the error's detail.
     pub refusal: Option<Error>,
     /// The OIDs of foreign keys to skip for the rows that it writes, since those are only moved.
     pub untouched: Vec<u32>,

@@ -82,6 +82,7 @@ pub(super) struct ShownIndex<'t> {
     /// Whether it backs a constraint, as a primary key's index does.
     pub is_constraint: bool,
     pub nulls_are_equal: bool,
+    pub deferral: Deferral,
 }
 
 /// All indexes of a table, that of its primary key first.
@@ -113,6 +114,7 @@ pub(super) fn indexes_of(table: &Table) -> Vec<ShownIndex<'_>> {
         is_unique: true,
         is_constraint: true,
         nulls_are_equal: false,
+        deferral: Deferral::Never,
     });
 
     let others = table.indexes.iter().map(|index| ShownIndex {
@@ -125,8 +127,9 @@ pub(super) fn indexes_of(table: &Table) -> Vec<ShownIndex<'_>> {
         condition: index.condition.as_ref(),
         method: &index.method,
         qualifier: "",
-        is_primary: false,
-        is_unique: index.is_unique,
+        is_primary: index.is_primary(),
+        is_unique: index.is_unique || index.deferrable.is_some(),
+        deferral: index.deferral(),
         is_constraint: index.is_constraint,
         nulls_are_equal: index.nulls_are_equal,
     });
@@ -134,14 +137,19 @@ pub(super) fn indexes_of(table: &Table) -> Vec<ShownIndex<'_>> {
 }
 
 impl ShownIndex<'_> {
+    /// Whether it stands for the key under which the rows are stored, and so has no descriptor.
+    fn is_row_key(&self) -> bool {
+        self.is_primary && self.deferral == Deferral::Never
+    }
+
     /// The number by which hints refer to it.
     fn hinted(&self) -> u32 {
-        if self.is_primary { Hint::PRIMARY_KEY } else { self.oid }
+        if self.is_row_key() { Hint::PRIMARY_KEY } else { self.oid }
     }
 
     /// The OID of the constraint that it backs.
     pub fn constraint(&self, table: &Table) -> Option<u32> {
-        let of = if self.is_primary { table.oid } else { self.oid };
+        let of = if self.is_row_key() { table.oid } else { self.oid };
         self.is_constraint.then(|| constraint_of(of))
     }
 
@@ -179,7 +187,7 @@ impl ShownIndex<'_> {
             (false, true) => "UNIQUE NULLS NOT DISTINCT",
         };
         let names: Vec<String> = self.keys.iter().map(|(_, column)| quoted(&column.name)).collect();
-        format!("{kind} ({}){}", names.join(", "), self.include_clause())
+        format!("{kind} ({}){}{}", names.join(", "), self.include_clause(), self.deferral.clause())
     }
 
     /// Its CREATE INDEX statement. With `brief`, the schema is omitted.
@@ -249,6 +257,7 @@ impl ShownIndex<'_> {
 
 fn has_triggers(table: &Table) -> bool {
     !(table.triggers.is_empty() && table.foreign_keys.is_empty() && table.referenced_by.is_empty())
+        || table.deferrable_keys().next().is_some()
 }
 
 /// The unique index on the columns that a foreign key references.
@@ -256,6 +265,7 @@ pub(super) fn referenced_index<'t>(key: &ForeignKey, parent: &'t Table) -> Optio
     let wanted: Set<u16> = key.parent_columns.iter().copied().collect();
     let is_meant = |index: &ShownIndex<'_>| {
         index.is_unique
+            && index.deferral == Deferral::Never
             && index.condition.is_none()
             && index.keys.iter().map(|(key, _)| key.column).collect::<Set<u16>>() == wanted
     };
@@ -294,11 +304,7 @@ pub fn foreign_key_definition(
     if !key.set_columns.is_empty() {
         let _ = write!(text, " ({})", names(table, &key.set_columns));
     }
-    text += match key.deferral {
-        Deferral::Never => "",
-        Deferral::Possible => " DEFERRABLE",
-        Deferral::Initial => " DEFERRABLE INITIALLY DEFERRED",
-    };
+    text += key.deferral.clause();
     text += if key.is_not_valid { " NOT VALID" } else { "" };
     text
 }
@@ -497,6 +503,7 @@ pub fn pg_index(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
                 ("indisunique", index.is_unique.into()),
                 ("indnullsnotdistinct", index.nulls_are_equal.into()),
                 ("indisprimary", index.is_primary.into()),
+                ("indimmediate", (index.deferral == Deferral::Never).into()),
                 ("indisvalid", partitions::is_complete(catalog, table, index.name).into()),
                 ("indisclustered", table.hint((index.hinted(), 0), Hint::CLUSTER).is_some().into()),
                 ("indkey", Cell::Numbers(index.attributes().map(|(at, _)| at.into()).collect())),

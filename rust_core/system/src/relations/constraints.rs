@@ -1,6 +1,7 @@
 //! The constraints of tables in `pg_constraint`.
 
 use phantom_base::Result;
+use phantom_query::catalog::system::numbers::constraint_of;
 use phantom_query::catalog::system::rows::{Cell, Rows};
 use phantom_query::catalog::{CatalogSnapshot, Deferral, Referential, Table};
 
@@ -48,39 +49,25 @@ pub fn pg_constraint(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
                     ("contype", if index.is_primary { "p" } else { "u" }.into()),
                     ("conindid", index.oid.into()),
                     ("conkey", index.numbers(|key, _| key.column.into())),
+                    ("condeferrable", (index.deferral != Deferral::Never).into()),
+                    ("condeferred", (index.deferral == Deferral::Initial).into()),
                 ],
             )?;
         }
 
-        // Foreign keys.
-        for key in &table.foreign_keys {
-            let Some(parent) = catalog.table_by_oid(key.parent) else { continue };
-            let index = referenced_index(key, parent).map_or(0, |index| index.oid);
-            let numbers = |of: &[u16]| Cell::Numbers(of.iter().map(|at| (*at).into()).collect());
-            let set_columns = match key.set_columns.as_slice() {
-                [] => Cell::Null,
-                columns => numbers(columns),
-            };
+        for (trigger, constraint) in table.constraint_triggers() {
             add(
                 rows,
-                (catalog, table, &key.name),
+                (catalog, table, &constraint.name),
                 [
-                    ("oid", key.oid.into()),
-                    ("contype", "f".into()),
-                    ("conindid", index.into()),
-                    ("confrelid", key.parent.into()),
-                    ("confupdtype", letter(key.on_update).into()),
-                    ("confdeltype", letter(key.on_delete).into()),
-                    ("confmatchtype", if key.is_full { "f" } else { "s" }.into()),
-                    ("conkey", numbers(&key.columns)),
-                    ("confkey", numbers(&key.parent_columns)),
-                    ("confdelsetcols", set_columns),
-                    ("convalidated", (!key.is_not_valid).into()),
-                    ("condeferrable", (key.deferral != Deferral::Never).into()),
-                    ("condeferred", (key.deferral == Deferral::Initial).into()),
+                    ("oid", constraint_of(trigger.oid).into()),
+                    ("contype", "t".into()),
+                    ("condeferrable", (constraint.deferral != Deferral::Never).into()),
+                    ("condeferred", (constraint.deferral == Deferral::Initial).into()),
                 ],
             )?;
         }
+        add_foreign_keys(catalog, table, rows)?;
     }
 
     // CHECK constraints.
@@ -95,6 +82,38 @@ pub fn pg_constraint(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
                 ("convalidated", (!check.is_not_valid).into()),
                 ("conkey", Cell::Numbers(check.columns().into_iter().map(i64::from).collect())),
                 ("conbin", (&check.text(table, false)).into()),
+            ],
+        )?;
+    }
+    Ok(())
+}
+
+fn add_foreign_keys(catalog: &CatalogSnapshot, table: &Table, rows: &mut Rows) -> Result<()> {
+    for key in &table.foreign_keys {
+        let Some(parent) = catalog.table_by_oid(key.parent) else { continue };
+        let index = referenced_index(key, parent).map_or(0, |index| index.oid);
+        let numbers = |of: &[u16]| Cell::Numbers(of.iter().map(|at| (*at).into()).collect());
+        let set_columns = match key.set_columns.as_slice() {
+            [] => Cell::Null,
+            columns => numbers(columns),
+        };
+        add(
+            rows,
+            (catalog, table, &key.name),
+            [
+                ("oid", key.oid.into()),
+                ("contype", "f".into()),
+                ("conindid", index.into()),
+                ("confrelid", key.parent.into()),
+                ("confupdtype", letter(key.on_update).into()),
+                ("confdeltype", letter(key.on_delete).into()),
+                ("confmatchtype", if key.is_full { "f" } else { "s" }.into()),
+                ("conkey", numbers(&key.columns)),
+                ("confkey", numbers(&key.parent_columns)),
+                ("confdelsetcols", set_columns),
+                ("convalidated", (!key.is_not_valid).into()),
+                ("condeferrable", (key.deferral != Deferral::Never).into()),
+                ("condeferred", (key.deferral == Deferral::Initial).into()),
             ],
         )?;
     }

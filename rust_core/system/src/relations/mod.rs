@@ -216,6 +216,12 @@ pub fn definition(
                 return Some(classes::foreign_key_definition(table, key, (parent, &called)));
             }
             let of = numbers::table_of_constraint(oid)?;
+            if let Some((_, trigger)) = catalog.trigger_by_oid(of) {
+                return trigger
+                    .constraint
+                    .as_ref()
+                    .map(|it| format!("TRIGGER{}", it.deferral.clause()));
+            }
             let index = index(catalog, of).or_else(|| index(catalog, numbers::index_of(of)));
             index.map(|(_, index)| index.constraint_definition())
         }

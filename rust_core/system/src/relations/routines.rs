@@ -179,6 +179,11 @@ pub(super) fn add_dependencies(catalog: &Selection<'_>, rows: &mut Rows) -> Resu
         for trigger in &table.triggers {
             add((TRIGGERS, trigger.oid), (ROUTINES, trigger.function), "n")?;
             add((TRIGGERS, trigger.oid), (CLASSES, table.oid), "a")?;
+            let Some(constraint) = &trigger.constraint else { continue };
+            add((CONSTRAINTS, constraint_of(trigger.oid)), (TRIGGERS, trigger.oid), "i")?;
+            if constraint.referenced != 0 {
+                add((TRIGGERS, trigger.oid), (CLASSES, constraint.referenced), "a")?;
+            }
         }
         for (own, text) in expressions(table) {
             kept_calls(text).into_iter().try_for_each(|(_, oid)| add(own, (ROUTINES, oid), "n"))?;

@@ -3,8 +3,9 @@
 use std::fmt::Write as _;
 
 use phantom_base::Result;
+use phantom_query::catalog::system::numbers::constraint_of;
 use phantom_query::catalog::system::rows::{Cell, Rows};
-use phantom_query::catalog::{Table, Trigger};
+use phantom_query::catalog::{Deferral, Table, Trigger};
 use phantom_types::{CatalogView, TEMPORARY, is_temporary, quoted};
 
 use super::routines::literal;
@@ -29,6 +30,13 @@ pub fn pg_trigger(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
             ("tgfoid", trigger.function.into()),
             ("tgtype", u16::from(trigger.type_bits()).into()),
             ("tgenabled", trigger.firing.letter().into()),
+            ("tgconstrrelid", trigger.constraint.as_ref().map_or(0, |it| it.referenced).into()),
+            (
+                "tgconstraint",
+                trigger.constraint.as_ref().map_or(0, |_| constraint_of(trigger.oid)).into(),
+            ),
+            ("tgdeferrable", (trigger.deferral() != Deferral::Never).into()),
+            ("tginitdeferred", (trigger.deferral() == Deferral::Initial).into()),
             ("tgnargs", trigger.arguments.len().into()),
             ("tgattr", Cell::Numbers(columns.collect())),
             ("tgargs", Cell::Bytes(&arguments.collect::<Vec<u8>>())),
@@ -86,7 +94,16 @@ pub(super) fn definition(
         format!("{}.{}", quoted(schema), quoted(&table.name))
     };
 
-    let mut text = format!("CREATE TRIGGER {} {timing} {events} ON {on} ", quoted(&trigger.name));
+    let kind = if trigger.constraint.is_some() { "CONSTRAINT TRIGGER" } else { "TRIGGER" };
+    let mut text = format!("CREATE {kind} {} {timing} {events} ON {on} ", quoted(&trigger.name));
+    if let Some(constraint) = &trigger.constraint {
+        text.extend(names.relation_name(constraint.referenced).map(|it| format!("FROM {it} ")));
+        text += match constraint.deferral {
+            Deferral::Never => "NOT DEFERRABLE INITIALLY IMMEDIATE ",
+            Deferral::Possible => "DEFERRABLE INITIALLY IMMEDIATE ",
+            Deferral::Initial => "DEFERRABLE INITIALLY DEFERRED ",
+        };
+    }
     if trigger.old_table.is_some() || trigger.new_table.is_some() {
         text += "REFERENCING ";
     }

@@ -1,7 +1,7 @@
 //! The part of a session that a running routine may use: settings, savepoints and notices.
 
 use phantom_base::{Error, Result};
-use phantom_routines::{Host, StatementShare};
+use phantom_routines::{DeferredTriggers, Host, StatementShare};
 use phantom_sql::routine::view::Suspension;
 use phantom_sql::settings::{Replaced, Settings};
 use phantom_types::EvalContext;
@@ -41,6 +41,10 @@ impl Host for RoutineHost<'_> {
 
     fn next_view(&mut self) -> u64 {
         self.views.view_for(StatementShare::Whole)
+    }
+
+    fn deferred_triggers(&mut self) -> &mut DeferredTriggers {
+        &mut self.savepoints.transaction.deferred_triggers
     }
 
     fn savepoint(&mut self) -> Result<()> {

@@ -1,6 +1,7 @@
 //! Savepoints. The driver undoes a transaction's writes; the session undoes its settings, notifications and portals.
 
 use phantom_base::{Error, Result, sqlstate};
+use phantom_routines::DeferredMark;
 use phantom_sql::settings::Settings;
 
 use super::message::Request;
@@ -19,6 +20,7 @@ pub(super) struct Savepoint {
     pub settings: Option<Box<Settings>>,
     /// See `Notifications::mark`.
     notified: usize,
+    deferred: DeferredMark,
 }
 
 /// A transaction's savepoints, together with the state that a rollback to one restores.
@@ -65,7 +67,8 @@ impl Savepoints<'_> {
             return Err(Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message));
         }
         let (name, notified) = (name.to_owned(), self.notifications.mark());
-        self.transaction.savepoints.push(Savepoint { name, settings: None, notified });
+        let deferred = self.transaction.deferred_triggers.mark();
+        self.transaction.savepoints.push(Savepoint { name, settings: None, notified, deferred });
         self.transaction.is_known = true;
         self.settings.nest(true);
         self.requests.send(Request::Savepoint);
@@ -98,6 +101,7 @@ impl Savepoints<'_> {
         }
         let savepoint = self.transaction.savepoints.last_mut().expect("the savepoint exists");
         self.notifications.roll_back_to(savepoint.notified);
+        self.transaction.deferred_triggers.roll_back_to(savepoint.deferred);
         if let Some(settings) = savepoint.settings.take() {
             self.settings.go_back(*settings);
         }

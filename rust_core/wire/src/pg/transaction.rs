@@ -13,6 +13,7 @@
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, Set, SqlState, sqlstate};
 use phantom_query::bound::Command;
+use phantom_routines::DeferredTriggers;
 use phantom_sql::schema::SchemaChange;
 use phantom_sql::settings::{Isolation, Settings};
 use phantom_sql::statement::{Body, Prepared, TransactionVerb, Utility};
@@ -48,8 +49,11 @@ pub(super) struct Transaction {
     is_undone: bool,
     /// The innermost is the last.
     pub savepoints: Vec<Savepoint>,
-    /// The OIDs of the deferred foreign keys to check before commit.
+    /// The OIDs of the deferred foreign keys and indexes to check before commit.
     pub owed: Set<u32>,
+    pub deferred_triggers: DeferredTriggers,
+    /// Whether its commit is firing deferred triggers, which may defer further work.
+    pub is_firing: bool,
     /// The settings at the start of the transaction; `None` until it changes one.
     settings_before: Option<Box<Settings>>,
     /// The settings last reported to the client, if they may have changed since.
@@ -196,6 +200,11 @@ impl PgSession {
     /// Whether the session is in a block that its client has begun.
     pub fn is_in_block(&self) -> bool {
         self.transaction.is_in_block()
+    }
+
+    /// The OIDs of the tables whose triggers wait for the commit.
+    pub fn tables_of_deferred_triggers(&self) -> Set<u32> {
+        self.transaction.deferred_triggers.tables()
     }
 
     /// When its transaction began and its last message came, in microseconds since 2000-01-01 UTC.

@@ -1,4 +1,4 @@
-//! Refuses a schema change of a table that one of the session's locking cursors uses.
+//! Refuses a schema change of a table that one of the session's locking cursors or deferred triggers uses.
 //!
 //! Such a cursor keeps only keys, and runs a query for each FETCH. A changed table would give it
 //! other rows. Other cursors have buffered their rows before a schema change starts.
@@ -12,7 +12,7 @@ use phantom_wire::pg::PgSession;
 /// Checks the descriptors that a change would write over the catalog.
 ///
 /// # Errors
-/// `55006` if it alters, indexes, empties or drops the table of an open locking cursor.
+/// `55006` if it alters, indexes, empties or drops the table of an open locking cursor or of a deferred trigger.
 pub(super) fn check_unused(
     pg: &PgSession,
     change: &SchemaChange,
@@ -31,6 +31,40 @@ pub(super) fn check_unused(
             );
             let hint = format!("Close the cursor \"{cursor}\" first.");
             return Err(Error::new(sqlstate::OBJECT_IN_USE, message).with_hint(hint));
+        }
+    }
+    check_no_pending_triggers(pg, change, catalog, objects)
+}
+
+/// Deferred triggers keep encoded rows, which only the same columns can decode.
+fn check_no_pending_triggers(
+    pg: &PgSession,
+    change: &SchemaChange,
+    catalog: &CatalogSnapshot,
+    objects: &OwnObjects,
+) -> Result<()> {
+    let command = match change {
+        SchemaChange::AlterTable(alter)
+            if matches!(
+                alter.actions.as_slice(),
+                [Action::Rename(_) | Action::RenameColumn(..) | Action::RenameConstraint(..)]
+            ) =>
+        {
+            return Ok(());
+        }
+        SchemaChange::Truncate(_) => "TRUNCATE",
+        SchemaChange::Distribution(_) => "distribute",
+        _ => change.tag(),
+    };
+    let pending = pg.tables_of_deferred_triggers();
+    for (oid, new) in objects.iter().filter(|(oid, _)| pending.contains(oid)) {
+        let Some(old) = catalog.table_by_oid(*oid) else { continue };
+        let is_kept = new.as_ref().and_then(Object::table).is_some_and(|new| reads_alike(old, new));
+        if !is_kept || is_target(change, *oid) {
+            let message =
+                format!("cannot {command} \"{}\" because it has pending trigger events", old.name);
+            return Err(Error::new(sqlstate::OBJECT_IN_USE, message)
+                .with_hint("Run SET CONSTRAINTS ALL IMMEDIATE first."));
         }
     }
     Ok(())

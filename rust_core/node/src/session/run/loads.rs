@@ -4,7 +4,7 @@
 //! snapshot, an idempotency key or a new plan, is left to an ordinary INSERT of the next row.
 
 use phantom_base::sync::Arc;
-use phantom_exec::Chunk;
+use phantom_exec::{Chunk, ForeignKeyChecks};
 use phantom_query::bound::{Command, Expr, ExprKind};
 use phantom_replication::features::LOADS;
 use phantom_sql::statement::{Planned, Prepared, is_asked};
@@ -28,6 +28,7 @@ fn is_loadable(planned: &Planned) -> bool {
         && !insert.rows.iter().flatten().any(|value| value.any(&mut asks_of_row))
         && draws_exactly(planned)
         && planned.query.watched.is_empty()
+        && !ForeignKeyChecks::of_statement(&planned.query, &planned.tables).duplicates
         && !planned.has_internal_requests
         && !planned.signals_sessions
 }

@@ -153,6 +153,7 @@ fn can_run_in_a_shard(planned: &Planned) -> bool {
 }
 
 /// Whether the foreign keys that a statement checks have both of their sides in one shard, or proxies there.
+/// Equal values of its deferrable keys must lie in one shard too.
 fn has_colocated_keys(planned: &Planned) -> bool {
     let concerns = ForeignKeyChecks::of_statement(&planned.query, &planned.tables);
     let stays = |child: &Arc<Table>| {
@@ -165,5 +166,16 @@ fn has_colocated_keys(planned: &Planned) -> bool {
             })
         })
     };
-    !concerns.any() || planned.tables.iter().all(stays)
+    let has_local_duplicates = |table: &Arc<Table>| {
+        let column = table.sharding().map(|it| it.column);
+        column.is_none_or(|column| {
+            table.deferrable_keys().all(|key| key.columns().any(|it| it == column))
+        })
+    };
+    let checks_duplicates = concerns.duplicates || concerns.children;
+    !concerns.any()
+        || planned
+            .tables
+            .iter()
+            .all(|it| stays(it) && (!checks_duplicates || has_local_duplicates(it)))
 }

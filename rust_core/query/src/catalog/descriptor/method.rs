@@ -248,6 +248,7 @@ impl Table {
             )
             .chain(self.is_in_partition_tree().then_some(Addition::Partitions))
             .chain(self.is_materialized().then_some(Addition::MaterializedViews))
+            .chain(self.has_newer_constraints().then_some(Addition::Level(1)))
             .chain(self.has_inverted().then_some(Addition::Inverted));
         additions.fold(0, |bits, addition| bits | addition.bit())
     }

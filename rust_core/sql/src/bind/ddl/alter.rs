@@ -393,6 +393,10 @@ fn missing_value(binder: &mut Binder<'_>, column: &Column) -> Result<Option<Vec<
 fn key_actions(binder: &mut Binder<'_>, found: Constraints, table: &Table) -> Vec<Action> {
     let mut actions = Vec::new();
     for key in found.keys {
+        if key.deferral != Deferral::Never {
+            actions.extend(key::deferrable_key(binder, key, table));
+            continue;
+        }
         if !key.is_primary {
             actions.push(Action::AddIndex(key.into_index()));
             continue;

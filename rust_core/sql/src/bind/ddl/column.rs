@@ -23,6 +23,7 @@ pub(in crate::bind) struct Key {
     /// The constraint's position in the statement's text.
     pub location: i32,
     pub is_primary: bool,
+    pub deferral: Deferral,
     /// NULLS NOT DISTINCT.
     pub nulls_are_equal: bool,
     /// The columns of INCLUDE.
@@ -50,6 +51,7 @@ impl Key {
             name: constraint.conname.clone(),
             location: constraint.location,
             is_primary: constraint.contype() == ConstrType::ConstrPrimary,
+            deferral: Deferral::of(constraint.deferrable, constraint.initdeferred),
             nulls_are_equal: constraint.nulls_not_distinct,
             included: strings_of(&constraint.including).into_iter().map(str::to_owned).collect(),
             parameters: super::hints::parameters(&constraint.options, true)?,
@@ -148,19 +150,25 @@ fn with_constraints(
     let (mut before, mut when) = (ConstrType::Undefined, Timing::default());
     for constraint in &definition.constraints {
         let Some(Node::Constraint(constraint)) = inner(Some(constraint)) else { continue };
-        let key = found.foreign_keys.last_mut();
-        match (constraint.contype(), key.filter(|_| before == ConstrType::ConstrForeign)) {
+        let deferral = match before {
+            ConstrType::ConstrForeign => found.foreign_keys.last_mut().map(|it| &mut it.deferral),
+            ConstrType::ConstrPrimary | ConstrType::ConstrUnique => {
+                found.keys.last_mut().map(|it| &mut it.deferral)
+            }
+            _ => None,
+        };
+        match (constraint.contype(), deferral) {
             (
                 kind @ (ConstrType::ConstrAttrDeferrable
                 | ConstrType::ConstrAttrNotDeferrable
                 | ConstrType::ConstrAttrDeferred
                 | ConstrType::ConstrAttrImmediate),
-                Some(key),
+                Some(deferral),
             ) => {
                 let specified = when.say(kind).map_err(|message| {
                     binder.error(sqlstate::SYNTAX_ERROR, constraint.location, message)
                 });
-                key.deferral = specified?;
+                *deferral = specified?;
             }
             (kind, _) => {
                 column_constraint(binder, constraint, &mut defined, table, found)?;

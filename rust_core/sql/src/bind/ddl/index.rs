@@ -10,7 +10,8 @@ use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
 use phantom_query::bound::{Expr, ExprKind, IndexFormulas, is_call, shown};
 use phantom_query::catalog::{
-    Collation, Formula, Inverted, InvertedKind, KeyExpression, Method, Table,
+    Collation, DeferrableKey, Deferral, Formula, Inverted, InvertedKind, KeyExpression, Method,
+    Table,
 };
 use phantom_types::{Datum, TypeId};
 
@@ -30,13 +31,14 @@ pub(super) const OF_BYTES: [&str; 3] =
     ["text_pattern_ops", "varchar_pattern_ops", "bpchar_pattern_ops"];
 
 impl Key {
-    /// The index of a UNIQUE constraint.
+    /// The index of a UNIQUE constraint, or of a deferrable primary key.
     pub fn into_index(self) -> NewIndex {
         let key = |column| NewIndexKey { column, descending: false, nulls_first: false };
         NewIndex {
             name: self.name,
             keys: self.columns.into_iter().map(key).collect(),
-            is_unique: true,
+            is_unique: self.deferral == Deferral::Never,
+            deferrable: DeferrableKey::of(self.deferral, self.is_primary),
             is_constraint: true,
             nulls_are_equal: self.nulls_are_equal,
             included: self.included,

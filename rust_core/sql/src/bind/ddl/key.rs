@@ -4,15 +4,17 @@
 
 use pg_query::protobuf;
 use pg_query::protobuf::node::Node;
-use phantom_base::{Result, sqlstate};
+use phantom_base::{Error, Result, sqlstate};
 use phantom_query::bound::{Expr, ExprKind};
-use phantom_query::catalog::{Column, Identity, NEXTVAL, Table};
-use phantom_types::{Datum, TEMPORARY, is_temporary};
+use phantom_query::catalog::{Column, Identity, Index, NEXTVAL, Table};
+use phantom_types::{Datum, TEMPORARY, is_temporary, quoted};
 
+use super::column::Key;
+use super::rewrite::is_null;
 use super::{alter, sequence};
 use crate::bind::Binder;
 use crate::bind::stored::defaults;
-use crate::schema::{Action, TableName, object_name};
+use crate::schema::{Action, NewIndex, Step, TableName, object_name};
 
 /// A name for the primary key or a sequence of a table, which no relation has once `draft` has replaced it.
 pub(super) fn free_name(
@@ -26,7 +28,7 @@ pub(super) fn free_name(
         Some(holder) if holder.oid == draft.oid => {
             draft.primary_key_name == *name || draft.indexes.iter().any(|it| it.name == *name)
         }
-        holder => holder.is_some(),
+        holder => holder.is_some() || draft.indexes.iter().any(|it| it.name == *name),
     };
     let labels = [label.to_owned()].into_iter().chain((1..).map(|n| format!("{label}{n}")));
     let mut names = labels.map(|label| object_name(&draft.name, column, &label));
@@ -51,7 +53,7 @@ pub(super) fn parent_name(binder: &Binder<'_>, range: &protobuf::RangeVar) -> Re
 
 /// ADD PRIMARY KEY or UNIQUE .. USING INDEX.
 pub(super) fn key_using_index(
-    binder: &Binder<'_>,
+    binder: &mut Binder<'_>,
     constraint: &protobuf::Constraint,
     table: &Table,
 ) -> Result<Vec<Action>> {
@@ -104,10 +106,85 @@ pub(super) fn key_using_index(
     if is_primary && !index.included.is_empty() {
         return Err(binder.unsupported(location, "INCLUDE of a primary key"));
     }
+    if constraint.deferrable {
+        return rebuilt_as_deferrable(binder, constraint, table, index, name);
+    }
     let columns = index.columns().filter_map(|it| Some(table.column(it)?.name.clone()));
     let key = is_primary.then(|| Action::AddKey { name: name.clone(), columns: columns.collect() });
     let uses = Action::UseIndex { index: wanted.clone(), name: name.clone(), is_primary };
     Ok([uses].into_iter().chain(key).collect())
+}
+
+/// USING INDEX .. DEFERRABLE. The entries of a unique index cannot repeat, so another index replaces it.
+fn rebuilt_as_deferrable(
+    binder: &mut Binder<'_>,
+    constraint: &protobuf::Constraint,
+    table: &Table,
+    index: &Index,
+    name: &str,
+) -> Result<Vec<Action>> {
+    let name_of = |attnum| Some(table.column(attnum)?.name.clone());
+    let key = Key {
+        name: name.to_owned(),
+        nulls_are_equal: index.nulls_are_equal,
+        included: index.included.iter().copied().filter_map(name_of).collect(),
+        parameters: table
+            .parameters(index.oid, 0)
+            .map(|it| (it.name.clone(), it.value.clone()))
+            .collect(),
+        ..Key::of(constraint, index.columns().filter_map(name_of).collect())?
+    };
+    let mut actions = vec![
+        Action::UseIndex { index: index.name.clone(), name: name.to_owned(), is_primary: false },
+        Action::DropConstraint { name: name.to_owned(), if_exists: false, cascades: false },
+    ];
+    actions.extend(deferrable_key(binder, key, table));
+    Ok(actions)
+}
+
+/// The actions that add a deferrable key. It is named here, for the error of `duplicate_probes`.
+pub(super) fn deferrable_key(binder: &mut Binder<'_>, mut key: Key, table: &Table) -> Vec<Action> {
+    if key.name.is_empty() {
+        key.name = if key.is_primary {
+            free_name(binder, table, "", "pkey")
+        } else {
+            free_name(binder, table, &[&key.columns[..], &key.included].concat().join("_"), "key")
+        };
+    }
+    let required = key.columns.iter().filter(|_| key.is_primary);
+    let mut actions: Vec<Action> = required.cloned().map(Action::SetNotNull).collect();
+    actions.push(Action::AddIndex(key.into_index()));
+    actions
+}
+
+/// The steps that look for duplicates in new deferrable keys, whose indexes accept them.
+pub(super) fn duplicate_probes(table: &Table, actions: &[Action]) -> Vec<Step> {
+    let probe = |action: &Action| {
+        let Action::AddIndex(index @ NewIndex { deferrable: Some(_), .. }) = action else {
+            return None;
+        };
+        let names: Vec<String> = index.keys.iter().map(|key| quoted(&key.column)).collect();
+        let shown = |it: &String| {
+            format!("CASE WHEN {} THEN 'null' ELSE pg_catalog.concat({it}) END", is_null(it))
+        };
+        let values = names.iter().map(shown).collect::<Vec<_>>().join(" || ', ' || ");
+        let columns = names.join(", ");
+        let text = format!(
+            "SELECT 'Key ({})=(' || {values} || ') is duplicated.' FROM {} \
+             WHERE {} OR pg_catalog.num_nulls({columns}) = 0 \
+             GROUP BY {columns} HAVING pg_catalog.count(*) > 1 LIMIT 1",
+            columns.replace('\'', "''"),
+            super::inherit::name_of(table),
+            index.nulls_are_equal,
+        );
+
+        let message = format!("could not create unique index \"{}\"", index.name);
+        let refusal = Error::new(sqlstate::UNIQUE_VIOLATION, message)
+            .with_table(&table.schema, &table.name)
+            .with_constraint(&index.name);
+        Some(Step { refusal: Some(refusal), ..Step::of(text) })
+    };
+    actions.iter().filter_map(probe).collect()
 }
 
 /// ADD GENERATED .. AS IDENTITY.

@@ -191,6 +191,7 @@ impl Like {
             keys: keys.collect(),
             is_unique: index.is_unique,
             is_constraint: index.is_constraint,
+            deferrable: index.deferrable,
             nulls_are_equal: index.nulls_are_equal,
             expressions: expressions.collect(),
             condition: index.condition.as_ref().map(|condition| condition.renumbered(&number)),

@@ -166,6 +166,7 @@ fn in_passes(
     // A sequence gets its new type before its new bounds.
     steps.splice(..0, retype::retyping(binder, &kept, &actions)?);
     steps.extend(rewrite::rewriting(binder, (table, &draft), &mut actions)?);
+    steps.extend(super::key::duplicate_probes(table, &actions));
     steps.extend(filling(&kept, &actions));
     steps.extend(super::domain::checking(table, &actions));
     steps.extend(check::validating(binder, &draft, &actions)?);

@@ -282,8 +282,9 @@ fn unique_keys(binder: &Binder<'_>, table: &mut CreateTable, keys: Vec<Key>) -> 
             other.keys == index.keys
                 && other.included == index.included
                 && other.nulls_are_equal == index.nulls_are_equal
+                && other.deferrable.map(|it| it.deferral) == index.deferrable.map(|it| it.deferral)
         };
-        if is_primary && !index.nulls_are_equal && index.included.is_empty() {
+        if is_primary && index.is_unique && !index.nulls_are_equal && index.included.is_empty() {
             let own = object_name(&table.name.1, "", "pkey");
             if !index.name.is_empty() && table.primary_key_name == own {
                 table.primary_key_name = index.name;
@@ -310,6 +311,12 @@ fn primary_key(binder: &mut Binder<'_>, table: &mut CreateTable, keys: Vec<Key>)
     for at in key_columns(binder, &table.columns, &key)? {
         table.primary_key.push(u16::try_from(at + 1).expect("COLUMNS_MAX fits"));
         table.columns.get_mut(at).expect("found above").not_null = true;
+    }
+    if key.deferral != Deferral::Never {
+        // Rows cannot be stored under a key that may repeat.
+        table.primary_key.clear();
+        table.indexes.push(key.into_index());
+        return Ok(());
     }
     table.hints.extend(hints::on(Hint::PRIMARY_KEY, key.parameters));
     table.primary_key_name = if key.name.is_empty() {
@@ -430,9 +437,7 @@ pub(super) fn refuse_key_options(constraint: &protobuf::Constraint) -> Result<()
     }
     let is_primary = constraint.contype() == ConstrType::ConstrPrimary;
     let what = if is_primary { "primary key" } else { "UNIQUE constraint" };
-    if constraint.deferrable || constraint.initdeferred {
-        return Err(Error::unsupported(format!("a deferrable {what}")));
-    }
+
     let absent = match constraint {
         _ if is_primary && !constraint.including.is_empty() => "INCLUDE",
         _ if constraint.without_overlaps => "WITHOUT OVERLAPS",

@@ -7,7 +7,9 @@ use pg_query::protobuf::{self, AlterTableType as At, CreateTrigStmt, ObjectType}
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
 use phantom_query::bound::{Expr, ExprKind, shown};
-use phantom_query::catalog::{Declared, FIRST_DATABASE, Firing, Formula, Table, Timing, Trigger};
+use phantom_query::catalog::{
+    Declared, Deferral, FIRST_DATABASE, Firing, Formula, Table, Timing, Trigger, TriggerConstraint,
+};
 use phantom_types::quoted;
 
 use super::routine::{Consulted, lookup, options};
@@ -224,9 +226,6 @@ fn drop_trigger(binder: &Binder<'_>, drop: &protobuf::DropStmt) -> Result<Trigge
 }
 
 fn create_trigger(binder: &mut Binder<'_>, create: &CreateTrigStmt) -> Result<TriggerChange> {
-    if create.isconstraint {
-        return Err(Error::unsupported("CREATE CONSTRAINT TRIGGER"));
-    }
     let table = triggered(binder, create.relation.as_ref())?;
     let bits = create.events | create.timing | i32::from(create.row);
     let mut trigger = Trigger::of_type_bits(u8::try_from(bits).expect("tgtype has seven bits"));
@@ -241,6 +240,16 @@ fn create_trigger(binder: &mut Binder<'_>, create: &CreateTrigStmt) -> Result<Tr
     {
         return Err(Error::unsupported("a trigger on a table of the Redis cache")
             .with_hint("Bind keys to a table of your own with phantom.key_prefix."));
+    }
+    if create.isconstraint {
+        let referenced =
+            create.constrrel.as_ref().map(|it| triggered(binder, Some(it))).transpose()?;
+        trigger.constraint = Some(TriggerConstraint {
+            name: create.trigname.clone(),
+            deferral: Deferral::of(create.deferrable, create.initdeferred),
+            referenced: referenced.as_ref().map_or(0, |it| it.oid),
+        });
+        binder.dependencies.relations.extend(referenced);
     }
     name_transitions(create, &mut trigger)?;
     if let Some(condition) = inner(create.when_clause.as_deref()) {

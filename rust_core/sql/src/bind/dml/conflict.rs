@@ -49,6 +49,14 @@ impl Binder<'_> {
             }
             _ => self.arbiters(clause, table)?,
         };
+        if let Some(index) =
+            table.deferrable_keys().find(|it| clause.infer.is_none() || arbiters.contains(&it.oid))
+        {
+            let message = "ON CONFLICT does not support deferrable unique constraints/exclusion constraints as arbiters";
+            return Err(Error::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
+                .with_table(&table.schema, &table.name)
+                .with_constraint(&index.name));
+        }
         if !updates {
             return Ok(Conflicts { is_skipped: true, arbiters, update: None });
         }
@@ -107,7 +115,7 @@ impl Binder<'_> {
             && wanted.expressions.is_empty()
             && wanted.columns == table.primary_key.iter().copied().collect::<Set<u16>>();
         let mut arbiters: Vec<u32> = is_key.then_some(0).into_iter().collect();
-        for index in table.indexes.iter().filter(|index| index.is_unique) {
+        for index in table.indexes.iter().filter(|index| index.is_unique || index.is_constraint) {
             let columns: Set<u16> = index.columns().filter(|column| *column != 0).collect();
             if columns == wanted.columns
                 && wanted.is_met_by(&formulas::formulas_of(self, table, index)?)

@@ -27,7 +27,7 @@ mod presence;
 pub(super) mod pure;
 mod resolve;
 mod rows;
-mod staged;
+pub(super) mod staged;
 pub(super) mod stars;
 pub(super) mod subqueries;
 pub(super) mod table_rows;

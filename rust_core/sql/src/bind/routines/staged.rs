@@ -133,7 +133,24 @@ fn staged(binder: &mut Binder<'_>, mut query: Query, triggers: Triggers) -> Resu
         watched,
         actions,
         outputs: outputs.unwrap_or_default(),
+        deferred: Set::new(),
     })
+}
+
+/// The plan that runs the deferred firings of the triggers with these OIDs.
+pub(in crate::bind) fn deferred_firings(binder: &mut Binder<'_>, deferred: Set<u32>) -> Body {
+    binder.routines.is_used = true;
+    let found = deferred.iter().filter_map(|oid| binder.context.catalog.trigger_by_oid(*oid));
+    let tables: Map<u32, _> = found.map(|(table, _)| (table.oid, table)).collect();
+    let mut watched = Vec::new();
+    for table in tables.into_values() {
+        for event in [Event::Insert, Event::Update, Event::Delete] {
+            let triggers =
+                table.triggers.iter().filter(|it| deferred.contains(&it.oid) && it.is_on(event));
+            watched.push(Change::new(table, event, Set::new()).firing(triggers, binder.context));
+        }
+    }
+    Body::Staged(Arc::new(Staged { watched, deferred, ..Staged::new(Verb::SetConstraints) }))
 }
 
 impl Binder<'_> {

@@ -134,7 +134,7 @@ impl Change {
 
     /// The triggers that it fires. Partitions fire row triggers, and the named table fires statement triggers.
     pub fn watched(&self, context: Context<'_>) -> Watched {
-        let Self { table, event, assigned, is_cascade, is_named, has_moved_rows } = self;
+        let Self { table, event, assigned, is_named, .. } = self;
         let is_replica = context.settings.is_replica();
         let fires = |it: &&Trigger| {
             let is_enabled = match it.firing {
@@ -153,6 +153,16 @@ impl Change {
                     || it.columns.is_empty()
                     || it.columns.iter().any(is_assigned))
         };
+        self.firing(table.triggers.iter().filter(fires), context)
+    }
+
+    /// This change, with the given triggers.
+    pub fn firing<'t>(
+        &self,
+        triggers: impl Iterator<Item = &'t Trigger>,
+        context: Context<'_>,
+    ) -> Watched {
+        let Self { table, event, is_cascade, has_moved_rows, .. } = self;
         let fields = fields_of(table);
         let firing = |trigger: &Trigger| {
             let routine =
@@ -173,7 +183,7 @@ impl Change {
             let callee = Arc::new(callee);
             Firing { trigger: trigger.clone(), callee, condition }
         };
-        let firings = table.triggers.iter().filter(fires).map(firing).collect();
+        let firings = triggers.map(firing).collect();
         let tree = context.catalog.family(table).into_iter().skip(1);
         Watched {
             table: Arc::clone(table),

@@ -45,6 +45,7 @@ pub(super) struct IndexMessage<'a> {
     is_unique: bool,
     is_constraint: bool,
     nulls_are_equal: bool,
+    deferrable: Option<Bytes>,
     expressions: Vec<Bytes>,
     condition: Option<Bytes>,
     method: Option<Bytes>,
@@ -172,7 +173,9 @@ impl<'a> RelationMessage<'a> {
 
 impl<'a> IndexMessage<'a> {
     pub(super) fn of(index: &'a NewIndex, names: &mut Names<'_>) -> Self {
-        let name = if index.name.is_empty() {
+        let name = if index.name.is_empty() && index.deferrable.is_some_and(|it| it.is_primary) {
+            names.free("", "pkey")
+        } else if index.name.is_empty() {
             let label = if index.is_constraint { "key" } else { "idx" };
             names.free(&index.key_names().join("_"), label)
         } else {
@@ -185,6 +188,7 @@ impl<'a> IndexMessage<'a> {
             is_unique: index.is_unique,
             is_constraint: index.is_constraint,
             nulls_are_equal: index.nulls_are_equal,
+            deferrable: index.deferrable.as_ref().map(Bytes::part),
             expressions: index.expressions.iter().map(Bytes::part).collect(),
             condition: index.condition.as_ref().map(Bytes::part),
             method: method.map(|it| Bytes::written(|out| it.write(out))),

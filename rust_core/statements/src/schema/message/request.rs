@@ -188,11 +188,13 @@ fn connected<'c>(
         next.extend(table.referenced_by.iter().filter(|child| seen.insert(**child)));
     }
     found.extend(seen);
-    // Views that read any of these, and views that read those.
+    // Views, policies and constraint triggers that name any of these, and views that read those.
     loop {
         let reads = |table: &&Arc<Table>| {
             let tables = table.stored_queries().flat_map(|view| &view.tables);
-            !found.contains(&table.oid) && tables.map(|it| it.oid).any(|oid| found.contains(&oid))
+            let of_triggers = table.constraint_triggers().map(|(_, it)| it.referenced);
+            !found.contains(&table.oid)
+                && tables.map(|it| it.oid).chain(of_triggers).any(|oid| found.contains(&oid))
         };
         let dependents = catalog.dependent_tables(found.iter().copied());
         let views: Vec<u32> = dependents.into_iter().filter(reads).map(|table| table.oid).collect();

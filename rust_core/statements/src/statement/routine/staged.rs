@@ -23,7 +23,7 @@ pub struct Staged {
     pub inputs: Vec<Input>,
     /// Set if the statement only returns the rows of this call. `main` then does not run.
     pub only_call: Option<Input>,
-    /// The statement itself; `None` for CALL and DO.
+    /// The statement itself; `None` for CALL, DO and SET CONSTRAINTS.
     pub main: Option<Part>,
     /// The code of each call, by its position (`call_position`).
     pub callables: Vec<Callable>,
@@ -33,6 +33,8 @@ pub struct Staged {
     pub actions: Vec<KeyAction>,
     /// For CALL: the position of each output among the arguments.
     pub outputs: Vec<Option<usize>>,
+    /// For SET CONSTRAINTS: the OIDs of the triggers whose deferred firings it runs.
+    pub deferred: Set<u32>,
 }
 
 /// A value that a statement needs at most once. Computing it first lets the statement run by key, without a pause.
@@ -67,6 +69,7 @@ impl Staged {
             watched: Vec::new(),
             actions: Vec::new(),
             outputs: Vec::new(),
+            deferred: Set::new(),
         }
     }
 
@@ -106,6 +109,8 @@ pub enum Verb {
     Call,
     /// DO.
     Do,
+    /// The part of SET CONSTRAINTS or COMMIT that fires deferred triggers.
+    SetConstraints,
 }
 
 impl Verb {
@@ -119,6 +124,7 @@ impl Verb {
             Self::Merge => format!("MERGE {rows}"),
             Self::Call => "CALL".to_owned(),
             Self::Do => "DO".to_owned(),
+            Self::SetConstraints => "SET CONSTRAINTS".to_owned(),
         }
     }
 }

@@ -250,6 +250,9 @@ impl PgSession {
             |rest: &UnsentRows| rest.bytes + rest.candidates.as_ref().map_or(0, |it| it.bytes);
         let of_portals: usize =
             self.portals.values().filter_map(|it| it.rest.as_ref()).map(bytes).sum();
-        of_portals + self.calls.size_bytes() + self.requests.size_bytes()
+        of_portals
+            + self.calls.size_bytes()
+            + self.transaction.deferred_triggers.size_bytes()
+            + self.requests.size_bytes()
     }
 }

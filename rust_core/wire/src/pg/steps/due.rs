@@ -1,18 +1,20 @@
-//! Deferred foreign keys, which are checked at commit, and SET CONSTRAINTS.
+//! Deferred constraints, which are checked at commit, and SET CONSTRAINTS.
 //!
 //! The session records only which keys may need a check; the driver holds the writes. Keys stay
 //! recorded until commit, because ROLLBACK TO can make them pending again.
 
+use phantom_base::Set;
+use phantom_exec::ForeignKeyChecks;
 use phantom_query::catalog::ForeignKey;
 use phantom_sql::schema::Step;
-use phantom_sql::schema::foreign_keys::due;
+use phantom_sql::schema::foreign_keys::{due, due_triggers};
 use phantom_sql::settings::Settings;
 use phantom_sql::statement::{Body, Discard, Prepared, Utility};
 
 use super::super::transaction::Transaction;
 
 impl Transaction {
-    /// Records the deferred foreign keys that a statement may violate, for checking at commit.
+    /// Records the deferred keys that a statement may violate, for checking at commit.
     pub(in crate::pg) fn note_due(&mut self, settings: &Settings, statement: &Prepared) {
         let Body::Query(planned) = &statement.body else { return };
         if !planned.query.is_write() {
@@ -26,6 +28,13 @@ impl Transaction {
             constraints.defers(key) && planned.tables.iter().any(|table| table.oid == key.parent)
         };
         self.owed.extend(keys.filter(is_owed).map(|key| key.oid));
+
+        // The action of a foreign key may repeat a value too.
+        let indexes = planned.tables.iter().flat_map(|table| table.deferrable_keys());
+        for index in indexes.filter(|it| constraints.is_deferred(it.oid, it.deferral())) {
+            let checks = ForeignKeyChecks::of_statement(&planned.query, &planned.tables);
+            self.owed.extend((checks.duplicates || checks.children).then_some(index.oid));
+        }
     }
 
     /// The steps that follow a utility statement, as part of it.
@@ -37,9 +46,14 @@ impl Transaction {
                 Some(Step::of(format!("SELECT WHERE phantom.import_snapshot('{name}') IS NULL")))
             }
             Utility::Constraints { named, deferred: false } => {
-                let mut owed = self.owed.clone();
-                owed.retain(|oid| named.as_ref().is_none_or(|named| named.contains(oid)));
-                (!owed.is_empty()).then(|| due(&owed))
+                let listed = |mut oids: Set<u32>| {
+                    oids.retain(|oid| named.as_ref().is_none_or(|named| named.contains(oid)));
+                    Some(oids).filter(|it| !it.is_empty())
+                };
+                let triggers =
+                    listed(self.deferred_triggers.triggers()).map(|it| due_triggers(&it));
+                let keys = listed(self.owed.clone()).map(|it| due(&it));
+                return triggers.into_iter().chain(keys).collect();
             }
             Utility::Discard(Discard::All) if settings.uses_temporary() => {
                 Some(Step::of("DISCARD TEMP".to_owned()))
@@ -49,7 +63,7 @@ impl Transaction {
         step.into_iter().collect()
     }
 
-    /// Returns the step that checks all deferred foreign keys before commit, and stops deferring.
+    /// Returns the step that checks all deferred keys before commit, and stops deferring.
     pub(super) fn take_deferred_check(&mut self, settings: &mut Settings) -> Option<Step> {
         let owed = std::mem::take(&mut self.owed);
         settings.set_constraints(None, false);

@@ -1,7 +1,7 @@
 //! Steps: internal statements that run after a schema change, as part of it.
 //!
 //! Steps see the change's effects, and the client gets a single result. The change fails if a step
-//! fails or returns a violating row. A commit has steps too: deferred foreign keys (`due`), then ON
+//! fails or returns a violating row. A commit has steps too: deferred constraints (`due`), then ON
 //! COMMIT actions (`on_commit`).
 
 mod call;
@@ -16,7 +16,7 @@ use phantom_sql::routine::{Binding, Bound, NestedUse, Usage};
 use phantom_sql::schema::{SchemaChange, Step, emptied_table_error};
 use phantom_sql::settings::Settings;
 use phantom_sql::statement::{Body, Prepared};
-use phantom_types::{Datum, is_temporary};
+use phantom_types::{Batch, Datum, is_temporary};
 
 use super::activity::Activity;
 use super::message::{Outcome, Request};
@@ -134,6 +134,16 @@ impl Steps {
         own.sources.iter().filter_map(value).collect()
     }
 
+    /// The error for a step that has returned rows.
+    fn refusal_for(&mut self, rows: &Batch) -> Error {
+        let refusal = self.left.pop_front().and_then(|step| step.refusal);
+        let refusal = refusal.unwrap_or_else(|| Error::internal("a step returns no rows"));
+        match rows.to_rows().first().and_then(|row| row.first()) {
+            Some(Datum::Text(detail)) => refusal.with_detail(detail.to_string()),
+            _ => refusal,
+        }
+    }
+
     /// The error for a failed step. A duplicate key is reworded in terms of the schema change.
     fn failure(&self, error: &Error) -> Error {
         let step = self.left.front();
@@ -218,10 +228,9 @@ impl PgSession {
                 self.ask(request, Activity::Stepping);
                 return None;
             }
-            Outcome::Rows(_) if is_step => {
+            Outcome::Rows(rows) if is_step => {
                 self.requests.send(Request::Stop);
-                let refusal = steps.left.pop_front().and_then(|step| step.refusal);
-                refusal.unwrap_or_else(|| Error::internal("a step returns no rows"))
+                steps.refusal_for(&rows)
             }
             outcome => return Some((activity, outcome)),
         };

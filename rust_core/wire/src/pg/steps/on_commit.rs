@@ -3,6 +3,7 @@
 //! Only the session tracks these tables, by OID, because they can be renamed or rolled back with a
 //! savepoint. The catalog stores nothing, and sessions without such tables pay nothing.
 
+use phantom_sql::schema::foreign_keys::due_triggers;
 use phantom_sql::schema::{CreateTable, OnCommit, SchemaChange, Step, TableName};
 use phantom_sql::settings::Settings;
 use phantom_sql::statement::{Body, Prepared};
@@ -98,9 +99,15 @@ impl OnCommitActions {
 }
 
 impl PgSession {
-    /// Runs deferred checks and ON COMMIT actions, then commits, and sends `tag` unless it is
+    /// Runs deferred triggers, deferred checks and ON COMMIT actions, then commits, and sends `tag` unless it is
     /// empty.
     pub(in crate::pg) fn commit(&mut self, tag: String, after: After) {
+        let triggers = self.transaction.deferred_triggers.triggers();
+        self.transaction.is_firing = !triggers.is_empty();
+        if self.transaction.is_firing {
+            return self.run_steps(&[due_triggers(&triggers)], Activity::PreCommit { tag, after });
+        }
+
         self.on_commit.note_created(&self.settings);
         let settling = self.transaction.take_deferred_check(&mut self.settings);
         let steps = self.on_commit.steps(&self.settings);
@@ -122,6 +129,7 @@ impl PgSession {
         outcome: Outcome,
     ) {
         match outcome {
+            Outcome::Done { .. } if self.transaction.is_firing => self.commit(tag, after),
             Outcome::Done { .. } => {
                 self.ask(Request::Commit, Activity::Committing { tag, after });
             }

@@ -1,4 +1,4 @@
-//! Checks deferred foreign keys, before commit or at SET CONSTRAINTS.
+//! Checks deferred foreign keys and unique keys, before commit or at SET CONSTRAINTS.
 //!
 //! The check reads the transaction's own writes: each remaining row needs its parent, and no row
 //! may reference a deleted key. So writes undone by a savepoint need no check, and no separate
@@ -20,7 +20,7 @@ use crate::entries::names_no_row;
 use crate::foreign::{ParentKey, foreign_key_of, still_referenced};
 use crate::op::change::LockedRows;
 use crate::operator::StepContext;
-use crate::storage::RowSource;
+use crate::storage::{RowSource, StoredRow};
 
 /// A pending check, with the OID of a table and the position of its foreign key.
 #[derive(PartialEq, Eq)]
@@ -31,17 +31,22 @@ pub(super) enum PendingCheck {
     Row(u32, usize, Key),
     /// Check a written key of the parent.
     Parent(u32, usize, Key),
+    /// Check the unique keys of all rows that the transaction has written in a table.
+    Unique(u32),
+    /// Check those of one row.
+    UniqueRow(u32, Key),
 }
 
-/// A scan of the whole child table.
-pub(super) struct ChildScan {
-    table: u32,
-    foreign_key: usize,
-    source: Box<dyn RowSource>,
+/// A scan of a whole table.
+pub(super) struct TableScan {
+    pub table: u32,
+    /// The foreign key to check; `None` for the unique keys.
+    pub foreign_key: Option<usize>,
+    pub source: Box<dyn RowSource>,
 }
 
 impl References {
-    /// Creates an operator that only checks the deferred foreign keys that a query lists.
+    /// Creates an operator that only checks the deferred constraints that a query lists.
     pub fn settling(
         query: &Query,
         (tables, formulas): (&[Arc<Table>], &Arc<[IndexFormulas]>),
@@ -50,6 +55,11 @@ impl References {
         let mut all = Self::new(None, query, (tables, formulas), (locked, false));
         let Command::Settle(wanted) = &query.command else { return all };
         for table in tables {
+            let (listed, others): (Vec<u32>, Vec<u32>) =
+                table.deferrable_keys().map(|it| it.oid).partition(|oid| wanted.contains(oid));
+            all.deferred.extend(others);
+            all.due.extend((!listed.is_empty()).then_some(PendingCheck::Unique(table.oid)));
+
             let keys = table.foreign_keys.iter().enumerate();
             let wanted = keys.filter(|(_, key)| wanted.contains(&key.oid));
             all.due.extend(wanted.map(|(at, _)| PendingCheck::Key(table.oid, at)));
@@ -97,13 +107,10 @@ impl References {
             PendingCheck::Key(of, foreign_key) => self.unfold((of, foreign_key), cx),
             PendingCheck::Row(of, foreign_key, row) => {
                 let table = self.table(of)?;
-                let Some(now) = cx.storage.get(&table, &row)? else { return Ok(()) };
-                let before = cx.storage.before(&table, &row)?;
-                let rows = self.rows(of)?;
-                let now = rows.values(&now.bytes)?;
-                let before = before.map(|before| rows.values(&before.bytes)).transpose()?;
                 let key = foreign_key_of(&table, foreign_key)?;
-                if before.as_deref().map(|before| key.values(before)) != Some(key.values(&now)) {
+                let ChangedRow { key: row, old, new, .. } = self.net_change(of, row, cx)?;
+                if new.is_some_and(|new| old.is_none_or(|old| key.values(&old) != key.values(&new)))
+                {
                     self.parent_checks.push_back(ParentCheck {
                         table: of,
                         foreign_key,
@@ -113,8 +120,22 @@ impl References {
                 }
                 Ok(())
             }
+            PendingCheck::Unique(of) => self.queue_written_rows(of, cx),
+            PendingCheck::UniqueRow(of, row) => {
+                let changed = self.net_change(of, row, cx)?;
+                self.queue_unique_checks(&changed)
+            }
             PendingCheck::Parent(of, foreign_key, key) => self.miss((of, foreign_key), key, cx),
         }
+    }
+
+    /// A row before the transaction and now. A deleted row has neither.
+    fn net_change(&mut self, table: u32, key: Key, cx: &StepContext<'_>) -> Result<ChangedRow> {
+        let rows = self.rows(table)?;
+        let new = cx.storage.get(&rows.table, &key)?;
+        let old = if new.is_some() { cx.storage.before(&rows.table, &key)? } else { None };
+        let values = |row: Option<StoredRow>| row.map(|it| rows.values(&it.bytes)).transpose();
+        Ok(ChangedRow { table, key, old: values(old)?, new: values(new)? })
     }
 
     /// Queues a check for each write of the transaction that concerns a foreign key.
@@ -134,7 +155,7 @@ impl References {
             }
             phantom_base::mark!("all_rows_are_looked_at_before_a_commit");
             let source = cx.storage.scan(&table, None, None)?;
-            self.all = Some(ChildScan { table: of, foreign_key, source });
+            self.all = Some(TableScan { table: of, foreign_key: Some(foreign_key), source });
             return Ok(());
         };
         self.queued_bytes +=
@@ -175,7 +196,20 @@ impl References {
     pub(super) fn check_next_row(&mut self, cx: &StepContext<'_>) -> Result<()> {
         let Some(mut all) = self.all.take() else { return Ok(()) };
         let Some(row) = all.source.next()? else { return Ok(()) };
-        let (of, foreign_key) = (all.table, all.foreign_key);
+        let of = all.table;
+        let Some(foreign_key) = all.foreign_key else {
+            if cx.storage.is_own(row.version) {
+                let new = Some(self.rows(of)?.values(row.bytes)?);
+                self.queue_unique_checks(&ChangedRow {
+                    table: of,
+                    key: row.key.into(),
+                    old: None,
+                    new,
+                })?;
+            }
+            self.all = Some(all);
+            return Ok(());
+        };
 
         // The transaction's own rows get the ordinary check for a parent.
         if cx.storage.is_own(row.version) {

@@ -2,14 +2,16 @@
 //!
 //! This starts once the statement's own writes are known. Each changed row is propagated to the
 //! referencing tables, recursively. Parents are checked last, so rows of one statement may
-//! reference each other in any order.
+//! reference each other in any order. Deferrable unique keys follow (`unique`).
 //!
 //! Parents are locked against removal. The absence of children cannot be locked, so after a
 //! concurrent write the group's leader retries the statement under its locks
 //! (`LockedRows::looked_for_children`).
 
+mod actions;
 mod columns;
 mod due;
+mod unique;
 mod written;
 
 use std::collections::VecDeque;
@@ -17,28 +19,24 @@ use std::collections::VecDeque;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Result, Set};
 use phantom_query::bound::{Dependent, IndexFormulas, LockStrength, Query, WaitPolicy};
-use phantom_query::catalog::{ForeignKey, Index, Referential, Table};
-use phantom_query::equality::refers_directly;
-use phantom_query::scalar::{NoColumns, Scope};
-use phantom_types::{Datum, codec};
+use phantom_query::catalog::{ForeignKey, Referential, Table};
+use phantom_types::Datum;
 
 use super::lock::LockedRows;
-use crate::check::{check_row, generate};
 use crate::earlier::ChangedRow;
 use crate::entries::Holder;
-use crate::errors::{concurrent_update, duplicate_key};
-use crate::events::event;
+use crate::errors::concurrent_update;
 use crate::foreign::{
     ForeignKeyChecks, ParentKey, foreign_key_of, is_deferred, missing_parent, mixed_nulls,
     still_referenced,
 };
-use crate::keys::updated_key;
 use crate::memory::Reservation;
 use crate::operator::{Operator, Progress, StepContext, TableKey, Writer};
-use crate::referring::{following, referenced_key};
+use crate::referring::referenced_key;
 use crate::storage::{LockedRow, RowSource, RowWrite, Seen};
 use columns::{encoded, is_identical};
-use due::{ChildScan, PendingCheck};
+use due::{PendingCheck, TableScan};
+use unique::UniqueCheck;
 use written::Rows;
 
 /// The memory overhead of a written row.
@@ -83,7 +81,7 @@ pub(crate) struct References {
     formulas: Arc<[IndexFormulas]>,
     /// The constraints and defaults of the tables that referential actions may change.
     dependents: Map<u32, Dependent>,
-    /// The foreign keys that are deferred to the commit.
+    /// The foreign keys and indexes whose checks are deferred to the commit.
     deferred: Set<u32>,
     /// See `Query::watched`.
     watched: Vec<u32>,
@@ -99,12 +97,13 @@ pub(crate) struct References {
     searches: VecDeque<(Arc<ChangedRow>, u32, usize)>,
     search: Option<Search>,
     parent_checks: VecDeque<ParentCheck>,
+    unique_checks: VecDeque<UniqueCheck>,
     /// The pending deferred checks.
     due: VecDeque<PendingCheck>,
     /// Whether routines have run since the rows were written.
     is_late: bool,
-    all: Option<ChildScan>,
-    /// Deleted parent keys, by relation OID and key. They are written again to renew their locks.
+    all: Option<TableScan>,
+    /// Deleted parent keys and guards of unique values, by relation OID and key. Deleting them takes their locks.
     gone: Map<(u32, Key), Arc<Table>>,
     written_bytes: usize,
     /// The size of the queued work.
@@ -122,7 +121,11 @@ impl References {
         (locked, defers): (LockedRows, bool),
     ) -> Self {
         let keys = tables.iter().flat_map(|table| &table.foreign_keys);
-        let deferred = keys.filter(|key| defers && is_deferred(key, &query.switched));
+        let indexes = tables.iter().flat_map(|table| table.deferrable_keys());
+        let deferred = keys
+            .map(|key| (key.oid, key.deferral))
+            .chain(indexes.map(|index| (index.oid, index.deferral())))
+            .filter(|(oid, deferral)| defers && is_deferred(*oid, *deferral, &query.switched));
         Self {
             writer,
             affects_children: ForeignKeyChecks::of_statement(query, tables).children
@@ -130,7 +133,7 @@ impl References {
             tables: tables.iter().map(|table| (table.oid, Arc::clone(table))).collect(),
             formulas: Arc::clone(formulas),
             dependents: query.dependents.iter().map(|of| (of.table, of.clone())).collect(),
-            deferred: deferred.map(|key| key.oid).collect(),
+            deferred: deferred.map(|(oid, _)| oid).collect(),
             watched: query.watched.clone(),
             locked,
             count: 0,
@@ -141,6 +144,7 @@ impl References {
             searches: VecDeque::new(),
             search: None,
             parent_checks: VecDeque::new(),
+            unique_checks: VecDeque::new(),
             due: VecDeque::new(),
             is_late: false,
             all: None,
@@ -251,6 +255,7 @@ impl References {
     fn queue_checks(&mut self, changed: ChangedRow) -> Result<()> {
         let table = self.table(changed.table)?;
         let row = self.rows(changed.table)?.in_storage(&changed.key);
+        self.queue_unique_checks(&changed)?;
 
         // As a child, the row needs a parent for each foreign key whose values changed.
         if let Some(new) = &changed.new {
@@ -301,247 +306,6 @@ impl References {
             if searches.is_empty() { 0 } else { changed.size_bytes() + WRITE_BYTES };
         let changed = Arc::new(changed);
         self.searches.extend(searches.into_iter().map(|(of, at)| (Arc::clone(&changed), of, at)));
-        Ok(())
-    }
-
-    /// Starts a search for the rows that reference a changed row.
-    fn begin_search(
-        &mut self,
-        (changed, child, foreign_key): (Arc<ChangedRow>, u32, usize),
-        cx: &StepContext<'_>,
-    ) -> Result<()> {
-        self.locked.look_for_children();
-        let table = self.table(child)?;
-        let key = foreign_key_of(&table, foreign_key)?;
-        let old = changed.old.as_ref().expect("the parent has an old row");
-        let values = encoded(old, &key.parent_columns).expect("a referenced key has no NULL");
-        let parent = self.table(key.parent)?;
-
-        // Choose the key or index of the child whose prefix the parent's values fix furthest.
-        let value = |column: &u16| {
-            let of = *key.parent_columns.get(key.columns.iter().position(|of| of == column)?)?;
-            let is_direct = refers_directly(table.column(*column)?.ty, parent.column(of)?.ty);
-            old.get(usize::from(of) - 1).filter(|_| is_direct)
-        };
-        let prefix = |columns: &mut dyn Iterator<Item = u16>| {
-            let mut prefix = Vec::new();
-            for value in columns.map_while(|column| value(&column)) {
-                codec::key::encode_column(value, &mut prefix);
-            }
-            prefix
-        };
-        let mut best = (prefix(&mut table.primary_key.iter().copied()), None);
-        if cx.newest().is_as_new_as(&table)? {
-            // A partial index may miss some of the rows.
-            let has_all = |index: &&Index| index.condition.is_none() && index.method.is_ordered();
-            for index in table.indexes.iter().filter(has_all) {
-                let other = prefix(&mut index.columns());
-                if other.len() > best.0.len() {
-                    best = (other, Some(index));
-                }
-            }
-        }
-
-        // Scan that prefix.
-        let (start, index) = best;
-        let end = codec::key::after_prefix(&start);
-        let relation = index.map_or_else(|| Arc::clone(&table), |it| it.relation(&table).into());
-        let source = cx.newest().scan(&relation, Some(&start), end.as_deref())?;
-        let (by_index, found, is_due) = (index.is_some(), Vec::new(), !self.gone.is_empty());
-        let search =
-            Search { changed, child, foreign_key, values, source, by_index, found, is_due };
-        self.search = Some(search);
-        Ok(())
-    }
-
-    /// Examines the next row of the search, and returns whether there was one.
-    fn continue_search(&mut self, cx: &StepContext<'_>) -> Result<bool> {
-        let mut search = self.search.take().expect("a search is active");
-        let Some(row) = search.source.next()? else {
-            self.search = Some(search);
-            return Ok(false);
-        };
-        let table = self.table(search.child)?;
-        let foreign_key = foreign_key_of(&table, search.foreign_key)?;
-        let (key, bytes): (Key, Vec<u8>) = if search.by_index {
-            let stored = cx.newest().get(&table, row.bytes)?;
-            (row.bytes.into(), stored.map(|stored| stored.bytes).unwrap_or_default())
-        } else {
-            (row.key.into(), row.bytes.to_vec())
-        };
-        if !bytes.is_empty() {
-            let values = self.rows(search.child)?.values(&bytes)?;
-            if self.referenced(&values, foreign_key, cx)?.as_ref() == Some(&search.values) {
-                self.written_bytes += key.len();
-                search.found.push(key);
-            }
-        }
-        self.search = Some(search);
-        Ok(true)
-    }
-
-    /// Applies the referential action to a row that has lost its parent.
-    fn orphan(&mut self, search: &Search, key: Key, cx: &StepContext<'_>) -> Result<()> {
-        let rows = self.rows(search.child)?;
-        let table = Arc::clone(&rows.table);
-        let foreign_key = foreign_key_of(&table, search.foreign_key)?;
-
-        // Read the child's current row, and skip it if it no longer references the key.
-        let row = key;
-        let key = rows.now(&row);
-        let (bytes, seen) = match rows.by_key.get(&key) {
-            Some((Some(row), seen)) => (row.clone(), *seen),
-            Some((None, _)) => return Ok(()),
-            None => match cx.newest().get(&table, &key)? {
-                Some(stored) => (stored.bytes, Seen::Version(stored.version)),
-                None => return Ok(()),
-            },
-        };
-        let old = rows.values(&bytes)?;
-        if self.referenced(&old, foreign_key, cx)?.as_ref() != Some(&search.values) {
-            return Ok(());
-        }
-
-        // Apply the referential action.
-        let changed = &search.changed;
-        let by_delete = changed.new.is_none();
-        let new = match foreign_key.action(by_delete) {
-            // A deferred check only verifies: the action ran with the statement.
-            _ if search.is_due => {
-                self.queue_parent_check(search, row);
-                return Ok(());
-            }
-            Referential::Restrict => {
-                let parent = changed.old.as_ref().expect("the parent has an old row");
-                let of = self.table(changed.table)?;
-                return Err(still_referenced(&of, parent, foreign_key, &table, &cx.eval.format));
-            }
-            Referential::NoAction => {
-                self.queue_parent_check(search, row);
-                return Ok(());
-            }
-            Referential::Cascade => match &changed.new {
-                None => None,
-                Some(parent) => {
-                    let its = self.table(changed.table)?;
-                    Some(following(&old, (&table, foreign_key), (&its, parent), cx.eval)?)
-                }
-            },
-            how @ (Referential::SetNull | Referential::SetDefault) => {
-                let mut new = old.clone();
-                for column in foreign_key.columns_set(by_delete) {
-                    let value = match how {
-                        Referential::SetDefault => self.default_of(table.oid, *column, cx)?,
-                        _ => Datum::Null,
-                    };
-                    *new.get_mut(usize::from(*column) - 1).expect("a row has all columns") = value;
-                }
-                if self.referenced(&new, foreign_key, cx)?.as_ref() == Some(&search.values) {
-                    // The default references the key that was removed.
-                    self.queue_parent_check(search, row);
-                }
-                Some(new)
-            }
-        };
-
-        if self.watched.contains(&foreign_key.oid) {
-            return self.delegate(
-                (search.child, foreign_key.oid),
-                (&key, seen),
-                (&old, new.as_deref()),
-                cx,
-            );
-        }
-        self.change((search.child, key), seen, (old, new), cx)
-    }
-
-    /// Reports a referential action instead of applying it, because the row has BEFORE triggers or may change its
-    /// partition. The session finds the rows again at its snapshot, which must therefore have this one.
-    fn delegate(
-        &mut self,
-        (table, foreign_key): (u32, u32),
-        (key, seen): (&Key, Seen),
-        (old, new): (&[Datum], Option<&[Datum]>),
-        cx: &StepContext<'_>,
-    ) -> Result<()> {
-        let rows = self.rows(table)?;
-        if let Seen::Version(version) = seen {
-            cx.check_seen(&rows.table, key, version)?;
-        }
-        cx.eval.draws.report(event((foreign_key, &rows.layout), Some(old), new)?)
-    }
-
-    /// Queues a check that a row which has lost its parent has another one at the end.
-    fn queue_parent_check(&mut self, search: &Search, row: Key) {
-        let parent = search.changed.old.clone().expect("the parent has an old row");
-        let left = Some((search.changed.table, parent));
-        self.queued_bytes += WRITE_BYTES;
-        let (table, foreign_key) = (search.child, search.foreign_key);
-        self.parent_checks.push_back(ParentCheck { table, foreign_key, row, left });
-    }
-
-    /// The value of a column for SET DEFAULT.
-    fn default_of(&self, table: u32, column: u16, cx: &StepContext<'_>) -> Result<Datum> {
-        let mut defaults = self.dependents.get(&table).into_iter().flat_map(|of| &of.defaults);
-        let value = defaults.find(|(of, _)| *of == column).map(|(_, value)| value);
-        let value = value.ok_or_else(|| Error::internal("SET DEFAULT has no bound default"))?;
-        Scope::new(&[], cx.eval).value(value, &NoColumns)
-    }
-
-    /// Updates or deletes a row for a referential action.
-    fn change(
-        &mut self,
-        (oid, key): (u32, Key),
-        seen: Seen,
-        (old, mut new): (Vec<Datum>, Option<Vec<Datum>>),
-        cx: &StepContext<'_>,
-    ) -> Result<()> {
-        let table = self.table(oid)?;
-        if let Seen::Version(version) = seen {
-            cx.check_seen(&table, &key, version)?;
-        }
-
-        // Compute generated columns, check constraints, and report the row to triggers.
-        if let Some(new) = &mut new {
-            let rules = self.dependents.get(&oid);
-            generate(rules.map_or(&[][..], |of| &of.generated), new, cx.eval)?;
-            check_row(&table, (rules.map_or(&[][..], |of| &of.checks), &[]), new, cx.eval)?;
-        }
-        let is_watched = self.watched.contains(&oid);
-        let rows = self.rows(oid)?;
-        if is_watched {
-            cx.eval.draws.report(event((oid, &rows.layout), Some(&old), new.as_deref())?)?;
-        }
-
-        // Encode the new row, and track a change of its key.
-        let (mut at_key, mut bytes) = (Arc::clone(&key), Vec::new());
-        if let Some(new) = &new {
-            rows.layout.encode(new, &mut bytes)?;
-            at_key = updated_key(&table, &key, new)?.into();
-        }
-        let written = bytes.len() + key.len() + at_key.len();
-        if at_key != key {
-            let row = rows.in_storage(&key);
-            rows.came_from.remove(&key);
-            rows.came_from.insert(Arc::clone(&at_key), Arc::clone(&row));
-            rows.now_at.insert(row, Arc::clone(&at_key));
-        }
-
-        // Replace the row and its index entries.
-        rows.by_key.insert(Arc::clone(&key), (None, seen));
-        if let Some(new) = &new {
-            let seen = match rows.by_key.get(&at_key) {
-                Some((None, seen)) => *seen,
-                None if cx.newest().get(&table, &at_key)?.is_none() => Seen::Nothing,
-                _ => return Err(duplicate_key(&table, new, &cx.eval.format)),
-            };
-            rows.by_key.insert(Arc::clone(&at_key), (Some(bytes), seen));
-        }
-        rows.move_entries((&old, &key), new.as_ref().map(|new| (new, &at_key)), cx)?;
-        self.written_bytes += written;
-
-        // This change may cascade further.
-        self.changed.push_back(ChangedRow { table: oid, key: at_key, old: Some(old), new });
         Ok(())
     }
 
@@ -641,6 +405,8 @@ impl References {
             self.begin_search(search, cx)?;
         } else if let Some(parent_check) = self.parent_checks.pop_front() {
             self.check(&parent_check, cx)?;
+        } else if let Some(unique_check) = self.unique_checks.pop_front() {
+            self.check_unique(&unique_check, cx)?;
         } else if self.all.is_some() {
             self.check_next_row(cx)?;
         } else if let Some(due) = self.due.pop_front() {

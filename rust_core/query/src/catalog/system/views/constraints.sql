@@ -21,7 +21,7 @@ SELECT
     END::varchar(3) AS nulls_distinct
 FROM pg_constraint k
 JOIN _relations r ON r.oid = k.conrelid
-WHERE r.is_owned OR r.may_change
+WHERE k.contype <> 't' AND (r.is_owned OR r.may_change)
 UNION ALL
 SELECT
     current_database(), schema, name, current_database(), schema, table_name,
@@ -62,7 +62,7 @@ JOIN _relations r ON r.oid = k.conrelid
 LEFT JOIN pg_index x ON x.indexrelid = k.conindid AND k.contype = 'f'
 CROSS JOIN unnest(k.conkey, k.confkey) WITH ORDINALITY part (own, referenced, number)
 JOIN pg_attribute a ON a.attrelid = r.oid AND a.attnum = ANY (k.conkey) AND a.attnum = part.own
-WHERE k.contype <> 'c' AND (r.is_owned OR r.may_use_columns);
+WHERE k.contype IN ('p', 'u', 'f') AND (r.is_owned OR r.may_use_columns);
 
 -- A foreign key uses the table that it references, and another key its own table.
 CREATE VIEW information_schema.constraint_table_usage WITH (oid = 13305) AS
@@ -76,7 +76,7 @@ SELECT
 FROM pg_constraint k
 JOIN pg_namespace n ON n.oid = k.connamespace
 JOIN _relations r ON r.oid = coalesce(nullif(k.confrelid, 0), k.conrelid)
-WHERE k.contype <> 'c' AND r.is_owned;
+WHERE k.contype IN ('p', 'u', 'f') AND r.is_owned;
 
 CREATE VIEW information_schema.constraint_column_usage WITH (oid = 13300) AS
 SELECT
