@@ -58,13 +58,20 @@ def write(node: NodeProcess, seed: int, level: str) -> None:
 
 
 @pytest.mark.parametrize("when", ["", "DEFERRABLE INITIALLY DEFERRED"])
-@pytest.mark.parametrize("level", ["read committed", "repeatable read", "serializable"])
+@pytest.mark.parametrize(
+    ("level", "partitions"),
+    [("read committed", 0), ("read committed", 3), ("repeatable read", 0), ("serializable", 0)],
+)
 def test_no_row_is_without_its_parent_whoever_writes(
-    shared_cluster: Cluster, level: str, when: str
+    shared_cluster: Cluster, level: str, partitions: int, when: str
 ) -> None:
     nodes = shared_cluster.nodes
     with session(nodes[0]) as db:
-        db.execute("CREATE TABLE parents (id int PRIMARY KEY)")
+        by_hash = "PARTITION BY HASH (id)" if partitions else ""
+        db.execute(f"CREATE TABLE parents (id int PRIMARY KEY) {by_hash}".encode())
+        for n in range(partitions):
+            bound = f"FOR VALUES WITH (MODULUS {partitions}, REMAINDER {n})"
+            db.execute(f"CREATE TABLE parents_{n} PARTITION OF parents {bound}".encode())
         db.execute(f"CREATE TABLE kept (parent int REFERENCES parents {when})".encode())
         cascades = f"REFERENCES parents ON DELETE CASCADE ON UPDATE CASCADE {when}"
         db.execute(f"CREATE TABLE taken (parent int {cascades})".encode())

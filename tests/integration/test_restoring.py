@@ -206,10 +206,12 @@ def test_rows_alone_are_restored_with_triggers_disabled(pair) -> None:
     assert second.dump() == first.dump()
 
 
-def test_only_a_superuser_disables_triggers_and_only_for_the_session(pair) -> None:
+def test_only_a_superuser_disables_triggers_and_for_all_sessions(pair) -> None:
     first, _ = pair
     first.psql(CIRCLE + "ALTER TABLE egg DISABLE TRIGGER ALL; INSERT INTO egg (hen) VALUES (7)")
     with psycopg.connect(first.dsn, autocommit=True) as db:
+        db.execute("INSERT INTO egg (hen) VALUES (8); ALTER TABLE egg DISABLE TRIGGER ALL")
+        first.psql("ALTER TABLE egg ENABLE TRIGGER ALL")
         db.execute("BEGIN; ALTER TABLE egg DISABLE TRIGGER ALL; ROLLBACK")
         with pytest.raises(errors.ForeignKeyViolation):
             db.execute("INSERT INTO egg (hen) VALUES (8)")

@@ -209,8 +209,6 @@ class Partitions(WithHelpers):
         unvalidated = rf"ALTER TABLE {re.escape(name)} .*REFERENCES .*NOT VALID"
         if "EXCLUDE (" in sql or re.search(unvalidated, self.script):
             return "has a constraint that PostgreSQL refuses with partitions"
-        if re.search(rf'REFERENCES (\w+\.)?"?{re.escape(name)}\b', self.script):
-            return "is referenced by a foreign key, which PhantomDB refuses"
         return None
 
     def partition(self, table, sql):

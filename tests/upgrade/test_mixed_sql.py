@@ -102,6 +102,8 @@ def test_newer_views_and_constraints_wait_but_merge_does_not(tmp_path):
         "CREATE TRIGGER skip INSTEAD OF INSERT ON v FOR EACH ROW EXECUTE FUNCTION skip()",
         "CREATE CONSTRAINT TRIGGER late AFTER INSERT ON t FOR EACH ROW EXECUTE FUNCTION skip()",
         "ALTER TABLE t ADD UNIQUE (id) DEFERRABLE",
+        "ALTER TABLE t ADD FOREIGN KEY (id) REFERENCES t, DISABLE TRIGGER ALL",
+        "CREATE TABLE tree (id int PRIMARY KEY REFERENCES tree) PARTITION BY HASH (id)",
     )
     (is_old := tmp_path / "old").touch()
     command = (sys.executable, "-P", "-c", START_AT_LEVEL_0, str(is_old), "start")

@@ -23,6 +23,7 @@ from phantomdb.control.catalog import (
 )
 from phantomdb.control.catalog.alter import AlterTable, Truncate
 from phantomdb.control.catalog.alter.rules import check_documents
+from phantomdb.control.catalog.branches import WithBranches
 from phantomdb.control.catalog.decisions import (
     SUCCESS,
     Change,
@@ -376,12 +377,15 @@ def decode(encoded: bytes, check_syntax: SyntaxCheck | None = None) -> Change:
     )
     inheritance.check(change, request.inherited)
     steps = partition_steps(change, request.related)
+    keeps_branches = isinstance(change, AlterTable) or bool(request.foreign_keys)
 
     alter = change if isinstance(change, AlterTable) else None
     if reached:
         change = _with_routines(change, request.related, tuple(reached.values()))
     if alter:
         change = children.guarded(change, alter, is_step=request.is_step)
+    if keeps_branches and any(it.partitioning for it in request.related):
+        change = WithBranches(change, request.related)
     if steps:
         change = WithSteps(change, steps)
     return change if request.new_schema is None else WithSchema(change, request.new_schema)

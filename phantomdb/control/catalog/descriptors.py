@@ -67,6 +67,8 @@ _QUOTED, _COLUMN = re.compile("'[^']*'" + '|"[^"]*"'), re.compile(r"\$(\d+)")
 
 #: Masks for a foreign key's flags: the deferral mode, and NOT VALID.
 DEFERRAL, NOT_VALID = 3, 8
+#: The flags that DISABLE TRIGGER ALL sets, of the referencing and of the referenced table.
+CHILD_DISABLED, PARENT_DISABLED = 16, 32
 
 #: The referential actions of a foreign key.
 NO_ACTION, RESTRICT, CASCADE, SET_NULL, SET_DEFAULT = range(5)
@@ -328,28 +330,24 @@ class ForeignKey:
     on_update: int = NO_ACTION
     #: The columns that ON DELETE SET NULL or SET DEFAULT changes; empty means all.
     set_columns: tuple[int, ...] = ()
-    #: 1: DEFERRABLE, 2: INITIALLY DEFERRED, 4: MATCH FULL, 8: NOT VALID.
+    #: 1: DEFERRABLE, 2: INITIALLY DEFERRED, 4: MATCH FULL, 8: NOT VALID, 16 and 32: disabled.
     flags: int = 0
+    #: The OID of a branch (`branches`), whose `oid` is that of its foreign key.
+    branch: int | None = None
 
     @classmethod
     def read(cls, fields: Sequence[Any]) -> "ForeignKey":
         """Decode the stored form."""
-        oid, name, columns, parent, parent_columns, on_delete, on_update, *more = fields[:9]
-        key = cls(oid, name, tuple(columns), parent, tuple(parent_columns), on_delete, on_update)
-        set_columns, flags = [*more, (), 0][:2] if more else ((), 0)
-        return replace(key, set_columns=tuple(set_columns), flags=flags)
+        values: list[Any] = [tuple(it) if isinstance(it, list) else it for it in fields[:10]]
+        return cls(*values)
 
     def fields(self) -> list[Any]:
         """Return the stored form."""
         plain = [self.oid, self.name, self.columns, self.parent, self.parent_columns]
-        more = [self.set_columns] if self.set_columns or self.flags else []
-        return [
-            *plain,
-            self.on_delete,
-            self.on_update,
-            *more,
-            *([self.flags] if self.flags else []),
-        ]
+        more = [self.set_columns, self.flags, self.branch]
+        while more and not more[-1]:
+            more.pop()
+        return [*plain, self.on_delete, self.on_update, *more]
 
 
 @dataclass(frozen=True, slots=True)

@@ -20,9 +20,11 @@ from phantomdb.control.catalog.decisions import (
     cascaded,
 )
 from phantomdb.control.catalog.descriptors import (
+    CHILD_DISABLED,
     CONSTRAINT_BIT,
     DEFERRAL,
     NOT_VALID,
+    PARENT_DISABLED,
     SERIAL,
     Descriptor,
     ForeignKey,
@@ -63,7 +65,7 @@ class Draft:
     def put(self, table: Table) -> None:
         """Add or replace a table, and update the parents of its foreign keys."""
         before = self.get(table.oid)
-        old = () if before is None else before.foreign_keys
+        old = dict.fromkeys(() if before is None else before.foreign_keys)
         self._now[table.oid] = table
         parents = set(table.inheritance.parents)
         for parent in parents.symmetric_difference(before.inheritance.parents if before else ()):
@@ -71,7 +73,7 @@ class Draft:
         for key in table.foreign_keys:
             if key not in old:
                 self._refer(table.oid, key.parent, refers=True)
-        left = [key.parent for key in table.foreign_keys]
+        left = {key.parent for key in table.foreign_keys}
         for parent in dict.fromkeys(key.parent for key in old):
             if parent not in left:
                 self._refer(table.oid, parent, refers=False)
@@ -149,9 +151,22 @@ class Draft:
     def is_inherited(self, table: Table, key: ForeignKey) -> bool:
         """Return whether a foreign key is a partition's copy, which messages do not list."""
         parent = self._before.get(table.partition[0]) if table.partition else None
+
+        def definition(of: Table, it: ForeignKey) -> tuple[int, list[str]]:
+            return it.parent, [of.columns[number - 1].name for number in it.columns]
+
         return parent is not None and any(
-            it.name == key.name and it.parent == key.parent for it in parent.foreign_keys
+            definition(parent, it) == definition(table, key) for it in parent.foreign_keys
         )
+
+    def listed(self, keys: Iterable[tuple[Table, ForeignKey]]) -> list[tuple[Table, ForeignKey]]:
+        """Return the keys that a message lists. A branch stands for its key, under that name."""
+        found: dict[int, tuple[Table, ForeignKey]] = {}
+        for child, key in keys:
+            if key.oid not in found and not self.is_inherited(child, key):
+                name = next(it.name for it in child.foreign_keys if it.oid == key.oid)
+                found[key.oid] = (child, replace(key, name=name))
+        return list(found.values())
 
     def references(self, parent: Table) -> Iterator[tuple[Table, ForeignKey]]:
         """Yield the foreign keys that reference a table, each with its child table."""
@@ -280,6 +295,20 @@ def invalidated(table: Table, oid: int) -> Table:
     return replace(table, foreign_keys=tuple(keys))
 
 
+def switch_keys(draft: Draft, table: Table, *, are_enabled: bool) -> None:
+    """Enable or disable a table's side of the foreign keys from and to it."""
+
+    def switched(child: Table, key: ForeignKey) -> ForeignKey:
+        bits = CHILD_DISABLED if child.oid == table.oid else 0
+        bits |= PARENT_DISABLED if key.parent == table.oid else 0
+        return replace(key, flags=key.flags & ~bits if are_enabled else key.flags | bits)
+
+    for child in filter(None, map(draft.get, (table.oid, *table.referenced_by))):
+        keys = tuple(switched(child, it) for it in child.foreign_keys)
+        if keys != child.foreign_keys:
+            draft.put(replace(child, foreign_keys=keys))
+
+
 def has_unique_key(table: Table, columns: Sequence[int]) -> bool:
     """Return whether some key or unique index keeps these columns unique."""
     unique = [index.columns for index in table.indexes if index.is_unique and index.is_plain]
@@ -330,7 +359,7 @@ def drop_dependents(
     """
     if not dependent and not views and not defaults:
         return []
-    listed = [(child, key) for child, key in dependent if not draft.is_inherited(child, key)]
+    listed = draft.listed(dependent)
     named = [description for description, _ in defaults]
     named += [f"constraint {key.name} on table {child.name}" for child, key in listed]
     named += [f"{view.kind} {shown(view)}" for view, _ in views]

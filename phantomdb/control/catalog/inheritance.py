@@ -7,17 +7,19 @@ change the inherited parts of a partition.
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
-from phantomdb.base.errors import NotSupported
+from phantomdb.base.errors import NotSupported, Refused
 from phantomdb.control.catalog.actions import Rename
 from phantomdb.control.catalog.alter import AlterTable
 from phantomdb.control.catalog.decisions import (
     Change,
     DependentObjectsExist,
+    DuplicateObject,
     InvalidDefinition,
     WrongObjectType,
     unsupported,
 )
 from phantomdb.control.catalog.descriptors import Table
+from phantomdb.control.catalog.foreign_keys import Draft
 from phantomdb.control.catalog.indexes import CreateIndex, DropIndex
 from phantomdb.control.catalog.messages import Message
 from phantomdb.control.catalog.routines.triggers import ChangeTrigger, CreateTrigger, DropTrigger
@@ -39,6 +41,7 @@ def check(change: Change, guarded: Sequence[Inherited]) -> None:
     match change:
         case AlterTable(existing=(Table() as table, *_)) if table.name == change.names[0]:
             for action in change.actions:
+                _check_not_branch(table, action)
                 if table.partitioning:
                     _check_of_partitioned(change, table, action)
                 if table.oid in inherited:
@@ -79,11 +82,40 @@ def _check_trigger(change: ChangeTrigger, table: Table, inherited: Inherited | N
 
 def is_inherited_by_name(table: Table, name: str) -> bool:
     """Return whether a constraint has the same name throughout a partition tree."""
-    return name in [it.name for it in table.checks] + [it.name for it in table.foreign_keys]
+    return any(it.name == name for it in table.checks)
+
+
+def _check_not_branch(table: Table, action: Message) -> None:
+    """Refuse to change a branch of a foreign key by itself."""
+    name = action.fields.get("name")
+    if any(it.branch and it.name == name for it in table.foreign_keys):
+        _check_inherited_constraint(table, action)
+
+
+def _check_inherited_constraint(table: Table, action: Message) -> None:
+    name = action.fields["name"]
+    if action.kind == "drop_constraint":
+        message = f'cannot drop inherited constraint "{name}" of relation "{table.name}"'
+        raise InvalidDefinition(message)
+    if action.kind == "alter_constraint":
+        raise Refused(
+            f'cannot alter constraint "{name}" on relation "{table.name}"',
+            hint="You may alter the constraint it derives from, instead.",
+        )
+
+
+def _check_trigger_names(parent: Table, tree: Sequence[Table]) -> None:
+    """Refuse to attach a table that has a trigger with the name of one that it would inherit."""
+    names = {it.name for it in parent.triggers if it.is_for_each_row}
+    for table in tree:
+        for name in (it.name for it in table.triggers if it.name in names):
+            raise DuplicateObject(f'trigger "{name}" for relation "{table.name}" already exists')
 
 
 def _check_of_partition(table: Table, inherited: Inherited, action: Message) -> None:
     name = action.fields.get("name", "")
+    if name in inherited.names:
+        _check_inherited_constraint(table, action)
     at = inherited.parent.find(name)
     match action.kind:
         case "add_column":
@@ -98,8 +130,6 @@ def _check_of_partition(table: Table, inherited: Inherited, action: Message) -> 
             message = "cannot drop generation expression from inherited column"
         case "drop_not_null" if at is not None and inherited.parent.columns[at].not_null:
             message = f'column "{name}" is marked NOT NULL in parent table'
-        case "drop_constraint" if name in inherited.names:
-            message = f'cannot drop inherited constraint "{name}" of relation "{table.name}"'
         case "rename_constraint" if name in inherited.names and is_inherited_by_name(table, name):
             message = f'cannot rename inherited constraint "{name}"'
         case _:
@@ -109,7 +139,12 @@ def _check_of_partition(table: Table, inherited: Inherited, action: Message) -> 
 
 def _check_of_partitioned(change: AlterTable, table: Table, action: Message) -> None:
     if action.kind == "use_index":
-        raise unsupported("ADD CONSTRAINT .. USING INDEX on a partitioned table")
+        raise NotSupported(
+            "ALTER TABLE / ADD CONSTRAINT USING INDEX is not supported on partitioned tables"
+        )
+    if action.kind == "set_partition" and action.fields["bound"] is not None:
+        child = next(it for it in change.related if it.oid == action.fields["child"])
+        _check_trigger_names(table, Draft(change.related).tree(child))
     if not table.partitions:
         return
     if change.is_only:
@@ -145,7 +180,9 @@ def _check_only(table: Table, partitions: Sequence[Table], action: Message) -> N
             message = "constraint must be validated on child tables too"
         case "drop_column" | "set_type" | "drop_expression":
             message = "column must be changed in child tables too"
-        case "drop_constraint" if not is_inherited_by_name(table, name):
+        case "drop_constraint" if not is_inherited_by_name(table, name) and all(
+            it.name != name for it in table.foreign_keys
+        ):
             return
         case "drop_not_null" | "drop_constraint":
             message = (

@@ -16,7 +16,6 @@ def check_partitioned(table: Table) -> None:
     if table.partitioning is None:
         return
     absent = {
-        "a foreign key that references": table.referenced_by,
         "a key prefix on": any(table.prefixes),
         "a search mapping on": table.search_mapping,
     }

@@ -6,7 +6,7 @@
 
 use phantom_base::sync::{Arc, JobMutex};
 use phantom_base::{Map, Set};
-use phantom_query::catalog::Table;
+use phantom_query::catalog::{ForeignKey, Table};
 use phantom_types::Datum;
 
 use crate::key_table::KeyTable;
@@ -21,11 +21,18 @@ pub struct ChangedRow {
     pub(crate) key: Arc<[u8]>,
     pub(crate) old: Option<Vec<Datum>>,
     pub(crate) new: Option<Vec<Datum>>,
+    /// The new values of a row that was deleted because it has moved to another partition.
+    pub(crate) moved: Option<Vec<Datum>>,
 }
 
 impl ChangedRow {
+    /// The new values for a foreign key to its table. For one to a partitioned table, a move is an update.
+    pub(crate) fn new_for(&self, key: &ForeignKey) -> Option<&Vec<Datum>> {
+        self.new.as_ref().or(key.branch.and(self.moved.as_ref()))
+    }
+
     pub(crate) fn size_bytes(&self) -> usize {
-        let values = self.old.iter().chain(&self.new).flatten();
+        let values = self.old.iter().chain(&self.new).chain(&self.moved).flatten();
         size_of::<Self>()
             + self.key.len()
             + values.map(|it| size_of::<Datum>() + it.heap_bytes()).sum::<usize>()
@@ -49,6 +56,8 @@ struct State {
     write_bytes: usize,
     /// See `Writer::replaced`.
     replaced: Set<TableKey>,
+    /// See `Writer::departed`.
+    departed: Map<TableKey, Vec<Datum>>,
     /// The table OID and key of each row that an incremental statement has changed.
     changed_keys: KeyTable,
     changes: Vec<ChangedRow>,
@@ -116,10 +125,24 @@ impl EarlierWrites {
         }
         if self.has_foreign_keys {
             let [old, new] = [old, new].map(|row| row.map(|(values, _)| values.to_vec()));
-            let changed = ChangedRow { table: table.oid, key: key.into(), old, new };
+            let key: Arc<[u8]> = key.into();
+            let moved = state.departed.remove(&(table.oid, Arc::clone(&key)));
+            let changed = ChangedRow { table: table.oid, key, old, new, moved };
             state.change_bytes += changed.size_bytes();
             state.changes.push(changed);
         }
+    }
+
+    /// Records the new values of a referenced row that leaves its partition, before `note_change`.
+    pub fn note_departure(&self, table: &Table, key: &Arc<[u8]>, values: &[Datum]) {
+        if let Some(shared) = self.shared.as_ref().filter(|_| !table.referenced_by.is_empty()) {
+            shared.lock().departed.insert((table.oid, Arc::clone(key)), values.to_vec());
+        }
+    }
+
+    /// Takes those rows.
+    pub fn take_departed(&self) -> Map<TableKey, Vec<Datum>> {
+        std::mem::take(&mut self.state().lock().departed)
     }
 
     /// Removes and returns all writes.

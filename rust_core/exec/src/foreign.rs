@@ -136,6 +136,25 @@ pub(crate) fn still_referenced(
         .with_constraint(&key.name)
 }
 
+/// The error for detaching a partition that holds the parent of a row.
+pub(crate) fn referenced_partition(
+    partition: &Table,
+    child: &Table,
+    key: &ForeignKey,
+    row: &[Datum],
+    format: &SessionFormat,
+) -> Error {
+    let message = format!(
+        "removing partition \"{}\" violates foreign key constraint \"{}\"",
+        partition.name, key.name
+    );
+    let values = shown_values(child, &key.columns, row, format);
+    Error::new(sqlstate::FOREIGN_KEY_VIOLATION, message)
+        .with_detail(format!("Key {values} is still referenced from table \"{}\".", child.name))
+        .with_table(&child.schema, &child.name)
+        .with_constraint(&key.name)
+}
+
 /// The checks that follow a statement's writes: those of foreign keys, and of deferrable unique keys.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ForeignKeyChecks {

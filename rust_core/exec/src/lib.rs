@@ -29,6 +29,7 @@ mod memory;
 mod merge_sort;
 mod op;
 mod operator;
+mod parents;
 mod path;
 mod pause;
 mod plan;

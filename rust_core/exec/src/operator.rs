@@ -3,7 +3,7 @@
 use phantom_base::sync::Arc;
 use phantom_base::{Map, Result, Set, Timestamp};
 use phantom_query::catalog::Table;
-use phantom_types::{Batch, EvalContext};
+use phantom_types::{Batch, Datum, EvalContext};
 
 use crate::errors::concurrent_update;
 use crate::memory::Memory;
@@ -170,6 +170,11 @@ pub(crate) trait Writer: Operator {
     /// The keys whose row one write of the statement has removed, and under which another has put one.
     fn replaced(&mut self) -> Set<TableKey> {
         Set::new()
+    }
+
+    /// Takes the new values of the referenced rows that have moved to other partitions, by their old keys.
+    fn departed(&mut self) -> Map<TableKey, Vec<Datum>> {
+        Map::new()
     }
 }
 

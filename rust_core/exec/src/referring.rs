@@ -28,7 +28,11 @@ pub(crate) fn referenced_key(
 }
 
 /// The value of type `to` that equals `value`. If there is none, a value that no key of that type has.
-fn as_referenced<'v>(value: &'v Datum, to: TypeId, eval: &EvalContext) -> Result<Cow<'v, Datum>> {
+pub(crate) fn as_referenced<'v>(
+    value: &'v Datum,
+    to: TypeId,
+    eval: &EvalContext,
+) -> Result<Cow<'v, Datum>> {
     let from = match value {
         Datum::Text(text) if to == TypeId::BPCHAR => {
             return Ok(Cow::Owned(Datum::Padded(text.clone())));

@@ -6,7 +6,7 @@ use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Result, Set};
 use phantom_query::catalog::layout_of;
 use phantom_statements::routine::Callee;
-use phantom_statements::routine::staged::KeyAction;
+use phantom_statements::routine::staged::{KeyAction, Staged};
 use phantom_types::{Datum, RowEvent, codec};
 
 use crate::context::{Step, TriggerData};
@@ -20,6 +20,8 @@ pub(crate) struct ActionQueue {
     /// The number of events that were read. An action may report further ones.
     read: usize,
     due: VecDeque<PendingAction>,
+    /// The requested ones of `Staged::late_checks`.
+    checks: Set<u32>,
 }
 
 struct PendingAction {
@@ -30,13 +32,21 @@ struct PendingAction {
 }
 
 impl ActionQueue {
-    /// Calls the next action. Succeeds once the events report no further one.
-    pub fn perform(&mut self, all: &[KeyAction], events: &[RowEvent]) -> Step {
-        if !all.is_empty() {
+    /// Calls the next action, or else the next check. Succeeds once the events report no further one.
+    pub fn perform(&mut self, staged: &Staged, events: &[RowEvent]) -> Step {
+        if !staged.actions.is_empty() {
             let unread = &events[std::mem::replace(&mut self.read, events.len())..];
-            self.add(all, unread)?;
+            self.add(&staged.actions, unread)?;
+            self.checks.extend(
+                unread.iter().map(|it| it.table).filter(|it| staged.late_checks.contains_key(it)),
+            );
         }
-        self.due.pop_front().map_or(Ok(()), |action| Err(action.rows.call(&action.callee)))
+        if let Some(action) = self.due.pop_front() {
+            return Err(action.rows.call(&action.callee));
+        }
+        self.checks
+            .pop_first()
+            .map_or(Ok(()), |it| Err(TriggerData::default().call(&staged.late_checks[&it])))
     }
 
     /// Queues the actions that one statement has reported.

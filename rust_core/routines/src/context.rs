@@ -113,6 +113,7 @@ pub(crate) struct Invocation {
 }
 
 /// The inputs of a trigger function, or of a WHEN.
+#[derive(Default)]
 pub(crate) struct TriggerData {
     /// The variables whose names begin with `tg_`.
     pub variables: Vec<(&'static str, Datum)>,

@@ -357,7 +357,7 @@ impl StatementFrame {
                     return Ok(());
                 }
                 Phase::Actions(queue) => {
-                    queue.perform(&staged.actions, &self.events)?;
+                    queue.perform(&staged, &self.events)?;
                     self.phase =
                         Phase::After(Queue::after(&staged, &self.events, &self.begun_actions));
                 }

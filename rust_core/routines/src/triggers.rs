@@ -65,7 +65,9 @@ impl Queue {
     /// The firings that were deferred. Those of dropped triggers are left out.
     pub fn deferred(all: &[Watched], firings: &[DeferredFiring]) -> Self {
         let job = |(at, deferred): (usize, &DeferredFiring)| {
-            let watched = all.iter().position(|it| is_of(&deferred.event, it))?;
+            let watched = all.iter().position(|it| {
+                it.table.oid == deferred.event.table && is_of(&deferred.event, it)
+            })?;
             let firing =
                 all[watched].firings.iter().position(|it| it.trigger.oid == deferred.trigger)?;
             Some(Job { watched, firing, event: Some(at) })

@@ -48,6 +48,7 @@ from phantomdb.control.catalog.foreign_keys import (
     drop_dependents,
     has_unique_key,
     invalidated,
+    switch_keys,
     validated,
     without_keys,
     without_triggers,
@@ -274,6 +275,8 @@ class AlterTable:
             if kind == "invalidate":
                 draft.put(invalidated(draft.get(fields["table"]) or before, fields["key"]))
                 continue
+            if fields.pop("switches_keys", False):
+                switch_keys(draft, before, are_enabled=fields["firing"] != "D")
             table = draft.get(before.oid) or before
             # These fields concern other tables, so the action's function does not take them.
             cascades = fields.pop("cascades", False)

@@ -12,13 +12,14 @@ use super::pipeline::{Pipeline, all_columns, over_relation};
 use super::{Builder, Built, Inputs};
 use crate::earlier::EarlierWrites;
 use crate::entries::Indexes;
-use crate::foreign::{ForeignKeyChecks, ParentKey};
+use crate::foreign::ForeignKeyChecks;
 use crate::op::{
     Analyze, Change, ClaimRule, ConflictAction, Enforce, EnforceParts, InsertParts, InsertRows,
     LoadedBatches, LoadedRows, Modify, ModifyParts, NewRows, Project, QueuedRows, References,
     Returning, RowQueue, SubqueryValues, ValueRows, ViewWrite,
 };
 use crate::operator::{Operator, Writer};
+use crate::parents::ConnectedTables;
 use crate::plan::plan;
 use crate::program::{Program, Shape, Source};
 
@@ -323,18 +324,16 @@ impl Builder<'_> {
     /// Builds the operator that applies new indexes and constraints to existing rows.
     fn enforce(&self, table: &Arc<Table>, rules: &[u32]) -> Result<Box<dyn Writer>> {
         let indexes = Indexes::of(table, &self.inputs.formulas, |index| rules.contains(&index.oid));
-        let mut parents = Vec::new();
-        for key in table.foreign_keys.iter().filter(|key| rules.contains(&key.oid)) {
-            let parent = self.inputs.tables.iter().find(|table| table.oid == key.parent);
-            let place = parent.and_then(|parent| ParentKey::of(key, parent));
-            let place = place.ok_or_else(|| Error::internal("referenced key is missing"))?;
-            parents.push((key.clone(), Arc::clone(parent.expect("the parent exists")), place));
-        }
-        if indexes.iter().count() + parents.len() != rules.len() {
+        let foreign_keys: Vec<_> =
+            table.declared_keys().filter(|key| rules.contains(&key.oid)).cloned().collect();
+        let tables = ConnectedTables::new(&self.inputs.tables);
+        let detached: Vec<_> =
+            tables.iter().filter(|it| rules.contains(&it.oid)).cloned().collect();
+        if indexes.iter().count() + foreign_keys.len() + detached.len() != rules.len() {
             return Err(Error::internal("constraint to validate is not on the table"));
         }
         let mut read: Set<u16> = indexes.iter().flat_map(|kept| kept.index.reads()).collect();
-        read.extend(parents.iter().flat_map(|(key, ..)| &key.columns));
+        read.extend(foreign_keys.iter().flat_map(|key| &key.columns));
         let mut needed: Set<Source> = [Source::Key(0), Source::Version(0)].into();
         needed.extend(read.iter().map(|attnum| Source::Column(0, *attnum)));
         let built = self.source_rows(&needed)?;
@@ -343,7 +342,16 @@ impl Builder<'_> {
         let column = |at: &u16| Ok((usize::from(*at) - 1, place(Source::Column(0, *at))?));
         let columns = read.iter().map(column).collect::<Result<_>>()?;
         let (table, key) = (table.clone(), place(Source::Key(0))?);
-        Ok(Box::new(Enforce::new(EnforceParts { table, input, key, columns, indexes, parents })))
+        Ok(Box::new(Enforce::new(EnforceParts {
+            table,
+            input,
+            key,
+            columns,
+            indexes,
+            foreign_keys,
+            tables,
+            detached,
+        })))
     }
 
     /// The programs for a writer's output: RETURNING, or all columns if further operators follow.

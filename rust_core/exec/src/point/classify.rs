@@ -113,12 +113,16 @@ fn watches_locks(query: &Query) -> bool {
     is_found
 }
 
-/// Locates the parents of new rows; `None` if a table is missing, which the general executor
-/// reports.
+/// Locates the parents of new rows; `None` if a table is partitioned, or missing, which the general
+/// executor reports.
 fn parents(query: &Query, tables: &[Arc<Table>]) -> Option<Vec<Parent>> {
-    let keys = tables.first()?.foreign_keys.iter().enumerate();
+    let keys =
+        tables.first()?.foreign_keys.iter().enumerate().filter(|(_, key)| key.checks_new_rows());
     let parent = |(foreign_key, key): (usize, &ForeignKey)| {
-        let table = tables.iter().find(|table| table.oid == key.parent)?.clone();
+        let table = tables
+            .iter()
+            .find(|table| table.oid == key.parent && table.partitioning.is_none())?
+            .clone();
         let place = ParentKey::of(key, &table).filter(|it| it.is_direct(&tables[0]))?;
         let is_deferred = is_deferred(key.oid, key.deferral, &query.switched);
         Some(Parent { foreign_key, table, place, is_deferred })

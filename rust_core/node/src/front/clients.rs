@@ -1,7 +1,7 @@
 //! The calls with which connections open, feed and close their sessions.
 
 use phantom_base::{Error, Random};
-use phantom_wire::pg::{Admission, Identity};
+use phantom_wire::pg::{Admission, Identity, PgSession};
 
 use super::Front;
 use crate::session::{Protocol, SessionEvent, SessionId, SessionOut};
@@ -55,12 +55,12 @@ impl Front<'_> {
 
     /// Whether a bad message has ended a session.
     pub fn session_has_refused_input(&self, id: SessionId) -> bool {
-        self.state.sessions.has_refused_input(id)
+        self.state.sessions.protocol(id).is_some_and(|pg| pg.has_refused_input)
     }
 
     /// Whether a session's client has not authenticated yet.
     pub fn session_is_starting(&self, id: SessionId) -> bool {
-        self.state.sessions.is_starting(id)
+        self.state.sessions.protocol(id).is_some_and(PgSession::is_starting)
     }
 
     /// Takes the next event of a session that needs a decision.

@@ -4,7 +4,7 @@ use phantom_base::sync::Arc;
 use phantom_base::{Error, Severity, sqlstate};
 use phantom_system::Usage;
 use phantom_types::CatalogView;
-use phantom_wire::pg::{Admission, Identity};
+use phantom_wire::pg::{Admission, Identity, PgSession};
 
 use super::directory::DirectoryEntry;
 use super::roles::logins::PendingLogin;
@@ -88,14 +88,9 @@ impl Sessions {
         self.live.get(id).is_none_or(|session| session.closing)
     }
 
-    /// Whether a bad message has ended a session.
-    pub fn has_refused_input(&self, id: SessionId) -> bool {
-        self.live.get(id).is_some_and(|session| session.pg.has_refused_input())
-    }
-
-    /// Whether a session's client has yet to authenticate.
-    pub fn is_starting(&self, id: SessionId) -> bool {
-        self.live.get(id).is_some_and(|session| session.pg.is_starting())
+    /// The state of a session's protocol.
+    pub fn protocol(&self, id: SessionId) -> Option<&PgSession> {
+        self.live.get(id).map(|session| &session.pg)
     }
 
     /// Takes a session's pending event for the control plane.

@@ -6,7 +6,7 @@
 use phantom_base::Set;
 use phantom_types::quoted;
 
-use super::{Check, Column, ColumnDefault, Formula, Index, KeyExpression, Table};
+use super::{Check, Column, ColumnDefault, ForeignKey, Formula, Index, KeyExpression, Table};
 
 /// A part of a condition.
 enum Part<'a> {
@@ -149,7 +149,20 @@ impl Table {
 
     /// Whether it has a constraint that a release of level 0 would enforce wrongly.
     pub(super) fn has_newer_constraints(&self) -> bool {
-        self.deferrable_keys().next().is_some() || self.constraint_triggers().next().is_some()
+        self.deferrable_keys().next().is_some()
+            || self.constraint_triggers().next().is_some()
+            || self.partitioning.is_some() && !self.referenced_by.is_empty()
+            || self.foreign_keys.iter().any(|key| key.disabled.child || key.disabled.parent)
+    }
+
+    /// Its foreign keys, without their branches.
+    pub fn declared_keys(&self) -> impl Iterator<Item = &ForeignKey> + Clone {
+        self.foreign_keys.iter().filter(|key| key.branch.is_none())
+    }
+
+    /// One of its foreign keys, or the key of which that is a branch.
+    pub fn declared_key<'t>(&'t self, key: &'t ForeignKey) -> &'t ForeignKey {
+        self.declared_keys().find(|it| it.oid == key.oid).unwrap_or(key)
     }
 }
 

@@ -45,8 +45,8 @@ pub use roles::database::{Database, DefaultAccess, FIRST_DATABASE, PLACE_MARK, s
 pub use roles::{Attribute, Membership, POSTGRES, Role};
 pub use routine::{Declared, Language, Mode, Parameter, Routine, RoutineHints};
 pub use rules::{
-    Check, Comment, DeferrableKey, Deferral, ForeignKey, Formula, Index, IndexKey, KeyExpression,
-    Referential,
+    Check, Comment, DeferrableKey, Deferral, DisabledSides, ForeignKey, Formula, Index, IndexKey,
+    KeyExpression, Referential,
 };
 pub use sequence::{NEXTVAL, SETVAL, STATE, Sequence};
 pub use snapshot::{CatalogSnapshot, counted, descriptors_visited};

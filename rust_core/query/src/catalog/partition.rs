@@ -10,7 +10,7 @@ use phantom_base::sync::Arc;
 use phantom_types::{Datum, NO_TYPMOD, TypeId, format};
 
 use super::descriptor::{counted, skip};
-use super::{CatalogSnapshot, Index, KeyExpression, Table};
+use super::{CatalogSnapshot, ForeignKey, Index, KeyExpression, Table};
 
 /// How rows are assigned to partitions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -192,6 +192,33 @@ impl Table {
         self.indexes.iter().filter(|it| definition(self, it) == wanted).nth(position)
     }
 
+    /// The foreign key that has the definition of one of `other`. Equal keys pair up by name, or else in order.
+    pub fn foreign_key_like(&self, other: &Self, key: &ForeignKey) -> Option<&ForeignKey> {
+        let definition = |table: &Self, it: &ForeignKey| {
+            let columns = it.columns.iter().chain(&it.set_columns);
+            let names: Vec<_> =
+                columns.map(|at| table.column(*at).map(|it| it.name.clone())).collect();
+            (
+                names,
+                it.parent,
+                it.parent_columns.clone(),
+                it.on_delete,
+                it.on_update,
+                it.deferral,
+                it.is_full,
+            )
+        };
+        let wanted = definition(other, key);
+        let own = || self.declared_keys().filter(|it| definition(self, it) == wanted);
+        let others = || other.declared_keys().filter(|it| definition(other, it) == wanted);
+        own().find(|it| it.name == key.name).or_else(|| {
+            let position = others()
+                .filter(|it| own().all(|own| own.name != it.name))
+                .position(|it| it.name == key.name)?;
+            own().filter(|it| others().all(|other| other.name != it.name)).nth(position)
+        })
+    }
+
     /// Whether both tables have a primary key, and it has the same columns.
     pub fn has_key_like(&self, other: &Self) -> bool {
         let columns = other.primary_key.iter().map(|it| self.column_like(other, *it));
@@ -205,7 +232,13 @@ impl Table {
             None if other.primary_key_name == name => {
                 self.has_key_like(other).then_some(&self.primary_key_name)
             }
-            None => (self.has_constraint(name) && other.has_constraint(name)).then_some(name),
+            None if let Some(key) = other.foreign_keys.iter().find(|it| it.name == name) => {
+                self.foreign_key_like(other, key).map(|it| it.name.as_str())
+            }
+            None => [self, other]
+                .iter()
+                .all(|table| table.checks.iter().any(|it| it.name == name))
+                .then_some(name),
         }
     }
 }

@@ -144,6 +144,20 @@ pub struct ForeignKey {
     pub is_full: bool,
     /// NOT VALID: older rows may violate it.
     pub is_not_valid: bool,
+    /// The sides that DISABLE TRIGGER ALL has turned off.
+    pub disabled: DisabledSides,
+    /// Set for a *branch*, to its OID in `pg_constraint`. A key to a partitioned table is followed by a branch for each
+    /// partition, which shares its `oid`. The key checks new rows, and a branch acts on the changes of its partition.
+    pub branch: Option<u32>,
+}
+
+/// The sides of a foreign key that are not enforced.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct DisabledSides {
+    /// New rows need no parent.
+    pub child: bool,
+    /// Changes of the parent leave the referencing rows alone.
+    pub parent: bool,
 }
 
 /// When a constraint is checked. It is stored as its `flags`.
@@ -215,6 +229,8 @@ const DEFERRABLE: u8 = 1;
 const DEFERRED: u8 = 2;
 const FULL: u8 = 4;
 const UNPROVEN: u8 = 8;
+const CHILD_DISABLED: u8 = 16;
+const PARENT_DISABLED: u8 = 32;
 
 impl Deferral {
     /// The deferral that DEFERRABLE and INITIALLY DEFERRED specify.
@@ -432,10 +448,23 @@ impl ForeignKey {
         !sets_default && self.set_columns.is_empty() && self.flags() == 0
     }
 
-    /// Its flag bits. 1: deferrable, 2: initially deferred, 4: MATCH FULL, 8: NOT VALID.
+    /// Its flag bits. 1: deferrable, 2: initially deferred, 4: MATCH FULL, 8: NOT VALID, 16 and 32: disabled on the
+    /// child and on the parent.
     pub fn flags(&self) -> u8 {
-        let full = if self.is_full { FULL } else { 0 };
-        self.deferral.flags() | full | if self.is_not_valid { UNPROVEN } else { 0 }
+        let bits = [
+            (self.is_full, FULL),
+            (self.is_not_valid, UNPROVEN),
+            (self.disabled.child, CHILD_DISABLED),
+            (self.disabled.parent, PARENT_DISABLED),
+        ];
+        bits.into_iter()
+            .filter(|(is_set, _)| *is_set)
+            .fold(self.deferral.flags(), |all, (_, bit)| all | bit)
+    }
+
+    /// Whether it looks up the parents of new rows.
+    pub fn checks_new_rows(&self) -> bool {
+        self.branch.is_none() && !self.disabled.child
     }
 
     /// The action for a deleted or an updated parent row.
@@ -449,12 +478,13 @@ impl ForeignKey {
     }
 
     /// Writes [oid, name, columns, parent, parent columns, on delete, on update], then
-    /// `set_columns` and the flags if they are needed.
+    /// `set_columns`, the flags and `branch` if they are needed.
     ///
     /// # Errors
     /// Errors from the encoder.
     pub fn write<W: Write>(&self, out: &mut Encoder<W>) -> Written<W> {
         let fields = match (self.flags(), self.set_columns.as_slice()) {
+            _ if self.branch.is_some() => 10,
             (0, []) => 7,
             (0, _) => 8,
             _ => 9,
@@ -467,7 +497,10 @@ impl ForeignKey {
         if fields > 7 {
             write_numbers(&self.set_columns, out)?;
         }
-        if fields > 8 { out.u8(self.flags()).map(drop) } else { Ok(()) }
+        if fields > 8 {
+            out.u8(self.flags())?;
+        }
+        self.branch.map_or(Ok(()), |oid| out.u32(oid).map(drop))
     }
 
     pub(super) fn read(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
@@ -478,14 +511,28 @@ impl ForeignKey {
         let (on_delete, on_update) = (Referential::read(input)?, Referential::read(input)?);
         let set_columns = if fields > 7 { read_numbers(input)? } else { Vec::new() };
         let flags = if fields > 8 { input.u8()? } else { 0 };
-        skip(input, fields, 9)?;
+        let branch = if fields > 9 { input.decode()? } else { None };
+        skip(input, fields, 10)?;
         if columns.len() != parent_columns.len() {
             return Err(DecodeError::message("foreign key column counts differ"));
         }
         let key = Self { oid, name, columns, parent, parent_columns, on_delete, ..Self::default() };
         let (deferral, is_full) = (Deferral::from_flags(flags), flags & FULL != 0);
         let is_not_valid = flags & UNPROVEN != 0;
-        Ok(Self { on_update, set_columns, deferral, is_full, is_not_valid, ..key })
+        let disabled = DisabledSides {
+            child: flags & CHILD_DISABLED != 0,
+            parent: flags & PARENT_DISABLED != 0,
+        };
+        Ok(Self {
+            on_update,
+            set_columns,
+            deferral,
+            is_full,
+            is_not_valid,
+            disabled,
+            branch,
+            ..key
+        })
     }
 }
 

@@ -44,7 +44,7 @@ fn parts_of(object: &Object) -> Vec<u32> {
     let inverted = table.indexes.iter().filter(|index| index.method.inverted().is_some());
     let mut parts: Vec<u32> = inverted.map(|index| index.storage_id).collect();
     parts.extend(table.indexes.iter().map(|index| index.oid));
-    parts.extend(table.foreign_keys.iter().map(|key| key.oid));
+    parts.extend(table.foreign_keys.iter().map(|key| key.branch.unwrap_or(key.oid)));
     parts.extend(table.checks.iter().map(|check| check.oid));
     parts.extend(table.triggers.iter().map(|trigger| trigger.oid));
     parts.extend(table.security.policies.iter().map(|policy| policy.oid));
@@ -170,7 +170,7 @@ impl CatalogSnapshot {
     /// The foreign key of that OID, and its table.
     pub fn foreign_key_by_oid(&self, oid: u32) -> Option<(&Arc<Table>, &ForeignKey)> {
         let table = self.table_by_oid(*self.owners.get(&oid)?)?;
-        Some((table, table.foreign_keys.iter().find(|key| key.oid == oid)?))
+        Some((table, table.foreign_keys.iter().find(|key| key.branch.unwrap_or(key.oid) == oid)?))
     }
 
     /// The descriptor of the schema of that name, if it has one.

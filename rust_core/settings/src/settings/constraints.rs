@@ -1,7 +1,7 @@
 //! SET CONSTRAINTS: a transaction's overrides of when constraints are checked.
 
+use phantom_base::Map;
 use phantom_base::sync::Arc;
-use phantom_base::{Error, Map, Result, sqlstate};
 use phantom_query::catalog::{Deferral, ForeignKey, Table};
 
 use super::Settings;
@@ -21,7 +21,7 @@ pub struct Constraints {
     untouched: Vec<u32>,
     /// Whether the statement copies a table's rows. Only `for_step` sets it.
     is_copy: bool,
-    /// Whether all are skipped, actions too: in the replica role, or for a table whose triggers are disabled.
+    /// Whether all are skipped, actions too, as in the replica role.
     checks_none: bool,
 }
 
@@ -91,34 +91,11 @@ impl Settings {
         self.transaction.constraints.untouched = keys;
     }
 
-    /// ENABLE or DISABLE TRIGGER ALL of a table, for this session.
-    ///
-    /// # Errors
-    /// `42501` unless the session's role is a superuser.
-    pub fn switch_triggers(&mut self, table: u32, are_enabled: bool) -> Result<()> {
-        if self.show("is_superuser")? != "on" {
-            let message =
-                "permission denied: only superusers can switch the triggers of foreign keys";
-            return Err(Error::new(sqlstate::INSUFFICIENT_PRIVILEGE, message));
-        }
-        self.unchecked_tables.retain(|known| *known != table);
-        self.unchecked_tables.extend((!are_enabled).then_some(table));
-        Ok(())
-    }
-
-    /// Enables the triggers of all tables again.
-    pub fn enable_triggers(&mut self) {
-        self.unchecked_tables.clear();
-    }
-
-    /// Notes whether the next statement, which writes these tables, ignores foreign keys, and returns that.
-    pub fn skip_checks_of(&mut self, mut written: impl Iterator<Item = u32>) -> bool {
-        let is_disabled = |table| self.unchecked_tables.contains(&table);
-        let is_replica =
-            || self.is_replica() && !self.show("application_name").is_ok_and(|it| it == LINK);
-        let checks_none = written
-            .next()
-            .is_some_and(|first| is_disabled(first) && written.all(is_disabled) || is_replica());
+    /// Notes whether the next statement ignores foreign keys, and returns that.
+    pub fn skip_checks_of(&mut self, writes_rows: bool) -> bool {
+        let checks_none = writes_rows
+            && self.is_replica()
+            && !self.show("application_name").is_ok_and(|it| it == LINK);
         self.transaction.constraints.checks_none = checks_none;
         checks_none
     }

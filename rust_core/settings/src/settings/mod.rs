@@ -85,8 +85,7 @@ pub struct Settings {
     modes: Modes,
     /// The values to restore when the transaction ends, if SET LOCAL changed any.
     lasting: Option<Map<String, String>>,
-    /// The OIDs of the tables whose foreign keys the session does not check (DISABLE TRIGGER ALL).
-    unchecked_tables: Vec<u32>,
+
     /// The node's limit of sessions.
     sessions_max: usize,
     /// The number of SECURITY DEFINER routines that are running.
@@ -141,7 +140,7 @@ impl Settings {
             transaction: Modes::default(),
             modes: Modes::default(),
             lasting: None,
-            unchecked_tables: Vec::new(),
+
             sessions_max: 0,
             definers: 0,
         };

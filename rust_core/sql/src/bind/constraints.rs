@@ -72,6 +72,7 @@ fn named_constraints(
             let message = format!("constraint \"{name}\" is not deferrable");
             return Err(Error::new(sqlstate::WRONG_OBJECT_TYPE, message));
         }
+        named.extend(deferrable_oid(table, name));
         for part in catalog.partition_tree(table) {
             named.extend(part.name_like(table, name).and_then(|own| deferrable_oid(part, own)));
             // Recreating the constraints changes their OIDs, so depend on the table.
@@ -118,8 +119,9 @@ fn due_constraints(binder: &mut Binder<'_>, oids: Set<u32>) -> BoundStatement {
             continue;
         };
         keys.push(key.oid);
-        let parent = catalog.table_by_oid(key.parent);
-        for table in [Some(table), parent].into_iter().flatten() {
+        let parents =
+            catalog.table_by_oid(key.parent).into_iter().flat_map(|it| catalog.partition_tree(it));
+        for table in [table].into_iter().chain(parents) {
             connect_table(binder, table);
         }
     }

@@ -46,16 +46,6 @@ impl AlterTable {
         }
     }
 
-    /// The OID of the table, and whether its foreign keys are enabled, if TRIGGER ALL switches them.
-    pub fn switched_keys(&self) -> Option<(u32, bool)> {
-        self.actions.iter().rev().find_map(|action| match action {
-            Action::SetFiring { firing, switches_keys: true, .. } => {
-                Some((self.bound.as_ref()?.oid, *firing != Firing::Disabled))
-            }
-            _ => None,
-        })
-    }
-
     pub(super) fn tag(&self) -> &'static str {
         match &*self.actions {
             [Action::Comment(_)] => return "COMMENT",
@@ -220,7 +210,7 @@ pub enum Action {
         name: Option<String>,
         /// Its new state.
         firing: Firing,
-        /// Whether the session also switches the table's foreign keys, as ALL does.
+        /// Whether it also switches the table's foreign keys, as ALL does.
         switches_keys: bool,
     },
     /// ENABLE or DISABLE ROW LEVEL SECURITY.

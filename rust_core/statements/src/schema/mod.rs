@@ -22,8 +22,8 @@ use std::sync::Arc;
 
 use phantom_query::bound::IndexFormulas;
 use phantom_query::catalog::{
-    CatalogSnapshot, Check, Column, Comment, DeferrableKey, Formula, Hint, Identity, Inheritance, KeyExpression,
-    KeyPrefixes, Sequence, Table, Term, View,
+    CatalogSnapshot, Check, Column, Comment, DeferrableKey, Formula, Hint, Identity, Inheritance,
+    KeyExpression, KeyPrefixes, Sequence, Table, Term, View,
 };
 use phantom_types::is_temporary;
 use serde::Serialize;

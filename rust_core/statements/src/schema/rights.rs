@@ -300,11 +300,17 @@ impl PrivilegeCheck<'_> {
             let Some(table) = table else { continue };
             for member in self.catalog.partition_tree(table) {
                 if emptied.insert(member.oid) && truncate.cascades {
+                    let children =
+                        member.referenced_by.iter().filter_map(|it| self.catalog.table_by_oid(*it));
+                    let is_top = |it: &Table| {
+                        it.partition
+                            .as_ref()
+                            .is_none_or(|it| !member.referenced_by.contains(&it.parent))
+                    };
                     pending.extend(
-                        member
-                            .referenced_by
-                            .iter()
-                            .filter_map(|it| self.catalog.relation_name(*it)),
+                        children
+                            .filter(|it| is_top(it))
+                            .map(|it| (it.schema.clone(), it.name.clone())),
                     );
                 }
             }

@@ -9,13 +9,7 @@ use crate::schema::Step;
 pub enum Utility {
     /// SET TRANSACTION SNAPSHOT, with the identifier that `pg_export_snapshot()` has returned.
     ImportSnapshot(String),
-    /// ENABLE or DISABLE TRIGGER ALL: whether the session's writes to a table check foreign keys.
-    Triggers {
-        /// The table's OID.
-        table: u32,
-        /// ENABLE.
-        are_enabled: bool,
-    },
+
     /// SET; `None` is DEFAULT.
     Set {
         /// The setting.
@@ -145,7 +139,7 @@ impl Utility {
     pub fn tag(&self) -> &'static str {
         match self {
             Self::Set { .. } | Self::SetModes { .. } | Self::ImportSnapshot(_) => "SET",
-            Self::Triggers { .. } => "ALTER TABLE",
+
             Self::Show(_) => "SHOW",
             Self::Reset(_) => "RESET",
             Self::Discard(Discard::All) => "DISCARD ALL",

@@ -1,6 +1,7 @@
 //! The constraints of tables in `pg_constraint`.
 
 use phantom_base::Result;
+use phantom_base::sync::Arc;
 use phantom_query::catalog::system::numbers::constraint_of;
 use phantom_query::catalog::system::rows::{Cell, Rows};
 use phantom_query::catalog::{CatalogSnapshot, Deferral, Referential, Table};
@@ -90,6 +91,12 @@ pub fn pg_constraint(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
 
 fn add_foreign_keys(catalog: &CatalogSnapshot, table: &Table, rows: &mut Rows) -> Result<()> {
     for key in &table.foreign_keys {
+        // PostgreSQL gives an inherited key no branches.
+        let is_inherited =
+            |it: &Arc<Table>| it.foreign_key_like(table, table.declared_key(key)).is_some();
+        if key.branch.is_some() && catalog.parent_of(table).is_some_and(is_inherited) {
+            continue;
+        }
         let Some(parent) = catalog.table_by_oid(key.parent) else { continue };
         let index = referenced_index(key, parent).map_or(0, |index| index.oid);
         let numbers = |of: &[u16]| Cell::Numbers(of.iter().map(|at| (*at).into()).collect());
@@ -101,7 +108,7 @@ fn add_foreign_keys(catalog: &CatalogSnapshot, table: &Table, rows: &mut Rows) -
             rows,
             (catalog, table, &key.name),
             [
-                ("oid", key.oid.into()),
+                ("oid", key.branch.unwrap_or(key.oid).into()),
                 ("contype", "f".into()),
                 ("conindid", index.into()),
                 ("confrelid", key.parent.into()),

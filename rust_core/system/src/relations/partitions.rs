@@ -148,6 +148,13 @@ pub(super) fn inheritance(
                 .unwrap_or(0),
         )
     });
+    let inherited = inherited.or_else(|| {
+        let branch = table.foreign_keys.iter().find(|it| it.name == name && it.branch.is_some())?;
+        let above = catalog.parent_of(catalog.table_by_oid(branch.parent)?)?;
+        let key =
+            table.foreign_keys.iter().find(|it| it.oid == branch.oid && it.parent == above.oid)?;
+        Some(key.branch.unwrap_or(key.oid))
+    });
     let parents = catalog
         .parents(table)
         .iter()

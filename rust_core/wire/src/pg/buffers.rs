@@ -16,8 +16,6 @@ pub(super) struct InputBuffer {
     consumed: usize,
     /// Whether the client has signalled the end of its input.
     pub has_ended: bool,
-    /// See `PgSession::has_refused_input`.
-    pub is_refused: bool,
 }
 
 impl InputBuffer {

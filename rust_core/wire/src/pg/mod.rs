@@ -42,4 +42,5 @@ pub use phantom_routines::PausedQuery;
 pub use refusal::Refusal;
 pub use session::{Identity, PgSession};
 pub use startup::Admission;
+pub use transaction::tables_of_deferred_triggers;
 pub use utility::Notified;

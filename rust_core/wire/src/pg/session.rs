@@ -64,6 +64,7 @@ impl Times {
 }
 
 /// One client's session.
+#[expect(clippy::struct_excessive_bools, reason = "each is an independent fact")]
 pub struct PgSession {
     pub(super) identity: Identity,
     pub(super) admission: Admission,
@@ -85,6 +86,8 @@ pub struct PgSession {
     awaiting: bool,
     outcome: Option<Outcome>,
     pub(super) skipping: bool,
+    /// Whether a bad message has ended the session. The client may still be sending it.
+    pub has_refused_input: bool,
     /// An Execute of a write that waits for its Sync, and the messages after it.
     pub(super) deferred: Option<DeferredWrite>,
     pub(super) replay: VecDeque<Frontend>,
@@ -131,6 +134,7 @@ impl PgSession {
             awaiting: false,
             outcome: None,
             skipping: false,
+            has_refused_input: false,
             deferred: None,
             replay: VecDeque::new(),
             statements: ByName::new(),
@@ -215,11 +219,6 @@ impl PgSession {
         self.input.feed(input, self.phase)
     }
 
-    /// Whether a bad message has ended the session. The client may still be sending it.
-    pub fn has_refused_input(&self) -> bool {
-        self.input.is_refused
-    }
-
     /// The size of the unprocessed input, or 0 while it is within every session's normal allowance.
     pub fn arriving_bytes(&self) -> usize {
         self.input.arriving_bytes()
@@ -283,7 +282,7 @@ impl PgSession {
                 }
                 Ok(false) => return Progress::Idle,
                 Err(error) => {
-                    self.input.is_refused = true;
+                    self.has_refused_input = true;
                     self.end(&error);
                 }
             }

@@ -14,7 +14,6 @@ use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, Set, SqlState, sqlstate};
 use phantom_query::bound::Command;
 use phantom_routines::DeferredTriggers;
-use phantom_sql::schema::SchemaChange;
 use phantom_sql::settings::{Isolation, Settings};
 use phantom_sql::statement::{Body, Prepared, TransactionVerb, Utility};
 use phantom_system::Usage;
@@ -39,6 +38,7 @@ pub(super) enum Block {
 
 /// A session's transaction.
 #[derive(Debug, Default)]
+#[expect(clippy::struct_excessive_bools, reason = "each is an independent fact")]
 pub(super) struct Transaction {
     pub block: Block,
     /// Whether the driver knows of it.
@@ -202,11 +202,6 @@ impl PgSession {
         self.transaction.is_in_block()
     }
 
-    /// The OIDs of the tables whose triggers wait for the commit.
-    pub fn tables_of_deferred_triggers(&self) -> Set<u32> {
-        self.transaction.deferred_triggers.tables()
-    }
-
     /// When its transaction began and its last message came, in microseconds since 2000-01-01 UTC.
     pub fn times(&self) -> (Option<i64>, Option<i64>) {
         let message = Some(self.times.statement).filter(|time| *time != 0);
@@ -240,12 +235,7 @@ impl PgSession {
         // Note the work that must follow the statement.
         let goes_on = self.note_steps(&statement, &parameters);
         let is_cleared = self.on_commit.note_statement(&self.settings, &statement);
-        if let Body::Schema(SchemaChange::AlterTable(alter)) = &statement.body
-            && let Some((table, are_enabled)) = alter.switched_keys()
-        {
-            // The binder has checked the role, and a failure of the statement restores the settings.
-            drop(self.change_settings(|settings| settings.switch_triggers(table, are_enabled)));
-        }
+
         let is_write = statement.is_write();
         // A write's idempotency key commits together with the write.
         let has_key = is_write && self.settings.idempotency_key().is_some();
@@ -253,7 +243,7 @@ impl PgSession {
         let may_fail_late =
             is_write && statement.returns_rows() && self.settings.client_encoding().is_converted();
         // Only a part of a transaction can leave foreign keys unchecked.
-        let is_unchecked = self.settings.skip_checks_of(statement.target_tables());
+        let is_unchecked = self.settings.skip_checks_of(statement.target_tables().next().is_some());
         let has_sequel = is_unchecked || goes_on || is_cleared || has_key || may_fail_late;
 
         // A statement commits by itself only if nothing else belongs to its transaction.
@@ -551,4 +541,9 @@ fn needs_snapshot(statement: &Prepared, level: Isolation) -> bool {
 pub(super) fn outside_block(command: &str) -> Error {
     let message = format!("{command} can only be used in transaction blocks");
     Error::new(sqlstate::NO_ACTIVE_SQL_TRANSACTION, message)
+}
+
+/// The OIDs of the tables whose triggers wait for a session's commit.
+pub fn tables_of_deferred_triggers(session: &PgSession) -> Set<u32> {
+    session.transaction.deferred_triggers.tables()
 }

@@ -11,9 +11,10 @@ use phantom_types::{Batch, Datum, ValueRef};
 
 use crate::backfill::{DrainStep, SortedEntries};
 use crate::entries::{Indexes, names_no_row};
-use crate::foreign::{ParentKey, missing_parent, mixed_nulls};
+use crate::foreign::{ParentKey, missing_parent, mixed_nulls, referenced_partition};
 use crate::memory::Reservation;
 use crate::operator::{Operator, Progress, StepContext, Writer};
+use crate::parents::ConnectedTables;
 use crate::run::SortedRun;
 use crate::storage::{RowWrite, Seen};
 
@@ -31,8 +32,11 @@ pub(crate) struct EnforceParts {
     pub columns: Vec<(usize, usize)>,
     /// The indexes to backfill.
     pub indexes: Indexes,
-    /// The foreign keys to validate, each with its parent table and the key to look up there.
-    pub parents: Vec<(ForeignKey, Arc<Table>, ParentKey)>,
+    /// The foreign keys to validate.
+    pub foreign_keys: Vec<ForeignKey>,
+    pub tables: ConnectedTables,
+    /// The partitions that have left the parent. If there are any, rows must only not reference those.
+    pub detached: Vec<Arc<Table>>,
 }
 
 /// The operator that backfills indexes and validates foreign keys.
@@ -73,18 +77,35 @@ impl Enforce {
                 *values.get_mut(*to).expect("the column is in the table") =
                     batch.column(*from).datum(row);
             }
-            for (key, parent, place) in &self.parts.parents {
-                if key.refuses_nulls(&values) {
-                    return Err(mixed_nulls(&self.parts.table, key));
-                }
-                if let Some(under) = place.converted_key(&values, cx.eval)?
-                    && cx.storage.get(&place.relation, &under)?.is_none()
-                {
-                    let table = &self.parts.table;
-                    return Err(missing_parent(table, key, parent, &values, &cx.eval.format));
+            self.check_parents(&values, cx)?;
+            self.entries.add((&values, key), cx.eval, cx.memory)?;
+        }
+        Ok(())
+    }
+
+    fn check_parents(&mut self, row: &[Datum], cx: &StepContext<'_>) -> Result<()> {
+        let EnforceParts { table, foreign_keys, tables, detached, .. } = &mut self.parts;
+        // `None` for a row with a NULL.
+        let has_parent = |place: &ParentKey| -> Result<Option<bool>> {
+            let key = place.converted_key(row, cx.eval)?;
+            key.map(|key| Ok(cx.storage.get(&place.relation, &key)?.is_some())).transpose()
+        };
+        for key in &*foreign_keys {
+            for partition in &*detached {
+                if has_parent(&*tables.place(key, partition)?)? == Some(true) {
+                    return Err(referenced_partition(partition, table, key, row, &cx.eval.format));
                 }
             }
-            self.entries.add((&values, key), cx.eval, cx.memory)?;
+            if !detached.is_empty() {
+                continue;
+            }
+            if key.refuses_nulls(row) {
+                return Err(mixed_nulls(table, key));
+            }
+            if has_parent(&tables.locate(key, row, cx.eval)?.1)? == Some(false) {
+                let parent = tables.get(key.parent)?;
+                return Err(missing_parent(table, key, &parent, row, &cx.eval.format));
+            }
         }
         Ok(())
     }

@@ -176,8 +176,8 @@ impl Modify {
             };
             let Some(seen) = version.map(Seen::Version) else { continue };
             kept.push(row as u32);
-            let is_delete =
-                matches!(self.parts.change, Change::Delete) || self.move_out(&batch, row, cx)?;
+            let is_delete = matches!(self.parts.change, Change::Delete)
+                || self.move_out(&batch, row, &key, cx)?;
             if self.parts.is_watched {
                 let new = (!is_delete).then(|| self.values(&batch, row));
                 let table = (self.parts.table.oid, &self.layout);
@@ -256,7 +256,13 @@ impl Modify {
     }
 
     /// Passes an updated row on if it belongs to another partition now, and returns whether it does.
-    fn move_out(&mut self, batch: &Batch, row: usize, cx: &mut StepContext<'_>) -> Result<bool> {
+    fn move_out(
+        &mut self,
+        batch: &Batch,
+        row: usize,
+        key: &Arc<[u8]>,
+        cx: &mut StepContext<'_>,
+    ) -> Result<bool> {
         let Some(leaving) = &self.parts.leaving else { return Ok(false) };
         let Some(bound) = self.parts.checks.iter().find(|it| it.is_partition_bound()) else {
             return Ok(false);
@@ -268,6 +274,7 @@ impl Modify {
             return Ok(false);
         }
         let bytes = values.iter().map(|it| size_of::<Datum>() + it.heap_bytes()).sum();
+        self.parts.rule.earlier.note_departure(&self.parts.table, key, &values);
         leaving.push(values);
         self.hold(bytes, cx).map(|()| true)
     }

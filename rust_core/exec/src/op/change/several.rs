@@ -9,6 +9,7 @@ use std::collections::VecDeque;
 
 use phantom_base::sync::Arc;
 use phantom_base::{Map, Result, Set};
+use phantom_types::Datum;
 
 use crate::earlier::EarlierWrites;
 use crate::memory::Reservation;
@@ -121,5 +122,9 @@ impl Writer for SeveralWrites {
 
     fn replaced(&mut self) -> Set<TableKey> {
         self.written.take_replaced()
+    }
+
+    fn departed(&mut self) -> Map<TableKey, Vec<Datum>> {
+        self.written.take_departed()
     }
 }

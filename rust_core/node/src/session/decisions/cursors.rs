@@ -7,7 +7,7 @@ use phantom_base::{Error, Result, sqlstate};
 use phantom_query::catalog::{CatalogSnapshot, Object, Table};
 use phantom_sql::schema::{Action, SchemaChange};
 use phantom_txn::catalog::OwnObjects;
-use phantom_wire::pg::PgSession;
+use phantom_wire::pg::{PgSession, tables_of_deferred_triggers};
 
 /// Checks the descriptors that a change would write over the catalog.
 ///
@@ -56,7 +56,7 @@ fn check_no_pending_triggers(
         SchemaChange::Distribution(_) => "distribute",
         _ => change.tag(),
     };
-    let pending = pg.tables_of_deferred_triggers();
+    let pending = tables_of_deferred_triggers(pg);
     for (oid, new) in objects.iter().filter(|(oid, _)| pending.contains(oid)) {
         let Some(old) = catalog.table_by_oid(*oid) else { continue };
         let is_kept = new.as_ref().and_then(Object::table).is_some_and(|new| reads_alike(old, new));

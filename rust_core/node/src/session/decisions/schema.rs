@@ -315,11 +315,16 @@ impl Session {
             _ => None,
         };
 
-        // The query reads the table, and the parents of its new foreign keys.
+        // The query reads the table, the parents of its foreign keys, and the detached partitions among the rules.
         let table = catalog.table_by_oid(oid).expect("the table's descriptor is written").clone();
         let group = catalogs.applied.group_of(table.colocation)?;
-        let parents = table.foreign_keys.iter().filter(|key| rules.contains(&key.oid));
-        let parents: Set<u32> = parents.map(|key| key.parent).collect();
+        let is_detach = rules.iter().any(|oid| catalog.table_by_oid(*oid).is_some());
+        let parents = table
+            .foreign_keys
+            .iter()
+            .filter(|key| rules.contains(&key.oid) && !(is_detach && key.branch.is_some()));
+        let parents: Set<u32> =
+            parents.map(|key| key.parent).chain(rules.iter().copied()).collect();
         let parents = parents.into_iter().filter(|oid| *oid != table.oid);
         let parents = parents.filter_map(|oid| catalog.table_by_oid(oid).cloned());
         let tables = [Arc::clone(&table)].into_iter().chain(parents).collect();
@@ -457,7 +462,7 @@ fn needs_barrier(catalog: &CatalogSnapshot, objects: &OwnObjects) -> bool {
 }
 
 /// The new foreign keys, and the new indexes that are not `filled`, by table OID. They must be enforced on
-/// existing rows.
+/// existing rows. So must a foreign key that has lost partitions, which then follow it in the list.
 fn new_rules(
     catalog: &CatalogSnapshot,
     objects: &OwnObjects,
@@ -476,8 +481,15 @@ fn new_rules(
             old.foreign_keys.iter().any(|old| old.oid == key.oid && !old.is_not_valid)
         };
         let is_new = |key: &&ForeignKey| !key.is_not_valid && !held(key);
-        let keys = new.foreign_keys.iter().filter(is_new).map(|key| key.oid);
-        let rules: Vec<u32> = indexes.chain(keys).collect();
+        let keys = new.declared_keys().filter(is_new).map(|key| key.oid);
+
+        let kept: Set<u32> =
+            new.foreign_keys.iter().map(|it| it.branch.unwrap_or(it.oid)).collect();
+        let lost = old.foreign_keys.iter().filter(|it| {
+            kept.contains(&it.oid) && it.branch.is_some_and(|own| !kept.contains(&own))
+        });
+        let detached: Set<u32> = lost.flat_map(|it| [it.oid, it.parent]).collect();
+        let rules: Vec<u32> = indexes.chain(keys).chain(detached).collect();
         (!rules.is_empty()).then_some((*oid, rules))
     };
     objects.iter().filter_map(of_table).collect()

@@ -22,7 +22,7 @@ use crate::bind::{Binder, inner, names, objects, words};
 use crate::schema::{
     Action, AlterTable, HintTarget, Kind, SchemaChange, TableName, Truncate, UserTypeAction,
 };
-use crate::statement::{Body, Utility};
+use crate::statement::Body;
 
 /// The relation kind for ALTER's object type, if it is a supported one.
 pub(super) fn altered_kind(specified: ObjectType) -> Option<Kind> {
@@ -33,49 +33,6 @@ pub(super) fn altered_kind(specified: ObjectType) -> Option<Kind> {
         ObjectType::ObjectMatview => Some(Kind::MaterializedView),
         _ => None,
     }
-}
-
-/// Whether a statement only enables or disables all triggers of a table, or those of users.
-fn is_of_triggers(alter: &protobuf::AlterTableStmt) -> bool {
-    use AlterTableType::{AtDisableTrigAll, AtDisableTrigUser, AtEnableTrigAll, AtEnableTrigUser};
-    let switches = [AtDisableTrigAll, AtDisableTrigUser, AtEnableTrigAll, AtEnableTrigUser];
-    alter.cmds.iter().all(|command| match inner(Some(command)) {
-        Some(Node::AlterTableCmd(command)) => switches.contains(&command.subtype()),
-        _ => false,
-    })
-}
-
-/// Whether a statement only switches triggers, and its table has none but those of foreign keys.
-pub(in crate::bind) fn switches_only_keys(
-    binder: &Binder<'_>,
-    alter: &protobuf::AlterTableStmt,
-) -> bool {
-    let table = || binder.look_up(alter.relation.as_ref()?).ok();
-    is_of_triggers(alter) && table().is_none_or(|table| table.triggers.is_empty())
-}
-
-/// ENABLE and DISABLE TRIGGER of such a table, which changes only the session.
-pub(in crate::bind) fn switch_triggers(
-    binder: &mut Binder<'_>,
-    alter: &protobuf::AlterTableStmt,
-) -> Result<Body> {
-    let range = alter.relation.as_ref().expect("ALTER TABLE names a table");
-    let nothing = Body::Utility(Utility::Maintain("ALTER TABLE"));
-    binder.dependencies.is_single_use = true;
-    let table = match binder.look_up(range) {
-        Err(error) if alter.missing_ok && error.sqlstate == sqlstate::UNDEFINED_TABLE => {
-            return Ok(nothing);
-        }
-        found => found.map_err(|error| error.with_position(0))?,
-    };
-    let are_enabled = alter.cmds.iter().rev().find_map(|command| match inner(Some(command))? {
-        Node::AlterTableCmd(it) if it.subtype() == AlterTableType::AtEnableTrigAll => Some(true),
-        Node::AlterTableCmd(it) if it.subtype() == AlterTableType::AtDisableTrigAll => Some(false),
-        _ => None,
-    });
-    Ok(are_enabled.map_or(nothing, |are_enabled| {
-        Body::Utility(Utility::Triggers { table: table.oid, are_enabled })
-    }))
 }
 
 pub(in crate::bind) fn rename(

@@ -231,6 +231,9 @@ impl Family<'_> {
         let mut own = command.clone();
         match (command.subtype(), own.def.as_mut().and_then(|it| it.node.as_mut())) {
             (At::AtAddColumn, _) => own = without_keys(command),
+            (At::AtAlterConstraint, Some(Node::AtalterConstraint(alter))) => {
+                alter.conname = child.name_like(self.table, &alter.conname)?.to_owned();
+            }
             (At::AtDropConstraint | At::AtValidateConstraint, _) => {
                 child.name_like(self.table, &command.name)?.clone_into(&mut own.name);
             }
@@ -241,13 +244,11 @@ impl Family<'_> {
                 | At::AtSetNotNull
                 | At::AtAlterColumnType
                 | At::AtDropExpression
-                | At::AtAlterConstraint
                 | At::AtSetStatistics
                 | At::AtSetStorage,
                 _,
             ) => {}
-            (At::AtEnableTrigAll, _) => own.set_subtype(At::AtEnableTrigUser),
-            (At::AtDisableTrigAll, _) => own.set_subtype(At::AtDisableTrigUser),
+            (At::AtEnableTrigAll | At::AtDisableTrigAll, _) => return Some(own),
             (other, _) => {
                 super::trigger::firing_of(other)?;
                 row_triggers(self.table)
@@ -302,12 +303,8 @@ impl Family<'_> {
     /// The steps that give a partition the distribution, keys, indexes, constraints and row triggers that it lacks.
     fn missing_parts(&self, parent: &Table) -> Result<Vec<Step>> {
         let (table, own) = (self.table, name_of(self.table));
-        let defined = |of| {
-            self.names
-                .definition(of)
-                .ok_or_else(|| Error::internal("inherited definition is missing"))
-        };
-        let constraint = |oid| defined(Definition::Constraint { oid, brief: false });
+
+        let constraint = |oid| self.defined(Definition::Constraint { oid, brief: false });
         let adding = |name: &str, oid| {
             constraint(oid).map(|it| Step::of(format!("ALTER TABLE {own} ADD {name} {it}")))
         };
@@ -323,30 +320,49 @@ impl Family<'_> {
                 adding("", constraint_of(index.oid))?
             } else {
                 repeated(
-                    statement_of(&defined(Definition::Index { oid: index.oid, brief: false })?)?,
+                    statement_of(
+                        &self.defined(Definition::Index { oid: index.oid, brief: false })?,
+                    )?,
                     table,
                 )?
             });
         }
-        let named = |it: &Table| {
-            let checks = it.checks.iter().map(|it| (it.name.clone(), it.oid));
-            checks
-                .chain(it.foreign_keys.iter().map(|it| (it.name.clone(), it.oid)))
-                .collect::<Vec<_>>()
-        };
-        for (name, oid) in named(parent) {
-            // A different constraint of the same name makes the step fail.
-            let existing = named(table)
-                .iter()
-                .find(|it| it.0 == name)
-                .map(|it| constraint(it.1))
-                .transpose()?;
-            let wanted = constraint(oid)?;
-            if existing.is_none_or(|it| it != wanted && it != wanted.trim_end_matches(" NOT VALID"))
-            {
-                steps.push(adding(&format!("CONSTRAINT {}", quoted(&name)), oid)?);
+        for key in parent.declared_keys() {
+            match table.foreign_key_like(parent, key) {
+                Some(like) if like.is_not_valid && !key.is_not_valid => {
+                    let name = quoted(&like.name);
+                    steps.push(Step::of(format!("ALTER TABLE {own} VALIDATE CONSTRAINT {name}")));
+                }
+                Some(_) => {}
+                None if table.has_constraint(&key.name) => steps.push(adding("", key.oid)?),
+                None => steps.push(adding(&format!("CONSTRAINT {}", quoted(&key.name)), key.oid)?),
             }
         }
+        for check in &parent.checks {
+            // A different constraint of the same name makes the step fail.
+            let existing = table
+                .checks
+                .iter()
+                .find(|it| it.name == check.name)
+                .map(|it| constraint(it.oid))
+                .transpose()?;
+            let wanted = constraint(check.oid)?;
+            if existing.is_none_or(|it| it != wanted && it != wanted.trim_end_matches(" NOT VALID"))
+            {
+                steps.push(adding(&format!("CONSTRAINT {}", quoted(&check.name)), check.oid)?);
+            }
+        }
+        steps.extend(self.missing_triggers(parent)?);
+        Ok(steps)
+    }
+
+    fn defined(&self, of: Definition) -> Result<String> {
+        self.names.definition(of).ok_or_else(|| Error::internal("inherited definition is missing"))
+    }
+
+    fn missing_triggers(&self, parent: &Table) -> Result<Vec<Step>> {
+        let (table, own) = (self.table, name_of(self.table));
+        let mut steps = Vec::new();
         let is_copied = |it: &Trigger| {
             row_triggers(table).any(|own| {
                 (&own.name, own.function, own.type_bits())
@@ -355,7 +371,9 @@ impl Family<'_> {
         };
         for trigger in row_triggers(parent).filter(|it| !is_copied(it)) {
             steps.push(repeated(
-                statement_of(&defined(Definition::Trigger { oid: trigger.oid, brief: false })?)?,
+                statement_of(
+                    &self.defined(Definition::Trigger { oid: trigger.oid, brief: false })?,
+                )?,
                 table,
             )?);
             let switch = match trigger.firing.letter() {

@@ -47,9 +47,7 @@ use view::materialized;
 pub(super) fn statement(binder: &mut Binder<'_>, node: &Node) -> Result<Option<Body>> {
     match node {
         Node::SecLabelStmt(label) => labels::security_label(binder, label).map(Some),
-        Node::AlterTableStmt(alter) if alter::switches_only_keys(binder, alter) => {
-            alter::switch_triggers(binder, alter).map(Some)
-        }
+
         _ => {
             let Some(body) = schema_statement(binder, node)? else { return Ok(None) };
             binder.partition_steps = inherit::steps(binder, node, &body)?;

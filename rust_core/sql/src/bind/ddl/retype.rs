@@ -192,8 +192,11 @@ pub(super) fn retyped_keys(
 
             // A valid key must be validated again if its values may change.
             if !key.is_not_valid && used.iter().any(|it| changed.contains(it)) {
-                let (schema, name, constraint) =
-                    (quoted(&child.schema), quoted(&child.name), quoted(&key.name));
+                let (schema, name, constraint) = (
+                    quoted(&child.schema),
+                    quoted(&child.name),
+                    quoted(&child.declared_key(key).name),
+                );
                 let text = format!("ALTER TABLE {schema}.{name} VALIDATE CONSTRAINT {constraint}");
                 again.push((Action::Invalidate(child.oid, key.oid), Step::of(text)));
             }

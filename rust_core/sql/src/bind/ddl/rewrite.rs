@@ -178,5 +178,5 @@ fn untouched_keys(table: &Table, actions: &[Action]) -> Vec<u32> {
     let is_validated = |key: &str| {
         actions.iter().any(|it| matches!(it, Action::ValidateConstraint(name) if name == key))
     };
-    table.foreign_keys.iter().filter(|key| !is_validated(&key.name)).map(|key| key.oid).collect()
+    table.declared_keys().filter(|key| !is_validated(&key.name)).map(|key| key.oid).collect()
 }

@@ -372,13 +372,14 @@ fn check_condition_rows(binder: &Binder<'_>, table: &Table, trigger: &Trigger) -
 
 /// ENABLE or DISABLE TRIGGER. ALL includes the foreign keys, which only superusers may switch.
 pub(super) fn set_firing(
-    binder: &Binder<'_>,
+    binder: &mut Binder<'_>,
     command: &protobuf::AlterTableCmd,
     firing: Firing,
     table: &Table,
 ) -> Result<Action> {
     let is_all = matches!(command.subtype(), At::AtEnableTrigAll | At::AtDisableTrigAll);
     let has_keys = !table.foreign_keys.is_empty() || !table.referenced_by.is_empty();
+    binder.dependencies.is_single_use |= is_all;
     let is_superuser = options::is_bound_by_superuser(binder);
     if is_all && has_keys && !is_superuser {
         let message = "permission denied: only superusers can switch the triggers of foreign keys";

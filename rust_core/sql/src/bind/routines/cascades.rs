@@ -4,6 +4,8 @@
 //! The session then runs the action as a statement, whose changed rows join those of the statement that caused it.
 
 use phantom_base::sync::Arc;
+use phantom_base::{Map, Set};
+use phantom_query::catalog::system::numbers::constraint_of;
 use phantom_query::catalog::{ForeignKey, Referential, Table};
 use phantom_types::always_quoted;
 
@@ -12,6 +14,7 @@ use crate::bind::Context;
 use crate::bind::rewrite::REFERENCING;
 use crate::routine::staged::{Event, KeyAction};
 use crate::routine::{Callee, Code};
+use crate::schema::foreign_keys::due;
 
 /// Adds the changes that follow from `changes`. Returns the actions that the session must perform.
 pub(super) fn add_cascades(changes: &mut Vec<Change>, context: Context<'_>) -> Vec<KeyAction> {
@@ -35,8 +38,7 @@ pub(super) fn add_cascades(changes: &mut Vec<Change>, context: Context<'_>) -> V
             if all.iter().any(needs_session) && actions.iter().all(|it| it.root_key != key.oid) {
                 for table in context.catalog.partition_tree(root) {
                     let inherited = table
-                        .foreign_keys
-                        .iter()
+                        .declared_keys()
                         .filter(|it| origin(table, it, context).oid == key.oid);
                     actions.extend(inherited.map(|own| key_action(table, own, root, key)));
                 }
@@ -62,8 +64,13 @@ fn actions_after<'c>(
     for child in
         parent.table.referenced_by.iter().filter_map(|it| context.catalog.table_by_oid(*it))
     {
-        for key in child.foreign_keys.iter().filter(|key| key.parent == parent.table.oid) {
+        for key in child
+            .foreign_keys
+            .iter()
+            .filter(|key| key.parent == parent.table.oid && !key.disabled.parent)
+        {
             let event = match key.action(is_delete) {
+                _ if parent.is_move && key.branch.is_some() => continue,
                 Referential::NoAction | Referential::Restrict => continue,
                 Referential::Cascade if is_delete => Event::Delete,
                 _ => Event::Update,
@@ -118,20 +125,31 @@ fn key_action(
     let filter = each(|it| format!("\"{REFERENCING}\".{it} = old.{it}"), " AND ");
     let assignments = each(|it| format!("{it} = new.{it}"), ", ");
 
-    let callee = |text: String| {
-        Arc::new(Callee::new(
-            Code::Action(text.into(), Arc::clone(table)),
-            Vec::new(),
-            Arc::default(),
-            true,
-        ))
-    };
     KeyAction {
         key: key.oid,
         root_key: root_key.oid,
         table: Arc::clone(table),
         columns: key.columns.clone(),
-        delete: callee(format!("DELETE FROM {target} WHERE {filter}")),
-        update: callee(format!("UPDATE {target} SET {assignments} WHERE {filter}")),
+        delete: statement_on(table, format!("DELETE FROM {target} WHERE {filter}")),
+        update: statement_on(table, format!("UPDATE {target} SET {assignments} WHERE {filter}")),
     }
+}
+
+fn statement_on(table: &Arc<Table>, text: String) -> Arc<Callee> {
+    let code = Code::Action(text.into(), Arc::clone(table));
+    Arc::new(Callee::new(code, Vec::new(), Arc::default(), true))
+}
+
+/// The checks of the foreign keys to and from changed tables, as in `Staged::late_checks`.
+pub(super) fn late_checks(changes: &[Change], context: Context<'_>) -> Map<u32, Arc<Callee>> {
+    let children =
+        changes.iter().flat_map(|it| it.table.referenced_by.iter().chain([&it.table.oid]));
+    let children: Set<u32> = children.copied().collect();
+    let mut checks = Map::new();
+    for child in children.into_iter().filter_map(|oid| context.catalog.table_by_oid(oid)) {
+        for key in child.declared_keys() {
+            checks.insert(constraint_of(key.oid), statement_on(child, due(&[key.oid].into()).text));
+        }
+    }
+    checks
 }

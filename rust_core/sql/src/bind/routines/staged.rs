@@ -123,7 +123,7 @@ fn staged(binder: &mut Binder<'_>, mut query: Query, triggers: Triggers) -> Resu
     let all = (0..query.parameters.len()).map(|at| at as u16).collect();
     let main = (verb != Verb::Call).then(|| part(binder, query, all)).transpose()?;
 
-    let Triggers { watched, actions } = triggers;
+    let Triggers { watched, actions, late_checks } = triggers;
     Ok(Staged {
         verb,
         inputs,
@@ -132,6 +132,7 @@ fn staged(binder: &mut Binder<'_>, mut query: Query, triggers: Triggers) -> Resu
         callables: calls.callables,
         watched,
         actions,
+        late_checks,
         outputs: outputs.unwrap_or_default(),
         deferred: Set::new(),
     })

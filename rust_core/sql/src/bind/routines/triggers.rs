@@ -3,12 +3,12 @@
 //! An inlined trigger becomes assignments, so `NEW.updated_at := now()` keeps a statement's point plan.
 
 use phantom_base::sync::Arc;
-use phantom_base::{Error, Result, Set};
+use phantom_base::{Error, Map, Result, Set};
 use phantom_query::bound::{Command, Expr, ExprKind, Insert, Query};
 use phantom_query::catalog::{CatalogSnapshot, Firing as Enabled, Formula, Table, Timing, Trigger};
 use phantom_types::TypeId;
 
-use super::cascades::add_cascades;
+use super::cascades::{add_cascades, late_checks};
 use super::inline::{Symbolic, either, is_repeatable};
 use super::rows::RowValue;
 use super::variables::{VariableValue, Variables};
@@ -31,6 +31,7 @@ const OLD: u16 = u16::MAX - 1;
 pub(super) struct Triggers {
     pub watched: Vec<Watched>,
     pub actions: Vec<KeyAction>,
+    pub late_checks: Map<u32, Arc<Callee>>,
 }
 
 impl Triggers {
@@ -42,7 +43,10 @@ impl Triggers {
     pub fn request_events(&self, query: &mut Query) {
         let watched = self.watched.iter().filter(|it| it.needs_events());
         let tables = watched.flat_map(|it| it.partitions.keys().copied().chain([it.table.oid]));
-        let reported: Set<u32> = tables.chain(self.actions.iter().map(|it| it.key)).collect();
+        let reported: Set<u32> = tables
+            .chain(self.actions.iter().map(|it| it.key))
+            .chain(self.late_checks.keys().copied())
+            .collect();
         query.watched = reported.into_iter().collect();
         for common in query.with.iter_mut().filter(|it| it.query.is_write()) {
             common.query.watched.clone_from(&query.watched);
@@ -51,6 +55,7 @@ impl Triggers {
 }
 
 /// A change of a table.
+#[expect(clippy::struct_excessive_bools, reason = "each is an independent fact")]
 pub(super) struct Change {
     pub table: Arc<Table>,
     pub event: Event,
@@ -61,6 +66,8 @@ pub(super) struct Change {
     pub is_named: bool,
     /// See `Watched::has_moved_rows`.
     pub has_moved_rows: bool,
+    /// Whether its rows only leave or enter a partition because they are updated.
+    pub is_move: bool,
 }
 
 impl Change {
@@ -72,6 +79,7 @@ impl Change {
             is_cascade: false,
             is_named: true,
             has_moved_rows: false,
+            is_move: false,
         }
     }
 
@@ -104,6 +112,7 @@ impl Change {
             Self {
                 is_cascade: self.is_cascade,
                 is_named: false,
+                is_move: event != self.event,
                 ..Self::new(leaf, event, assigned)
             }
         };
@@ -242,7 +251,9 @@ impl Binder<'_> {
         self.relations = std::mem::take(&mut query.relations);
         self.connect(query);
         query.relations = std::mem::take(&mut self.relations);
-        Ok(Triggers { watched, actions })
+        let late_checks =
+            if actions.is_empty() { Map::new() } else { late_checks(&changes, self.context) };
+        Ok(Triggers { watched, actions, late_checks })
     }
 
     /// Applies the BEFORE ROW triggers of a change to the query and removes them, if all can be inlined.
@@ -370,7 +381,7 @@ fn events_of(command: &Command) -> Vec<(Event, Set<u16>)> {
     }
 }
 
-/// Adds a change, or merges it with a known one. Returns the position of a known one that has gained columns.
+/// Adds a change, or merges it with a known one. Returns the position of a known one that may now cascade further.
 pub(super) fn add_change(changes: &mut Vec<Change>, new: Change) -> Option<usize> {
     let Some(at) =
         changes.iter().position(|it| it.table.oid == new.table.oid && it.event == new.event)
@@ -380,9 +391,11 @@ pub(super) fn add_change(changes: &mut Vec<Change>, new: Change) -> Option<usize
     };
     changes[at].is_named |= new.is_named;
     changes[at].has_moved_rows |= new.has_moved_rows;
+    let is_wider = changes[at].is_move && !new.is_move;
+    changes[at].is_move &= new.is_move;
     let before = changes[at].assigned.len();
     changes[at].assigned.extend(new.assigned);
-    (changes[at].assigned.len() > before).then_some(at)
+    (is_wider || changes[at].assigned.len() > before).then_some(at)
 }
 
 /// Applies the columns that triggers change to a write. Returns false if that would repeat or drop a volatile value.

@@ -22,7 +22,7 @@ pub(super) enum ActionMessage<'a> {
     SetHint { on: &'a HintTarget, name: &'a str, value: Option<&'a str> },
     SetParameters { on: &'a HintTarget, parameters: &'a [(String, String)], resets: bool },
     SetColumnHint { column: &'a str, name: &'a str, word: &'a str, fixed_type: Option<&'a str> },
-    SetFiring { name: Option<&'a str>, firing: &'a str },
+    SetFiring { name: Option<&'a str>, firing: &'a str, switches_keys: bool },
     EnableSecurity { is_on: bool },
     ForceSecurity { is_on: bool },
     CreatePolicy { policy: Bytes },
@@ -88,9 +88,11 @@ impl<'a> ActionMessage<'a> {
             Action::SetColumnHint { column, name, word, fixed_type } => {
                 Self::SetColumnHint { column, name, word, fixed_type: fixed_type.as_deref() }
             }
-            Action::SetFiring { name, firing, .. } => {
-                Self::SetFiring { name: name.as_deref(), firing: firing.letter() }
-            }
+            Action::SetFiring { name, firing, switches_keys } => Self::SetFiring {
+                name: name.as_deref(),
+                firing: firing.letter(),
+                switches_keys: *switches_keys,
+            },
             Action::EnableSecurity(is_on) => Self::EnableSecurity { is_on: *is_on },
             Action::ForceSecurity(is_on) => Self::ForceSecurity { is_on: *is_on },
             Action::Policy(PolicyAction::Create(it)) => {

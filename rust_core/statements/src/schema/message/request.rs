@@ -165,7 +165,9 @@ fn connected<'c>(
     new: &[ResolvedKey],
 ) -> Vec<&'c Arc<Table>> {
     let mut next: Vec<u32> = named.collect();
-    let mut found: Set<u32> = new.iter().map(|key| key.parent).collect();
+    let parents = new.iter().filter_map(|key| catalog.table_by_oid(key.parent));
+    let mut found: Set<u32> =
+        parents.flat_map(|it| catalog.partition_tree(it)).map(|it| it.oid).collect();
     let mut seen: Set<u32> = next.iter().copied().collect();
     while let Some(table) = next.pop().and_then(|oid| catalog.table_by_oid(oid)) {
         found.extend(table.foreign_keys.iter().map(|key| key.parent));

@@ -31,6 +31,9 @@ pub struct Staged {
     pub watched: Vec<Watched>,
     /// The actions of foreign keys that the session performs after the main statement.
     pub actions: Vec<KeyAction>,
+    /// The checks of foreign keys that may follow those actions. The executor requests one by an event whose table is
+    /// this map's key, the `constraint_of` the foreign key.
+    pub late_checks: Map<u32, Arc<Callee>>,
     /// For CALL: the position of each output among the arguments.
     pub outputs: Vec<Option<usize>>,
     /// For SET CONSTRAINTS: the OIDs of the triggers whose deferred firings it runs.
@@ -68,6 +71,7 @@ impl Staged {
             callables: Vec::new(),
             watched: Vec::new(),
             actions: Vec::new(),
+            late_checks: Map::new(),
             outputs: Vec::new(),
             deferred: Set::new(),
         }

@@ -368,9 +368,14 @@ impl Incoming {
 /// wait for the commit anyway. The late check may read the whole table, whose old rows can violate a key that
 /// is NOT VALID, so such a key is checked with each INSERT.
 fn self_references(insert: &Prepared, constraints: &Constraints) -> Vec<u32> {
-    let Some(table) = insert.query().and_then(|planned| planned.tables.first()) else {
-        return Vec::new();
-    };
-    let keys = table.foreign_keys.iter().filter(|key| key.parent == table.oid);
+    let Some(planned) = insert.query() else { return Vec::new() };
+    let keys = planned
+        .tables
+        .iter()
+        .filter(|it| it.oid == planned.tables[0].oid || it.partition.is_some())
+        .flat_map(|table| &table.foreign_keys);
+    let keys = keys.filter(|key| {
+        key.checks_new_rows() && planned.tables.first().is_some_and(|it| it.oid == key.parent)
+    });
     keys.filter(|key| !key.is_not_valid && !constraints.defers(key)).map(|key| key.oid).collect()
 }

@@ -5,13 +5,46 @@
 
 use phantom_base::Set;
 use phantom_exec::ForeignKeyChecks;
-use phantom_query::catalog::ForeignKey;
+use phantom_query::bound::{Command, Query};
+use phantom_query::catalog::{ForeignKey, Table};
 use phantom_sql::schema::Step;
 use phantom_sql::schema::foreign_keys::{due, due_triggers};
 use phantom_sql::settings::Settings;
-use phantom_sql::statement::{Body, Discard, Prepared, Utility};
+use phantom_sql::statement::{Body, Discard, Planned, Prepared, Utility};
 
 use super::super::transaction::Transaction;
+
+/// The checks that a write may need. Its partitions may be chosen later, and have keys of their own.
+fn possible_checks(planned: &Planned) -> ForeignKeyChecks {
+    let own = ForeignKeyChecks::of_statement(&planned.query, &planned.tables);
+    let has_partitions = planned.written_tables().any(|it| it.partitioning.is_some());
+    let only_adds =
+        |it: &Query| matches!(&it.command, Command::Insert(insert) if insert.update.is_none());
+    ForeignKeyChecks {
+        parents: own.parents || has_partitions,
+        children: own.children || has_partitions && !planned.query.writes().all(only_adds),
+        duplicates: own.duplicates || has_partitions,
+    }
+}
+
+/// Whether a write may violate a foreign key of one of its tables, on a side that is not disabled.
+fn may_violate(planned: &Planned, child: &Table, key: &ForeignKey) -> bool {
+    // The parents of a table that is only looked up are not in the plan.
+    if planned.tables.iter().all(|table| table.oid != key.parent) {
+        return false;
+    }
+    let is_written = || {
+        planned
+            .written_tables()
+            .any(|it| it.oid == child.oid || it.partitioning.is_some() && child.partition.is_some())
+    };
+    let may_cascade = || child.foreign_keys.iter().any(|it| !it.disabled.parent);
+    if possible_checks(planned).children {
+        !key.disabled.parent || key.checks_new_rows() && (is_written() || may_cascade())
+    } else {
+        key.checks_new_rows() && is_written()
+    }
+}
 
 impl Transaction {
     /// Records the deferred keys that a statement may violate, for checking at commit.
@@ -21,18 +54,16 @@ impl Transaction {
             return;
         }
         let constraints = statement.constraints(settings.constraints());
-        let keys = planned.tables.iter().flat_map(|table| &table.foreign_keys);
-        let is_owed = |key: &&ForeignKey| {
-            // Skip the keys of a parent that is only looked up: their own parents are not in the
-            // plan.
-            constraints.defers(key) && planned.tables.iter().any(|table| table.oid == key.parent)
-        };
-        self.owed.extend(keys.filter(is_owed).map(|key| key.oid));
+        for table in &planned.tables {
+            let keys = table.foreign_keys.iter().filter(|key| constraints.defers(key));
+            self.owed
+                .extend(keys.filter(|key| may_violate(planned, table, key)).map(|key| key.oid));
+        }
 
         // The action of a foreign key may repeat a value too.
         let indexes = planned.tables.iter().flat_map(|table| table.deferrable_keys());
         for index in indexes.filter(|it| constraints.is_deferred(it.oid, it.deferral())) {
-            let checks = ForeignKeyChecks::of_statement(&planned.query, &planned.tables);
+            let checks = possible_checks(planned);
             self.owed.extend((checks.duplicates || checks.children).then_some(index.oid));
         }
     }

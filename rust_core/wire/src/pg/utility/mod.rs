@@ -80,9 +80,7 @@ impl PgSession {
             Utility::Notify(channel, payload) => {
                 self.notifications.notify(Notification::new(channel, payload)?)?;
             }
-            Utility::Triggers { table, are_enabled } => {
-                self.change_settings(|settings| settings.switch_triggers(*table, *are_enabled))?;
-            }
+
             Utility::ImportSnapshot(_)
             | Utility::Maintain(_)
             | Utility::Discard(Discard::Plans | Discard::Temp) => {}
@@ -204,7 +202,6 @@ impl PgSession {
             if with_role {
                 // This ends SET ROLE too.
                 settings.set("session_authorization", None)?;
-                settings.enable_triggers();
             }
             settings.reset_all();
             Ok(())

@@ -12,7 +12,7 @@ use super::{ChangedRow, Key, ParentCheck, References, Search, WRITE_BYTES};
 use crate::check::{check_row, generate};
 use crate::errors::duplicate_key;
 use crate::events::event;
-use crate::foreign::{foreign_key_of, still_referenced};
+use crate::foreign::foreign_key_of;
 use crate::keys::updated_key;
 use crate::operator::StepContext;
 use crate::referring::following;
@@ -62,7 +62,9 @@ impl References {
         let end = codec::key::after_prefix(&start);
         let relation = index.map_or_else(|| Arc::clone(&table), |it| it.relation(&table).into());
         let source = cx.newest().scan(&relation, Some(&start), end.as_deref())?;
-        let (by_index, found, is_due) = (index.is_some(), Vec::new(), !self.gone.is_empty());
+        let by_index = index.is_some();
+        let found = self.new_children.remove(&(key.oid, values.clone())).unwrap_or_default();
+        let is_due = !self.gone.is_empty();
         let search =
             Search { changed, child, foreign_key, values, source, by_index, found, is_due };
         self.search = Some(search);
@@ -119,7 +121,7 @@ impl References {
 
         // Apply the referential action.
         let changed = &search.changed;
-        let by_delete = changed.new.is_none();
+        let by_delete = changed.new_for(foreign_key).is_none();
         let new = match foreign_key.action(by_delete) {
             // A deferred check only verifies: the action ran with the statement.
             _ if search.is_due => {
@@ -127,15 +129,13 @@ impl References {
                 return Ok(());
             }
             Referential::Restrict => {
-                let parent = changed.old.as_ref().expect("the parent has an old row");
-                let of = self.table(changed.table)?;
-                return Err(still_referenced(&of, parent, foreign_key, &table, &cx.eval.format));
+                return Err(self.tables.still_referenced(changed, &table, foreign_key, cx.eval)?);
             }
             Referential::NoAction => {
                 self.queue_parent_check(search, row);
                 return Ok(());
             }
-            Referential::Cascade => match &changed.new {
+            Referential::Cascade => match changed.new_for(foreign_key) {
                 None => None,
                 Some(parent) => {
                     let its = self.table(changed.table)?;
@@ -179,6 +179,7 @@ impl References {
         (old, new): (&[Datum], Option<&[Datum]>),
         cx: &StepContext<'_>,
     ) -> Result<()> {
+        self.has_delegated = true;
         let rows = self.rows(table)?;
         if let Seen::Version(version) = seen {
             cx.check_seen(&rows.table, key, version)?;
@@ -188,8 +189,7 @@ impl References {
 
     /// Queues a check that a row which has lost its parent has another one at the end.
     fn queue_parent_check(&mut self, search: &Search, row: Key) {
-        let parent = search.changed.old.clone().expect("the parent has an old row");
-        let left = Some((search.changed.table, parent));
+        let left = Some(Arc::clone(&search.changed));
         self.queued_bytes += WRITE_BYTES;
         let (table, foreign_key) = (search.child, search.foreign_key);
         self.parent_checks.push_back(ParentCheck { table, foreign_key, row, left });
@@ -256,7 +256,13 @@ impl References {
         self.written_bytes += written;
 
         // This change may cascade further.
-        self.changed.push_back(ChangedRow { table: oid, key: at_key, old: Some(old), new });
+        self.changed.push_back(ChangedRow {
+            table: oid,
+            key: at_key,
+            old: Some(old),
+            new,
+            moved: None,
+        });
         Ok(())
     }
 }

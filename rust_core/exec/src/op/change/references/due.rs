@@ -61,17 +61,16 @@ impl References {
             all.due.extend((!listed.is_empty()).then_some(PendingCheck::Unique(table.oid)));
 
             let keys = table.foreign_keys.iter().enumerate();
-            let wanted = keys.filter(|(_, key)| wanted.contains(&key.oid));
+            let wanted = keys.filter(|(_, key)| key.branch.is_none() && wanted.contains(&key.oid));
             all.due.extend(wanted.map(|(at, _)| PendingCheck::Key(table.oid, at)));
         }
         all
     }
 
-    fn place(&self, table: &Table, foreign_key: usize) -> Result<(Arc<Table>, ParentKey)> {
+    fn place(&mut self, table: &Table, foreign_key: usize) -> Result<(Arc<Table>, Arc<ParentKey>)> {
         let key = foreign_key_of(table, foreign_key)?;
         let parent = self.table(key.parent)?;
-        let place = ParentKey::of(key, &parent);
-        Ok((parent, place.ok_or_else(|| Error::internal("referenced key is missing"))?))
+        self.tables.place(key, &parent).map(|place| (parent, place))
     }
 
     /// Locks the parents of a row as it was written, because a routine may have given the row another key since. If
@@ -86,10 +85,10 @@ impl References {
         for (at, key) in table.foreign_keys.iter().enumerate() {
             let is_unchanged =
                 changed.old.as_deref().is_some_and(|old| key.values(old) == key.values(new));
-            if is_unchanged || self.deferred.contains(&key.oid) {
+            if is_unchanged || !key.checks_new_rows() || self.deferred.contains(&key.oid) {
                 continue;
             }
-            let (parent, place) = self.place(&table, at)?;
+            let (parent, place) = self.tables.locate(key, new, cx.eval)?;
             let is_valid = match place.converted_key(new, cx.eval)? {
                 Some(under) => self.has_parent(&parent, &place, under, cx)?,
                 None => !key.refuses_nulls(new),
@@ -135,16 +134,20 @@ impl References {
         let new = cx.storage.get(&rows.table, &key)?;
         let old = if new.is_some() { cx.storage.before(&rows.table, &key)? } else { None };
         let values = |row: Option<StoredRow>| row.map(|it| rows.values(&it.bytes)).transpose();
-        Ok(ChangedRow { table, key, old: values(old)?, new: values(new)? })
+        Ok(ChangedRow { table, key, old: values(old)?, new: values(new)?, moved: None })
     }
 
     /// Queues a check for each write of the transaction that concerns a foreign key.
     fn unfold(&mut self, (of, foreign_key): (u32, usize), cx: &StepContext<'_>) -> Result<()> {
         let table = self.table(of)?;
-        let (_, place) = self.place(&table, foreign_key)?;
-        let (rows, parents) = (cx.storage.written(&table), cx.storage.written(&place.relation));
-        let (Some(rows), Some(parents)) = (rows, parents) else {
-            let key = foreign_key_of(&table, foreign_key)?;
+        let key = foreign_key_of(&table, foreign_key)?;
+        let mut parents = Vec::new();
+        for (at, _) in table.foreign_keys.iter().enumerate().filter(|(_, it)| it.oid == key.oid) {
+            let (_, place) = self.place(&table, at)?;
+            parents.push(cx.storage.written(&place.relation).map(|keys| (at, keys)));
+        }
+        let parents: Option<Vec<_>> = parents.into_iter().collect();
+        let (Some(rows), Some(parents)) = (cx.storage.written(&table), parents) else {
             if key.is_not_valid {
                 // A full scan could not tell new violations from old ones.
                 let what = format!(
@@ -158,12 +161,15 @@ impl References {
             self.all = Some(TableScan { table: of, foreign_key: Some(foreign_key), source });
             return Ok(());
         };
-        self.queued_bytes +=
-            rows.iter().chain(&parents).map(|key| super::WRITE_BYTES + key.len()).sum::<usize>();
+        self.queued_bytes += rows
+            .iter()
+            .chain(parents.iter().flat_map(|(_, keys)| keys))
+            .map(|key| super::WRITE_BYTES + key.len())
+            .sum::<usize>();
         self.due.extend(rows.into_iter().map(|row| PendingCheck::Row(of, foreign_key, row.into())));
-        self.due.extend(
-            parents.into_iter().map(|key| PendingCheck::Parent(of, foreign_key, key.into())),
-        );
+        for (at, keys) in parents {
+            self.due.extend(keys.into_iter().map(|key| PendingCheck::Parent(of, at, key.into())));
+        }
         Ok(())
     }
 
@@ -185,8 +191,8 @@ impl References {
         };
         let old = Some(self.rows(parent.oid)?.values(&row.bytes)?);
         self.written_bytes += key.len();
-        self.gone.insert((place.relation.oid, Arc::clone(&key)), place.relation);
-        let changed = Arc::new(ChangedRow { table: parent.oid, key, old, new: None });
+        self.gone.insert((place.relation.oid, Arc::clone(&key)), Arc::clone(&place.relation));
+        let changed = Arc::new(ChangedRow { table: parent.oid, key, old, new: None, moved: None });
         self.searches.push_back((changed, of, at));
         Ok(())
     }
@@ -205,6 +211,7 @@ impl References {
                     key: row.key.into(),
                     old: None,
                     new,
+                    moved: None,
                 })?;
             }
             self.all = Some(all);
@@ -217,13 +224,14 @@ impl References {
             self.check(&ParentCheck { table: of, foreign_key, row, left: None }, cx)?;
         } else {
             let table = self.table(of)?;
-            let (parent, place) = self.place(&table, foreign_key)?;
+            let key = foreign_key_of(&table, foreign_key)?;
             let values = self.rows(of)?.values(row.bytes)?;
+            let (_, place) = self.tables.locate(key, &values, cx.eval)?;
             if let Some(under) = place.converted_key(&values, cx.eval)?
                 && cx.storage.get(&place.relation, &under)?.is_none()
             {
                 // An older row has lost its parent. Rebuild the parent's key for the error.
-                let key = foreign_key_of(&table, foreign_key)?;
+                let parent = self.table(key.parent)?;
                 let mut left = vec![Datum::Null; parent.columns.len()];
                 for (column, of) in key.columns.iter().zip(&key.parent_columns) {
                     let value = values

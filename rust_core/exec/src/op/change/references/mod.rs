@@ -17,10 +17,11 @@ mod written;
 use std::collections::VecDeque;
 
 use phantom_base::sync::Arc;
-use phantom_base::{Error, Map, Result, Set};
+use phantom_base::{Map, Result, Set};
 use phantom_query::bound::{Dependent, IndexFormulas, LockStrength, Query, WaitPolicy};
+use phantom_query::catalog::system::numbers::constraint_of;
 use phantom_query::catalog::{ForeignKey, Referential, Table};
-use phantom_types::Datum;
+use phantom_types::{Datum, RowEvent};
 
 use super::lock::LockedRows;
 use crate::earlier::ChangedRow;
@@ -28,10 +29,10 @@ use crate::entries::Holder;
 use crate::errors::concurrent_update;
 use crate::foreign::{
     ForeignKeyChecks, ParentKey, foreign_key_of, is_deferred, missing_parent, mixed_nulls,
-    still_referenced,
 };
 use crate::memory::Reservation;
 use crate::operator::{Operator, Progress, StepContext, TableKey, Writer};
+use crate::parents::ConnectedTables;
 use crate::referring::referenced_key;
 use crate::storage::{LockedRow, RowSource, RowWrite, Seen};
 use columns::{encoded, is_identical};
@@ -50,8 +51,8 @@ struct ParentCheck {
     foreign_key: usize,
     /// The row's key in storage. Other actions may still move the row.
     row: Key,
-    /// If the row has lost its parent: that parent's table and old values.
-    left: Option<(u32, Vec<Datum>)>,
+    /// If the row has lost its parent: that parent's change.
+    left: Option<Arc<ChangedRow>>,
 }
 
 /// A search for the rows that reference a changed row.
@@ -73,8 +74,7 @@ struct Search {
 pub(crate) struct References {
     /// The statement's own writer, until it has finished.
     writer: Option<Box<dyn Writer>>,
-    /// The tables of the statement, including those that foreign keys connect to it.
-    tables: Map<u32, Arc<Table>>,
+    tables: ConnectedTables,
     /// Whether the statement can change a referenced key. Only then are the referencing tables bound.
     affects_children: bool,
     /// The expressions and predicates of their indexes.
@@ -93,6 +93,13 @@ pub(crate) struct References {
     own: VecDeque<TableKey>,
     /// See `Writer::replaced`.
     replaced: Set<TableKey>,
+    /// See `Writer::departed`.
+    departed: Map<TableKey, Vec<Datum>>,
+    /// The rows that the statement itself has made reference a key, which no search of storage finds. By the OID of
+    /// the foreign key, and the referenced values.
+    new_children: Map<(u32, Vec<u8>), Vec<Key>>,
+    /// Whether an action was left to the session.
+    has_delegated: bool,
     changed: VecDeque<ChangedRow>,
     searches: VecDeque<(Arc<ChangedRow>, u32, usize)>,
     search: Option<Search>,
@@ -130,7 +137,7 @@ impl References {
             writer,
             affects_children: ForeignKeyChecks::of_statement(query, tables).children
                 && !query.ignores_children(),
-            tables: tables.iter().map(|table| (table.oid, Arc::clone(table))).collect(),
+            tables: ConnectedTables::new(tables),
             formulas: Arc::clone(formulas),
             dependents: query.dependents.iter().map(|of| (of.table, of.clone())).collect(),
             deferred: deferred.map(|(oid, _)| oid).collect(),
@@ -140,6 +147,9 @@ impl References {
             written: Map::new(),
             own: VecDeque::new(),
             replaced: Set::new(),
+            departed: Map::new(),
+            new_children: Map::new(),
+            has_delegated: false,
             changed: VecDeque::new(),
             searches: VecDeque::new(),
             search: None,
@@ -164,8 +174,7 @@ impl References {
     }
 
     fn table(&self, oid: u32) -> Result<Arc<Table>> {
-        let table = self.tables.get(&oid).cloned();
-        table.ok_or_else(|| Error::internal(format!("foreign key needs unbound table {oid}")))
+        self.tables.get(oid)
     }
 
     fn rows(&mut self, oid: u32) -> Result<&mut Rows> {
@@ -192,8 +201,9 @@ impl References {
         self.count = count;
         self.written_bytes = of.written_bytes();
         self.replaced = of.replaced();
+        self.departed = of.departed();
         let indexes =
-            self.tables.values().flat_map(|it| it.indexes.iter().map(|index| (index.oid, it.oid)));
+            self.tables.iter().flat_map(|it| it.indexes.iter().map(|index| (index.oid, it.oid)));
         let table_of_index: Map<u32, u32> = indexes.collect();
         for write in writes {
             if let Some(table) = table_of_index.get(&write.table.oid) {
@@ -217,7 +227,8 @@ impl References {
 
     /// Reads the old and new values of one of the statement's own writes, and queues its checks.
     fn look_at(&mut self, own: TableKey, cx: &StepContext<'_>) -> Result<()> {
-        let is_replaced = self.replaced.contains(&own);
+        let moved = self.departed.remove(&own);
+        let is_replaced = moved.is_some() || self.replaced.contains(&own);
         let (target, key) = own;
         let rows = self.rows(target)?;
         let (from, has_left) = (rows.came_from.get(&key), rows.now_at.contains_key(&key));
@@ -238,17 +249,37 @@ impl References {
             row.map(|row| rows.values(&row.bytes)).transpose()
         };
         let old = stored(before)?;
+        let deleted = stored(Some(&key).filter(|_| is_replaced && !has_left))?;
+        if has_left && from.is_none() {
+            rows.name_apart(&key);
+        }
 
         // A stored row that this one replaces is checked as a delete.
-        if let Some(deleted) = stored(Some(&key).filter(|_| is_replaced && !has_left))? {
-            self.queue_checks(ChangedRow {
-                table: target,
-                key: Arc::clone(&key),
-                old: Some(deleted),
-                new: None,
-            })?;
+        if deleted.is_some() {
+            let key = Arc::clone(&key);
+            self.queue_checks(ChangedRow { table: target, key, old: deleted, new: None, moved })?;
         }
-        self.queue_checks(ChangedRow { table: target, key, old, new })
+        let changed = ChangedRow { table: target, key, old, new, moved: None };
+        self.note_new_child(&changed, cx)?;
+        self.queue_checks(changed)
+    }
+
+    /// Lets searches find a row under the keys that the statement has made it reference.
+    fn note_new_child(&mut self, changed: &ChangedRow, cx: &StepContext<'_>) -> Result<()> {
+        let Some(new) = changed.new.as_ref().filter(|_| self.affects_children) else {
+            return Ok(());
+        };
+        let table = self.table(changed.table)?;
+        for key in table.declared_keys() {
+            if changed.old.as_ref().is_none_or(|old| key.values(old) != key.values(new))
+                && let Some(values) = self.referenced(new, key, cx)?
+            {
+                let row = self.rows(table.oid)?.in_storage(&changed.key);
+                self.queued_bytes += values.len() + row.len();
+                self.new_children.entry((key.oid, values)).or_default().push(row);
+            }
+        }
+        Ok(())
     }
 
     /// Queues the parent checks and the searches for children that a change requires.
@@ -260,7 +291,7 @@ impl References {
         // As a child, the row needs a parent for each foreign key whose values changed.
         if let Some(new) = &changed.new {
             for (at, foreign_key) in table.foreign_keys.iter().enumerate() {
-                if self.deferred.contains(&foreign_key.oid) {
+                if !foreign_key.checks_new_rows() || self.deferred.contains(&foreign_key.oid) {
                     continue;
                 }
                 let values = |row| foreign_key.values(row);
@@ -279,7 +310,11 @@ impl References {
         let mut searches = Vec::new();
         for child in &table.referenced_by {
             for (at, foreign_key) in self.table(*child)?.foreign_keys.iter().enumerate() {
-                let how = foreign_key.action(changed.new.is_none());
+                if foreign_key.parent != table.oid || foreign_key.disabled.parent {
+                    continue;
+                }
+                let new = changed.new_for(foreign_key);
+                let how = foreign_key.action(new.is_none());
                 if how == Referential::NoAction && self.deferred.contains(&foreign_key.oid) {
                     continue;
                 }
@@ -291,11 +326,7 @@ impl References {
                     how == Referential::Cascade
                         && !is_identical(old, new, &foreign_key.parent_columns)
                 };
-                if foreign_key.parent == table.oid
-                    && was.is_some()
-                    && (changed.new.as_ref().and_then(values) != was
-                        || changed.new.as_ref().is_some_and(is_rewritten))
-                {
+                if was.is_some() && (new.and_then(values) != was || new.is_some_and(is_rewritten)) {
                     searches.push((*child, at));
                 }
             }
@@ -321,26 +352,39 @@ impl References {
         };
         let Some(bytes) = bytes else { return Ok(()) };
         let row = rows.values(&bytes)?;
-        let parent = self.table(foreign_key.parent)?;
-        let place = ParentKey::of(foreign_key, &parent);
-        let place = place.ok_or_else(|| Error::internal("referenced key is missing"))?;
+        let declared = table.declared_key(foreign_key);
+        let (parent, place) = self.tables.locate(declared, &row, cx.eval)?;
         let Some(key) = place.converted_key(&row, cx.eval)? else {
             let is_mixed = foreign_key.refuses_nulls(&row);
-            return if is_mixed { Err(mixed_nulls(&table, foreign_key)) } else { Ok(()) };
+            return if is_mixed { Err(mixed_nulls(&table, declared)) } else { Ok(()) };
         };
         if self.has_parent(&parent, &place, key, cx)? {
             return Ok(());
         }
+
+        // The session's actions may still change the row, so it checks the key after them.
+        if self.has_delegated && self.watched.contains(&constraint_of(declared.oid)) {
+            return cx.eval.draws.report(RowEvent {
+                table: constraint_of(declared.oid),
+                old: None,
+                new: None,
+            });
+        }
         Err(match &parent_check.left {
             // The row may since have been changed to reference a key that never existed.
-            Some((of, left))
-                if encoded(left, &foreign_key.parent_columns)
+            Some(left)
+                if left.old.as_ref().and_then(|old| encoded(old, &foreign_key.parent_columns))
                     == self.referenced(&row, foreign_key, cx)? =>
             {
-                let of = self.table(*of)?;
-                still_referenced(&of, left, foreign_key, &table, &cx.eval.format)
+                self.tables.still_referenced(left, &table, foreign_key, cx.eval)?
             }
-            _ => missing_parent(&table, foreign_key, &parent, &row, &cx.eval.format),
+            _ => missing_parent(
+                &table,
+                declared,
+                &*self.table(declared.parent)?,
+                &row,
+                &cx.eval.format,
+            ),
         })
     }
 

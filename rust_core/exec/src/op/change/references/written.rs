@@ -47,6 +47,14 @@ impl Rows {
         Arc::clone(self.now_at.get(row).unwrap_or(row))
     }
 
+    /// Gives a new row a stored key that no row has, because its own is that of a row which has moved away.
+    pub fn name_apart(&mut self, key: &Key) {
+        // No key is a prefix of another.
+        let name: Key = [key, &[0][..]].concat().into();
+        self.came_from.insert(Arc::clone(key), Arc::clone(&name));
+        self.now_at.insert(name, Arc::clone(key));
+    }
+
     pub fn values(&self, row: &[u8]) -> Result<Vec<Datum>> {
         self.layout.open(row)?.values(self.layout.defaults())
     }
