@@ -64,6 +64,12 @@ SELECT '2020-06-01 12:34 America/New_York'::timestamptz, '2020-01-01 allballs'::
 
 SELECT '2020-01-01 12:00 PDT DST'::timestamptz
 
+SELECT '2020-01-01 12:00 PST DST DST'::timestamptz
+
+SELECT '12:00 CEST DST'::timetz
+
+SELECT '12:00 CET DST'::timetz, '2020-01-01 12:00 +02 DST'::timestamptz
+
 SELECT 'y2020m01d01'::date
 
 SELECT '2020-01-01 h12'::timestamptz

@@ -117,3 +117,26 @@ INSERT INTO keyed VALUES ('{"a": 1.0}')
 SELECT * FROM keyed ORDER BY b
 
 SELECT * FROM keyed WHERE b = '[1, 2]'
+
+# json_agg begins a line for each row, but not for an object or a NULL.
+SELECT json_agg(t.* ORDER BY a), json_agg(ROW(a, 'x', NULL) ORDER BY a), json_agg(row_to_json(t) ORDER BY a), json_agg(DISTINCT t) FROM (VALUES (1), (2), (2)) t (a)
+
+SELECT json_agg(t) OVER (ORDER BY n) FROM generate_series(1, 3) n LEFT JOIN (VALUES (1), (3)) t (a) ON a = n ORDER BY n
+
+SELECT json_agg(t) FROM (SELECT 1.50 n, '{"a":  1}'::json j, ARRAY[1] a, 'x'::char(3) c, 'int4'::regtype r, ROW(1, 2) w, date '2020-01-01' d FROM generate_series(1, 2)) t
+
+SELECT json_agg(t) FROM (SELECT FROM generate_series(1, 2)) t
+
+CREATE TABLE lined (k int PRIMARY KEY, v int)
+
+INSERT INTO lined SELECT n, 1 FROM generate_series(1, 9) n
+
+SELECT json_agg(ROW(v)), json_agg(ARRAY[v]), json_agg(ROW(1)) FROM lined
+
+SELECT json_agg(lined ORDER BY k) FROM lined GROUP BY ROLLUP (v)
+
+SELECT json_agg(b ORDER BY a.k) FROM lined a LEFT JOIN lined b ON b.k = a.k * 2
+
+SELECT json_agg(lined) OVER (ORDER BY k ROWS 1 PRECEDING) FROM lined ORDER BY k
+
+SELECT (SELECT json_agg(t) FROM (SELECT v FROM lined WHERE v = a.k) t) FROM lined a ORDER BY k

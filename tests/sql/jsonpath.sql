@@ -51,3 +51,8 @@ DROP VIEW both_modes
 DROP TABLE paths, path_docs
 
 DROP FUNCTION path_outcome
+
+# The id of an object is its offset in the document, the variables or a generated pair.
+SELECT p, jsonb_path_query_array('[{"a": 1}, {"b": ["xyz", 0, null, 1e300, 1e-70, 12345.678, {"c": {"é": true}}], "dd": {"e": {}}}]', p::jsonpath, '{"u": "x", "v": {"w": {"x": 1}}}') FROM unnest(ARRAY['$.keyvalue()', 'strict $.** ? (@.type() == "object").keyvalue().id', '$v.w.keyvalue()', '$.keyvalue().keyvalue().id', '($.keyvalue() ? (@.key == "dd")).value.keyvalue()']) p ORDER BY p
+
+SELECT jsonb_path_query_array('{"a": 1}', '$.keyvalue().keyvalue().id'), '{"a": 1}'::jsonb @@ '$.keyvalue().keyvalue().id == 10000000000'

@@ -85,3 +85,10 @@ SELECT 5 & 3, 5 | 3, 5 # 3, ~5, 1 << 4, -16 >> 2, 1::int2 << 15, 1::int8 << 40, 
 SELECT 1.5 & 2
 
 SELECT 1 << 2::int8
+
+# Each group takes the longest span that lets the rest match.
+SELECT regexp_match('foobar', '(foo|foobar)(.*)'), regexp_replace('foobar foo', '(foo|foobar)(\w*)', '\2-\1', 'g'), substring('weeknights', '(wee|week)(?:knights|nights)')
+
+SELECT regexp_match('aaa', '(a*)+'), regexp_match('ab', '(?:(a)|(b))*'), regexp_match('bc', '(a*)*'), regexp_match('aaa', 'b{0,0}?(a*)'), regexp_match('ab', '(a)(b){0}')
+
+SELECT regexp_match(repeat('a', 50000), '(a|a*b)*')

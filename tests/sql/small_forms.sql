@@ -132,3 +132,34 @@ SELECT k FROM forms_b WHERE t = 'nine'
 INSERT INTO forms_b VALUES (unnest(ARRAY[201, 202]) + 1, '7', DEFAULT) RETURNING *
 
 INSERT INTO forms_b VALUES (generate_series(301, 302), 1), (303, 1)
+
+# Equal rows without a primary key are sampled one by one.
+CREATE TABLE forms_equal (a int)
+
+INSERT INTO forms_equal SELECT 1 FROM generate_series(1, 1000)
+
+SELECT count(*) BETWEEN 400 AND 600, count(*) = (SELECT count(*) FROM forms_equal TABLESAMPLE BERNOULLI (50) REPEATABLE (1)) FROM forms_equal TABLESAMPLE BERNOULLI (50) REPEATABLE (1)
+
+CREATE INDEX ON forms_equal (a)
+
+CREATE VIEW forms_half AS SELECT a FROM forms_equal TABLESAMPLE BERNOULLI (50) REPEATABLE (1)
+
+SELECT count(*) BETWEEN 400 AND 600 FROM forms_half JOIN forms_many ON k = a WHERE a = 1
+
+CREATE TABLE forms_parted (a int) PARTITION BY LIST (a)
+
+CREATE TABLE forms_parted_1 PARTITION OF forms_parted FOR VALUES IN (1)
+
+CREATE TABLE forms_parted_2 PARTITION OF forms_parted DEFAULT
+
+INSERT INTO forms_parted SELECT n % 2 FROM generate_series(1, 2000) n
+
+SELECT a, count(*) BETWEEN 400 AND 600 FROM forms_parted TABLESAMPLE BERNOULLI (50) REPEATABLE (1) GROUP BY a ORDER BY a
+
+SELECT count(a) BETWEEN 400 AND 600 FROM forms_many LEFT JOIN forms_equal TABLESAMPLE BERNOULLI (50) REPEATABLE (1) ON a = k
+
+SELECT k, (SELECT max(a) FROM forms_equal TABLESAMPLE BERNOULLI (50) REPEATABLE (1) WHERE a = k) FROM forms_many WHERE k < 3 ORDER BY k
+
+SELECT a FROM forms_equal TABLESAMPLE BERNOULLI (50) REPEATABLE (1) ORDER BY a LIMIT 2
+
+DROP VIEW forms_half

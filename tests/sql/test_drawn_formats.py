@@ -3,7 +3,9 @@
 import os
 from random import Random
 
+import psycopg
 import pytest
+from kit.cluster import ROWS_GROUP, leader_of
 from kit.databases import Database
 from kit.waiting import result
 
@@ -102,3 +104,36 @@ def test_a_drawn_template_reads_a_number_as_in_postgresql(oracle, node):
                     wrong.append(f"{query}: {found}, not {wanted}")
     assert not wrong, "\n".join([f"{len(wrong)} differ", *wrong[:8]])
     assert numbers > TEMPLATES
+
+
+@pytest.mark.parametrize(
+    ("setting", "call", "american"),
+    [
+        ("lc_numeric", "to_number('1,234.5', '9G999D9')", "1234.5"),
+        ("lc_numeric", "to_char(1.5, 'FM9d9')", "1.5"),
+        ("lc_monetary", "to_char(1, 'FML9')", "$1"),
+        ("lc_time", "to_char(date '2020-03-01', 'TMMonth')", "March"),
+        ("lc_time", "to_date('2020 Mar', 'YYYY TMMon')", "2020-03-01"),
+    ],
+)
+def test_only_patterns_that_need_the_data_of_a_locale_are_refused(node, setting, call, american):
+    with Database(node.pg.port, "postgres").connect() as db:
+        db.execute(f"SET {setting} = 'en_US.UTF-8'")
+        assert result(db, f"SELECT {call}::text") == [(american,)]
+
+        db.execute(f"SET {setting} = 'de_DE.UTF-8'")
+        with pytest.raises(psycopg.errors.FeatureNotSupported, match=setting):
+            db.execute(f"SELECT {call}::text")
+        plain = "SELECT to_char(1234.5, 'S9,999.9'), to_char(date '2020-03-01', 'Mon TMDD')"
+        assert result(db, plain) == [("+1,234.5", "Mar 01")]
+
+
+def test_the_leader_formats_in_the_locales_of_the_session(shared_cluster):
+    leader = leader_of(shared_cluster, ROWS_GROUP)
+    follower = next(node for node in shared_cluster.nodes if node is not leader)
+    with Database(follower.pg.port, "postgres").connect() as db:
+        db.execute("CREATE TABLE prices (k int PRIMARY KEY)")
+        db.execute("SET lc_monetary = 'en_US.UTF-8'; SET lc_numeric = 'de_DE.UTF-8'")
+        assert result(db, "INSERT INTO prices VALUES (1) RETURNING to_char(k, 'FML9')") == [("$1",)]
+        assert result(db, "DELETE FROM prices RETURNING to_char(k, '9D9')") == "0A000"
+        db.execute("DROP TABLE prices")

@@ -51,6 +51,7 @@ mod vectors;
 
 pub use exact::ExactSum;
 pub use registry::{
-    AGGREGATES, Aggregate, Function, Regression, Spread, aggregate, aggregates_named,
+    AGGREGATES, Aggregate, Function, JSON_ROW_TYPMOD, Regression, Spread, aggregate,
+    aggregate_for_typmod, aggregates_named,
 };
 pub use states::{Groups, Phase, STATE_FORMAT, States};

@@ -5,7 +5,9 @@
 
 use phantom_base::Result;
 use phantom_base::bytes::Reader;
-use phantom_types::functions::json::pieces::{DELIMITER, whole, write_element, write_member};
+use phantom_types::functions::json::pieces::{
+    DELIMITER, LINE_DELIMITER, whole, write_element, write_member,
+};
 use phantom_types::{Datum, SessionFormat, TypeId, ValueRef};
 
 use crate::errors::{corrupt, short};
@@ -35,12 +37,16 @@ impl Pieces {
             });
         }
         let mut piece = String::new();
-        if function == Function::JsonObject {
+        let delimiter = if function == Function::JsonObject {
             write_member(first, second, format, &mut piece)?;
+            DELIMITER
+        } else if function == Function::JsonRows && !first.is_null() {
+            write_element(first, format, &mut piece);
+            LINE_DELIMITER
         } else {
-            write_element(first, self.start.is_none(), format, &mut piece);
-        }
-        Ok(self.push(DELIMITER.as_bytes(), piece.as_bytes()))
+            write_element(first, format, &mut piece)
+        };
+        Ok(self.push(delimiter.as_bytes(), piece.as_bytes()))
     }
 
     fn push(&mut self, delimiter: &[u8], piece: &[u8]) -> usize {
@@ -68,7 +74,7 @@ impl Pieces {
         let text =
             std::str::from_utf8(pieces).map_err(|_| corrupt("has text that is not UTF-8"))?;
         match function {
-            Function::JsonArray => whole(format!("[{text}]"), ty),
+            Function::JsonArray | Function::JsonRows => whole(format!("[{text}]"), ty),
             Function::JsonObject => whole(format!("{{ {text} }}"), ty),
             _ => Ok(Datum::text(text)),
         }

@@ -1,6 +1,6 @@
 //! The aggregates, under PostgreSQL's OIDs.
 
-use std::sync::LazyLock;
+use std::sync::{LazyLock, OnceLock};
 
 use phantom_types::catalog::{Builtin, Implemented, builtin, postgres_overloads};
 use phantom_types::{Addition, TypeId};
@@ -58,6 +58,8 @@ pub enum Function {
     Joined,
     /// The JSON array of all values.
     JsonArray,
+    /// The same for objects that stand for rows, each of which has a line of its own.
+    JsonRows,
     /// The JSON object of all names and values.
     JsonObject,
 }
@@ -110,7 +112,12 @@ impl Function {
     pub fn shows_order(self) -> bool {
         matches!(
             self,
-            Self::Elements | Self::Arrays | Self::Joined | Self::JsonArray | Self::JsonObject
+            Self::Elements
+                | Self::Arrays
+                | Self::Joined
+                | Self::JsonArray
+                | Self::JsonRows
+                | Self::JsonObject
         )
     }
 }
@@ -237,6 +244,22 @@ const DEFINITIONS: &[Builtin<Function>] = &[
 /// The aggregate with this OID.
 pub fn aggregate(oid: u32) -> Option<&'static Aggregate> {
     AGGREGATES.binary_search_by_key(&oid, |row| row.oid).ok().map(|at| &AGGREGATES[at])
+}
+
+/// The type modifier of an argument of `json_agg` that is a row converted to `json`. Packing row values
+/// instead is much slower, and another OID would fail on older nodes, which ignore the modifier.
+pub const JSON_ROW_TYPMOD: i32 = 0;
+
+/// The aggregate with this OID, for a `json` argument with this type modifier.
+pub fn aggregate_for_typmod(oid: u32, typmod: i32) -> Option<&'static Aggregate> {
+    static OF_ROWS: OnceLock<Aggregate> = OnceLock::new();
+    let row = aggregate(oid)?;
+    if typmod == JSON_ROW_TYPMOD && row.name == "json_agg" {
+        return Some(
+            OF_ROWS.get_or_init(|| Aggregate { signature: row.signature, function: F::JsonRows }),
+        );
+    }
+    Some(row)
 }
 
 /// The aggregates of this name.

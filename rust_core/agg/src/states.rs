@@ -86,7 +86,7 @@ impl States {
             Function::All | Function::Any => Vectors::Booleans(Vec::new()),
             Function::BitAnd | Function::BitOr | Function::BitXor => Vectors::Bits(Vec::new()),
             Function::Elements | Function::Arrays => Vectors::Lists(Vec::new()),
-            Function::Joined | Function::JsonArray | Function::JsonObject => {
+            Function::Joined | Function::JsonArray | Function::JsonRows | Function::JsonObject => {
                 Vectors::Pieces(Vec::new())
             }
         };

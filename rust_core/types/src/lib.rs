@@ -62,7 +62,7 @@ pub use context::catalog_view::{
     with_routine_names, with_type_names,
 };
 pub use context::{
-    BytesOutput, EvalContext, SessionFormat, SignalTargets, TextSettings, VolatileState,
+    BytesOutput, EvalContext, Locales, SessionFormat, SignalTargets, TextSettings, VolatileState,
 };
 pub use datetime::{DateOrder, DateOutput, Interval, IntervalOutput, TimeZone};
 pub use format::record;

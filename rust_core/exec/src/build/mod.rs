@@ -493,7 +493,13 @@ fn aggregate_row(
     arguments: &[Expr],
     ty: TypeId,
 ) -> Result<&'static phantom_agg::Aggregate> {
-    let row = phantom_agg::aggregate(procedure).filter(|row| {
+    let row = match arguments {
+        [Expr { ty: TypeId::JSON, typmod, .. }] => {
+            phantom_agg::aggregate_for_typmod(procedure, *typmod)
+        }
+        _ => phantom_agg::aggregate(procedure),
+    };
+    let row = row.filter(|row| {
         let takes =
             |(wanted, given): (&TypeId, &Expr)| wanted.is_pseudo() || same_form(*wanted, given.ty);
         let given: Vec<TypeId> = arguments.iter().map(|of| of.ty).collect();

@@ -201,15 +201,16 @@ fn fixed_columns(query: &Query) -> Vec<(u16, u16)> {
     conditions.iter().filter_map(|it| plain_column(equated_column(it.expr)?)).collect()
 }
 
-/// The scan of a table, below a filter for its conditions with subqueries.
+/// The scan of a table, below a filter for the conditions that read more than its columns.
 fn scanned<'q>(
     relation: u16,
     conditions: Vec<Condition<'q>>,
     wanted: Option<RowGoal<'q>>,
     with: &Estimator<'_>,
 ) -> Plan<'q> {
-    let (simple, nested) = without_queries(conditions);
-    let conditions = in_order(&nested);
+    let is_above = |it: &Condition<'_>| it.expr.has_subquery() || it.expr.is_sample_by_row_key();
+    let (above, simple): (Vec<_>, Vec<_>) = conditions.into_iter().partition(is_above);
+    let conditions = in_order(&above);
     let scan = ScanPlan::new(relation, (in_order(&simple), &conditions), wanted, with);
     let scan = Plan::Scan(Box::new(scan));
     if conditions.is_empty() { scan } else { Plan::Filter { input: Box::new(scan), conditions } }

@@ -27,7 +27,7 @@ pub(crate) struct ScanPlan<'q> {
 }
 
 impl<'q> ScanPlan<'q> {
-    /// Chooses the paths. `above` are the conditions with subqueries that a filter checks.
+    /// Chooses the paths. `above` are the conditions that a filter checks.
     pub fn new(
         relation: u16,
         (mut conditions, above): (Vec<&'q Expr>, &[&'q Expr]),
@@ -92,6 +92,8 @@ fn row_key(condition: &Expr, with: &Estimator<'_>) -> Option<Vec<u8>> {
 /// Whether all subqueries of a condition have one value for the whole scan.
 fn is_late(condition: &Expr) -> bool {
     !condition.any(&mut |expr| match &expr.kind {
+        // Only the filter has the key of the row.
+        ExprKind::Column { attnum: ROW_KEY, .. } => true,
         ExprKind::Subquery(subquery) => {
             let is_repeated =
                 expr.is_volatile() || !subquery.nested.outer.is_empty() && expr.has_volatile_call();

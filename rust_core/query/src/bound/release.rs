@@ -72,10 +72,17 @@ impl Expr {
         bits
     }
 
+    /// Whether it is the condition of TABLESAMPLE REPEATABLE on a table without a primary key.
+    pub fn is_sample_by_row_key(&self) -> bool {
+        let is_key = |it: &Self| matches!(it.kind, ExprKind::Column { attnum: super::ROW_KEY, .. });
+        matches!(&self.kind, ExprKind::Call(catalog::IS_SAMPLED, of) if of.iter().any(is_key))
+    }
+
     /// The feature bits that this node of an expression needs, apart from its operands.
     pub fn own_additions(&self) -> u64 {
         let of_kind = match &self.kind {
             ExprKind::Column { attnum: super::ROW_KEY, .. } => Addition::RowKeys.bit(),
+            _ if self.is_sample_by_row_key() => Addition::Level(1).bit(),
             ExprKind::Pure(pure, _) => of_routine(pure),
             ExprKind::Call(oid, _)
             | ExprKind::Distinct(oid, ..)

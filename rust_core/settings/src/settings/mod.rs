@@ -9,7 +9,7 @@ use std::sync::LazyLock;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Result, Severity, Timestamp, sqlstate};
 use phantom_query::catalog::Database;
-use phantom_types::{BytesOutput, CatalogView, IntervalOutput, SessionFormat, TimeZone};
+use phantom_types::{BytesOutput, CatalogView, IntervalOutput, Locales, SessionFormat, TimeZone};
 
 mod constraints;
 mod descriptions;
@@ -515,6 +515,9 @@ impl Settings {
             "intervalstyle",
             "bytea_output",
             "quote_all_identifiers",
+            "lc_numeric",
+            "lc_time",
+            "lc_monetary",
             known::TEXT_CONFIG,
             known::THRESHOLDS[0],
             known::THRESHOLDS[1],
@@ -551,6 +554,9 @@ impl Settings {
             format.bytea_output = BytesOutput::Escape;
         }
         format.quotes_all = self.values.get("quote_all_identifiers").is_some_and(|it| it == "on");
+        let locale = |name: &str| self.values.get(name).map_or("C", String::as_str);
+        format.locales =
+            Locales::named(locale("lc_numeric"), locale("lc_time"), locale("lc_monetary"));
         format.hnsw = self.search_settings();
         format.text = self.text_settings();
         format

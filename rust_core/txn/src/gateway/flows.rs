@@ -2,7 +2,7 @@
 
 use phantom_base::panics::contain;
 use phantom_base::{Error, Nanos, NodeId, Result, Set, Term, Timestamp, sqlstate};
-use phantom_replication::features::TERMS;
+use phantom_replication::features::{INVERTED, TERMS};
 use phantom_replication::frame::Section;
 use phantom_types::{Batch, Share, TypeId};
 
@@ -243,6 +243,7 @@ impl Gateway {
         };
         let along = wire::RequestParts {
             tree: has_tree,
+            all_settings: context.leaders.common_features() & INVERTED != 0,
             rows: has != Some(flow.fragment.overlay.revision()),
         };
         let message = wire::encode_work(&flow.fragment, id, along);

@@ -6,7 +6,7 @@ use super::{FunctionKind, procedures_named, signature, signatures};
 use crate::context::catalog_view::ProcedureNames;
 use crate::vector::SearchSettings;
 use crate::{
-    BytesOutput, CatalogView, DateOrder, DateOutput, IntervalOutput, Relations, Routine,
+    BytesOutput, CatalogView, DateOrder, DateOutput, IntervalOutput, Locales, Relations, Routine,
     SessionFormat, TextSettings, TimeZone,
 };
 
@@ -61,6 +61,7 @@ impl Default for SessionFormat {
             interval_output: IntervalOutput::Postgres,
             bytea_output: BytesOutput::Hex,
             quotes_all: false,
+            locales: Locales::C,
             hnsw: SearchSettings::default(),
             text: TextSettings::default(),
             names: CatalogView::default(),

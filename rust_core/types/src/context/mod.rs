@@ -2,6 +2,7 @@
 //! view of the catalog (`catalog_view`).
 
 pub(crate) mod catalog_view;
+mod locales;
 
 use std::cell::{Cell, RefCell};
 use std::sync::Arc;
@@ -12,6 +13,7 @@ use crate::quoting;
 use crate::sequences::{SequenceValues, Sequences, SideEffects};
 use crate::vector::SearchSettings;
 use crate::{CatalogView, DateOrder, DateOutput, IntervalOutput, Meter, TimeZone};
+pub use locales::Locales;
 
 /// The statement's state that expressions can read.
 #[derive(Clone, Debug)]
@@ -208,6 +210,8 @@ pub struct SessionFormat {
     pub bytea_output: BytesOutput,
     /// `quote_all_identifiers`
     pub quotes_all: bool,
+    /// `lc_numeric`, `lc_time` and `lc_monetary`
+    pub locales: Locales,
     /// The vector search settings. They are kept here so that they reach every node that runs the
     /// statement.
     pub hnsw: SearchSettings,

@@ -8,7 +8,7 @@ use super::calendar::{
     Civil, EPOCH_JULIAN_DAY, MICROS_PER_DAY, MICROS_PER_SECOND, days_of_civil, days_of_month,
 };
 use super::iso::decode_iso;
-use super::parse::{Fault, Place, Today};
+use super::parse::{Abbreviation, Fault, Place, Today};
 use super::tokens::{Keyword, Shape, cut, keyword};
 use crate::{DateOrder, TimeZone};
 
@@ -55,6 +55,7 @@ mod known {
     pub const SPECIAL: u32 = 128;
     pub const AM_PM: u32 = 256;
     pub const ERA: u32 = 512;
+    pub const DAYLIGHT: u32 = 1024;
 }
 
 /// The kind of field that must come next.
@@ -266,7 +267,8 @@ impl<'a> Decoder<'a> {
         // A zone abbreviation takes precedence over a keyword, and a keyword over a zone name.
         if let Some(place) = Place::of_abbreviation(word) {
             self.place = place;
-            return Ok(known::ZONE);
+            let is_daylight = matches!(Abbreviation::find(word), Some(Abbreviation::Daylight(_)));
+            return Ok(if is_daylight { known::ZONE | known::DAYLIGHT } else { known::ZONE });
         }
         let Some(keyword) = keyword(word) else {
             self.place = Place::Zone(TimeZone::from_setting(word).ok_or(Fault::Format)?);
@@ -304,7 +306,7 @@ impl<'a> Decoder<'a> {
             Keyword::Dst => {
                 let Place::Offset(seconds) = self.place else { return Err(Fault::Format) };
                 self.place = Place::Offset(seconds + 3600);
-                Ok(0)
+                Ok(known::DAYLIGHT)
             }
             Keyword::IsoTime if self.has(known::DATE) => {
                 self.expected = Expected::Time;

@@ -54,7 +54,16 @@ pub(super) enum Fault {
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Abbreviation {
     Fixed(i32),
+    /// A fixed offset that includes daylight saving time.
+    Daylight(i32),
     InZone(&'static str),
+}
+
+impl Abbreviation {
+    pub fn find(word: &str) -> Option<Self> {
+        let at = ABBREVIATIONS.binary_search_by_key(&word, |(name, _)| name).ok()?;
+        Some(ABBREVIATIONS[at].1)
+    }
 }
 
 /// The source of a local time's UTC offset.
@@ -69,9 +78,10 @@ pub(super) enum Place {
 
 impl Place {
     pub fn of_abbreviation(word: &str) -> Option<Self> {
-        let at = ABBREVIATIONS.binary_search_by_key(&word, |(name, _)| name).ok()?;
-        match ABBREVIATIONS[at].1 {
-            Abbreviation::Fixed(seconds) => Some(Self::Offset(seconds)),
+        match Abbreviation::find(word)? {
+            Abbreviation::Fixed(seconds) | Abbreviation::Daylight(seconds) => {
+                Some(Self::Offset(seconds))
+            }
             Abbreviation::InZone(zone) => {
                 Some(Self::Abbreviated(TimeZone::from_name(zone)?, word.to_ascii_uppercase()))
             }

@@ -138,6 +138,10 @@ fn in_passes(
     for command in commands {
         let pass = Pass::of(command);
         let actions = match command.subtype() {
+            // PostgreSQL ignores the sequence options of a column that the same statement adds.
+            At::AtSetIdentity if kept.attnum(&command.name).is_none() => {
+                vec![identity::set_identity(binder, command, name, None, &mut Vec::new())?]
+            }
             At::AtSetIdentity => {
                 let added = added_sequence(&all, &command.name);
                 vec![identity::set_identity(binder, command, name, added, &mut steps)?]

@@ -5,6 +5,7 @@
 
 use pg_query::protobuf;
 use pg_query::protobuf::node::Node;
+use phantom_agg::JSON_ROW_TYPMOD;
 use phantom_base::{Error, Result, sqlstate};
 use phantom_query::bound::{Expr, ExprKind, Rows};
 use phantom_types::codec::row::COLUMNS_MAX;
@@ -51,8 +52,13 @@ impl Binder<'_> {
         node: &protobuf::Node,
     ) -> Result<Expr> {
         if let Some(ty) = strings_of(&call.funcname).last().and_then(|name| made_of_rows(name))
-            && let Some(object) = self.row_as_json(node)?
+// DISTINCT compares the rows, and `json` has no equality.
+&& !(call.agg_distinct && ty == TypeId::JSON)
+&& let Some(object) = self.row_as_json(node)?
         {
+            if name_of(call) == Some("json_agg") {
+                return Ok(Expr { typmod: JSON_ROW_TYPMOD, ..object });
+            }
             return self.coerce(object, ty, NO_TYPMOD, Context::Explicit, call.location);
         }
         if let Some(objects) = self.rows_as_objects(call, node) {

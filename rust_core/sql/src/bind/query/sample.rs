@@ -4,7 +4,7 @@
 use pg_query::protobuf;
 use pg_query::protobuf::node::Node;
 use phantom_base::{Error, Result, SqlState, sqlstate};
-use phantom_query::bound::{Expr, ExprKind, JoinTree, Nested, Query, Rows, Target};
+use phantom_query::bound::{Expr, ExprKind, JoinTree, Nested, Query, ROW_KEY, Rows, Target};
 use phantom_query::catalog::NO_COLOCATION;
 use phantom_types::{NO_TYPMOD, TypeId, catalog};
 
@@ -35,9 +35,10 @@ impl Binder<'_> {
         };
         let mut arguments = self.sample_arguments(sample)?;
         let range = self.ranges.get(&relation).expect("the relation is in scope");
-        // The primary key identifies a row, or else all of its values do.
-        let is_key =
-            |attnum: &u16| table.primary_key.is_empty() || table.primary_key.contains(attnum);
+        // The primary key identifies a row, or else its hidden key does.
+        if sample.repeatable.is_some() && table.primary_key.is_empty() {
+            arguments.push(Expr::column(relation, ROW_KEY, TypeId::BYTEA));
+        }
         // Inside a view, the whole row also has the columns that were added later.
         let current = self.table_of(relation);
         let (mut targets, mut columns) = (Vec::new(), Vec::<RangeColumn>::new());
@@ -45,7 +46,7 @@ impl Binder<'_> {
             (1..).zip(&range.columns).zip(&current.columns).filter(|(_, it)| !it.is_dropped)
         {
             let expr = range.column(relation, attnum);
-            if sample.repeatable.is_some() && is_key(&attnum) {
+            if sample.repeatable.is_some() && table.primary_key.contains(&attnum) {
                 arguments.push(expr.clone());
             }
             targets.push(Target {

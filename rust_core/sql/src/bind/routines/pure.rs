@@ -23,12 +23,15 @@ use crate::routine::{Callee, Loaded, Shape};
 /// The limit on the nesting of a body's expression. The bodies that it calls add theirs on the same stack.
 pub(super) const DEPTH_MAX: usize = 40;
 /// The settings that an IMMUTABLE routine is bound under.
-const FIXED_SETTINGS: [(&str, &str); 5] = [
+const FIXED_SETTINGS: [(&str, &str); 8] = [
     ("datestyle", "ISO, MDY"),
     ("intervalstyle", "postgres"),
     ("extra_float_digits", "1"),
     ("bytea_output", "hex"),
     ("quote_all_identifiers", "off"),
+    ("lc_numeric", "C"),
+    ("lc_time", "C"),
+    ("lc_monetary", "C"),
 ];
 /// The stable functions whose value no fixed settings pin down.
 const OF_STATEMENT: [&str; 6] =

@@ -94,7 +94,7 @@ pub fn encode_to_leader(message: &ToLeader, has_tree: bool) -> Vec<u8> {
         ToLeader::Run(fragment) => encode_run(
             fragment,
             fragment.flow,
-            RequestParts { tree: has_tree, rows: true },
+            RequestParts { tree: has_tree, rows: true, all_settings: false },
             &mut out,
         ),
         ToLeader::Credit(flow, credit) => {
@@ -127,6 +127,8 @@ pub struct RequestParts {
     pub tree: bool,
     /// Whether to include the transaction's buffered writes.
     pub rows: bool,
+    /// Whether every member can read the locales and the settings of text search.
+    pub all_settings: bool,
 }
 
 /// Encodes a request under the given flow id.
@@ -157,7 +159,7 @@ fn encode_run(
         .u64(fragment.group.0)?
         .bytes(&fragment.txn)?;
     out.u64(fragment.catalog_version)?;
-    write_work(&fragment.work, along.tree, out)?;
+    write_work(&fragment.work, along.tree, along.all_settings, out)?;
     if is_part {
         write_part(fragment, along.rows, out)?;
     }

@@ -8,14 +8,14 @@ use phantom_base::{Error, ErrorFields, Place, Severity, SqlState};
 use phantom_query::catalog::Database;
 use phantom_types::vector::SearchSettings;
 use phantom_types::{
-    BytesOutput, CatalogView, DateOrder, DateOutput, EvalContext, IntervalOutput, SessionFormat,
-    TextSettings, TimeZone,
+    BytesOutput, CatalogView, DateOrder, DateOutput, EvalContext, IntervalOutput, Locales,
+    SessionFormat, TextSettings, TimeZone,
 };
 
 use crate::cbor::{Out, Read, Written, counted, list};
 
 /// The settings of vector searches are sent only if a statement has `hnsw` indexes, which no older peer can have.
-/// The settings of text search are sent only with `has_additions`, since no older peer runs such a statement.
+/// The settings of text search and the locales are sent only with `has_additions`, since older peers cannot read them.
 /// `quote_all_identifiers` is sent with them, and makes every query need that addition.
 pub fn write_eval(
     eval: &EvalContext,
@@ -44,8 +44,9 @@ pub fn write_eval(
     // The last field that differs from its default determines the array's length.
     let (path, asker) = (eval.format.names.path(), eval.format.names.asker());
     let database = eval.format.names.database();
-    let text = Some(&*eval.format)
-        .filter(|it| it.quotes_all || has_additions && it.text != TextSettings::default());
+    let is_default =
+        eval.format.text == TextSettings::default() && eval.format.locales == Locales::C;
+    let text = Some(&*eval.format).filter(|it| it.quotes_all || has_additions && !is_default);
     let hnsw = Some(eval.format.hnsw);
     let hnsw = hnsw.filter(|it| has_hnsw && *it != SearchSettings::default() || text.is_some());
     let has_database = database.is_some() || hnsw.is_some();
@@ -150,8 +151,7 @@ pub fn read_eval(input: &mut Decoder<'_>) -> Read<EvalContext> {
     let asker = if fields > 9 { input.decode()? } else { None };
     let database = if fields > 10 { input.decode()? } else { None };
     let hnsw = if fields > 11 { read_hnsw(input)? } else { SearchSettings::default() };
-    let (text, quotes_all) =
-        if fields > 12 { read_text_settings(input)? } else { (TextSettings::default(), false) };
+    let others = if fields > 12 { read_text_settings(input)? } else { OtherSettings::default() };
 
     Ok(EvalContext {
         transaction_time,
@@ -163,9 +163,10 @@ pub fn read_eval(input: &mut Decoder<'_>) -> Read<EvalContext> {
             extra_float_digits,
             interval_output,
             bytea_output,
-            quotes_all,
+            quotes_all: others.quotes_all,
+            locales: others.locales,
             hnsw,
-            text,
+            text: others.text,
             names: CatalogView::default().along(path).asked_by(asker).in_database(database),
         }),
         // For any other database, the leader fills in the name from its catalog.
@@ -186,17 +187,38 @@ struct SentTextSettings {
     /// `quote_all_identifiers`, if it is on. Earlier releases skip this field.
     #[n(2)]
     quotes_all: Option<bool>,
+    /// The fields of `Locales`, unless they are those of C. Earlier releases skip this field.
+    #[n(3)]
+    locales: Option<(bool, bool, Option<char>)>,
+}
+
+/// The decoded form of `SentTextSettings`.
+#[derive(Debug, Default, PartialEq)]
+struct OtherSettings {
+    text: TextSettings,
+    quotes_all: bool,
+    locales: Locales,
 }
 
 fn write_text_settings(format: &SessionFormat, out: &mut Out<'_>) -> Written {
     let TextSettings { thresholds, config } = format.text;
     let quotes_all = format.quotes_all.then_some(true);
-    out.encode(SentTextSettings { thresholds, config, quotes_all }).map(drop)
+    let locales = Some(format.locales)
+        .filter(|it| *it != Locales::C)
+        .map(|it| (it.has_c_separators, it.has_english_names, it.currency));
+    out.encode(SentTextSettings { thresholds, config, quotes_all, locales }).map(drop)
 }
 
-fn read_text_settings(input: &mut Decoder<'_>) -> Read<(TextSettings, bool)> {
-    let SentTextSettings { thresholds, config, quotes_all } = input.decode()?;
-    Ok((TextSettings { thresholds, config }, quotes_all == Some(true)))
+fn read_text_settings(input: &mut Decoder<'_>) -> Read<OtherSettings> {
+    let SentTextSettings { thresholds, config, quotes_all, locales } = input.decode()?;
+    let locales = locales.map_or(Locales::C, |(has_c_separators, has_english_names, currency)| {
+        Locales { has_c_separators, has_english_names, currency }
+    });
+    Ok(OtherSettings {
+        text: TextSettings { thresholds, config },
+        quotes_all: quotes_all == Some(true),
+        locales,
+    })
 }
 
 fn read_hnsw(input: &mut Decoder<'_>) -> Read<SearchSettings> {
@@ -279,6 +301,9 @@ mod tests {
         write_text_settings(&format, &mut Out::new(&mut bytes)).unwrap();
         let halves = b"\xfb\x3f\xe0\0\0\0\0\0\0".repeat(3);
         assert_eq!(bytes, [&b"\x82\x83"[..], &halves, b"\x07"].concat());
-        assert_eq!(read_text_settings(&mut Decoder::new(&bytes)).unwrap(), (settings, false));
+        assert_eq!(
+            read_text_settings(&mut Decoder::new(&bytes)).unwrap(),
+            OtherSettings { text: settings, ..OtherSettings::default() }
+        );
     }
 }

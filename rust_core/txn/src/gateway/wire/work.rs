@@ -19,7 +19,7 @@ use crate::cbor::{
 };
 use crate::leader::work::{Advisory, AdvisoryAsk, Call, Expected, Query, RowPut, RowSpan, Work};
 
-pub fn write_work(work: &Work, has_tree: bool, out: &mut Out<'_>) -> Written {
+pub fn write_work(work: &Work, has_tree: bool, all_settings: bool, out: &mut Out<'_>) -> Written {
     match work {
         Work::Query(query) => {
             if let Some(table) = &query.built {
@@ -31,7 +31,7 @@ pub fn write_work(work: &Work, has_tree: bool, out: &mut Out<'_>) -> Written {
                 if planned.tables.iter().any(|table| table.has_hnsw()));
             let has_additions =
                 matches!(&query.call, Call::Local { planned, .. } if planned.additions != 0);
-            write_eval(&query.eval, (has_hnsw, has_additions), out)?;
+            write_eval(&query.eval, (has_hnsw, has_additions || all_settings), out)?;
             if query.values.is_empty() {
                 Ok(())
             } else {

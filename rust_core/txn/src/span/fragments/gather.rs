@@ -317,6 +317,7 @@ impl Gather {
         let features = flows.context.cluster.common_features();
         if features & phantom_replication::features::INVERTED == 0 {
             Arc::make_mut(&mut eval.format).text = phantom_types::TextSettings::default();
+            Arc::make_mut(&mut eval.format).locales = phantom_types::Locales::C;
         }
         let has_feature = features & PINNED != 0;
 

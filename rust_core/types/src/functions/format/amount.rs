@@ -93,7 +93,7 @@ impl<'a> Writer<'a> {
                 Place::Sign(shown) if shown.contains(self.sign) => self.out.push(self.sign),
                 Place::Group | Place::Sign(_) => self.blank(),
                 Place::Ending(is_upper) => self.ending(*is_upper),
-                Place::Currency => self.out.push(' '),
+                Place::Currency(symbol) => self.out.push(*symbol),
                 Place::Text(text) => self.out.push_str(text),
                 Place::Roman(_) => unreachable!("`write_roman` prints such a template"),
             }
@@ -178,7 +178,7 @@ fn write_roman(template: &Template, value: i64) -> String {
     let is_tight = template.has(&["FM"]);
     let shown = |place: &Place| match place {
         Place::Roman(is_upper) => roman(value, *is_upper, is_tight),
-        Place::Currency => " ".to_owned(),
+        Place::Currency(symbol) => symbol.to_string(),
         Place::Text(text) => text.clone(),
         Place::Group | Place::Sign(_) if !is_tight => " ".to_owned(),
         _ => String::new(),
@@ -209,7 +209,7 @@ fn scientific_float(value: f64, digits: usize) -> Result<Datum> {
 fn template_of(arguments: &[Datum], cx: &EvalContext) -> Result<Template> {
     let text = Text::of(&arguments[1]);
     cx.meter.spend(text.len())?;
-    Template::parse(text)
+    Template::parse(text, cx.format.locales)
 }
 
 fn write_exact(template: &Template, value: &Numeric) -> Result<Datum> {
@@ -301,7 +301,7 @@ impl Reader<'_> {
                 Some(sign) => self.sign = Some(sign),
                 None => self.skip_symbol(),
             },
-            Place::Currency => self.skip_symbol(),
+            Place::Currency(_) => self.skip_symbol(),
             Place::Ending(_) if !self.template.has_point() => {
                 self.skip_symbol();
                 self.skip_symbol();
@@ -371,7 +371,7 @@ fn to_number(text: &str, template: &str, cx: &EvalContext) -> Result<Option<Nume
         return Ok(None);
     }
     cx.meter.afford(template.len().saturating_mul(size_of::<Place>()))?;
-    let template = &Template::parse(template)?;
+    let template = &Template::parse(template, cx.format.locales)?;
     if let Some(word) = ["EEEE", "RN"].into_iter().find(|word| template.has(&[word])) {
         let message = format!("\"{word}\" not supported for input");
         return Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message));

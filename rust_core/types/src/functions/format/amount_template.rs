@@ -3,6 +3,7 @@
 use phantom_base::{Error, Result, sqlstate};
 
 use super::template::{after_keyword, literal};
+use crate::Locales;
 
 /// The keywords. Each comes before any other that is its prefix.
 const WORDS: [&str; 20] = [
@@ -25,8 +26,8 @@ pub(super) enum Place {
     Ending(bool),
     /// `RN` (true), `rn`
     Roman(bool),
-    /// `L`. The symbol of the C locale is a space.
-    Currency,
+    /// `L`, with its symbol.
+    Currency(char),
     Text(String),
 }
 
@@ -64,14 +65,15 @@ pub(super) struct Template {
 
 impl Template {
     /// # Errors
-    /// `42601` for keywords that contradict each other, `22P02` for `TH` without digits.
-    pub fn parse(mut rest: &str) -> Result<Self> {
+    /// `42601` for keywords that contradict each other, `22P02` for `TH` without digits, `0A000` for a
+    /// keyword that needs the data of a locale.
+    pub fn parse(mut rest: &str, locales: Locales) -> Result<Self> {
         let mut template = Self::default();
         while !rest.is_empty() {
             let found = WORDS.iter().find_map(|word| Some((*word, after_keyword(rest, word)?)));
             if let Some((word, behind)) = found {
                 template.check(word).map_err(|it| Error::new(sqlstate::SYNTAX_ERROR, it))?;
-                template.add(word, rest.starts_with(word));
+                template.add(word, rest.starts_with(word), locales)?;
                 rest = behind;
             } else {
                 template.places.push(Place::Text(literal(&mut rest)));
@@ -120,7 +122,7 @@ impl Template {
         })
     }
 
-    fn add(&mut self, word: &'static str, is_upper: bool) {
+    fn add(&mut self, word: &'static str, is_upper: bool, locales: Locales) -> Result<()> {
         match word {
             "9" if self.has(&["V"]) => self.shift += 1,
             "9" | "0" if self.has_point() => self.fraction += 1,
@@ -132,7 +134,7 @@ impl Template {
             "S" => self.signing = Signing::Anchored(self.whole),
             "PR" => self.signing = Signing::Brackets,
             "MI" | "SG" => self.signing = Signing::Elsewhere,
-            "B" if self.whole + self.fraction > 0 => return,
+            "B" if self.whole + self.fraction > 0 => return Ok(()),
             _ => {}
         }
         if word == "0" {
@@ -144,6 +146,9 @@ impl Template {
 
         self.places.push(match word {
             "9" | "0" => Place::Digit(word == "0"),
+            "D" | "G" if !locales.has_c_separators => {
+                return Err(Locales::unsupported(word, "lc_numeric"));
+            }
             "." | "D" => Place::Point,
             "," | "G" => Place::Group,
             "MI" => Place::Sign("-"),
@@ -151,8 +156,11 @@ impl Template {
             "SG" => Place::Sign("+-"),
             "TH" => Place::Ending(is_upper),
             "RN" => Place::Roman(is_upper),
-            "L" => Place::Currency,
-            _ => return,
+            "L" => Place::Currency(
+                locales.currency.ok_or_else(|| Locales::unsupported(word, "lc_monetary"))?,
+            ),
+            _ => return Ok(()),
         });
+        Ok(())
     }
 }

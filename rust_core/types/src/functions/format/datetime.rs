@@ -11,7 +11,7 @@ use crate::functions::definition::{Function, function};
 use crate::functions::lanes::{Date, Float8, Kind, Span, Text, Timestamp, TimestampTz, by_row};
 use crate::functions::out_of_range;
 use crate::lexical::TO_STRING;
-use crate::{Datum, Interval, Kernel, Meter};
+use crate::{Datum, EvalContext, Interval, Kernel};
 
 pub(super) const MONTHS: [&str; 12] = [
     "January",
@@ -57,7 +57,7 @@ const TIMESTAMPTZ_TO_CHAR: Kernel = Kernel::scalar(|arguments, cx| {
     let (civil, offset) = civil_of_instant(micros, &cx.format.time_zone);
     let zone = Some((offset.seconds, offset.abbreviation.clone()));
     let moment = Moment { civil, hour: civil.hour.into(), zone, is_length: false };
-    write(&moment, Text::of(&arguments[1]), &cx.meter)
+    write(&moment, Text::of(&arguments[1]), cx)
 });
 
 const TIMESTAMP_TO_CHAR: Kernel = Kernel::scalar(|arguments, cx| {
@@ -67,7 +67,7 @@ const TIMESTAMP_TO_CHAR: Kernel = Kernel::scalar(|arguments, cx| {
     }
     let civil = Civil::of_micros(micros);
     let moment = Moment { civil, hour: civil.hour.into(), zone: None, is_length: false };
-    write(&moment, Text::of(&arguments[1]), &cx.meter)
+    write(&moment, Text::of(&arguments[1]), cx)
 });
 
 const INTERVAL_TO_CHAR: Kernel = Kernel::scalar(|arguments, cx| {
@@ -83,15 +83,15 @@ const INTERVAL_TO_CHAR: Kernel = Kernel::scalar(|arguments, cx| {
         micros: (micros % MICROS_PER_SECOND) as i32,
     };
     let moment = Moment { civil, hour: seconds / 3600, zone: None, is_length: true };
-    write(&moment, Text::of(&arguments[1]), &cx.meter)
+    write(&moment, Text::of(&arguments[1]), cx)
 });
 
-fn write(moment: &Moment, template: &str, meter: &Meter) -> Result<Datum> {
+fn write(moment: &Moment, template: &str, cx: &EvalContext) -> Result<Datum> {
     if template.is_empty() {
         return Ok(Datum::Null);
     }
     let mut out = String::new();
-    for piece in pieces(template) {
+    for piece in pieces(template, cx.format.locales)? {
         match piece {
             Piece::Text(text, _) => out.push_str(&text),
             Piece::Field { field, case, is_tight, ending, .. } => {
@@ -106,7 +106,7 @@ fn write(moment: &Moment, template: &str, meter: &Meter) -> Result<Datum> {
                 }
             }
         }
-        meter.afford(out.len())?;
+        cx.meter.afford(out.len())?;
     }
     Ok(Datum::text(&out))
 }
@@ -311,8 +311,8 @@ fn is_of_calendar(field: Field) -> bool {
 }
 
 by_row! {
-    TO_DATE(Text, Text) -> Date = |text, template| {
-        let (days, _) = read(text, template)?.moment(text)?;
+    TO_DATE(Text, Text) -> Date = |text, template; cx| {
+        let (days, _) = read(text, template, cx.format.locales)?.moment(text)?;
         let in_range = i32::try_from(days).ok().filter(|_| crate::datetime::date_in_range(days));
         in_range.ok_or_else(|| {
             let message = format!("date out of range: \"{text}\"");
@@ -335,7 +335,7 @@ by_row! {
 
 const TO_TIMESTAMP: Kernel = Kernel::scalar(|arguments, cx| {
     let text = Text::of(&arguments[0]);
-    let read = read(text, Text::of(&arguments[1]))?;
+    let read = read(text, Text::of(&arguments[1]), cx.format.locales)?;
     let (days, time) = read.moment(text)?;
     let civil = Civil::of_micros(time);
     let Civil { year, month, day, .. } = Civil::of_days(days);

@@ -6,6 +6,7 @@ use phantom_base::{Error, Result, sqlstate};
 
 use super::datetime::{DAYS, EPOCH_JULIAN_DAY, MONTHS, ROMAN};
 use super::template::{Case, Field, Piece, pieces};
+use crate::Locales;
 use crate::datetime::{Civil, days_of_civil, days_of_month};
 
 const MICROS_PER_SECOND: i64 = 1_000_000;
@@ -205,13 +206,14 @@ fn is_numeric(piece: &Piece) -> bool {
 }
 
 /// Reads the fields of a text. Fields of the template beyond the end of the text are not given.
-pub(super) fn read(text: &str, template: &str) -> Result<Fields> {
+pub(super) fn read(text: &str, template: &str, locales: Locales) -> Result<Fields> {
     let mut reader =
         Reader { whole: text, rest: text, skipped: 0, name: String::new(), is_open: false };
 
     // FX turns off the skipping of blanks.
     let is_fixed = template.starts_with("FX") || template.starts_with("fx");
-    let (mut fields, pieces) = (Fields::default(), pieces(template));
+    let pieces = pieces(template, locales)?;
+    let mut fields = Fields::default();
     for (at, piece) in pieces.iter().enumerate() {
         if reader.rest.is_empty() {
             break;

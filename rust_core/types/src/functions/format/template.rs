@@ -1,5 +1,9 @@
 //! Templates of `to_char`, `to_date` and `to_timestamp`: `FMMonth DDth, YYYY`.
 
+use phantom_base::Result;
+
+use crate::Locales;
+
 /// A field of a date or a time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Field {
@@ -163,7 +167,10 @@ pub(super) fn literal(rest: &mut &str) -> String {
 }
 
 /// Cuts a template into its pieces.
-pub(crate) fn pieces(template: &str) -> Vec<Piece> {
+///
+/// # Errors
+/// `0A000` for `TM` before a name, unless `lc_time` is English.
+pub(crate) fn pieces(template: &str, locales: Locales) -> Result<Vec<Piece>> {
     let mut out: Vec<Piece> = Vec::new();
     let mut rest = template;
     while !rest.is_empty() {
@@ -174,6 +181,10 @@ pub(crate) fn pieces(template: &str) -> Vec<Piece> {
         if let Some((word, field, case)) = word(rest) {
             rest = &rest[word.len()..];
             let is_name = matches!(field, Field::MonthName | Field::DayName);
+            let is_short_name = matches!(field, Field::MonthShort | Field::DayShort);
+            if translated.is_some() && (is_name || is_short_name) && !locales.has_english_names {
+                return Err(Locales::unsupported(&format!("TM{word}"), "lc_time"));
+            }
             let is_tight = filled.is_some() || translated.is_some() && is_name;
             out.push(Piece::Field { field, word, case, is_tight, ending: suffix(&mut rest) });
         } else if let Some(behind) = after_keyword(rest, "FX") {
@@ -188,7 +199,7 @@ pub(crate) fn pieces(template: &str) -> Vec<Piece> {
             }
         }
     }
-    out
+    Ok(out)
 }
 
 /// Takes a keyword's suffix, and returns the case of an ordinal ending. `SP` has no effect.

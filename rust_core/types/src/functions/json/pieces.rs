@@ -7,21 +7,20 @@ use crate::{Datum, SessionFormat, TypeId, ValueRef};
 
 /// The separator between two pieces.
 pub const DELIMITER: &str = ", ";
+/// The separator before an element that has a line of its own.
+pub const LINE_DELIMITER: &str = ", \n ";
 
-/// Appends a value as an element. An array has a line of its own, unless it is the first element.
+/// Appends a value as an element, and returns the delimiter that precedes it. An array or a row
+/// has a line of its own.
 pub fn write_element(
     value: ValueRef<'_>,
-    is_first: bool,
     format: &SessionFormat,
     out: &mut String,
-) {
-    if !is_first
-        && (matches!(value, ValueRef::Array(array) if !array.ty().is_vector())
-            || matches!(value, ValueRef::Packed(ty, _) if ty.is_row()))
-    {
-        out.push_str("\n ");
-    }
+) -> &'static str {
     write(value, format, out);
+    let has_own_line = matches!(value, ValueRef::Array(array) if !array.ty().is_vector())
+        || matches!(value, ValueRef::Packed(ty, _) if ty.is_row());
+    if has_own_line { LINE_DELIMITER } else { DELIMITER }
 }
 
 /// Appends a member of an object.

@@ -2,9 +2,12 @@
 //!
 //! A pattern is compiled once for a batch where it is the same in all rows, as it nearly always is.
 
+mod groups;
 mod pattern;
+mod program;
 mod similar;
 mod syntax;
+mod tree;
 
 use phantom_base::{Error, Result, sqlstate};
 
@@ -13,7 +16,8 @@ use super::lanes::{Int4, Kind, Text};
 use super::sets::{RowsFn, Whole};
 use crate::value::array::Array;
 use crate::{Argument, Column, Datum, EvalContext, Kernel, Selection, TypeId, ValueRef};
-use pattern::{Found, Pattern};
+use groups::Found;
+use pattern::Pattern;
 pub(crate) use similar::{SIMILAR_TO_ESCAPE, SIMILAR_TO_ESCAPE_WITH};
 use syntax::Flags;
 
@@ -131,6 +135,7 @@ const IGNORING_CASE: Flags = Flags {
     is_expanded: false,
     is_literal: false,
     is_global: false,
+    ignores_groups: false,
 };
 
 /// A text, or a `character(n)` with its blanks.
@@ -173,19 +178,19 @@ fn part(text: &str, found: &Found, at: usize) -> Datum {
 }
 
 /// `substring(text FROM pattern)`: the first capture group, or else the whole match.
-fn substring(arguments: &[Datum], last: &mut PatternCache, _: &EvalContext) -> Result<Datum> {
+fn substring(arguments: &[Datum], last: &mut PatternCache, cx: &EvalContext) -> Result<Datum> {
     let whole = Text::of(&arguments[0]);
     let pattern = last.pattern(Text::of(&arguments[1]), Flags::default())?;
-    let found = pattern.find(whole, 0)?;
+    let found = pattern.find(whole, 0, &cx.meter)?;
     Ok(found.map_or(Datum::Null, |found| part(whole, &found, pattern.groups().min(1))))
 }
 
 /// `regexp_match(text, pattern[, flags])`
-fn captured(arguments: &[Datum], last: &mut PatternCache, _: &EvalContext) -> Result<Datum> {
+fn captured(arguments: &[Datum], last: &mut PatternCache, cx: &EvalContext) -> Result<Datum> {
     let flags = flags(arguments, 2, "regexp_match")?;
     let whole = Text::of(&arguments[0]);
     let pattern = last.pattern(Text::of(&arguments[1]), flags)?;
-    let found = pattern.find(whole, 0)?;
+    let found = pattern.find(whole, 0, &cx.meter)?;
     Ok(found.map_or(Datum::Null, |found| parts_of(whole, &found, pattern.groups())))
 }
 
@@ -229,7 +234,7 @@ fn each(
     let mut pace = cx.meter.pace();
     let mut next = Some(from);
     while let Some(from) = next {
-        let Some(found) = pattern.find(whole, from)? else { break };
+        let Some(found) = pattern.find(whole, from, &cx.meter)? else { break };
         let place = found.first().cloned().flatten().expect("a match has a position");
         pace.step(1 + place.end - from)?;
         if !take(&found, place.start, place.end)? {
@@ -251,7 +256,9 @@ fn replace(arguments: &[Datum], last: &mut PatternCache, cx: &EvalContext) -> Re
     }
     let flags = Flags::parse(given)?;
     let (whole, replacement) = (Text::of(&arguments[0]), Text::of(&arguments[2]));
-    let pattern = last.pattern(Text::of(&arguments[1]), Flags { is_global: false, ..flags })?;
+    let ignores_groups = !replacement.contains('\\');
+    let pattern =
+        last.pattern(Text::of(&arguments[1]), Flags { is_global: false, ignores_groups, ..flags })?;
     let (mut out, mut kept) = (String::new(), 0);
     each((whole, 0), pattern, cx, |found, start, end| {
         out.push_str(&whole[kept..start]);
@@ -297,7 +304,7 @@ fn write_replacement(whole: &str, replacement: &str, found: &Found, out: &mut St
 fn split(arguments: &[Datum], last: &mut PatternCache, cx: &EvalContext) -> Result<Datum> {
     let flags = flags(arguments, 2, "regexp_split_to_array")?;
     let whole = Text::of(&arguments[0]);
-    let pattern = last.pattern(Text::of(&arguments[1]), flags)?;
+    let pattern = last.pattern(Text::of(&arguments[1]), Flags { ignores_groups: true, ..flags })?;
     let mut parts = Column::new(TypeId::TEXT);
     let mut kept = 0;
     each((whole, 0), pattern, cx, |_, start, end| {
@@ -320,7 +327,7 @@ fn count(arguments: &[Datum], last: &mut PatternCache, cx: &EvalContext) -> Resu
         let message = format!("invalid value for parameter \"start\": {start}");
         return Err(Error::new(sqlstate::INVALID_PARAMETER_VALUE, message));
     }
-    let pattern = last.pattern(Text::of(&arguments[1]), flags)?;
+    let pattern = last.pattern(Text::of(&arguments[1]), Flags { ignores_groups: true, ..flags })?;
     let from = whole.char_indices().nth(start as usize - 1).map(|(at, _)| at);
     let from = from.or((whole.chars().count() == start as usize - 1).then_some(whole.len()));
     let mut count = 0;
@@ -369,7 +376,7 @@ mod tests {
 
     fn found(text: &str, pattern: &str) -> Option<String> {
         let pattern = Pattern::new(pattern, Flags::default()).unwrap();
-        let found = pattern.find(text, 0).unwrap()?;
+        let found = pattern.find(text, 0, &crate::Meter::default()).unwrap()?;
         found[0].clone().map(|place| text[place].to_owned())
     }
 

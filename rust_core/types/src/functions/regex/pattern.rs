@@ -1,37 +1,35 @@
 //! A compiled regular expression with POSIX semantics: the leftmost match, and of those the
 //! longest, or the shortest for a non-greedy pattern.
 //!
-//! One engine finds where a match starts, and a second explores all alternatives from there.
+//! One engine finds where a match starts, and a second explores all alternatives from there. The second
+//! is the library's if that is certain to fill the groups as PostgreSQL does, and else that of `groups`.
 
 use std::cell::RefCell;
-use std::ops::Range;
 
 use phantom_base::Result;
 use regex_automata::nfa::thompson::{self, pikevm::PikeVM};
 use regex_automata::util::primitives::NonMaxUsize;
 use regex_automata::{Anchored, Input, MatchKind, meta};
 
-use super::syntax::{Flags, invalid, write};
+use super::groups::{Found, GroupMatcher};
+use super::program::Program;
+use super::syntax::{Flags, Written, too_complex, write};
+use crate::Meter;
 
 /// The maximum size of a compiled pattern, in bytes.
 const COMPILED_BYTES_MAX: usize = 1 << 20;
 
-/// The byte range of a match, followed by those of its capture groups.
-pub(super) type Found = Vec<Option<Range<usize>>>;
-
 /// A compiled pattern.
 pub(super) struct Pattern {
-    text: String,
+    written: Written,
     finder: meta::Regex,
     /// The second engine, built on first use when a match's extent or groups are needed.
     follower: RefCell<Option<Follower>>,
-    is_shortest: bool,
-    groups: usize,
 }
 
-struct Follower {
-    engine: PikeVM,
-    cache: regex_automata::nfa::thompson::pikevm::Cache,
+enum Follower {
+    Library(PikeVM, Box<thompson::pikevm::Cache>),
+    Groups(Box<GroupMatcher>),
 }
 
 impl Pattern {
@@ -44,17 +42,15 @@ impl Pattern {
         let config = meta::Config::new().nfa_size_limit(Some(COMPILED_BYTES_MAX));
         let finder = meta::Regex::builder().configure(config).build(&written.pattern);
         Ok(Self {
-            text: written.pattern,
+            written,
             finder: finder.map_err(|_| too_complex())?,
             follower: RefCell::new(None),
-            is_shortest: written.is_shortest,
-            groups: written.groups,
         })
     }
 
     /// The number of capture groups.
     pub fn groups(&self) -> usize {
-        self.groups
+        self.written.groups
     }
 
     /// Whether the pattern matches anywhere in `text`.
@@ -65,8 +61,8 @@ impl Pattern {
     /// The first match that starts at or after `from`.
     ///
     /// # Errors
-    /// `2201B` if the pattern is too large for the second engine.
-    pub fn find(&self, text: &str, from: usize) -> Result<Option<Found>> {
+    /// `2201B` if the pattern is too large for the second engine; as `Meter::spend`.
+    pub fn find(&self, text: &str, from: usize, meter: &Meter) -> Result<Option<Found>> {
         let input = Input::new(text).range(from..);
         let Some(first) = self.finder.search(&input) else { return Ok(None) };
         let mut follower = self.follower.borrow_mut();
@@ -74,29 +70,41 @@ impl Pattern {
             Some(follower) => follower,
             none => none.insert(self.follower()?),
         };
-        let input = input.range(first.start()..).anchored(Anchored::Yes).earliest(self.is_shortest);
-        let mut slots: Vec<Option<NonMaxUsize>> = vec![None; (self.groups + 1) * 2];
-        let found = follower.engine.search_slots(&mut follower.cache, &input, &mut slots);
+        let (engine, cache) = match follower {
+            Follower::Library(engine, cache) => (engine, cache),
+            Follower::Groups(matcher) => {
+                return matcher.find(text, first.range(), self.groups(), meter).map(Some);
+            }
+        };
+
+        let is_shortest = self.written.tree.is_shortest();
+        let input = input.range(first.start()..).anchored(Anchored::Yes).earliest(is_shortest);
+        let mut slots: Vec<Option<NonMaxUsize>> =
+            vec![None; engine.get_nfa().group_info().slot_len()];
+        let found = engine.search_slots(cache, &input, &mut slots);
         assert!(found.is_some(), "both engines find a match, or none");
         let (places, _) = slots.as_chunks::<2>();
         let place = |[start, end]: &[Option<NonMaxUsize>; 2]| {
             Some(start.as_ref()?.get()..end.as_ref()?.get())
         };
-        Ok(Some(places.iter().map(place).collect()))
+        // The library omits trailing groups under `{0}`.
+        Ok(Some((0..=self.groups()).map(|number| places.get(number).and_then(place)).collect()))
     }
 
     fn follower(&self) -> Result<Follower> {
+        let Written { pattern, tree, flags, .. } = &self.written;
+        if !flags.ignores_groups && !tree.has_perl_groups() {
+            let program = Program::new(tree, flags.ignores_case)?;
+            return Ok(Follower::Groups(Box::new(GroupMatcher::new(program))));
+        }
+
         let config = thompson::Config::new().nfa_size_limit(Some(COMPILED_BYTES_MAX));
         let engine = PikeVM::builder()
             .thompson(config)
             .configure(PikeVM::config().match_kind(MatchKind::All))
-            .build(&self.text)
+            .build(pattern)
             .map_err(|_| too_complex())?;
         let cache = engine.create_cache();
-        Ok(Follower { engine, cache })
+        Ok(Follower::Library(engine, Box::new(cache)))
     }
-}
-
-fn too_complex() -> phantom_base::Error {
-    invalid("regular expression is too complex")
 }

@@ -9,6 +9,8 @@ use std::str::Chars;
 
 use phantom_base::{Error, Result, sqlstate};
 
+use super::tree::{Count, Kind, Node, Preference};
+
 /// The largest count in a `{m,n}` quantifier, as in PostgreSQL.
 const REPETITIONS_MAX: u32 = 255;
 
@@ -28,6 +30,8 @@ pub(super) struct Flags {
     pub is_literal: bool,
     /// `g`: find all matches, in functions that support it.
     pub is_global: bool,
+    /// The caller reads only the whole match, so the groups need not be exact.
+    pub ignores_groups: bool,
 }
 
 impl Flags {
@@ -68,12 +72,13 @@ impl Flags {
 }
 
 /// A pattern translated into the library's syntax.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug)]
 pub(super) struct Written {
     /// The pattern.
     pub pattern: String,
-    /// Whether the shortest match at a position wins, instead of the longest.
-    pub is_shortest: bool,
+    pub tree: Node,
+    /// The flags, with the embedded options applied.
+    pub flags: Flags,
     /// The number of capture groups.
     pub groups: usize,
 }
@@ -98,17 +103,17 @@ pub(super) fn write(pattern: &str, mut flags: Flags) -> Result<Written> {
     if flags.ignores_case {
         writer.out.push_str("(?i)");
     }
-    let mut is_shortest = None;
+    // A literal has neither groups nor preferences, so it needs no tree.
+    let mut tree = Node::empty();
     if flags.is_literal {
         rest.chars().for_each(|c| writer.literal(c));
     } else {
-        is_shortest = writer.alternatives(0)?;
+        tree = writer.alternatives(0)?;
         if writer.rest.next().is_some() {
             return Err(invalid("parentheses () not balanced"));
         }
     }
-    let (pattern, groups) = (writer.out, writer.groups);
-    Ok(Written { pattern, is_shortest: is_shortest == Some(true), groups })
+    Ok(Written { pattern: writer.out, tree, flags, groups: writer.groups })
 }
 
 /// Parses embedded options such as `(?i)` at the start of a pattern, and returns the rest.
@@ -132,22 +137,15 @@ pub(super) fn invalid(what: &str) -> Error {
     Error::new(sqlstate::INVALID_REGULAR_EXPRESSION, message)
 }
 
+pub(super) fn too_complex() -> Error {
+    invalid("regular expression is too complex")
+}
+
 struct Writer<'a> {
     rest: Peekable<Chars<'a>>,
     flags: Flags,
     out: String,
     groups: usize,
-}
-
-/// Whether a subexpression prefers the shortest match; `None` if it has no preference.
-type Preference = Option<bool>;
-
-/// The operand of a quantifier.
-enum Atom {
-    /// A subexpression that consumes characters.
-    Part(Preference),
-    /// An anchor or other constraint, which cannot be repeated.
-    Place,
 }
 
 /// The maximum nesting depth of a pattern, since the parser recurses.
@@ -174,41 +172,40 @@ impl Writer<'_> {
     }
 
     /// Parses `a|b`. An alternation of several branches prefers the longest match.
-    fn alternatives(&mut self, depth: usize) -> Result<Preference> {
+    fn alternatives(&mut self, depth: usize) -> Result<Node> {
         if depth > DEPTH_MAX {
-            return Err(invalid("regular expression is too complex"));
+            return Err(too_complex());
         }
-        let first = self.branch(depth)?;
-        let mut is_only = true;
+        let mut branches = vec![self.branch(depth)?];
         while self.rest.next_if_eq(&'|').is_some() {
             self.out.push('|');
-            self.branch(depth)?;
-            is_only = false;
+            branches.push(self.branch(depth)?);
         }
-        Ok(if is_only { first } else { Some(false) })
+        if branches.len() == 1 {
+            return Ok(branches.remove(0));
+        }
+        Ok(Node::new(Kind::Alternation(branches), Some(Preference::Longest)))
     }
 
-    fn branch(&mut self, depth: usize) -> Result<Preference> {
-        let mut preference = None;
+    fn branch(&mut self, depth: usize) -> Result<Node> {
+        let mut items = Vec::new();
         loop {
             self.skip();
-            let Some(&next) = self.rest.peek() else { return Ok(preference) };
-            if next == '|' || next == ')' {
-                return Ok(preference);
+            if matches!(self.rest.peek(), None | Some('|' | ')')) {
+                return Ok(Node::new(Kind::Sequence(items), None));
             }
             let start = self.out.len();
             let atom = self.atom(depth)?;
             self.skip();
-            let wants = self.quantifier(&atom, start)?;
-            preference = preference.or(wants);
+            items.push(self.quantifier(atom, start)?);
         }
     }
 
-    /// Translates the following quantifier, if any, and returns the quantified atom's preference.
-    fn quantifier(&mut self, atom: &Atom, start: usize) -> Result<Preference> {
-        let own = if let Atom::Part(own) = atom { *own } else { None };
-        let Some((least, most, is_fixed)) = self.repetitions()? else { return Ok(own) };
-        if matches!(atom, Atom::Place) {
+    /// Translates the following quantifier, if any, and returns the quantified atom.
+    fn quantifier(&mut self, atom: Node, start: usize) -> Result<Node> {
+        let Some((least, most, is_fixed)) = self.repetitions()? else { return Ok(atom) };
+        let count = Count { least, most };
+        if matches!(atom.kind, Kind::Constraint(_)) {
             return Err(invalid("quantifier operand invalid"));
         }
         let is_shortest = self.rest.next_if_eq(&'?').is_some();
@@ -224,7 +221,12 @@ impl Writer<'_> {
         if matches!(self.rest.peek(), Some('*' | '+' | '?')) {
             return Err(invalid("quantifier operand invalid"));
         }
-        Ok(if is_fixed { own } else { Some(is_shortest) })
+
+        if count.most == Some(0) {
+            return Ok(Node::empty());
+        }
+        let preference = if is_shortest { Preference::Shortest } else { Preference::Longest };
+        Ok(Node::new(Kind::Repetition(count, Box::new(atom)), (!is_fixed).then_some(preference)))
     }
 
     /// Parses `*`, `+`, `?`, `{m}`, `{m,}` or `{m,n}`. Returns the minimum, the maximum, and
@@ -278,7 +280,13 @@ impl Writer<'_> {
         Ok(value)
     }
 
-    fn atom(&mut self, depth: usize) -> Result<Atom> {
+    /// The node for the translation that was written from `start` on.
+    fn leaf(&self, kind: fn(String) -> Kind, start: usize) -> Node {
+        Node::new(kind(self.out[start..].to_owned()), None)
+    }
+
+    fn atom(&mut self, depth: usize) -> Result<Node> {
+        let start = self.out.len();
         let next = self.rest.next().expect("the caller peeked at a character");
         match next {
             '(' => return self.group(depth),
@@ -286,11 +294,11 @@ impl Writer<'_> {
             '.' => self.out.push_str(if self.flags.stops_at_line { "[^\\n]" } else { "(?s:.)" }),
             '^' => {
                 self.out.push_str(if self.flags.anchors_lines { "(?m:^)" } else { "\\A" });
-                return Ok(Atom::Place);
+                return Ok(self.leaf(Kind::Constraint, start));
             }
             '$' => {
                 self.out.push_str(if self.flags.anchors_lines { "(?m:$)" } else { "\\z" });
-                return Ok(Atom::Place);
+                return Ok(self.leaf(Kind::Constraint, start));
             }
             '\\' => return self.escape(),
             '*' | '+' | '?' => return Err(invalid("quantifier operand invalid")),
@@ -299,16 +307,17 @@ impl Writer<'_> {
             }
             c => self.literal(c),
         }
-        Ok(Atom::Part(None))
+        Ok(self.leaf(Kind::Character, start))
     }
 
-    fn group(&mut self, depth: usize) -> Result<Atom> {
+    fn group(&mut self, depth: usize) -> Result<Node> {
+        let mut number = None;
         if self.rest.next_if_eq(&'?').is_some() {
             match self.rest.next() {
                 Some(':') => self.out.push_str("(?:"),
                 Some('#') => {
                     while self.rest.next().is_some_and(|c| c != ')') {}
-                    return Ok(Atom::Part(None));
+                    return Ok(Node::empty());
                 }
                 Some('=' | '!' | '<') => {
                     return Err(Error::unsupported(
@@ -319,17 +328,22 @@ impl Writer<'_> {
             }
         } else {
             self.groups += 1;
+            number = Some(self.groups);
             self.out.push('(');
         }
-        let preference = self.alternatives(depth + 1)?;
+        let inner = self.alternatives(depth + 1)?;
         if self.rest.next() != Some(')') {
             return Err(invalid("parentheses () not balanced"));
         }
         self.out.push(')');
-        Ok(Atom::Part(preference))
+        Ok(match number {
+            Some(number) => Node::new(Kind::Group(number, Box::new(inner)), None),
+            None => inner,
+        })
     }
 
-    fn escape(&mut self) -> Result<Atom> {
+    fn escape(&mut self) -> Result<Node> {
+        let start = self.out.len();
         let next = self.rest.next().ok_or_else(|| invalid("invalid escape \\ sequence"))?;
         let place = match next {
             'A' => "\\A",
@@ -345,7 +359,7 @@ impl Writer<'_> {
         };
         if !place.is_empty() {
             self.out.push_str(place);
-            return Ok(Atom::Place);
+            return Ok(self.leaf(Kind::Constraint, start));
         }
         if let Some((class, is_negated)) = class_of(next) {
             self.out.push_str(if is_negated { "[^" } else { "[" });
@@ -355,7 +369,7 @@ impl Writer<'_> {
             let c = self.character(next)?;
             self.literal(c);
         }
-        Ok(Atom::Part(None))
+        Ok(self.leaf(Kind::Character, start))
     }
 
     /// The character that an escape stands for.

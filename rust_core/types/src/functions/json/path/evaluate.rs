@@ -1,9 +1,11 @@
 //! Evaluates a path depth first. Each item goes to a callback, so only operands are copied.
 
 use std::cell::RefCell;
+use std::rc::Rc;
 
 use phantom_base::{Error, SqlState, sqlstate};
 
+use super::object_ids::ObjectIds;
 use crate::float::parse_float;
 use crate::functions::regex::PatternCache;
 use crate::json::path::{Expr, LAST_LEVEL, Path, Step};
@@ -51,6 +53,7 @@ pub(super) struct Evaluation<'a> {
     pub root: Json<'a>,
     /// Without them, every variable is null.
     pub variables: Option<Members<'a>>,
+    pub ids: RefCell<ObjectIds<'a>>,
     pub regex: RefCell<&'a mut PatternCache>,
     pub meter: &'a Meter,
 }
@@ -303,6 +306,22 @@ impl Evaluation<'_> {
         Ok(())
     }
 
+    /// `.keyvalue()`
+    fn pairs(&self, object: Json<'_>, members: Members<'_>, out: Sink<'_>) -> Flow {
+        let id = scalar(&integer(self.ids.borrow_mut().id_of(object, self.meter)?));
+        members.iter().try_for_each(|(key, value)| {
+            self.meter.spend(value.bytes().len())?;
+            let key = scalar(&View::String(key));
+            let pair: Rc<[u8]> =
+                json::object(vec![("value", value.bytes()), ("key", &key), ("id", &id)]).into();
+
+            self.ids.borrow_mut().enter_pair(Rc::clone(&pair));
+            let flow = out(Json::new(&pair));
+            self.ids.borrow_mut().leave_pair();
+            flow
+        })
+    }
+
     fn method(&self, name: &str, item: Json<'_>, out: Sink<'_>) -> Flow {
         let only = |code, kind| {
             misfit(code, format!("jsonpath item method .{name}() can only be applied to {kind}"))
@@ -312,21 +331,7 @@ impl Evaluation<'_> {
         };
         let number = match (name, item.view()) {
             ("type", _) => return emit(&View::String(item.kind()), out),
-            ("keyvalue", View::Object(members)) => {
-                // An object of the document is identified by its offset.
-                let offset =
-                    item.bytes().as_ptr().addr().wrapping_sub(self.root.bytes().as_ptr().addr());
-                let id = scalar(&integer(offset.min(self.root.bytes().len()) as i64));
-                return members.iter().try_for_each(|(key, value)| {
-                    self.meter.spend(value.bytes().len())?;
-                    let key = scalar(&View::String(key));
-                    out(Json::new(&json::object(vec![
-                        ("value", value.bytes()),
-                        ("key", &key),
-                        ("id", &id),
-                    ])))
-                });
-            }
+            ("keyvalue", View::Object(members)) => return self.pairs(item, members, out),
             ("keyvalue", _) => return only("2203C", "an object"),
             ("abs", View::Number(number)) => number.abs(),
             ("floor", View::Number(number)) => number.floor()?,

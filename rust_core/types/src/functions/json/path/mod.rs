@@ -2,6 +2,7 @@
 //! the data are silent. The operators have only the first two, and are silent.
 
 mod evaluate;
+mod object_ids;
 
 use std::cell::RefCell;
 
@@ -16,6 +17,7 @@ use crate::json::{self, Json, View};
 use crate::packed::text_of;
 use crate::{Column, Datum, EvalContext, Kernel, TypeId};
 use evaluate::{Evaluation, Halt};
+use object_ids::ObjectIds;
 
 fn is_silent(arguments: &[Datum]) -> bool {
     arguments.get(3).and_then(Datum::as_bool) != Some(false)
@@ -44,6 +46,7 @@ fn evaluated<T>(
         path,
         root: jsonb(&arguments[0]),
         variables,
+        ids: RefCell::new(ObjectIds::new(jsonb(&arguments[0]), arguments.get(2).map(jsonb))),
         regex: RefCell::new(last),
         meter: &cx.meter,
     });

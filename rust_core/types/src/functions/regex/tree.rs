@@ -1,0 +1,92 @@
+//! The syntax tree of a regular expression, with the preferences that decide among its matches.
+
+/// Which match a subexpression takes if it has several.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Preference {
+    Longest,
+    Shortest,
+}
+
+/// The bounds of a quantifier.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Count {
+    pub least: u32,
+    pub most: Option<u32>,
+}
+
+#[derive(Debug)]
+pub(super) enum Kind {
+    /// A character or a class, in the library's syntax.
+    Character(String),
+    /// An anchor or a word boundary, in the library's syntax.
+    Constraint(String),
+    /// A capture group and its number.
+    Group(usize, Box<Node>),
+    Sequence(Vec<Node>),
+    Alternation(Vec<Node>),
+    Repetition(Count, Box<Node>),
+}
+
+/// A subexpression.
+#[derive(Debug)]
+pub(super) struct Node {
+    pub kind: Kind,
+    /// `None` if it has no quantifier or alternation that could choose.
+    pub preference: Option<Preference>,
+    /// Whether both preferences occur in it.
+    pub is_mixed: bool,
+    pub has_groups: bool,
+}
+
+impl Node {
+    /// A node without a preference of its own takes the first one among its children.
+    pub fn new(kind: Kind, own: Option<Preference>) -> Self {
+        let children = match &kind {
+            Kind::Character(_) | Kind::Constraint(_) => &[],
+            Kind::Group(_, child) | Kind::Repetition(_, child) => std::slice::from_ref(&**child),
+            Kind::Sequence(children) | Kind::Alternation(children) => children.as_slice(),
+        };
+        let preference = own.or_else(|| children.iter().find_map(|child| child.preference));
+        let is_mixed = children.iter().any(|child| child.conflicts_with(preference));
+        let has_groups =
+            matches!(kind, Kind::Group(..)) || children.iter().any(|child| child.has_groups);
+        Self { kind, preference, is_mixed, has_groups }
+    }
+
+    /// The expression that matches only the empty text.
+    pub fn empty() -> Self {
+        Self::new(Kind::Sequence(Vec::new()), None)
+    }
+
+    /// Whether it mixes preferences, by itself or together with `other`.
+    pub fn conflicts_with(&self, other: Option<Preference>) -> bool {
+        self.is_mixed || self.preference.zip(other).is_some_and(|(own, other)| own != other)
+    }
+
+    pub fn is_shortest(&self) -> bool {
+        self.preference == Some(Preference::Shortest)
+    }
+
+    /// Whether the library's rules, which are Perl's, give the same groups as PostgreSQL's.
+    ///
+    /// If only single characters repeat, then a quantifier that takes more never forces a later one
+    /// to end earlier. So the greediest choices also make each part longest.
+    pub fn has_perl_groups(&self) -> bool {
+        match &self.kind {
+            _ if !self.has_groups => true,
+            Kind::Sequence(items) => items.iter().all(|item| item.is_flat() && !item.is_mixed),
+            _ => false,
+        }
+    }
+
+    /// Whether it has no alternation, and repeats only single characters.
+    fn is_flat(&self) -> bool {
+        match &self.kind {
+            Kind::Character(_) | Kind::Constraint(_) => true,
+            Kind::Group(_, child) => child.is_flat(),
+            Kind::Sequence(items) => items.iter().all(Self::is_flat),
+            Kind::Alternation(_) => false,
+            Kind::Repetition(_, child) => matches!(child.kind, Kind::Character(_)),
+        }
+    }
+}

@@ -1,0 +1,53 @@
+"""Drawn regular expressions have PostgreSQL's matches and capture groups."""
+
+import os
+from random import Random
+
+import psycopg
+import pytest
+from kit.databases import Database
+from kit.waiting import result
+
+PATTERNS = int(os.environ.get("PHANTOM_PATTERNS", "400"))
+CHARACTERS = ["a", "a", "b", "ab", "é", ".", "[ab]", "[^a]"]
+CONSTRAINTS = ["^", "$", r"\y", r"\m", r"\M"]
+QUANTIFIERS = ["*", "*", "+", "?", "{2}", "{0,2}", "{1,2}", "{2,}", "{1,1}", "{0,0}"]
+
+
+def item(random, depth):
+    if random.random() < 0.05:
+        return random.choice(CONSTRAINTS)
+    atom = random.choice(CHARACTERS)
+    if depth and random.random() < 0.6:
+        atom = random.choice(["(", "(", "(?:"]) + pattern(random, depth - 1) + ")"
+    if random.random() < 0.5:
+        return atom
+    return atom + random.choice(QUANTIFIERS) + random.choice(["", "", "?"])
+
+
+def pattern(random, depth):
+    lengths = random.choices([0, 1, 1, 2, 2, 2, 3], k=random.choice([1, 1, 2]))
+    return "|".join("".join(item(random, depth) for _ in range(it)) for it in lengths)
+
+
+def test_a_drawn_pattern_fills_its_groups_as_in_postgresql(oracle, node):
+    random, wrong = Random("groups"), []
+    with (
+        Database(oracle, "postgres").connect() as theirs,
+        Database(node.pg.port, "postgres").connect() as ours,
+    ):
+        for _ in range(PATTERNS):
+            drawn = random.choice(["", "", "(?i)"]) + pattern(random, random.randint(1, 2))
+            texts = ["".join(random.choices("aaaabbAé ", k=length)) for length in range(9)]
+            query = f"SELECT t, regexp_match(t, '{drawn}') FROM unnest(ARRAY{texts}) t ORDER BY t"
+            wanted, found = (result(db, query) for db in (theirs, ours))
+            if found != wanted:
+                wrong.append(f"{drawn}: {found}, not {wanted}")
+    assert not wrong, "\n".join([f"{len(wrong)} differ", *sorted(wrong, key=len)[:8]])
+
+
+def test_the_search_for_groups_can_be_cancelled(node):
+    with Database(node.pg.port, "postgres").connect() as db:
+        db.execute("SET statement_timeout = 200")
+        with pytest.raises(psycopg.errors.QueryCanceled):
+            db.execute("SELECT regexp_match(repeat('a', 5000000), '(a|(?:a*){255}b)')")
