@@ -8,8 +8,10 @@ from contextlib import contextmanager
 import pytest
 from kit.databases import Database, fresh_database
 from kit.gauges import metric
+from kit.loading import copy_in
 from kit.marks import slow_except
 from kit.waiting import result
+from psycopg import errors
 
 ROLE = "counted_reader"
 SCHEMA = f"""
@@ -30,6 +32,7 @@ CREATE FUNCTION validate() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
 """
 #: For the catalog, and for the node's own reads.
 KEYS_SPARE = 100
+REQUESTS_SPARE = 10
 PAGE_ROWS = 20
 
 pytestmark = pytest.mark.timeout(600)
@@ -111,6 +114,32 @@ def test_copy_calls_a_trigger_that_may_raise_once_for_each_row(db, at_most, rows
     with at_most(calls=rows, keys=4 * rows), db.cursor().copy("COPY doc FROM STDIN") as copy:
         copy.write("".join(f"{-key}\t0\t0\n" for key in range(rows)))
     assert result(db, "SELECT count(*) FROM doc") == [(2 * rows,)]
+
+
+def test_a_trigger_without_tables_or_notices_never_pauses(quiet_node, db, rows):
+    """Each pause would send the rows so far to their leader."""
+
+    def requests():
+        before = metric(quiet_node, "phantomdb_leader_requests_total")
+        with db.transaction(force_rollback=True):
+            copy_in(db, lines, "COPY doc FROM STDIN")
+            db.execute("UPDATE doc SET n = n + 1")
+        return metric(quiet_node, "phantomdb_leader_requests_total") - before
+
+    # Long enough for a bulk load.
+    lines = [f"{-key}\t0\t{'0' * 100}\n" for key in range(rows)]
+    plain = requests()
+    db.execute("""CREATE FUNCTION quiet() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
+        IF NEW.n < 0 THEN RAISE 'negative: %', NEW.n; ELSIF NEW.n = 7 THEN RETURN NULL; END IF;
+        NEW.team := NEW.team + 1; RETURN NEW; END $$;
+        CREATE TRIGGER valid BEFORE INSERT OR UPDATE ON doc FOR EACH ROW EXECUTE FUNCTION quiet()
+    """)
+    assert requests() <= plain + REQUESTS_SPARE
+
+    with pytest.raises(errors.RaiseException, match="negative: -1"):
+        copy_in(db, [*lines, f"{-rows}\t0\t-1\n"], "COPY doc FROM STDIN")
+    assert copy_in(db, [f"{-rows}\t0\t7\n", *lines], "COPY doc FROM STDIN") == rows
+    assert result(db, "SELECT sum(team) FROM doc WHERE id <= 0") == [(rows,)]
 
 
 def test_an_insert_reads_no_keys_for_other_partitions(db, at_most, rows):

@@ -107,8 +107,12 @@ impl Code {
                     vec![operand(&element_text(target, value, &loaded), value.scope, usage, 1)]
                 }
                 (_, Some((Query::Static { sql }, rows_max))) => {
-                    let discards = matches!(op, Op::Run { discards: true, .. });
-                    let usage = if discards { Usage::Perform } else { Usage::Statement };
+                    let usage = match op {
+                        Op::Run { discards: true, .. } => Usage::Perform,
+                        Op::Run { into: Some(_), strict: false, .. } => Usage::FirstRow,
+                        _ if rows_max == 1 => Usage::FirstRow,
+                        _ => Usage::Statement,
+                    };
                     vec![operand(&sql.text, sql.scope, usage, rows_max)]
                 }
                 _ => {

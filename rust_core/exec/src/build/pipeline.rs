@@ -4,16 +4,18 @@
 //! columns, policies, constraints, conflict, write, event, check options. Writers do the steps that cannot pause.
 //! The others are operators, which exist only if the statement needs them.
 
+use phantom_base::sync::Arc;
 use phantom_base::{Result, Set};
 use phantom_query::bound::{
-    Checked, Command, Event, Expr, ExprKind, LockStrength, Query, RowLock, Test, WaitPolicy,
+    Checked, Command, Event, Expr, ExprKind, LockStrength, PureTrigger, Query, RowLock, Test,
+    WaitPolicy,
 };
 use phantom_query::catalog::Table;
 
 use super::{Builder, Built};
 use crate::op::{
-    BeforeRowTriggers, CheckOptions, ClaimRule, LockRows, LockedColumns, Project, RowByRow,
-    SkipChanged, TriggerParts,
+    BeforeRowTriggers, CheckOptions, ClaimRule, LockRows, LockedColumns, Project, PureTriggers,
+    RowByRow, SkipChanged, TriggerParts,
 };
 use crate::operator::Operator;
 use crate::program::{Program, Shape, Source};
@@ -24,13 +26,25 @@ const NEW_ROW: u16 = u16::MAX;
 /// The pipeline of one write into one table.
 pub(super) struct Pipeline<'a> {
     pub builder: &'a Builder<'a>,
-    pub table: &'a phantom_base::sync::Arc<Table>,
+    pub table: &'a Arc<Table>,
 }
 
 impl Pipeline<'_> {
     /// Whether the rows of an event need any operator before their writer.
     pub fn is_needed(&self, event: Event) -> bool {
-        self.builder.is_incremental() || self.policies(event).next().is_some()
+        self.builder.is_incremental()
+            || self.policies(event).next().is_some()
+            || self.pure_triggers(event).next().is_some()
+    }
+
+    /// Whether the rows of an event must be locked although they may not be written.
+    pub fn needs_lock(&self, event: Event) -> bool {
+        self.builder.is_incremental() || self.pure_triggers(event).any(|it| it.may_skip())
+    }
+
+    fn pure_triggers(&self, event: Event) -> impl Iterator<Item = &Arc<PureTrigger>> {
+        let all = self.builder.inputs.statement.triggers.iter();
+        all.filter(move |it| it.table == self.table.oid && it.event == event)
     }
 
     /// The checks that are left to the writer.
@@ -75,6 +89,9 @@ impl Pipeline<'_> {
             shape.types().len(),
             inputs.locked.clone(),
         );
+        if !self.builder.is_incremental() {
+            return Ok((Box::new(locked), shape));
+        }
         Ok((unchanged(one_by_one(query, locked)), shape))
     }
 
@@ -187,25 +204,46 @@ impl Pipeline<'_> {
         event: Event,
         condition: Option<&Expr>,
     ) -> Result<Built> {
-        let Some(session) = &self.builder.inputs.session else { return Ok((input, shape)) };
-        let Some(&number) = session.calls.before_rows.get(&(self.table.oid, event)) else {
+        let session = self.builder.inputs.session.as_ref();
+        let number = session.and_then(|it| it.calls.before_rows.get(&(self.table.oid, event)));
+        let triggers: Vec<_> = self.pure_triggers(event).cloned().collect();
+        if number.is_none() && triggers.is_empty() {
             return Ok((input, shape));
-        };
+        }
+
+        let (input, shape) = self.within_domains((input, shape))?;
         let positions = |relation, is_passed: bool| {
             let columns = (1..).take(if is_passed { self.table.columns.len() } else { 0 });
             columns
                 .map(|attnum| Ok(shape.find(Source::Column(relation, attnum))?.0))
                 .collect::<Result<_>>()
         };
+        let old = positions(self.builder.query.target, event != Event::Insert)?;
+        let new = positions(NEW_ROW, event != Event::Delete)?;
+        let Some((session, &number)) = session.zip(number) else {
+            assert!(condition.is_none(), "the session fires the triggers of rows that may move");
+            return Ok((Box::new(PureTriggers { input, triggers, old, new, failed: None }), shape));
+        };
         let parts = TriggerParts {
             input,
             queue: session.queue.clone(),
             number,
             conditions: self.builder.conditions(condition.as_slice(), &shape)?,
-            old: positions(self.builder.query.target, event != Event::Insert)?,
-            new: positions(NEW_ROW, event != Event::Delete)?,
+            old,
+            new,
         };
         Ok((Box::new(BeforeRowTriggers::new(parts)), shape))
+    }
+
+    /// Checks the new row of a view against the domains of its columns. For a table, the writer does.
+    fn within_domains(&self, built: Built) -> Result<Built> {
+        let checks = self.builder.query.checks.iter();
+        checks.filter(|it| self.table.is_view() && !it.is_of_statement()).try_fold(
+            built,
+            |built, check| {
+                self.builder.filtered(built, &[&over_relation(check.condition.clone(), NEW_ROW)])
+            },
+        )
     }
 
     /// Computes the generated columns that policies may read.

@@ -258,21 +258,24 @@ impl Builder<'_> {
         needed.extend(Source::of_all(values()));
         needed.extend([Source::Key(target), Source::Version(target)]);
         let is_watched = query.watched.contains(&table.oid);
+        let pipeline = Pipeline { builder: self, table };
+        let event = if assignments.is_some() { Event::Update } else { Event::Delete };
         let all: Vec<u16> = match assignments {
-            None if table.indexes.is_empty() && !is_watched && !self.is_incremental() => Vec::new(),
+            None if table.indexes.is_empty() && !is_watched && !pipeline.is_needed(event) => {
+                Vec::new()
+            }
             _ => (1..).take(table.columns.len()).collect(),
         };
         needed.extend(all.iter().map(|attnum| Source::Column(target, *attnum)));
         let mut built = self.source_rows(&needed)?;
 
-        // Add the steps that may pause.
-        let pipeline = Pipeline { builder: self, table };
+        // Add the steps before the writer.
         let rule = ClaimRule {
             earlier: earlier.clone(),
             is_merge: query.is_merge(),
             is_delete: assignments.is_none(),
         };
-        if self.is_incremental() {
+        if pipeline.needs_lock(event) {
             built = pipeline.lock(built, &rule)?;
         }
         let mut final_values = assignments.map(|it| Cow::Borrowed(it.as_slice()));

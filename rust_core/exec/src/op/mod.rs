@@ -26,7 +26,7 @@ mod sort;
 mod window;
 
 pub(crate) use aggregate::{Aggregator, HashAggregate};
-pub(crate) use calls::{BeforeRowTriggers, CallColumn, Guarded, TriggerParts};
+pub(crate) use calls::{BeforeRowTriggers, CallColumn, Guarded, PureTriggers, TriggerParts};
 pub(crate) use change::{
     ActionRows, Analyze, Change, CheckOptions, ClaimRule, ConflictAction, Enforce, EnforceParts,
     InsertParts, InsertRows, LockRows, LockedColumns, LockedRows, Merge, MergeParts, Modify,

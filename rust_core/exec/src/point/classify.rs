@@ -23,6 +23,7 @@ fn is_plain(query: &Query, tables: &[Arc<Table>]) -> bool {
         && query.analysis.is_none()
         && !query.pauses()
         && !query.has_event_checks()
+        && query.triggers.is_empty()
         && tables
             .first()
             .is_none_or(|it| it.partitioning.is_none() && !(it.is_view() && query.is_write()))

@@ -35,7 +35,7 @@ pub use nested::{
     SubqueryKind,
 };
 pub use phantom_agg::Phase;
-pub use pure::{Pure, PureOp};
+pub use pure::{Pure, PureOp, PureTrigger};
 pub use shown::{Names, is_call, shown};
 pub use vector_key::converted_vector;
 pub use window::{Frame, FrameEnd, Window, WindowCall};
@@ -104,6 +104,8 @@ pub struct Query {
     /// The OIDs of the tables whose changed rows are reported to the session, for their triggers, and of the
     /// foreign keys whose actions are only reported, because the session performs them.
     pub watched: Vec<u32>,
+    /// The BEFORE ROW triggers that the executor runs, in their order. Only the outermost query has them.
+    pub triggers: Vec<phantom_base::sync::Arc<PureTrigger>>,
     /// Set if the statement pauses for its session. It is not encoded, because such a statement never travels.
     pub calls: Option<phantom_base::sync::Arc<SessionCalls>>,
     /// Whether it is the query of a view with `security_barrier`. It is not encoded, because only the binder moves

@@ -292,6 +292,7 @@ impl Query {
             dependents: Vec::new(),
             switched: Vec::new(),
             watched: Vec::new(),
+            triggers: Vec::new(),
             calls: None,
             is_barrier: false,
             analysis: None,

@@ -2,9 +2,10 @@
 //! query, so it runs wherever the query does, and can compute index entries.
 
 use phantom_base::SqlState;
+use phantom_base::sync::Arc;
 use phantom_types::catalog::Volatility;
 
-use super::Expr;
+use super::{Event, Expr};
 
 /// The function OIDs under which a pure call is encoded, by volatility. The planner needs no more than that.
 const OIDS: [(Volatility, u32); 3] =
@@ -30,6 +31,31 @@ pub struct Pure {
     pub slots: u16,
     /// The instructions. Every path ends with `Return` or `Raise`.
     pub code: Vec<PureOp>,
+}
+
+/// A BEFORE ROW trigger with a pure body, which the executor runs.
+#[derive(Clone, Debug, PartialEq)]
+pub struct PureTrigger {
+    /// The OID of its table.
+    pub table: u32,
+    /// The change that fires it.
+    pub event: Event,
+    /// Its WHEN and its function. It leaves the row to write in the variables of NEW, and returns NULL to skip it.
+    pub body: Arc<Pure>,
+    /// The first of the variables that hold the columns of OLD, and then those of NEW, as far as the event has them.
+    pub first_slot: u16,
+    /// The context of errors, from each of these instructions on.
+    pub contexts: Vec<(u32, String)>,
+}
+
+impl PureTrigger {
+    /// Whether it may skip a row.
+    pub fn may_skip(&self) -> bool {
+        self.body
+            .code
+            .iter()
+            .any(|op| matches!(op, PureOp::Return(value) if *value != Expr::truth(true)))
+    }
 }
 
 /// An instruction of a pure routine. Those with `to` may continue at that position.

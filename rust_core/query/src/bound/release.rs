@@ -32,6 +32,7 @@ impl Query {
         self.has_event_checks()
             || self.merge_join().is_some()
             || self.ignores_children()
+            || !self.triggers.is_empty()
             || self.locks_partitions()
     }
 
@@ -55,6 +56,7 @@ impl Query {
         {
             bits |= formula.additions();
         }
+        bits = self.triggers.iter().fold(bits, |bits, it| bits | of_routine(&it.body));
         self.for_each_expr(&mut |expr| bits |= expr.additions());
         self.for_each_query(&mut |inside| bits |= inside.additions());
         bits

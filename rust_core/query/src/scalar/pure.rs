@@ -5,7 +5,7 @@ use phantom_base::{Error, Map, Result, sqlstate};
 use phantom_types::{Datum, EvalContext, SessionFormat, TimeZone, VolatileState};
 
 use super::{NoColumns, Scope};
-use crate::bound::{Expr, Pure, PureOp};
+use crate::bound::{Expr, Pure, PureOp, PureTrigger};
 
 /// The cost of an instruction, in steps of the meter.
 const INSTRUCTION_STEPS: usize = 50;
@@ -30,7 +30,8 @@ pub fn call_pure(pure: &Pure, mut arguments: Vec<Datum>, eval: &EvalContext) -> 
         return Ok(Datum::Null);
     }
     arguments.resize(usize::from(pure.slots), Datum::Null);
-    let mut call = Call { pure, slots: arguments, blocks: Vec::new(), caught: Map::new() };
+    let mut call =
+        Call { pure, slots: arguments, contexts: &[], blocks: Vec::new(), caught: Map::new() };
     if !pure.ignores_session {
         return call.run(eval);
     }
@@ -55,10 +56,27 @@ pub fn call_pure(pure: &Pure, mut arguments: Vec<Datum>, eval: &EvalContext) -> 
     value
 }
 
+/// Fires a trigger for the columns of OLD and NEW in `row`, which it may change. Returns false if it skips the row.
+///
+/// # Errors
+/// Any error in the body that no handler catches.
+pub fn fire_pure(trigger: &PureTrigger, row: &mut [Datum], eval: &EvalContext) -> Result<bool> {
+    let PureTrigger { body, first_slot, contexts, .. } = trigger;
+    let slots = vec![Datum::Null; usize::from(body.slots)];
+    let mut call = Call { pure: body, slots, contexts, blocks: Vec::new(), caught: Map::new() };
+    let columns = usize::from(*first_slot)..usize::from(*first_slot) + row.len();
+    call.slots.get_mut(columns.clone()).ok_or_else(malformed)?.swap_with_slice(row);
+    let is_kept = !call.run(eval)?.is_null();
+    call.slots[columns].swap_with_slice(row);
+    Ok(is_kept)
+}
+
 /// The state of one call.
 struct Call<'p> {
     pure: &'p Pure,
     slots: Vec<Datum>,
+    /// See `PureTrigger::contexts`.
+    contexts: &'p [(u32, String)],
     /// The `Try` instructions whose blocks are running, innermost last.
     blocks: Vec<&'p PureOp>,
     /// The errors that handlers have caught, by the slot of their SQLSTATE.
@@ -88,8 +106,16 @@ impl<'p> Call<'p> {
                     return Err(error);
                 }
                 Err(error) if error.sqlstate == sqlstate::INTERNAL_ERROR => return Err(error),
-                Err(error) => self.catch(error)?,
+                Err(error) => self.catch(self.with_context(error, at))?,
             };
+        }
+    }
+
+    /// Adds the place of the instruction at `at` to an error, unless it is raised again.
+    fn with_context(&self, error: Error, at: usize) -> Error {
+        match self.contexts.iter().rfind(|(first, _)| *first as usize <= at) {
+            Some((_, context)) if error.context.is_empty() => error.with_context(context.clone()),
+            _ => error,
         }
     }
 

@@ -128,20 +128,18 @@ impl Body {
 
     pub fn trace(&self, is_waiting: bool) -> Vec<String> {
         let loaded = &self.code.loaded;
-        let Some(Instruction { line, what, op }) = loaded.program.code.get(self.at) else {
+        let Some(instruction @ Instruction { line, .. }) = loaded.program.code.get(self.at) else {
             return Vec::new();
         };
         let (name, running) =
             (&loaded.name, self.operands.running_line(&self.code.operands[self.at]));
-        let own = match op {
-            _ if name.is_empty() => return Vec::new(),
-            _ if loaded.is_sql => return vec![format!("SQL function \"{name}\" statement {line}")],
-            Op::NoReturn => format!("PL/pgSQL function {name}"),
-            Op::Init { .. } => format!(
-                "PL/pgSQL function {name} line {line} during statement block local variable initialization"
-            ),
-            _ => format!("PL/pgSQL function {name} line {line} at {what}"),
-        };
+        if name.is_empty() {
+            return Vec::new();
+        }
+        if loaded.is_sql {
+            return vec![format!("SQL function \"{name}\" statement {line}")];
+        }
+        let own = instruction.context(name);
         running.filter(|_| is_waiting).into_iter().chain([own]).collect()
     }
 

@@ -75,9 +75,9 @@ impl Operands {
     /// The line of the call stack for the statement or expression that runs.
     pub fn running_line(&self, operands: &[Operand]) -> Option<String> {
         let Waiting::Running(plan) = &self.waiting else { return None };
-        let is_statement = operands
-            .get(self.values.len())
-            .is_none_or(|it| matches!(it.usage, Usage::Statement | Usage::Perform));
+        let is_statement = operands.get(self.values.len()).is_none_or(|it| {
+            matches!(it.usage, Usage::Statement | Usage::FirstRow | Usage::Perform)
+        });
         let text = &*plan.statement.text;
         if is_statement {
             return Some(format!("SQL statement \"{text}\""));
@@ -231,7 +231,7 @@ impl Operands {
 
     /// Keeps the result of an operand.
     fn keep(&mut self, operand: &Operand, mut answer: Answer) -> Step {
-        if matches!(operand.usage, Usage::Statement | Usage::Perform) {
+        if matches!(operand.usage, Usage::Statement | Usage::FirstRow | Usage::Perform) {
             self.answer = Some(answer);
             return Ok(());
         }

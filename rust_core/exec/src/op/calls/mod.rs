@@ -5,5 +5,5 @@ mod triggers;
 mod value;
 
 pub(crate) use guarded::Guarded;
-pub(crate) use triggers::{BeforeRowTriggers, TriggerParts};
+pub(crate) use triggers::{BeforeRowTriggers, PureTriggers, TriggerParts};
 pub(crate) use value::CallColumn;

@@ -1,7 +1,10 @@
-//! Has the session fire BEFORE ROW triggers.
+//! Fires BEFORE ROW triggers: in the session, or here if they are pure.
 
-use phantom_base::Result;
-use phantom_types::{Batch, Column};
+use phantom_base::sync::Arc;
+use phantom_base::{Error, Result};
+use phantom_query::bound::PureTrigger;
+use phantom_query::scalar::fire_pure;
+use phantom_types::{Batch, Column, Datum, EvalContext};
 
 use crate::operator::{Operator, Progress, StepContext};
 use crate::pause::{CallQueue, PendingCalls};
@@ -64,6 +67,82 @@ impl Operator for BeforeRowTriggers {
             }
             let arguments = old.iter().chain(&*new).map(|at| row.column(*at).datum(0)).collect();
             self.waiting = Some((row, queue.post(*number, vec![arguments])));
+        }
+    }
+}
+
+/// Like `BeforeRowTriggers`, for pure triggers and whole batches.
+pub(crate) struct PureTriggers {
+    pub input: Box<dyn Operator>,
+    pub triggers: Vec<Arc<PureTrigger>>,
+    /// See `TriggerParts`.
+    pub old: Vec<usize>,
+    pub new: Vec<usize>,
+    /// The error of a row. The earlier rows are passed on first, since their errors come first.
+    pub failed: Option<Error>,
+}
+
+impl PureTriggers {
+    /// Fires all triggers for the columns of OLD and NEW. Returns false if one skips the row.
+    fn fire(&self, row: &mut [Datum], eval: &EvalContext) -> Result<bool> {
+        for trigger in &self.triggers {
+            if !fire_pure(trigger, row, eval)? {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    /// The rows of a batch that the triggers return.
+    fn returned(&mut self, mut batch: Batch, eval: &EvalContext) -> Batch {
+        let types: Vec<_> = self.new.iter().map(|at| batch.column(*at).ty()).collect();
+        let mut new_rows = Batch::with_types(&types);
+        let mut kept = Vec::with_capacity(batch.rows());
+        let mut row = Vec::new();
+        for number in 0..batch.rows() {
+            row.clear();
+            row.extend(self.old.iter().chain(&self.new).map(|at| batch.column(*at).datum(number)));
+            match self.fire(&mut row, eval) {
+                Ok(true) => {
+                    kept.push(number as u32);
+                    new_rows.push_row(row.split_at(self.old.len()).1);
+                }
+                Ok(false) => {}
+                Err(error) => {
+                    self.failed = Some(error);
+                    break;
+                }
+            }
+        }
+
+        // Replace the columns of NEW.
+        let count = kept.len();
+        if count < batch.rows() {
+            batch.select(kept);
+        }
+        let mut columns = batch.compact().into_columns();
+        for (at, column) in self.new.iter().zip(new_rows.into_columns()) {
+            *columns.get_mut(*at).expect("the input has the new row") = column;
+        }
+        Batch::new(columns, count)
+    }
+}
+
+impl Operator for PureTriggers {
+    fn step(&mut self, cx: &mut StepContext<'_>) -> Result<Progress> {
+        let held = cx.eval.meter.held();
+        loop {
+            if let Some(error) = self.failed.take() {
+                return Err(error);
+            }
+            let rows = match self.input.step(cx)? {
+                Progress::Batch(batch) => self.returned(batch.compact(), cx.eval),
+                other => return Ok(other),
+            };
+            if rows.rows() > 0 {
+                return Ok(Progress::Batch(rows));
+            }
+            cx.eval.meter.settle(held);
         }
     }
 }

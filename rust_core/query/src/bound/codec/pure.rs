@@ -18,7 +18,7 @@ use phantom_types::{Datum, TimeZone, TypeId};
 
 use super::reader::Reader;
 use super::writer::Writer;
-use crate::bound::{Expr, ExprKind, Pure, PureOp};
+use crate::bound::{Event, Expr, ExprKind, Pure, PureOp, PureTrigger};
 
 type Written = Result<(), minicbor::encode::Error<std::convert::Infallible>>;
 
@@ -37,6 +37,31 @@ pub(super) fn as_call(pure: &Pure, arguments: &[Expr]) -> ExprKind {
     write().expect("writing to a Vec cannot fail");
     let body = Expr::constant(Datum::Bytes(writer.out.into_writer().into()), TypeId::BYTEA);
     ExprKind::Call(pure.oid(), [&[body], arguments].concat())
+}
+
+/// Writes [table, event, first slot, contexts, a call of the body].
+pub(super) fn write_trigger(trigger: &PureTrigger, writer: &mut Writer) -> Written {
+    let PureTrigger { table, event, body, first_slot, contexts } = trigger;
+    writer.out.array(5)?.u32(*table)?.str(event.name())?.u16(*first_slot)?.encode(contexts)?;
+    writer.expr(&Expr::condition(ExprKind::Pure(Arc::clone(body), Vec::new())))
+}
+
+pub(super) fn read_trigger(reader: &mut Reader<'_>) -> Result<Arc<PureTrigger>, DecodeError> {
+    let invalid = || DecodeError::message("invalid trigger");
+    let input = &mut reader.input;
+    if input.array()? != Some(5) {
+        return Err(invalid());
+    }
+    let table = input.u32()?;
+    let name = input.str()?;
+    let event = [Event::Insert, Event::Update, Event::Delete]
+        .into_iter()
+        .find(|it| it.name() == name)
+        .ok_or_else(invalid)?;
+    let first_slot = input.u16()?;
+    let contexts = input.decode()?;
+    let ExprKind::Pure(body, _) = reader.expr()?.kind else { return Err(invalid()) };
+    Ok(Arc::new(PureTrigger { table, event, body, first_slot, contexts }))
 }
 
 fn write_op(op: &PureOp, writer: &mut Writer) -> Written {

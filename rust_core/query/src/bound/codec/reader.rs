@@ -25,7 +25,7 @@ pub(super) struct Reader<'a> {
 impl Reader<'_> {
     pub fn query(&mut self) -> Read<Query> {
         let fields = self.count()?;
-        if !(12..=25).contains(&fields) {
+        if !(12..=26).contains(&fields) {
             return Err(wrong(format!("invalid query with {fields} fields")));
         }
         let format = self.input.u32()?;
@@ -66,8 +66,18 @@ impl Reader<'_> {
         let with_ties = fields > 22 && self.input.bool()?;
         let generated = if fields > 23 { self.assignments()? } else { Vec::new() };
         let watched = if fields > 24 { self.numbers()? } else { Vec::new() };
+        let triggers = if fields > 25 { self.list(super::pure::read_trigger)? } else { Vec::new() };
         let query = Query { with, windows, distinct_on, locks, checks, indexes, watched, ..query };
-        Ok(Query { target, with_ties, generated, dependents, switched, analysis, ..query })
+        Ok(Query {
+            target,
+            with_ties,
+            generated,
+            dependents,
+            switched,
+            analysis,
+            triggers,
+            ..query
+        })
     }
 
     fn dependent(&mut self) -> Read<Dependent> {

@@ -35,6 +35,7 @@ impl Writer {
             !query.with_ties,
             query.generated.is_empty(),
             query.watched.is_empty(),
+            query.triggers.is_empty(),
         ];
         let fields = 12 + last.iter().rposition(|is_empty| !is_empty).map_or(0, |at| at as u64 + 1);
 
@@ -125,7 +126,14 @@ impl Writer {
         if fields > 23 {
             self.assignments(&query.generated)?;
         }
-        if fields > 24 { self.numbers(&query.watched) } else { Ok(()) }
+        if fields > 24 {
+            self.numbers(&query.watched)?;
+        }
+        if fields > 25 {
+            self.list(&query.triggers, |w, it| super::pure::write_trigger(it, w))
+        } else {
+            Ok(())
+        }
     }
 
     fn analysis(&mut self, analysis: &Analysis) -> Written {

@@ -270,7 +270,11 @@ fn alter_domain(binder: &mut Binder<'_>, alter: &protobuf::AlterDomainStmt) -> R
         _ => return Err(Error::unsupported("ALTER DOMAIN of this form")),
     };
     let users: Vec<_> = AlterDomain::users_of(bound.oid, binder.context.catalog).cloned().collect();
-    let steps = users.iter().flat_map(|table| validating(&bound, &action, table)).collect();
+    let steps = users
+        .iter()
+        .filter(|it| !it.is_view())
+        .flat_map(|table| validating(&bound, &action, table))
+        .collect();
     let alter = Box::new(AlterDomain { bound, users, action, steps });
     Ok(change(vec![name], UserTypeAction::AlterDomain(alter)))
 }

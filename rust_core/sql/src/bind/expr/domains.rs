@@ -79,7 +79,9 @@ pub(in crate::bind) fn result_domain(
 /// join gives NULL, and a constraint can be NOT VALID.
 pub(in crate::bind) fn trust_domain_values(binder: &Binder<'_>, table: &Table, write: &mut Query) {
     // A trigger can assign any column, and a schema change can give a column another domain.
-    if !table.triggers.is_empty() || binder.step_kind().is_some_and(StepKind::covers_all_rows) {
+    if !table.triggers.is_empty() && !table.is_view()
+        || binder.step_kind().is_some_and(StepKind::covers_all_rows)
+    {
         return;
     }
 

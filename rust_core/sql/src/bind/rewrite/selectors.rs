@@ -83,7 +83,8 @@ fn changes_settings(query: &mut Query) -> bool {
 
 /// Whether triggers may change the rows that a statement writes.
 pub(super) fn has_row_triggers(statement: &Query) -> bool {
-    statement.calls.as_ref().is_some_and(|it| !it.before_rows.is_empty())
+    !statement.triggers.is_empty()
+        || statement.calls.as_ref().is_some_and(|it| !it.before_rows.is_empty())
 }
 
 /// Whether a value can be computed from the parameters alone, before the statement runs.

@@ -8,7 +8,7 @@ use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
 use phantom_query::bound::{Expr, ExprKind, PARAMETERS_MAX, Query, Target};
 use phantom_types::catalog::ASSIGN_ELEMENT;
-use phantom_types::{EvalContext, Meter, NO_TYPMOD, TypeId};
+use phantom_types::{Datum, EvalContext, Meter, NO_TYPMOD, TypeId};
 
 use super::Resolved;
 use super::compact_parameters;
@@ -53,7 +53,7 @@ fn bind_text(
     context: Context<'_>,
 ) -> Result<Bound> {
     let text = &match usage {
-        Usage::Statement | Usage::Perform => text.to_owned(),
+        Usage::Statement | Usage::FirstRow | Usage::Perform => text.to_owned(),
         Usage::Expression => format!("SELECT {text}"),
         Usage::Element(..) => format!("UPDATE t SET {text}"),
     };
@@ -92,6 +92,9 @@ fn bind_text(
     let ((mut body, columns), yields_row) = binder.nested_statement(node, usage)?;
     let mut used = Vec::new();
     if let Statement::Query(query) = &mut body {
+        if *usage == Usage::FirstRow && !query.is_write() && query.has_locks() {
+            limit_to_one_row(query);
+        }
         used = compact_parameters(query);
     }
     // The steps of CREATE TABLE AS are bound later, and may read any variable.
@@ -114,6 +117,18 @@ fn bind_text(
         prepared = prepared.declared(declared);
     }
     Ok(Bound::Statement(Arc::new(prepared)))
+}
+
+fn limit_to_one_row(query: &mut Query) {
+    let one = Expr::constant(Datum::Int8(1), TypeId::INT8);
+    query.with_ties = false;
+    query.limit = Some(match query.limit.take() {
+        Some(limit) => Expr {
+            kind: ExprKind::Extreme { greatest: false, of: vec![limit, one.clone()] },
+            ..one
+        },
+        None => one,
+    });
 }
 
 /// The only value of a SELECT that has no other clause.

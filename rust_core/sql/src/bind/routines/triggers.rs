@@ -1,6 +1,7 @@
 //! Finds the triggers that a statement may fire, and inlines simple BEFORE ROW triggers into its writes.
 //!
-//! An inlined trigger becomes assignments, so `NEW.updated_at := now()` keeps a statement's point plan.
+//! An inlined trigger becomes assignments, so `NEW.updated_at := now()` keeps a statement's point plan. The
+//! executor runs those that are only pure, and the session the rest.
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Result, Set};
@@ -10,6 +11,7 @@ use phantom_types::TypeId;
 
 use super::cascades::{add_cascades, late_checks};
 use super::inline::{Symbolic, either, is_repeatable};
+use super::pure::pure_trigger;
 use super::rows::RowValue;
 use super::variables::{VariableValue, Variables};
 use crate::bind::expr::fold::fold_query;
@@ -238,12 +240,16 @@ impl Binder<'_> {
 
         check_transition_tables(&changes, &watched)?;
 
-        // Put the effects of BEFORE ROW triggers into the query.
+        // Put the effects of BEFORE ROW triggers into the query. A moved row must pass them before the next is read.
+        let moves_rows = changes.iter().any(|it| it.has_moved_rows);
         for of in watched.iter_mut().filter(|it| !it.is_cascade) {
             if !routed.contains(&of.table.oid) && !of.table.is_view() && !of.table.has_children() {
                 self.inline_triggers(of, query);
             }
             assign_changeable(of, query, catalog);
+            if !moves_rows && !of.table.is_view() {
+                take_pure_triggers(self, of, query);
+            }
         }
         watched.retain(|it| !it.firings.is_empty());
 
@@ -276,9 +282,7 @@ impl Binder<'_> {
         // Folding may fail in a branch that the trigger would not take.
         if is_applied && fold_query(&mut new.clone(), self.context.eval).is_ok() {
             *query = new;
-            watched
-                .firings
-                .retain(|it| !it.trigger.is_for_each_row || it.trigger.timing != Timing::Before);
+            forget_before_rows(watched);
         }
     }
 
@@ -349,21 +353,47 @@ impl Binder<'_> {
         [new, old]: [&RowValue; 2],
         values: Vec<Expr>,
     ) -> Result<Vec<Expr>> {
-        let Some(Code::Condition(text, _)) = firing.condition.as_ref().map(|it| &it.code) else {
-            return Ok(values);
-        };
-        let names = [("new".to_owned(), Some(0)), ("old".to_owned(), Some(1))];
-        let rows = vec![VariableValue::Row(new.clone()), VariableValue::Row(old.clone())];
-        let variables = Variables::new(&names, rows, 0, Conflict::Error);
-        let condition =
-            self.isolated(Some(variables), |binder| bind_stored(binder, text, Binder::expr))?;
-        let condition = self.assigned_value(condition, TypeId::BOOL, -1)?;
+        let Some(condition) = when_over(self, firing, [new, old])? else { return Ok(values) };
         if !is_repeatable(&condition) {
             return Err(Error::unsupported("inlining a volatile condition"));
         }
         let both = values.into_iter().zip(&new.values);
         Ok(both.map(|(yes, (_, no))| either(condition.clone(), yes, no.clone())).collect())
     }
+}
+
+/// A trigger's WHEN over NEW and OLD, if it has one.
+pub(super) fn when_over(
+    binder: &mut Binder<'_>,
+    firing: &Firing,
+    [new, old]: [&RowValue; 2],
+) -> Result<Option<Expr>> {
+    let Some(Code::Condition(text, _)) = firing.condition.as_ref().map(|it| &it.code) else {
+        return Ok(None);
+    };
+    let names = [("new".to_owned(), Some(0)), ("old".to_owned(), Some(1))];
+    let rows = vec![VariableValue::Row(new.clone()), VariableValue::Row(old.clone())];
+    let variables = Variables::new(&names, rows, 0, Conflict::Error);
+    let condition =
+        binder.isolated(Some(variables), |binder| bind_stored(binder, text, Binder::expr))?;
+    binder.assigned_value(condition, TypeId::BOOL, -1).map(Some)
+}
+
+/// Moves the BEFORE ROW triggers of a change into the query, if all are pure.
+fn take_pure_triggers(binder: &mut Binder<'_>, watched: &mut Watched, query: &mut Query) {
+    // The limit on inlined bodies is not meant for the copies that partitions have of a trigger.
+    let inlined = binder.routines.inlined;
+    let all: Option<Vec<_>> =
+        watched.before_rows().map(|it| pure_trigger(binder, it, watched)).collect();
+    binder.routines.inlined = inlined;
+    if let Some(all) = all {
+        query.triggers.extend(all);
+        forget_before_rows(watched);
+    }
+}
+
+fn forget_before_rows(watched: &mut Watched) {
+    watched.firings.retain(|it| !it.trigger.is_for_each_row || it.trigger.timing != Timing::Before);
 }
 
 /// The changes that a command makes to its table.

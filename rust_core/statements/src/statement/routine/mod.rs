@@ -221,6 +221,8 @@ pub struct NestedUse {
 pub enum Usage {
     /// A statement.
     Statement,
+    /// A statement of which only the first row is used, so that a query locks no other.
+    FirstRow,
     /// A query whose result is discarded.
     Perform,
     /// An expression.

@@ -177,6 +177,20 @@ pub struct Instruction {
     pub op: Op,
 }
 
+impl Instruction {
+    /// Its line in the context of an error, in the PL/pgSQL routine of this name.
+    pub fn context(&self, name: &str) -> String {
+        let Self { line, what, op } = self;
+        match op {
+            Op::NoReturn => format!("PL/pgSQL function {name}"),
+            Op::Init { .. } => format!(
+                "PL/pgSQL function {name} line {line} during statement block local variable initialization"
+            ),
+            _ => format!("PL/pgSQL function {name} line {line} at {what}"),
+        }
+    }
+}
+
 /// The operations.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(tag = "op", rename_all = "snake_case")]

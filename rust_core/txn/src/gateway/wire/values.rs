@@ -235,8 +235,10 @@ pub fn write_error(error: &Error, out: &mut Out<'_>) -> Written {
         Severity::Info => 4,
     };
     // Without a source location, use the format of the oldest peers.
-    let has_place = !error.place.file.is_empty();
-    out.array(if has_place { 14 } else { 11 })?
+    // A context needs release level 1, as do the pure triggers that set this kind.
+    let has_context = error.context.starts_with("PL/pgSQL function");
+    let has_place = has_context || !error.place.file.is_empty();
+    out.array(if has_place { 14 + u64::from(has_context) } else { 11 })?
         .u8(severity)?
         .str(error.sqlstate.as_str())?
         .str(&error.message)?;
@@ -246,14 +248,18 @@ pub fn write_error(error: &Error, out: &mut Out<'_>) -> Written {
     if has_place {
         out.str(&error.place.file)?.u32(error.place.line)?.str(&error.place.routine)?;
     }
+    if has_context {
+        out.str(&error.context)?;
+    }
     Ok(())
 }
 
 pub fn read_error(input: &mut Decoder<'_>) -> Read<Error> {
     // The oldest peers send no source location.
-    let has_place = match counted(input)? {
-        11 => false,
-        14 => true,
+    let (has_place, has_context) = match counted(input)? {
+        11 => (false, false),
+        14 => (true, false),
+        15 => (true, true),
         found => return Err(DecodeError::message(format!("invalid error with {found} fields"))),
     };
     let severity = match input.u8()? {
@@ -273,7 +279,7 @@ pub fn read_error(input: &mut Decoder<'_>) -> Read<Error> {
         message: input.str()?.to_owned(),
         detail: input.str()?.to_owned(),
         hint: input.str()?.to_owned(),
-        context: String::new(),
+
         position: input.u32()?,
         schema: input.str()?.to_owned(),
         table: input.str()?.to_owned(),
@@ -281,6 +287,7 @@ pub fn read_error(input: &mut Decoder<'_>) -> Read<Error> {
         data_type: input.str()?.to_owned(),
         constraint: input.str()?.to_owned(),
         place: if has_place { read_place(input)? } else { Place::default() },
+        context: if has_context { input.str()?.to_owned() } else { String::new() },
     }))
 }
 

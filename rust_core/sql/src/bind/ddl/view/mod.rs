@@ -26,6 +26,7 @@ pub(in crate::bind) fn create_view(
     binder: &mut Binder<'_>,
     create: &protobuf::ViewStmt,
 ) -> Result<Body> {
+    binder.tracks_domains = true;
     Ok(Body::Schema(SchemaChange::CreateView(Box::new(new_view(binder, create)?))))
 }
 
@@ -68,8 +69,8 @@ fn new_view(binder: &mut Binder<'_>, create: &protobuf::ViewStmt) -> Result<Crea
             return Err(Error::new(sqlstate::DUPLICATE_COLUMN, message));
         }
         let ty = if column.ty == TypeId::UNKNOWN { TypeId::TEXT } else { column.ty };
-        let (typmod, collation) = (column.typmod, column.collation);
-        made.push(Column { typmod, collation, ..Column::new(name, ty) });
+        let (typmod, collation, domain) = (column.typmod, column.collation, column.domain);
+        made.push(Column { typmod, collation, domain, ..Column::new(name, ty) });
     }
 
     let bound = binder.context.catalog.table(&name.0, &name.1).cloned();

@@ -1,10 +1,12 @@
 //! Binds the whole body of a pure routine, so that the executor can run it for each row.
 //!
-//! A body is not pure if it runs a statement, sends a notice, has a row variable, or needs its session in any other
-//! way. The session then runs it instead.
+//! A body is not pure if it runs a statement, sends a notice, has a row variable other than OLD and NEW, or needs its
+//! session in any other way. The session then runs it instead.
 //!
 //! An IMMUTABLE routine is bound under fixed settings. Every session thus gets the same expression, which is what
 //! lets an index store its results and a query find that index. `zones` chooses the time zone.
+
+mod trigger;
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Result, SqlState};
@@ -13,12 +15,14 @@ use phantom_query::catalog::{Language, NEXTVAL, Routine, SETVAL, Volatility};
 use phantom_types::{Datum, EvalContext, NO_TYPMOD, TimeZone, TypeId, catalog, quoted};
 
 use super::inline::{always_evaluates, expression_of, is_repeatable, may_fail, needs_session};
+use super::rows::RowValue;
 use super::variables::{VariableValue, Variables};
 use crate::bind::calls::builtin::call_by_name;
 use crate::bind::expr::{collation, fold, is_null_test};
 use crate::bind::{Binder, Context};
 use crate::routine::program::{Op, Over, Query, Raise, Sql, Target};
 use crate::routine::{Callee, Loaded, Shape};
+pub(super) use trigger::pure_trigger;
 
 /// The limit on the nesting of a body's expression. The bodies that it calls add theirs on the same stack.
 pub(super) const DEPTH_MAX: usize = 40;
@@ -105,6 +109,53 @@ pub(in crate::bind) fn unwrapped(pure: &Pure, arguments: &[Expr]) -> Option<Expr
     Some(value)
 }
 
+/// Binds a routine's body under its own settings, and with `zone` under the fixed ones. `None` if it is not pure.
+fn in_own_binder<T>(
+    binder: &mut Binder<'_>,
+    routine: &Routine,
+    is_stored: bool,
+    zone: Option<&TimeZone>,
+    bind: impl FnOnce(&mut Binder<'_>) -> Result<T>,
+) -> Option<T> {
+    let has_other_settings =
+        routine.settings.iter().any(|(name, _)| !name.eq_ignore_ascii_case("search_path"));
+    if routine.is_security_definer || has_other_settings || !binder.routines.may_enter(routine.oid)
+    {
+        return None;
+    }
+    let mut settings = binder.context.settings.clone();
+    let own_path = format!("{}, public", quoted(&routine.schema));
+    let fixed = FIXED_SETTINGS
+        .into_iter()
+        .chain([("search_path", own_path.as_str()), ("timezone", zone.map_or("", TimeZone::name))])
+        .filter(|_| zone.is_some());
+    for (name, value) in
+        fixed.chain(routine.settings.iter().map(|(name, value)| (name.as_str(), value.as_str())))
+    {
+        settings.set(name, Some(value)).ok()?;
+    }
+    let eval = EvalContext { format: Arc::clone(settings.format()), ..binder.context.eval.clone() };
+    // A stored value must not depend on the schemas that its writer may use.
+    let role = if is_stored { "" } else { binder.context.role };
+    let mut inner =
+        Binder::new("", &[], Context { settings: &settings, eval: &eval, role, ..binder.context })
+            .ok()?;
+    (inner.routines.inlining, inner.routines.inlined) =
+        (binder.routines.inlining.clone(), binder.routines.inlined + 1);
+    let call = bind(&mut inner);
+    binder.routines.inlined = inner.routines.inlined;
+    let call = call
+        .ok()
+        .filter(|_| !inner.dependencies.asks_session && !inner.dependencies.is_single_use)?;
+    // No dependency is recorded on the routines and types that a stored call names in its body.
+    let is_closed = inner.routines.called.is_empty() && inner.dependencies.named.is_empty();
+    if is_stored && !is_closed {
+        return None;
+    }
+    binder.seen.routines.append(&mut inner.seen.routines);
+    Some(call)
+}
+
 impl Binder<'_> {
     /// A call that the executor can run, if the routine is pure. With `is_stored`, its value must be the same in every
     /// session. An IMMUTABLE routine is bound in `zone`.
@@ -116,50 +167,10 @@ impl Binder<'_> {
         zone: &TimeZone,
     ) -> Option<Expr> {
         let routine = callee.routine()?;
-        let is_immutable = routine.volatility == Volatility::Immutable;
-        let has_other_settings =
-            routine.settings.iter().any(|(name, _)| !name.eq_ignore_ascii_case("search_path"));
-        if routine.is_security_definer
-            || has_other_settings
-            || !self.routines.may_enter(routine.oid)
-        {
-            return None;
-        }
-        let mut settings = self.context.settings.clone();
-        let own_path = format!("{}, public", quoted(&routine.schema));
-        let fixed = FIXED_SETTINGS
-            .into_iter()
-            .chain([("search_path", own_path.as_str()), ("timezone", zone.name())])
-            .filter(|_| is_immutable);
-        for (name, value) in fixed
-            .chain(routine.settings.iter().map(|(name, value)| (name.as_str(), value.as_str())))
-        {
-            settings.set(name, Some(value)).ok()?;
-        }
-        let eval =
-            EvalContext { format: Arc::clone(settings.format()), ..self.context.eval.clone() };
-        // A stored value must not depend on the schemas that its writer may use.
-        let role = if is_stored { "" } else { self.context.role };
-        let mut inner = Binder::new(
-            "",
-            &[],
-            Context { settings: &settings, eval: &eval, role, ..self.context },
-        )
-        .ok()?;
-        (inner.routines.inlining, inner.routines.inlined) =
-            (self.routines.inlining.clone(), self.routines.inlined + 1);
-        let call = inner.whole_body(callee, routine, arguments);
-        self.routines.inlined = inner.routines.inlined;
-        let call = call
-            .ok()
-            .filter(|_| !inner.dependencies.asks_session && !inner.dependencies.is_single_use)?;
-        // No dependency is recorded on the routines and types that a stored call names in its body.
-        let is_closed = inner.routines.called.is_empty() && inner.dependencies.named.is_empty();
-        if is_stored && !is_closed {
-            return None;
-        }
-        self.seen.routines.append(&mut inner.seen.routines);
-        Some(call)
+        let zone = Some(zone).filter(|_| routine.volatility == Volatility::Immutable);
+        in_own_binder(self, routine, is_stored, zone, |inner| {
+            inner.whole_body(callee, routine, arguments)
+        })
     }
 
     /// Binds a call in a binder of its own.
@@ -247,20 +258,25 @@ struct Lowering<'b, 'a, 'l> {
     blocks: Map<usize, u16>,
     volatility: Volatility,
     reads_clock: bool,
+    /// The values of OLD, NEW and `tg_..`, by their slots. Empty unless the body is a trigger's.
+    trigger_variables: Map<usize, VariableValue>,
+    /// NEW, as hidden variables.
+    new_row: Option<RowValue>,
 }
 
 impl<'b, 'a, 'l> Lowering<'b, 'a, 'l> {
     fn new(binder: &'b mut Binder<'a>, loaded: &'l Loaded) -> Result<Self> {
-        let of_shape = |shape: &Option<Shape>| match shape {
+        let rows = [loaded.program.special("old"), loaded.program.special("new")];
+        let of_shape = |(slot, shape): (usize, &Option<Shape>)| match shape {
             Some(Shape::Scalar(ty, typmod)) => Ok(Some((*ty, *typmod))),
-            Some(_) => Err(not_pure()),
-            None => Ok(None),
+            Some(_) if !rows.contains(&Some(slot)) => Err(not_pure()),
+            _ => Ok(None),
         };
         // The arguments fill the first slots.
         if loaded.has_domains() || loaded.inputs.iter().enumerate().any(|(at, slot)| at != *slot) {
             return Err(not_pure());
         }
-        let types = loaded.declared.iter().map(of_shape).collect::<Result<_>>()?;
+        let types = loaded.declared.iter().enumerate().map(of_shape).collect::<Result<_>>()?;
         let (code, unresolved, loops, blocks) = Default::default();
         Ok(Self {
             binder,
@@ -272,15 +288,20 @@ impl<'b, 'a, 'l> Lowering<'b, 'a, 'l> {
             blocks,
             volatility: Volatility::Immutable,
             reads_clock: false,
+            trigger_variables: Map::new(),
+            new_row: None,
         })
     }
 
-    fn lower_all(&mut self) -> Result<()> {
+    /// Returns the position at which each instruction of the program begins.
+    fn lower_all(&mut self) -> Result<Vec<u32>> {
         self.set_found(Expr::constant(Datum::Bool(false), TypeId::BOOL));
         let mut starts = Vec::new();
         for instruction in &self.loaded.program.code {
             starts.push(self.code.len() as u32);
-            self.lower(&instruction.op)?;
+            if !self.lower_in_trigger(&instruction.op)? {
+                self.lower(&instruction.op)?;
+            }
         }
         for at in std::mem::take(&mut self.unresolved) {
             match &mut self.code[at] {
@@ -295,7 +316,7 @@ impl<'b, 'a, 'l> Lowering<'b, 'a, 'l> {
                 _ => unreachable!("only these instructions jump"),
             }
         }
-        Ok(())
+        Ok(starts)
     }
 
     fn lower(&mut self, op: &Op) -> Result<()> {
@@ -369,20 +390,31 @@ impl<'b, 'a, 'l> Lowering<'b, 'a, 'l> {
 
     /// Binds a SELECT of one value, in the scope of `sql`.
     fn bind_text(&mut self, select: &str, sql: &Sql) -> Result<Expr> {
-        let held = |(slot, shape): (u16, &Option<(TypeId, i32)>)| {
-            shape.map_or(VariableValue::Unassigned, |(ty, typmod)| {
+        let node = expression_of(select)?;
+        let variables = self.variables(sql);
+        self.binder.isolated(Some(variables), |binder| binder.expr(&node))
+    }
+
+    /// The variables that are in the scope of `sql`.
+    fn variables(&self, sql: &Sql) -> Variables {
+        let held = |(slot, shape): (u16, &Option<(TypeId, i32)>)| match (
+            self.trigger_variables.get(&usize::from(slot)),
+            *shape,
+        ) {
+            (Some(value), _) => value.clone(),
+            (None, Some((ty, typmod))) => {
                 VariableValue::Scalar(Expr { typmod, ..variable(slot, ty) })
-            })
+            }
+            (None, None) => VariableValue::Unassigned,
         };
-        let (program, values) = (&self.loaded.program, (0..).zip(&self.types).map(held).collect());
-        let variables = Variables::new(
+        let program = &self.loaded.program;
+        let values = (0..).zip(&self.types).map(held).collect();
+        Variables::new(
             &program.visible(sql.scope),
             values,
             self.loaded.positional,
             program.conflict,
-        );
-        let node = expression_of(select)?;
-        self.binder.isolated(Some(variables), |binder| binder.expr(&node))
+        )
     }
 
     fn value(&mut self, sql: &Sql, wanted: (TypeId, i32)) -> Result<Expr> {
@@ -437,7 +469,10 @@ impl<'b, 'a, 'l> Lowering<'b, 'a, 'l> {
     fn assign(&mut self, slot: usize, value: Expr) -> Result<()> {
         let value = self.binder.settle(value, -1)?;
         let declared = &self.loaded.program.variables[slot];
-        if self.types[slot].is_none() && declared.kind != crate::routine::program::Kind::Inferred {
+        if self.trigger_variables.contains_key(&slot)
+            || self.types[slot].is_none()
+                && declared.kind != crate::routine::program::Kind::Inferred
+        {
             return Err(not_pure());
         }
         let wanted = *self.types[slot].get_or_insert((value.ty, NO_TYPMOD));
