@@ -285,3 +285,35 @@ CREATE TABLE only_indexed_two PARTITION OF only_indexed FOR VALUES IN (2)
 SELECT indexname FROM pg_indexes WHERE tablename LIKE 'only_indexed%'
 
 DROP TABLE only_indexed
+
+# Such an index owns a partition's index only once that is attached.
+
+CREATE TABLE attaching (k int NOT NULL) PARTITION BY LIST (k)
+
+CREATE TABLE attaching_rest PARTITION OF attaching (PRIMARY KEY (k)) DEFAULT
+
+CREATE UNIQUE INDEX attaching_own ON attaching_rest (k)
+
+CREATE UNIQUE INDEX attaching_top ON ONLY attaching (k)
+
+ALTER TABLE ONLY attaching ADD PRIMARY KEY (k)
+
+SELECT indisvalid FROM pg_index WHERE indrelid = 'attaching'::regclass
+
+DROP INDEX attaching_top
+
+ALTER TABLE attaching DROP CONSTRAINT attaching_pkey
+
+SELECT indexname FROM pg_indexes WHERE tablename LIKE 'attaching%'
+
+CREATE UNIQUE INDEX attaching_top ON ONLY attaching (k)
+
+ALTER INDEX attaching_top ATTACH PARTITION attaching_own
+
+SELECT indisvalid FROM pg_index WHERE indrelid = 'attaching'::regclass
+
+DROP INDEX attaching_top
+
+SELECT indexname FROM pg_indexes WHERE tablename LIKE 'attaching%'
+
+DROP TABLE attaching

@@ -31,7 +31,11 @@ from phantomdb.control.catalog.descriptors import (
     Table,
     UserType,
 )
-from phantomdb.control.catalog.partitions import check_inheriting, check_partitioned
+from phantomdb.control.catalog.partitions import (
+    check_inheriting,
+    check_partitioned,
+    without_unattached,
+)
 from phantomdb.control.catalog.policies import without_policies
 from phantomdb.control.catalog.routines.descriptor import Trigger
 from phantomdb.control.catalog.stored_queries import Policy
@@ -126,7 +130,7 @@ class Draft:
         for top in (replace(table, partition=place), *default):
             self._now |= {it.oid: it for it in self.tree(top)}
         listed = replace(parent.partitioning, partitions=(*others, table.oid) if place else others)
-        self._now[parent.oid] = replace(parent, partitioning=listed)
+        self._now[parent.oid] = replace(without_unattached(parent, table.oid), partitioning=listed)
 
     def drop_policies(
         self, depends: Callable[[Policy], bool], spared: Container[int] = ()

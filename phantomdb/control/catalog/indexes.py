@@ -32,7 +32,7 @@ from phantomdb.control.catalog.descriptors import (
     Table,
 )
 from phantomdb.control.catalog.foreign_keys import Draft, drop_dependents, has_unique_key
-from phantomdb.control.catalog.partitions import check_partitioned
+from phantomdb.control.catalog.partitions import check_partitioned, with_unattached
 
 
 @dataclass(frozen=True, slots=True)
@@ -169,6 +169,8 @@ class CreateIndex:
             return Decision(notices=(notice,))
         changed = self.index.added_to(table, iter(numbers))
         check_partitioned(changed)
+        if self.is_only:
+            changed = with_unattached(changed, table)
         return Decision({table.oid: replace(changed, version=table.version + 1)})
 
 

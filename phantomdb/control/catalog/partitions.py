@@ -5,10 +5,17 @@ The core checks bounds, and repeats a change on each partition as a statement of
 """
 
 from collections.abc import Collection
+from dataclasses import replace
 
 from phantomdb.base.errors import NotSupported
 from phantomdb.control.catalog.decisions import InvalidDefinition, WrongObjectType
-from phantomdb.control.catalog.descriptors import KeyExpression, Table, columns_in
+from phantomdb.control.catalog.descriptors import (
+    PRIMARY_KEY,
+    Hint,
+    KeyExpression,
+    Table,
+    columns_in,
+)
 
 
 def check_partitioned(table: Table) -> None:
@@ -72,3 +79,23 @@ def check_not_in_key(table: Table, at: int, verb: str) -> None:
             f'cannot {verb} column "{table.columns[at].name}" because it is part of the '
             f'partition key of relation "{table.name}"'
         )
+
+
+def with_unattached(table: Table, before: Table) -> Table:
+    """Mark the indexes that a change with ONLY has added, so that they own none of a partition."""
+    older = {it.oid for it in before.indexes}
+    new = [it.oid for it in table.indexes if it.oid not in older]
+    new += [PRIMARY_KEY] if table.primary_key and not before.primary_key else []
+    marks = (Hint(of, 0, _unattached(oid), "t") for of in new for oid in table.partitions)
+    return replace(table, hints=(*table.hints, *marks))
+
+
+def without_unattached(table: Table, partition: int) -> Table:
+    """Remove those marks for one partition."""
+    return replace(
+        table, hints=tuple(it for it in table.hints if it.name != _unattached(partition))
+    )
+
+
+def _unattached(partition: int) -> str:
+    return f"UNATTACHED {partition}"

@@ -82,7 +82,7 @@ class TooManyColumns(PhantomError, sqlstate="54011"):
 _ANY_RELATION_ACTIONS = frozenset(("comment", "rename", "set_schema", "set_owner"))
 
 #: The ALTER TABLE actions that also apply to indexes.
-_INDEX_ACTIONS = frozenset(("comment", "rename", "set_parameters", "set_owner"))
+_INDEX_ACTIONS = frozenset(("comment", "rename", "set_parameters", "set_hint", "set_owner"))
 
 
 def _require_table(name: str, table: Table | None) -> Table:
@@ -292,7 +292,7 @@ class AlterTable:
             if now == table:
                 continue
             _check_readers(self.related, table, kind, fields)
-            draft.put(now)
+            draft.put(partitions.with_unattached(now, table) if self.is_only else now)
             if kind in ("drop_column", "drop_constraint"):
                 notices += _drop_dependents(
                     draft, self.related, table, kind, fields["name"], grouping, cascades=cascades

@@ -10,7 +10,7 @@ use phantom_base::sync::Arc;
 use phantom_types::{Datum, NO_TYPMOD, TypeId, format};
 
 use super::descriptor::{counted, skip};
-use super::{CatalogSnapshot, ForeignKey, Index, KeyExpression, Table};
+use super::{CatalogSnapshot, ForeignKey, Hint, Index, KeyExpression, Table};
 
 /// How rows are assigned to partitions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -165,6 +165,11 @@ impl Table {
         self.attnum(&other.column(attnum)?.name)
     }
 
+    /// Whether one of its indexes, by its number in hints, waits for ALTER INDEX .. ATTACH PARTITION from `other`.
+    fn awaits(&self, index: u32, other: &Self) -> bool {
+        !self.hints.is_empty() && self.hint((index, 0), &Hint::unattached(other.oid)).is_some()
+    }
+
     /// The index that has the definition of an index of `other`. Equal indexes pair up in order.
     pub fn index_like(&self, other: &Self, index: &Index) -> Option<&Index> {
         let definition = |table: &Self, it: &Index| {
@@ -187,9 +192,12 @@ impl Table {
         let position = other
             .indexes
             .iter()
-            .filter(|it| definition(other, it) == wanted)
+            .filter(|it| definition(other, it) == wanted && !other.awaits(it.oid, self))
             .position(|it| it.oid == index.oid)?;
-        self.indexes.iter().filter(|it| definition(self, it) == wanted).nth(position)
+        self.indexes
+            .iter()
+            .filter(|it| definition(self, it) == wanted && !self.awaits(it.oid, other))
+            .nth(position)
     }
 
     /// The foreign key that has the definition of one of `other`. Equal keys pair up by name, or else in order.
@@ -222,7 +230,10 @@ impl Table {
     /// Whether both tables have a primary key, and it has the same columns.
     pub fn has_key_like(&self, other: &Self) -> bool {
         let columns = other.primary_key.iter().map(|it| self.column_like(other, *it));
-        !self.primary_key.is_empty() && columns.eq(self.primary_key.iter().copied().map(Some))
+        !self.primary_key.is_empty()
+            && columns.eq(self.primary_key.iter().copied().map(Some))
+            && !self.awaits(Hint::PRIMARY_KEY, other)
+            && !other.awaits(Hint::PRIMARY_KEY, self)
     }
 
     /// The name of the index or constraint that corresponds to a named one of `other`.

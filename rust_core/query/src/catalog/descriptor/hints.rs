@@ -42,6 +42,11 @@ impl Hint {
     /// CLUSTER ON an index.
     pub const CLUSTER: &str = "CLUSTER";
 
+    /// The name that marks an index which was made with ONLY, until a partition's index is attached to it.
+    pub fn unattached(partition: u32) -> String {
+        format!("UNATTACHED {partition}")
+    }
+
     /// Reads the value of a Boolean parameter, which may be abbreviated.
     pub fn parse_bool(text: &str) -> Option<bool> {
         let text = text.to_ascii_lowercase();

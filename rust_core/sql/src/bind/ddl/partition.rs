@@ -6,8 +6,8 @@ use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, Set, sqlstate};
 use phantom_query::bound::{Expr, ExprKind};
 use phantom_query::catalog::{
-    BoundValue, Distribution, KeyExpression, Partition, PartitionBound, Partitioning, Strategy,
-    Table,
+    BoundValue, Distribution, Hint, KeyExpression, Partition, PartitionBound, Partitioning,
+    Strategy, Table,
 };
 use phantom_query::partition_map::PartitionMap;
 use phantom_query::scalar::{NoColumns, Scope};
@@ -20,7 +20,7 @@ use crate::bind::expr::location_of;
 use crate::bind::rewrite::bounds::KEY_CLAUSE;
 use crate::bind::stored::{formulas, parsed};
 use crate::bind::{Binder, inner, objects, strings_of};
-use crate::schema::Action;
+use crate::schema::{Action, HintTarget};
 
 /// The greatest modulus of a hash partition. A statement lists the partition of every remainder.
 const MODULUS_MAX: u32 = 16_384;
@@ -286,13 +286,13 @@ pub(super) fn set_partition(
     Ok(Action::SetPartition(child.oid, Some(Partition { parent: parent.oid, bound })))
 }
 
-/// ALTER INDEX .. ATTACH PARTITION. Indexes with equal definitions belong together, so this only checks.
-pub(super) fn check_attached_index(
+/// The action of ALTER INDEX .. ATTACH PARTITION.
+pub(super) fn attach_index(
     binder: &Binder<'_>,
     command: &protobuf::PartitionCmd,
     parent: &Table,
     index: &str,
-) -> Result<()> {
+) -> Result<Action> {
     let (schema, name) =
         alter::changed_name(binder, command.name.as_ref().expect("the grammar names an index"))?;
     let child = objects::indexed_table(binder, &[&schema, &name])?;
@@ -311,8 +311,9 @@ pub(super) fn check_attached_index(
     alone.indexes.retain(|it| it.name == name);
     let mut wanted = parent.clone();
     wanted.indexes.retain(|it| it.name == index);
+    wanted.hints.clear();
     if alone.name_like(&wanted, index) == Some(&name) {
-        Ok(())
+        Ok(Action::SetHint(HintTarget::Index(index.to_owned()), Hint::unattached(child.oid), None))
     } else {
         Err(invalid(message).with_detail("The index definitions do not match."))
     }

@@ -209,8 +209,7 @@ fn index_actions(
                 alter::actions(binder, command, table, &mut Vec::new())?
             }
             (At::AtAttachPartition, Some(Node::PartitionCmd(attach))) => {
-                partition::check_attached_index(binder, attach, table, name)?;
-                Vec::new()
+                vec![partition::attach_index(binder, attach, table, name)?]
             }
             (other @ At::AtSetStatistics, _) => return Err(absent_command("INDEX", other)),
             _ => {
