@@ -19,7 +19,9 @@ _NAME = "(SELECT quote_ident(nspname) || '.' || quote_ident(relname) FROM pg_cla
 _NAME += " JOIN pg_namespace n ON n.oid = relnamespace WHERE c.oid = {})"
 _FOREIGN_KEYS = f"""
     SELECT conname, {_NAME.format("conrelid")}, {_NAME.format("confrelid")}, conrelid, confrelid,
-        conkey, confkey, confdeltype::text = 'n', confdelsetcols, convalidated
+        conkey, confkey, confdeltype::text = 'n', confdelsetcols, convalidated,
+        EXISTS (SELECT FROM pg_class c WHERE c.oid = confrelid
+            AND (relkind = 'p' OR relispartition AND conparentid <> 0))
     FROM pg_constraint WHERE contype = 'f' AND (conrelid = $1 OR confrelid = $1) ORDER BY 2, 1
 """
 _KEY = "SELECT conkey FROM pg_constraint WHERE contype = 'p' AND conrelid = $1"
@@ -30,7 +32,7 @@ _COLUMNS = """
 """
 _UNIQUE = """
     SELECT indexrelid::regclass::text, indexrelid, indkey::text, indnkeyatts,
-        pg_get_expr(indpred, indrelid), indnullsnotdistinct
+        pg_get_expr(indpred, indrelid), indnullsnotdistinct, indimmediate
     FROM pg_index WHERE indrelid = $1 AND indisunique AND NOT indisprimary ORDER BY 1
 """
 
@@ -98,7 +100,7 @@ def _key(sql: Session, oid: int) -> list[int]:
 
 def foreign_keys(sql: Session, oid: int) -> Iterator[ForeignKey]:
     """Yield the foreign keys of a table, and those that refer to it."""
-    for name, child, parent, *oids, own, referenced, sets_null, some, is_valid in sql.run(
+    for name, child, parent, *oids, own, referenced, sets_null, some, is_valid, is_split in sql.run(
         _FOREIGN_KEYS, oid
     ):
         ours, theirs = (_attributes(sql, it) for it in oids)
@@ -111,6 +113,8 @@ def foreign_keys(sql: Session, oid: int) -> Iterator[ForeignKey]:
         flaw = ""
         if not is_valid:
             flaw = "is NOT VALID"
+        elif is_split:
+            flaw = "refers to a partitioned table"
         elif sorted(referenced) != sorted(key):
             flaw = "refers to other columns than the primary key"
         elif any(it.is_generated for it in columns):
@@ -135,7 +139,9 @@ def _is_alike(one: str, other: str) -> bool:
 
 def uniques(sql: Session, oid: int, key: Sequence[int]) -> Iterator[Unique]:
     """Yield a table's unique indexes, but for those that contain its `key`, which are safe."""
-    for name, index, listed, count, condition, has_equal_nulls in sql.run(_UNIQUE, oid):
+    for name, index, listed, count, condition, has_equal_nulls, is_immediate in sql.run(
+        _UNIQUE, oid
+    ):
         numbers = [int(it) for it in listed.split()[:count]]
         if set(key) <= set(numbers):
             continue
@@ -144,7 +150,7 @@ def uniques(sql: Session, oid: int, key: Sequence[int]) -> Iterator[Unique]:
             _part(sql, (index, at), number, columns) for at, number in enumerate(numbers, 1)
         )
         read = " ".join([*(text for text, _ in parts), condition or ""])
-        flaw = "is NULLS NOT DISTINCT" * has_equal_nulls
+        flaw = "is NULLS NOT DISTINCT" * has_equal_nulls if is_immediate else "is deferrable"
         if not all(it.is_comparable for _, it in parts):
             flaw = "has a type whose values the link cannot compare"
         generated = (re.escape(it.name) for it in columns.values() if it.is_generated)

@@ -38,7 +38,8 @@ _COLUMNS = """
     WHERE a.attrelid = $1 AND a.attnum > 0 AND NOT a.attisdropped
 """
 _CONSTRAINTS = """
-    SELECT contype::text, conkey, pg_get_constraintdef(oid) FROM pg_constraint WHERE conrelid = $1
+    SELECT contype::text, conkey, pg_get_constraintdef(oid) FROM pg_constraint
+    WHERE conrelid = $1 AND NOT (contype = 'p' AND condeferrable)
 """
 
 

@@ -167,6 +167,7 @@ def test_a_resolver_merges_rows_and_its_failures_fall_back_to_the_later_write(pa
     ("here", "there", "words"),
     [
         ("(k int)", None, "no primary key"),
+        ("(k int PRIMARY KEY DEFERRABLE)", None, "no primary key"),
         ("(k int PRIMARY KEY, v int UNIQUE)", None, "unique index t_v_key"),
         ("(k int PRIMARY KEY, v int); CREATE UNIQUE INDEX wide ON t (v) INCLUDE (k)", None, "wide"),
         ("(j int, k int, v int, PRIMARY KEY (j, k), UNIQUE (k, v))", None, "t_k_v_key"),

@@ -36,13 +36,16 @@ _CONSTRAINTS = """
     SELECT conrelid::regclass::text, quote_ident(conname), pg_get_constraintdef(oid),
         contype = 'f', quote_literal(obj_description(oid))
     FROM pg_constraint WHERE conindid = $1 ORDER BY 4"""
+#: A branch is left out, because the parents of most rows are in other partitions.
 _FOREIGN_KEYS = """
     SELECT conname::text, conrelid::regclass::text, confrelid::regclass::text,
         a.attname::text, b.attname::text
-    FROM pg_constraint, generate_series(1, 32) n, pg_attribute a, pg_attribute b
+    FROM pg_constraint k, generate_series(1, 32) n, pg_attribute a, pg_attribute b
     WHERE contype = 'f' AND (conrelid = ANY($1::oid[]) OR confrelid = ANY($1::oid[]))
         AND a.attrelid = conrelid AND a.attnum = conkey[n]
-        AND b.attrelid = confrelid AND b.attnum = confkey[n]"""
+        AND b.attrelid = confrelid AND b.attnum = confkey[n]
+        AND NOT EXISTS (
+            SELECT FROM pg_constraint p WHERE p.oid = k.conparentid AND p.conrelid = k.conrelid)"""
 
 
 class Repairs:
