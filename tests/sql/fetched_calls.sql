@@ -81,6 +81,25 @@ DO $$ DECLARE k int; BEGIN FOR k IN SELECT logged(id) FROM t WHERE id < 4 LOOP C
 
 WITH gone AS (DELETE FROM log RETURNING *) SELECT count(*) FROM gone
 
+CREATE PROCEDURE commit_now() LANGUAGE plpgsql AS 'BEGIN COMMIT; END'
+
+DO $$ DECLARE k int; BEGIN
+    <<left_early>> BEGIN FOR k IN SELECT logged(id) FROM t LOOP EXIT left_early; END LOOP; END;
+    FOR k IN SELECT logged(id) FROM t WHERE id < 4 LOOP
+        RAISE NOTICE '%', (SELECT count(*) FROM log); CALL commit_now(); END LOOP; END $$
+
+DROP PROCEDURE commit_now
+
+BEGIN
+
+DO $$ BEGIN EXECUTE 'DECLARE for_client CURSOR FOR SELECT logged(id) FROM t ORDER BY id'; END $$
+
+FETCH 2 FROM for_client
+
+COMMIT
+
+WITH gone AS (DELETE FROM log RETURNING *) SELECT count(*) FROM gone
+
 # Volatile values that an expression reads twice.
 
 SELECT count(CASE random() < 0.5 WHEN true THEN random() WHEN false THEN random() END),

@@ -43,15 +43,10 @@ pub fn query_of<'o>(op: &'o Op, loaded: &Loaded) -> Option<(&'o Query, usize)> {
         // A second row is read only to refuse it.
         Op::Run { query, into: Some(_), .. } => Some((query, 2)),
         Op::ReturnQuery { query } if !loaded.callee.returns_set() => Some((query, 1)),
-        Op::Open { query, .. } | Op::LoopStart { over: Over::Query { query }, .. }
-            if !may_end_transaction(loaded) =>
-        {
+        Op::Open { query, .. } | Op::LoopStart { over: Over::Query { query }, .. } => {
             Some((query, OPEN))
         }
-        Op::Run { query, .. }
-        | Op::ReturnQuery { query }
-        | Op::Open { query, .. }
-        | Op::LoopStart { over: Over::Query { query }, .. } => Some((query, usize::MAX)),
+        Op::Run { query, .. } | Op::ReturnQuery { query } => Some((query, usize::MAX)),
         _ => None,
     }
 }
@@ -125,19 +120,4 @@ impl Code {
         }
         Self { found: loaded.program.special("found"), loaded, operands, count }
     }
-}
-
-/// Whether a routine or a procedure that it calls may commit. Its loops must then have all their rows.
-fn may_end_transaction(loaded: &Loaded) -> bool {
-    let starts_with = |text: &str, word: &str| {
-        text.get(..word.len()).is_some_and(|it| it.eq_ignore_ascii_case(word))
-    };
-    loaded.callee.routine().is_none_or(|it| it.is_procedure)
-        && loaded.program.code.iter().any(|it| match &it.op {
-            Op::EndTransaction { .. } => true,
-            Op::Run { query: Query::Static { sql }, .. } => {
-                starts_with(&sql.text, "call") || starts_with(&sql.text, "do")
-            }
-            _ => false,
-        })
 }

@@ -11,7 +11,7 @@ use crate::code::OPEN;
 use crate::context::{Cache, Context, Reply, Stop};
 use crate::host::{Action, Finished, Host, Input};
 use crate::routine::RoutineFrame;
-use crate::rows::Continuation;
+use crate::rows::{Continuation, Rows};
 use crate::statement::{FrameView, StatementFrame, StatementShare, has_effects};
 
 /// The limit on routines that run inside each other.
@@ -29,6 +29,15 @@ enum Waiting {
     Frame,
     Cast(Arc<Binding>),
     Renewal,
+}
+
+/// A COMMIT or ROLLBACK that waits for the last rows of a loop, because the loop outlasts the transaction.
+struct PendingEnd {
+    action: Action,
+    /// The number of frames below that of the loop's query.
+    frames: usize,
+    /// The loop's position in `Machine::rows_of_loops`.
+    position: usize,
 }
 
 /// Runs one staged statement.
@@ -49,6 +58,7 @@ pub struct Machine {
     below: Vec<usize>,
     /// The rows that the client has requested, if it may fetch the others later.
     wanted: Option<usize>,
+    pending_end: Option<PendingEnd>,
 }
 
 impl Machine {
@@ -79,6 +89,7 @@ impl Machine {
             depth: 0,
             below: Vec::new(),
             wanted: None,
+            pending_end: None,
         }
     }
 
@@ -211,13 +222,16 @@ impl Machine {
     /// Acts on the reason why the top frame has stopped. Returns the next reply or stop, or an action.
     fn handle(&mut self, stop: Stop, cx: &mut Context<'_>) -> Result<Result<Reply, Stop>, Action> {
         Ok(Ok(match stop {
+            Stop::Ask(action @ Action::EndTransaction { .. }) => {
+                return self.end_transaction(action).map(Err);
+            }
             Stop::Ask(action) => {
                 if let Action::Bind(binding) = &action
                     && matches!(**binding, Binding::Cast(..))
                 {
                     self.waiting = Waiting::Cast(Arc::clone(binding));
                 }
-                self.effects += u64::from(matches!(action, Action::EndTransaction { .. }));
+
                 return Err(action);
             }
             Stop::Call(_) if self.depth >= DEPTH_MAX => {
@@ -263,6 +277,13 @@ impl Machine {
             Stop::Trace => Reply::Trace(self.trace(false)),
             Stop::Return(rows) => {
                 let mut events = self.pop(cx);
+                if let Some(end) = self.pending_end.take_if(|it| it.frames == self.frames.len()) {
+                    self.rows_of_loops()
+                        .nth(end.position)
+                        .expect("the loop is running")
+                        .append(rows);
+                    return Ok(Err(Stop::Ask(end.action)));
+                }
                 if let Some(cause) = self.cause_of_action() {
                     cause.add_events(std::mem::take(&mut events));
                 }
@@ -278,6 +299,28 @@ impl Machine {
             Stop::Fail(error) => return Ok(Err(Stop::Reraise(self.with_trace(error)))),
             Stop::Reraise(error) => return self.unwind(error, cx),
         }))
+    }
+
+    /// Returns the action that ends the transaction, unless a loop must fetch its last rows first.
+    fn end_transaction(&mut self, action: Action) -> Result<Stop, Action> {
+        let unread = self
+            .rows_of_loops()
+            .enumerate()
+            .find_map(|(position, rows)| Some((position, rows.rest.take()?)));
+        let Some((position, rest)) = unread else {
+            self.effects += 1;
+            return Err(action);
+        };
+        self.pending_end = Some(PendingEnd { action, frames: self.frames.len(), position });
+        Ok(Stop::Fetch(rest, usize::MAX))
+    }
+
+    fn rows_of_loops(&mut self) -> impl Iterator<Item = &mut Rows> {
+        let routines = self
+            .frames
+            .iter_mut()
+            .filter_map(|it| if let Frame::Routine(it) = it { Some(it) } else { None });
+        routines.flat_map(|it| it.rows_of_loops())
     }
 
     /// Pushes the frame of a staged statement.

@@ -115,6 +115,23 @@ impl Body {
         !self.code.loaded.is_sql && !is_dynamic
     }
 
+    /// The remaining rows of the loops around its current instruction.
+    pub fn rows_of_loops(&mut self) -> impl Iterator<Item = &mut Rows> {
+        // A handler, or an EXIT from an outer block, may have left a loop without ending it.
+        let ended = self.code.loaded.program.code.iter().enumerate().filter_map(|(start, it)| {
+            match it.op {
+                Op::LoopNext { number, exit, .. } if !(start..exit).contains(&self.at) => {
+                    Some(number)
+                }
+                _ => None,
+            }
+        });
+        for number in ended {
+            self.loops.remove(&number);
+        }
+        self.loops.values_mut().filter_map(Loop::rows)
+    }
+
     pub fn is_protected(&self) -> bool {
         !self.blocks.is_empty()
     }

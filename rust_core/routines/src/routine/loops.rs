@@ -81,6 +81,11 @@ impl Loop {
         Some(std::mem::replace(next, *next + *step) as i32)
     }
 
+    /// The remaining rows, if it is over a query.
+    pub fn rows(&mut self) -> Option<&mut Rows> {
+        if let Values::Rows(answer) = &mut self.values { Some(&mut answer.rows) } else { None }
+    }
+
     /// Fetches the next rows of its query, if it has none left.
     pub fn fill(&mut self, reply: Reply, may_read_ahead: bool) -> Step {
         let Values::Rows(answer) = &mut self.values else { return Ok(()) };

@@ -71,6 +71,11 @@ impl RoutineFrame {
         self.body.as_ref().is_some_and(Body::is_protected)
     }
 
+    /// See `Body::rows_of_loops`.
+    pub fn rows_of_loops(&mut self) -> impl Iterator<Item = &mut crate::rows::Rows> {
+        self.body.iter_mut().flat_map(Body::rows_of_loops)
+    }
+
     pub fn size_bytes(&self) -> usize {
         self.body.as_ref().map_or(0, Body::size_bytes)
     }

@@ -110,6 +110,11 @@ impl Calls {
         self.running.last_mut().into_iter().for_each(|call| call.rows.push_batch(row));
     }
 
+    /// The innermost call, if it waits for the query of a cursor that ends with its transaction.
+    fn declaring(&mut self) -> Option<&mut Call> {
+        self.running.last_mut().filter(|it| it.cursor.as_ref().is_some_and(|it| !it.outlives))
+    }
+
     /// Whether a routine is running.
     pub fn is_running(&self) -> bool {
         !self.running.is_empty()
@@ -205,6 +210,8 @@ impl PgSession {
         let mut machine = Machine::new(statement, parameters, (course, events), is_alone, view);
         if let Some((rest, wanted)) = self.portals.fetched_by(&caller) {
             machine.fetch(wanted, rest.continuation.take());
+        } else if self.calls.declaring().is_some() {
+            machine.fetch(0, None);
         }
         let steps = self.steps.take();
         self.calls.running.push(Call {
@@ -352,6 +359,8 @@ impl PgSession {
             Ok(Finished { mut rows, events }) => {
                 if let Some((rest, _)) = self.portals.fetched_by(&caller) {
                     rest.continuation = rows.rest.take();
+                } else if let Some(call) = self.calls.declaring() {
+                    call.rows.rest = rows.rest.take();
                 }
                 if let Some(incoming) =
                     self.incoming.as_mut().filter(|_| matches!(caller, Activity::CopyingIn))

@@ -30,10 +30,14 @@ pub(in crate::pg) enum SuspendedWork {
 }
 
 impl Portal {
-    /// The portal of a cursor that a routine has declared, with all its rows.
+    /// The portal of a cursor that a routine has declared, with its rows so far.
     pub(in crate::pg) fn filled(declare: &Declare, mut rows: Rows) -> Self {
         let types: Vec<_> = declare.query.columns.iter().map(|column| column.ty).collect();
-        let mut rest = UnsentRows { end: Some(Ok(rows.count)), ..UnsentRows::default() };
+        let mut rest = UnsentRows {
+            end: Some(Ok(rows.count)),
+            continuation: rows.rest.take(),
+            ..UnsentRows::default()
+        };
         while let Some(batch) = rows.pop_batch(&types) {
             rest.put_last(batch);
         }
