@@ -169,7 +169,8 @@ def test_a_condition_reaches_the_scan_inside_a_set_function(db, at_most, securit
 @pytest.mark.parametrize("security", ["INVOKER", "DEFINER SET search_path = public"])
 def test_a_policy_function_of_one_query_runs_no_statements(quiet_node, db, rows, security):
     db.execute(f"""
-        CREATE FUNCTION is_readable(doc int) RETURNS bool STABLE SECURITY {security} LANGUAGE plpgsql
+        CREATE FUNCTION is_readable(doc int) RETURNS bool STABLE SECURITY {security}
+            LANGUAGE plpgsql
             AS 'BEGIN RETURN EXISTS (SELECT FROM member WHERE team = doc % 10); END';
         CREATE POLICY readable ON doc USING (is_readable(id)); SET ROLE {ROLE}""")
     before = metric(quiet_node, "phantomdb_statements_total")

@@ -15,13 +15,15 @@ KEYS_SPARE = 50
 def database(quiet_node):
     with fresh_database(quiet_node.pg.port) as database, database.connect() as db:
         db.execute(
-            "CREATE TABLE event (id int, day int, n int, PRIMARY KEY (id, day)) PARTITION BY RANGE (day)"
+            "CREATE TABLE event (id int, day int, n int, PRIMARY KEY (id, day)) "
+            "PARTITION BY RANGE (day)"
         )
         for day in range(DAYS):
             bound = f"FOR VALUES FROM ({day}) TO ({day + 1})"
             db.execute(f"CREATE TABLE event_{day} PARTITION OF event {bound}")
         db.execute(
-            f"INSERT INTO event SELECT k, k % {DAYS}, k FROM generate_series(1, {DAYS * ROWS_A_DAY}) k"
+            f"INSERT INTO event SELECT k, k % {DAYS}, k "
+            f"FROM generate_series(1, {DAYS * ROWS_A_DAY}) k"
         )
         db.execute("ANALYZE event")
         yield database

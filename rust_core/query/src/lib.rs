@@ -12,7 +12,6 @@ pub mod catalog;
 pub mod equality;
 pub mod membership;
 pub mod partition_map;
-pub mod pruning;
 pub mod scalar;
 pub mod statistics;
 pub mod window_functions;

@@ -6,8 +6,8 @@
 
 pub mod bind;
 pub mod operator_classes;
-mod simplify;
 
 pub use bind::{prepare, split};
 pub use phantom_parser as parse;
+use phantom_simplify as simplify;
 pub use phantom_statements::{copy, needs, routine, schema, settings, statement};

@@ -9,7 +9,7 @@ use phantom_base::panics::contain;
 use phantom_base::sync::{Arc, AtomicU64, Mutex, Ordering};
 use phantom_base::{Map, Set};
 use phantom_query::bound::Expr;
-use phantom_query::pruning::Selector;
+use phantom_query::partition_map::pruning::Selector;
 use phantom_query::scalar::Scope;
 use phantom_types::{Datum, EvalContext, Meter};
 

@@ -83,83 +83,7 @@ impl Sessions {
         }
 
         if let Some(begun) = partitions::choose(self, services, id, begun) {
-            self.begin_chosen(services, id, begun);
-        }
-    }
-
-    /// Starts a statement that has its view and its partitions.
-    fn begin_chosen(
-        &mut self,
-        services: &mut TxnServices<'_>,
-        id: SessionId,
-        mut begun: PendingStatement,
-    ) {
-        // Apply the session's settings, and make it the running statement.
-        let session = &mut self.live[id];
-        let chosen = begun.chosen.take();
-        let PendingStatement { statement, parameters, is_part, rebound, .. } = begun;
-        let plan = chosen.as_ref().unwrap_or(&statement);
-        let lacks_partitions = plan.query().is_some_and(|it| it.choice.is_some());
-        let is_current = !lacks_partitions && plans::is_current(plan, &self.catalogs.of(session));
-        session.timing.wait(services.now, None);
-        if self.metrics.is_tracked(session) {
-            session.timing.track(&statement);
-        }
-        let mut extended = parameters.clone();
-        let (mut runs, failed) =
-            match self.with_settings(services, id, (plan, &mut extended), is_part) {
-                Ok(runs) => (runs, None),
-                Err(error) => (statement.clone(), Some(error)),
-            };
-        let session = &mut self.live[id];
-        runs = runs.switched(session.pg.settings().constraints()).map_or(runs, Arc::new);
-        let views = session.transaction.as_mut().map(|transaction| &mut transaction.views);
-        let view = views.and_then(|it| it.begin_read(&runs, services.gateway.next_flow()));
-        let running = Running::new(Some(runs.clone()), extended.clone(), is_part);
-        let original = (chosen.is_some() || extended.len() > parameters.len())
-            .then(|| (statement.clone(), parameters.clone()));
-        let progress = first_progress(session, &mut self.catalogs, &runs).map(Box::new);
-        self.run_next(services, id, Running { rebound, original, progress, view, ..running });
-
-        // Check privileges, and bind the statement again if it is out of date.
-        let session = &mut self.live[id];
-        let allowed = match failed {
-            Some(error) if error.place.routine == Settings::ROLE_CHECK => Err(error),
-            Some(error) => return self.fail_running(services, id, error),
-            None => session.check_needs(&mut self.catalogs, &plan.needs),
-        };
-        if let Err(error) = allowed {
-            if rebound > 0 {
-                return self.fail_running(services, id, error);
-            }
-            // A role or privilege granted through another node may not be applied here yet.
-            session.rebinding =
-                Some(PendingStatement { statement, parameters, rebound: 1, ..begun });
-            session.timing.wait(services.now, Some(Wait::Text));
-            return self.wait_for_catalog(id, plans::Awaited::Text(plans::PreparePurpose::Again));
-        }
-        if !is_current {
-            session.rebinding = Some(PendingStatement { statement, parameters, ..begun });
-            session.timing.wait(services.now, Some(Wait::Text));
-            return self.prepare_again(services, id);
-        }
-
-        match &runs.body {
-            Body::Query(_) if session.has_internal_requests(&runs) => {
-                self.begin_internal_requests(services, id, begun.values);
-            }
-
-            Body::Query(planned) => self.begin_query(services, id, planned, &extended),
-            Body::Staged(_) => self.return_staged(id, runs.clone(), &parameters),
-            Body::Schema(_) => self.begin_change(services, id),
-            Body::Lock(lock) => self.begin_locking(services, id, lock),
-            // The statement's object has disappeared since the session requested the run.
-            Body::Empty => {
-                self.end_running(services, id, Outcome::Done { rows: 0, notices: Vec::new() });
-            }
-            Body::Copy(_) | Body::Declare(_) | Body::Utility(_) => {
-                unreachable!("the protocol layer runs these statements")
-            }
+            begin_chosen(self, services, id, begun);
         }
     }
 
@@ -600,6 +524,81 @@ impl Sessions {
             return;
         }
         self.begin(services, id, PendingStatement { statement, ..again });
+    }
+}
+
+/// Starts a statement that has its view and its partitions.
+fn begin_chosen(
+    sessions: &mut Sessions,
+    services: &mut TxnServices<'_>,
+    id: SessionId,
+    mut begun: PendingStatement,
+) {
+    // Apply the session's settings, and make it the running statement.
+    let session = &mut sessions.live[id];
+    let chosen = begun.chosen.take();
+    let PendingStatement { statement, parameters, is_part, rebound, .. } = begun;
+    let plan = chosen.as_ref().unwrap_or(&statement);
+    let lacks_partitions = plan.query().is_some_and(|it| it.choice.is_some());
+    let is_current = !lacks_partitions && plans::is_current(plan, &sessions.catalogs.of(session));
+    session.timing.wait(services.now, None);
+    if sessions.metrics.is_tracked(session) {
+        session.timing.track(&statement);
+    }
+    let mut extended = parameters.clone();
+    let (mut runs, failed) =
+        match sessions.with_settings(services, id, (plan, &mut extended), is_part) {
+            Ok(runs) => (runs, None),
+            Err(error) => (statement.clone(), Some(error)),
+        };
+    let session = &mut sessions.live[id];
+    runs = runs.switched(session.pg.settings().constraints()).map_or(runs, Arc::new);
+    let views = session.transaction.as_mut().map(|transaction| &mut transaction.views);
+    let view = views.and_then(|it| it.begin_read(&runs, services.gateway.next_flow()));
+    let running = Running::new(Some(runs.clone()), extended.clone(), is_part);
+    let original = (chosen.is_some() || extended.len() > parameters.len())
+        .then(|| (statement.clone(), parameters.clone()));
+    let progress = first_progress(session, &mut sessions.catalogs, &runs).map(Box::new);
+    sessions.run_next(services, id, Running { rebound, original, progress, view, ..running });
+
+    // Check privileges, and bind the statement again if it is out of date.
+    let session = &mut sessions.live[id];
+    let allowed = match failed {
+        Some(error) if error.place.routine == Settings::ROLE_CHECK => Err(error),
+        Some(error) => return sessions.fail_running(services, id, error),
+        None => session.check_needs(&mut sessions.catalogs, &plan.needs),
+    };
+    if let Err(error) = allowed {
+        if rebound > 0 {
+            return sessions.fail_running(services, id, error);
+        }
+        // A role or privilege granted through another node may not be applied here yet.
+        session.rebinding = Some(PendingStatement { statement, parameters, rebound: 1, ..begun });
+        session.timing.wait(services.now, Some(Wait::Text));
+        return sessions.wait_for_catalog(id, plans::Awaited::Text(plans::PreparePurpose::Again));
+    }
+    if !is_current {
+        session.rebinding = Some(PendingStatement { statement, parameters, ..begun });
+        session.timing.wait(services.now, Some(Wait::Text));
+        return sessions.prepare_again(services, id);
+    }
+
+    match &runs.body {
+        Body::Query(_) if session.has_internal_requests(&runs) => {
+            sessions.begin_internal_requests(services, id, begun.values);
+        }
+
+        Body::Query(planned) => sessions.begin_query(services, id, planned, &extended),
+        Body::Staged(_) => sessions.return_staged(id, runs.clone(), &parameters),
+        Body::Schema(_) => sessions.begin_change(services, id),
+        Body::Lock(lock) => sessions.begin_locking(services, id, lock),
+        // The statement's object has disappeared since the session requested the run.
+        Body::Empty => {
+            sessions.end_running(services, id, Outcome::Done { rows: 0, notices: Vec::new() });
+        }
+        Body::Copy(_) | Body::Declare(_) | Body::Utility(_) => {
+            unreachable!("the protocol layer runs these statements")
+        }
     }
 }
 

@@ -15,7 +15,7 @@ use phantom_query::bound::{
 };
 use phantom_query::catalog::{Column, Table};
 use phantom_query::partition_map::PartitionMap;
-use phantom_query::pruning::{KeyTest, Selector};
+use phantom_query::partition_map::pruning::{KeyTest, Selector};
 use phantom_types::Datum;
 use phantom_types::catalog::PARTITION_OF;
 

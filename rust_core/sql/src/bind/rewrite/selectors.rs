@@ -5,7 +5,7 @@ use phantom_base::{Map, Result, Set};
 use phantom_query::bound::{Command, Expr, ExprKind, Query, Relation};
 use phantom_query::catalog::Table;
 use phantom_query::partition_map::PartitionMap;
-use phantom_query::pruning::{KeyTest, Selector};
+use phantom_query::partition_map::pruning::{KeyTest, Selector};
 use phantom_types::catalog::asks_catalog;
 
 use super::{conditions_on, substituted, tables_in_from, try_inside};

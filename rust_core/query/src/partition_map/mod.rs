@@ -3,6 +3,8 @@
 //! Every bound is a set of spans of encoded keys. The key of a hash partition is the remainder of the hash by
 //! the greatest modulus. No value's encoding begins with `0xFF`, which is that of NULL.
 
+pub mod pruning;
+
 use phantom_base::Map;
 use phantom_base::sync::Arc;
 use phantom_types::catalog::{self, PARTITION_HASH, PARTITION_OF};
@@ -13,7 +15,7 @@ use phantom_types::{
 use crate::bound::{Expr, ExprKind, Test};
 use crate::catalog::{BoundValue, CatalogSnapshot, PartitionBound, Strategy, Table};
 use crate::equality::{is_equality, same_keys};
-use crate::pruning::{KeySpan, KeyTest};
+use pruning::{KeySpan, KeyTest};
 
 /// Sorts after the encoding of every value.
 const AFTER: u8 = 0xFF;

@@ -6,8 +6,8 @@ use phantom_base::{Map, Set};
 use phantom_types::catalog::PARTITION_MATCHES;
 use phantom_types::{Datum, TypeId, partition_span};
 
+use super::PartitionMap;
 use crate::bound::{Expr, ExprKind};
-use crate::partition_map::PartitionMap;
 
 /// The most spans of one test. A test with more rules nothing out.
 const SPANS_MAX: usize = 4_096;
