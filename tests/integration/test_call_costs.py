@@ -3,7 +3,9 @@
 Each routine raises a notice, so that the client can count its calls.
 """
 
+import re
 from contextlib import contextmanager
+from pathlib import Path
 
 import pytest
 from kit.databases import Database, fresh_database
@@ -34,6 +36,7 @@ CREATE FUNCTION validate() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
 KEYS_SPARE = 100
 REQUESTS_SPARE = 10
 PAGE_ROWS = 20
+SWITCHES = re.compile(r"^voluntary_ctxt_switches:\s*(\d+)", re.MULTILINE)
 
 pytestmark = pytest.mark.timeout(600)
 
@@ -176,3 +179,20 @@ def test_a_policy_function_of_one_query_runs_no_statements(quiet_node, db, rows,
     before = metric(quiet_node, "phantomdb_statements_total")
     assert result(db, "SELECT count(*) FROM doc") == [(rows // 2,)]
     assert metric(quiet_node, "phantomdb_statements_total") - before < PAGE_ROWS
+
+
+def test_a_page_with_calls_stays_on_one_thread(quiet_node, db):
+    """A hand-over to a worker and back would cost two context switches for each call."""
+
+    def switches():
+        threads = Path(f"/proc/{quiet_node.pid}/task").glob("*/status")
+        return sum(int(SWITCHES.search(it.read_text())[1]) for it in threads)
+
+    db.execute(
+        "CREATE FUNCTION noted(k int) RETURNS int LANGUAGE plpgsql "
+        "AS $$ BEGIN RAISE DEBUG 'call'; RETURN k; END $$"
+    )
+    calls = 1000
+    before = switches()
+    assert len(result(db, f"SELECT noted(id) FROM doc ORDER BY id LIMIT {calls}")) == calls
+    assert switches() - before < calls

@@ -100,6 +100,78 @@ COMMIT
 
 WITH gone AS (DELETE FROM log RETURNING *) SELECT count(*) FROM gone
 
+BEGIN
+
+DECLARE locking CURSOR FOR SELECT logged(id) FROM t ORDER BY id FOR UPDATE
+
+DECLARE held CURSOR WITH HOLD FOR SELECT logged(id) FROM t WHERE id < 5 ORDER BY id
+
+DECLARE failing CURSOR FOR SELECT 1 / (logged(id) - 2) FROM t ORDER BY id
+
+FETCH 2 FROM locking
+
+FETCH 1 FROM held
+
+FETCH 1 FROM failing
+
+SAVEPOINT failed
+
+FETCH 1 FROM failing
+
+ROLLBACK TO failed
+
+FETCH 1 FROM failing
+
+ROLLBACK TO failed
+
+FETCH 1 FROM locking
+
+WITH gone AS (DELETE FROM log RETURNING *) SELECT count(*) FROM gone
+
+COMMIT
+
+WITH gone AS (DELETE FROM log RETURNING *) SELECT count(*) FROM gone
+
+FETCH ALL FROM held
+
+CLOSE held
+
+DO $$ DECLARE k int; BEGIN FOR k IN SELECT logged(id) FROM t FOR UPDATE LOOP UPDATE t SET n = n WHERE id = k; END LOOP; END $$
+
+WITH gone AS (DELETE FROM log RETURNING *) SELECT count(*) FROM gone
+
+# A cursor survives an error behind a later savepoint, and its own error undoes no earlier statement.
+
+BEGIN
+
+DECLARE plain CURSOR FOR SELECT id FROM t ORDER BY id
+
+SAVEPOINT failed
+
+FETCH 1 FROM plain
+
+SELECT 1 / 0
+
+ROLLBACK TO failed
+
+FETCH 1 FROM plain
+
+DECLARE failing CURSOR FOR SELECT 1 / (logged(id) - 2) FROM t ORDER BY id FOR UPDATE
+
+FETCH 1 FROM failing
+
+INSERT INTO log SELECT generate_series(1, 20000)
+
+SAVEPOINT failed
+
+FETCH 1 FROM failing
+
+ROLLBACK TO failed
+
+COMMIT
+
+WITH gone AS (DELETE FROM log RETURNING *) SELECT count(*) FROM gone
+
 # Volatile values that an expression reads twice.
 
 SELECT count(CASE random() < 0.5 WHEN true THEN random() WHEN false THEN random() END),

@@ -96,7 +96,7 @@ SELECT k, id FROM generate_series(9, 10) k, LATERAL (SELECT id FROM p WHERE day 
 
 DEALLOCATE ALL
 
-DROP TABLE p
+DROP TABLE p, early
 
 DROP FUNCTION shifted
 

@@ -118,6 +118,15 @@ class Draft:
             children = tuple(sorted(others | {child} if is_child else others))
             inheritance = table.inheritance._replace(children=children)
             self._now[parent] = replace(table, inheritance=inheritance)
+            self._renew_ancestors(table)
+
+    def _renew_ancestors(self, table: Table) -> None:
+        """Give each ancestor a new version, so that a concurrent change sees its descendants."""
+        found = [table]
+        for child in found:  # The list grows during the loop.
+            parents = filter(None, map(self.get, child.inheritance.parents))
+            found.extend(it for it in parents if it not in found)
+        self._now.update((it.oid, it) for it in found[1:])
 
     def set_partition(self, table: Table, place: tuple[Any, ...] | None) -> None:
         """Attach a table at a `place`, or detach it. Each table whose bound changes is renewed."""

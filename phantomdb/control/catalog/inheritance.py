@@ -149,8 +149,6 @@ def _check_of_partitioned(change: AlterTable, table: Table, action: Message) -> 
         return
     if change.is_only:
         _check_only(table, [it for it in change.related if it.oid in table.partitions], action)
-    elif action.kind == "add_identity" and action.fields["fills_rows"]:
-        raise unsupported("adding a serial or identity column to a table with partitions")
 
 
 def _is_nullable(table: Table, name: str) -> bool:

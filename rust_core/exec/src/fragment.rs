@@ -10,6 +10,7 @@ use phantom_types::{
     BATCH_ROWS, Batch, Datum, EvalContext, QueryMemory, SequenceValues, SideEffects,
 };
 
+use crate::brief::allows_brief_steps;
 use crate::build::{Builder, Inputs, SessionLink};
 use crate::earlier::{ChangedRow, EarlierWrites};
 use crate::explain::Analyzed;
@@ -31,6 +32,9 @@ const RESULT_BYTES: usize = 256 << 10;
 
 /// An incremental statement pauses to hand its writes over once they have this size.
 const HANDED_BYTES: usize = 1 << 20;
+
+/// The rows in memory that a brief step may examine.
+const BRIEF_ROWS: u32 = 64;
 
 /// The inputs of a fragment.
 #[derive(Clone)]
@@ -262,11 +266,13 @@ impl Fragment {
             before = self.system.before(storage);
             &before
         };
+        let is_brief = budget == StepBudget::BRIEF;
         let mut cx = StepContext {
             storage,
             eval: &self.eval,
             memory: &mut self.memory,
-            rows: budget.rows.max(1),
+            rows: if is_brief { BRIEF_ROWS } else { budget.rows },
+            is_brief,
             rows_read: 0,
         };
         let progress = match (&mut self.analyzed, &mut self.root) {
@@ -331,6 +337,11 @@ impl Fragment {
             .or_else(|| (self.earlier.write_bytes() > HANDED_BYTES).then(CallRequest::default))?;
         let locks = if self.earlier.is_incremental { self.locked.take() } else { Vec::new() };
         Some(Pause { request, writes: self.earlier.take(), locks })
+    }
+
+    /// Whether it can be stepped with `StepBudget::BRIEF`.
+    pub fn allows_brief_steps(&self) -> bool {
+        self.session.as_ref().is_some_and(|it| it.allows_brief_steps)
     }
 
     /// Ends a pause.
@@ -433,12 +444,14 @@ fn inputs_of(
         calls,
         queue: CallQueue::default(),
         may_stop_early: may_stop_early(query),
+        allows_brief_steps: allows_brief_steps(query),
     });
     let earlier = if query.pauses_for_effects() {
         EarlierWrites::incremental(ForeignKeyChecks::of_statement(query, &tables).any())
     } else {
         EarlierWrites::default()
     };
+    let locks_first = earlier.is_incremental && query.locks_before_calls();
     Inputs {
         tables,
         formulas: query.indexes.as_slice().into(),
@@ -453,7 +466,8 @@ fn inputs_of(
         first_outer: None,
         upcoming: None,
         transient: Arc::default(),
-        locks_row_by_row: query.has_locks() && query.may_leave_subquery_unread(),
+        locks_first,
+        locks_row_by_row: !locks_first && query.has_locks() && query.may_leave_subquery_unread(),
         chunk: None,
         session,
         earlier,
@@ -502,4 +516,6 @@ pub struct StepBudget {
 impl StepBudget {
     /// The budget that a SQL worker gives a fragment before it runs the next one.
     pub const WORKER: Self = Self { rows: 8_192 };
+    /// The budget on a session's thread, where no stored row is read. It needs `Fragment::allows_brief_steps`.
+    pub const BRIEF: Self = Self { rows: 0 };
 }

@@ -11,6 +11,7 @@
 //! - This crate knows nothing of SQL text, nodes, networks or threads.
 
 mod backfill;
+mod brief;
 mod build;
 mod check;
 mod earlier;

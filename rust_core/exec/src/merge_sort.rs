@@ -125,8 +125,14 @@ mod tests {
             let (mut memory, mut steps) = (Memory::new(&QueryMemory::alone(0)), 0);
             loop {
                 let memory = &mut memory;
-                let mut cx =
-                    StepContext { storage: &nothing, eval: &eval, memory, rows, rows_read: 0 };
+                let mut cx = StepContext {
+                    storage: &nothing,
+                    is_brief: false,
+                    eval: &eval,
+                    memory,
+                    rows,
+                    rows_read: 0,
+                };
                 steps += 1;
                 if sort.step(&mut cx, |a, b| values[a as usize].cmp(&values[b as usize])) {
                     break;

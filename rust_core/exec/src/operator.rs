@@ -43,6 +43,8 @@ pub(crate) struct StepContext<'a> {
     pub rows: u32,
     /// How many rows of tables the step has read.
     pub rows_read: u64,
+    /// Whether it runs on a session's thread (`brief`).
+    pub is_brief: bool,
 }
 
 impl<'a> StepContext<'a> {
@@ -109,7 +111,14 @@ impl<'a> StepContext<'a> {
         work: impl FnOnce(&mut StepContext<'_>) -> T,
     ) -> T {
         let (storage, eval) = (self.storage, self.eval);
-        let mut inner = StepContext { storage, eval, memory, rows: self.rows, rows_read: 0 };
+        let mut inner = StepContext {
+            storage,
+            eval,
+            memory,
+            rows: self.rows,
+            rows_read: 0,
+            is_brief: self.is_brief,
+        };
         let worked = work(&mut inner);
         self.rows = inner.rows;
         self.rows_read += inner.rows_read;

@@ -30,5 +30,5 @@ pub use context::Cache;
 pub use deferred::{DeferredMark, DeferredTriggers};
 pub use host::{Action, Finished, Host, Input, PausedQuery};
 pub use machine::Machine;
-pub use rows::{Continuation, Rows};
+pub use rows::{Continuation, Rows, failed_portal};
 pub use statement::StatementShare;

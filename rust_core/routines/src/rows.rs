@@ -3,12 +3,21 @@
 use std::any::Any;
 use std::collections::VecDeque;
 
+use phantom_base::{Error, sqlstate};
 use phantom_types::{BATCH_ROWS, Batch, Datum, TypeId};
 
 /// The suspended frame of a cursor's query, which makes calls with effects only as its rows are fetched.
 /// Dropping it ends the query.
 #[derive(Debug)]
 pub struct Continuation(pub(crate) Box<dyn Any + Send>);
+
+/// The error for fetching from a cursor whose query has failed.
+pub fn failed_portal(name: &str) -> Error {
+    Error::new(
+        sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE,
+        format!("portal \"{name}\" cannot be run"),
+    )
+}
 
 /// A queue of rows.
 #[derive(Debug, Default)]

@@ -3,7 +3,7 @@
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, Set, sqlstate};
 use phantom_exec::CallResults;
-use phantom_query::bound::call_position;
+use phantom_query::bound::{FIRST_VOLATILE_CALL, call_position};
 use phantom_statements::routine::staged::{Callable, Event, Input, Staged, Verb};
 use phantom_statements::routine::view::{OpenView, Suspension};
 use phantom_statements::schema::SchemaChange;
@@ -126,11 +126,12 @@ impl StatementFrame {
         }
     }
 
-    /// Makes it a cursor that stops after `wanted` rows, if its calls have effects. A query that locks rows returns none
-    /// before its end.
+    /// Makes it a cursor that stops after `wanted` rows, if its calls have effects. It must take any locks first,
+    /// because it cannot start again once it has returned rows.
     pub fn fetch(&mut self, wanted: usize) {
         let is_lazy = self.staged.main_query().is_some_and(|it| {
-            !it.takes_locks() && (it.query.pauses_for_effects() || self.view == FrameView::Unused)
+            (!it.takes_locks() || it.query.locks_before_calls())
+                && (it.query.pauses_for_effects() || self.view == FrameView::Unused)
         });
         if is_lazy && self.is_select() {
             self.lease.get_or_insert_default();
@@ -150,6 +151,9 @@ impl StatementFrame {
                 view,
                 lease: Arc::downgrade(lease),
             });
+        }
+        if std::mem::take(&mut self.can_undo_calls) {
+            cx.host.end_savepoint(true);
         }
         self.is_continued = true;
         Err(Stop::Suspend(std::mem::take(&mut self.rows)))
@@ -337,8 +341,10 @@ impl StatementFrame {
             let reply = std::mem::replace(&mut next_reply, Reply::None);
             match &mut self.phase {
                 Phase::Start => {
-                    // A cursor without tables has no snapshot to take, and so does nothing before its first fetch.
-                    if self.view == FrameView::Unused {
+                    // A cursor that has no snapshot to take does nothing before its first fetch.
+                    if self.view == FrameView::Unused
+                        && cx.host.settings().isolation().is_read_committed()
+                    {
                         self.suspend(cx)?;
                     }
                     self.start(cx)?;
@@ -455,9 +461,14 @@ impl StatementFrame {
             (Some(call), reply) => self.rows_of_input(staged, call, reply, cx)?,
             (None, Reply::Paused(rows, paused)) => {
                 self.rows.append(rows);
+                // Stable calls may precede the query's locks.
+                let has_effect = paused.request.number >= FIRST_VOLATILE_CALL;
                 self.phase = Phase::Paused(paused, Vec::new());
-                self.suspend(cx)?;
-                if self.rows.len() >= self.rows_max && !self.can_undo_calls {
+                if has_effect {
+                    self.suspend(cx)?;
+                }
+                if self.rows.len() >= self.rows_max && !self.can_undo_calls && self.lease.is_none()
+                {
                     self.release(cx);
                 }
                 return Ok(());

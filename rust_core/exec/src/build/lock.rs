@@ -133,6 +133,11 @@ impl Builder<'_> {
             at.map(|at| width + at).ok_or_else(|| Error::internal("row lock lacks a row identity"))
         };
         let rows = self.locked(place)?;
-        Ok(Box::new(LockRows::new(input, rows, width, self.inputs.locked.clone())))
+        let locked = LockRows::new(input, rows, width, self.inputs.locked.clone());
+        Ok(if self.inputs.locks_first && !self.query.has_volatile_call() {
+            one_by_one(self.query, locked)
+        } else {
+            Box::new(locked)
+        })
     }
 }

@@ -32,6 +32,7 @@ use phantom_types::catalog::ResolvedTypes;
 use phantom_types::{Batch, Column, Datum, EvalContext, QueryMemory, TypeId};
 pub(crate) use subquery::query_of;
 
+use crate::brief::OnWorker;
 use crate::earlier::EarlierWrites;
 use crate::estimate::Estimator;
 use crate::op::{
@@ -88,6 +89,8 @@ pub(crate) struct Inputs {
     pub transient: TransientIndexes,
     /// Whether subqueries lock each row only when it is read. That is slower than locking whole batches.
     pub locks_row_by_row: bool,
+    /// See `Query::locks_before_calls`.
+    pub locks_first: bool,
     /// The rows of parameters for which an INSERT of one row is repeated, in a bulk load.
     pub chunk: Option<Arc<dyn crate::op::Chunk>>,
     /// Set if the statement pauses.
@@ -109,6 +112,8 @@ pub(crate) struct SessionLink {
     pub queue: CallQueue,
     /// Whether a query with calls may be left unread. Even a stable call must not run ahead then, as it may fail.
     pub may_stop_early: bool,
+    /// See `brief`.
+    pub allows_brief_steps: bool,
 }
 
 impl Inputs {
@@ -322,6 +327,12 @@ impl Builder<'_> {
     fn rows_of(&self, plan: &Plan<'_>, needed: &Set<Source>) -> Result<Built> {
         match plan {
             Plan::OneRow => Ok((Box::new(OneRow::default()), Shape::default())),
+            Plan::Scan(scan)
+                if self.inputs.session.as_ref().is_some_and(|it| it.allows_brief_steps) =>
+            {
+                let (operator, shape) = self.scan(scan, needed)?;
+                Ok((Box::new(OnWorker(operator)), shape))
+            }
             Plan::Scan(scan) => self.scan(scan, needed),
             Plan::Extremes(arms) => self.extremes(arms, needed),
             Plan::Derived(derived) => self.derived(derived, needed),

@@ -158,6 +158,9 @@ impl Sort {
 
 impl Operator for Sort {
     fn step(&mut self, cx: &mut StepContext<'_>) -> Result<Progress> {
+        if cx.is_brief {
+            return Ok(Progress::Yield);
+        }
         loop {
             let is_written = self.is_read && self.sorting.is_none() && self.order.is_none();
             if let Some(runs) = self.runs.as_mut().filter(|_| is_written) {

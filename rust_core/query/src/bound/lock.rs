@@ -2,7 +2,7 @@
 
 use std::fmt::{self, Display, Formatter};
 
-use super::{JoinTree, Query, Rows};
+use super::{ExprKind, JoinTree, Query, Rows};
 
 /// A lock on those rows of one relation that a query returns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -104,6 +104,30 @@ impl Query {
         self.for_each_expr(&mut |expr| found = found || expr.has_subquery());
         self.for_each_query(&mut |query| found = found || query.may_leave_subquery_unread());
         found
+    }
+
+    /// Whether it is a SELECT that can lock all its rows before its first volatile call, since only their columns need one.
+    pub fn locks_before_calls(&self) -> bool {
+        let search =
+            Self { filter: self.filter.clone(), ..Self::select(self.from.clone(), Vec::new()) };
+        let mut has_other_locks = false;
+        self.for_each_expr(&mut |expr| {
+            has_other_locks |= expr.any(
+                &mut |it| matches!(&it.kind, ExprKind::Subquery(it) if it.nested.query.has_locks()),
+            );
+        });
+        match self.from.as_slice() {
+            _ if self.is_write() || !self.with.is_empty() || has_other_locks => false,
+            _ if !self.locks.is_empty() => {
+                (self.limit.is_none() || !search.has_locks() || self.locks_partitions())
+                    && !search.has_volatile_call()
+                    && (self.sort.is_empty() || !self.has_volatile_call())
+            }
+            [JoinTree::Derived(derived)] if self.limit.is_none() => {
+                matches!(&derived.rows, Rows::Query(it) if it.query.locks_before_calls())
+            }
+            _ => false,
+        }
     }
 
     /// Whether it or a query inside it locks rows.

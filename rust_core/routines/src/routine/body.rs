@@ -526,7 +526,11 @@ impl Body {
             (Op::Open { .. }, _, name) => {
                 self.cursors.insert(
                     *slot,
-                    Cursor { answer: rows_of(&mut self.operands.answer)?, position: 0 },
+                    Cursor {
+                        answer: rows_of(&mut self.operands.answer)?,
+                        position: 0,
+                        is_fetching: false,
+                    },
                 );
                 let name =
                     name.unwrap_or_else(|| format!("<unnamed portal {}>", self.cursors.len()));
@@ -543,7 +547,7 @@ impl Body {
                 )
                 .into());
             }
-            (Op::Fetch { targets, direction, .. }, Some(cursor), _) => {
+            (Op::Fetch { targets, direction, .. }, Some(cursor), Some(name)) => {
                 let count = self
                     .operands
                     .values
@@ -553,7 +557,7 @@ impl Body {
                 let count = count
                     .as_i64()
                     .ok_or_else(|| Error::new(sqlstate::NULL_VALUE_NOT_ALLOWED, message))?;
-                cursor.fill(direction, count, reply)?;
+                cursor.fill(&name, direction, count, reply)?;
                 let (position, count) = cursor.moved(direction, count);
                 self.variables.assign_row(
                     targets,

@@ -8,7 +8,7 @@ use phantom_types::{Array, Datum, TypeId};
 use super::operands::Answer;
 use super::variables::{Value, Variables};
 use crate::context::{Context, Reply, Step, Stop};
-use crate::rows::Rows;
+use crate::rows::{Rows, failed_portal};
 
 /// The rows that a loop fetches at first and later, as in PostgreSQL.
 const FIRST_ROWS: usize = 10;
@@ -204,13 +204,20 @@ pub(super) struct Cursor {
     pub answer: Answer,
     /// The number of the current row from 1 on; 0 is before the first row, and one more than the last is after it.
     pub position: i64,
+    /// Whether a fetch is under way, or has failed.
+    pub is_fetching: bool,
 }
 
 impl Cursor {
     /// Fetches the rows up to the one that a FETCH or MOVE reaches.
-    pub fn fill(&mut self, direction: &str, count: i64, reply: Reply) -> Step {
+    pub fn fill(&mut self, name: &str, direction: &str, count: i64, reply: Reply) -> Step {
+        if std::mem::replace(&mut self.is_fetching, true) && !matches!(reply, Reply::Rows(..)) {
+            return Err(failed_portal(name).into());
+        }
         let last = usize::try_from(self.target(direction, count).unwrap_or(i64::MAX)).unwrap_or(0);
-        fill(&mut self.answer.rows, reply, |held| last.saturating_sub(held))
+        fill(&mut self.answer.rows, reply, |held| last.saturating_sub(held))?;
+        self.is_fetching = false;
+        Ok(())
     }
 
     /// The position that a FETCH or MOVE asks for; `None` if it counts from the end.

@@ -160,7 +160,9 @@ fn analyze(
         binder.dependencies.is_single_use = true;
         return (Bound::Other(Box::new(Body::Empty)), Vec::new());
     };
-    constraints::connect_table(binder, &table);
+    for member in catalog.partition_tree(&table) {
+        constraints::connect_table(binder, member);
+    }
     let relations = std::mem::take(&mut binder.relations);
     let columns = columns.iter().filter_map(|column| column.parse().ok()).collect();
     let command = Command::Analyze(columns);

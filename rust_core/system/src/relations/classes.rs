@@ -349,7 +349,12 @@ pub fn pg_class(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
             ("relnamespace", schema(catalog, table).into()),
             ("relam", method.into()),
             ("relfilenode", storage.into()),
-            ("relpages", statistics.map_or(0, |statistics| statistics.pages()).into()),
+            (
+                "relpages",
+                statistics
+                    .map_or(0, |it| if table.partitioning.is_some() { -1 } else { it.pages() })
+                    .into(),
+            ),
             ("reltuples", count.unwrap_or(-1.0).into()),
             ("relhasindex", has_index(table).into()),
             ("relpersistence", persistence.into()),
@@ -396,7 +401,13 @@ fn add_indexes(
             ("reloptions", if options.is_empty() { Cell::Null } else { texts(&options) }),
             ("relfilenode", index.storage_id.into()),
             // The row count of a partial index is unknown.
-            ("reltuples", count.filter(|_| index.condition.is_none()).unwrap_or(0.0).into()),
+            (
+                "reltuples",
+                count
+                    .filter(|_| index.condition.is_none() && table.partitioning.is_none())
+                    .unwrap_or(0.0)
+                    .into(),
+            ),
             ("relpersistence", persistence.into()),
             ("relkind", if table.partitioning.is_some() { "I" } else { "i" }.into()),
             ("relnatts", index.attributes().count().into()),

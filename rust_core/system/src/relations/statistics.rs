@@ -30,6 +30,7 @@ pub fn pg_stats(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
                 ("schemaname", (&table.schema).into()),
                 ("tablename", (&table.name).into()),
                 ("attname", (&column.name).into()),
+                ("inherited", table.partitioning.is_some().into()),
                 ("null_frac", of.nulls.into()),
                 ("avg_width", of.width.into()),
                 ("n_distinct", of.distinct.into()),

@@ -153,6 +153,8 @@ pub struct Resumption {
     pub results: phantom_exec::CallResults,
     /// For a query that writes or locks beside calls with effects: its session's present state, and its own view.
     pub transaction: Option<(Caller, ViewWrites)>,
+    /// Whether it is a cursor. Other statements may then have run since its pause, whose work its failure must not undo.
+    pub is_cursor: bool,
 }
 
 /// A job.

@@ -16,7 +16,7 @@ use super::snapshot::{Fences, groups_of};
 use super::storage::ShardedStorage;
 use super::writes::{empty, split};
 use super::{Flows, Query};
-use crate::gateway::Delivery;
+use crate::gateway::{Delivery, FlowEvent};
 use crate::leader::work::{Apply, ApplyAction, Level, Rows, UncommittedResult};
 use crate::leader::{Running, changed_reads, too_much_returned};
 
@@ -105,6 +105,11 @@ impl Run {
         self.held_bytes += rows.credit;
         self.held.push(rows);
         if self.held_bytes > limit { Err(too_much_returned(limit)) } else { Ok(()) }
+    }
+
+    /// Passes the rows that were held back to the session.
+    pub fn release_rows(&mut self, flows: &mut Flows<'_, '_>) {
+        self.held.drain(..).for_each(|rows| flows.notify(FlowEvent::Rows(rows)));
     }
 
     /// The lock grants of a discarded run, without its writes.

@@ -288,6 +288,8 @@ impl Statement {
             self.has_effects = true;
             self.has_former_locks = false;
             self.run.has_intents = false;
+            // From now on only the session can start the query again, and it then drops these rows.
+            self.run.release_rows(flows);
         }
         self.stage = Stage::Paused;
         flows.notify(FlowEvent::Paused(request, Box::new(SpanResult { count: 0, kept })));
@@ -296,6 +298,9 @@ impl Statement {
     /// Continues after the session has made the calls of a pause.
     pub fn served(&mut self, resumption: Resumption, flows: &mut Flows<'_, '_>) -> Result<()> {
         self.run.parked.as_mut().expect("a paused run is parked").resume(resumption.results);
+        if resumption.is_cursor {
+            self.first_flows = (flows.next_flow(), flows.next_flow());
+        }
         let Some((caller, view)) = resumption.transaction else {
             return self.send_rows(Vec::new(), flows);
         };
@@ -690,9 +695,7 @@ impl Statement {
         if let Some(gather) = &run.gather {
             gather.finish(flows.job.owner);
         }
-        for rows in run.held {
-            flows.notify(FlowEvent::Rows(rows));
-        }
+        run.release_rows(flows);
         if !finished.side_effects.is_empty() {
             flows.notify(FlowEvent::Sequences(finished.side_effects));
         }

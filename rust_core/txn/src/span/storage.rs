@@ -90,10 +90,11 @@ impl ShardedStorage {
     pub fn run<Id: Copy + Send + 'static>(
         &self,
         runtime: &Runtime,
-        running: Box<Running>,
+        mut running: Box<Running>,
         results: &Mailbox<(Id, Stepped)>,
         id: Id,
     ) {
+        running.step_briefly();
         let needs_worker = !running.has_next_result();
         let (results, mut running) = (results.clone(), Some(running));
         let mut steps: Steps = Box::new(move || {

@@ -428,6 +428,12 @@ impl PgSession {
             Block::Open => {
                 self.transaction.block = Block::Failed;
                 match self.transaction.savepoints.len().checked_sub(1) {
+                    // A running portal that outlives the savepoint must be buffered first, which ROLLBACK TO does.
+                    Some(innermost)
+                        if self
+                            .portals
+                            .values()
+                            .any(|it| it.is_running() && it.depth <= innermost) => {}
                     Some(innermost) => self.savepoints().roll_back_to(innermost),
                     None => self.roll_back(),
                 }

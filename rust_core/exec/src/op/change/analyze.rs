@@ -4,6 +4,7 @@
 //!   few hundred places, each found by repeatedly splitting a range into similar pieces and picking
 //!   one. A place is weighted by the number of choices, so uneven pieces cause no bias, and the
 //!   time does not grow with the table.
+//! - The partitions of a table share those places by their sizes.
 //! - A sample of the rows read is kept (`statistics::Sample`) and analysed column by column.
 //! - Columns that are not analysed keep their old statistics.
 #![expect(
@@ -13,9 +14,10 @@
 )]
 
 use phantom_base::sync::Arc;
-use phantom_base::{Random, Result, SeededRandom, Set};
+use phantom_base::{Map, Random, Result, SeededRandom};
 use phantom_query::catalog::{Statistics, Table, layout_of, place_of};
 use phantom_query::statistics::{Sample, figures};
+use phantom_types::Datum;
 use phantom_types::codec::row::RowLayout;
 
 use crate::memory::Reservation;
@@ -25,7 +27,7 @@ use crate::storage::{RowSource, RowWrite, Seen};
 /// A table up to this size is read in full.
 const WHOLE_BYTES: u64 = 64 << 20;
 /// The number of places read in a larger table, and the approximate size of each.
-const PLACES: usize = 300;
+const PLACES: u64 = 300;
 const PLACE_BYTES: u64 = 64 << 10;
 /// The number of pieces per split of a range, and the maximum number of splits.
 const PIECES: usize = 64;
@@ -33,6 +35,7 @@ const DEPTH_MAX: usize = 12;
 
 /// A part of a table that is read.
 struct Place {
+    table: Arc<Table>,
     start: Option<Vec<u8>>,
     end: Option<Vec<u8>>,
     /// The number of such parts that it represents.
@@ -48,10 +51,10 @@ pub(crate) struct Analyze {
     random: SeededRandom,
     /// The places still to read, in reverse order; `None` until they are chosen.
     places: Option<Vec<Place>>,
-    /// The number of chosen places.
-    chosen: usize,
-    /// The place that is read, and its weight.
-    source: Option<(Box<dyn RowSource>, f64)>,
+    /// The table and its partitions.
+    members: Arc<[Arc<Table>]>,
+    /// The place that is read, and the layout of its rows.
+    source: Option<(Box<dyn RowSource>, Place, RowLayout)>,
     sample: Sample,
     found: Statistics,
     write: Option<RowWrite>,
@@ -61,7 +64,7 @@ pub(crate) struct Analyze {
 
 impl Analyze {
     /// Analyses the given columns of a table, or all if the list is empty.
-    pub fn new(table: &Arc<Table>, columns: &[u32]) -> Self {
+    pub fn new(table: &Arc<Table>, members: &Arc<[Arc<Table>]>, columns: &[u32]) -> Self {
         let is_meant = |(attnum, column): &(u16, &phantom_query::catalog::Column)| {
             !column.is_dropped && (columns.is_empty() || columns.contains(&u32::from(*attnum)))
         };
@@ -76,7 +79,7 @@ impl Analyze {
             columns,
             random: SeededRandom::new(table.oid.into()),
             places: None,
-            chosen: 0,
+            members: Arc::clone(members),
             source: None,
             sample: Sample::new(table.oid.into()),
             found,
@@ -88,31 +91,41 @@ impl Analyze {
 
     /// Chooses the places to read.
     fn choose(&mut self, cx: &StepContext<'_>) -> Result<Vec<Place>> {
-        self.found.stored_bytes = cx.storage.size_bytes(&self.table, (None, None))?;
-        if self.found.stored_bytes <= WHOLE_BYTES {
-            return Ok(vec![Place { start: None, end: None, weight: 1.0 }]);
-        }
-        let (mut places, mut taken) = (Vec::with_capacity(PLACES), Set::new());
-        for _ in 0..PLACES {
-            let place = self.draw(cx)?;
-            // Reading a place twice would make its values look repeated.
-            if taken.insert(place.start.clone()) {
-                places.push(place);
+        let members = Arc::clone(&self.members);
+        let sizes = members
+            .iter()
+            .map(|it| cx.storage.size_bytes(it, (None, None)))
+            .collect::<Result<Vec<_>>>()?;
+        self.found.stored_bytes = sizes.iter().sum();
+
+        let mut places = Vec::new();
+        for (table, bytes) in members.iter().zip(sizes) {
+            let whole = || Place { table: Arc::clone(table), start: None, end: None, weight: 1.0 };
+            if self.found.stored_bytes <= WHOLE_BYTES {
+                places.push(whole());
+                continue;
             }
+            // Reading a place twice would make its values look repeated.
+            let mut drawn = Map::new();
+            for _ in 0..(PLACES * bytes).div_ceil(self.found.stored_bytes).max(1) {
+                let place = self.draw(whole(), cx)?;
+                drawn.entry(place.start.clone()).or_insert(place);
+            }
+            let count = drawn.len() as f64;
+            places.extend(drawn.into_values().map(|it| Place { weight: it.weight / count, ..it }));
         }
-        places.sort_by(|a, b| b.start.cmp(&a.start));
+        places.reverse();
         Ok(places)
     }
 
     /// Draws one place of a large table.
-    fn draw(&mut self, cx: &StepContext<'_>) -> Result<Place> {
-        let mut place = Place { start: None, end: None, weight: 1.0 };
+    fn draw(&mut self, mut place: Place, cx: &StepContext<'_>) -> Result<Place> {
         for _ in 0..DEPTH_MAX {
             let span = (place.start.as_deref(), place.end.as_deref());
-            if cx.storage.size_bytes(&self.table, span)? <= PLACE_BYTES {
+            if cx.storage.size_bytes(&place.table, span)? <= PLACE_BYTES {
                 break;
             }
-            let keys = cx.storage.keys_between(&self.table, span, PIECES)?;
+            let keys = cx.storage.keys_between(&place.table, span, PIECES)?;
             if keys.is_empty() {
                 break;
             }
@@ -131,16 +144,17 @@ impl Analyze {
             places
         } else {
             let places = self.choose(cx)?;
-            self.chosen = places.len();
+
             // Analysing a column takes up to four times the sample. Others keep half of the memory.
             self.sample.limit(cx.memory.spare_bytes() / 8);
             places
         };
         let is_read = loop {
-            let Some((source, weight)) = &mut self.source else {
+            let Some((source, place, layout)) = &mut self.source else {
                 let Some(place) = places.pop() else { break true };
                 let (start, end) = (place.start.as_deref(), place.end.as_deref());
-                self.source = Some((cx.storage.scan(&self.table, start, end)?, place.weight));
+                let layout = layout_of(&place.table);
+                self.source = Some((cx.storage.scan(&place.table, start, end)?, place, layout));
                 continue;
             };
             if cx.take(1) == 0 {
@@ -148,12 +162,22 @@ impl Analyze {
             }
             match source.next()? {
                 Some(row) => {
-                    let weight = *weight / self.chosen as f64;
+                    let weight = place.weight;
                     self.found.bytes += (row.key.len() + row.bytes.len()) as f64 * weight;
                     if let Some(rows) = &mut self.found.rows {
                         *rows += weight;
                     }
-                    self.sample.add(row.bytes);
+                    if place.table.oid == self.table.oid
+                        || place.table.columns == self.table.columns
+                    {
+                        self.sample.add(row.bytes);
+                    } else {
+                        let values = layout.open(row.bytes)?.values(layout.defaults())?;
+                        let mut encoded = Vec::new();
+                        self.layout
+                            .encode(&as_row_of(&self.table, &place.table, &values), &mut encoded)?;
+                        self.sample.add(&encoded);
+                    }
                 }
                 None => self.source = None,
             }
@@ -191,6 +215,12 @@ impl Analyze {
         self.write = Some(RowWrite { table: relation, key, row, seen });
         Ok(())
     }
+}
+
+/// A partition's row in the order of its ancestor's columns.
+fn as_row_of(ancestor: &Table, partition: &Table, values: &[Datum]) -> Vec<Datum> {
+    let value = |name: &str| values.get(usize::from(partition.attnum(name)?) - 1).cloned();
+    ancestor.columns.iter().map(|it| value(&it.name).unwrap_or(Datum::Null)).collect()
 }
 
 impl Operator for Analyze {

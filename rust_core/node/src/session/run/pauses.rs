@@ -122,7 +122,9 @@ pub(super) fn resume(
         .zip(session.transaction.as_mut())
         .and_then(|(planned, it)| it.views.resume(planned, locks_from));
     let transaction = view.map(|view| (session.caller(services), view));
-    if !services.spans.resume(Owner::Session(id, number), Resumption { results, transaction }) {
+    let resumption =
+        Resumption { results, transaction, is_cursor: session.paused.leases.contains_key(&number) };
+    if !services.spans.resume(Owner::Session(id, number), resumption) {
         sessions.fail_running(services, id, Error::internal("a paused query has lost its job"));
     }
 }

@@ -47,9 +47,11 @@ pub(super) fn enter(
 
 /// Whether a statement could reveal that a snapshot was taken after it, and not before.
 fn reads_or_waits(statement: &Prepared) -> bool {
-    statement
-        .query()
-        .is_none_or(|planned| has_stored_table(planned) || planned.has_internal_requests)
+    statement.query().is_none_or(|planned| {
+        has_stored_table(planned)
+            || planned.has_internal_requests
+            || planned.query.pauses_for_effects()
+    })
 }
 
 /// Starts the statement that has waited for the snapshot of its views.

@@ -17,6 +17,7 @@ use super::{
     check, generated, hints, key, parents, partition, retype, table, table_options, trigger,
     user_type,
 };
+use crate::bind::access::check_usage;
 use crate::bind::stored::{defaults, domain_rules};
 use crate::bind::{Binder, inner, names, objects, words};
 use crate::schema::{
@@ -132,6 +133,7 @@ pub(in crate::bind) fn truncate(
             }
             Some(Node::RangeVar(range)) => {
                 let name = changed_name(binder, range)?;
+                check_usage(binder, &name.0)?;
                 let catalog = binder.context.catalog;
                 let table = catalog.table(&name.0, &name.1).filter(|_| range.inh);
                 names.push(name);

@@ -8,7 +8,7 @@ use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{AlterTableCmd, AlterTableType as At};
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, Set, sqlstate};
-use phantom_query::catalog::{CatalogSnapshot, Column, Identity, Table};
+use phantom_query::catalog::{CatalogSnapshot, Column, Identity, Sequence, Table};
 use phantom_types::quoted;
 
 use super::inherit::{altering, commands_of, name_of, statement_of, without_keys};
@@ -75,6 +75,43 @@ pub(super) fn steps(
 fn command_of(text: &str) -> Result<AlterTableCmd> {
     let statement = statement_of(&format!("ALTER TABLE child {text}"))?;
     commands_of(&statement).pop().cloned().ok_or_else(|| Error::internal("a step has no command"))
+}
+
+/// ADD COLUMN for a descendant or partition of `table`. A `serial` shares the sequence that `actions` create.
+pub(super) fn added_column(
+    table: &Table,
+    actions: &[Action],
+    command: &AlterTableCmd,
+    name: &str,
+) -> Result<AlterTableCmd> {
+    for action in actions {
+        match action {
+            Action::AddIdentity {
+                column: of,
+                identity: Identity::Serial,
+                name: sequence,
+                sequence: Sequence { ty: sequence_type, .. },
+                ..
+            } if of == name => {
+                let sequence =
+                    format!("{}.{}", quoted(&table.schema), quoted(sequence)).replace('\'', "''");
+                let text = format!(
+                    "ADD {} {} NOT NULL DEFAULT pg_catalog.nextval('{sequence}')",
+                    quoted(name),
+                    sequence_type.sql_name()
+                );
+                return command_of(&text);
+            }
+            Action::AddIdentity { column: of, fills_rows: true, .. } if of == name => {
+                return Err(Error::new(
+                    sqlstate::INVALID_TABLE_DEFINITION,
+                    "cannot recursively add identity column to table that has child tables",
+                ));
+            }
+            _ => {}
+        }
+    }
+    Ok(without_keys(command))
 }
 
 fn dropping(action: &Action) -> Option<String> {
@@ -160,11 +197,9 @@ impl Change<'_> {
         command: &AlterTableCmd,
         name: &str,
     ) -> Result<Option<AlterTableCmd>> {
-        let Some(column) =
-            self.after.columns[self.table.columns.len()..].iter().find(|it| it.name == name)
-        else {
+        if self.after.columns[self.table.columns.len()..].iter().all(|it| it.name != name) {
             return Ok(None);
-        };
+        }
         if child.attnum(name).is_some() {
             let alone =
                 |it: &Column| Column { is_dropped: it.name != name, not_null: false, ..it.clone() };
@@ -175,33 +210,7 @@ impl Change<'_> {
             return check_definition(child, &parent).map(|()| None);
         }
 
-        for action in self.actions {
-            match action {
-                Action::AddIdentity {
-                    column: of,
-                    identity: Identity::Serial,
-                    name: sequence,
-                    ..
-                } if of == name => {
-                    let sequence = format!("{}.{}", quoted(&self.table.schema), quoted(sequence))
-                        .replace('\'', "''");
-                    let text = format!(
-                        "ADD {} {} NOT NULL DEFAULT pg_catalog.nextval('{sequence}')",
-                        quoted(name),
-                        column.ty.sql_name()
-                    );
-                    return command_of(&text).map(Some);
-                }
-                Action::AddIdentity { column: of, fills_rows: true, .. } if of == name => {
-                    return Err(Error::new(
-                        sqlstate::INVALID_TABLE_DEFINITION,
-                        "cannot recursively add identity column to table that has child tables",
-                    ));
-                }
-                _ => {}
-            }
-        }
-        Ok(Some(without_keys(command)))
+        added_column(self.table, self.actions, command, name).map(Some)
     }
 
     /// The commands that give a descendant the constraints of an action.

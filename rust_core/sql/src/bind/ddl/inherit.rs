@@ -217,8 +217,18 @@ impl Family<'_> {
 
         let mut steps = Vec::new();
         for child in self.catalog.partitions(self.table) {
-            let own: Vec<_> =
+            let mut own: Vec<_> =
                 commands.clone().filter_map(|it| self.command_for(child, it)).collect();
+            for command in own.iter_mut().filter(|it| it.subtype() == At::AtAddColumn) {
+                if let Some(Node::ColumnDef(column)) = inner(command.def.as_deref()) {
+                    *command = super::children::added_column(
+                        self.table,
+                        actions,
+                        command,
+                        &column.colname,
+                    )?;
+                }
+            }
             if !own.is_empty() {
                 steps.push(altering(child, own)?);
             }
@@ -230,7 +240,6 @@ impl Family<'_> {
     fn command_for(&self, child: &Table, command: &AlterTableCmd) -> Option<AlterTableCmd> {
         let mut own = command.clone();
         match (command.subtype(), own.def.as_mut().and_then(|it| it.node.as_mut())) {
-            (At::AtAddColumn, _) => own = without_keys(command),
             (At::AtAlterConstraint, Some(Node::AtalterConstraint(alter))) => {
                 alter.conname = child.name_like(self.table, &alter.conname)?.to_owned();
             }
@@ -238,7 +247,8 @@ impl Family<'_> {
                 child.name_like(self.table, &command.name)?.clone_into(&mut own.name);
             }
             (
-                At::AtDropColumn
+                At::AtAddColumn
+                | At::AtDropColumn
                 | At::AtColumnDefault
                 | At::AtDropNotNull
                 | At::AtSetNotNull

@@ -47,7 +47,7 @@ impl Parents {
     }
 
     /// Adds the defaults, generation expressions and CHECK constraints, once the table has its own.
-    pub fn complete(&self, table: &mut CreateTable) -> Result<()> {
+    pub fn complete(&self, table: &mut CreateTable, elements: &[protobuf::Node]) -> Result<()> {
         let own = table.described();
         let own_checks = table.checks.len();
         for parent in &self.0 {
@@ -55,8 +55,9 @@ impl Parents {
             for (attnum, column) in (1..).zip(&parent.columns).filter(|(_, it)| !it.is_dropped) {
                 let at = usize::from(number(attnum)) - 1;
                 let generated = column.generated.as_ref().map(|it| it.renumbered(&number));
-                let inherited =
-                    Column { default: like::copied_default(column), generated, ..column.clone() };
+                let default = like::copied_default(column)
+                    .filter(|_| !specifies_default(elements, &column.name));
+                let inherited = Column { default, generated, ..column.clone() };
                 merge_expressions(&mut table.columns[at], &own.columns[at], inherited)?;
             }
 
@@ -84,6 +85,17 @@ impl Parents {
         }
         Ok(())
     }
+}
+
+/// Whether a column's definition has a DEFAULT clause. DEFAULT NULL is stored as none, but overrides a parent's.
+fn specifies_default(elements: &[protobuf::Node], name: &str) -> bool {
+    let is_default = |it: &protobuf::Node| matches!(&it.node, Some(Node::Constraint(it)) if it.contype() == protobuf::ConstrType::ConstrDefault);
+    elements.iter().any(|it| match &it.node {
+        Some(Node::ColumnDef(column)) => {
+            column.colname == name && column.constraints.iter().any(is_default)
+        }
+        _ => false,
+    })
 }
 
 /// Gives a column an inherited default or generation expression. `own` is its definition in the table itself.

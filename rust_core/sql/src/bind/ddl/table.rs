@@ -88,7 +88,7 @@ fn table_definition(
     let inherited = if create.partbound.is_some() { &[][..] } else { &create.inh_relations };
     let parents = Parents::add_to(binder, table, inherited)?;
     table_elements(binder, table, &elements)?;
-    parents.complete(table)?;
+    parents.complete(table, &elements)?;
     table.partitioning = create
         .partspec
         .as_ref()

@@ -325,15 +325,16 @@ impl Applier<'_, '_> {
                     .or(it.using.as_ref())
             };
 
-            // Any one permissive policy must hold, and every restrictive one.
+            // Any one permissive policy must hold, and every restrictive one. PostgreSQL tries the former from the last name on.
             let (permissive, restrictive): (Vec<_>, Vec<_>) =
                 policies.partition(|it| it.is_permissive);
             let named = restrictive
                 .into_iter()
                 .filter_map(|it| Some((Some(it.name.as_str()), vec![condition(it)?])));
-            for requirement in [(None, permissive.into_iter().filter_map(condition).collect())]
-                .into_iter()
-                .chain(named)
+            for requirement in
+                [(None, permissive.into_iter().rev().filter_map(condition).collect())]
+                    .into_iter()
+                    .chain(named)
             {
                 if !all.contains(&requirement) {
                     all.push(requirement);

@@ -14,6 +14,7 @@ use phantom_types::{Datum, EvalContext, NO_TYPMOD, TypeId, is_temporary};
 
 use super::inline::{Symbolic, expression_of, is_repeatable, may_fail, strict, too_complex};
 use super::{for_all_nodes, for_all_queries};
+use crate::bind::expr::fold::fold_query;
 use crate::bind::rewrite::items;
 use crate::bind::stored::constants::Origin;
 use crate::bind::{Binder, Context};
@@ -155,7 +156,9 @@ fn inlined(
     swap_numbering(binder, &mut inner);
     let query = inner.try_inlining(callee, |inner, loaded| {
         let mut query = bind(inner, &Symbolic::called_with(loaded, arguments.iter().cloned()))?;
-        let is_allowed = is_self_contained(&mut query) && may_read(inner, first, role.oid);
+        let is_allowed = fold_query(&mut query.clone(), &eval).is_ok()
+            && is_self_contained(&mut query)
+            && may_read(inner, first, role.oid);
         is_allowed.then_some(query).ok_or_else(too_complex)
     });
     swap_numbering(binder, &mut inner);

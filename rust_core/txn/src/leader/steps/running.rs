@@ -180,6 +180,15 @@ impl Running {
         self.fragment.as_ref().map(|fragment| fragment.drawn()).unwrap_or_default()
     }
 
+    /// Tries to get the next result of a query with calls on this thread.
+    pub fn step_briefly(&mut self) {
+        if self.peeks.next.is_none()
+            && self.fragment.as_ref().is_some_and(|it| it.allows_brief_steps())
+        {
+            self.look_ahead(StepBudget::BRIEF);
+        }
+    }
+
     /// Whether the next `step` only returns a stored result, and so needs no worker.
     pub fn has_next_result(&self) -> bool {
         self.peeks.next.is_some()
@@ -187,7 +196,11 @@ impl Running {
 
     fn peek(&mut self) {
         self.peeks.count += 1;
-        let next = self.progress(StepBudget { rows: PEEK_ROWS }).transpose();
+        self.look_ahead(StepBudget { rows: PEEK_ROWS });
+    }
+
+    fn look_ahead(&mut self, budget: StepBudget) {
+        let next = contain("executor", || self.progress(budget)).transpose();
         // A wait may be over by the next step.
         self.peeks.next =
             next.filter(|it| !matches!(it, Ok(Progress::Rows(rows)) if rows.is_empty()));

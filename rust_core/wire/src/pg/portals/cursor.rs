@@ -27,6 +27,8 @@ pub(in crate::pg) enum SuspendedWork {
     Piece(Arc<Prepared>, Vec<Datum>, VecDeque<Piece>),
     /// The completion of DECLARE. A cursor that outlives its transaction buffers all rows first.
     Declare(After, Lifetime),
+    /// A commit with its command tag, which waits for the last rows of such a cursor.
+    Commit(String, After),
 }
 
 impl Portal {
@@ -81,6 +83,21 @@ impl Portals {
         running.filter(|_| self.needs_driver(statement)).map(|(name, _)| name.to_owned())
     }
 
+    /// A cursor that outlives its transaction and lacks rows, with its statement unless it is running.
+    pub(in crate::pg) fn next_to_hold(
+        &mut self,
+        requests: &mut Requests,
+    ) -> Option<(String, Option<Arc<Prepared>>)> {
+        let held = self.iter().filter(|(_, it)| {
+            it.life == Lifetime::SessionOnceCommitted && (it.is_running() || it.starts_query())
+        });
+        let (name, portal) = held.max_by_key(|(_, it)| it.is_running())?;
+        let next = (name.to_owned(), (!portal.is_running()).then(|| Arc::clone(&portal.statement)));
+        self.close_unless(requests, |it| it.life != Lifetime::Transaction || !it.is_running());
+        self.rest_of(&next.0).end = None;
+        Some(next)
+    }
+
     /// Closes one cursor, or all portals except utility ones such as the CLOSE itself.
     ///
     /// # Errors
@@ -133,8 +150,10 @@ impl PgSession {
                 // The error is saved for the portal's next fetch. A cancellation also fails the
                 // waiting work.
                 *rest = UnsentRows { end: Some(Err(error.clone())), ..UnsentRows::default() };
-                if error.sqlstate == sqlstate::QUERY_CANCELED {
-                    self.fail_waiting(&error, &then);
+                if error.sqlstate == sqlstate::QUERY_CANCELED
+                    || matches!(then, SuspendedWork::Commit(..))
+                {
+                    self.fail_waiting(&error, then);
                     return;
                 }
             }
@@ -145,6 +164,7 @@ impl PgSession {
 
     pub(super) fn resume_waiting(&mut self, then: SuspendedWork) {
         match then {
+            SuspendedWork::Commit(tag, after) => self.commit(tag, after),
             SuspendedWork::Message(message) => self.replay.push_front(message),
             SuspendedWork::Piece(statement, values, rest) => {
                 self.run_piece(&statement, values, rest);
@@ -153,11 +173,14 @@ impl PgSession {
         }
     }
 
-    pub(super) fn fail_waiting(&mut self, error: &Error, then: &SuspendedWork) {
+    pub(super) fn fail_waiting(&mut self, error: &Error, then: SuspendedWork) {
         match then {
+            SuspendedWork::Commit(tag, after) => {
+                self.pre_commit_outcome(tag, after, Outcome::Failed(error.clone()))
+            }
             SuspendedWork::Message(_) => self.fail_extended(error),
             SuspendedWork::Piece(..) => self.fail_simple(error, 0),
-            SuspendedWork::Declare(after, _) => self.fail(error, after),
+            SuspendedWork::Declare(after, _) => self.fail(error, &after),
         }
     }
 

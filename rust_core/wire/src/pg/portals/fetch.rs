@@ -2,7 +2,7 @@
 
 use phantom_base::Error;
 
-use super::{Lifetime, Portal, Portals, SuspendedWork, UnsentRows};
+use super::{Portal, Portals, SuspendedWork, UnsentRows};
 use crate::pg::activity::{Activity, After};
 use crate::pg::codec;
 use crate::pg::message::{Outcome, Request};
@@ -39,10 +39,8 @@ impl Portals {
         activity: &Activity,
     ) -> Option<(&mut UnsentRows, usize)> {
         let (name, wanted) = match activity {
-            Activity::Keeping {
-                portal,
-                then: SuspendedWork::Declare(_, Lifetime::Transaction),
-            } => (portal, 0),
+            Activity::Keeping { portal, then: SuspendedWork::Declare(..) } => (portal, 0),
+            Activity::Keeping { portal, then: SuspendedWork::Commit(..) } => (portal, u64::MAX),
             Activity::Executing(Fetch { portal, wanted, got, .. }) => {
                 (portal, wanted.map_or(u64::MAX, |wanted| wanted - got))
             }
@@ -70,7 +68,7 @@ impl PgSession {
                 self.notices(&notices);
             }
             Outcome::Failed(error) => {
-                *rest = UnsentRows::ended();
+                *rest = UnsentRows::failed(&fetch.portal);
                 self.fail_fetch(&error, &fetch.by);
                 return;
             }
@@ -137,7 +135,11 @@ impl PgSession {
         match rest.end.clone() {
             None => self.ask(Request::More, Activity::Executing(fetch)),
             Some(end) => {
-                *rest = UnsentRows::ended();
+                *rest = if end.is_ok() {
+                    UnsentRows::ended()
+                } else {
+                    UnsentRows::failed(&fetch.portal)
+                };
                 match end {
                     Ok(rows) => self.fetched(fetch, Some(rows)),
                     Err(error) => self.fail_fetch(&error, &fetch.by),

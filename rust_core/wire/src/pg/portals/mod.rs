@@ -23,7 +23,7 @@ use std::collections::VecDeque;
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
-use phantom_routines::Continuation;
+use phantom_routines::{Continuation, failed_portal};
 use phantom_sql::settings::Settings;
 use phantom_sql::statement::{Body, Prepared};
 use phantom_types::{Batch, Datum};
@@ -112,6 +112,11 @@ impl UnsentRows {
     /// The state of a finished statement, with no rows left.
     pub fn ended() -> Self {
         Self { end: Some(Ok(0)), ..Self::default() }
+    }
+
+    /// The state of a portal whose error has been reported.
+    fn failed(name: &str) -> Self {
+        Self { end: Some(Err(failed_portal(name))), ..Self::default() }
     }
 
     /// Takes the first buffered batch.

@@ -146,7 +146,7 @@ impl PgSession {
                 {
                     self.out.parameter_description(&statement);
                 }
-                self.fail_waiting(&error, &then);
+                self.fail_waiting(&error, then);
             }
             outcome => panic!("a revalidation was answered with {outcome:?}"),
         }

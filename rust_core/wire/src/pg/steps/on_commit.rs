@@ -12,6 +12,7 @@ use phantom_types::quoted;
 use super::super::activity::{Activity, After};
 use super::super::message::{Outcome, Request};
 use super::super::session::PgSession;
+use crate::pg::portals::SuspendedWork;
 
 /// The tables of a session that have ON COMMIT.
 #[derive(Debug, Default)]
@@ -40,7 +41,7 @@ impl OnCommitActions {
             let name = format!("{}.{}", quoted(&schema), quoted(&name));
             let text = match table.action {
                 OnCommit::Drop => format!("DROP TABLE {name} CASCADE"),
-                OnCommit::DeleteRows | OnCommit::Preserve => format!("DELETE FROM {name}"),
+                OnCommit::DeleteRows | OnCommit::Preserve => format!("DELETE FROM ONLY {name}"),
             };
             Some(Step::of(text))
         });
@@ -106,6 +107,16 @@ impl PgSession {
         self.transaction.is_firing = !triggers.is_empty();
         if self.transaction.is_firing {
             return self.run_steps(&[due_triggers(&triggers)], Activity::PreCommit { tag, after });
+        }
+
+        if let Some((portal, statement)) = self.portals.next_to_hold(&mut self.requests) {
+            let then = SuspendedWork::Commit(tag, after);
+            return match statement {
+                Some(statement) => {
+                    self.begin_call(statement, Vec::new(), Activity::Keeping { portal, then })
+                }
+                None => self.keep_rest(portal, then),
+            };
         }
 
         self.on_commit.note_created(&self.settings);

@@ -52,7 +52,7 @@ SELECT
     NULL::int8 AS tidx_blks_read, NULL::int8 AS tidx_blks_hit
 FROM pg_class c
 JOIN pg_namespace n ON n.oid = c.relnamespace
-WHERE c.relkind IN ('r', 'p', 'm');
+WHERE c.relkind IN ('r', 'm');
 
 CREATE VIEW pg_catalog.pg_statio_sys_tables WITH (oid = 12175) AS
 SELECT * FROM pg_statio_all_tables WHERE schemaname = 'pg_catalog';
@@ -71,7 +71,8 @@ SELECT
 FROM pg_index x
 JOIN pg_class i ON i.oid = x.indexrelid
 JOIN pg_class c ON c.oid = x.indrelid
-JOIN pg_namespace n ON n.oid = c.relnamespace;
+JOIN pg_namespace n ON n.oid = c.relnamespace
+WHERE c.relkind <> 'p';
 
 CREATE VIEW pg_catalog.pg_stat_sys_indexes WITH (oid = 12188) AS
 SELECT * FROM pg_stat_all_indexes WHERE schemaname = 'pg_catalog';
@@ -90,7 +91,8 @@ SELECT
 FROM pg_index x
 JOIN pg_class i ON i.oid = x.indexrelid
 JOIN pg_class c ON c.oid = x.indrelid
-JOIN pg_namespace n ON n.oid = c.relnamespace;
+JOIN pg_namespace n ON n.oid = c.relnamespace
+WHERE c.relkind <> 'p';
 
 CREATE VIEW pg_catalog.pg_statio_sys_indexes WITH (oid = 12201) AS
 SELECT * FROM pg_statio_all_indexes WHERE schemaname = 'pg_catalog';
