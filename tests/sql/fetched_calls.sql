@@ -104,7 +104,7 @@ BEGIN
 
 DECLARE locking CURSOR FOR SELECT logged(id) FROM t ORDER BY id FOR UPDATE
 
-DECLARE held CURSOR WITH HOLD FOR SELECT logged(id) FROM t WHERE id < 5 ORDER BY id
+DECLARE held NO SCROLL CURSOR WITH HOLD FOR SELECT logged(id) FROM t WHERE id < 5 ORDER BY id
 
 DECLARE failing CURSOR FOR SELECT 1 / (logged(id) - 2) FROM t ORDER BY id
 
@@ -172,6 +172,11 @@ COMMIT
 
 WITH gone AS (DELETE FROM log RETURNING *) SELECT count(*) FROM gone
 
+DO $$ DECLARE kept CURSOR FOR SELECT 1; lost CURSOR FOR SELECT 2; k int; BEGIN
+    BEGIN OPEN kept; EXCEPTION WHEN others THEN NULL; END;
+    BEGIN OPEN lost; RAISE 'undone'; EXCEPTION WHEN others THEN NULL; END;
+    FETCH kept INTO k; FETCH lost INTO k; END $$
+
 # Volatile values that an expression reads twice.
 
 SELECT count(CASE random() < 0.5 WHEN true THEN random() WHEN false THEN random() END),
@@ -196,6 +201,18 @@ WITH gone AS (DELETE FROM log RETURNING *) SELECT count(*) FROM gone
 CREATE FUNCTION unused(k int8) RETURNS int LANGUAGE plpgsql AS $$ BEGIN RETURN 1; END $$
 
 SELECT unused(1 / (id - 2)) FROM t
+
+CREATE SEQUENCE drawn
+
+SELECT id, (SELECT a + id FROM nextval('drawn') a) FROM t ORDER BY id
+
+SELECT count(DISTINCT (SELECT r + 0 * id FROM random() r)) FROM t
+
+SELECT (nextval('drawn'), nextval('drawn')) < (k, 9) FROM generate_series(2, 7) k
+
+SELECT nextval('drawn'), nextval('drawn') FROM generate_series(1, 3)
+
+DROP SEQUENCE drawn
 
 DROP VIEW barrier
 

@@ -167,6 +167,7 @@ impl Body {
     pub fn catch(&mut self, error: &Error, cx: &mut Context<'_>) -> bool {
         let code = Arc::clone(&self.code);
         while let Some(block) = self.blocks.pop() {
+            self.cursors.retain(|_, it| it.depth <= self.blocks.len());
             cx.host.end_savepoint(false);
             cx.refresh();
             let Op::Try { error: number, sqlstate, sqlerrm, handlers } =
@@ -187,6 +188,16 @@ impl Body {
             return true;
         }
         false
+    }
+
+    /// Releases the savepoint of the innermost block, whose cursors pass to the block around it.
+    fn leave_block(&mut self, cx: &mut Context<'_>) {
+        if self.blocks.pop().is_some() {
+            cx.host.end_savepoint(true);
+        }
+        for cursor in self.cursors.values_mut() {
+            cursor.depth = cursor.depth.min(self.blocks.len());
+        }
     }
 
     /// Releases the savepoints of the blocks that a RETURN has left.
@@ -372,7 +383,7 @@ impl Body {
                 cx.host.savepoint()?;
                 self.blocks.push(self.at);
             }
-            Op::EndTry => self.blocks.pop().into_iter().for_each(|_| cx.host.end_savepoint(true)),
+            Op::EndTry => self.leave_block(cx),
             Op::Diagnostics { target, item, error } => {
                 let value = match (error.and_then(|it| self.caught.get(&it)), reply) {
                     (Some(error), _) => Value::text(errors::stacked(item, error)),
@@ -530,6 +541,7 @@ impl Body {
                         answer: rows_of(&mut self.operands.answer)?,
                         position: 0,
                         is_fetching: false,
+                        depth: self.blocks.len(),
                     },
                 );
                 let name =

@@ -206,6 +206,8 @@ pub(super) struct Cursor {
     pub position: i64,
     /// Whether a fetch is under way, or has failed.
     pub is_fetching: bool,
+    /// The number of running exception blocks whose rollback closes it.
+    pub depth: usize,
 }
 
 impl Cursor {

@@ -188,7 +188,7 @@ pub(super) fn share_function_rows(binder: &mut Binder<'_>, statement: &mut Query
                 && binder.ranges.get(&derived.relation).is_some_and(|it| !it.name.is_empty())
             {
                 let Nested { query, outer } = Nested::of(all_columns(Derived::clone(derived)));
-                if outer.is_empty() && query.has_volatile_call() {
+                if outer.is_empty() && query.is_volatile() {
                     derived.rows = Rows::Common(binder.next_common);
                     shared.push(Common { number: binder.next_common, query, recursion: None });
                     binder.next_common += 1;

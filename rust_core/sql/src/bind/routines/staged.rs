@@ -173,6 +173,7 @@ impl Binder<'_> {
             || pauses::has_built_ins(&mut query)
             || pauses::has_routed_effect(self, &mut query);
         if triggers.is_empty() && !has_calls {
+            pauses::share_function_rows(self, &mut query);
             merge_plain_checks(&mut query);
             let (planned, error) = self.planned(query)?;
             return Ok((Body::Query(Arc::new(planned)), error));
