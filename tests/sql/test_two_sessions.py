@@ -1,10 +1,13 @@
 """Cursors, kept plans and inheritance answer as in PostgreSQL while another session works."""
 
+import select
+import subprocess
 from contextlib import ExitStack
 
 import pytest
 from kit.databases import fresh_database
-from kit.frontend import SYNC, Answer, Frontend, bind, execute, parse
+from kit.frontend import SYNC, Answer, Frontend, bind, execute, parse, query
+from kit.pg_tools import dump, run
 
 pytestmark = pytest.mark.slow
 
@@ -112,3 +115,66 @@ def test_a_kept_plan_reads_and_locks_a_new_grandchild(sessions):
     own.run("BEGIN", "EXECUTE find(1)")
     other.run("SELECT * FROM parent FOR UPDATE SKIP LOCKED")
     other.run("SELECT * FROM late FOR UPDATE NOWAIT", sqlstate="55P03")
+
+
+def test_a_parent_and_its_children_are_dumped_and_restored(databases, tmp_path):
+    script = tmp_path / "dump.sql"
+    dumps = []
+    for database in databases:
+        run(database, "-c", FAMILY, "-c", "ALTER TABLE parent ADD n serial")
+        run(database, "-c", "UPDATE parent SET n = v")
+        subprocess.run(["pg_dump", "-f", script, database.url], check=True, timeout=60)
+        with fresh_database(database.port, "restored") as restored:
+            run(restored, "-f", str(script))
+            dumps.append((dump(database), dump(restored)))
+    assert dumps[1] == dumps[0]
+
+
+@pytest.mark.parametrize(
+    ("level", "sql"),
+    [
+        ("REPEATABLE READ", "SELECT logged(1)"),
+        ("READ COMMITTED", "SELECT logged(k), total(k) FROM generate_series(1, 3) k"),
+    ],
+)
+def test_a_cursor_without_tables_takes_its_snapshot_when_declared(sessions, level, sql):
+    own, other = sessions
+    own.run(CALLS, f"BEGIN ISOLATION LEVEL {level}", f"DECLARE c CURSOR FOR {sql}")
+    other.run("UPDATE t SET v = 0")
+    own.run("FETCH ALL c", "SELECT sum(v) FROM t")
+
+
+def test_a_cursor_survives_any_error_but_its_own(sessions):
+    own, _ = sessions
+    own.run(CALLS, "BEGIN", "DECLARE c CURSOR FOR SELECT 1 / (logged(k) - 3) FROM t ORDER BY k")
+    own.run("FETCH c", "SAVEPOINT s")
+    own.run("SELECT 1 / 0", sqlstate="22012")
+    own.run("ROLLBACK TO s", "FETCH c")
+    own.run("FETCH c", sqlstate="22012")
+    own.run("ROLLBACK TO s")
+    own.run("FETCH c", sqlstate="55000")
+
+
+def test_a_new_column_reaches_a_grandchild_that_is_being_created(sessions):
+    own, other = sessions
+    own.run(FAMILY)
+    own.run("BEGIN", "CREATE TABLE late () INHERITS (child)", "INSERT INTO late VALUES (1, 30)")
+    for session in other.sessions:
+        session.send(query("ALTER TABLE parent ADD n int DEFAULT 7"))
+    answered, _, _ = select.select([it.socket for it in other.sessions], [], [], 0.5)
+    assert not answered
+
+    own.run("COMMIT")
+    assert [it.answer().errors for it in other.sessions] == [[], []]
+    other.run("SELECT * FROM late")
+
+
+def test_a_commit_empties_only_the_temporary_parent(sessions):
+    own, _ = sessions
+    own.run(
+        "CREATE TEMP TABLE parent (k int) ON COMMIT DELETE ROWS",
+        "CREATE TEMP TABLE child () INHERITS (parent)",
+        "INSERT INTO child VALUES (1)",
+        "INSERT INTO parent VALUES (2)",
+        "SELECT * FROM parent",
+    )
