@@ -16,6 +16,7 @@ from phantomdb.control.catalog.roles.access import FIRST_ROLE, Access
 from phantomdb.control.catalog.roles.descriptor import DATABASE, Database, Role
 from phantomdb.control.catalog.roles.descriptor import KIND as ROLE
 from phantomdb.control.catalog.routines.descriptor import ROUTINE, Routine, Trigger, named_in
+from phantomdb.control.catalog.sharding import Reference, Sharding, read_distribution
 from phantomdb.control.catalog.stored_queries import RowSecurity, View
 
 #: The formats of a plain table, of one with indexes or constraints, and of one with expression or
@@ -366,33 +367,6 @@ class Comment:
 
 
 @dataclass(frozen=True, slots=True)
-class Reference:
-    """Marks a reference table, whose rows are stored like those of a local table."""
-
-    def fields(self) -> list[Any]:
-        """Return the stored form."""
-        return [1]
-
-
-@dataclass(frozen=True, slots=True)
-class Sharding:
-    """The shards of a distributed table: shard `i` is set `first_set + i`."""
-
-    column: int
-    first_set: int
-    count: int
-
-    @property
-    def groups(self) -> range:
-        """The Raft groups of its shards."""
-        return range(self.first_set + 1, self.first_set + 1 + self.count)
-
-    def fields(self) -> list[Any]:
-        """Return the stored form."""
-        return [2, self.column, self.first_set, self.count]
-
-
-@dataclass(frozen=True, slots=True)
 class Partitioning:
     """The key of a partitioned table, and the OIDs of its direct partitions."""
 
@@ -417,12 +391,6 @@ class Inheritance(NamedTuple):
     children: tuple[int, ...] = ()
     columns: tuple[str, ...] = ()
     checks: tuple[str, ...] = ()
-
-
-def _read_distribution(fields: Sequence[Any] | None) -> Reference | Sharding | None:
-    if fields is None:
-        return None
-    return Reference() if fields[0] == 1 else Sharding(*fields[1:4])
 
 
 def _fields(rule: Index | Check | ForeignKey | Comment) -> list[Any]:
@@ -661,7 +629,7 @@ class Table:
             tuple(Comment.read(comment) for comment in comments),
             View.read(view) if kind == VIEW else None,
             access and Access.read(access),
-            _read_distribution(values[19]) if values[0] >= FORMAT_DISTRIBUTED else None,
+            read_distribution(values[19]) if values[0] >= FORMAT_DISTRIBUTED else None,
             tuple(values[20]) if values[0] >= FORMAT_WITH_PREFIXES else (None, None),
             values[21] if values[0] >= FORMAT_WITH_MAPPING else None,
             tuple(Hint(*hint) for hint in values[_HINTS]) if has_hints else (),

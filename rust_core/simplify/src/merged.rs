@@ -3,7 +3,7 @@
 
 use phantom_query::bound::{Expr, ExprKind, JoinTree, Query, Target};
 
-use super::{Values, replace_in};
+use super::parts::{Values, replace_in};
 
 /// Moves the expressions that `pull_up` has put among the join's columns.
 pub(super) fn compute_in_actions(query: &mut Query) {

@@ -12,8 +12,8 @@ use phantom_query::bound::{
 };
 use phantom_types::{Datum, NO_TYPMOD, TypeId};
 
+use super::parts::{Values, replace};
 use super::spread::spread_constants;
-use super::{Values, replace};
 
 /// The most nodes of a condition into which more than plain columns are substituted.
 const GROWN_MAX: usize = 256;

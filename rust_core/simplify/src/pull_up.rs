@@ -5,7 +5,7 @@
 
 use phantom_query::bound::{Expr, ExprKind, JoinKind, JoinTree, Nested, Query, Rows};
 
-use super::{Values, handed, replace, replace_in};
+use super::parts::{Values, handed, replace, replace_in};
 
 /// The largest subquery output, in expression nodes, that may be duplicated by pulling it up.
 pub(super) const VALUE_MAX: usize = 16;
@@ -61,7 +61,7 @@ fn pull(tree: &mut JoinTree, may_lack: bool, values: &mut Values, conditions: &m
                 values.insert((relation, attnum), target.expr);
             }
             conditions.extend(Expr::split_all(query.filter));
-            *tree = super::joined(query.from).expect("a simple query has a FROM");
+            *tree = super::parts::joined(query.from).expect("a simple query has a FROM");
         }
     }
 }

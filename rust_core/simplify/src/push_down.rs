@@ -7,8 +7,8 @@ use phantom_query::bound::{
     Derived, Expr, ExprKind, JoinKind, JoinTree, Nested, Query, Rows, SubqueryKind, Target,
 };
 
+use super::parts::{Values, replace};
 use super::pull_up::VALUE_MAX;
-use super::{Values, replace};
 
 /// Moves each condition of WHERE that reads one locking subquery alone into that subquery.
 pub(super) fn into_locking_subqueries(query: &mut Query) {

@@ -8,7 +8,7 @@ use phantom_query::bound::{
     Expr, ExprKind, JoinKind, JoinTree, Nested, Query, Subquery, SubqueryKind,
 };
 
-use super::{handed, joined, replace};
+use super::parts::{handed, joined, replace};
 
 /// Converts every eligible condition into a semi or anti join.
 pub(super) fn semi_join(query: &mut Query) {

@@ -6,7 +6,7 @@
 use phantom_query::bound::{Expr, JoinKind, JoinTree, Query, Rows};
 use phantom_types::TypeId;
 
-use super::{Values, replace};
+use super::parts::{Values, replace};
 
 pub(super) fn copy_into_conditions(query: &mut Query) {
     let (mut values, mut conditions) = (Values::new(), Vec::from_iter(&mut query.filter));

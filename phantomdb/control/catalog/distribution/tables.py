@@ -12,8 +12,9 @@ from typing import Any, Literal
 
 from phantomdb.base.errors import Notice, NotSupported
 from phantomdb.control.catalog.decisions import WARNING, Decision
-from phantomdb.control.catalog.descriptors import Descriptor, Reference, Sharding, Table
+from phantomdb.control.catalog.descriptors import Descriptor, Table
 from phantomdb.control.catalog.messages import call
+from phantomdb.control.catalog.sharding import Reference, Sharding
 
 #: Types whose equal values have equal keys, and so equal hashes: integers; text and varchar.
 _HASH_FAMILIES = (frozenset({20, 21, 23}), frozenset({25, 1043}))

@@ -251,7 +251,26 @@ pub fn needs_pauses(query: &mut Query) -> bool {
         };
     });
     // A batch would draw all its values before `currval` has read the first.
-    found || draws_repeatedly && reads_drawn
+    found || draws_repeatedly && (reads_drawn || draws_twice_for_a_row(query))
+}
+
+/// Whether a query draws from one sequence in two places. A batch would number its rows column by column.
+fn draws_twice_for_a_row(query: &Query) -> bool {
+    let mut draws = Vec::new();
+    let mut is_repeated = |it: &Expr| {
+        if !matches!(it.kind, ExprKind::Call(NEXTVAL, _)) {
+            return false;
+        }
+        let is_known = draws.contains(it);
+        draws.push(it.clone());
+        is_known
+    };
+    let mut found = false;
+    if !query.from.is_empty() {
+        query.for_each_expr(&mut |expr| found = found || expr.any(&mut is_repeated));
+    }
+    query.for_each_query(&mut |inside| found = found || draws_twice_for_a_row(inside));
+    found
 }
 
 /// A visitor that receives a call, and whether it is evaluated exactly once.

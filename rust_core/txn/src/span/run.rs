@@ -129,6 +129,14 @@ pub(super) struct UncheckedRun {
     pub held: Vec<Delivery>,
 }
 
+impl UncheckedRun {
+    /// The statement's rows and outcome, given that of the run which has enforced its keys.
+    pub fn completed_by(self, last: Finished) -> (Vec<Delivery>, Finished) {
+        let side_effects = self.finished.side_effects.then(last.side_effects);
+        (self.held, Finished { count: self.finished.count, side_effects, ..last })
+    }
+}
+
 /// The executor's input for a run.
 pub(super) fn input_of(
     query: &Query,

@@ -688,9 +688,7 @@ impl Statement {
     fn end(&mut self, mut finished: Finished, flows: &mut Flows<'_, '_>) {
         let mut run = std::mem::take(&mut self.run);
         if let Some(first) = self.unchecked.take() {
-            run.held = first.held;
-            finished.count = first.finished.count;
-            finished.side_effects = first.finished.side_effects.then(finished.side_effects);
+            (run.held, finished) = first.completed_by(finished);
         }
         if let Some(gather) = &run.gather {
             gather.finish(flows.job.owner);

@@ -237,7 +237,7 @@ impl Binder<'_> {
             let value = self.settle(value, location_of(node))?;
             let domain = domain_of(self, &value);
             let columns = vec![RangeColumn { domain, ..column(&name, value.ty, value.typmod) }];
-            if !value.reads_columns() && !value.has_subquery() && !value.has_call() {
+            if !value.reads_columns() && !value.has_subquery() && !value.draws() {
                 return Ok((Rows::Values(vec![vec![value]]), columns));
             }
             let target = Target { expr: value, name: String::new(), hidden: false, origin: (0, 0) };
