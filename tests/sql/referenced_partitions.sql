@@ -181,3 +181,21 @@ DELETE FROM staff WHERE id = 12
 TABLE staff
 
 DROP TABLE staff
+
+# DISABLE TRIGGER ALL does not reach a later partition.
+
+CREATE TABLE shelf (id int PRIMARY KEY) PARTITION BY LIST (id)
+
+CREATE TABLE book (shelf int REFERENCES shelf)
+
+ALTER TABLE shelf DISABLE TRIGGER ALL
+
+CREATE TABLE shelf_1 PARTITION OF shelf FOR VALUES IN (1)
+
+INSERT INTO shelf VALUES (1)
+
+INSERT INTO book VALUES (1)
+
+DELETE FROM shelf
+
+DROP TABLE book, shelf

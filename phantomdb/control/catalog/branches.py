@@ -89,6 +89,7 @@ def _with_branches(draft: Draft, child: Table, unused: Iterator[int]) -> tuple[F
                 name=next(names),
                 parent=partition.oid,
                 parent_columns=_columns_like(partition, parent, key.parent_columns),
+                flags=key.flags & ~PARENT_DISABLED,
                 branch=next(unused),
             )
             taken.add(own.name)
