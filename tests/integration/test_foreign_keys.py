@@ -9,6 +9,7 @@ from pathlib import Path
 import psycopg
 import pytest
 from kit.cluster import ROWS_GROUP, leader_of, running_cluster, session
+from kit.databases import fresh_database
 
 from phantomdb.tools.processes import Cluster, NodeProcess
 
@@ -220,3 +221,15 @@ def test_a_deferred_check_holds_though_its_leader_is_lost(tmp_path: Path) -> Non
             assert beside.execute("SELECT id FROM elders").fetchall() == [(1,)]
         leader.start()
         leader.wait_ready()
+
+
+def test_a_partition_cannot_leave_before_the_check_of_its_deleted_rows(node: NodeProcess) -> None:
+    with fresh_database(node.pg.port) as made, made.connect() as db:
+        db.execute("""CREATE TABLE parents (id int PRIMARY KEY) PARTITION BY LIST (id);
+            CREATE TABLE part PARTITION OF parents DEFAULT;
+            CREATE TABLE kept (parent int REFERENCES parents INITIALLY DEFERRED);
+            INSERT INTO parents VALUES (1); INSERT INTO kept VALUES (1)""")
+        with pytest.raises(psycopg.errors.ObjectInUse):
+            db.execute("DELETE FROM parents; ALTER TABLE parents DETACH PARTITION part")
+        db.execute("""DELETE FROM parents; DELETE FROM kept; SET CONSTRAINTS ALL IMMEDIATE;
+            ALTER TABLE parents DETACH PARTITION part""")

@@ -72,6 +72,38 @@ TABLE batch
 
 DROP TABLE batch, stock
 
+# A body sees the session's settings and types, and draws values for each row.
+
+CREATE TYPE stamp_state AS ENUM ('new', 'done')
+
+CREATE TABLE stamped (id serial PRIMARY KEY, state stamp_state, token uuid, at timestamptz, note text)
+
+CREATE FUNCTION stamp() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN IF NEW.id < 0 THEN RAISE 'no'; END IF; NEW.token := gen_random_uuid(); NEW.at := clock_timestamp(); NEW.note := concat(NEW.id, NEW.state, to_tsvector(NEW.note), to_timestamp(NEW.id), 'done'::stamp_state); RETURN NEW; END $$
+
+CREATE TRIGGER stamp BEFORE INSERT OR UPDATE ON stamped FOR EACH ROW EXECUTE FUNCTION stamp()
+
+SET timezone = 'Asia/Tokyo'
+
+SET default_text_search_config = simple
+
+INSERT INTO stamped (state, note) VALUES ('new', 'running') RETURNING note
+
+INSERT INTO stamped (state) SELECT 'done' FROM generate_series(1, 2)
+
+UPDATE stamped SET note = 'the cats' WHERE id = 2
+
+RESET timezone
+
+RESET default_text_search_config
+
+SELECT array_agg(note ORDER BY id), count(DISTINCT token), bool_and(at > now() - interval '1 hour') FROM stamped
+
+DROP TABLE stamped
+
+DROP FUNCTION stamp
+
+DROP TYPE stamp_state
+
 # The columns of a view keep their domains.
 
 CREATE DOMAIN quantity AS int NOT NULL DEFAULT 4

@@ -42,5 +42,5 @@ pub use phantom_routines::PausedQuery;
 pub use refusal::Refusal;
 pub use session::{Identity, PgSession};
 pub use startup::Admission;
-pub use transaction::tables_of_deferred_triggers;
+pub use transaction::{has_deferred_check, tables_of_deferred_triggers};
 pub use utility::Notified;

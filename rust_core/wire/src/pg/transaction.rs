@@ -13,6 +13,7 @@
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, Set, SqlState, sqlstate};
 use phantom_query::bound::Command;
+use phantom_query::catalog::ForeignKey;
 use phantom_routines::DeferredTriggers;
 use phantom_sql::settings::{Isolation, Settings};
 use phantom_sql::statement::{Body, Prepared, TransactionVerb, Utility};
@@ -552,4 +553,9 @@ pub(super) fn outside_block(command: &str) -> Error {
 /// The OIDs of the tables whose triggers wait for a session's commit.
 pub fn tables_of_deferred_triggers(session: &PgSession) -> Set<u32> {
     session.transaction.deferred_triggers.tables()
+}
+
+/// Whether a session's transaction may have left the check of a foreign key to its commit.
+pub fn has_deferred_check(session: &PgSession, key: &ForeignKey) -> bool {
+    session.transaction.owed.contains(&key.oid) && session.settings.constraints().defers(key)
 }

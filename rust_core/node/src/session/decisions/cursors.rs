@@ -7,7 +7,7 @@ use phantom_base::{Error, Result, sqlstate};
 use phantom_query::catalog::{CatalogSnapshot, Object, Table};
 use phantom_sql::schema::{Action, SchemaChange};
 use phantom_txn::catalog::OwnObjects;
-use phantom_wire::pg::{PgSession, tables_of_deferred_triggers};
+use phantom_wire::pg::{PgSession, has_deferred_check, tables_of_deferred_triggers};
 
 /// Checks the descriptors that a change would write over the catalog.
 ///
@@ -33,7 +33,27 @@ pub(super) fn check_unused(
             return Err(Error::new(sqlstate::OBJECT_IN_USE, message).with_hint(hint));
         }
     }
+    check_detachable(pg, change, catalog)?;
     check_no_pending_triggers(pg, change, catalog, objects)
+}
+
+/// A deferred check would miss the rows that were deleted from a partition which has left.
+fn check_detachable(
+    pg: &PgSession,
+    change: &SchemaChange,
+    catalog: &CatalogSnapshot,
+) -> Result<()> {
+    let SchemaChange::AlterTable(alter) = change else { return Ok(()) };
+    let ([Action::SetPartition(_, None)], Some(table)) = (alter.actions.as_slice(), &alter.bound)
+    else {
+        return Ok(());
+    };
+    let children = table.referenced_by.iter().filter_map(|oid| catalog.table_by_oid(*oid));
+    let mut keys = children.flat_map(|child| &child.foreign_keys);
+    if keys.any(|key| key.parent == table.oid && has_deferred_check(pg, key)) {
+        return Err(pending_events(change.tag(), table));
+    }
+    Ok(())
 }
 
 /// Deferred triggers keep encoded rows, which only the same columns can decode.
@@ -61,10 +81,7 @@ fn check_no_pending_triggers(
         let Some(old) = catalog.table_by_oid(*oid) else { continue };
         let is_kept = new.as_ref().and_then(Object::table).is_some_and(|new| reads_alike(old, new));
         if !is_kept || is_target(change, *oid) {
-            let message =
-                format!("cannot {command} \"{}\" because it has pending trigger events", old.name);
-            return Err(Error::new(sqlstate::OBJECT_IN_USE, message)
-                .with_hint("Run SET CONSTRAINTS ALL IMMEDIATE first."));
+            return Err(pending_events(command, old));
         }
     }
     Ok(())
@@ -86,4 +103,11 @@ fn is_target(change: &SchemaChange, oid: u32) -> bool {
         SchemaChange::CreateIndex(_) => true,
         _ => false,
     }
+}
+
+fn pending_events(command: &str, table: &Table) -> Error {
+    let message =
+        format!("cannot {command} \"{}\" because it has pending trigger events", table.name);
+    Error::new(sqlstate::OBJECT_IN_USE, message)
+        .with_hint("Run SET CONSTRAINTS ALL IMMEDIATE first.")
 }
