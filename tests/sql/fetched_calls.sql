@@ -212,6 +212,10 @@ SELECT (nextval('drawn'), nextval('drawn')) < (k, 9) FROM generate_series(2, 7) 
 
 SELECT nextval('drawn'), nextval('drawn') FROM generate_series(1, 3)
 
+WITH RECURSIVE r (i, n) AS (SELECT 1, 0::int8 UNION ALL SELECT i + 1, x FROM r, nextval('drawn') x WHERE i < 4) TABLE r
+
+SELECT * FROM generate_series(1, 3) k, LATERAL (SELECT x + k FROM nextval('drawn') x OFFSET 0) s
+
 DROP SEQUENCE drawn
 
 DROP VIEW barrier

@@ -371,3 +371,25 @@ SET client_min_messages = warning
 DROP SCHEMA few_open, few_shut CASCADE
 
 DROP ROLE few
+
+# A refresh runs as the view's owner, and must leave no trigger for the session's role.
+
+CREATE TABLE refreshed_log (k int)
+
+CREATE FUNCTION refreshed_trigger() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NULL; END'
+
+CREATE CONSTRAINT TRIGGER late AFTER INSERT ON refreshed_log INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION refreshed_trigger()
+
+CREATE FUNCTION refreshed_write() RETURNS int LANGUAGE sql AS 'INSERT INTO refreshed_log VALUES (1) RETURNING k'
+
+CREATE MATERIALIZED VIEW refreshed AS SELECT refreshed_write() WITH NO DATA
+
+REFRESH MATERIALIZED VIEW refreshed
+
+SELECT refreshed_write()
+
+DROP MATERIALIZED VIEW refreshed
+
+DROP TABLE refreshed_log
+
+DROP FUNCTION refreshed_trigger, refreshed_write

@@ -151,3 +151,13 @@ SELECT tableoid::regclass::text, * FROM heir ORDER BY 1, id
 DROP TABLE heir, heir_left, heir_late
 
 DROP FUNCTION heir_mark, heir_bump, heir_tell
+
+CREATE TABLE heir_keyed (k int)
+
+CREATE TABLE heir_of_keyed () INHERITS (heir_keyed)
+
+ALTER TABLE heir_keyed ADD PRIMARY KEY (k) DEFERRABLE
+
+INSERT INTO heir_of_keyed VALUES (NULL)
+
+DROP TABLE heir_of_keyed, heir_keyed

@@ -92,3 +92,5 @@ SELECT regexp_match('foobar', '(foo|foobar)(.*)'), regexp_replace('foobar foo', 
 SELECT regexp_match('aaa', '(a*)+'), regexp_match('ab', '(?:(a)|(b))*'), regexp_match('bc', '(a*)*'), regexp_match('aaa', 'b{0,0}?(a*)'), regexp_match('ab', '(a)(b){0}')
 
 SELECT regexp_match(repeat('a', 50000), '(a|a*b)*')
+
+SELECT regexp_match('aa', '(a(?#c)*|b)(a?)'), regexp_match('ab', '(?#c)a(?#d)b(?#e)')

@@ -163,3 +163,13 @@ SELECT k, (SELECT max(a) FROM forms_equal TABLESAMPLE BERNOULLI (50) REPEATABLE 
 SELECT a FROM forms_equal TABLESAMPLE BERNOULLI (50) REPEATABLE (1) ORDER BY a LIMIT 2
 
 DROP VIEW forms_half
+
+CREATE TABLE joined_sample (k int)
+
+INSERT INTO joined_sample VALUES (1), (2)
+
+SELECT * FROM joined_sample a JOIN joined_sample b TABLESAMPLE BERNOULLI (100) REPEATABLE (1) USING (k) ORDER BY 1
+
+SELECT * FROM joined_sample a LEFT JOIN joined_sample b TABLESAMPLE BERNOULLI (0) REPEATABLE (1) ON true ORDER BY 1
+
+DROP TABLE joined_sample

@@ -145,6 +145,7 @@ impl Queue {
             && (is_tested || condition.is_none())
             && cx.host.settings().constraints().is_deferred(trigger.oid, trigger.deferral())
         {
+            cx.host.settings().check_may_defer()?;
             cx.host.deferred_triggers().add(trigger.oid, &events[event]);
             self.jobs.pop_front();
             is_tested = false;

@@ -313,7 +313,7 @@ fn split_over<'q>(condition: Option<&'q Expr>, from: &[JoinTree], into: &mut Vec
 fn relations_of(expr: &Expr) -> Set<u16> {
     let sources = Source::of_all([expr]);
     let relation = |source: &Source| match source {
-        Source::Column(relation, _) => Some(*relation),
+        Source::Column(relation, _) | Source::Key(relation) => Some(*relation),
         _ => None,
     };
     sources.iter().filter_map(relation).collect()

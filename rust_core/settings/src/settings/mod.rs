@@ -90,6 +90,8 @@ pub struct Settings {
     sessions_max: usize,
     /// The number of SECURITY DEFINER routines that are running.
     definers: u32,
+    /// See `enter_restricted`.
+    is_restricted: bool,
 }
 
 /// A transaction isolation level.
@@ -143,6 +145,7 @@ impl Settings {
 
             sessions_max: 0,
             definers: 0,
+            is_restricted: false,
         };
         settings.read_path();
         settings

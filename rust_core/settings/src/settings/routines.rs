@@ -48,6 +48,24 @@ impl Settings {
         Ok(replaced)
     }
 
+    /// Begins a security-restricted operation, which runs as an object's owner. `go_back` ends it.
+    pub fn enter_restricted(&mut self, owner: &str) {
+        self.enter_routine(Some(owner), &[]).expect("only a SET clause can fail");
+        self.is_restricted = true;
+    }
+
+    /// Checks that a trigger may be deferred.
+    ///
+    /// # Errors
+    /// `42501` in a security-restricted operation, because the trigger would later run as the session's role.
+    pub fn check_may_defer(&self) -> Result<()> {
+        if !self.is_restricted {
+            return Ok(());
+        }
+        let message = "cannot fire deferred trigger within security-restricted operation";
+        Err(Error::new(sqlstate::INSUFFICIENT_PRIVILEGE, message))
+    }
+
     /// Restores what `enter_routine` has replaced.
     pub fn leave_routine(&mut self, replaced: Replaced) {
         self.definers -= u32::from(replaced.is_definer);

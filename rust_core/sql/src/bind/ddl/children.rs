@@ -215,9 +215,11 @@ impl Change<'_> {
 
     /// The commands that give a descendant the constraints of an action.
     fn constraints(&self, child: &Table, action: &Action) -> Vec<String> {
+        let not_null = |column: &String| format!("ALTER {} SET NOT NULL", quoted(column));
         match action {
-            Action::AddKey { columns, .. } => {
-                columns.iter().map(|it| format!("ALTER {} SET NOT NULL", quoted(it))).collect()
+            Action::AddKey { columns, .. } => columns.iter().map(not_null).collect(),
+            Action::AddIndex(index) if index.deferrable.is_some_and(|it| it.is_primary) => {
+                index.keys.iter().map(|it| not_null(&it.column)).collect()
             }
             Action::AddCheck(check) if !check.is_no_inherit => {
                 let condition = check.text(&self.after, false);

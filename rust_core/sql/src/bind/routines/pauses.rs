@@ -175,13 +175,12 @@ pub(super) fn pass_counts_in(binder: &mut Binder<'_>, query: &mut Query) {
 /// Moves a volatile function from the FROM of a subquery into the statement's WITH, if its arguments read no row. As in
 /// PostgreSQL, it then runs once however often the subquery does.
 pub(super) fn share_function_rows(binder: &mut Binder<'_>, statement: &mut Query) {
+    if !statement.is_volatile() {
+        return;
+    }
     let mut shared = Vec::new();
-    for_all_nodes(statement, &mut |expr| {
-        let ExprKind::Subquery(subquery) = &mut expr.kind else { return };
-        if subquery.nested.outer.is_empty() {
-            return;
-        }
-        for item in items(&mut subquery.nested.query.from) {
+    let mut share = |repeated: &mut Query| {
+        for item in items(&mut repeated.from) {
             // The calls of a select list have no name.
             if let JoinTree::Derived(derived) = item
                 && is_function(&derived.rows)
@@ -193,6 +192,26 @@ pub(super) fn share_function_rows(binder: &mut Binder<'_>, statement: &mut Query
                     shared.push(Common { number: binder.next_common, query, recursion: None });
                     binder.next_common += 1;
                 }
+            }
+        }
+    };
+    for_all_nodes(statement, &mut |expr| {
+        if let ExprKind::Subquery(it) = &mut expr.kind
+            && !it.nested.outer.is_empty()
+        {
+            share(&mut it.nested.query);
+        }
+    });
+    for_all_queries(statement, &mut |query| {
+        for recursion in query.with.iter_mut().filter_map(|it| it.recursion.as_mut()) {
+            share(&mut recursion.query);
+        }
+        for item in items(&mut query.from) {
+            if let JoinTree::Derived(derived) = item
+                && let Rows::Query(lateral) = &mut derived.rows
+                && !lateral.outer.is_empty()
+            {
+                share(&mut lateral.query);
             }
         }
     });

@@ -160,10 +160,14 @@ impl Writer<'_> {
         self.out.push(c);
     }
 
-    /// Skips whitespace and comments in expanded syntax.
+    /// Skips comments, and whitespace in expanded syntax.
     fn skip(&mut self) {
-        while self.flags.is_expanded {
-            match self.rest.peek() {
+        loop {
+            match self.rest.peek().copied() {
+                Some('(') if self.rest.clone().take(3).eq("(?#".chars()) => {
+                    while self.rest.next().is_some_and(|c| c != ')') {}
+                }
+                _ if !self.flags.is_expanded => return,
                 Some(c) if c.is_whitespace() => drop(self.rest.next()),
                 Some('#') => while self.rest.next().is_some_and(|c| c != '\n') {},
                 _ => return,
@@ -315,10 +319,7 @@ impl Writer<'_> {
         if self.rest.next_if_eq(&'?').is_some() {
             match self.rest.next() {
                 Some(':') => self.out.push_str("(?:"),
-                Some('#') => {
-                    while self.rest.next().is_some_and(|c| c != ')') {}
-                    return Ok(Node::empty());
-                }
+
                 Some('=' | '!' | '<') => {
                     return Err(Error::unsupported(
                         "lookahead or lookbehind in a regular expression",

@@ -71,7 +71,7 @@ impl Steps {
         let next = self.left.front()?;
         if let Some(owner) = &next.owner {
             self.replaced = Some(Box::new(settings.clone()));
-            settings.enter_routine(Some(owner), &[]).expect("only a SET clause can fail");
+            settings.enter_restricted(owner);
         }
         Some(self.binding(next))
     }
