@@ -79,6 +79,8 @@ pub struct CatalogSnapshot {
     terms: TermIndex,
     /// The statistics of ANALYZE, by table OID.
     statistics: SharedMap<u32, Arc<Statistics>>,
+    /// If it has a transaction's changes: the catalog without them.
+    pub committed: Option<Arc<Self>>,
 }
 
 impl CatalogSnapshot {

@@ -7,7 +7,7 @@ use pg_query::protobuf;
 use pg_query::protobuf::node::Node;
 use phantom_base::{Error, Result, Set, sqlstate};
 use phantom_query::bound::{Command, Query, Relation};
-use phantom_query::catalog::{Deferral, Table, Term};
+use phantom_query::catalog::{CatalogSnapshot, Deferral, ForeignKey, Table, Term};
 
 use super::routines::staged::deferred_firings;
 use super::{Binder, Bound, BoundStatement, inner};
@@ -119,6 +119,10 @@ fn due_constraints(binder: &mut Binder<'_>, oids: Set<u32>) -> BoundStatement {
             continue;
         };
         keys.push(key.oid);
+        if may_reference_own_writes(catalog, table, key) {
+            keys.push(table.oid);
+            binder.dependencies.is_single_use = true;
+        }
         let parents =
             catalog.table_by_oid(key.parent).into_iter().flat_map(|it| catalog.partition_tree(it));
         for table in [table].into_iter().chain(parents) {
@@ -132,6 +136,23 @@ fn due_constraints(binder: &mut Binder<'_>, oids: Set<u32>) -> BoundStatement {
     let command = Command::Settle(keys);
     let query = Query { command, relations, ..Query::select(Vec::new(), Vec::new()) };
     (Bound::Query(Box::new(query)), Vec::new())
+}
+
+/// Whether older rows of a table may reference parents that the transaction has written, because it has added the
+/// foreign key or rewritten the parent.
+fn may_reference_own_writes(catalog: &CatalogSnapshot, child: &Table, key: &ForeignKey) -> bool {
+    let Some(committed) = &catalog.committed else { return false };
+    let unmoved = |table: &Table| {
+        committed.table_by_oid(table.oid).filter(|old| old.shares_storage_with(table))
+    };
+    let Some(old_child) = unmoved(child) else { return false };
+    let is_new = !old_child
+        .foreign_keys
+        .iter()
+        .any(|it| (it.oid, it.is_not_valid) == (key.oid, key.is_not_valid));
+    let mut parents =
+        catalog.table_by_oid(key.parent).into_iter().flat_map(|it| catalog.partition_tree(it));
+    is_new || parents.any(|it| committed.table_by_oid(it.oid).is_some() && unmoved(it).is_none())
 }
 
 /// Adds a table to the statement's relations, unless it is already there.

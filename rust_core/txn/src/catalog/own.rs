@@ -100,7 +100,9 @@ fn with_own(
     let catalog = if changed.is_empty() && known.is_empty() {
         Arc::clone(base)
     } else {
-        Arc::new(base.with(base.version() + 1, changed).with_statistics(known))
+        let mut catalog = base.with(base.version() + 1, changed).with_statistics(known);
+        catalog.committed = Some(Arc::clone(&applied));
+        Arc::new(catalog)
     };
 
     let derived =

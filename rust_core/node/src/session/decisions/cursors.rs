@@ -4,7 +4,7 @@
 //! other rows. Other cursors have buffered their rows before a schema change starts.
 
 use phantom_base::{Error, Result, sqlstate};
-use phantom_query::catalog::{CatalogSnapshot, Object, Table};
+use phantom_query::catalog::{CatalogSnapshot, ForeignKey, Object, Table};
 use phantom_sql::schema::{Action, SchemaChange};
 use phantom_txn::catalog::OwnObjects;
 use phantom_wire::pg::{PgSession, has_deferred_check, tables_of_deferred_triggers};
@@ -34,6 +34,7 @@ pub(super) fn check_unused(
         }
     }
     check_detachable(pg, change, catalog)?;
+    check_rewritable(pg, change, catalog, objects)?;
     check_no_pending_triggers(pg, change, catalog, objects)
 }
 
@@ -48,12 +49,37 @@ fn check_detachable(
     else {
         return Ok(());
     };
-    let children = table.referenced_by.iter().filter_map(|oid| catalog.table_by_oid(*oid));
-    let mut keys = children.flat_map(|child| &child.foreign_keys);
-    if keys.any(|key| key.parent == table.oid && has_deferred_check(pg, key)) {
+    if keys_to(catalog, table).any(|key| has_deferred_check(pg, key)) {
         return Err(pending_events(change.tag(), table));
     }
     Ok(())
+}
+
+/// A rewrite forgets the deleted parents, and no scan can find their children under a key that is NOT VALID.
+fn check_rewritable(
+    pg: &PgSession,
+    change: &SchemaChange,
+    catalog: &CatalogSnapshot,
+    objects: &OwnObjects,
+) -> Result<()> {
+    for table in objects.iter().filter_map(|(_, it)| it.as_ref()?.table()) {
+        let is_rewritten =
+            catalog.table_by_oid(table.oid).is_some_and(|old| !old.shares_storage_with(table));
+        if is_rewritten
+            && keys_to(catalog, table).any(|key| key.is_not_valid && has_deferred_check(pg, key))
+        {
+            return Err(pending_events(change.tag(), table));
+        }
+    }
+    Ok(())
+}
+
+fn keys_to<'c>(
+    catalog: &'c CatalogSnapshot,
+    parent: &'c Table,
+) -> impl Iterator<Item = &'c ForeignKey> {
+    let children = parent.referenced_by.iter().filter_map(|oid| catalog.table_by_oid(*oid));
+    children.flat_map(|child| &child.foreign_keys).filter(|key| key.parent == parent.oid)
 }
 
 /// Deferred triggers keep encoded rows, which only the same columns can decode.

@@ -178,6 +178,11 @@ impl Index {
 
 /// All of these also work on the relation of an index (`Index::relation`).
 impl Table {
+    /// Whether another version of the table keeps its rows in the same place.
+    pub fn shares_storage_with(&self, other: &Self) -> bool {
+        self.storage_id == other.storage_id && self.sets() == other.sets()
+    }
+
     /// Its shards, if it is distributed.
     pub fn sharding(&self) -> Option<&Sharding> {
         match &self.distribution {

@@ -3,7 +3,7 @@
 //! The check reads the transaction's own writes: each remaining row needs its parent, and no row
 //! may reference a deleted key. So writes undone by a savepoint need no check, and no separate
 //! queue is kept. If the transaction has written too much for its gateway to track, the whole table
-//! is checked.
+//! is checked. So it is if the transaction has added the key or rewritten the parent.
 //!
 //! Deleted keys are written again unchanged. The current leader thus holds their locks even after a
 //! leader change, and retries the statement under them after a concurrent write
@@ -58,6 +58,7 @@ impl References {
             let (listed, others): (Vec<u32>, Vec<u32>) =
                 table.deferrable_keys().map(|it| it.oid).partition(|oid| wanted.contains(oid));
             all.deferred.extend(others);
+            all.rechecked.extend(wanted.contains(&table.oid).then_some(table.oid));
             all.due.extend((!listed.is_empty()).then_some(PendingCheck::Unique(table.oid)));
 
             let keys = table.foreign_keys.iter().enumerate();
@@ -147,6 +148,7 @@ impl References {
             parents.push(cx.storage.written(&place.relation).map(|keys| (at, keys)));
         }
         let parents: Option<Vec<_>> = parents.into_iter().collect();
+        let parents = parents.filter(|_| key.is_not_valid || !self.rechecked.contains(&of));
         let (Some(rows), Some(parents)) = (cx.storage.written(&table), parents) else {
             if key.is_not_valid {
                 // A full scan could not tell new violations from old ones.
@@ -182,7 +184,15 @@ impl References {
         }
         // If the transaction itself created the key, only its own rows can reference it, and those
         // are checked anyway.
-        let Some(before) = cx.storage.before(&place.relation, &key)? else { return Ok(()) };
+        let Some(before) = cx.storage.before(&place.relation, &key)? else {
+            if self.rechecked.contains(&of) {
+                let name = &foreign_key_of(&table, at)?.name;
+                return Err(Error::unsupported(format!(
+                    "deferring \"{name}\", which is NOT VALID, after a change of its tables"
+                )));
+            }
+            return Ok(());
+        };
         let row = if place.index.is_some() {
             let row = cx.storage.before(&parent, &before.bytes)?;
             row.ok_or_else(|| names_no_row(&parent))?

@@ -17,7 +17,7 @@ mod written;
 use std::collections::VecDeque;
 
 use phantom_base::sync::Arc;
-use phantom_base::{Map, Result, Set};
+use phantom_base::{Error, Map, Result, Set};
 use phantom_query::bound::{Dependent, IndexFormulas, LockStrength, Query, WaitPolicy};
 use phantom_query::catalog::system::numbers::constraint_of;
 use phantom_query::catalog::{ForeignKey, Referential, Table};
@@ -109,6 +109,10 @@ pub(crate) struct References {
     due: VecDeque<PendingCheck>,
     /// Whether routines have run since the rows were written.
     is_late: bool,
+    /// The keys that those rows have inserted, by the OID of the foreign key, if any row has left its partition.
+    arrived: Set<(u32, Vec<u8>)>,
+    /// The tables whose older rows may reference keys that the transaction has written.
+    rechecked: Set<u32>,
     all: Option<TableScan>,
     /// Deleted parent keys and guards of unique values, by relation OID and key. Deleting them takes their locks.
     gone: Map<(u32, Key), Arc<Table>>,
@@ -116,6 +120,19 @@ pub(crate) struct References {
     /// The size of the queued work.
     queued_bytes: usize,
     held: Reservation,
+}
+
+/// The referenced keys of the inserted rows, each with the OID of its foreign key.
+fn inserted_keys(tables: &ConnectedTables, changes: &[ChangedRow]) -> Set<(u32, Vec<u8>)> {
+    let mut found = Set::new();
+    for key in tables.iter().flat_map(|it| &it.foreign_keys) {
+        let inserted = changes.iter().filter(|it| it.table == key.parent && it.old.is_none());
+        found.extend(
+            inserted
+                .filter_map(|it| Some((key.oid, encoded(it.new.as_ref()?, &key.parent_columns)?))),
+        );
+    }
+    found
 }
 
 impl References {
@@ -157,6 +174,8 @@ impl References {
             unique_checks: VecDeque::new(),
             due: VecDeque::new(),
             is_late: false,
+            arrived: Set::new(),
+            rechecked: Set::new(),
             all: None,
             gone: Map::new(),
             written_bytes: 0,
@@ -170,6 +189,9 @@ impl References {
         self.queued_bytes = changes.iter().map(ChangedRow::size_bytes).sum();
         self.changed.extend(changes.iter().cloned());
         self.is_late = true;
+        if changes.iter().any(|it| it.moved.is_some()) {
+            self.arrived = inserted_keys(&self.tables, changes);
+        }
         self
     }
 
@@ -320,6 +342,17 @@ impl References {
                 }
                 let values = |row: &Vec<Datum>| encoded(row, &foreign_key.parent_columns);
                 let was = values(old);
+                if how == Referential::Cascade
+                    && self.is_late
+                    && changed.new.is_none()
+                    && new
+                        .and_then(values)
+                        .is_some_and(|it| !self.arrived.contains(&(foreign_key.oid, it)))
+                {
+                    return Err(Error::unsupported(
+                        "cascading from a moved row whose key a BEFORE INSERT trigger changes",
+                    ));
+                }
                 // CASCADE also propagates an equal key with another representation, such as 1.0 and
                 // 1.00.
                 let is_rewritten = |new: &Vec<Datum>| {
