@@ -37,7 +37,11 @@ impl DeferredTriggers {
     /// Takes the pending firings of some triggers, in their order.
     pub(crate) fn take(&mut self, triggers: &Set<u32>) -> Vec<DeferredFiring> {
         let first = self.fired.len();
-        self.fired.extend(self.pending.extract_if(.., |_, it| triggers.contains(&it.trigger)));
+        let (due, others): (Map<_, _>, _) = std::mem::take(&mut self.pending)
+            .into_iter()
+            .partition(|(_, it)| triggers.contains(&it.trigger));
+        self.pending = others;
+        self.fired.extend(due);
         self.fired[first..].iter().map(|(_, it)| it.clone()).collect()
     }
 

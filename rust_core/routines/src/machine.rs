@@ -275,20 +275,7 @@ impl Machine {
                 return Err(Action::Run { statement, parameters, rows_max, view });
             }
             Stop::Trace => Reply::Trace(self.trace(false)),
-            Stop::Return(rows) => {
-                let mut events = self.pop(cx);
-                if let Some(end) = self.pending_end.take_if(|it| it.frames == self.frames.len()) {
-                    self.rows_of_loops()
-                        .nth(end.position)
-                        .expect("the loop is running")
-                        .append(rows);
-                    return Ok(Err(Stop::Ask(end.action)));
-                }
-                if let Some(cause) = self.cause_of_action() {
-                    cause.add_events(std::mem::take(&mut events));
-                }
-                Reply::Rows(rows, events)
-            }
+            Stop::Return(rows) => return Ok(self.returned(rows, cx)),
             Stop::Fail(error) if is_outdated(&error) => {
                 self.restart(cx);
                 Reply::None
@@ -299,6 +286,19 @@ impl Machine {
             Stop::Fail(error) => return Ok(Err(Stop::Reraise(self.with_trace(error)))),
             Stop::Reraise(error) => return self.unwind(error, cx),
         }))
+    }
+
+    /// Ends the top frame, and passes its rows to the frame or the commit that waits for them.
+    fn returned(&mut self, rows: Rows, cx: &mut Context<'_>) -> Result<Reply, Stop> {
+        let mut events = self.pop(cx);
+        if let Some(end) = self.pending_end.take_if(|it| it.frames == self.frames.len()) {
+            self.rows_of_loops().nth(end.position).expect("the loop is running").append(rows);
+            return Err(Stop::Ask(end.action));
+        }
+        if let Some(cause) = self.cause_of_action() {
+            cause.add_events(std::mem::take(&mut events));
+        }
+        Ok(Reply::Rows(rows, events))
     }
 
     /// Returns the action that ends the transaction, unless a loop must fetch its last rows first.

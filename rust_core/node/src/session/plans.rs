@@ -237,7 +237,7 @@ impl Sessions {
                 }
             }
             (PreparePurpose::Again | PreparePurpose::Partitions(_), Err(error)) => {
-                self.fail_running(services, id, error)
+                self.fail_running(services, id, error);
             }
             (wanted, Ok(bound)) => {
                 // Cache the result only if the catalog has not changed meanwhile.

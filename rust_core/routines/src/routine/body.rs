@@ -396,7 +396,7 @@ impl Body {
                 self.variables.assign(target, &value, cx)?;
             }
             Op::Open { .. } | Op::Fetch { .. } | Op::Close { .. } => {
-                self.use_cursor(op, reply, cx)?
+                self.use_cursor(op, reply, cx)?;
             }
             Op::EndTransaction { commits, chain } => self.end_transaction(*commits, *chain, cx)?,
             Op::Assert { .. }

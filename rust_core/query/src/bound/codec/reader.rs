@@ -74,8 +74,8 @@ impl Reader<'_> {
             generated,
             dependents,
             switched,
-            analysis,
             triggers,
+            analysis,
             ..query
         })
     }

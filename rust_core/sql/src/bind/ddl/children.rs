@@ -28,12 +28,12 @@ pub(super) fn steps(
         return Ok(Vec::new());
     }
     let catalog = binder.context.catalog;
-    let mut after = table.clone();
-    alter.actions.iter().for_each(|action| action.apply(&mut after));
+    let mut changed_table = table.clone();
+    alter.actions.iter().for_each(|action| action.apply(&mut changed_table));
     let change = Change {
         catalog,
         table,
-        after,
+        after: changed_table,
         descendants: catalog.descendants(table),
         actions: &alter.actions,
     };

@@ -45,15 +45,12 @@ use view::materialized;
 
 /// Binds a statement, or returns `None` if it is not DDL.
 pub(super) fn statement(binder: &mut Binder<'_>, node: &Node) -> Result<Option<Body>> {
-    match node {
-        Node::SecLabelStmt(label) => labels::security_label(binder, label).map(Some),
-
-        _ => {
-            let Some(body) = schema_statement(binder, node)? else { return Ok(None) };
-            binder.partition_steps = inherit::steps(binder, node, &body)?;
-            Ok(Some(body))
-        }
+    if let Node::SecLabelStmt(label) = node {
+        return labels::security_label(binder, label).map(Some);
     }
+    let Some(body) = schema_statement(binder, node)? else { return Ok(None) };
+    binder.partition_steps = inherit::steps(binder, node, &body)?;
+    Ok(Some(body))
 }
 
 /// Binds a statement if it is a schema change.

@@ -242,7 +242,7 @@ pub(super) fn has_routed_effect(binder: &Binder<'_>, query: &mut Query) -> bool 
     {
         for_all_nodes(query, &mut |it| {
             found |=
-                matches!(SessionUse::of(it), Some(SessionUse::Request | SessionUse::SetSetting))
+                matches!(SessionUse::of(it), Some(SessionUse::Request | SessionUse::SetSetting));
         });
     }
     found

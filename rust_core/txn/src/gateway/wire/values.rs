@@ -22,25 +22,9 @@ pub fn write_eval(
     (has_hnsw, has_additions): (bool, bool),
     out: &mut Out<'_>,
 ) -> Written {
-    let output = match eval.format.date_output {
-        DateOutput::Iso => 0,
-        DateOutput::Sql => 1,
-        DateOutput::Postgres => 2,
-        DateOutput::German => 3,
-    };
-    let order = match eval.format.date_order {
-        DateOrder::Mdy => 0,
-        DateOrder::Dmy => 1,
-        DateOrder::Ymd => 2,
-    };
-    // Trailing defaults are omitted, which matches the format of the oldest peers.
-    let interval = match eval.format.interval_output {
-        IntervalOutput::Postgres => 0,
-        IntervalOutput::PostgresVerbose => 1,
-        IntervalOutput::SqlStandard => 2,
-        IntervalOutput::Iso8601 => 3,
-    };
+    let [output, order, interval] = style_codes(&eval.format);
 
+    // Trailing defaults are omitted, which matches the format of the oldest peers.
     // The last field that differs from its default determines the array's length.
     let (path, asker) = (eval.format.names.path(), eval.format.names.asker());
     let database = eval.format.names.database();
@@ -98,6 +82,28 @@ pub fn write_eval(
         out.encode((ef_search, max_scan_tuples, uses_index))?;
     }
     text.map_or(Ok(()), |text| write_text_settings(text, out))
+}
+
+/// The codes of the date style, the date order and the interval style.
+fn style_codes(format: &SessionFormat) -> [u8; 3] {
+    let output = match format.date_output {
+        DateOutput::Iso => 0,
+        DateOutput::Sql => 1,
+        DateOutput::Postgres => 2,
+        DateOutput::German => 3,
+    };
+    let order = match format.date_order {
+        DateOrder::Mdy => 0,
+        DateOrder::Dmy => 1,
+        DateOrder::Ymd => 2,
+    };
+    let interval = match format.interval_output {
+        IntervalOutput::Postgres => 0,
+        IntervalOutput::PostgresVerbose => 1,
+        IntervalOutput::SqlStandard => 2,
+        IntervalOutput::Iso8601 => 3,
+    };
+    [output, order, interval]
 }
 
 pub fn read_eval(input: &mut Decoder<'_>) -> Read<EvalContext> {

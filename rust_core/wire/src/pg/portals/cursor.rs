@@ -176,7 +176,7 @@ impl PgSession {
     pub(super) fn fail_waiting(&mut self, error: &Error, then: SuspendedWork) {
         match then {
             SuspendedWork::Commit(tag, after) => {
-                self.pre_commit_outcome(tag, after, Outcome::Failed(error.clone()))
+                self.pre_commit_outcome(tag, after, Outcome::Failed(error.clone()));
             }
             SuspendedWork::Message(_) => self.fail_extended(error),
             SuspendedWork::Piece(..) => self.fail_simple(error, 0),

@@ -113,7 +113,7 @@ impl PgSession {
             let then = SuspendedWork::Commit(tag, after);
             return match statement {
                 Some(statement) => {
-                    self.begin_call(statement, Vec::new(), Activity::Keeping { portal, then })
+                    self.begin_call(statement, Vec::new(), Activity::Keeping { portal, then });
                 }
                 None => self.keep_rest(portal, then),
             };
