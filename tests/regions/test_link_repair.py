@@ -241,7 +241,8 @@ def test_random_writes_in_both_clusters_converge(shop, seed):
         ("(id int PRIMARY KEY, v int UNIQUE DEFERRABLE)", "is deferrable"),
         (
             (
-                "(id int PRIMARY KEY); CREATE TABLE {s}.p (id int PRIMARY KEY) PARTITION BY LIST (id);"
+                "(id int PRIMARY KEY);"
+                " CREATE TABLE {s}.p (id int PRIMARY KEY) PARTITION BY LIST (id);"
                 " ALTER TABLE {s}.t ADD FOREIGN KEY (id) REFERENCES {s}.p"
             ),
             "refers to a partitioned table",
