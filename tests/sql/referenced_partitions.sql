@@ -199,3 +199,23 @@ INSERT INTO book VALUES (1)
 DELETE FROM shelf
 
 DROP TABLE book, shelf
+
+# An index that was made with ONLY can be referenced once those of all partitions are attached.
+
+CREATE TABLE rack (k int NOT NULL) PARTITION BY LIST (k)
+
+CREATE TABLE rack_rest PARTITION OF rack (PRIMARY KEY (k)) DEFAULT
+
+CREATE UNIQUE INDEX rack_unique ON ONLY rack (k)
+
+CREATE TABLE crate (k int REFERENCES rack (k))
+
+ALTER TABLE ONLY rack ADD PRIMARY KEY (k)
+
+CREATE TABLE crate (k int REFERENCES rack (k))
+
+ALTER INDEX rack_pkey ATTACH PARTITION rack_rest_pkey
+
+CREATE TABLE crate (k int REFERENCES rack (k))
+
+DROP TABLE crate, rack

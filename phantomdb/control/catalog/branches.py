@@ -12,6 +12,7 @@ from phantomdb.base.errors import PhantomError
 from phantomdb.control.catalog.decisions import Change, Decision
 from phantomdb.control.catalog.descriptors import PARENT_DISABLED, ForeignKey, Table
 from phantomdb.control.catalog.foreign_keys import Draft, has_unique_key
+from phantomdb.control.catalog.partitions import with_complete_indexes
 
 #: PostgreSQL's limit on the length of a name.
 _NAME_BYTES = 63
@@ -115,6 +116,6 @@ def _check_unique(draft: Draft, keys: Sequence[ForeignKey]) -> None:
     """Refuse a new key whose parent has a unique index that was made with ONLY."""
     for key in keys:
         parent = draft.get(key.parent)
-        if parent and not has_unique_key(parent, key.parent_columns):
+        if parent and not has_unique_key(with_complete_indexes(parent), key.parent_columns):
             what = "there is no unique constraint matching given keys"
             raise InvalidForeignKey(f'{what} for referenced table "{parent.name}"')

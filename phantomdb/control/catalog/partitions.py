@@ -97,5 +97,16 @@ def without_unattached(table: Table, partition: int) -> Table:
     )
 
 
+def with_complete_indexes(table: Table) -> Table:
+    """Leave out the primary key and the indexes that have such a mark."""
+    marks = set(map(_unattached, table.partitions))
+    waiting = {it.of for it in table.hints if it.name in marks}
+    return replace(
+        table,
+        primary_key=() if PRIMARY_KEY in waiting else table.primary_key,
+        indexes=tuple(it for it in table.indexes if it.oid not in waiting),
+    )
+
+
 def _unattached(partition: int) -> str:
     return f"UNATTACHED {partition}"
