@@ -55,6 +55,24 @@ def test_a_row_survives_a_round_trip_through_json(raw):
     assert raw("DEL", "thing:3", "plain", "thing:4", "thing:5", "thing:x") == ":2"
 
 
+def test_a_key_follows_the_new_type_of_its_column(raw, db, things):
+    large = 1 << 40
+    assert raw("GET", "thing:1")
+    assert raw("HGET", "thing:1", "r") == b"one"
+    assert raw("DEL", "thing:2") == ":1"
+    db.execute(f"ALTER TABLE {things} ALTER id TYPE bigint; UPDATE {things} SET id = {large}")
+    assert raw("HGET", f"thing:{large}", "r") == b"one"
+    assert json.loads(raw("GET", f"thing:{large}"))["id"] == large
+    assert raw("DEL", f"thing:{large}") == ":1"
+
+
+def test_a_value_is_not_rounded_to_the_former_type_of_its_column(raw, db, things):
+    for type_name, stored in (("real", b"1.2345679"), ("numeric", b"1.23456789012")):
+        db.execute(f"ALTER TABLE {things} ALTER price TYPE {type_name}")
+        raw("HSET", "thing:1", "price", "1.23456789012")
+        assert raw("HGET", "thing:1", "price") == stored
+
+
 @pytest.mark.parametrize(
     ("words", "error"),
     [

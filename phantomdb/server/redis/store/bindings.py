@@ -11,6 +11,7 @@ connections must have seen the same state of the row.
 """
 
 import math
+import zlib
 from collections import OrderedDict
 from collections.abc import Callable, Sequence
 
@@ -32,8 +33,12 @@ RowState = tuple[int, int] | None
 
 
 def table_of(binding: Binding) -> str:
-    """Return a table's name in SQL."""
-    return quote_identifier(binding.schema, binding.name)
+    """Return a table's name in SQL, with a comment that changes with the types of its columns.
+
+    A session prepares each text once, and the parameters keep the types that they got then.
+    """
+    shape = zlib.crc32(repr((binding.table, binding.columns)).encode())
+    return f"{quote_identifier(binding.schema, binding.name)} /* {shape} */"
 
 
 def select_json(binding: Binding) -> str:
