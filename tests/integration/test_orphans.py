@@ -32,6 +32,10 @@ CASES = {
     "distributed after": (DEFERRED, f"{DELETE}; {DISTRIBUTE}"),
     "both rewritten": (DEFERRED, f"{REWRITE}; {REWRITE.replace('parent', 'child')}; {DELETE}"),
     "new index": ("", f"ALTER TABLE parent ADD UNIQUE (v); {KEY} (v) INITIALLY DEFERRED; {DELETE}"),
+    "other index": (
+        f"ALTER TABLE parent ADD CONSTRAINT old UNIQUE (v); {KEY} (v) INITIALLY DEFERRED",
+        f"CREATE UNIQUE INDEX ON parent (v); ALTER TABLE parent DROP CONSTRAINT old; {DELETE}",
+    ),
     "new parent": (REMOVE, f"{INSERT}; {DEFERRED}; {DELETE}"),
     "validated": (
         f"{REMOVE}; {DEFERRED} NOT VALID",
@@ -61,6 +65,16 @@ def test_a_key_that_is_not_valid_refuses_a_check_that_it_cannot_make(db):
     db.execute(f"{DEFERRED} NOT VALID")
     assert result(db, f"{REWRITE}; {REMOVE}") == "0A000"
     assert result(db, f"{REMOVE}; {REWRITE}") == "55006"
+    immediate = "ALTER TABLE child ALTER CONSTRAINT key DEFERRABLE INITIALLY IMMEDIATE"
+    assert result(db, f"{REMOVE}; {immediate}; {REWRITE}") == "55006"
+    assert result(db, f"INSERT INTO child VALUES (2); {REWRITE}") == "INSERT 0 1"
+
+
+def test_a_new_key_does_not_check_the_old_rows_of_another(db):
+    db.execute(DEFERRED)
+    db.execute(f"SET LOCAL session_replication_role = replica; {REMOVE}")
+    added = "ALTER TABLE child ADD second int REFERENCES parent INITIALLY DEFERRED"
+    assert result(db, f"{added}; INSERT INTO child VALUES (2, 2)") == "ALTER TABLE"
 
 
 def test_a_cascade_never_follows_a_key_that_a_trigger_has_replaced(db):

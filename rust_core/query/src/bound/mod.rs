@@ -137,7 +137,7 @@ pub enum Command {
     /// 0.
     Enforce(Vec<u32>),
     /// Checks deferred foreign keys, given by their OIDs.
-    /// A table's OID among them says that its older rows may reference keys which the transaction has written.
+    /// A foreign key is listed twice in a row if older rows may reference parents that the transaction has written.
     Settle(Vec<u32>),
     /// Computes and stores the statistics of these columns of relation 0, or of all if the list is
     /// empty.

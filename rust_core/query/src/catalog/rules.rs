@@ -442,6 +442,20 @@ impl Check {
 }
 
 impl ForeignKey {
+    /// Whether a change of its parent stores the referenced keys anew, in the table or in another index.
+    pub fn is_moved_by(&self, old: &Table, new: &Table) -> bool {
+        let index = |parent: &Table| {
+            let mut unique = parent
+                .indexes
+                .iter()
+                .filter(|it| it.keeps_columns() && it.keys.len() == self.parent_columns.len());
+            unique
+                .find(|it| it.columns().all(|column| self.parent_columns.contains(&column)))
+                .map(|it| it.storage_id)
+        };
+        !old.shares_storage_with(new) || index(old) != index(new)
+    }
+
     /// Whether it uses only features that every release supports.
     pub fn is_plain(&self) -> bool {
         let sets_default = [self.on_delete, self.on_update].contains(&Referential::SetDefault);

@@ -120,7 +120,7 @@ fn due_constraints(binder: &mut Binder<'_>, oids: Set<u32>) -> BoundStatement {
         };
         keys.push(key.oid);
         if may_reference_own_writes(catalog, table, key) {
-            keys.push(table.oid);
+            keys.push(key.oid);
             binder.dependencies.is_single_use = true;
         }
         let parents =
@@ -142,17 +142,21 @@ fn due_constraints(binder: &mut Binder<'_>, oids: Set<u32>) -> BoundStatement {
 /// foreign key or rewritten the parent.
 fn may_reference_own_writes(catalog: &CatalogSnapshot, child: &Table, key: &ForeignKey) -> bool {
     let Some(committed) = &catalog.committed else { return false };
-    let unmoved = |table: &Table| {
-        committed.table_by_oid(table.oid).filter(|old| old.shares_storage_with(table))
+    let Some(old_child) =
+        committed.table_by_oid(child.oid).filter(|old| old.shares_storage_with(child))
+    else {
+        return false;
     };
-    let Some(old_child) = unmoved(child) else { return false };
     let is_new = !old_child
         .foreign_keys
         .iter()
         .any(|it| (it.oid, it.is_not_valid) == (key.oid, key.is_not_valid));
-    let mut parents =
-        catalog.table_by_oid(key.parent).into_iter().flat_map(|it| catalog.partition_tree(it));
-    is_new || parents.any(|it| committed.table_by_oid(it.oid).is_some() && unmoved(it).is_none())
+    let mut branches = child.foreign_keys.iter().filter(|it| it.oid == key.oid);
+    is_new
+        || branches.any(|it| {
+            let parent = committed.table_by_oid(it.parent).zip(catalog.table_by_oid(it.parent));
+            parent.is_some_and(|(old, new)| it.is_moved_by(old, new))
+        })
 }
 
 /// Adds a table to the statement's relations, unless it is already there.

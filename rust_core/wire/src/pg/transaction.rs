@@ -52,6 +52,8 @@ pub(super) struct Transaction {
     pub savepoints: Vec<Savepoint>,
     /// The OIDs of the deferred foreign keys and indexes to check before commit.
     pub owed: Set<u32>,
+    /// Those foreign keys among them that may have lost a parent.
+    pub owed_by_parents: Set<u32>,
     pub deferred_triggers: DeferredTriggers,
     /// Whether its commit is firing deferred triggers, which may defer further work.
     pub is_firing: bool,
@@ -555,7 +557,8 @@ pub fn tables_of_deferred_triggers(session: &PgSession) -> Set<u32> {
     session.transaction.deferred_triggers.tables()
 }
 
-/// Whether a session's transaction may have left the check of a foreign key to its commit.
+/// Whether a session's transaction may have left the check of a deleted parent to its commit.
 pub fn has_deferred_check(session: &PgSession, key: &ForeignKey) -> bool {
-    session.transaction.owed.contains(&key.oid) && session.settings.constraints().defers(key)
+    session.transaction.owed_by_parents.contains(&key.oid)
+        && session.settings.constraints().defers(key)
 }

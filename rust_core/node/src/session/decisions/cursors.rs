@@ -63,11 +63,17 @@ fn check_rewritable(
     objects: &OwnObjects,
 ) -> Result<()> {
     for table in objects.iter().filter_map(|(_, it)| it.as_ref()?.table()) {
-        let is_rewritten =
-            catalog.table_by_oid(table.oid).is_some_and(|old| !old.shares_storage_with(table));
-        if is_rewritten
-            && keys_to(catalog, table).any(|key| key.is_not_valid && has_deferred_check(pg, key))
-        {
+        let Some(old) = catalog.table_by_oid(table.oid) else { continue };
+        let moved =
+            keys_to(catalog, table).filter(|key| key.is_not_valid && key.is_moved_by(old, table));
+
+        // Another deferral would hide the pending check from this guard, and from that of DETACH.
+        let guarded =
+            old.foreign_keys.iter().filter(|key| key.is_not_valid || key.branch.is_some());
+        let retimed = guarded.filter(|key| {
+            table.foreign_keys.iter().any(|it| it.oid == key.oid && it.deferral != key.deferral)
+        });
+        if moved.chain(retimed).any(|key| has_deferred_check(pg, key)) {
             return Err(pending_events(change.tag(), table));
         }
     }

@@ -56,8 +56,10 @@ impl Transaction {
         let constraints = statement.constraints(settings.constraints());
         for table in &planned.tables {
             let keys = table.foreign_keys.iter().filter(|key| constraints.defers(key));
-            self.owed
-                .extend(keys.filter(|key| may_violate(planned, table, key)).map(|key| key.oid));
+            for key in keys.filter(|key| may_violate(planned, table, key)) {
+                self.owed.insert(key.oid);
+                self.owed_by_parents.extend(possible_checks(planned).children.then_some(key.oid));
+            }
         }
 
         // The action of a foreign key may repeat a value too.

@@ -12,7 +12,7 @@
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result};
 use phantom_query::bound::{Command, IndexFormulas, Query};
-use phantom_query::catalog::Table;
+use phantom_query::catalog::{ForeignKey, Table};
 use phantom_types::Datum;
 
 use super::{ChangedRow, Key, ParentCheck, References};
@@ -54,11 +54,12 @@ impl References {
     ) -> Self {
         let mut all = Self::new(None, query, (tables, formulas), (locked, false));
         let Command::Settle(wanted) = &query.command else { return all };
+        all.rechecked.extend(wanted.chunk_by(u32::eq).filter_map(|equal| equal.get(1)));
         for table in tables {
             let (listed, others): (Vec<u32>, Vec<u32>) =
                 table.deferrable_keys().map(|it| it.oid).partition(|oid| wanted.contains(oid));
             all.deferred.extend(others);
-            all.rechecked.extend(wanted.contains(&table.oid).then_some(table.oid));
+
             all.due.extend((!listed.is_empty()).then_some(PendingCheck::Unique(table.oid)));
 
             let keys = table.foreign_keys.iter().enumerate();
@@ -148,7 +149,7 @@ impl References {
             parents.push(cx.storage.written(&place.relation).map(|keys| (at, keys)));
         }
         let parents: Option<Vec<_>> = parents.into_iter().collect();
-        let parents = parents.filter(|_| key.is_not_valid || !self.rechecked.contains(&of));
+        let parents = parents.filter(|_| key.is_not_valid || !self.rechecked.contains(&key.oid));
         let (Some(rows), Some(parents)) = (cx.storage.written(&table), parents) else {
             if key.is_not_valid {
                 // A full scan could not tell new violations from old ones.
@@ -185,8 +186,8 @@ impl References {
         // If the transaction itself created the key, only its own rows can reference it, and those
         // are checked anyway.
         let Some(before) = cx.storage.before(&place.relation, &key)? else {
-            if self.rechecked.contains(&of) {
-                let name = &foreign_key_of(&table, at)?.name;
+            let ForeignKey { oid, name, .. } = foreign_key_of(&table, at)?;
+            if self.rechecked.contains(oid) {
                 return Err(Error::unsupported(format!(
                     "deferring \"{name}\", which is NOT VALID, after a change of its tables"
                 )));

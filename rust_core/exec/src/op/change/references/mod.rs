@@ -111,7 +111,7 @@ pub(crate) struct References {
     is_late: bool,
     /// The keys that those rows have inserted, by the OID of the foreign key, if any row has left its partition.
     arrived: Set<(u32, Vec<u8>)>,
-    /// The tables whose older rows may reference keys that the transaction has written.
+    /// The foreign keys by which older rows may reference parents that the transaction has written.
     rechecked: Set<u32>,
     all: Option<TableScan>,
     /// Deleted parent keys and guards of unique values, by relation OID and key. Deleting them takes their locks.
