@@ -109,7 +109,11 @@ class TestRedisCacheSetup:
         assert after["total_commands_processed"] - before["total_commands_processed"] == 6
         assert (after["db0"]["keys"], after["db0"]["expires"]) == (2, 1)
         assert 1_000 < after["used_memory"] < 1_200
-        assert set(cache.info("clients")) == {"connected_clients", "blocked_clients"}
+        assert set(cache.info("clients")) == {
+            "connected_clients",
+            "blocked_clients",
+            "tracking_clients",
+        }
         assert metric(cache_cluster.nodes[0], "phantomdb_resp_hits_total") == after["keyspace_hits"]
 
     @pytest.mark.slow
