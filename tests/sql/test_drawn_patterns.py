@@ -46,8 +46,10 @@ def test_a_drawn_pattern_fills_its_groups_as_in_postgresql(oracle, node):
     assert not wrong, "\n".join([f"{len(wrong)} differ", *sorted(wrong, key=len)[:8]])
 
 
+@pytest.mark.timeout(60)
 def test_the_search_for_groups_can_be_cancelled(node):
+    """The search would take minutes, so the planner must not fold it either."""
     with Database(node.pg.port, "postgres").connect() as db:
         db.execute("SET statement_timeout = 200")
         with pytest.raises(psycopg.errors.QueryCanceled):
-            db.execute("SELECT regexp_match(repeat('a', 5000000), '(a|(?:a*){255}b)')")
+            db.execute("SELECT regexp_match(repeat('a', 20000000), '(a|(?:a*a*){255}b)')")

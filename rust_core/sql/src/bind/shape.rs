@@ -6,7 +6,7 @@
 //! values.
 
 use phantom_query::bound::{Expr, ExprKind, Query};
-use phantom_types::{Datum, EvalContext};
+use phantom_types::{Datum, EvalContext, Meter};
 
 use super::expr::fold;
 use super::{Context, prepare, prepare_partitions};
@@ -53,7 +53,9 @@ fn plain(statement: &Prepared) -> Option<&Planned> {
 fn with_values(mut query: Query, values: &[Datum], eval: &EvalContext) -> Option<Query> {
     query.for_each_expr_mut(&mut |expr| put(expr, values));
     query.parameters.clear();
-    fold::fold_query(&mut query, eval).ok()?;
+    // Nothing can cancel this thread, so the folding needs the budget of any other binding.
+    let eval = EvalContext { meter: Meter::folding(), ..eval.clone() };
+    fold::fold_query(&mut query, &eval).ok()?;
     simplify(&mut query);
     Some(query)
 }
