@@ -36,6 +36,13 @@ CASES = {
         f"ALTER TABLE parent ADD CONSTRAINT old UNIQUE (v); {KEY} (v) INITIALLY DEFERRED",
         f"CREATE UNIQUE INDEX ON parent (v); ALTER TABLE parent DROP CONSTRAINT old; {DELETE}",
     ),
+    "repeated column": (
+        (
+            f"ALTER TABLE parent ADD CONSTRAINT old UNIQUE (v); {KEY} (v) INITIALLY DEFERRED; "
+            "CREATE UNIQUE INDEX twice ON parent (v, v); ALTER TABLE parent DROP CONSTRAINT old"
+        ),
+        f"CREATE UNIQUE INDEX ON parent (v, v); DROP INDEX twice; {DELETE}",
+    ),
     "new parent": (REMOVE, f"{INSERT}; {DEFERRED}; {DELETE}"),
     "validated": (
         f"{REMOVE}; {DEFERRED} NOT VALID",
@@ -68,6 +75,8 @@ def test_a_key_that_is_not_valid_refuses_a_check_that_it_cannot_make(db):
     immediate = "ALTER TABLE child ALTER CONSTRAINT key DEFERRABLE INITIALLY IMMEDIATE"
     assert result(db, f"{REMOVE}; {immediate}; {REWRITE}") == "55006"
     assert result(db, f"INSERT INTO child VALUES (2); {REWRITE}") == "INSERT 0 1"
+    transient = f"INSERT INTO parent VALUES (7); {DELETE.format(k=7)}"
+    assert result(db, f"CREATE UNIQUE INDEX ON parent (k); {transient}") == "CREATE INDEX"
 
 
 def test_a_new_key_does_not_check_the_old_rows_of_another(db):

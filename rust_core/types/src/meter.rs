@@ -46,6 +46,8 @@ pub struct Meter {
     held: Cell<usize>,
     share: RefCell<Share>,
     ran_out: Cell<bool>,
+    /// Whether no worker will repeat the evaluation, so that running out is the client's error.
+    is_final: bool,
     cancelled: Option<Arc<AtomicBool>>,
 }
 
@@ -53,7 +55,10 @@ impl Clone for Meter {
     /// A meter with the same limits and account that holds no memory.
     fn clone(&self) -> Self {
         let share = self.share.borrow().another();
-        Self::of(self.steps.get(), self.room.get(), share, self.cancelled.clone())
+        Self {
+            is_final: self.is_final,
+            ..Self::of(self.steps.get(), self.room.get(), share, self.cancelled.clone())
+        }
     }
 }
 
@@ -76,7 +81,7 @@ impl Meter {
 
     /// The budget of a value that the binder cannot leave to the executor, such as a literal.
     pub fn binding() -> Self {
-        Self::of(BIND_STEPS, BIND_BYTES, Share::default(), None)
+        Self { is_final: true, ..Self::of(BIND_STEPS, BIND_BYTES, Share::default(), None) }
     }
 
     /// The budget of a query on a worker: unlimited steps until `cancelled` is set, and the query's
@@ -93,6 +98,7 @@ impl Meter {
             held: Cell::new(0),
             share: RefCell::new(share),
             ran_out: Cell::new(false),
+            is_final: false,
             cancelled,
         };
         meter.begin(room);
@@ -200,6 +206,11 @@ impl Meter {
             return Error::new(sqlstate::QUERY_CANCELED, message);
         }
         self.ran_out.set(true);
+        if self.is_final {
+            let message = "an argument takes too long to compute";
+            return Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message)
+                .with_hint("Compute it in an earlier statement.");
+        }
         Error::internal("an evaluation was deferred to a worker, but never ran")
     }
 

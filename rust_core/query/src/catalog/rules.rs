@@ -6,6 +6,7 @@
 use minicbor::decode::Error as DecodeError;
 use minicbor::encode::{Error as EncodeError, Write};
 use minicbor::{Decode, Decoder, Encode, Encoder};
+use phantom_base::Set;
 use phantom_types::{Datum, TypeId};
 
 use super::codec::type_oid;
@@ -444,14 +445,13 @@ impl Check {
 impl ForeignKey {
     /// Whether a change of its parent stores the referenced keys anew, in the table or in another index.
     pub fn is_moved_by(&self, old: &Table, new: &Table) -> bool {
+        let wanted: Set<u16> = self.parent_columns.iter().copied().collect();
         let index = |parent: &Table| {
-            let mut unique = parent
-                .indexes
-                .iter()
-                .filter(|it| it.keeps_columns() && it.keys.len() == self.parent_columns.len());
-            unique
-                .find(|it| it.columns().all(|column| self.parent_columns.contains(&column)))
-                .map(|it| it.storage_id)
+            if wanted == parent.primary_key.iter().copied().collect() {
+                return None;
+            }
+            let mut unique = parent.indexes.iter().filter(|it| it.keeps_columns());
+            unique.find(|it| wanted == it.columns().collect()).map(|it| it.storage_id)
         };
         !old.shares_storage_with(new) || index(old) != index(new)
     }

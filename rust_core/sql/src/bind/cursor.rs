@@ -100,7 +100,8 @@ pub(super) fn execute_statement(
         let value = Scope::new(&[], binder.context.eval).value(&value, &NoColumns);
         let value = value.map_err(|error| {
             // Evaluation here cannot be cancelled, and has no access to sequences.
-            let is_refused = error.sqlstate.as_str().starts_with("53");
+            let is_refused = error.sqlstate.as_str().starts_with("53")
+                || binder.context.eval.meter.ran_out() && error.sqlstate.as_str() == "XX000";
             let absent =
                 Error::unsupported("EXECUTE with a large computed value or a sequence call");
             if is_refused { binder.located(location_of(param), absent) } else { error }

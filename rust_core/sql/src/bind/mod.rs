@@ -90,7 +90,7 @@ impl Context<'_> {
     /// The context for a value that must be computed now. The meter of `eval` is only for folding,
     /// which may give up.
     fn eval_now(&self) -> EvalContext {
-        EvalContext { meter: Meter::binding(), ..self.eval.clone() }
+        self.eval.bounded()
     }
 }
 

@@ -216,7 +216,8 @@ impl DistributionChange {
     /// # Errors
     /// For arguments that do not fit the table or each other.
     pub fn resolve(&self, context: CallContext<'_>) -> Result<Self> {
-        let scope = Scope::new(context.parameters, context.eval);
+        let bounded = context.eval.bounded();
+        let scope = Scope::new(context.parameters, &bounded);
         let values = self.arguments.iter().map(|argument| scope.value(argument, &NoColumns));
         let values = values.collect::<Result<_>>()?;
         let call = Call { function: self.function, values, context };

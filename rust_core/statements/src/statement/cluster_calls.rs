@@ -125,7 +125,8 @@ impl ClusterCall {
         parameters: &[Datum],
         eval: &EvalContext,
     ) -> Result<Vec<(&'static str, String)>> {
-        let scope = Scope::new(parameters, eval);
+        let bounded = eval.bounded();
+        let scope = Scope::new(parameters, &bounded);
         let mut given = Vec::new();
         for (argument, (name, ty)) in self.arguments.iter().zip(self.function.parameters) {
             let mut value = scope.value(argument, &NoColumns)?;

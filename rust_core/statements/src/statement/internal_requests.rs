@@ -170,7 +170,8 @@ impl Prepared {
         eval: &EvalContext,
     ) -> Result<Vec<Option<InternalRequest>>> {
         let Body::Query(planned) = &self.body else { return Ok(Vec::new()) };
-        let (values, mut found) = (Scope::new(parameters, eval), Vec::new());
+        let bounded = eval.bounded();
+        let (values, mut found) = (Scope::new(parameters, &bounded), Vec::new());
         let mut look = |call: &mut Expr, is_certain: bool| {
             let ExprKind::Call(oid, arguments) = &call.kind else { return };
             let name = catalog::procedure(*oid).map_or("", |procedure| procedure.name);

@@ -183,9 +183,10 @@ impl Prepared {
     ) -> Result<Self> {
         let Body::Query(planned) = &self.body else { return Ok(self.clone()) };
 
+        let bounded = eval.bounded();
         let mut asked = CallResolver {
             session,
-            values: Scope::new(parameters, eval),
+            values: Scope::new(parameters, &bounded),
             eval,
             failed: None,
             is_in_filter: false,

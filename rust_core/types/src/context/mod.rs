@@ -34,6 +34,14 @@ pub struct EvalContext {
     pub draws: VolatileState,
 }
 
+impl EvalContext {
+    /// The context for values that are computed before their statement runs, on a thread that cannot be cancelled.
+    #[must_use]
+    pub fn bounded(&self) -> Self {
+        Self { meter: Meter::binding(), ..self.clone() }
+    }
+}
+
 /// The random numbers of one evaluation, and the sequence values reserved for it. A clone yields
 /// the same ones again.
 #[derive(Clone, Debug)]
