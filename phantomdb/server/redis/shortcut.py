@@ -9,7 +9,7 @@ from phantomdb.server.redis.peers import Peers, integers
 
 
 class ShortcutUsers:
-    """Those connections of one node."""
+    """One node's connections whose next command the core may answer itself."""
 
     def __init__(self, resp: Resp, peers: Peers) -> None:
         self._resp = resp

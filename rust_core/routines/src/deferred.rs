@@ -15,7 +15,7 @@ pub(crate) struct DeferredFiring {
 pub struct DeferredTriggers {
     /// The firings that wait, numbered in their order.
     pending: Map<usize, DeferredFiring>,
-    /// Those that have run. A rollback to a savepoint may make them wait again.
+    /// The firings that have run. A rollback to a savepoint may make them wait again.
     fired: Vec<(usize, DeferredFiring)>,
     size_bytes: usize,
 }

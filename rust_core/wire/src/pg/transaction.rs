@@ -52,7 +52,7 @@ pub(super) struct Transaction {
     pub savepoints: Vec<Savepoint>,
     /// The OIDs of the deferred foreign keys and indexes to check before commit.
     pub owed: Set<u32>,
-    /// Those foreign keys among them that may have lost a parent.
+    /// The foreign keys in `owed` that may have lost a parent.
     pub owed_by_parents: Set<u32>,
     pub deferred_triggers: DeferredTriggers,
     /// Whether its commit is firing deferred triggers, which may defer further work.
