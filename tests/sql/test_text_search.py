@@ -171,6 +171,14 @@ def test_the_lexemes_and_trigrams_of_texts_never_change(both):
     assert found == FROZEN
 
 
+def test_every_language_has_postgresqls_stems(both):
+    roots = ["aiguë", "canoë", "naïv", "pašša", "ёлк", "organ", "häus", "λόγ", "كتاب", "மரம்"]
+    with both[1].connect() as db:
+        names = db.execute("SELECT cfgname FROM pg_ts_config").fetchall()
+    cases = [(name, root + ending) for (name,) in names for root in roots for ending in ENDINGS]
+    check(both, "to_tsvector(a::regconfig, b)::text", cases)
+
+
 def test_the_deepest_query_runs_and_a_deeper_one_is_refused(both):
     def words(count):
         return f"(SELECT string_agg('w' || n, ' ') FROM generate_series(1, {count}) n)"

@@ -4,8 +4,8 @@
 
 use std::sync::OnceLock;
 
+use pagefind_stem::{Algorithm, Stemmer};
 use phantom_base::{Error, Result, Set, sqlstate};
-use rust_stemmers::{Algorithm, Stemmer};
 
 use crate::Budget;
 use crate::characters::lower;
@@ -23,12 +23,17 @@ pub struct Config {
     /// Its name.
     pub name: &'static str,
     /// `None` only folds case.
-    algorithm: Option<Algorithm>,
+    algorithm: Option<fn() -> Algorithm>,
     stop_text: &'static str,
     stop_words: OnceLock<Set<&'static str>>,
 }
 
-const fn config(oid: u32, name: &'static str, of: Algorithm, stop_text: &'static str) -> Config {
+const fn config(
+    oid: u32,
+    name: &'static str,
+    of: fn() -> Algorithm,
+    stop_text: &'static str,
+) -> Config {
     Config { oid, name, algorithm: Some(of), stop_text, stop_words: OnceLock::new() }
 }
 
@@ -39,27 +44,27 @@ pub const ENGLISH: u32 = 13_164;
 #[rustfmt::skip] // A line a row.
 pub static CONFIGS: [Config; 19] = [
     Config { oid: 3748, name: "simple", algorithm: None, stop_text: "", stop_words: OnceLock::new() },
-    config(13_152, "arabic", Algorithm::Arabic, ""),
-    config(13_160, "danish", Algorithm::Danish, include_str!("stop_words/danish.txt")),
-    config(13_162, "dutch", Algorithm::Dutch, include_str!("stop_words/dutch.txt")),
-    config(ENGLISH, "english", Algorithm::English, include_str!("stop_words/english.txt")),
-    config(13_166, "finnish", Algorithm::Finnish, include_str!("stop_words/finnish.txt")),
-    config(13_168, "french", Algorithm::French, include_str!("stop_words/french.txt")),
-    config(13_170, "german", Algorithm::German, include_str!("stop_words/german.txt")),
-    config(13_172, "greek", Algorithm::Greek, ""),
-    config(13_176, "hungarian", Algorithm::Hungarian, include_str!("stop_words/hungarian.txt")),
-    config(13_182, "italian", Algorithm::Italian, include_str!("stop_words/italian.txt")),
-    config(13_188, "norwegian", Algorithm::Norwegian, include_str!("stop_words/norwegian.txt")),
-    config(13_190, "portuguese", Algorithm::Portuguese, include_str!("stop_words/portuguese.txt")),
-    config(13_192, "romanian", Algorithm::Romanian, ""),
-    config(13_194, "russian", Algorithm::Russian, include_str!("stop_words/russian.txt")),
-    config(13_198, "spanish", Algorithm::Spanish, include_str!("stop_words/spanish.txt")),
-    config(13_200, "swedish", Algorithm::Swedish, include_str!("stop_words/swedish.txt")),
-    config(13_202, "tamil", Algorithm::Tamil, ""),
-    config(13_204, "turkish", Algorithm::Turkish, include_str!("stop_words/turkish.txt")),
+    config(13_152, "arabic", || Algorithm::Arabic, ""),
+    config(13_160, "danish", || Algorithm::Danish, include_str!("stop_words/danish.txt")),
+    config(13_162, "dutch", || Algorithm::Dutch, include_str!("stop_words/dutch.txt")),
+    config(ENGLISH, "english", || Algorithm::English, include_str!("stop_words/english.txt")),
+    config(13_166, "finnish", || Algorithm::Finnish, include_str!("stop_words/finnish.txt")),
+    config(13_168, "french", || Algorithm::French, include_str!("stop_words/french.txt")),
+    config(13_170, "german", || Algorithm::German, include_str!("stop_words/german.txt")),
+    config(13_172, "greek", || Algorithm::Greek, ""),
+    config(13_176, "hungarian", || Algorithm::Hungarian, include_str!("stop_words/hungarian.txt")),
+    config(13_182, "italian", || Algorithm::Italian, include_str!("stop_words/italian.txt")),
+    config(13_188, "norwegian", || Algorithm::Norwegian, include_str!("stop_words/norwegian.txt")),
+    config(13_190, "portuguese", || Algorithm::Portuguese, include_str!("stop_words/portuguese.txt")),
+    config(13_192, "romanian", || Algorithm::Romanian, ""),
+    config(13_194, "russian", || Algorithm::Russian, include_str!("stop_words/russian.txt")),
+    config(13_198, "spanish", || Algorithm::Spanish, include_str!("stop_words/spanish.txt")),
+    config(13_200, "swedish", || Algorithm::Swedish, include_str!("stop_words/swedish.txt")),
+    config(13_202, "tamil", || Algorithm::Tamil, ""),
+    config(13_204, "turkish", || Algorithm::Turkish, include_str!("stop_words/turkish.txt")),
 ];
 
-/// The configurations of PostgreSQL 15 for which the stemmer has no algorithm.
+/// The configurations of PostgreSQL 15 that are not built in.
 const ABSENT: &str =
     "armenian basque catalan hindi indonesian irish lithuanian nepali serbian yiddish";
 
@@ -127,10 +132,8 @@ impl Config {
         if stop_words.contains(lowered.as_str()) {
             return Lexized::Stop;
         }
-        // PostgreSQL has a later release of the Russian stemmer, which reads `ё` as `е`.
-        let word = if self.name == "russian" { lowered.replace('ё', "е") } else { lowered };
-        let stem = Stemmer::create(algorithm).stem(&word).into_owned();
-        lexeme(if stem.is_empty() { word } else { stem })
+        let stem = Stemmer::create(algorithm()).stem(&lowered).into_owned();
+        lexeme(if stem.is_empty() { lowered } else { stem })
     }
 
     /// Calls `take` with each lexeme of a text and its position. Positions go on from `last`, and the
