@@ -173,3 +173,39 @@ SELECT * FROM joined_sample a JOIN joined_sample b TABLESAMPLE BERNOULLI (100) R
 SELECT * FROM joined_sample a LEFT JOIN joined_sample b TABLESAMPLE BERNOULLI (0) REPEATABLE (1) ON true ORDER BY 1
 
 DROP TABLE joined_sample
+
+CREATE SEQUENCE drawn_twice
+
+SELECT nextval('drawn_twice'), nextval('drawn_twice'::text) FROM generate_series(1, 3) ORDER BY 1
+
+DROP SEQUENCE drawn_twice
+
+CREATE DOMAIN seven AS int DEFAULT 7
+
+CREATE TABLE sevens (k int PRIMARY KEY, shown seven DEFAULT 1, unshown seven DEFAULT 2)
+
+CREATE VIEW some_sevens AS SELECT k, shown FROM sevens
+
+CREATE VIEW keys_of_sevens AS SELECT k FROM some_sevens
+
+INSERT INTO sevens VALUES (1), (2)
+
+INSERT INTO some_sevens VALUES (3)
+
+INSERT INTO some_sevens VALUES (4, DEFAULT), (5, 5)
+
+INSERT INTO keys_of_sevens VALUES (6)
+
+UPDATE some_sevens SET shown = DEFAULT WHERE k = 2
+
+SELECT * FROM sevens ORDER BY k
+
+CREATE OR REPLACE VIEW some_sevens AS SELECT k, shown FROM sevens WHERE k > 0
+
+CREATE OR REPLACE VIEW some_sevens AS SELECT k, k AS shown FROM sevens
+
+DROP VIEW keys_of_sevens, some_sevens
+
+DROP TABLE sevens
+
+DROP DOMAIN seven

@@ -259,11 +259,15 @@ pub fn needs_pauses(query: &mut Query) -> bool {
 fn draws_twice_for_a_row(query: &Query) -> bool {
     let mut draws = Vec::new();
     let mut is_repeated = |it: &Expr| {
-        if !matches!(it.kind, ExprKind::Call(NEXTVAL, _)) {
-            return false;
-        }
-        let is_known = draws.contains(it);
-        draws.push(it.clone());
+        let ExprKind::Call(NEXTVAL, arguments) = &it.kind else { return false };
+        // A computed name may mean any sequence.
+        let sequence = match arguments.first().map(|argument| &argument.kind) {
+            Some(ExprKind::Const(Datum::Registered(_, oid))) => Some(*oid),
+            _ => None,
+        };
+        let is_known =
+            draws.iter().any(|known: &Option<u32>| known.zip(sequence).is_none_or(|(a, b)| a == b));
+        draws.push(sequence);
         is_known
     };
     let mut found = false;

@@ -8,7 +8,7 @@ use phantom_base::{Error, Result, sqlstate};
 use phantom_query::bound::{
     Command, Event, Expr, Insert, JoinTree, Nested, Query, Rows, SetOperation as Operation, Target,
 };
-use phantom_query::catalog::{ColumnDefault, Identity, Table};
+use phantom_query::catalog::{Column, ColumnDefault, Identity, Table};
 use phantom_types::{NO_TYPMOD, TypeId};
 
 use super::conflict::Conflicts;
@@ -19,7 +19,7 @@ use crate::bind::query::rows::set_named;
 use crate::bind::query::set;
 use crate::bind::routines::bound_names;
 use crate::bind::scope::RangeColumn;
-use crate::bind::stored::{defaults, generation};
+use crate::bind::stored::{defaults, domain_rules, generation};
 use crate::bind::view::written::WriteTarget;
 use crate::bind::{Binder, inner, words};
 
@@ -41,6 +41,22 @@ fn row_with_sets(select: &protobuf::SelectStmt) -> Option<&[protobuf::Node]> {
             .any(|(node, ..)| matches!(node, NodeRef::FuncCall(call) if set_named(call).is_some())),
     };
     row.items.iter().any(has_set).then_some(&row.items)
+}
+
+/// The default of a write's column. Through a view, that of the column's domain comes first, as in PostgreSQL.
+fn default_of_target(binder: &mut Binder<'_>, table: &Table, attnum: u16) -> Result<Expr> {
+    let column = table.column(attnum).expect("the column exists");
+    if column.domain.is_some()
+        && column.is_writable()
+        && binder.level.written_view.as_ref().is_some_and(|it| it.shows(attnum))
+    {
+        let of_domain =
+            domain_rules::with_domain_default(binder, &Column { default: None, ..column.clone() });
+        if let Some(ColumnDefault::Expression(text)) = &of_domain.default {
+            return defaults::default_of_text(binder, text, column);
+        }
+    }
+    defaults::column_default(binder, table, attnum)
 }
 
 impl Binder<'_> {
@@ -134,7 +150,7 @@ impl Binder<'_> {
             row.push(if is_given {
                 Expr::null(column.ty)
             } else {
-                defaults::column_default(self, table, attnum)?
+                default_of_target(self, table, attnum)?
             });
         }
         Ok(row)
@@ -163,7 +179,7 @@ impl Binder<'_> {
         };
         match insert.r#override() {
             OverridingKind::OverridingUserValue if identity != Identity::Serial => {
-                defaults::column_default(self, table, attnum)
+                default_of_target(self, table, attnum)
             }
             OverridingKind::OverridingSystemValue => self.assignment(value, table, attnum),
             _ if identity == Identity::Always && value.is_some() => {
@@ -368,7 +384,7 @@ impl Binder<'_> {
     ) -> Result<Expr> {
         let column = table.column(attnum).expect("the column exists");
         let Some((bound, location)) = value else {
-            return defaults::column_default(self, table, attnum);
+            return default_of_target(self, table, attnum);
         };
         if !can_coerce(bound.ty, column.ty, Context::Assignment) {
             let message = format!(

@@ -100,6 +100,14 @@ impl WrittenView {
         base_column(&self.layers, attnum, self.event)
     }
 
+    /// Whether the innermost view has a column of the target.
+    pub fn shows(&self, attnum: u16) -> bool {
+        let Some(layer) = self.layers.last() else { return false };
+        (1..).zip(&layer.view.columns).any(|(own, _)| {
+            base_column(std::slice::from_ref(layer), own, self.event).is_ok_and(|it| it == attnum)
+        })
+    }
+
     /// The columns that an INSERT without a list fills, and the error for a further value if the view has more.
     pub fn leading_columns(&self) -> (Vec<u16>, Option<Error>) {
         let mut columns = Vec::new();

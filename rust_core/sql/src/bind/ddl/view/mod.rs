@@ -217,8 +217,13 @@ fn check_columns(binder: &Binder<'_>, old: &[Column], new: &[Column]) -> Result<
             let message = format!("cannot change name of view column {names}");
             return Err(refused(message).with_hint(hint));
         }
-        if (old.ty, old.typmod) != (new.ty, new.typmod) {
-            let shown = |column: &Column| binder.called_with(column.ty, column.typmod);
+        // The views of earlier releases recorded no domains.
+        let loses_domain = old.domain.is_some() && old.domain != new.domain;
+        if loses_domain || (old.ty, old.typmod) != (new.ty, new.typmod) {
+            let shown = |column: &Column| match column.domain {
+                Some(domain) => binder.type_name(phantom_types::TypeId(domain)),
+                None => binder.called_with(column.ty, column.typmod),
+            };
             let types = format!("from {} to {}", shown(old), shown(new));
             let message =
                 format!("cannot change data type of view column \"{}\" {types}", old.name);
