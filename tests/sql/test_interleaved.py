@@ -417,6 +417,41 @@ SCRIPTS = {
         b SELECT k FROM pair ORDER BY k FOR UPDATE SKIP LOCKED
         a COMMIT
     """,
+    "DO NOTHING waits for the deletion of its conflicting row": """
+        b BEGIN
+        b DELETE FROM pair WHERE k = 2
+        a> INSERT INTO pair SELECT g, 0 FROM generate_series(1, 4) g ON CONFLICT DO NOTHING
+        b COMMIT
+        a<
+    """,
+    "DO NOTHING keeps no lock of a row that it has waited for": """
+        b BEGIN
+        b DELETE FROM pair WHERE k = 2
+        a BEGIN
+        a> INSERT INTO pair SELECT g, 0 FROM generate_series(1, 4) g ON CONFLICT DO NOTHING
+        b ROLLBACK
+        a<
+        b SELECT k FROM pair ORDER BY k FOR UPDATE NOWAIT
+        a COMMIT
+    """,
+    "DO NOTHING waits for a row that leaves a partial index": """
+        a CREATE UNIQUE INDEX ON pair ((v / 10)) WHERE v % 10 = 0
+        b BEGIN
+        b UPDATE pair SET v = 21 WHERE k = 2
+        a> INSERT INTO pair SELECT g, 20 FROM generate_series(4, 4) g ON CONFLICT DO NOTHING
+        b COMMIT
+        a<
+    """,
+    "the rows that OFFSET passes over are locked": """
+        a BEGIN
+        a SELECT k FROM pair ORDER BY k OFFSET 2 LIMIT 0 FOR UPDATE
+        b SELECT k FROM pair ORDER BY k FOR UPDATE SKIP LOCKED
+        a SELECT k FROM pair ORDER BY k OFFSET 1 LIMIT 1 FOR UPDATE
+        b SELECT k FROM pair ORDER BY k FOR UPDATE SKIP LOCKED
+        a SELECT k FROM pair OFFSET 5 FOR UPDATE
+        b SELECT k FROM pair ORDER BY k FOR UPDATE SKIP LOCKED
+        a COMMIT
+    """,
     "who deletes parents under a snapshot finds them there": """
         a CREATE TABLE child (k int REFERENCES pair)
         a BEGIN ISOLATION LEVEL REPEATABLE READ

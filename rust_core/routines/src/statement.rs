@@ -3,7 +3,7 @@
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, Set, sqlstate};
 use phantom_exec::CallResults;
-use phantom_query::bound::{FIRST_VOLATILE_CALL, call_position};
+use phantom_query::bound::{FIRST_VOLATILE_CALL, NEXT_FETCH, call_position};
 use phantom_statements::routine::staged::{Callable, Event, Input, Staged, Verb};
 use phantom_statements::routine::view::{OpenView, Suspension};
 use phantom_statements::schema::SchemaChange;
@@ -130,7 +130,9 @@ impl StatementFrame {
     /// because it cannot start again once it has returned rows.
     pub fn fetch(&mut self, wanted: usize) {
         let is_lazy = self.staged.main_query().is_some_and(|it| {
-            (!it.takes_locks() || it.query.locks_before_calls())
+            (!it.takes_locks()
+                || it.query.locks_before_calls()
+                || it.query.cursor_locks().is_some())
                 && (it.query.pauses_for_effects() || self.view == FrameView::Unused)
         });
         if is_lazy && self.is_select() {
@@ -498,6 +500,12 @@ impl StatementFrame {
         if let Some(call) = &mut self.call {
             results.push(call.advance(staged, reply, cx)?.into_vec());
             self.call = None;
+        } else if request.number == NEXT_FETCH && results.is_empty() {
+            let wanted = self
+                .lease
+                .as_ref()
+                .and_then(|_| i64::try_from(self.rows_max.saturating_sub(self.rows.len())).ok());
+            results.push(vec![vec![wanted.map_or(Datum::Null, Datum::Int8)]]);
         } else if let Some(arguments) = request.arguments.get_mut(results.len()) {
             cx.tick()?;
             let callable =

@@ -1,16 +1,16 @@
 //! Builds the operators for locking clauses such as FOR UPDATE. Row identities travel as extra
-//! columns after the targets until the result is limited, so only returned rows are locked.
+//! columns after the targets until the result is limited, so no row beyond LIMIT is locked.
 //!
 //! A query may lock a table inside a subquery of its FROM. The subquery then exports the identities of that
 //! table's rows as extra columns. So do the arms of a UNION ALL of partitions, whose own locks only skip rows.
 
 use phantom_base::{Error, Result, Set};
-use phantom_query::bound::{Derived, Expr, RowLock, WaitPolicy};
+use phantom_query::bound::{CursorLocks, Derived, Expr, Query, RowLock, WaitPolicy};
 use phantom_types::{Datum, TypeId};
 
 use super::pipeline::one_by_one;
 use super::{Builder, Built};
-use crate::op::{LockRows, LockedColumns, RowByRow, SkipLocked};
+use crate::op::{FetchParts, FetchRows, LockRows, LockedColumns, RowByRow, SkipLocked};
 use crate::operator::Operator;
 use crate::program::{Program, Shape, Source};
 
@@ -37,6 +37,13 @@ pub(super) fn identity_in(table: u16, source: Source) -> Source {
 /// The column type of a part of a row's identity.
 pub(super) fn identity_type(source: Source) -> TypeId {
     if matches!(source, Source::Key(_)) { TypeId::BYTEA } else { TypeId::INT8 }
+}
+
+/// The number of locking clauses in a query, at any depth.
+fn lock_count(query: &Query) -> usize {
+    let mut locks = Vec::new();
+    query.locks_inside(&mut locks);
+    locks.len()
 }
 
 impl Builder<'_> {
@@ -91,7 +98,8 @@ impl Builder<'_> {
 
     /// Adds the filter for SKIP LOCKED, if the query has that clause.
     pub(super) fn without_taken(&self, (input, shape): Built) -> Result<Built> {
-        if !self.query.locks.iter().any(|lock| lock.taken == WaitPolicy::Skip) {
+        let only_lists = self.inputs.statement.cursor_locks() == Some(CursorLocks::AtFetch);
+        if only_lists || !self.query.locks.iter().any(|lock| lock.taken == WaitPolicy::Skip) {
             return Ok((input, shape));
         }
         let rows = self.locked(|source| shape.find(source).map(|(at, _)| at))?;
@@ -121,11 +129,13 @@ impl Builder<'_> {
         self.query.relations.is_empty() && self.inputs.locks_row_by_row
     }
 
-    /// Adds the operator that records locked rows. The identities follow the first `width` columns.
+    /// Adds the operator that records locked rows. The identities follow the first `width` columns. LIMIT has cut
+    /// the input after `bound` rows.
     pub(super) fn locking(
         &self,
         input: Box<dyn Operator>,
         width: usize,
+        bound: Option<u64>,
     ) -> Result<Box<dyn Operator>> {
         let input = if self.locks_on_demand() { Box::new(RowByRow::new(input)) } else { input };
         let place = |source| {
@@ -133,6 +143,31 @@ impl Builder<'_> {
             at.map(|at| width + at).ok_or_else(|| Error::internal("row lock lacks a row identity"))
         };
         let rows = self.locked(place)?;
+
+        // A cursor waits for each fetch above all of its locks. A volatile call in its select list already
+        // pauses it for each row.
+        let statement = &self.inputs.statement;
+        if let Some((locks, session)) = statement.cursor_locks().zip(self.inputs.session.as_ref())
+            && !self.query.has_volatile_call()
+            && lock_count(self.query) == lock_count(statement)
+        {
+            let reads_ahead = locks == CursorLocks::AtStart;
+            let input = if reads_ahead {
+                Box::new(LockRows::new(input, rows.clone(), usize::MAX, self.inputs.locked.clone()))
+            } else {
+                input
+            };
+            return Ok(Box::new(FetchRows::new(FetchParts {
+                input,
+                identities: rows,
+                width,
+                queue: session.queue.clone(),
+                reads_ahead,
+                batch_rows: if statement.has_volatile_call() { 1 } else { usize::MAX },
+                bound,
+            })));
+        }
+
         let locked = LockRows::new(input, rows, width, self.inputs.locked.clone());
         Ok(if self.inputs.locks_first && !self.query.has_volatile_call() {
             one_by_one(self.query, locked)

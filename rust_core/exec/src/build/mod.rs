@@ -202,6 +202,9 @@ impl Builder<'_> {
         let limit = self.row_count(query.limit.as_ref(), Clause::Limit)?;
         let is_ordered = !query.sort.is_empty();
         let bound = limit.map(|limit| limit.saturating_add(offset));
+        // OFFSET passes over rows once they are locked.
+        let locks_offset = self.takes_locks(exported) && offset > 0 && limit != Some(0);
+        let (skipped, limit) = if locks_offset { (0, bound) } else { (offset, limit) };
 
         // Plan and build FROM and WHERE.
         let wanted = RowGoal::of(query, &self.estimator());
@@ -232,7 +235,7 @@ impl Builder<'_> {
         // Compute the targets. LIMIT comes first unless a sort or DISTINCT needs all rows.
         let cuts_late = is_ordered || query.distinct;
         if !cuts_late {
-            built.0 = self.limited(built.0, offset, limit);
+            built.0 = self.limited(built.0, skipped, limit);
             if self.takes_locks(exported) {
                 built = self.locked_before_effects(built)?;
             }
@@ -254,19 +257,28 @@ impl Builder<'_> {
             operator = self.sorted((operator, &types), bound, sorted)?;
         }
         if has_on {
-            let on: Vec<usize> = query.distinct_on.iter().copied().map(usize::from).collect();
-            if !query.distinct || on.iter().any(|at| *at >= query.targets.len()) {
-                return Err(Error::internal("DISTINCT ON key is not in the target list"));
-            }
-            operator = self.counted(Role::Unique, Box::new(Distinct::in_order(operator, on)));
+            operator = self.distinct_on(operator)?;
         }
         if cuts_late {
-            operator = self.limited(operator, offset, limit);
+            operator = self.limited(operator, skipped, limit);
         }
         if self.takes_locks(exported) {
-            operator = self.locking(operator, query.targets.len() + exported.len())?;
+            operator = self.locking(operator, query.targets.len() + exported.len(), bound)?;
+        }
+        if locks_offset {
+            operator = Box::new(Limit::new(operator, offset, None, Vec::new()));
         }
         Ok(self.counted(Role::Locks, operator))
+    }
+
+    /// Adds DISTINCT ON over sorted rows.
+    fn distinct_on(&self, input: Box<dyn Operator>) -> Result<Box<dyn Operator>> {
+        let query = self.query;
+        let on: Vec<usize> = query.distinct_on.iter().copied().map(usize::from).collect();
+        if !query.distinct || on.iter().any(|at| *at >= query.targets.len()) {
+            return Err(Error::internal("DISTINCT ON key is not in the target list"));
+        }
+        Ok(self.counted(Role::Unique, Box::new(Distinct::in_order(input, on))))
     }
 
     /// Adds ORDER BY. With a bound, only so many rows are needed.

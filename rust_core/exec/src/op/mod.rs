@@ -29,10 +29,10 @@ pub(crate) use aggregate::{Aggregator, HashAggregate};
 pub(crate) use calls::{BeforeRowTriggers, CallColumn, Guarded, PureTriggers, TriggerParts};
 pub(crate) use change::{
     ActionRows, Analyze, Change, CheckOptions, ClaimRule, ConflictAction, Enforce, EnforceParts,
-    InsertParts, InsertRows, LockRows, LockedColumns, LockedRows, Merge, MergeParts, Modify,
-    ModifyParts, NewRows, Part, PartitionWriter, PartitionedParts, PartitionedWrite, QueuedRows,
-    References, Returning, RowQueue, SeveralWrites, SkipChanged, SkipLocked, ViewWrite,
-    WithJoinedRow,
+    FetchParts, FetchRows, InsertParts, InsertRows, LockRows, LockedColumns, LockedRows, Merge,
+    MergeParts, Modify, ModifyParts, NewRows, Part, PartitionWriter, PartitionedParts,
+    PartitionedWrite, QueuedRows, References, Returning, RowQueue, SeveralWrites, SkipChanged,
+    SkipLocked, ViewWrite, WithJoinedRow,
 };
 pub use change::{Chunk, ChunkRows};
 pub(crate) use change::{LoadedBatches, LoadedRows};

@@ -120,7 +120,9 @@ impl Sessions {
     pub(super) fn renew(&mut self, id: SessionId, old: Arc<statement::Prepared>) {
         let session = &mut self.live[id];
         let snapshot = self.catalogs.of(session);
-        if is_valid(&old, &snapshot, session.pg.settings()) {
+        if old.cursor.is_some() {
+            self.submit(id, PreparePurpose::Renewed(old), false);
+        } else if is_valid(&old, &snapshot, session.pg.settings()) {
             self.resume(id, Outcome::Prepared(old, snapshot.version()));
         } else if old.exemptions.is_none()
             && let Some(renewed) =

@@ -2,6 +2,7 @@
 
 use phantom_base::Error;
 use phantom_base::sync::Arc;
+use phantom_query::bound::CursorLocks;
 use phantom_query::catalog::CatalogSnapshot;
 use phantom_sql::bind::{self, Splitter};
 use phantom_sql::parse::Shape;
@@ -36,6 +37,7 @@ pub enum TextWork {
     Split(Splitter, Option<Arc<Shape>>),
     Prepare(Arc<str>, Vec<u32>),
     Step(Arc<str>, Arc<Exemptions>),
+    Cursor(Arc<str>, Vec<u32>, CursorLocks),
     Nested(Arc<routine::Binding>),
     Partitions(Arc<statement::Prepared>, Selection),
 }
@@ -89,6 +91,10 @@ impl Task {
             TextWork::Step(text, exemptions) => {
                 let step = bind::prepare_step(&text, exemptions, self.context())?;
                 Stepped::Done(Bound::Statement(Arc::new(step)))
+            }
+            TextWork::Cursor(text, types, locks) => {
+                let query = bind::prepare_cursor(&text, &types, locks, self.context())?;
+                Stepped::Done(Bound::Statement(Arc::new(query)))
             }
             TextWork::Partitions(statement, selection) => Stepped::Done(Bound::Statement(
                 bind::prepare_partitions(&statement, selection, self.context())?,
@@ -154,9 +160,10 @@ fn moved(error: Error, offset: u32) -> Error {
 
 /// The text of a statement, and the work that binds it again.
 pub fn bound_anew(old: &statement::Prepared) -> (Arc<str>, TextWork) {
-    let work = match &old.exemptions {
-        Some(exemptions) => TextWork::Step(old.text.clone(), Arc::clone(exemptions)),
-        None => TextWork::Prepare(old.text.clone(), declared_types(old)),
+    let work = match (&old.exemptions, old.cursor) {
+        (Some(exemptions), _) => TextWork::Step(old.text.clone(), Arc::clone(exemptions)),
+        (None, Some(locks)) => TextWork::Cursor(old.text.clone(), declared_types(old), locks),
+        (None, None) => TextWork::Prepare(old.text.clone(), declared_types(old)),
     };
     (old.text.clone(), work)
 }

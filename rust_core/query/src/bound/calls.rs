@@ -15,6 +15,17 @@ pub const FIRST_VOLATILE_CALL: u32 = 3 << 30;
 /// The number of a call that returns its argument. The executor stores a volatile condition with it, so that an
 /// expression and the guards of its calls agree on the value.
 pub const EVALUATE_ONCE: u32 = u32::MAX;
+/// The number of a call that waits for a cursor's next fetch. It returns the number of rows wanted, or NULL for all.
+pub const NEXT_FETCH: u32 = u32::MAX - 1;
+
+/// The treatment of the locking clause in a cursor's query.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum CursorLocks {
+    /// The query locks all its rows when it starts.
+    AtStart,
+    /// The query only lists its rows. Another statement locks those of each fetch.
+    AtFetch,
+}
 
 /// The number for the call at a position in its statement's list.
 pub fn call_number(position: usize, is_volatile: bool) -> u32 {
@@ -37,6 +48,8 @@ pub struct SessionCalls {
     /// Whether a call may have effects. The statement then hands over its writes at each pause, and cannot simply
     /// run again.
     pub has_effects: bool,
+    /// Set if the query has a locking clause, and pauses between its fetches.
+    pub cursor: Option<CursorLocks>,
 }
 
 impl Expr {
@@ -176,6 +189,11 @@ impl Query {
     /// Whether the statement may pause for its session.
     pub fn pauses(&self) -> bool {
         self.calls.is_some()
+    }
+
+    /// See `SessionCalls::cursor`.
+    pub fn cursor_locks(&self) -> Option<CursorLocks> {
+        self.calls.as_ref()?.cursor
     }
 
     /// See `SessionCalls::has_effects`.

@@ -33,6 +33,8 @@ pub enum LockStrength {
 /// later variant wins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum WaitPolicy {
+    /// The statement waits for the lock, but does not keep it. No clause has this policy.
+    Pass,
     /// The statement waits for the lock.
     Wait,
     /// SKIP LOCKED: the row is left out.
@@ -110,14 +112,15 @@ impl Query {
     pub fn locks_before_calls(&self) -> bool {
         let search =
             Self { filter: self.filter.clone(), ..Self::select(self.from.clone(), Vec::new()) };
-        let mut has_other_locks = false;
+        let mut has_other_locks = self.with.iter().any(|it| it.query.has_locks());
         self.for_each_expr(&mut |expr| {
             has_other_locks |= expr.any(
                 &mut |it| matches!(&it.kind, ExprKind::Subquery(it) if it.nested.query.has_locks()),
             );
         });
+        let calls_in_with = !self.with.is_empty() && self.has_volatile_call();
         match self.from.as_slice() {
-            _ if self.is_write() || !self.with.is_empty() || has_other_locks => false,
+            _ if self.is_write() || calls_in_with || has_other_locks => false,
             _ if !self.locks.is_empty() => {
                 (self.limit.is_none() || !search.has_locks() || self.locks_partitions())
                     && !search.has_volatile_call()

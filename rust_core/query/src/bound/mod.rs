@@ -26,8 +26,8 @@ mod writes;
 
 pub use analysis::{Analysis, AnalysisMode, RelationNames};
 pub use calls::{
-    Branching, EVALUATE_ONCE, FIRST_SESSION_CALL, FIRST_VOLATILE_CALL, SessionCalls, call_number,
-    call_position,
+    Branching, CursorLocks, EVALUATE_ONCE, FIRST_SESSION_CALL, FIRST_VOLATILE_CALL, NEXT_FETCH,
+    SessionCalls, call_number, call_position,
 };
 pub use lock::{LockStrength, RowLock, WaitPolicy};
 pub use nested::{

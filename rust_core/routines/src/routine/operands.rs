@@ -10,7 +10,7 @@ use phantom_statements::statement::Prepared;
 use phantom_types::Datum;
 
 use super::variables::{Value, Variables};
-use crate::code::{Code, Operand};
+use crate::code::{Code, OPEN, Operand};
 use crate::context::{Context, Plan, Reply, Stamp, Step, Stop};
 use crate::host::Action;
 use crate::rows::Rows;
@@ -160,6 +160,7 @@ impl Operands {
                     conflict,
                     tables: Vec::new(),
                     is_stored: loaded.callee.is_stored(),
+                    is_cursor: operand.rows_max == OPEN,
                 };
                 return Err(self.bind(&operand.text, operand.usage.clone(), environment, cx));
             };
@@ -296,6 +297,7 @@ impl Operands {
                             self.values[1..].iter().map(Value::shape).collect();
                         let environment = Environment {
                             positional: shapes.len(),
+                            is_cursor: rows_max == OPEN,
                             shapes,
                             ..Environment::default()
                         };

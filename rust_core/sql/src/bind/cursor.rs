@@ -5,6 +5,7 @@ use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, FetchDirection};
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
+use phantom_query::bound::CursorLocks;
 use phantom_query::scalar::{NoColumns, Scope};
 use phantom_types::{Datum, format};
 
@@ -39,6 +40,7 @@ pub(super) fn declare_cursor(
         }
         _ => None,
     };
+    binder.routines.cursor = locking.is_none().then_some(CursorLocks::AtStart);
     binder.declared = Some(Declared {
         locking: locking.map(Arc::new),
         name: declare.portalname.clone(),

@@ -78,6 +78,7 @@ impl Binder<'_> {
             cluster_call: self.cluster_call,
             partition_steps: self.partition_steps,
             exemptions: self.exemptions,
+            cursor: self.routines.cursor,
             ..Prepared::new(self.text, body, parameters, columns)
         };
         let prepared = self.dependencies.record_in(prepared, context.catalog);

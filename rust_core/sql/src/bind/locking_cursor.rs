@@ -1,22 +1,41 @@
 //! Splits the query of a cursor with a locking clause, so that rows are locked as they are fetched.
 //!
-//! DECLARE runs the query without locks, and keeps the primary keys of its rows. Each FETCH runs the query with
+//! DECLARE starts the query without locks, to list the primary keys of its rows. Each FETCH runs the query with
 //! its locks for the next keys. As in PostgreSQL, DECLARE's snapshot thus decides the rows and their order, and
-//! a row that has changed since is checked again.
+//! a row that another transaction has changed since is checked again.
 
 use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, BoolExpr, BoolExprType, SelectStmt};
+use phantom_base::Result;
 use phantom_base::sync::Arc;
-use phantom_query::bound::{JoinKind, JoinTree, Query};
-use phantom_types::{TypeId, quoted};
+use phantom_query::bound::{CursorLocks, JoinKind, JoinTree, Query};
+use phantom_types::{EvalContext, Meter, TypeId, quoted};
 
 use super::cursor::text_of;
-use super::{Binder, prepare};
+use super::{Binder, Context, ddl, prepare};
 use crate::bind::stored::parsed;
-use crate::statement::LockingCursor;
+use crate::statement::{LockingCursor, Prepared};
 
 fn node(node: Node) -> protobuf::Node {
     protobuf::Node { node: Some(node) }
+}
+
+/// Parses and binds the query of a cursor with a locking clause. The plan cache never keeps the result.
+///
+/// # Errors
+/// As `prepare`.
+pub fn prepare_cursor(
+    text: &str,
+    parameter_types: &[u32],
+    locks: CursorLocks,
+    context: Context<'_>,
+) -> Result<Prepared> {
+    let eval = EvalContext { meter: Meter::folding(), ..context.eval.clone() };
+    let mut binder = Binder::new(text, parameter_types, Context { eval: &eval, ..context })?;
+    binder.routines.cursor = Some(locks);
+    binder.dependencies.is_single_use = true;
+    let bound = binder.statement(&ddl::inherit::statement_of(text)?)?;
+    Ok(binder.finish(bound)?.0)
 }
 
 impl Binder<'_> {
@@ -34,7 +53,7 @@ impl Binder<'_> {
         let (keys, arrays): (Vec<String>, Vec<TypeId>) =
             self.keys_of_rows(query)?.into_iter().unzip();
         let mut types: Vec<u32> = self.finish_parameters().ok()?.iter().map(|ty| ty.0).collect();
-        let mut listing = SelectStmt { locking_clause: Vec::new(), ..select.clone() };
+        let mut listing = select.clone();
         for key in &keys {
             let val = Some(Box::new(node(parsed(key).ok()?)));
             let target =
@@ -42,7 +61,9 @@ impl Binder<'_> {
             listing.target_list.push(node(Node::ResTarget(Box::new(target))));
         }
         let listing = text_of(&Node::SelectStmt(Box::new(listing))).ok()?;
-        let listing = prepare(&listing, &types, self.context).ok()?;
+        let listing = prepare_cursor(&listing, &types, CursorLocks::AtFetch, self.context)
+            .ok()
+            .filter(|it| it.cursor.is_some())?;
 
         let lists: Vec<String> =
             (1..=keys.len()).map(|at| format!("${}", types.len() + at)).collect();

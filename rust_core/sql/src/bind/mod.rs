@@ -58,6 +58,7 @@ use crate::{needs, parse};
 use dependencies::Dependencies;
 use dml::copy;
 pub use finish::prepare_partitions;
+pub use locking_cursor::prepare_cursor;
 use query::cluster_calls;
 use query::level::QueryLevel;
 use query::with::{self, Named};

@@ -15,7 +15,7 @@ use phantom_base::sync::Arc;
 use phantom_exec::ForeignKeyChecks;
 use phantom_exec::point::{self, KeyPrefixes, PointPlan};
 use phantom_query::bound::{
-    self, Command, Expr, ExprKind, IndexFormulas, JoinTree, Query, Relation, RowLock,
+    self, Command, CursorLocks, Expr, ExprKind, IndexFormulas, JoinTree, Query, Relation, RowLock,
 };
 use phantom_query::catalog::system::LOCKS;
 use phantom_query::catalog::{NEXTVAL, SETVAL, STATE, Table, UserType};
@@ -90,6 +90,8 @@ pub struct Prepared {
     pub partition_steps: Option<Vec<Step>>,
     /// Set if it is a step of a schema change, or a part of one, that has exemptions.
     pub exemptions: Option<Arc<Exemptions>>,
+    /// Set if it is bound as the query of a cursor with a locking clause.
+    pub cursor: Option<CursorLocks>,
 }
 
 /// A result column, as RowDescription reports it.
@@ -365,6 +367,18 @@ impl Planned {
     pub fn takes_locks(&self) -> bool {
         !self.locks.is_empty() || self.query.is_write()
     }
+
+    /// The storage ids of the rows and unique indexes in which ON CONFLICT DO NOTHING may find a conflict.
+    pub fn skipped_conflicts(&self) -> impl Iterator<Item = u32> {
+        let skipping = self
+            .query
+            .writes()
+            .filter(|write| matches!(&write.command, Command::Insert(it) if it.skip_conflicts));
+        skipping.filter_map(|it| self.tables.get(usize::from(it.target))).flat_map(|table| {
+            let unique = table.indexes.iter().filter(|it| it.is_unique);
+            unique.map(|it| it.storage_id).chain([table.storage_id])
+        })
+    }
 }
 
 /// Finds a call of `pg_blocking_pids`.
@@ -466,6 +480,7 @@ impl Prepared {
             additions: 0,
             partition_steps: None,
             exemptions: None,
+            cursor: None,
             absent_routines: Vec::new(),
             schema_usage: SchemaUsage::default(),
         }
@@ -513,7 +528,7 @@ impl Prepared {
         let Declared { name, is_binary, outlives, query, locking } = declared;
         let query = Arc::new(Self { text: query.into(), ..self.clone() });
         let body = Body::Declare(Arc::new(Declare { name, is_binary, outlives, query, locking }));
-        Self { body, columns: Vec::new(), ..self }
+        Self { body, columns: Vec::new(), cursor: None, ..self }
     }
 
     /// The password that the statement sets, if any. The caller replaces a plain one with a
@@ -531,6 +546,14 @@ impl Prepared {
             Body::Query(planned) => Some(planned),
             Body::Declare(declare) => declare.query.query(),
             _ => None,
+        }
+    }
+
+    /// The statement's query, also if it is staged.
+    pub fn main_query(&self) -> Option<&Arc<Planned>> {
+        match &self.body {
+            Body::Staged(staged) => staged.main_query(),
+            _ => self.query(),
         }
     }
 

@@ -8,6 +8,7 @@
 //!    replica here is read from its leader.
 
 use phantom_base::panics::contain;
+use phantom_base::release::ReleaseLevel;
 use phantom_base::sync::Arc;
 use phantom_base::{
     Error, GroupId, LogIndex, Map, Nanos, Result, Set, Timestamp, mutant, sqlstate,
@@ -78,8 +79,9 @@ impl Fences {
         let mut fences = Self::none(flows.context);
         let mut plain = Vec::new();
         let is_serializable = query.level() == Level::Serializable;
+        let level = ReleaseLevel::of(flows.context.cluster.common_features());
         for group in groups_of(query) {
-            let mut fence = fence_of(query, set_of_group(group), fences.at);
+            let mut fence = fence_of(query, set_of_group(group), fences.at, level);
             // A serializable transaction's commit checks that these tables are unchanged.
             let notes_tables =
                 is_serializable && flows.context.cluster.common_features() & MEMBERS != 0;
@@ -348,7 +350,7 @@ fn confined_keys(query: &Query) -> Option<KeyRange> {
         .ok()?
 }
 
-fn fence_of(query: &Query, set: u32, at: Timestamp) -> Fence {
+fn fence_of(query: &Query, set: u32, at: Timestamp, level: ReleaseLevel) -> Fence {
     let planned = &query.planned;
     let range = |relation: RelationId| (relation.prefix().to_vec(), relation.end().to_vec());
     let rows_of = |table: &Arc<Table>| {
@@ -372,6 +374,10 @@ fn fence_of(query: &Query, set: u32, at: Timestamp) -> Fence {
     let mut skips: Vec<KeyRange> = skipped.filter_map(rows_of).collect();
     if planned.takes_locks() {
         skips.push(range(RelationId::schema(set)));
+    }
+    // An older leader lacks `WaitPolicy::Pass`.
+    if level >= ReleaseLevel::CURRENT {
+        skips.extend(planned.skipped_conflicts().map(|number| range(RelationId { set, number })));
     }
     Fence { at, reads: reads.into_iter().collect(), skips, tables: Vec::new() }
 }

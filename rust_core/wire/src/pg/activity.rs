@@ -58,6 +58,8 @@ pub enum Activity {
         /// The work that uses it.
         then: SuspendedWork,
     },
+    /// The first Execute of a portal whose query is being bound as a cursor.
+    Opening(Fetch),
     /// A PREPARE.
     Naming {
         /// The name that the statement will have.

@@ -14,6 +14,7 @@ use super::encoding::decode_value;
 use super::message::{Outcome, Request};
 use super::portals::{
     Fetch, FetchCommand, Portal, Statement, Statements, SuspendedWork, UnsentRows,
+    as_locking_cursor,
 };
 use super::session::PgSession;
 
@@ -265,7 +266,13 @@ impl PgSession {
             },
             Body::Query(_) | Body::Staged(_) | Body::Schema(_) | Body::Lock(_) => {
                 let fetch = for_execute(name, rows_max, formats);
-                self.run_portal(statement, parameters, fetch, is_last);
+                match self.is_in_block().then(|| as_locking_cursor(&statement, rows_max)).flatten()
+                {
+                    Some(cursor) => {
+                        self.ask(Request::Renew(cursor.into()), Activity::Opening(fetch))
+                    }
+                    None => self.run_portal(statement, parameters, fetch, is_last),
+                }
             }
         }
     }

@@ -389,6 +389,7 @@ impl PgSession {
             | Activity::Preparing { .. }
             | Activity::Running { .. }) => self.simple_outcome(activity, outcome),
             Activity::Parsing { name } => self.parse_outcome(name, outcome),
+            Activity::Opening(fetch) => self.cursor_bound(fetch, outcome),
             Activity::Renewing { name, then } => self.renew_outcome(name, then, outcome),
             Activity::Naming { name, after } => self.prepare_outcome(name, after, outcome),
             Activity::Executing(fetch) => self.fetch_outcome(fetch, outcome),

@@ -155,8 +155,9 @@ impl InsertRows {
         let find_conflict = self.find_conflict(&key, &entries, cx)?;
         let judged = find_conflict.iter().find(|(at, _)| self.is_arbiter(*at));
         match (judged, &self.parts.taken) {
-            (Some((_, Holder::Stored(key))), ConflictAction::Skip) => {
-                self.seen_row(key, cx)?;
+            (Some((index, Holder::Stored(holder))), ConflictAction::Skip) => {
+                self.seen_row(holder, cx)?;
+                self.await_removal(&key, entries.iter().find(|it| Some(it.index) == *index), cx);
                 return Ok(None);
             }
             (Some(_), ConflictAction::Skip) => return Ok(None),
@@ -181,6 +182,22 @@ impl InsertRows {
         self.write(key, &values, Seen::Nothing, cx)?;
         self.report(None, &values, cx)?;
         Ok(Some(values))
+    }
+
+    /// Makes DO NOTHING wait for a transaction that may be removing the conflicting entry, or else the row under `key`.
+    fn await_removal(&self, key: &[u8], entry: Option<&Entry>, cx: &StepContext<'_>) {
+        let (table, key) = entry.map_or((&self.parts.table, key), |it| {
+            (&self.entries.indexes.get(it.index).relation, &it.key)
+        });
+        if cx.storage.is_taken(table, key, LockStrength::KeyShare) {
+            self.parts.locked.note(LockedRow {
+                table: Arc::clone(table),
+                key: key.into(),
+                version: None,
+                strength: LockStrength::KeyShare,
+                taken: WaitPolicy::Pass,
+            });
+        }
     }
 
     /// Finds a row that conflicts with a new one, in the primary key or in a unique index.

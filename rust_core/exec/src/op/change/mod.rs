@@ -4,6 +4,7 @@
 mod analyze;
 mod claim;
 mod enforce;
+mod fetch;
 mod insert;
 mod loaded;
 mod lock;
@@ -18,6 +19,7 @@ mod view;
 pub(crate) use analyze::Analyze;
 pub(crate) use claim::{ClaimRule, SkipChanged};
 pub(crate) use enforce::{Enforce, EnforceParts};
+pub(crate) use fetch::{FetchParts, FetchRows};
 pub(crate) use insert::{ConflictAction, InsertParts, InsertRows, NewRows};
 pub use loaded::{Chunk, ChunkRows};
 pub(crate) use loaded::{LoadedBatches, LoadedRows};

@@ -479,7 +479,7 @@ fn strength_number(strength: LockStrength) -> u8 {
 
 fn taken_number(taken: WaitPolicy) -> u8 {
     match taken {
-        WaitPolicy::Wait => 0,
+        WaitPolicy::Pass | WaitPolicy::Wait => 0,
         WaitPolicy::Skip => 1,
         WaitPolicy::Fail => 2,
     }

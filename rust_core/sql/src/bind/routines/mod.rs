@@ -81,6 +81,8 @@ pub(super) struct Routines {
     inlined: usize,
     /// The SECURITY DEFINER function whose role this binder has.
     definer: Option<u32>,
+    /// See `Prepared::cursor`.
+    pub cursor: Option<phantom_query::bound::CursorLocks>,
     /// For CALL: the position of each output among the arguments.
     outputs: Option<Vec<Option<usize>>>,
     /// Whether the statement depends on routines, so that any change of the catalog may change it.

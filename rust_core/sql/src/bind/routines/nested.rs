@@ -6,7 +6,7 @@ use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, SelectStmt};
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
-use phantom_query::bound::{Expr, ExprKind, PARAMETERS_MAX, Query, Target};
+use phantom_query::bound::{CursorLocks, Expr, ExprKind, PARAMETERS_MAX, Query, Target};
 use phantom_types::catalog::ASSIGN_ELEMENT;
 use phantom_types::{Datum, EvalContext, Meter, NO_TYPMOD, TypeId};
 
@@ -77,6 +77,7 @@ fn bind_text(
     if environment.is_stored {
         binder.origin = Origin::Stored;
     }
+    binder.routines.cursor = environment.is_cursor.then_some(CursorLocks::AtStart);
     let takes_variables = matches!(
         node,
         Node::SelectStmt(_)

@@ -116,9 +116,11 @@ fn staged(binder: &mut Binder<'_>, mut query: Query, triggers: Triggers) -> Resu
     pauses::place_calls(binder, &mut query);
     merge_plain_checks(&mut query);
     triggers.request_events(&mut query);
-    let has_effects = !before_rows.is_empty() || query.has_volatile_call();
+    let cursor = binder.routines.cursor;
+    let has_effects = cursor.is_some() || !before_rows.is_empty() || query.has_volatile_call();
     if has_effects || query.has_call() {
-        query.calls = Some(Arc::new(SessionCalls { names: calls.names, before_rows, has_effects }));
+        query.calls =
+            Some(Arc::new(SessionCalls { names: calls.names, before_rows, has_effects, cursor }));
     }
     let all = (0..query.parameters.len()).map(|at| at as u16).collect();
     let main = (verb != Verb::Call).then(|| part(binder, query, all)).transpose()?;
@@ -169,7 +171,9 @@ impl Binder<'_> {
             triggers = Triggers::default();
         }
 
-        let has_calls = !self.routines.callees.is_empty() && query.has_call()
+        self.routines.cursor.take_if(|_| !query.locks_before_calls());
+        let has_calls = self.routines.cursor.is_some()
+            || !self.routines.callees.is_empty() && query.has_call()
             || pauses::has_built_ins(&mut query)
             || pauses::has_routed_effect(self, &mut query);
         if triggers.is_empty() && !has_calls {

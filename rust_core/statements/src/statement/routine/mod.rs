@@ -190,6 +190,8 @@ pub struct Environment {
     pub tables: Vec<(String, Fields)>,
     /// See `Callee::is_stored`.
     pub is_stored: bool,
+    /// Whether the text is the query of a cursor or a loop.
+    pub is_cursor: bool,
 }
 
 /// The origin of a nested statement's parameter.

@@ -52,7 +52,8 @@ use crate::leader::work::{
     TableStep,
 };
 
-const WHEN_TAKEN: [WaitPolicy; 3] = [WaitPolicy::Wait, WaitPolicy::Skip, WaitPolicy::Fail];
+const WHEN_TAKEN: [WaitPolicy; 4] =
+    [WaitPolicy::Wait, WaitPolicy::Skip, WaitPolicy::Fail, WaitPolicy::Pass];
 
 pub fn write_request(work: &ShardWork, out: &mut Out<'_>) -> Written {
     match work {

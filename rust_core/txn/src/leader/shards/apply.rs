@@ -29,7 +29,7 @@ impl GroupLeader {
         let (apply, waits) = active.as_apply().expect("the job applies writes");
         let owner = active.scope.owner;
         let is_taken = |key: &[u8], mode| self.admissions.is_taken(owner, key, mode);
-        let mut impatient = apply.locks.iter().filter(|lock| lock.taken != WaitPolicy::Wait);
+        let mut impatient = apply.locks.iter().filter(|lock| lock.taken > WaitPolicy::Wait);
         let refused = impatient.find(|lock| is_taken(&lock.key, lock.mode)).map(|lock| lock.taken);
         let is_busy = || {
             apply.compared().any(|(key, mode)| is_taken(key, mode))
@@ -66,6 +66,7 @@ impl GroupLeader {
     ) {
         let active = &self.active[request];
         let (apply, _) = active.as_apply().expect("the job applies writes");
+        self.freed.extend(active.release_passed(&mut self.admissions));
         self.shards.removals += u64::from(apply.locks.iter().any(|lock| is_proxy(&lock.key)));
         if let Err(error) = self.check_schema(context.shared, request, &apply.tables) {
             return self.prove(context, request, true, Err(error));

@@ -172,7 +172,7 @@ impl PreparedParts {
         let is_impatient = match &active.job {
             Job::Advisory(Advisory { ask: AdvisoryAsk::Take { waits, .. }, .. }) => !waits,
             Job::Shard(ShardWork::Apply(apply, waits)) => {
-                !waits || apply.locks.iter().any(|lock| lock.taken != WaitPolicy::Wait)
+                !waits || apply.locks.iter().any(|lock| lock.taken > WaitPolicy::Wait)
             }
             _ => active.taken_row(admissions).is_some(),
         };

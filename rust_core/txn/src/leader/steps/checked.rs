@@ -52,6 +52,7 @@ impl GroupLeader {
         found: &[Option<StoredRow>],
     ) {
         let active = &mut self.active[request];
+        self.freed.extend(active.release_passed(&mut self.admissions));
         let job = active.steps_job();
         let finished = job.finished.clone().expect("the query has finished");
 

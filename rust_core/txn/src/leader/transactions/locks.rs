@@ -1,8 +1,8 @@
 //! Row locks: lock modes, NOWAIT and SKIP LOCKED, and lock timeouts.
 
 use phantom_base::sync::Arc;
-use phantom_base::{Error, GroupId, Nanos, sqlstate};
-use phantom_mvcc::key::set_of_group;
+use phantom_base::{Error, GroupId, Nanos, Set, sqlstate};
+use phantom_mvcc::key::{RelationId, set_of_group};
 use phantom_mvcc::{Admissions, Mode};
 use phantom_query::bound::{LockStrength, WaitPolicy};
 use phantom_query::catalog::Table;
@@ -49,7 +49,7 @@ impl Active {
                 is_taken.then(|| (lock.taken, Arc::clone(table)))
             }
             Job::Steps(job) => {
-                let mut locks = job.locks().iter().filter(|row| row.taken != WaitPolicy::Wait);
+                let mut locks = job.locks().iter().filter(|row| row.taken > WaitPolicy::Wait);
                 let taken = locks.find(|row| is_taken(&row.table, &row.key, row.strength))?;
                 Some((taken.taken, Arc::clone(&taken.table)))
             }
@@ -57,7 +57,36 @@ impl Active {
         }
     }
 
-    /// The rows locked by other transactions in the tables that a statement reads with SKIP LOCKED.
+    /// Releases the locks that the request has only waited for. Returns the requests that may continue.
+    pub(in crate::leader) fn release_passed(&self, admissions: &mut Admissions) -> Vec<RequestId> {
+        let passed: Vec<Vec<u8>> = match (&self.job, self.as_apply()) {
+            // An earlier part of a large statement may rely on the same lock.
+            (Job::Steps(job), _) if self.intents.is_empty() => {
+                let passed = job.locks().iter().filter(|it| it.taken == WaitPolicy::Pass);
+                passed.map(|it| whole_key_of(&it.table, &it.key)).collect()
+            }
+            (_, Some((apply, _))) if self.prepare.is_none() => {
+                let passed = apply.locks.iter().filter(|it| it.taken == WaitPolicy::Pass);
+                passed.map(|it| it.key.clone()).collect()
+            }
+            _ => Vec::new(),
+        };
+        if passed.is_empty() {
+            return Vec::new();
+        }
+
+        // Another write of the statement may have locked one of the keys too.
+        let mut passed: Set<_> = passed.into_iter().collect();
+        for (key, mode) in self.job.latched_keys(&self.overlay) {
+            if mode > Mode::KeyShare {
+                passed.remove(&key);
+            }
+        }
+        admissions.release(self.scope.owner, self.scope.mark, &Vec::from_iter(passed))
+    }
+
+    /// The rows locked by other transactions in the tables that a statement reads with SKIP LOCKED, or writes
+    /// with DO NOTHING.
     pub(in crate::leader) fn taken_rows(
         &self,
         group: GroupId,
@@ -67,8 +96,10 @@ impl Active {
         let owner = self.scope.owner;
         let skips = planned.locks.iter().filter(|lock| lock.taken == WaitPolicy::Skip);
         let mut taken = TakenRows::new();
-        for table in skips.filter_map(|lock| planned.tables.get(usize::from(lock.relation))) {
-            let relation = relation_in(set_of_group(group), table);
+        let set = set_of_group(group);
+        let tables = skips.filter_map(|lock| planned.tables.get(usize::from(lock.relation)));
+        let conflicts = planned.skipped_conflicts().map(|number| RelationId { set, number });
+        for relation in tables.map(|table| relation_in(set, table)).chain(conflicts) {
             taken.extend(admissions.taken(owner, &relation.prefix(), &relation.end()));
         }
         taken

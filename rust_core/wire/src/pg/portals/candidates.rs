@@ -17,15 +17,23 @@ pub(super) struct Candidates {
     taken: usize,
     /// The size of the batches.
     pub bytes: usize,
+    /// Whether the last query that began is the listing, not one that locks rows.
+    pub is_listing: bool,
 }
 
 impl Candidates {
     pub fn new(cursor: Arc<LockingCursor>, parameters: Vec<Datum>) -> Self {
-        Self { cursor, parameters, batches: VecDeque::new(), taken: 0, bytes: 0 }
+        Self { cursor, parameters, batches: VecDeque::new(), taken: 0, bytes: 0, is_listing: true }
     }
 
     pub fn is_empty(&self) -> bool {
         self.batches.is_empty()
+    }
+
+    /// Returns the listing query, which is about to continue.
+    pub fn resume_listing(&mut self) -> Arc<Prepared> {
+        self.is_listing = true;
+        Arc::clone(&self.cursor.listing)
     }
 
     /// Keeps the keys of rows of the listing query.
@@ -43,6 +51,7 @@ impl Candidates {
     /// Takes up to `wanted` keys. Returns the statement that locks their rows, with its parameters.
     pub fn take(&mut self, wanted: u64) -> Option<(Arc<Prepared>, Vec<Datum>)> {
         let batch = self.batches.front()?;
+        self.is_listing = false;
         let from = self.taken;
         self.taken += ((batch.rows() - from) as u64).min(wanted) as usize;
         let arrays = batch.columns().iter().zip(&self.cursor.arrays).map(|(column, ty)| {

@@ -5,6 +5,7 @@ use std::collections::VecDeque;
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
+use phantom_query::bound::{CursorLocks, Expr, ExprKind};
 use phantom_routines::Rows;
 use phantom_sql::needs;
 use phantom_sql::statement::{Body, Declare, FetchRows, Prepared, TransactionVerb, Utility};
@@ -49,9 +50,22 @@ impl Portal {
     fn of_cursor(Declare { is_binary, outlives, query, .. }: &Declare) -> Self {
         let formats = if *is_binary { vec![1] } else { Vec::new() };
         let life = if *outlives { Lifetime::SessionOnceCommitted } else { Lifetime::Transaction };
-        let is_locking_cursor = life == Lifetime::Transaction && query.takes_locks();
+        let is_locking_cursor =
+            life == Lifetime::Transaction && query.main_query().is_some_and(|it| it.takes_locks());
         Self { life, is_locking_cursor, ..Self::new(query.clone(), Vec::new(), formats) }
     }
+}
+
+/// If a locking query may have more rows than an Execute takes: the statement to bind as a cursor instead.
+pub(in crate::pg) fn as_locking_cursor(statement: &Prepared, rows_max: u32) -> Option<Prepared> {
+    let planned = statement.main_query().filter(|it| {
+        rows_max > 0 && it.takes_locks() && !matches!(statement.body, Body::Declare(_))
+    })?;
+    let fits = |count: &Expr| matches!(count.kind, ExprKind::Const(Datum::Int8(it)) if it <= rows_max.into());
+    let takes_all = planned.query.limit.as_ref().is_some_and(fits) && !planned.query.with_ties
+        || planned.point.as_ref().is_some_and(|it| !it.is_key_list);
+    (!takes_all && planned.query.locks_before_calls())
+        .then(|| Prepared { cursor: Some(CursorLocks::AtStart), ..statement.clone() })
 }
 
 impl Portals {
@@ -133,7 +147,7 @@ impl PgSession {
         match outcome {
             Outcome::Rows(batch) => {
                 let is_declared = matches!(then, SuspendedWork::Declare(_, Lifetime::Transaction));
-                match rest.candidates.as_mut().filter(|_| is_declared) {
+                match rest.listed() {
                     Some(candidates) => candidates.add(batch),
                     None => rest.put_last(batch),
                 }
@@ -249,6 +263,20 @@ impl PgSession {
             self.run_portal(statement, parameters, fetch, false);
         } else {
             self.go_on_fetching(fetch);
+        }
+    }
+
+    /// Starts a portal whose query has been bound again as a cursor.
+    pub(in crate::pg) fn cursor_bound(&mut self, fetch: Fetch, outcome: Outcome) {
+        match outcome {
+            Outcome::Prepared(statement, _) => {
+                let portal = self.portals.get_mut(&fetch.portal).expect("the portal exists");
+                portal.statement = Arc::clone(&statement);
+                let parameters = portal.parameters.clone();
+                self.run_portal(statement, parameters, fetch, false);
+            }
+            Outcome::Failed(error) => self.fail_extended(&error),
+            outcome => panic!("binding a cursor was answered with {outcome:?}"),
         }
     }
 

@@ -46,7 +46,11 @@ impl Portals {
             }
             _ => return None,
         };
-        let rest = self.get_mut(name)?.rest.as_mut().filter(|it| it.candidates.is_none())?;
+        let rest = self
+            .get_mut(name)?
+            .rest
+            .as_mut()
+            .filter(|it| it.candidates.as_ref().is_none_or(|keys| keys.is_listing))?;
         Some((rest, usize::try_from(wanted).unwrap_or(usize::MAX)))
     }
 
@@ -62,7 +66,10 @@ impl PgSession {
         let rest = self.portals.rest_of(&fetch.portal);
         match outcome {
             // The buffer is empty, because all rows are sent before more are requested.
-            Outcome::Rows(batch) => rest.put_first(batch),
+            Outcome::Rows(batch) => match rest.listed() {
+                Some(candidates) => candidates.add(batch),
+                None => rest.put_first(batch),
+            },
             Outcome::Done { rows, notices } => {
                 rest.end = Some(Ok(rows));
                 self.notices(&notices);
@@ -128,6 +135,7 @@ impl PgSession {
 
         if matches!(rest.end, Some(Ok(_))) && rest.continuation.is_some() {
             rest.end = None;
+            let statement = rest.candidates.as_mut().map_or(statement, |it| it.resume_listing());
             return self.begin_call(statement, Vec::new(), Activity::Executing(fetch));
         }
 

@@ -32,7 +32,7 @@ use super::message::Request;
 use super::requests::Requests;
 use super::session::PgSession;
 use candidates::Candidates;
-pub(super) use cursor::SuspendedWork;
+pub(super) use cursor::{SuspendedWork, as_locking_cursor};
 pub(super) use fetch::{Fetch, FetchCommand};
 pub(super) use named::ByName;
 
@@ -130,6 +130,11 @@ impl UnsentRows {
     pub(in crate::pg) fn put_first(&mut self, batch: Batch) {
         self.bytes += batch.size_bytes();
         self.batches.push_front(batch);
+    }
+
+    /// The candidates, if the running query lists them.
+    fn listed(&mut self) -> Option<&mut Candidates> {
+        self.candidates.as_deref_mut().filter(|it| it.is_listing)
     }
 
     /// Buffers a batch at the back.
@@ -242,7 +247,7 @@ impl PgSession {
     pub fn tables_of_locking_cursors(&self) -> Vec<(&str, u32)> {
         let mut found = Vec::new();
         for (name, portal) in self.portals.iter().filter(|(_, it)| it.is_locking_cursor) {
-            if let Some(planned) = portal.statement.query() {
+            if let Some(planned) = portal.statement.main_query() {
                 found.extend(planned.tables.iter().map(|table| (name, table.oid)));
             }
         }

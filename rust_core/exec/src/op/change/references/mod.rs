@@ -122,15 +122,22 @@ pub(crate) struct References {
     held: Reservation,
 }
 
-/// The referenced keys of the inserted rows, each with the OID of its foreign key.
-fn inserted_keys(tables: &ConnectedTables, changes: &[ChangedRow]) -> Set<(u32, Vec<u8>)> {
+/// The referenced keys that moved rows have kept on their arrival, each with the OID of its foreign key.
+fn arrived_keys(tables: &ConnectedTables, changes: &[ChangedRow]) -> Set<(u32, Vec<u8>)> {
+    let branches =
+        |table| tables.iter().flat_map(|it| &it.foreign_keys).filter(move |it| it.parent == table);
+    let keys_of = |table, row: &Vec<Datum>| -> Set<_> {
+        branches(table)
+            .filter_map(|key| Some((key.oid, encoded(row, &key.parent_columns)?)))
+            .collect()
+    };
+
+    // A moved row is inserted before the next one is updated.
     let mut found = Set::new();
-    for key in tables.iter().flat_map(|it| &it.foreign_keys) {
-        let inserted = changes.iter().filter(|it| it.table == key.parent && it.old.is_none());
-        found.extend(
-            inserted
-                .filter_map(|it| Some((key.oid, encoded(it.new.as_ref()?, &key.parent_columns)?))),
-        );
+    for (left, next) in changes.iter().zip(changes.iter().skip(1)) {
+        if let (Some(moved), None, Some(inserted)) = (&left.moved, &next.old, &next.new) {
+            found.extend(&keys_of(left.table, moved) & &keys_of(next.table, inserted));
+        }
     }
     found
 }
@@ -190,7 +197,7 @@ impl References {
         self.changed.extend(changes.iter().cloned());
         self.is_late = true;
         if changes.iter().any(|it| it.moved.is_some()) {
-            self.arrived = inserted_keys(&self.tables, changes);
+            self.arrived = arrived_keys(&self.tables, changes);
         }
         self
     }

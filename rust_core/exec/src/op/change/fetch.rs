@@ -1,0 +1,157 @@
+//! Returns the rows of a locking cursor as they are fetched.
+//!
+//! As in PostgreSQL, a row is left out if the cursor's own transaction has changed it in the meantime.
+
+use std::collections::VecDeque;
+
+use phantom_base::{Error, Result};
+use phantom_query::bound::NEXT_FETCH;
+use phantom_types::{Batch, Datum};
+
+use super::LockedColumns;
+use crate::memory::Reservation;
+use crate::operator::{Operator, Progress, RowState, StepContext};
+use crate::pause::{CallQueue, PendingCalls};
+
+/// The configuration of a `FetchRows`.
+pub(crate) struct FetchParts {
+    pub input: Box<dyn Operator>,
+    pub identities: Vec<LockedColumns>,
+    /// The number of columns returned.
+    pub width: usize,
+    pub queue: CallQueue,
+    /// Whether it reads the whole input first, so that all rows are locked before the first fetch.
+    pub reads_ahead: bool,
+    /// The most rows of a returned batch.
+    pub batch_rows: usize,
+    /// The number of rows after which LIMIT has cut the input.
+    pub bound: Option<u64>,
+}
+
+/// Pauses the query until its session fetches rows, and then returns that many.
+pub(crate) struct FetchRows {
+    parts: FetchParts,
+    batches: VecDeque<Batch>,
+    bytes: usize,
+    held: Reservation,
+    is_read: bool,
+    rows_read: u64,
+    /// The next row of the first batch.
+    row: usize,
+    /// The number of rows that the current fetch still needs.
+    wanted: usize,
+    next_fetch: Option<PendingCalls>,
+    has_skipped: bool,
+}
+
+impl FetchRows {
+    pub fn new(parts: FetchParts) -> Self {
+        Self {
+            parts,
+            batches: VecDeque::new(),
+            bytes: 0,
+            held: Reservation::new("Row buffer"),
+            is_read: false,
+            rows_read: 0,
+            row: 0,
+            wanted: 0,
+            next_fetch: None,
+            has_skipped: false,
+        }
+    }
+
+    /// Buffers rows of the input. Returns false if that must yield first.
+    fn fill(&mut self, cx: &mut StepContext<'_>) -> Result<bool> {
+        let held = cx.eval.meter.held();
+        while !self.is_read && (self.parts.reads_ahead || self.batches.is_empty()) {
+            match self.parts.input.step(cx)? {
+                Progress::Batch(batch) => {
+                    self.rows_read += batch.rows() as u64;
+                    self.bytes += batch.size_bytes();
+                    self.batches.push_back(batch);
+                    cx.memory.resize(&mut self.held, self.bytes)?;
+                    cx.eval.meter.settle(held);
+                }
+                Progress::Yield => return Ok(false),
+                Progress::Done => self.is_read = true,
+            }
+        }
+        Ok(true)
+    }
+
+    /// Asks the session for the size of its next fetch, if the last one is served.
+    fn await_fetch(&mut self, cx: &mut StepContext<'_>) {
+        if self.wanted > 0 {
+            return;
+        }
+        let post = || self.parts.queue.post(NEXT_FETCH, vec![Vec::new()]);
+        if let Some(results) = self.next_fetch.get_or_insert_with(post).poll(cx) {
+            let count = results.iter().flatten().flatten().find_map(Datum::as_i64);
+            self.wanted = count.and_then(|it| usize::try_from(it).ok()).unwrap_or(usize::MAX);
+            self.next_fetch = None;
+        }
+    }
+
+    fn is_unchanged(&self, batch: &Batch, row: usize, cx: &StepContext<'_>) -> Result<bool> {
+        for columns in &self.parts.identities {
+            let (key, version) = columns.identity(batch, row)?;
+            let state = cx.row_state(columns.table(batch, row)?, &key, version)?;
+            if !matches!(state, RowState::Unchanged(_)) {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    /// Whether PostgreSQL might replace a skipped row with one beyond the limit, which is not locked here.
+    fn lacks_rows(&self) -> bool {
+        self.has_skipped && self.parts.bound.is_some_and(|bound| self.rows_read >= bound)
+    }
+}
+
+impl Operator for FetchRows {
+    fn step(&mut self, cx: &mut StepContext<'_>) -> Result<Progress> {
+        if !self.fill(cx)? {
+            return Ok(Progress::Yield);
+        }
+        if self.batches.is_empty() && !self.lacks_rows() {
+            return Ok(Progress::Done);
+        }
+        self.await_fetch(cx);
+        if self.wanted == 0 {
+            return Ok(Progress::Yield);
+        }
+        let Some(batch) = self.batches.front() else {
+            return Err(Error::unsupported(
+                "changing rows that a cursor with LIMIT and a locking clause has yet to fetch",
+            ));
+        };
+
+        // Take the next rows, without those that have changed.
+        let count = cx.take(self.wanted.min(self.parts.batch_rows).min(batch.rows() - self.row));
+        let rows = self.row..self.row + count;
+        let mut kept = Vec::with_capacity(count);
+        for (at, row) in (0..).zip(rows.clone()) {
+            if self.is_unchanged(batch, row, cx)? {
+                kept.push(at);
+            }
+        }
+        let columns = batch.columns().iter().take(self.parts.width);
+        let mut fetched = Batch::new(columns.map(|it| it.slice(rows.clone())).collect(), count);
+        self.has_skipped |= kept.len() < count;
+        self.wanted -= kept.len();
+
+        self.row = rows.end;
+        if self.row == batch.rows() {
+            self.row = 0;
+            self.bytes -= batch.size_bytes();
+            self.batches.pop_front();
+            cx.memory.resize(&mut self.held, self.bytes)?;
+        }
+        if kept.is_empty() {
+            return Ok(Progress::Yield);
+        }
+        fetched.select(kept);
+        Ok(Progress::Batch(fetched.compact()))
+    }
+}

@@ -1,0 +1,89 @@
+"""As in PostgreSQL, a locking cursor skips the rows that its own transaction has changed."""
+
+import pytest
+from kit.databases import fresh_database
+from kit.frontend import SYNC, Frontend, bind, execute, parse
+
+SCHEMA = """
+CREATE TABLE t (k int PRIMARY KEY, v int);
+CREATE TABLE keyless (k int, v int);
+CREATE TABLE parted (k int PRIMARY KEY, v int) PARTITION BY RANGE (k);
+CREATE TABLE low PARTITION OF parted FOR VALUES FROM (0) TO (3);
+CREATE TABLE high PARTITION OF parted DEFAULT;
+CREATE TABLE sharded (k int PRIMARY KEY, v int);
+CREATE VIEW shown AS TABLE t;
+CREATE FUNCTION rows_of(n int) RETURNS SETOF t LANGUAGE sql
+    AS 'SELECT k, k FROM generate_series(1, n) k';
+INSERT INTO t SELECT * FROM rows_of(80);
+INSERT INTO keyless TABLE t; INSERT INTO parted TABLE t; INSERT INTO sharded TABLE t
+"""
+QUERIES = {
+    "plain": "SELECT * FROM {} ORDER BY k FOR UPDATE",
+    "limited": "SELECT * FROM {} ORDER BY k OFFSET 1 LIMIT 90 FOR SHARE",
+    "joined": "SELECT a.* FROM {} a LEFT JOIN low b USING (k) ORDER BY k FOR UPDATE OF a",
+    "with": "WITH w AS (SELECT 0) SELECT a.* FROM {} a, w ORDER BY k FOR UPDATE OF a SKIP LOCKED",
+}
+CHANGES = "DELETE FROM {0} WHERE k % 3 = 0; UPDATE {0} SET v = -v WHERE k % 5 = 0"
+
+
+@pytest.fixture(scope="module")
+def databases(oracle, shared_node):
+    with fresh_database(oracle) as wanted, fresh_database(shared_node.pg.port) as found:
+        for database in wanted, found:
+            with database.connect() as db:
+                db.execute(SCHEMA)
+        with found.connect() as db:
+            db.execute("SELECT create_distributed_table('sharded', 'k', shard_count => 2)")
+        yield wanted, found
+
+
+def declared(db, query, changes):
+    db.query(f"DECLARE c CURSOR FOR {query}")
+    return [db.query(it) for it in ("FETCH c", changes, "FETCH 3 c", "FETCH ALL c")]
+
+
+def with_fetch_size(db, query, changes):
+    def fetch(count):
+        db.send(execute("c", count), SYNC)
+        return db.answer()
+
+    db.send(parse(query), bind(portal="c"))
+    return [fetch(1), db.query(changes), fetch(3), fetch(0)]
+
+
+def in_routine(db, loop, changes, cursor=""):
+    db.query(f"""
+        CREATE FUNCTION visit() RETURNS SETOF t LANGUAGE plpgsql AS $$
+        DECLARE r t; {cursor} BEGIN FOR r IN {loop} LOOP
+            RETURN NEXT r;
+            IF r.k = 2 THEN {changes}; END IF;
+        END LOOP; END $$""")
+    return [db.query("SELECT * FROM visit()")]
+
+
+def in_routines_cursor(db, query, changes):
+    return in_routine(db, "c", changes, f"c CURSOR FOR {query};")
+
+
+@pytest.mark.parametrize("read", [declared, with_fetch_size, in_routine, in_routines_cursor])
+@pytest.mark.parametrize("table", ["t", "keyless", "parted", "sharded", "shown"])
+@pytest.mark.parametrize("query", QUERIES)
+def test_a_changed_row_is_skipped(databases, query, table, read):
+    results = []
+    for database in databases:
+        with Frontend.connect(database.port, database=database.name) as db:
+            db.query("BEGIN")
+            answers = read(db, QUERIES[query].format(table), CHANGES.format(table))
+            db.query("ROLLBACK")
+        assert not [it.errors for it in answers if it.errors]
+        results.append([it.values() for it in answers])
+    assert results[1] == results[0]
+
+
+def test_a_row_beyond_the_limit_is_refused_as_a_replacement(databases):
+    with Frontend.connect(databases[1].port, database=databases[1].name) as db:
+        db.query("BEGIN; DECLARE c CURSOR FOR SELECT k FROM t ORDER BY k LIMIT 2 FOR UPDATE")
+        db.query("DELETE FROM t WHERE k = 1")
+        assert db.query("FETCH c").values() == [("2",)]
+        assert db.query("FETCH c").sqlstate == "0A000"
+        db.query("ROLLBACK")
