@@ -99,3 +99,18 @@ def test_a_cascade_never_follows_a_key_that_a_trigger_has_replaced(db):
     assert result(db, "UPDATE parted SET k = 15 WHERE k = 1") == "0A000"
     db.execute("UPDATE parted SET k = 20 WHERE k = 1")
     assert result(db, "TABLE child") == [(20,)]
+
+
+def test_a_cascade_never_follows_keys_that_a_trigger_has_swapped(db):
+    db.execute("""
+        CREATE TABLE parted (k int PRIMARY KEY) PARTITION BY LIST (k);
+        CREATE TABLE low PARTITION OF parted FOR VALUES IN (1, 2);
+        CREATE TABLE high PARTITION OF parted DEFAULT;
+        INSERT INTO parted VALUES (1), (2);
+        ALTER TABLE child ADD FOREIGN KEY (r) REFERENCES parted ON UPDATE CASCADE;
+        CREATE FUNCTION swap() RETURNS trigger LANGUAGE plpgsql AS $$
+            BEGIN IF NEW.k < 20 THEN NEW.k := 23 - NEW.k; END IF; RETURN NEW; END $$;
+        CREATE TRIGGER swap BEFORE INSERT ON high FOR EACH ROW EXECUTE FUNCTION swap()""")
+    assert result(db, "UPDATE parted SET k = k + 10") == "0A000"
+    db.execute("UPDATE parted SET k = k + 20")
+    assert result(db, "TABLE child") == [(21,)]

@@ -2,6 +2,7 @@
 
 use phantom_base::sync::Arc;
 use phantom_statements::routine::program::{Op, Over, Query, Sql, Target};
+use phantom_statements::routine::staged::Firing;
 use phantom_statements::routine::{Loaded, Usage};
 use phantom_types::always_quoted;
 
@@ -30,6 +31,8 @@ pub(crate) struct Code {
     pub count: usize,
     /// The slot of `found`.
     pub found: Option<usize>,
+    /// The slots of `Firing::VARIABLES`.
+    pub trigger_slots: [Option<usize>; Firing::VARIABLES.len()],
 }
 
 /// The statement of an instruction, if it has one, with the number of its rows that suffice.
@@ -118,6 +121,7 @@ impl Code {
                 }
             });
         }
-        Self { found: loaded.program.special("found"), loaded, operands, count }
+        let trigger_slots = Firing::VARIABLES.map(|name| loaded.program.special(name));
+        Self { found: loaded.program.special("found"), trigger_slots, loaded, operands, count }
     }
 }

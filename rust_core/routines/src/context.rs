@@ -115,8 +115,8 @@ pub(crate) struct Invocation {
 /// The inputs of a trigger function, or of a WHEN.
 #[derive(Default)]
 pub(crate) struct TriggerData {
-    /// The variables whose names begin with `tg_`.
-    pub variables: Vec<(&'static str, Datum)>,
+    /// The values of `Firing::VARIABLES`.
+    pub variables: Arc<[Datum]>,
     pub old: Option<Vec<Datum>>,
     pub new: Option<Vec<Datum>>,
     /// The transition tables: name, columns, and packed rows.
@@ -131,21 +131,7 @@ impl TriggerData {
         old: Option<Vec<Datum>>,
         new: Option<Vec<Datum>>,
     ) -> Self {
-        const NAMES: [&str; 10] = [
-            "tg_name",
-            "tg_when",
-            "tg_level",
-            "tg_op",
-            "tg_relid",
-            "tg_relname",
-            "tg_table_name",
-            "tg_table_schema",
-            "tg_nargs",
-            "tg_argv",
-        ];
-        let variables =
-            NAMES.into_iter().filter_map(|name| Some((name, firing.variable(name, watched)?)));
-        Self { variables: variables.collect(), old, new, tables: Vec::new() }
+        Self { variables: firing.variables(watched), old, new, tables: Vec::new() }
     }
 
     /// Calls a trigger's function or its WHEN with these inputs.
@@ -290,7 +276,6 @@ impl<'a> Context<'a> {
 }
 
 fn stamp_of(host: &dyn Host) -> Stamp {
-    let settings = host.settings();
-    let key = settings.plan_key() + settings.names_rest_on();
+    let key = host.settings().plan_key();
     xxhash_rust::xxh3::xxh3_64_with_seed(key.as_bytes(), host.catalog_version())
 }

@@ -75,13 +75,10 @@ impl Body {
         // A trigger also gets its special variables, OLD, NEW and the transition tables.
         let mut tables = Vec::new();
         if let Some(trigger) = invocation.trigger {
-            for (name, value) in trigger.variables {
-                loaded
-                    .program
-                    .special(name)
-                    .into_iter()
-                    .zip([value])
-                    .for_each(|(slot, it)| variables.set(slot, it));
+            for (slot, value) in code.trigger_slots.iter().zip(trigger.variables.iter()) {
+                if let Some(slot) = slot {
+                    variables.set(*slot, value.clone());
+                }
             }
             for (name, row) in [("old", trigger.old), ("new", trigger.new)] {
                 if let Some(Value::Row(_, values)) =

@@ -67,6 +67,8 @@ pub struct Settings {
     startup: Map<String, String>,
     /// The formatting settings, already parsed.
     format: Arc<SessionFormat>,
+    /// The cached result of `read_format_key`.
+    format_key: std::sync::OnceLock<Arc<str>>,
     /// The settings that every statement reads, already parsed.
     timeouts: Timeouts,
     idempotency_key: Option<Arc<str>>,
@@ -131,6 +133,7 @@ impl Settings {
             startup: values.clone(),
             values,
             format: Arc::default(),
+            format_key: std::sync::OnceLock::new(),
             timeouts: Timeouts::default(),
             idempotency_key: None,
             reads: Reads::default(),
@@ -350,6 +353,7 @@ impl Settings {
 
     fn read_again(&mut self) {
         self.format = Arc::new(self.read_format());
+        self.format_key.take();
         self.timeouts = self.read_timeouts();
         let key = self.values.get(IDEMPOTENCY_KEY).filter(|key| !key.is_empty());
         self.idempotency_key = key.map(|key| key.as_str().into());
@@ -511,6 +515,12 @@ impl Settings {
     /// The settings that a plan depends on, as text: `names_rest_on`, and those for reading literals. It is
     /// part of the keys of the plan cache and of routines' plans.
     pub fn plan_key(&self) -> String {
+        let formats = self.format_key.get_or_init(|| self.read_format_key());
+        [&**formats, &self.names_rest_on].join("\0")
+    }
+
+    /// The settings for reading literals, as text.
+    fn read_format_key(&self) -> Arc<str> {
         let parts = [
             "datestyle",
             "timezone",
@@ -528,7 +538,7 @@ impl Settings {
         ];
         let values = parts.map(|name| self.values.get(name).map_or("", String::as_str));
         // No value can contain NUL, so different settings give different keys.
-        values.join("\0") + "\0" + &self.names_rest_on
+        values.join("\0").into()
     }
 
     fn read_format(&self) -> SessionFormat {

@@ -91,6 +91,11 @@ fn with_own(
         cached.and_then(|it| Some((&it.catalog, log.keys.since(&it.keys)?.collect::<Set<_>>())));
     let (base, keys) = continued.unzip();
     let base = base.unwrap_or(&applied);
+    if keys.as_ref().is_some_and(Set::is_empty) {
+        let unchanged = Arc::clone(base);
+        *log.cache.lock() = Some(cache);
+        return Ok(unchanged);
+    }
 
     let mut changed = decode_objects(rows_of(own, RelationId::TABLES, keys.as_ref()))?;
     if let Some(database) = database {

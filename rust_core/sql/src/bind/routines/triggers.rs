@@ -192,7 +192,12 @@ impl Change {
             // The same text may name the transition table of one trigger, and a real table for another.
             callee.key ^= u128::from(trigger.oid);
             let callee = Arc::new(callee);
-            Firing { trigger: trigger.clone(), callee, condition }
+            Firing {
+                trigger: trigger.clone(),
+                callee,
+                condition,
+                variables: std::sync::OnceLock::new(),
+            }
         };
         let firings = triggers.map(firing).collect();
         let tree = context.catalog.family(table).into_iter().skip(1);

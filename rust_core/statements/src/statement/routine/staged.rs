@@ -179,6 +179,8 @@ pub struct Firing {
     pub callee: Arc<Callee>,
     /// Its WHEN.
     pub condition: Option<Arc<Callee>>,
+    /// The cached result of `variables`.
+    pub variables: std::sync::OnceLock<Arc<[Datum]>>,
 }
 
 /// An ordinary statement that a staged plan runs.
@@ -258,6 +260,26 @@ impl Watched {
 }
 
 impl Firing {
+    /// The variables that describe a firing to its function.
+    pub const VARIABLES: [&str; 10] = [
+        "tg_name",
+        "tg_when",
+        "tg_level",
+        "tg_op",
+        "tg_relid",
+        "tg_relname",
+        "tg_table_name",
+        "tg_table_schema",
+        "tg_nargs",
+        "tg_argv",
+    ];
+
+    /// The values of `VARIABLES`, which all rows share. `watched` is the change that has this firing.
+    pub fn variables(&self, watched: &Watched) -> Arc<[Datum]> {
+        let value = |name| self.variable(name, watched).unwrap_or(Datum::Null);
+        Arc::clone(self.variables.get_or_init(|| Self::VARIABLES.map(value).into()))
+    }
+
     /// The value of a variable such as `tg_op`.
     pub fn variable(&self, name: &str, watched: &Watched) -> Option<Datum> {
         let Self { trigger, .. } = self;
