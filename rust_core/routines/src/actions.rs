@@ -62,7 +62,7 @@ impl ActionQueue {
                 PendingAction {
                     callee: Arc::clone(if new.is_some() { &action.update } else { &action.delete }),
                     rows: TriggerData {
-                        variables: Vec::new(),
+                        variables: Arc::default(),
                         old: Some(old),
                         new,
                         tables: Vec::new(),
