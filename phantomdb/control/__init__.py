@@ -6,6 +6,7 @@ Each package imports only packages below it:
 scaling       the number of nodes that the cluster should have
 sharding      placement of shards and their leaders, and the jobs that move them
 cluster       formation, membership, links, health reports and switchovers
+corrections   rebuilds of the indexes whose functions a release has corrected
 planning      distributed query plans, and the answers to sessions' requests
 catalog       schema changes, as pure functions over descriptors
 consensus     election scheduling and snapshot transfers

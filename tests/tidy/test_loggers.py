@@ -28,6 +28,7 @@ NAMES = {
     "phantomdb.consensus.snapshots",
     "phantomdb.console.service",
     "phantomdb.node.analyzer",
+    "phantomdb.node.corrections",
     "phantomdb.node.events",
     "phantomdb.node.housekeeping",
     "phantomdb.node.launch",

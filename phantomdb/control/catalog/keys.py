@@ -46,6 +46,8 @@ SHARD_ID_FACTOR = 1_000
 
 #: The counter of OIDs, which begins at `FIRST_USER_OID`.
 OID_COUNTER = 1
+#: The release level whose corrected functions all indexes follow (`control.corrections`).
+CORRECTED_LEVEL = 2
 
 #: A row's key.
 Key = list[int | str]

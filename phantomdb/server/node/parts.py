@@ -28,6 +28,7 @@ from phantomdb.control.cluster.orphaned_schemas import OrphanedSchemas
 from phantomdb.control.cluster.reports import Reports
 from phantomdb.control.consensus.elections import ElectionController
 from phantomdb.control.consensus.snapshots import Snapshots
+from phantomdb.control.corrections.migration import Migration
 from phantomdb.control.planning.session.decisions import Decisions
 from phantomdb.control.planning.session.prefixes import PrefixBarrier
 from phantomdb.control.scaling.monitor import Monitor
@@ -98,6 +99,7 @@ class Parts:
             node, lambda: self.links.connected, self.membership.is_removed
         )
         self._analyzer = Analyzer(node, settings.auto_analyze_s)
+        self._migration = Migration(node, self.membership.has_feature, world.random)
         self._transactions = TransactionService(node)
         self._snapshots = Snapshots(node, lambda: self.links.connected)
 
@@ -206,7 +208,14 @@ class Parts:
         return Events(
             listeners,
             self.links,
-            Decisions(self.node, nursery, self.shards.groups.place, functions.answer, prefixes),
+            Decisions(
+                self.node,
+                nursery,
+                self.shards.groups.place,
+                functions.answer,
+                prefixes,
+                decide=self._migration.decide,
+            ),
             self._elections,
             control,
             snapshots=self._snapshots,
@@ -251,6 +260,7 @@ class Parts:
         nursery.start_soon(house.keep, "move the primary to its region", self._primary_region.step)
         nursery.start_soon(house.keep, "record cluster events", self.event_history.write)
         nursery.start_soon(house.keep, "decide on scaling", self.scaling.controller.step)
+        nursery.start_soon(self._migration.run)
         await self.serving.open()
 
     def _publish(self) -> None:

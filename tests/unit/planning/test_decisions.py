@@ -37,7 +37,14 @@ class Fixture:
         self.reactor = self.core.reactor()
         nursery.start_soon(self.reactor.run)
         node = self.core.node(self.reactor)
-        self.decisions = Decisions(node, nursery, AsyncMock(), AsyncMock(), AsyncMock())
+        self.decisions = Decisions(
+            node,
+            nursery,
+            AsyncMock(),
+            AsyncMock(),
+            AsyncMock(),
+            decide=lambda it, oids: it.decide(oids),
+        )
 
     def want(self, wanted: Any) -> None:
         """Submit a session's request."""

@@ -6,13 +6,14 @@ statement fails with that error.
 """
 
 import logging
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import replace
 
 import trio
 
 from phantomdb.base.errors import PhantomError
 from phantomdb.control.catalog import changes
+from phantomdb.control.catalog.decisions import Change, Decision
 from phantomdb.control.catalog.distribution.tables import Distribute, ShardRequest
 from phantomdb.control.catalog.statements.context import LookupsNeeded
 from phantomdb.control.planning import messages, route
@@ -57,8 +58,14 @@ class Decisions:
         place: Callable[[ShardRequest], Awaitable[tuple[int, int]]],
         call: Callable[[int, CallWanted], Awaitable[None]],
         prefixes: PrefixBarrier,
+        *,
+        decide: Callable[[Change, Sequence[int]], Decision],
     ) -> None:
-        """`nursery` has the decisions in progress. `place` finds shards; `call` runs functions."""
+        """`nursery` has the decisions in progress. `place` finds shards; `call` runs functions.
+
+        `decide` decides a schema change, given its fresh OIDs.
+        """
+        self._decide = decide
         self._call = call
         self._prefixes = prefixes
         self._node = node
@@ -111,7 +118,7 @@ class Decisions:
                 target = replace(change.target, copies=copies)
                 change = replace(change, target=target, first_set=first_set)
             wanted = change.oids_needed
-            decision = change.decide(await self._numbers.take(wanted) if wanted else ())
+            decision = self._decide(change, await self._numbers.take(wanted) if wanted else ())
             objects = {
                 oid: None if it is None else it.encode() for oid, it in decision.objects.items()
             }

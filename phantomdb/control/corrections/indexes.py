@@ -1,0 +1,85 @@
+"""Rebuilds an index online, and marks the indexes that need no rebuild.
+
+A rebuild is a CREATE INDEX CONCURRENTLY under a random name. This node decides that statement, and
+puts the new storage in the place of the old index. One commit therefore swaps them, and a failure
+leaves nothing behind.
+
+The statement runs as the superuser, since an owner may lack CREATE on the schema. That lends no
+rights to a routine: an index accepts only pure ones, which run without a session.
+"""
+
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+from typing import ClassVar
+
+from phantomdb.base.errors import Conflict
+from phantomdb.base.world import Random
+from phantomdb.control.catalog.decisions import Change, Decision, updated
+from phantomdb.control.catalog.descriptors import Index, Table
+from phantomdb.control.catalog.indexes import CreateIndex, NewIndex
+from phantomdb.control.corrections.stale import current_mark
+from phantomdb.core.sql import SqlSession
+
+_DEFINITION = "SELECT quote_ident(relname), pg_get_indexdef(oid) FROM pg_class WHERE oid = $1"
+
+
+def with_marks(decision: Decision, numbers: Sequence[int]) -> Decision:
+    """Mark a decision's new expression and partial indexes, which have OIDs among `numbers`."""
+    objects = dict(decision.objects)
+    for oid, table in decision.objects.items():
+        if isinstance(table, Table):
+            new = (it.oid for it in table.indexes if it.oid in numbers and not it.is_plain)
+            objects[oid] = replace(table, hints=(*table.hints, *map(current_mark, new)))
+    return replace(decision, objects=objects)
+
+
+@dataclass(frozen=True, slots=True)
+class _Replacement:
+    """Gives an index a new OID and new storage, which the core then fills."""
+
+    oids_needed: ClassVar[int] = NewIndex.OIDS_NEEDED
+
+    table: Table
+    index: Index
+
+    def decide(self, numbers: Sequence[int]) -> Decision:
+        table, old = self.table, self.index
+        oid, storage_id = numbers
+        new = replace(old, oid=oid, storage_id=storage_id)
+
+        # The index keeps its text and its position, which pair it with that of a parent table.
+        indexes = tuple(new if it == old else it for it in table.indexes)
+        hints = tuple(it._replace(of=oid) if it.of == old.oid else it for it in table.hints)
+        comments = tuple(replace(it, oid=oid) if it.oid == old.oid else it for it in table.comments)
+        return updated(replace(table, indexes=indexes, hints=hints, comments=comments))
+
+
+class Rebuilder:
+    """Rebuilds one index at a time. Its node's schema changes must pass through `substitute`."""
+
+    def __init__(self, random: Random) -> None:
+        self._random = random
+        #: The index and its table's version, by the name in the latest statement.
+        self._latest: dict[str, tuple[Index, int]] = {}
+
+    async def rebuild(self, db: SqlSession, table: Table, index: Index) -> None:
+        """Rebuild an index. Raises `Conflict` if its table has changed, or the build's error."""
+        found = (await db.execute(_DEFINITION, index.oid)).rows
+        if not found:
+            raise Conflict("the index was dropped concurrently")
+        [[quoted_name, definition]] = found
+        create, _, rest = definition.partition(f" INDEX {quoted_name} ")
+        name = f"rebuild_{self._random.randbytes(16).hex()}"
+        self._latest = {name: (index, table.version)}
+        await db.execute(f"{create} INDEX CONCURRENTLY {name} {rest}")
+
+    def substitute(self, change: Change) -> Change:
+        """Return the replacement for a rebuild's statement, and any other change as it is."""
+        if not isinstance(change, CreateIndex) or change.index.name not in self._latest:
+            return change
+        index, version = self._latest[change.index.name]
+        table = change.existing[0]
+        # After a rename, the statement's names could mean other columns or another table.
+        if table is None or table.version != version or index not in table.indexes:
+            raise Conflict("the table was changed concurrently")
+        return _Replacement(table, index)

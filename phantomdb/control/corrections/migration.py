@@ -1,0 +1,192 @@
+"""Runs the migration on the leader of the local tables, once all members have release level 1.
+
+A rebuilt index has a mark in its table's descriptor, and recomputing a column again changes
+nothing. A new leader therefore needs only the catalog to continue. When no work is left, a system
+row records that, and later leaders read only that row.
+"""
+
+import logging
+import math
+from collections.abc import AsyncIterator, Callable, Sequence
+from contextlib import asynccontextmanager
+from dataclasses import dataclass, field
+
+import trio
+
+from phantomdb.base.errors import Conflict, PhantomError
+from phantomdb.base.groups import ROWS_GROUP, SYSTEM_GROUP
+from phantomdb.base.quoting import quote_identifier
+from phantomdb.base.world import Random
+from phantomdb.control.catalog import keys
+from phantomdb.control.catalog.decisions import Change, Decision
+from phantomdb.control.catalog.descriptors import Index, Table, decode_any
+from phantomdb.control.catalog.roles.descriptor import Database
+from phantomdb.control.catalog.routines.descriptor import Routine
+from phantomdb.control.corrections import columns, stale
+from phantomdb.control.corrections.indexes import Rebuilder, with_marks
+from phantomdb.core import Node
+from phantomdb.core.messages import LEVEL_1
+from phantomdb.core.rows import RowSpan, RowWrite
+from phantomdb.core.sql import SqlSession
+
+logger = logging.getLogger("phantomdb.node.corrections")
+
+#: The interval at which a node checks whether it is in charge.
+POLL_S = 1.0
+#: The delay after a lasting failure. After transient ones, the delay doubles up to this.
+RETRY_S = 3_600.0
+#: The limit of one statement, which may build a large index.
+STATEMENT_S = 7 * 86_400.0
+#: The SQLSTATE classes of lost leaders, conflicts, lock timeouts and lack of resources.
+_TRANSIENT = ("08", "40", "53", "55", "57")
+#: The settings under which older expressions are stored, and in which no user's name is visible.
+_SETTINGS = ("search_path = ''", "TimeZone = UTC", "DateStyle = 'ISO, MDY'")
+_OWNER = "SELECT pg_get_userbyid(relowner)::text FROM pg_class WHERE oid = $1"
+
+
+@dataclass(frozen=True, slots=True)
+class _Task:
+    """An index to rebuild, or the number of a column to recompute."""
+
+    table_oid: int
+    target: Index | int
+    database: str = field(compare=False)
+    description: str = field(compare=False)
+
+
+class Migration:
+    """Brings the indexes and generated columns of earlier releases up to date."""
+
+    def __init__(self, node: Node, has_feature: Callable[[int], bool], random: Random) -> None:
+        """`has_feature` returns whether all members have a feature."""
+        self._node = node
+        self._has_feature = has_feature
+        self._rebuilder = Rebuilder(random)
+        self._finished: set[_Task] = set()
+        #: The time of each failed task's next attempt, and the delay that led to it.
+        self._retries: dict[_Task, tuple[float, float]] = {}
+        #: The OIDs of the partitioned tables that the log has warned of.
+        self._reported: set[int] = set()
+
+    def decide(self, change: Change, numbers: Sequence[int]) -> Decision:
+        """Decide any schema change of this node's sessions. Raises as the change does."""
+        decision = self._rebuilder.substitute(change).decide(numbers)
+        # Until then, an older leader may compute the entries of a new index.
+        return with_marks(decision, numbers) if self._has_feature(LEVEL_1) else decision
+
+    async def run(self) -> None:
+        """Migrate whenever this node is in charge, and return once the cluster is up to date."""
+        trouble = ""
+        while True:
+            try:
+                if self._is_in_charge() and await self._round():
+                    return
+            except PhantomError as error:
+                if error.message != trouble:
+                    logger.info("cannot check for outdated indexes yet: %s", error.message)
+                trouble = error.message
+            await trio.sleep(POLL_S)
+
+    def _is_in_charge(self) -> bool:
+        return ROWS_GROUP in self._node.led() and self._has_feature(LEVEL_1)
+
+    async def _round(self) -> bool:
+        """Attempt the tasks that are due, or wait for one. Return whether none was left."""
+        key: keys.Key = [keys.CORRECTED_LEVEL]
+        [recorded] = await self._node.read_rows(SYSTEM_GROUP, [RowSpan(keys.COUNTERS, key)])
+        if recorded:
+            return True
+
+        tasks = [it for it in await self._find_tasks() if it not in self._finished]
+        if not tasks:
+            write = RowWrite(keys.COUNTERS, key, keys.number_value(1), seen=0)
+            await self._node.write_rows(SYSTEM_GROUP, [write])
+            logger.info("all indexes and generated columns are up to date")
+            return True
+
+        due_at = {it: self._retries[it][0] if it in self._retries else -math.inf for it in tasks}
+        due = [it for it in tasks if due_at[it] <= trio.current_time()]
+        if not due:
+            await trio.sleep_until(min(due_at.values()))
+        for task in due:
+            if self._is_in_charge():
+                await self._attempt(task)
+        return False
+
+    async def _find_tasks(self) -> list[_Task]:
+        [rows] = await self._node.read_rows(ROWS_GROUP, [RowSpan(keys.TABLES)])
+        objects = []
+        for row in rows:
+            objects.append(decode_any(row.value))
+            await trio.lowlevel.checkpoint()
+        routines = {it.oid: it for it in objects if isinstance(it, Routine)}
+        databases = {str(it.oid): it.name for it in objects if isinstance(it, Database)}
+
+        tasks = []
+        for table in (it for it in objects if isinstance(it, Table)):
+            await trio.lowlevel.checkpoint()
+            # Outside the first database, a schema's stored name ends in its database's OID.
+            schema, _, database_oid = table.schema.partition("\1")
+            database = databases.get(database_oid, "")
+            name = quote_identifier(*filter(None, (database, schema, table.name)))
+            if table.oid not in self._reported and stale.has_stale_partition_key(table, routines):
+                self._reported.add(table.oid)
+                hint = "Check that its rows are in the right partitions."
+                logger.warning("the partition key of %s calls a corrected function. %s", name, hint)
+
+            # A partitioned table has no rows, and only its own session can use a temporary one.
+            if table.partitioning or schema.startswith("pg_temp_"):
+                continue
+            for index in stale.stale_indexes(table, routines):
+                description = f"index {quote_identifier(index.name)} of {name}"
+                tasks.append(_Task(table.oid, index, database, description))
+            for number in stale.stale_columns(table, routines):
+                description = f"column {quote_identifier(table.columns[number - 1].name)} of {name}"
+                tasks.append(_Task(table.oid, number, database, description))
+        return tasks
+
+    async def _attempt(self, task: _Task) -> None:
+        try:
+            await self._migrate(task)
+        except PhantomError as error:
+            delay_s = RETRY_S
+            hint = "Remove the cause, or drop the object and create it again."
+            if error.sqlstate.startswith(_TRANSIENT):
+                _, before_s = self._retries.get(task, (0.0, POLL_S))
+                delay_s = min(2 * before_s, RETRY_S)
+                hint = "If this repeats, check the cluster's health and its long transactions."
+            elif error.sqlstate == "23505":
+                hint = "Drop the unique index, remove the duplicates, and create the index again."
+            self._retries[task] = trio.current_time() + delay_s, delay_s
+            logger.warning(
+                "cannot migrate %s, so queries may miss rows: %s: %s. %s Next attempt in %d s.",
+                *(task.description, error.sqlstate, error.message, hint, delay_s),
+            )
+        else:
+            self._finished.add(task)
+
+    async def _migrate(self, task: _Task) -> None:
+        # Earlier tasks may have changed the table.
+        [rows] = await self._node.read_rows(ROWS_GROUP, [RowSpan(keys.TABLES, [task.table_oid])])
+        await self._node.barrier(ROWS_GROUP)
+        async with self._session(task.database) as db:
+            owners = (await db.execute(_OWNER, task.table_oid)).rows
+            if not rows or not owners:
+                raise Conflict("the table was dropped concurrently")
+            table = Table.decode(rows[0].value)
+            if isinstance(task.target, Index):
+                logger.info("rebuilding %s, which calls a corrected function", task.description)
+                await self._rebuilder.rebuild(db, table, task.target)
+                logger.info("rebuilt %s", task.description)
+                return
+
+        async with self._session(task.database, role=owners[0][0]) as db:
+            logger.info("recomputing %s, which calls a corrected function", task.description)
+            changed = await columns.recompute(db, table, task.target)
+            logger.info("recomputed %d rows of %s", changed, task.description)
+
+    @asynccontextmanager
+    async def _session(self, database: str, role: str = "") -> AsyncIterator[SqlSession]:
+        with await self._node.connect(role, STATEMENT_S, database=database) as db:
+            await db.execute_many([(f"SET {it}", ()) for it in _SETTINGS])
+            yield db

@@ -1,0 +1,60 @@
+"""Finds the stored expressions that can reach a corrected function. Pure.
+
+The search reads texts, since a routine's body records no dependencies. It errs towards a match,
+which only costs a rebuild.
+"""
+
+import re
+from collections.abc import Iterable, Mapping
+
+from phantomdb.control.catalog.descriptors import Formula, Hint, Index, Table
+from phantomdb.control.catalog.routines.descriptor import Routine, named_in
+
+_TSVECTOR_OID = 3614
+#: Matches a call that stems words, unless it names a language other than French and Finnish.
+_STEMMING = r"""
+    (to_tsvector|to_tsquery|ts_headline)\b
+    (?!"?\s*\(\s*'(pg_catalog\.)?(?!french|finnish)[a-z]+'(::regconfig)?\s*,)"""
+#: Matches a call of any corrected function. An IMMUTABLE routine can call the stable ones too.
+#: `substring` takes no pattern if its second argument is a number.
+_CORRECTED = rf"""
+    {_STEMMING}
+    | \bregexp_(match|matches|replace)\b
+    | \bsubstring\b(?!"?\s*\(\s*[$\w]+(\s*,|\s+from)\s*\d+\s*([,)]|for\b))
+    | \bkeyvalue\b
+    | \bto_(char|date|timestamp)\b"""
+
+
+def current_mark(index_oid: int) -> Hint:
+    """Return the hint of an index whose entries were all computed at release level 1."""
+    return Hint(index_oid, 0, "LEVEL", "1")
+
+
+def stale_indexes(table: Table, routines: Mapping[int, Routine]) -> list[Index]:
+    """Return the indexes whose entries may differ from those that their rows have today."""
+    older = (it for it in table.indexes if current_mark(it.oid) not in table.hints)
+    return [it for it in older if _reaches(_CORRECTED, it.formulas, routines)]
+
+
+def stale_columns(table: Table, routines: Mapping[int, Routine]) -> list[int]:
+    """Return the numbers of the generated `tsvector` columns that may hold outdated stems."""
+    return [
+        number
+        for number, it in enumerate(table.columns, 1)
+        if it.generated and it.type_oid == _TSVECTOR_OID and not it.is_dropped
+        if _reaches(_STEMMING, [it.generated], routines)
+    ]
+
+
+def has_stale_partition_key(table: Table, routines: Mapping[int, Routine]) -> bool:
+    """Whether a table's rows may belong in other partitions today."""
+    keys = table.partitioning.keys if table.partitioning else ()
+    return _reaches(_CORRECTED, (it.formula for it in keys), routines)
+
+
+def _reaches(pattern: str, formulas: Iterable[Formula], routines: Mapping[int, Routine]) -> bool:
+    """Whether a pattern matches one of the formulas, or a routine that they call."""
+    texts = [it.text for it in formulas]
+    # The binder lets such a routine call only built-in functions.
+    texts += [routines[oid].source for text in texts for oid in named_in(text) if oid in routines]
+    return any(re.search(pattern, it, re.IGNORECASE | re.VERBOSE) for it in texts)

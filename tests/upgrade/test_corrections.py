@@ -1,0 +1,135 @@
+"""Indexes and generated columns follow the functions that were corrected after their release."""
+
+import json
+import sys
+
+import psycopg
+import pytest
+from kit.backups import restored
+from kit.cluster import leader_of, running_cluster, session, wait_until
+from kit.steady import settled
+from upgrade.archives import unpack
+from upgrade.record_corrections import DEFINITIONS, FOLDER, HEAD
+from upgrade.test_mixed_functions import START
+
+from phantomdb.base.groups import ROWS_GROUP
+
+#: For each index, a query that it serves, and whose one row its old entries miss.
+LOOKUPS = {
+    "ON": f"words WHERE {HEAD} = 'foobar'",
+    "stale_call": "words WHERE reverse(head(v)) = 'raboof'",
+    "stale_trigrams": "words WHERE upper(head(v)) LIKE '%OBAR%'",
+    "stale_french": "words WHERE to_tsvector('french', v) @@ 'aigu'::tsquery",
+    "stale_stems": "words WHERE stems(v) @@ 'cano'::tsquery",
+    "stale_part_substring_idx": f"parted WHERE {HEAD} = 'foobar'",
+    "stale_shards": f"sharded WHERE {HEAD} = 'foobar'",
+    "stale_view": f"copied WHERE {HEAD} = 'foobar'",
+}
+#: Removes the causes of both failures.
+REPAIR = "DELETE FROM clashing WHERE k = 2; DROP TABLE IF EXISTS spy"
+IS_REBUILT = "SELECT relname, oid <> old_oid FROM recorded_indexes JOIN pg_class USING (relname)"
+
+
+def logged(cluster, start):
+    """Return the migration's messages that begin with `start`, from all nodes."""
+    lines = [it for node in cluster.nodes for it in node.log.read_text().split("\n")[:-1]]
+    messages = (json.loads(it)["message"] for it in lines if "phantomdb.node.corrections" in it)
+    return [it for it in messages if it.startswith(start)]
+
+
+def wait_logged(cluster, start):
+    node = next(it for it in cluster.nodes if it.is_running)
+    wait_until(node, f"the log has: {start}", lambda: bool(logged(cluster, start)), seconds=90)
+
+
+def check_lookup(db, index, query):
+    db.execute("SET enable_seqscan = off")
+    plan = [line for (line,) in db.execute(f"EXPLAIN ANALYZE SELECT k FROM {query}")]
+    assert index in str(plan)
+    assert " rows=1 loops" in plan[0], plan
+
+
+def check_migrated(node):
+    with session(node) as db:
+        for index, query in LOOKUPS.items():
+            check_lookup(db, index, query)
+        rebuilt = dict(db.execute(IS_REBUILT))
+        assert rebuilt == {name: name.startswith("stale") for name in rebuilt}
+        assert sorted(db.execute(DEFINITIONS)) == sorted(db.execute("TABLE recorded_definitions"))
+        for table in ("words", "sharded"):
+            with pytest.raises(psycopg.errors.UniqueViolation):
+                db.execute(f"INSERT INTO {table} VALUES (3, 'foobar!')")
+        for table, count in ("texts", 400), ("keyless", 600), ("sharded_texts", 10):
+            assert db.execute(f"SELECT FROM {table} WHERE terms @@ 'aigu'").rowcount == count
+
+        # The unique index would otherwise serve this query.
+        db.execute('DROP INDEX "stale ""ON"" key"')
+        query = f"words WHERE v = 'foobar' AND {HEAD} = 'foobar' AND tag = 'a'"
+        check_lookup(db, "stale_partial", query)
+    with psycopg.connect(
+        f"host={node.pg.host} port={node.pg.port} user=postgres dbname=other"
+    ) as db:
+        check_lookup(db, "stale_elsewhere", f"\"A b\".words WHERE {HEAD} = 'foobar'")
+
+
+@pytest.mark.smoke
+def test_a_restored_backup_is_migrated_once_in_spite_of_a_failure_and_a_restart(tmp_path):
+    unpack(FOLDER / "backup.tar.xz", tmp_path)
+    with restored(tmp_path / "backups", tmp_path / "new") as cluster:
+        [node] = cluster.nodes
+        wait_logged(cluster, 'rebuilt index "stale_elsewhere"')
+        failure, spied = logged(cluster, "cannot migrate")
+        assert "run by An Owner" in spied
+        assert all(it in failure for it in ("stale_clash", "23505", "duplicates", "in 3600 s"))
+        [warning] = logged(cluster, "the partition key")
+        assert "by_head" in warning
+        assert logged(cluster, 'recomputed 400 rows of column "terms" of "public"."texts"')
+
+        with session(node) as db:
+            db.execute(REPAIR)
+            db.execute(f"CREATE INDEX new_index ON clashing ({HEAD})")
+            db.execute("CREATE TABLE new_table (LIKE words INCLUDING ALL)")
+        earlier = len(logged(cluster, "rebuilt"))
+        node.kill()
+        node.start()
+        node.wait_ready()
+        wait_logged(cluster, "all indexes")
+        [last] = logged(cluster, "rebuilt")[earlier:]
+        assert "stale_clash" in last
+        check_migrated(node)
+
+
+@pytest.mark.slow
+def test_the_migration_waits_for_the_last_node_and_outlasts_its_leader(tmp_path):
+    unpack(FOLDER / "nodes.tar.xz", tmp_path)
+    (is_old := tmp_path / "old").touch()
+    command = (sys.executable, "-P", "-c", START, str(is_old), "start")
+    with running_cluster(tmp_path, command=command) as cluster:
+        first, _, old = cluster.nodes
+        old.stop()
+        with session(first) as db:
+            settled(lambda: db.execute(REPAIR))
+            # An older leader could fill this index, or write to it.
+            settled(lambda: db.execute(f"CREATE INDEX new_mixed ON clashing ({HEAD})"))
+            assert not any(dict(db.execute(IS_REBUILT)).values())
+
+        # An open write keeps the migration from finishing under its first leader. Others go on.
+        leader = leader_of(cluster, ROWS_GROUP, without=[old])
+        with session(leader) as writer:
+            writer.execute("BEGIN; INSERT INTO parted VALUES (3, 'x')")
+            is_old.unlink()
+            old.start()
+            old.wait_ready()
+            wait_logged(cluster, 'rebuilding index "stale_part_')
+            with session(old) as db:
+                settled(lambda: db.execute("INSERT INTO parted VALUES (4, 'foo')"))
+            assert not logged(cluster, "all indexes")
+            leader.kill()
+            writer.close()
+        wait_logged(cluster, "all indexes")
+        rebuilt = logged(cluster, "rebuilt")
+        assert len(rebuilt) == len(set(rebuilt))
+        assert logged(cluster, 'rebuilt index "new_mixed"')
+        check_migrated(old)
+        with session(old) as db:
+            check_lookup(db, "stale_part_substring_idx", f"parted WHERE {HEAD} = 'foo'")
