@@ -70,7 +70,7 @@ impl Finder<'_> {
         };
         let access = if self.table.has_formulas() {
             let conditions = self.bare_conditions();
-            let exprs: Vec<Expr> = order.iter().map(|(it, _)| bare(it, self.relation)).collect();
+            let exprs: Vec<Expr> = order.iter().map(|(it, _)| self.comparable(it)).collect();
             let order: Vec<_> = exprs.iter().zip(order).map(|(it, (_, key))| (it, *key)).collect();
             choose(0, &conditions.iter().collect::<Vec<_>>(), &order)
         } else {
@@ -96,8 +96,26 @@ impl Finder<'_> {
         implies_predicate(&conditions.iter().collect::<Vec<_>>(), index, self.with)
     }
 
+    /// An expression in the form of an index's. Parameters become constants, so that `j ->> $1` can match `j ->> 'a'`.
+    fn comparable(&self, expr: &Expr) -> Expr {
+        let mut expr = bare(expr, self.relation);
+        if self.with.has_values && !self.with.are_samples {
+            self.put_values(&mut expr);
+        }
+        expr
+    }
+
+    fn put_values(&self, expr: &mut Expr) {
+        if matches!(expr.kind, ExprKind::Param(_))
+            && let Some(value) = self.with.compiler.constant(expr)
+        {
+            expr.kind = ExprKind::Const(value);
+        }
+        expr.for_each_operand_mut(&mut |operand| self.put_values(operand));
+    }
+
     fn bare_conditions(&self) -> Vec<Expr> {
-        self.conditions.iter().map(|condition| bare(condition, self.relation)).collect()
+        self.conditions.iter().map(|condition| self.comparable(condition)).collect()
     }
 }
 
@@ -152,7 +170,7 @@ impl Scope<'_> {
         let at = self.conditions.iter().position(|it| std::ptr::eq(*it, condition))?;
         let own = self.scan.conditions.get(at).filter(|own| {
             let is_same = std::ptr::eq(**own, condition);
-            !own.has_subquery() && (is_same || bare(own, self.scan.relation) == *condition)
+            !own.has_subquery() && (is_same || self.scan.comparable(own) == *condition)
         })?;
         match Vec::from_iter(Source::of_all([*own]))[..] {
             [Source::Column(relation, attnum)] => self.with.sampled((relation, attnum), &[own]),

@@ -65,6 +65,21 @@ impl PatternCache {
 /// Evaluates a regular expression function for one row.
 type Row = fn(&[Datum], &mut PatternCache, &EvalContext) -> Result<Datum>;
 
+/// Evaluates one row with the thread's pattern cache. Checks and index expressions are computed row by row.
+pub(super) fn one_row(row: Row, arguments: &[Datum], cx: &EvalContext) -> Result<Datum> {
+    /// The longest pattern that outlives its statement, in bytes.
+    const KEPT_BYTES_MAX: usize = 1024;
+    thread_local! {
+        static PATTERNS: std::cell::Cell<PatternCache> = const { std::cell::Cell::new(PatternCache(Vec::new())) };
+    }
+
+    let mut patterns = PATTERNS.take();
+    let value = row(arguments, &mut patterns, cx)?;
+    patterns.0.retain(|(text, ..)| text.len() <= KEPT_BYTES_MAX);
+    PATTERNS.set(patterns);
+    Ok(value)
+}
+
 /// Evaluates the rows of a batch with a shared pattern cache.
 pub(super) fn rows(
     (row, ty): (Row, TypeId),
@@ -105,7 +120,7 @@ pub(super) fn rows(
 macro_rules! pattern_kernels {
     ($($name:ident -> $ty:ident = $row:expr;)+) => { $(
         pub(crate) const $name: Kernel = Kernel::vector(
-            |arguments, cx| $row(arguments, &mut PatternCache::default(), cx),
+            |arguments, cx| $crate::functions::regex::one_row($row, arguments, cx),
             |arguments, selection, cx| $crate::functions::regex::rows(($row, TypeId::$ty), arguments, selection, cx),
         );
     )+ };
