@@ -87,6 +87,29 @@ def test_a_first_page_judges_few_rows(db, at_most, volatility, calls_per_row):
     assert page == [(2 * key + 2,) for key in range(PAGE_ROWS)]
 
 
+def test_a_stable_function_runs_once_for_each_argument(db, at_most, rows):
+    db.execute("ALTER FUNCTION may_read STABLE")
+    with at_most(calls=10, keys=rows):
+        assert result(db, "SELECT count(*) FROM doc WHERE may_read(team)") == [(rows // 2,)]
+
+
+def test_merge_joins_once_for_all_its_clauses(db, at_most, rows):
+    whens = " ".join(f"WHEN MATCHED AND team = {it} THEN UPDATE SET n = {it}" for it in range(10))
+    with at_most(calls=0, keys=4 * rows):
+        db.execute(f"MERGE INTO doc USING generate_series(1, {rows}) k ON id = k {whens}")
+    assert result(db, "SELECT count(*) FROM doc WHERE n = team") == [(rows,)]
+
+
+def test_an_expression_index_serves_literals_and_parameters(db, at_most):
+    db.execute("CREATE INDEX ON doc (replace(id::text, '7', 'x'))")
+    lookup = "SELECT id FROM doc WHERE replace(id::text, {}, 'x') = 'xx'"
+    with at_most(calls=0, keys=4):
+        assert result(db, lookup.format("'7'")) == [(77,)]
+        assert db.execute(lookup.format("%s"), ["7"], prepare=True).fetchall() == [(77,)]
+    assert db.execute(lookup.format("%s"), ["8"], prepare=True).fetchall() == [(88,)]
+    assert result(db, lookup.format("'8'")) == [(88,)]
+
+
 def test_a_policy_computes_its_set_once(db, at_most, rows):
     db.execute(f"CREATE POLICY own ON doc USING (team IN (SELECT my_teams())); SET ROLE {ROLE}")
     with at_most(calls=1, keys=rows):

@@ -69,6 +69,15 @@ def test_a_wait_for_a_row_repeats_no_call_for_earlier_rows(pair):
     assert result(a, ITEMS) == [(11,), (22,), (31,)]
 
 
+def test_a_wait_for_a_schema_change_precedes_the_first_call(pair):
+    a, _ = pair
+    notices = []
+    a.add_notice_handler(lambda notice: notices.append(notice.message_primary))
+    insert = "INSERT INTO item SELECT k, logged(k) FROM generate_series(4, 5) k"
+    assert behind(pair, insert, "ALTER TABLE item ADD extra int") == "INSERT 0 2"
+    assert notices == ["4", "5"]
+
+
 def test_a_restart_undoes_the_writes_of_earlier_calls(pair):
     upsert = """INSERT INTO item SELECT k, logged(k) FROM generate_series(4, 6) k
         ON CONFLICT (id) DO UPDATE SET n = item.n + 1 RETURNING n"""

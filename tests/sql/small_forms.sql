@@ -178,6 +178,12 @@ CREATE SEQUENCE drawn_twice
 
 SELECT nextval('drawn_twice'), nextval('drawn_twice'::text) FROM generate_series(1, 3) ORDER BY 1
 
+CREATE TABLE drawn_pairs (a int DEFAULT nextval('drawn_twice'), b int)
+
+INSERT INTO drawn_pairs (b) SELECT nextval('drawn_twice') FROM generate_series(1, 3) RETURNING *
+
+DROP TABLE drawn_pairs
+
 DROP SEQUENCE drawn_twice
 
 CREATE DOMAIN seven AS int DEFAULT 7
@@ -195,6 +201,12 @@ INSERT INTO some_sevens VALUES (3)
 INSERT INTO some_sevens VALUES (4, DEFAULT), (5, 5)
 
 INSERT INTO keys_of_sevens VALUES (6)
+
+CREATE VIEW cast_sevens AS SELECT k, shown::int FROM sevens
+
+INSERT INTO cast_sevens (k) VALUES (7)
+
+DROP VIEW cast_sevens
 
 UPDATE some_sevens SET shown = DEFAULT WHERE k = 2
 

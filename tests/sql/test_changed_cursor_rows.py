@@ -12,15 +12,19 @@ CREATE TABLE low PARTITION OF parted FOR VALUES FROM (0) TO (3);
 CREATE TABLE high PARTITION OF parted DEFAULT;
 CREATE TABLE sharded (k int PRIMARY KEY, v int);
 CREATE VIEW shown AS TABLE t;
-CREATE FUNCTION rows_of(n int) RETURNS SETOF t LANGUAGE sql
-    AS 'SELECT k, k FROM generate_series(1, n) k';
-INSERT INTO t SELECT * FROM rows_of(80);
+CREATE FUNCTION passes(k int) RETURNS bool LANGUAGE plpgsql
+    AS 'BEGIN PERFORM FROM t WHERE t.k = 1; RETURN true; END';
+INSERT INTO t SELECT k, k FROM generate_series(1, 80) k;
 INSERT INTO keyless TABLE t; INSERT INTO parted TABLE t; INSERT INTO sharded TABLE t
 """
 QUERIES = {
     "plain": "SELECT * FROM {} ORDER BY k FOR UPDATE",
-    "limited": "SELECT * FROM {} ORDER BY k OFFSET 1 LIMIT 90 FOR SHARE",
+    "limited": "SELECT * FROM {} ORDER BY k OFFSET 1 LIMIT 30 FOR SHARE",
     "joined": "SELECT a.* FROM {} a LEFT JOIN low b USING (k) ORDER BY k FOR UPDATE OF a",
+    "locking_sublink": "SELECT * FROM {} WHERE k >= ANY (SELECT k FROM low FOR SHARE)"
+    " ORDER BY k FOR UPDATE",
+    "volatile": "SELECT * FROM {} WHERE passes(k) ORDER BY k FOR UPDATE",
+    "locking_with": "WITH w AS (SELECT * FROM {} ORDER BY k FOR UPDATE) TABLE w",
     "with": "WITH w AS (SELECT 0) SELECT a.* FROM {} a, w ORDER BY k FOR UPDATE OF a SKIP LOCKED",
 }
 CHANGES = "DELETE FROM {0} WHERE k % 3 = 0; UPDATE {0} SET v = -v WHERE k % 5 = 0"
@@ -80,10 +84,33 @@ def test_a_changed_row_is_skipped(databases, query, table, read):
     assert results[1] == results[0]
 
 
-def test_a_row_beyond_the_limit_is_refused_as_a_replacement(databases):
-    with Frontend.connect(databases[1].port, database=databases[1].name) as db:
-        db.query("BEGIN; DECLARE c CURSOR FOR SELECT k FROM t ORDER BY k LIMIT 2 FOR UPDATE")
+@pytest.mark.parametrize(
+    ("clauses", "sqlstate"),
+    [
+        ("LIMIT 2 FOR UPDATE SKIP LOCKED", ""),
+        ("LIMIT 2 FOR UPDATE", "40001"),
+        ("FETCH FIRST 2 ROWS WITH TIES FOR UPDATE", "0A000"),
+    ],
+)
+def test_an_outdated_row_never_replaces_a_skipped_one(databases, clauses, sqlstate):
+    _, ours = databases
+    with Frontend.connect(ours.port, database=ours.name) as db, ours.connect() as other:
+        db.query(f"BEGIN; DECLARE c CURSOR FOR SELECT k FROM t ORDER BY k {clauses}")
         db.query("DELETE FROM t WHERE k = 1")
         assert db.query("FETCH c").values() == [("2",)]
-        assert db.query("FETCH c").sqlstate == "0A000"
+        other.execute("UPDATE t SET v = v WHERE k = 3")
+        last = db.query("FETCH c")
         db.query("ROLLBACK")
+    assert (last.sqlstate, last.rows) == (sqlstate, [])
+
+
+def test_a_portal_ends_with_the_savepoint_under_which_it_has_locked(databases):
+    _, ours = databases
+    with Frontend.connect(ours.port, database=ours.name) as db:
+        db.query("BEGIN")
+        db.send(parse(QUERIES["plain"].format("t")), bind(portal="c"), SYNC)
+        db.answer()
+        for statement, sqlstate in ("SAVEPOINT s", ""), ("ROLLBACK TO s", "34000"):
+            db.query(statement)
+            db.send(execute("c", 1), SYNC)
+            assert db.answer().sqlstate == sqlstate

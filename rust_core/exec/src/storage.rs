@@ -29,6 +29,12 @@ pub trait Storage: Send + Sync {
     /// The row of a key, if it can be read without waiting for a disk.
     fn get_cached(&self, table: &Table, key: &[u8]) -> Result<Fetch>;
 
+    /// For DO NOTHING: whether another transaction may have been deleting a key when the statement began. The empty
+    /// key stands for the unlisted ones of a large transaction.
+    fn may_be_removed(&self, table: &Table, key: &[u8]) -> bool {
+        [key, &[]].iter().any(|key| self.is_taken(table, key, LockStrength::KeyShare))
+    }
+
     /// Whether another transaction held a conflicting lock on a row when the statement began.
     fn is_taken(&self, _table: &Table, _key: &[u8], _strength: LockStrength) -> bool {
         false

@@ -463,10 +463,17 @@ impl StatementFrame {
             (Some(call), reply) => self.rows_of_input(staged, call, reply, cx)?,
             (None, Reply::Paused(rows, paused)) => {
                 self.rows.append(rows);
-                // Stable calls may precede the query's locks.
-                let has_effect = paused.request.number >= FIRST_VOLATILE_CALL;
+                // A cursor stops only once it has its locks, which stable calls may precede.
+                let locks_first = || {
+                    staged
+                        .main_query()
+                        .is_some_and(|it| !it.takes_locks() || it.query.locks_before_calls())
+                };
+                let may_suspend = self.lease.is_some()
+                    && (paused.request.number == NEXT_FETCH
+                        || paused.request.number >= FIRST_VOLATILE_CALL && locks_first());
                 self.phase = Phase::Paused(paused, Vec::new());
-                if has_effect {
+                if may_suspend {
                     self.suspend(cx)?;
                 }
                 if self.rows.len() >= self.rows_max && !self.can_undo_calls && self.lease.is_none()

@@ -39,11 +39,27 @@ pub(super) fn identity_type(source: Source) -> TypeId {
     if matches!(source, Source::Key(_)) { TypeId::BYTEA } else { TypeId::INT8 }
 }
 
-/// The number of locking clauses in a query, at any depth.
-fn lock_count(query: &Query) -> usize {
-    let mut locks = Vec::new();
-    query.locks_inside(&mut locks);
-    locks.len()
+/// The treatment of a query's locks if it waits for the fetches of a cursor, which it does above all locks. A
+/// volatile call after the locks already pauses it for each row.
+fn fetched_locks(Builder { query, inputs, .. }: &Builder<'_>) -> Option<CursorLocks> {
+    inputs.statement.cursor_locks().filter(|_| {
+        !(inputs.locks_first && query.has_volatile_call())
+            && query.lock_count() == inputs.statement.lock_count()
+    })
+}
+
+/// Whether `FetchRows` applies the LIMIT of a query that takes locks, to replace the rows that it skips. Under SKIP LOCKED
+/// it does not, because other workers will have taken the next rows.
+pub(super) fn limits_fetches(builder: &Builder<'_>) -> bool {
+    let query = builder.query;
+    fetched_locks(builder).is_some()
+        && !query.with_ties
+        && !query.has_volatile_call()
+        && !skips_locked(query)
+}
+
+fn skips_locked(query: &Query) -> bool {
+    query.locks.iter().any(|lock| lock.taken == WaitPolicy::Skip)
 }
 
 impl Builder<'_> {
@@ -99,7 +115,7 @@ impl Builder<'_> {
     /// Adds the filter for SKIP LOCKED, if the query has that clause.
     pub(super) fn without_taken(&self, (input, shape): Built) -> Result<Built> {
         let only_lists = self.inputs.statement.cursor_locks() == Some(CursorLocks::AtFetch);
-        if only_lists || !self.query.locks.iter().any(|lock| lock.taken == WaitPolicy::Skip) {
+        if only_lists || !skips_locked(self.query) {
             return Ok((input, shape));
         }
         let rows = self.locked(|source| shape.find(source).map(|(at, _)| at))?;
@@ -129,8 +145,8 @@ impl Builder<'_> {
         self.query.relations.is_empty() && self.inputs.locks_row_by_row
     }
 
-    /// Adds the operator that records locked rows. The identities follow the first `width` columns. LIMIT has cut
-    /// the input after `bound` rows.
+    /// Adds the operator that records locked rows. The identities follow the first `width` columns. `bound` is the
+    /// sum of LIMIT and OFFSET.
     pub(super) fn locking(
         &self,
         input: Box<dyn Operator>,
@@ -144,27 +160,30 @@ impl Builder<'_> {
         };
         let rows = self.locked(place)?;
 
-        // A cursor waits for each fetch above all of its locks. A volatile call in its select list already
-        // pauses it for each row.
-        let statement = &self.inputs.statement;
-        if let Some((locks, session)) = statement.cursor_locks().zip(self.inputs.session.as_ref())
-            && !self.query.has_volatile_call()
-            && lock_count(self.query) == lock_count(statement)
-        {
+        if let Some((locks, session)) = fetched_locks(self).zip(self.inputs.session.as_ref()) {
+            let mut input = input;
+            let limit = bound.filter(|_| limits_fetches(self));
+            if limit.is_some() {
+                input = Box::new(RowByRow::new(input));
+            }
             let reads_ahead = locks == CursorLocks::AtStart;
-            let input = if reads_ahead {
-                Box::new(LockRows::new(input, rows.clone(), usize::MAX, self.inputs.locked.clone()))
-            } else {
-                input
-            };
+            if reads_ahead {
+                input = Box::new(LockRows::new(
+                    input,
+                    rows.clone(),
+                    usize::MAX,
+                    self.inputs.locked.clone(),
+                ));
+            }
             return Ok(Box::new(FetchRows::new(FetchParts {
                 input,
                 identities: rows,
                 width,
                 queue: session.queue.clone(),
                 reads_ahead,
-                batch_rows: if statement.has_volatile_call() { 1 } else { usize::MAX },
-                bound,
+                batch_rows: if self.inputs.statement.has_volatile_call() { 1 } else { usize::MAX },
+                limit,
+                cut_after: bound.filter(|_| limit.is_none() && !skips_locked(self.query)),
             })));
         }
 

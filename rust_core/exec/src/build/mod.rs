@@ -205,6 +205,8 @@ impl Builder<'_> {
         // OFFSET passes over rows once they are locked.
         let locks_offset = self.takes_locks(exported) && offset > 0 && limit != Some(0);
         let (skipped, limit) = if locks_offset { (0, bound) } else { (offset, limit) };
+        let limit = limit
+            .filter(|it| *it == 0 || !(self.takes_locks(exported) && lock::limits_fetches(self)));
 
         // Plan and build FROM and WHERE.
         let wanted = RowGoal::of(query, &self.estimator());
@@ -253,7 +255,7 @@ impl Builder<'_> {
             operator = self.counted(Role::Distinct, operator);
         }
         if is_ordered {
-            let bound = bound.filter(|_| !has_on && !query.with_ties);
+            let bound = bound.filter(|_| limit.is_some() && !has_on && !query.with_ties);
             operator = self.sorted((operator, &types), bound, sorted)?;
         }
         if has_on {

@@ -101,6 +101,10 @@ impl Storage for SystemStorage<'_> {
         self.stored.nearest(table, search)
     }
 
+    fn may_be_removed(&self, table: &Table, key: &[u8]) -> bool {
+        self.stored.may_be_removed(table, key)
+    }
+
     fn is_taken(&self, table: &Table, key: &[u8], strength: LockStrength) -> bool {
         self.stored.is_taken(table, key, strength)
     }

@@ -24,6 +24,7 @@
 //! ```
 
 mod bulk;
+mod removals;
 mod undo;
 
 use std::collections::VecDeque;
@@ -107,6 +108,8 @@ pub struct Admissions {
     /// timestamps wait.
     wide: Set<Owner>,
     bulk: BulkLatches,
+    /// The keys that their holders have deleted.
+    pub removals: removals::Removals,
 }
 
 /// The holders and waiters of a key. Most keys have one holder, which is stored inline.
@@ -512,6 +515,7 @@ impl Admissions {
     /// Releases all locks of an owner that was applied, rejected or abandoned. Returns the lock
     /// requests and reads that are now unblocked.
     pub fn finish(&mut self, owner: Owner) -> Vec<RequestId> {
+        self.removals.finish(owner);
         let mut ready = self.give_up(owner);
         let holding = self.owners.remove(&owner).expect("the owner was admitted");
         self.proposed.remove(&owner);
@@ -556,6 +560,7 @@ impl Admissions {
     }
 
     fn leave(&mut self, key: &[u8], owner: Owner, ready: &mut Vec<RequestId>) {
+        self.removals.release(owner, key);
         let queue = self.queues.get_mut(key).expect("a holder is in its queues");
         if queue.leave(owner) {
             self.promote(key, ready);

@@ -112,15 +112,14 @@ impl Query {
     pub fn locks_before_calls(&self) -> bool {
         let search =
             Self { filter: self.filter.clone(), ..Self::select(self.from.clone(), Vec::new()) };
-        let mut has_other_locks = self.with.iter().any(|it| it.query.has_locks());
+        let mut has_other_locks = false;
         self.for_each_expr(&mut |expr| {
             has_other_locks |= expr.any(
                 &mut |it| matches!(&it.kind, ExprKind::Subquery(it) if it.nested.query.has_locks()),
             );
         });
-        let calls_in_with = !self.with.is_empty() && self.has_volatile_call();
         match self.from.as_slice() {
-            _ if self.is_write() || calls_in_with || has_other_locks => false,
+            _ if self.is_write() || !self.with.is_empty() || has_other_locks => false,
             _ if !self.locks.is_empty() => {
                 (self.limit.is_none() || !search.has_locks() || self.locks_partitions())
                     && !search.has_volatile_call()
@@ -131,6 +130,31 @@ impl Query {
             }
             _ => false,
         }
+    }
+
+    /// Whether it is a SELECT that locks the rows which it returns: by its own clause, or by that of its only source.
+    pub fn returns_locked_rows(&self) -> bool {
+        let reads_source_once = !self.may_leave_subquery_unread()
+            && match self.from.as_slice() {
+                [JoinTree::Derived(derived)] => match &derived.rows {
+                    Rows::Query(it) => it.query.returns_locked_rows(),
+                    Rows::Common(number) => self
+                        .with
+                        .iter()
+                        .any(|it| it.number == *number && it.query.returns_locked_rows()),
+                    _ => false,
+                },
+                _ => false,
+            };
+        !self.is_write()
+            && (!self.locks.is_empty() || reads_source_once || self.locks_before_calls())
+    }
+
+    /// The number of its locking clauses, at any depth.
+    pub fn lock_count(&self) -> usize {
+        let mut locks = Vec::new();
+        self.locks_inside(&mut locks);
+        locks.len()
     }
 
     /// Whether it or a query inside it locks rows.

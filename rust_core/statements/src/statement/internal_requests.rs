@@ -273,6 +273,11 @@ fn draws_twice_for_a_row(query: &Query) -> bool {
     let mut found = false;
     if !query.from.is_empty() {
         query.for_each_expr(&mut |expr| found = found || expr.any(&mut is_repeated));
+        for derived in query.derived() {
+            if let Rows::Query(source) = &derived.rows {
+                source.query.for_each_expr(&mut |expr| found = found || expr.any(&mut is_repeated));
+            }
+        }
     }
     query.for_each_query(&mut |inside| found = found || draws_twice_for_a_row(inside));
     found

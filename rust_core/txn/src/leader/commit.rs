@@ -222,6 +222,7 @@ impl GroupLeader {
             return;
         }
         answer.kept = writes.iter().map(own_of).collect();
+        self.active[request].note_removals(&mut self.admissions, &answer.kept);
         // Confirm leadership: a deposed leader may have read stale rows.
         self.ask_barrier(context, request, Stage::Confirm(Ok(answer)));
     }

@@ -376,10 +376,9 @@ fn fence_of(query: &Query, set: u32, at: Timestamp, level: ReleaseLevel) -> Fenc
         skips.push(range(RelationId::schema(set)));
     }
     // An older leader lacks `WaitPolicy::Pass`.
-    if level >= ReleaseLevel::CURRENT {
-        skips.extend(planned.skipped_conflicts().map(|number| range(RelationId { set, number })));
-    }
-    Fence { at, reads: reads.into_iter().collect(), skips, tables: Vec::new() }
+    let conflicts =
+        planned.skipped_conflicts().filter(|_| level >= ReleaseLevel::CURRENT).collect();
+    Fence { at, reads: reads.into_iter().collect(), skips, conflicts, tables: Vec::new() }
 }
 
 fn late() -> Error {

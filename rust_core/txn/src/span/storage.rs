@@ -219,6 +219,10 @@ impl Storage for ShardedStorage {
         requested.into_iter().try_for_each(RequestedSpans::wait)
     }
 
+    fn may_be_removed(&self, table: &Table, key: &[u8]) -> bool {
+        self.of_key(table, key).is_ok_and(|storage| storage.may_be_removed(table, key))
+    }
+
     fn is_taken(&self, table: &Table, key: &[u8], strength: LockStrength) -> bool {
         self.of_key(table, key).is_ok_and(|storage| storage.is_taken(table, key, strength))
     }

@@ -266,8 +266,11 @@ impl PgSession {
             },
             Body::Query(_) | Body::Staged(_) | Body::Schema(_) | Body::Lock(_) => {
                 let fetch = for_execute(name, rows_max, formats);
-                match self.is_in_block().then(|| as_locking_cursor(&statement, rows_max)).flatten()
-                {
+                // Drivers replace the unnamed portal with their next statement.
+                let may_stay_open = self.is_in_block()
+                    && !fetch.portal.is_empty()
+                    && statement.is_bound_for(&self.settings);
+                match may_stay_open.then(|| as_locking_cursor(&statement, rows_max)).flatten() {
                     Some(cursor) => {
                         self.ask(Request::Renew(cursor.into()), Activity::Opening(fetch))
                     }

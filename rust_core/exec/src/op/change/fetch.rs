@@ -24,8 +24,10 @@ pub(crate) struct FetchParts {
     pub reads_ahead: bool,
     /// The most rows of a returned batch.
     pub batch_rows: usize,
-    /// The number of rows after which LIMIT has cut the input.
-    pub bound: Option<u64>,
+    /// The most rows to return. The input must then yield single rows, so that no further one is locked.
+    pub limit: Option<u64>,
+    /// The number of rows after which another operator has cut the input.
+    pub cut_after: Option<u64>,
 }
 
 /// Pauses the query until its session fetches rows, and then returns that many.
@@ -41,7 +43,7 @@ pub(crate) struct FetchRows {
     /// The number of rows that the current fetch still needs.
     wanted: usize,
     next_fetch: Option<PendingCalls>,
-    has_skipped: bool,
+    rows_skipped: u64,
 }
 
 impl FetchRows {
@@ -56,14 +58,33 @@ impl FetchRows {
             row: 0,
             wanted: 0,
             next_fetch: None,
-            has_skipped: false,
+            rows_skipped: 0,
         }
+    }
+
+    fn needs_input(&self) -> bool {
+        let is_below_limit =
+            self.parts.limit.is_none_or(|it| self.rows_read - self.rows_skipped < it);
+        // A replacement is locked only by the fetch that returns it, so that no ROLLBACK TO comes between the two.
+        let is_due = if self.rows_skipped > 0 && self.parts.limit.is_some() {
+            self.batches.is_empty() && self.wanted > 0
+        } else {
+            self.parts.reads_ahead || self.batches.is_empty()
+        };
+        !self.is_read && is_below_limit && is_due
+    }
+
+    /// Whether a row may follow, or the error of `lacks_rows`.
+    fn may_have_rows(&self) -> bool {
+        let is_replaceable = !self.is_read
+            && self.parts.limit.is_some_and(|it| self.rows_read - self.rows_skipped < it);
+        !self.batches.is_empty() || is_replaceable || self.lacks_rows()
     }
 
     /// Buffers rows of the input. Returns false if that must yield first.
     fn fill(&mut self, cx: &mut StepContext<'_>) -> Result<bool> {
         let held = cx.eval.meter.held();
-        while !self.is_read && (self.parts.reads_ahead || self.batches.is_empty()) {
+        while self.needs_input() {
             match self.parts.input.step(cx)? {
                 Progress::Batch(batch) => {
                     self.rows_read += batch.rows() as u64;
@@ -105,7 +126,7 @@ impl FetchRows {
 
     /// Whether PostgreSQL might replace a skipped row with one beyond the limit, which is not locked here.
     fn lacks_rows(&self) -> bool {
-        self.has_skipped && self.parts.bound.is_some_and(|bound| self.rows_read >= bound)
+        self.rows_skipped > 0 && self.parts.cut_after.is_some_and(|bound| self.rows_read >= bound)
     }
 }
 
@@ -114,11 +135,11 @@ impl Operator for FetchRows {
         if !self.fill(cx)? {
             return Ok(Progress::Yield);
         }
-        if self.batches.is_empty() && !self.lacks_rows() {
+        if !self.may_have_rows() {
             return Ok(Progress::Done);
         }
         self.await_fetch(cx);
-        if self.wanted == 0 {
+        if self.wanted == 0 || self.needs_input() {
             return Ok(Progress::Yield);
         }
         let Some(batch) = self.batches.front() else {
@@ -138,7 +159,7 @@ impl Operator for FetchRows {
         }
         let columns = batch.columns().iter().take(self.parts.width);
         let mut fetched = Batch::new(columns.map(|it| it.slice(rows.clone())).collect(), count);
-        self.has_skipped |= kept.len() < count;
+        self.rows_skipped += (count - kept.len()) as u64;
         self.wanted -= kept.len();
 
         self.row = rows.end;

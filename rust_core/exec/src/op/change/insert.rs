@@ -184,12 +184,12 @@ impl InsertRows {
         Ok(Some(values))
     }
 
-    /// Makes DO NOTHING wait for a transaction that may be removing the conflicting entry, or else the row under `key`.
+    /// Makes DO NOTHING wait for a transaction that is removing the conflicting entry, or else the row under `key`.
     fn await_removal(&self, key: &[u8], entry: Option<&Entry>, cx: &StepContext<'_>) {
         let (table, key) = entry.map_or((&self.parts.table, key), |it| {
             (&self.entries.indexes.get(it.index).relation, &it.key)
         });
-        if cx.storage.is_taken(table, key, LockStrength::KeyShare) {
+        if cx.storage.may_be_removed(table, key) {
             self.parts.locked.note(LockedRow {
                 table: Arc::clone(table),
                 key: key.into(),

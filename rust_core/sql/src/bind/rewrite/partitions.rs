@@ -227,10 +227,22 @@ impl Expander<'_, '_> {
                 set_aside.insert(query.number, std::mem::take(&mut query.locks));
             }
         });
+        // A cursor may read beyond its limit, to replace the rows that it skips.
+        let mut limits = Map::new();
+        if statement.cursor_locks().is_some() {
+            for_all_queries(statement, &mut |query| {
+                if set_aside.contains_key(&query.number) {
+                    limits.insert(query.number, query.limit.take());
+                }
+            });
+        }
         narrow(statement);
 
         let mut of_arms: Map<u16, RowLock> = Map::new();
         for_all_queries(statement, &mut |query| {
+            if let Some(limit) = limits.remove(&query.number) {
+                query.limit = limit;
+            }
             query.locks.extend(query.only_table().and_then(|it| of_arms.remove(&it)));
             for lock in set_aside.get(&std::mem::take(&mut query.number)).into_iter().flatten() {
                 let partitions = self.partitions.get(&lock.relation).into_iter().flatten();

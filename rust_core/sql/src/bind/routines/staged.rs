@@ -2,7 +2,7 @@
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Result, Set};
-use phantom_query::bound::{Command, Query, SessionCalls, Target, call_number};
+use phantom_query::bound::{Command, CursorLocks, Query, SessionCalls, Target, call_number};
 use phantom_types::TypeId;
 
 use super::inputs::{self, Hoisting};
@@ -171,7 +171,12 @@ impl Binder<'_> {
             triggers = Triggers::default();
         }
 
-        self.routines.cursor.take_if(|_| !query.locks_before_calls());
+        self.routines.cursor = self.routines.cursor.filter(|locks| match locks {
+            CursorLocks::AtStart => query.returns_locked_rows(),
+            CursorLocks::AtFetch => {
+                query.lock_count() == query.locks.len() && !query.has_volatile_call()
+            }
+        });
         let has_calls = self.routines.cursor.is_some()
             || !self.routines.callees.is_empty() && query.has_call()
             || pauses::has_built_ins(&mut query)

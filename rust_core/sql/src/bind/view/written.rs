@@ -100,10 +100,10 @@ impl WrittenView {
         base_column(&self.layers, attnum, self.event)
     }
 
-    /// Whether the innermost view has a column of the target.
+    /// Whether the innermost view has a column of the target, with its domain.
     pub fn shows(&self, attnum: u16) -> bool {
         let Some(layer) = self.layers.last() else { return false };
-        (1..).zip(&layer.view.columns).any(|(own, _)| {
+        (1..).zip(&layer.view.columns).filter(|(_, it)| it.domain.is_some()).any(|(own, _)| {
             base_column(std::slice::from_ref(layer), own, self.event).is_ok_and(|it| it == attnum)
         })
     }

@@ -58,10 +58,20 @@ const WHEN_TAKEN: [WaitPolicy; 4] =
 pub fn write_request(work: &ShardWork, out: &mut Out<'_>) -> Written {
     match work {
         ShardWork::Fence(fence) => {
-            let (fields, tag) = if fence.tables.is_empty() { (4, 0) } else { (5, 7) };
+            let (fields, tag) = match (fence.tables.is_empty(), fence.conflicts.is_empty()) {
+                (true, true) => (4, 0),
+                (false, true) => (5, 7),
+                (_, false) => (6, 7),
+            };
             write_list(&fence.reads, out.array(fields)?.u8(tag)?.u64(fence.at.0)?, write_range)?;
             write_list(&fence.skips, out, write_range)?;
-            if fence.tables.is_empty() { Ok(()) } else { write_tables(&fence.tables, out) }
+            if fields > 4 {
+                write_tables(&fence.tables, out)?;
+            }
+            if fields > 5 {
+                out.encode(&fence.conflicts)?;
+            }
+            Ok(())
         }
         ShardWork::Newest(after, range) => write_range(range, out.array(3)?.u8(20)?.u64(after.0)?),
         ShardWork::Run(run) => out.array(2)?.u8(30)?.bytes(&run.0).map(drop),
@@ -104,11 +114,12 @@ pub fn write_request(work: &ShardWork, out: &mut Out<'_>) -> Written {
 pub fn read_request(input: &mut Decoder<'_>) -> Read<ShardWork> {
     let fields = counted(input)?;
     Ok(match (input.u8()?, fields) {
-        (0, 4) | (7, 5) => ShardWork::Fence(Box::new(Fence {
+        (0, 4) | (7, 5 | 6) => ShardWork::Fence(Box::new(Fence {
             at: Timestamp(input.u64()?),
             reads: list(input, read_range)?,
             skips: list(input, read_range)?,
-            tables: if fields == 5 { read_tables(input)? } else { Vec::new() },
+            tables: if fields > 4 { read_tables(input)? } else { Vec::new() },
+            conflicts: if fields > 5 { input.decode()? } else { Vec::new() },
         })),
         (20, 3) => ShardWork::Newest(Timestamp(input.u64()?), read_range(input)?),
         (30, 2) => ShardWork::Run(Run(input.bytes()?.into())),

@@ -96,6 +96,7 @@ impl GroupLeader {
             }
             ApplyAction::Keep => {
                 answer.kept = writes.map(|(key, own, _)| (key.clone(), own.clone())).collect();
+                active.note_removals(&mut self.admissions, &answer.kept);
             }
             ApplyAction::WriteIntents | ApplyAction::Hold | ApplyAction::HoldTables => {}
         }

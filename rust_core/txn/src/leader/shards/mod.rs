@@ -140,7 +140,8 @@ impl GroupLeader {
             }
             _ => unreachable!("no other shard work reads"),
         };
-        let (owner, Fence { reads, skips, .. }) = (active.scope.owner, Fence::clone(fence));
+        let (owner, Fence { reads, skips, conflicts, .. }) =
+            (active.scope.owner, Fence::clone(fence));
         for (start, end) in reads {
             self.transactions.note_reads(active, &Reads::Span(start, end));
         }
@@ -152,7 +153,12 @@ impl GroupLeader {
             .closed_to(active, &self.admissions)
             .filter(is_listed)
             .map(|key| (key.clone(), WRITER));
-        let taken = gated.chain(taken).collect();
+        let removed = active.removed_rows(
+            phantom_mvcc::key::set_of_group(self.group),
+            &self.admissions,
+            conflicts.into_iter(),
+        );
+        let taken = gated.chain(taken).chain(removed).collect();
         // The gateway waits for its own replica next.
         context.effects.push_back(Effect::Hurry(self.group));
         let reply = ShardReply::Fenced(context.replica.applied(self.group), taken);

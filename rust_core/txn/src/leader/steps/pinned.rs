@@ -245,6 +245,10 @@ impl Storage for PinnedStorage {
         self.of_key(table, key)?.get_cached(table, key)
     }
 
+    fn may_be_removed(&self, table: &Table, key: &[u8]) -> bool {
+        self.own.may_be_removed(table, key)
+    }
+
     fn is_taken(&self, table: &Table, key: &[u8], strength: LockStrength) -> bool {
         self.own.is_taken(table, key, strength)
     }

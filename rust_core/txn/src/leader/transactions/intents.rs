@@ -204,6 +204,12 @@ impl GroupLeader {
         let (at_home, new): (Vec<_>, Vec<_>) =
             writes.partition(|(key, ..)| active.overlay.get(key).is_some());
         let is_removal = at_home.iter().chain(&new).all(|(_, row, _)| row.is_none());
+        let removed = at_home.iter().chain(&new).filter(|(_, row, _)| row.is_none());
+        let relations: phantom_base::Set<_> =
+            removed.filter_map(|(key, ..)| Some(RelationId::parse(key)?.0.prefix())).collect();
+        for prefix in relations {
+            self.admissions.removals.add(active.scope.owner, &prefix);
+        }
         active.kept.extend(
             at_home
                 .into_iter()

@@ -3,7 +3,7 @@
 use phantom_base::sync::Arc;
 use phantom_base::{Error, GroupId, Nanos, Set, sqlstate};
 use phantom_mvcc::key::{RelationId, set_of_group};
-use phantom_mvcc::{Admissions, Mode};
+use phantom_mvcc::{Admissions, COVERED, Mode, Own};
 use phantom_query::bound::{LockStrength, WaitPolicy};
 use phantom_query::catalog::Table;
 use phantom_sql::statement::Planned;
@@ -85,8 +85,8 @@ impl Active {
         admissions.release(self.scope.owner, self.scope.mark, &Vec::from_iter(passed))
     }
 
-    /// The rows locked by other transactions in the tables that a statement reads with SKIP LOCKED, or writes
-    /// with DO NOTHING.
+    /// The rows locked by other transactions in the tables that a statement reads with SKIP LOCKED, and the
+    /// rows that they are deleting from those that it writes with DO NOTHING.
     pub(in crate::leader) fn taken_rows(
         &self,
         group: GroupId,
@@ -98,11 +98,43 @@ impl Active {
         let mut taken = TakenRows::new();
         let set = set_of_group(group);
         let tables = skips.filter_map(|lock| planned.tables.get(usize::from(lock.relation)));
-        let conflicts = planned.skipped_conflicts().map(|number| RelationId { set, number });
-        for relation in tables.map(|table| relation_in(set, table)).chain(conflicts) {
+
+        for relation in tables.map(|table| relation_in(set, table)) {
             taken.extend(admissions.taken(owner, &relation.prefix(), &relation.end()));
         }
+        taken.extend(self.removed_rows(set, admissions, planned.skipped_conflicts()));
         taken
+    }
+
+    /// The keys of some relations that other transactions are deleting, as entries of `TakenRows`.
+    pub(in crate::leader) fn removed_rows(
+        &self,
+        set: u32,
+        admissions: &Admissions,
+        storages: impl Iterator<Item = u32>,
+    ) -> Vec<(Vec<u8>, Mode)> {
+        let mut found = Vec::new();
+        for number in storages {
+            let prefix = RelationId { set, number }.prefix();
+            found.extend(
+                admissions
+                    .removals
+                    .of_others(self.scope.owner, &prefix)
+                    .map(|key| (key.clone(), Mode::KeyShare)),
+            );
+        }
+        found
+    }
+
+    /// Records the committed rows and unique entries that the request deletes in an open transaction.
+    pub(in crate::leader) fn note_removals(
+        &self,
+        admissions: &mut Admissions,
+        kept: &[(Vec<u8>, Own)],
+    ) {
+        for (key, _) in kept.iter().filter(|(_, own)| own.row.is_none() && own.seen != COVERED) {
+            admissions.removals.add(self.scope.owner, key);
+        }
     }
 }
 

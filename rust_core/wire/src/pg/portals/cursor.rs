@@ -64,7 +64,7 @@ pub(in crate::pg) fn as_locking_cursor(statement: &Prepared, rows_max: u32) -> O
     let fits = |count: &Expr| matches!(count.kind, ExprKind::Const(Datum::Int8(it)) if it <= rows_max.into());
     let takes_all = planned.query.limit.as_ref().is_some_and(fits) && !planned.query.with_ties
         || planned.point.as_ref().is_some_and(|it| !it.is_key_list);
-    (!takes_all && planned.query.locks_before_calls())
+    (!takes_all && planned.query.returns_locked_rows())
         .then(|| Prepared { cursor: Some(CursorLocks::AtStart), ..statement.clone() })
 }
 
@@ -272,6 +272,9 @@ impl PgSession {
             Outcome::Prepared(statement, _) => {
                 let portal = self.portals.get_mut(&fetch.portal).expect("the portal exists");
                 portal.statement = Arc::clone(&statement);
+                portal.is_locking_cursor = true;
+                // The portal must not outlive its locks.
+                portal.depth = self.transaction.depth();
                 let parameters = portal.parameters.clone();
                 self.run_portal(statement, parameters, fetch, false);
             }

@@ -1,0 +1,35 @@
+//! The locked keys that open transactions have deleted. Their locks alone look like those of FOR UPDATE.
+
+use phantom_base::{Map, Set};
+
+use super::Owner;
+
+/// The deleted keys of each owner, for as long as it holds their locks. Intents have no locks, so the bare prefix of
+/// a relation stands for all keys that they delete from it.
+#[derive(Debug, Default)]
+pub struct Removals(Map<Owner, Set<Vec<u8>>>);
+
+impl Removals {
+    /// Records that an owner has deleted a key which it has locked.
+    pub fn add(&mut self, owner: Owner, key: &[u8]) {
+        self.0.entry(owner).or_default().insert(key.to_vec());
+    }
+
+    /// The keys that begin with `prefix`, and that owners other than `owner` have deleted.
+    pub fn of_others(&self, owner: Owner, prefix: &[u8]) -> impl Iterator<Item = &Vec<u8>> {
+        let others = self.0.iter().filter(move |(holder, _)| **holder != owner);
+        others.flat_map(|(_, keys)| {
+            keys.range(prefix.to_vec()..).take_while(|key| key.starts_with(prefix))
+        })
+    }
+
+    pub(super) fn release(&mut self, owner: Owner, key: &[u8]) {
+        if let Some(keys) = self.0.get_mut(&owner) {
+            keys.remove(key);
+        }
+    }
+
+    pub(super) fn finish(&mut self, owner: Owner) {
+        self.0.remove(&owner);
+    }
+}
