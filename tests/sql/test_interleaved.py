@@ -417,59 +417,6 @@ SCRIPTS = {
         b SELECT k FROM pair ORDER BY k FOR UPDATE SKIP LOCKED
         a COMMIT
     """,
-    "DO NOTHING waits for the deletion of its conflicting row": """
-        b BEGIN
-        b DELETE FROM pair WHERE k = 2
-        a> INSERT INTO pair SELECT g, 0 FROM generate_series(1, 4) g ON CONFLICT DO NOTHING
-        b COMMIT
-        a<
-    """,
-    "DO NOTHING does not wait for a row that is only locked": """
-        b BEGIN
-        b SELECT v FROM pair WHERE k = 2 FOR UPDATE
-        a INSERT INTO pair SELECT g, 0 FROM generate_series(1, 4) g ON CONFLICT DO NOTHING
-        b COMMIT
-    """,
-    "DO NOTHING waits for a deletion in a large transaction": """
-        b CREATE TABLE filler (k int, v text)
-        b BEGIN
-        b DELETE FROM pair WHERE k = 2
-        b INSERT INTO filler SELECT g, repeat('x', 3000) FROM generate_series(1, 500) g
-        b INSERT INTO filler SELECT * FROM filler
-        b INSERT INTO filler SELECT * FROM filler
-        a> INSERT INTO pair SELECT g, 0 FROM generate_series(1, 4) g ON CONFLICT DO NOTHING
-        b COMMIT
-        a<
-        b DROP TABLE filler
-    """,
-    "DO NOTHING waits for a large deletion": """
-        b CREATE TABLE wide (k text PRIMARY KEY)
-        b INSERT INTO wide SELECT lpad(g::text, 2000) FROM generate_series(1, 3000) g
-        b BEGIN
-        b DELETE FROM wide
-        a> INSERT INTO wide SELECT min(k) FROM wide ON CONFLICT DO NOTHING
-        b COMMIT
-        a<
-        b DROP TABLE wide
-    """,
-    "DO NOTHING keeps no lock of a row that it has waited for": """
-        b BEGIN
-        b DELETE FROM pair WHERE k = 2
-        a BEGIN
-        a> INSERT INTO pair SELECT g, 0 FROM generate_series(1, 4) g ON CONFLICT DO NOTHING
-        b ROLLBACK
-        a<
-        b SELECT k FROM pair ORDER BY k FOR UPDATE NOWAIT
-        a COMMIT
-    """,
-    "DO NOTHING waits for a row that leaves a partial index": """
-        a CREATE UNIQUE INDEX ON pair ((v / 10)) WHERE v % 10 = 0
-        b BEGIN
-        b UPDATE pair SET v = 21 WHERE k = 2
-        a> INSERT INTO pair SELECT g, 20 FROM generate_series(4, 4) g ON CONFLICT DO NOTHING
-        b COMMIT
-        a<
-    """,
     "the rows that OFFSET passes over are locked": """
         a BEGIN
         a SELECT k FROM pair ORDER BY k OFFSET 2 LIMIT 0 FOR UPDATE

@@ -4,7 +4,7 @@ use phantom_base::{Map, Set};
 
 use super::Owner;
 
-/// The deleted keys of each owner, for as long as it holds their locks. Intents have no locks, so the bare prefix of
+/// The deleted keys of each owner, for as long as it holds their locks. Intents have no locks, so the empty key of
 /// a relation stands for all keys that they delete from it.
 #[derive(Debug, Default)]
 pub struct Removals(Map<Owner, Set<Vec<u8>>>);

@@ -6,36 +6,17 @@
 
 use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, BoolExpr, BoolExprType, SelectStmt};
-use phantom_base::Result;
 use phantom_base::sync::Arc;
 use phantom_query::bound::{CursorLocks, JoinKind, JoinTree, Query};
-use phantom_types::{EvalContext, Meter, TypeId, quoted};
+use phantom_types::{TypeId, quoted};
 
 use super::cursor::text_of;
-use super::{Binder, Context, ddl, prepare};
+use super::{Binder, prepare, prepare_cursor};
 use crate::bind::stored::parsed;
-use crate::statement::{LockingCursor, Prepared};
+use crate::statement::LockingCursor;
 
 fn node(node: Node) -> protobuf::Node {
     protobuf::Node { node: Some(node) }
-}
-
-/// Parses and binds the query of a cursor with a locking clause. The plan cache never keeps the result.
-///
-/// # Errors
-/// As `prepare`.
-pub fn prepare_cursor(
-    text: &str,
-    parameter_types: &[u32],
-    locks: CursorLocks,
-    context: Context<'_>,
-) -> Result<Prepared> {
-    let eval = EvalContext { meter: Meter::folding(), ..context.eval.clone() };
-    let mut binder = Binder::new(text, parameter_types, Context { eval: &eval, ..context })?;
-    binder.routines.cursor = Some(locks);
-    binder.dependencies.is_single_use = true;
-    let bound = binder.statement(&ddl::inherit::statement_of(text)?)?;
-    Ok(binder.finish(bound)?.0)
 }
 
 impl Binder<'_> {

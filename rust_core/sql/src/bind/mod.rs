@@ -46,7 +46,7 @@ use std::cell::RefCell;
 use pg_query::protobuf::node::Node;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Result, Set, sqlstate};
-use phantom_query::bound::{Expr, ExprKind, Query, Relation};
+use phantom_query::bound::{CursorLocks, Expr, ExprKind, Query, Relation};
 use phantom_query::catalog::{CatalogSnapshot, Table, ViewTable};
 use phantom_types::{EvalContext, Meter, TypeId};
 
@@ -58,7 +58,6 @@ use crate::{needs, parse};
 use dependencies::Dependencies;
 use dml::copy;
 pub use finish::prepare_partitions;
-pub use locking_cursor::prepare_cursor;
 use query::cluster_calls;
 use query::level::QueryLevel;
 use query::with::{self, Named};
@@ -135,6 +134,24 @@ pub fn prepare_step(
     let eval = EvalContext { meter: Meter::folding(), ..context.eval.clone() };
     let mut binder = Binder::new(text, &[], Context { eval: &eval, ..context })?;
     binder.exemptions = Some(exemptions);
+    binder.dependencies.is_single_use = true;
+    let bound = binder.statement(&ddl::inherit::statement_of(text)?)?;
+    Ok(binder.finish(bound)?.0)
+}
+
+/// Parses and binds the query of a cursor with a locking clause. The plan cache never keeps the result.
+///
+/// # Errors
+/// As `prepare`.
+pub fn prepare_cursor(
+    text: &str,
+    parameter_types: &[u32],
+    locks: CursorLocks,
+    context: Context<'_>,
+) -> Result<Prepared> {
+    let eval = EvalContext { meter: Meter::folding(), ..context.eval.clone() };
+    let mut binder = Binder::new(text, parameter_types, Context { eval: &eval, ..context })?;
+    binder.routines.cursor = Some(locks);
     binder.dependencies.is_single_use = true;
     let bound = binder.statement(&ddl::inherit::statement_of(text)?)?;
     Ok(binder.finish(bound)?.0)

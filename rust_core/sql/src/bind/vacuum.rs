@@ -88,7 +88,8 @@ fn maintain_named(
         binder.look_up(range).map_err(|error| error.with_position(0))?;
         return Ok(());
     };
-    if !may_maintain(binder, &table, options, meant) {
+    let is_allowed = may_maintain(binder, &table, options, meant);
+    if !is_allowed && table.partitioning.is_none() {
         return Ok(());
     }
     let is_table = table.name == name
@@ -117,7 +118,15 @@ fn maintain_named(
     for member in binder.context.catalog.partition_tree(&table) {
         let numbers: Vec<u16> =
             numbers.iter().filter_map(|it| member.column_like(&table, *it)).collect();
-        meant.maintain(member, &numbers, options);
+        // Each partition has an owner of its own.
+        let is_own = if member.oid == table.oid {
+            is_allowed
+        } else {
+            may_maintain(binder, member, options, meant)
+        };
+        if is_own {
+            meant.maintain(member, &numbers, options);
+        }
     }
     Ok(())
 }

@@ -14,7 +14,7 @@ use super::calls::Calls;
 use super::codec::{self, Frontend};
 use super::copy::Incoming;
 use super::message::{Outcome, Progress, Request};
-use super::portals::{ByName, Portals, Statements};
+use super::portals::{ByName, Portals, Statements, cursor_bound};
 use super::requests::Requests;
 use super::startup::{Admission, Authentication};
 use super::steps::{OnCommitActions, Steps};
@@ -389,7 +389,7 @@ impl PgSession {
             | Activity::Preparing { .. }
             | Activity::Running { .. }) => self.simple_outcome(activity, outcome),
             Activity::Parsing { name } => self.parse_outcome(name, outcome),
-            Activity::Opening(fetch) => self.cursor_bound(fetch, outcome),
+            Activity::Opening(fetch) => cursor_bound(self, fetch, outcome),
             Activity::Renewing { name, then } => self.renew_outcome(name, then, outcome),
             Activity::Naming { name, after } => self.prepare_outcome(name, after, outcome),
             Activity::Executing(fetch) => self.fetch_outcome(fetch, outcome),

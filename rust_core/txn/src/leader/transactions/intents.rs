@@ -206,7 +206,7 @@ impl GroupLeader {
         let is_removal = at_home.iter().chain(&new).all(|(_, row, _)| row.is_none());
         let removed = at_home.iter().chain(&new).filter(|(_, row, _)| row.is_none());
         let relations: phantom_base::Set<_> =
-            removed.filter_map(|(key, ..)| Some(RelationId::parse(key)?.0.prefix())).collect();
+            removed.filter_map(|(key, ..)| Some(RelationId::parse(key)?.0.key(&[]))).collect();
         for prefix in relations {
             self.admissions.removals.add(active.scope.owner, &prefix);
         }

@@ -68,6 +68,23 @@ pub(in crate::pg) fn as_locking_cursor(statement: &Prepared, rows_max: u32) -> O
         .then(|| Prepared { cursor: Some(CursorLocks::AtStart), ..statement.clone() })
 }
 
+/// Starts a portal whose query has been bound again as a cursor.
+pub(in crate::pg) fn cursor_bound(session: &mut PgSession, fetch: Fetch, outcome: Outcome) {
+    match outcome {
+        Outcome::Prepared(statement, _) => {
+            let portal = session.portals.get_mut(&fetch.portal).expect("the portal exists");
+            portal.statement = Arc::clone(&statement);
+            portal.is_locking_cursor = true;
+            // The portal must not outlive its locks.
+            portal.depth = session.transaction.depth();
+            let parameters = portal.parameters.clone();
+            session.run_portal(statement, parameters, fetch, false);
+        }
+        Outcome::Failed(error) => session.fail_extended(&error),
+        outcome => panic!("binding a cursor was answered with {outcome:?}"),
+    }
+}
+
 impl Portals {
     /// Whether a statement needs exclusive use of the driver.
     fn needs_driver(&self, statement: &Prepared) -> bool {
@@ -263,23 +280,6 @@ impl PgSession {
             self.run_portal(statement, parameters, fetch, false);
         } else {
             self.go_on_fetching(fetch);
-        }
-    }
-
-    /// Starts a portal whose query has been bound again as a cursor.
-    pub(in crate::pg) fn cursor_bound(&mut self, fetch: Fetch, outcome: Outcome) {
-        match outcome {
-            Outcome::Prepared(statement, _) => {
-                let portal = self.portals.get_mut(&fetch.portal).expect("the portal exists");
-                portal.statement = Arc::clone(&statement);
-                portal.is_locking_cursor = true;
-                // The portal must not outlive its locks.
-                portal.depth = self.transaction.depth();
-                let parameters = portal.parameters.clone();
-                self.run_portal(statement, parameters, fetch, false);
-            }
-            Outcome::Failed(error) => self.fail_extended(&error),
-            outcome => panic!("binding a cursor was answered with {outcome:?}"),
         }
     }
 

@@ -32,7 +32,7 @@ use super::message::Request;
 use super::requests::Requests;
 use super::session::PgSession;
 use candidates::Candidates;
-pub(super) use cursor::{SuspendedWork, as_locking_cursor};
+pub(super) use cursor::{SuspendedWork, as_locking_cursor, cursor_bound};
 pub(super) use fetch::{Fetch, FetchCommand};
 pub(super) use named::ByName;
 
