@@ -133,3 +133,24 @@ def test_the_migration_waits_for_the_last_node_and_outlasts_its_leader(tmp_path)
         check_migrated(old)
         with session(old) as db:
             check_lookup(db, "stale_part_substring_idx", f"parted WHERE {HEAD} = 'foo'")
+
+
+@pytest.mark.slow
+def test_a_rebuild_is_retried_soon_if_its_table_is_renamed_meanwhile(tmp_path):
+    unpack(FOLDER / "nodes.tar.xz", tmp_path)
+    (is_old := tmp_path / "old").touch()
+    command = (sys.executable, "-P", "-c", START, str(is_old), "start")
+    with running_cluster(tmp_path, command=command) as cluster:
+        old = cluster.nodes[-1]
+        old.stop()
+        with session(leader_of(cluster, ROWS_GROUP, without=[old])) as db:
+            db.execute("BEGIN; ALTER TABLE words RENAME TO renamed")
+            is_old.unlink()
+            old.start()
+            old.wait_ready()
+            wait_logged(cluster, 'rebuilding index "stale ')
+            db.execute("COMMIT")
+
+        wait_logged(cluster, 'rebuilt index "stale_partial"')
+        assert "in 3600 s" not in str(logged(cluster, 'cannot migrate index "stale '))
+        wait_logged(cluster, 'rebuilt index "stale ')

@@ -39,6 +39,8 @@ RETRY_S = 3_600.0
 STATEMENT_S = 7 * 86_400.0
 #: The SQLSTATE classes of lost leaders, conflicts, lock timeouts and lack of resources.
 _TRANSIENT = ("08", "40", "53", "55", "57")
+#: The SQLSTATEs of unknown names. A user can rename an object while a statement waits for a lock.
+_RENAMED = ("3F000", "42703", "42704", "42883", "42P01")
 #: The settings under which older expressions are stored, and in which no user's name is visible.
 _SETTINGS = ("search_path = ''", "TimeZone = UTC", "DateStyle = 'ISO, MDY'")
 _OWNER = "SELECT pg_get_userbyid(relowner)::text FROM pg_class WHERE oid = $1"
@@ -151,9 +153,10 @@ class Migration:
         except PhantomError as error:
             delay_s = RETRY_S
             hint = "Remove the cause, or drop the object and create it again."
-            if error.sqlstate.startswith(_TRANSIENT):
+            if error.sqlstate.startswith(_TRANSIENT + _RENAMED):
                 _, before_s = self._retries.get(task, (0.0, POLL_S))
                 delay_s = min(2 * before_s, RETRY_S)
+            if error.sqlstate.startswith(_TRANSIENT):
                 hint = "If this repeats, check the cluster's health and its long transactions."
             elif error.sqlstate == "23505":
                 hint = "Drop the unique index, remove the duplicates, and create the index again."
