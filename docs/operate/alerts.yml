@@ -59,6 +59,36 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} is close to stalling its writes"
           runbook: runbooks.md#writes-are-throttled
+      - alert: PhantomDBApplyThrottled
+        expr: rate(phantomdb_apply_throttled_seconds_total[5m]) > 0.1
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} compacts more slowly than the other replicas"
+          runbook: runbooks.md#writes-are-throttled
+      - alert: PhantomDBCompactionDebt
+        expr: phantomdb_compaction_debt_bytes > 20e9
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} has over 20 GB left to compact"
+          runbook: runbooks.md#writes-are-throttled
+      - alert: PhantomDBReadAmplification
+        expr: phantomdb_read_amplification > 20
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} consults over 20 files for a lookup"
+          runbook: runbooks.md#writes-are-throttled
+      - alert: PhantomDBWriteAmplification
+        expr: >-
+          rate(phantomdb_table_bytes_written_total[1h]) > 5e6 unless rate(phantomdb_table_bytes_written_total[1h])
+          < 50 * (rate(phantomdb_flushed_bytes_total[1h]) + rate(phantomdb_ingested_bytes_total[1h]))
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} rewrites each new byte over 50 times"
+          runbook: runbooks.md#writes-are-throttled
       - alert: PhantomDBDiskFull
         expr: phantomdb_disk_short == 1
         for: 1m

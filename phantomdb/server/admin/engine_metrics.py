@@ -9,11 +9,13 @@ _GAUGES = {
     "compaction_debt_bytes": "Estimated bytes that compactions must write to catch up.",
     "level0_sublevels": "Depth of overlapping files in level 0. Writes slow down above 8.",
     "read_amplification": "The most table files that a lookup may consult.",
+    "writes_waiting": "Writes that wait at this node's leaders for compactions.",
     "open_table_files": "Table files that are kept open.",
     "table_metadata_bytes": "Bytes in the records of table files, and cached filters and indexes.",
 }
 _COUNTERS = {
     "flushed_bytes": "Bytes of tables that flushes have written.",
+    "writes_delayed": "Writes that had to wait at this node's leaders for compactions.",
     "table_metadata_reads": "Parts of filters and indexes that were loaded from table files.",
 }
 _BY_LEVEL = {
@@ -36,3 +38,6 @@ def of_engine(stats: Mapping[str, int]) -> Iterator[Metric]:
     help_ = "Seconds that writes were throttled or stalled for flushes and compactions."
     throttled_s = stats.get("throttled_ms", 0) / 1_000
     yield CounterMetricFamily("phantomdb_write_throttled_seconds", help_, value=throttled_s)
+    help_ = "The part of the throttled seconds in which committed entries could not be applied."
+    throttled_s = stats.get("apply_throttled_ms", 0) / 1_000
+    yield CounterMetricFamily("phantomdb_apply_throttled_seconds", help_, value=throttled_s)

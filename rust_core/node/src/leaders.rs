@@ -10,6 +10,7 @@ use phantom_base::{GroupId, Nanos, NodeId, Set};
 use phantom_mvcc::Horizon;
 use phantom_raft::GroupMap;
 use phantom_replication::entry::NewEntry;
+use phantom_replication::write_queue::WriteQueue;
 use phantom_replication::{Refused, Replication};
 use phantom_runtime::Mailbox;
 use phantom_txn::leader::work::{Fragment, Origin};
@@ -164,11 +165,21 @@ impl Leaders {
 
     /// The earliest deadline of any leader.
     pub fn next_deadline(&self) -> Option<Nanos> {
-        self.deadlines.first().map(|(at, _)| *at)
+        let first = self.deadlines.first().map(|(at, _)| *at);
+        first.into_iter().chain(self.shared.writes.next_deadline()).min()
     }
 
-    /// Ends the lock waits that have timed out.
+    /// The writes that wait for compactions.
+    pub fn writes(&self) -> &WriteQueue {
+        &self.shared.writes
+    }
+
+    /// Resumes the throttled writes that may proceed, and ends the lock waits that have timed out.
     pub fn look_at_time(&mut self, replica: &mut dyn Replica, now: Nanos) {
+        for (group, request) in self.shared.writes.poll(now, |group| replica.write_pressure(group))
+        {
+            self.step(replica, group, Input::WriteAdmitted(request));
+        }
         let due = self.deadlines.iter().take_while(|(at, _)| *at <= now);
         for group in due.map(|(_, group)| *group).collect::<Vec<_>>() {
             self.step(replica, group, Input::Time(now));

@@ -3,15 +3,12 @@
 use std::sync::Arc;
 
 use phantom_base::sync::{AtomicBool, Mutex, Ordering};
-use phantom_base::{Random, SeededRandom, Spawner};
+use phantom_base::{Random, SeededRandom, Set, Spawner};
 
 use crate::live::LiveThreads;
 use crate::mailbox::{Mailbox, Waker};
 use crate::queue::{JobQueue, ParseQueue, WorkerWaker};
 use crate::work::{Job, Pool, Service, Steps, one_step};
-
-/// The service that writes and syncs the log.
-const LOG: &str = "log";
 
 /// One source of items.
 #[derive(Clone)]
@@ -28,8 +25,8 @@ impl Source {
         }
     }
 
-    fn is_the_log(&self) -> bool {
-        matches!(self, Self::Service(name, _) if *name == LOG)
+    fn is_among(&self, names: &Set<&'static str>) -> bool {
+        matches!(self, Self::Service(name, _) if names.contains(name))
     }
 }
 
@@ -44,8 +41,8 @@ pub struct Inline {
     parse: Mutex<Option<Arc<ParseQueue>>>,
     /// Whether SQL jobs are held back, to simulate a long job.
     sql_waits: AtomicBool,
-    /// Whether the log's worker is held back, to simulate a slow sync.
-    log_waits: AtomicBool,
+    /// The services that are held back, to simulate a slow disk.
+    held: Mutex<Set<&'static str>>,
 }
 
 impl Inline {
@@ -59,7 +56,7 @@ impl Inline {
             services: Mutex::default(),
             parse: Mutex::default(),
             sql_waits: AtomicBool::new(false),
-            log_waits: AtomicBool::new(false),
+            held: Mutex::default(),
         }
     }
 
@@ -83,8 +80,12 @@ impl Inline {
         self.sql_waits.store(waits, Ordering::Relaxed);
     }
 
-    pub fn let_log_wait(&self, waits: bool) {
-        self.log_waits.store(waits, Ordering::Relaxed);
+    pub fn let_service_wait(&self, name: &'static str, waits: bool) {
+        if waits {
+            self.held.lock().insert(name);
+        } else {
+            self.held.lock().remove(name);
+        }
     }
 
     /// A seeded coin flip.
@@ -95,9 +96,7 @@ impl Inline {
     /// Polls all sources in random order, and stops at the first that did any work.
     pub fn step(&self) -> bool {
         let mut sources = self.services.lock().clone();
-        if self.log_waits.load(Ordering::Relaxed) {
-            sources.retain(|source| !source.is_the_log());
-        }
+        sources.retain(|source| !source.is_among(&self.held.lock()));
         if !self.sql_waits.load(Ordering::Relaxed) {
             sources.push(Source::Jobs(Arc::clone(&self.sql)));
         }

@@ -100,8 +100,13 @@ impl Runtime {
 
     /// Inline only: holds back the log's worker, to simulate a slow sync.
     pub fn let_log_wait(&self, waits: bool) {
+        self.let_service_wait("log", waits);
+    }
+
+    /// Inline only: holds back the workers of a service.
+    pub fn let_service_wait(&self, name: &'static str, waits: bool) {
         if let Mode::Inline(inline) = &*self.mode {
-            inline.let_log_wait(waits);
+            inline.let_service_wait(name, waits);
         }
     }
 

@@ -2,6 +2,7 @@
 //! refusals.
 
 use phantom_base::{GroupId, LogIndex, Nanos, NodeId, Set, Term, Timestamp};
+use phantom_lsm::WritePressure;
 use phantom_replication::{Refused, Replication, Routes};
 
 use crate::cluster::Cluster;
@@ -43,6 +44,10 @@ impl Replica for Replication {
 
     fn is_transferring(&self, group: GroupId) -> bool {
         Self::is_transferring(self, group)
+    }
+
+    fn write_pressure(&self, group: GroupId) -> WritePressure {
+        Self::write_pressure(self, group)
     }
 }
 

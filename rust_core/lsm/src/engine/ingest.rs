@@ -53,7 +53,7 @@ impl Engine {
         if ingested.is_empty() {
             return self.apply(batches, positions, needs);
         }
-        Inner::admit_debt(inner)?;
+        Inner::admit_debt(inner, Source::Stream)?;
         // A crash must not leave tables ahead of their log.
         if !mutant!("table_ingested_before_its_log") {
             inner.log.commit(needs, Level::Durable)?;

@@ -60,6 +60,7 @@ pub use jobs::Job;
 pub use purge::Purge;
 pub use read::{Cached, Slice};
 pub use snapshot::Snapshot;
+pub use throttle::WritePressure;
 pub use write::{Durability, Seq};
 
 /// The engine of one data directory. Shared between threads by reference.

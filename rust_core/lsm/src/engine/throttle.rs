@@ -1,9 +1,12 @@
 //! Slows writes down to the rate that compaction sustains, long before they would have to stop.
 //!
 //! Under pressure (`compact/shape.rs`) each written byte has a *price*: the bytes that merges must
-//! process in return. Merges pay continuously, and a write waits while too much is owed. The price
+//! process in return. Merges pay continuously, and new writes wait while too much is owed. The price
 //! doubles with each eighth of the pressure, so level 0 settles at the depth at which the price
 //! equals the write amplification. This needs neither a clock nor an estimate of the disk's speed.
+//!
+//! Small and large writes have separate debts, and merges pay the small ones' first. So a bulk load
+//! does not delay short transactions.
 //!
 //! The debt is forgiven when no compaction is due or one fails, since nothing would pay it.
 
@@ -17,11 +20,33 @@ use crate::compact::shape::FULL;
 const DOUBLINGS: u64 = 8;
 /// Merges report their progress this often for each full table.
 const STEPS_PER_TABLE: u64 = 64;
-/// The most that can be owed, in full tables. This bounds the wait after one very large write.
-const OWED_TABLES_MAX: u64 = 4;
+/// The highest cost of one write, in full tables. This bounds the wait after a very large write.
+const COST_TABLES_MAX: u64 = 8;
+/// The debt that small writes may run up, in full tables. It bridges the syncs of merges, which pay nothing.
+const SMALL_DEBT_TABLES: u64 = 1;
+/// From this debt of large writes on, in full tables, small writes wait too.
+const LARGE_DEBT_TABLES: u64 = 24;
+/// The most that either kind of write can owe, in full tables.
+const OWED_TABLES_MAX: u64 = 32;
+/// While both kinds owe, large writes get one part in this many of each payment.
+const LARGE_PART: u64 = 4;
+
+/// Which new writes an engine can take now.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum WritePressure {
+    /// Background work keeps up.
+    #[default]
+    Free = 0,
+    /// Compactions are behind, but have paid for all writes so far. Few bytes should be in flight.
+    Paced = 1,
+    /// Large writes must wait.
+    LargeWait = 2,
+    /// All writes must wait.
+    AllWait = 3,
+}
 
 pub(super) struct Throttle {
-    /// The unit of progress, and the amount that may be owed without a wait.
+    /// The unit of progress, and the amount that large writes may owe without a wait.
     step_bytes: u64,
     account: Mutex<Account>,
     paid: Condvar,
@@ -29,7 +54,9 @@ pub(super) struct Throttle {
 
 #[derive(Default)]
 struct Account {
-    owed_bytes: u64,
+    /// The debts of small and of large writes.
+    small_bytes: u64,
+    large_bytes: u64,
     /// Whether merges are running, or the next one is about to.
     is_paying: bool,
     /// The size of the running merges' inputs.
@@ -42,23 +69,51 @@ impl Throttle {
         Self { step_bytes, account: Mutex::default(), paid: Condvar::new() }
     }
 
-    /// Records a write.
-    pub fn charge(&self, bytes: u64, pressure: u64) {
-        if pressure > 0 {
+    /// The size from which a write is large.
+    pub fn large_write_bytes(&self) -> u64 {
+        self.step_bytes.div_ceil(4)
+    }
+
+    fn bytes_of(&self, tables: u64) -> u64 {
+        self.step_bytes.saturating_mul(STEPS_PER_TABLE * tables)
+    }
+
+    /// Records writes.
+    pub fn charge(&self, batches: &[&[u8]], pressure: u64) {
+        if pressure == 0 {
+            return;
+        }
+        let Account { small_bytes, large_bytes, .. } = &mut *self.account.lock();
+        for bytes in batches.iter().map(|batch| batch.len() as u64) {
             let cost = bytes << (pressure * DOUBLINGS).div_ceil(FULL);
-            let most = self.step_bytes.saturating_mul(STEPS_PER_TABLE * OWED_TABLES_MAX);
-            let mut account = self.account.lock();
-            account.owed_bytes = (account.owed_bytes + cost).min(most);
+            let is_large = bytes >= self.large_write_bytes();
+            let owed = if is_large { &mut *large_bytes } else { &mut *small_bytes };
+            *owed += cost.min(self.bytes_of(COST_TABLES_MAX));
+            *owed = self.bytes_of(OWED_TABLES_MAX).min(*owed);
         }
     }
 
     fn is_overdrawn(&self, account: &Account) -> bool {
-        account.is_paying && account.owed_bytes > self.step_bytes
+        account.is_paying
+            && (account.large_bytes > self.step_bytes
+                || account.small_bytes > self.bytes_of(SMALL_DEBT_TABLES))
     }
 
-    /// Whether the next write should wait.
-    pub fn is_closed(&self, pressure: u64) -> bool {
-        pressure > 0 && self.is_overdrawn(&self.account.lock())
+    /// The writes that the debts hold back.
+    pub fn write_pressure(&self, pressure: u64) -> WritePressure {
+        if pressure == 0 {
+            return WritePressure::Free;
+        }
+        let account = self.account.lock();
+        if !self.is_overdrawn(&account) {
+            WritePressure::Paced
+        } else if account.small_bytes > self.bytes_of(SMALL_DEBT_TABLES)
+            || account.large_bytes > self.bytes_of(LARGE_DEBT_TABLES)
+        {
+            WritePressure::AllWait
+        } else {
+            WritePressure::LargeWait
+        }
     }
 
     /// Waits until merges have paid for earlier writes, at most `timeout`.
@@ -107,7 +162,9 @@ impl Progress<'_> {
     fn report(&mut self) {
         let paid = std::mem::take(&mut self.unreported_bytes);
         let mut account = self.throttle.account.lock();
-        account.owed_bytes = account.owed_bytes.saturating_sub(paid);
+        let for_small = account.small_bytes.min(paid - account.large_bytes.min(paid / LARGE_PART));
+        account.small_bytes -= for_small;
+        account.large_bytes = account.large_bytes.saturating_sub(paid - for_small);
         if !self.throttle.is_overdrawn(&account) {
             self.throttle.paid.notify_all();
         }

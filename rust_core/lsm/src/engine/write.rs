@@ -8,7 +8,8 @@
 //! - `apply` logs nothing. The flush that saves its writes also saves its positions, and first
 //!   waits until the log is durable up to `needs`. `try_apply` never blocks.
 //!
-//! Writes slow down while compactions are behind (`throttle.rs`), and stall at the limits on frozen
+//! While compactions are behind, `write` slows down (`throttle.rs`). `apply` does so only close to
+//! a stall, since its caller admits entries by `write_pressure`. Both stall at the limits on frozen
 //! memtables and on level 0. A stalled writer runs a due job itself, so that a runtime without
 //! threads makes progress. `writers_work` turns this off, because a whole compaction may take far
 //! longer than the stall.
@@ -20,7 +21,7 @@ use phantom_base::sync::Ordering;
 use phantom_base::{Lsn, mutant};
 use phantom_log::{Level, Record};
 
-use super::{Commit, Engine, Inner};
+use super::{Commit, Engine, Inner, WritePressure};
 use crate::batch::{BATCH_BYTES_MAX, KEY_BYTES_MAX, Ops, VALUE_BYTES_MAX};
 use crate::compact::shape::{FULL, level0_depth, pressure};
 use crate::memtable::Memtable;
@@ -32,6 +33,9 @@ use crate::{Error, OpKind, Result, Source, key};
 const STALL_STEP: Duration = Duration::from_millis(20);
 /// The longest that the throttle delays one write.
 const THROTTLED_MAX: Duration = Duration::from_millis(500);
+/// Above this pressure even committed entries are throttled. Only a replica that is slower than
+/// the majority of its group gets there.
+const APPLY_PRESSURE_MAX: u64 = FULL / 4 * 3;
 /// The bytes written between two checks of free space.
 const SPACE_STEP: u64 = 1 << 20;
 
@@ -65,7 +69,7 @@ impl Engine {
 
         // Check the disk's space, the compaction debt and earlier failures.
         inner.admit_space(batch.len() as u64)?;
-        Inner::admit_debt(inner)?;
+        Inner::admit_debt(inner, Source::Batch)?;
         inner.refuse_if_poisoned()?;
 
         // Log and insert under one lock, so that both have the same order.
@@ -96,7 +100,7 @@ impl Engine {
     pub fn apply(&self, batches: &[&[u8]], positions: &[(u64, u64)], needs: Lsn) -> Result<Seq> {
         let inner = &self.inner;
         inner.check(batches, Source::Stream)?;
-        Inner::admit_debt(inner)?;
+        Inner::admit_debt(inner, Source::Stream)?;
         inner.refuse_if_poisoned()?;
         Ok(inner.apply(&mut inner.commit.lock(), batches, positions, needs))
     }
@@ -111,14 +115,33 @@ impl Engine {
         let inner = &self.inner;
         inner.check(batches, Source::Stream)?;
         inner.refuse_if_poisoned()?;
-        let commit = if self.is_throttled() { None } else { inner.commit.try_lock() };
+        let commit =
+            if inner.is_throttled(Source::Stream) { None } else { inner.commit.try_lock() };
         Ok(commit.map(|mut commit| inner.apply(&mut commit, batches, positions, needs)))
     }
 
-    /// Whether a write would now wait for flushes or compactions. A caller that admits new writes
-    /// only while this is false writes at the rate that the engine sustains.
-    pub fn is_throttled(&self) -> bool {
-        self.inner.is_throttled()
+    /// The new writes that should wait for flushes or compactions now. A caller that admits only the
+    /// others writes at the rate that the engine sustains, and its `apply` need not wait.
+    pub fn write_pressure(&self) -> WritePressure {
+        let inner = &self.inner;
+        let view = inner.view.load();
+        let pressure = inner.pressure(&view);
+        let is_last_memtable = view.frozen.len() + 1 >= inner.options.frozen_max.max(2);
+        let of_flushes = if inner.is_stalled(&view, pressure)
+            || is_last_memtable && view.active.bytes() > inner.options.memtable_bytes / 2
+        {
+            WritePressure::AllWait
+        } else if is_last_memtable {
+            WritePressure::LargeWait
+        } else {
+            WritePressure::Free
+        };
+        of_flushes.max(inner.throttle.write_pressure(pressure))
+    }
+
+    /// The size in bytes from which a write counts as large.
+    pub fn large_write_bytes(&self) -> u64 {
+        self.inner.throttle.large_write_bytes()
     }
 
     /// Whether a memtable waits to be flushed.
@@ -200,8 +223,7 @@ impl Inner {
             seq += 1;
         }
         self.cut_empty_spans(batches);
-        let bytes = batches.iter().map(|batch| batch.len() as u64).sum();
-        self.throttle.charge(bytes, self.pressure(&view));
+        self.throttle.charge(batches, self.pressure(&view));
 
         // Publish the last number only now, so that readers see all of the batch or none.
         assert!(seq <= key::SEQ_MAX, "56 bits of sequence numbers are used up");
@@ -273,18 +295,20 @@ impl Inner {
     }
 
     /// Whether the throttle holds writes back. Writers that run the jobs have nobody to wait for.
-    fn must_slow_down(&self, pressure: u64) -> bool {
-        !self.options.writers_work && self.throttle.is_closed(pressure)
+    fn must_slow_down(&self, pressure: u64, source: Source) -> bool {
+        !self.options.writers_work
+            && (source == Source::Batch || pressure > APPLY_PRESSURE_MAX)
+            && self.throttle.write_pressure(pressure) > WritePressure::Paced
     }
 
     fn is_stalled(&self, view: &View, pressure: u64) -> bool {
         pressure == FULL || view.frozen.len() >= self.options.frozen_max
     }
 
-    fn is_throttled(&self) -> bool {
+    fn is_throttled(&self, source: Source) -> bool {
         let view = self.view.load();
         let pressure = self.pressure(&view);
-        self.is_stalled(&view, pressure) || self.must_slow_down(pressure)
+        self.is_stalled(&view, pressure) || self.must_slow_down(pressure, source)
     }
 
     /// The error for a write that cannot wait, if writes are stalled.
@@ -296,12 +320,12 @@ impl Inner {
     }
 
     /// Delays a write while background work is behind, and counts the time.
-    pub(super) fn admit_debt(inner: &Arc<Self>) -> Result<()> {
-        if !inner.is_throttled() {
+    pub(super) fn admit_debt(inner: &Arc<Self>, source: Source) -> Result<()> {
+        if !inner.is_throttled(source) {
             return Ok(());
         }
         let began = inner.options.clock.monotonic_ns();
-        if inner.must_slow_down(inner.pressure(&inner.view.load())) {
+        if inner.must_slow_down(inner.pressure(&inner.view.load()), source) {
             inner.throttle.wait(THROTTLED_MAX.min(inner.options.stall_max));
         }
         let outcome = Self::outlast_stall(inner);

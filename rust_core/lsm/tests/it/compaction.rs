@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use phantom_base::sync::Mutex;
 use phantom_base::{Lsn, Random, SeededRandom};
-use phantom_lsm::{Batch, Direction, Engine, EngineOptions};
+use phantom_lsm::{Batch, Direction, Engine, EngineOptions, WritePressure};
 
 use crate::oracle::tiny;
 use crate::probe::Probe;
@@ -116,7 +116,10 @@ impl Overload {
         }
         self.wait_tables_max = self.wait_tables_max.max(self.wait_tables);
         self.wait_tables += 1;
-        while self.batches < Self::BATCHES && !engine.is_throttled() && !engine.has_frozen() {
+        while self.batches < Self::BATCHES
+            && engine.write_pressure() <= WritePressure::Paced
+            && !engine.has_frozen()
+        {
             let batch = random_rows(&mut self.random, Self::ROWS);
             assert!(engine.try_apply(&[batch.bytes()], &[], Lsn(0)).unwrap().is_some());
             self.batches += 1;
@@ -171,9 +174,40 @@ fn writes_do_not_wait_for_compactions_that_were_stopped() {
     };
     flush(4);
     engine.next_job().unwrap().run().unwrap();
-    while !engine.is_throttled() {
+    while engine.write_pressure() <= WritePressure::Paced {
         flush(1);
     }
     engine.stop_jobs();
-    assert!(engine.next_job().is_none() && !engine.is_throttled());
+    assert!(engine.next_job().is_none() && engine.write_pressure() <= WritePressure::Paced);
+}
+
+#[test]
+fn large_writes_wait_before_small_ones_and_committed_entries_wait_for_neither() {
+    let options = EngineOptions {
+        writers_work: false,
+        table_bytes: 256 << 10,
+        memtable_bytes: 1 << 20,
+        ..scaled()
+    };
+    let engine = Probe::new().engine(options);
+    let mut random = SeededRandom::new(1);
+    let mut write = |rows| {
+        let batch = random_rows(&mut random, rows);
+        assert!(engine.try_apply(&[batch.bytes()], &[], Lsn(0)).unwrap().is_some());
+    };
+    for flushes in 1..=13 {
+        assert_eq!(engine.write_pressure(), WritePressure::Free);
+        write(50);
+        engine.flush().unwrap();
+        if flushes == 4 {
+            engine.next_job().unwrap().run().unwrap();
+        }
+    }
+    assert_eq!(engine.write_pressure(), WritePressure::Paced);
+    write(50);
+    assert_eq!(engine.write_pressure(), WritePressure::LargeWait);
+    (0..300).for_each(|_| write(5));
+    assert_eq!(engine.write_pressure(), WritePressure::AllWait);
+    engine.run_jobs().unwrap();
+    assert_eq!(engine.write_pressure(), WritePressure::Free);
 }

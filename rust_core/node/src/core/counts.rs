@@ -3,6 +3,7 @@
 use phantom_base::{Histogram, Map, Nanos};
 use phantom_lsm::Stats;
 use phantom_raft::ElectionCause;
+use phantom_replication::write_queue::WriteQueue;
 use phantom_txn::cbor::WRITES;
 
 use super::NodeCore;
@@ -21,7 +22,7 @@ const LEVEL_NAMES: [[&str; 2]; 7] = [
     ["level_files_6", "level_bytes_6"],
 ];
 
-fn engine_numbers(engine: &Stats) -> Vec<(&'static str, u64)> {
+fn engine_numbers(engine: &Stats, writes: &WriteQueue) -> Vec<(&'static str, u64)> {
     let mut numbers = vec![
         ("table_bytes", engine.table_bytes),
         ("memtable_bytes", engine.memtable_bytes),
@@ -38,7 +39,10 @@ fn engine_numbers(engine: &Stats) -> Vec<(&'static str, u64)> {
         ("cut_bytes", engine.cut_bytes),
         ("stalls", engine.stalls),
         ("flushed_bytes", engine.flushed_bytes),
-        ("throttled_ms", engine.throttled_ns / MS),
+        ("throttled_ms", (engine.throttled_ns + writes.waits().throttled_ns) / MS),
+        ("apply_throttled_ms", engine.throttled_ns / MS),
+        ("writes_delayed", writes.waits().delayed),
+        ("writes_waiting", writes.waiting() as u64),
         ("compaction_debt_bytes", engine.debt_bytes),
         ("level0_sublevels", engine.sublevels as u64),
         ("read_amplification", engine.read_amplification as u64),
@@ -96,7 +100,7 @@ impl NodeCore {
             ("descriptors_visited", phantom_query::catalog::descriptors_visited()),
             ("catalog_version", self.catalog.snapshot().version()),
         ];
-        let storage = engine_numbers(&engine);
+        let storage = engine_numbers(&engine, self.leaders.writes());
         control::encode_numbers(
             &[&storage[..], &numbers, &fronts.numbers, &self.resource_stats()].concat(),
         )

@@ -67,7 +67,7 @@ impl Replication {
         let has_more = self.has_more || self.machine.has_ready() || self.pending.has_any();
         let due = self.machine.next_tick().min(self.next_release);
         let due = due.min(self.watch.next_look()).min(self.syncs.next_look());
-        let due = due.min(self.lazy.sync_at.unwrap_or(Nanos::MAX));
+        let due = due.min(self.lazy.sync_at.unwrap_or(Nanos::MAX)).min(self.pressures.next_look());
         !has_more
             && !self.runtime.has_rung()
             && self.stamps.is_settled()
@@ -123,6 +123,7 @@ impl Replication {
             self.sync_lazy_records();
         }
         moved |= self.release(start)?;
+        self.watch_pressure(start);
         self.prepare_segment();
         Ok(moved)
     }
@@ -343,7 +344,7 @@ impl Replication {
         let output = self.reports_due.values().copied().chain(queued).filter(|at| *at > now);
         let output = output.chain(self.lazy.sync_at).min().unwrap_or(Nanos::MAX);
         let next = self.machine.next_tick().min(self.next_release).min(self.watch.next_look());
-        let left = next.min(output).saturating_sub(now);
+        let left = next.min(output).min(self.pressures.next_look()).saturating_sub(now);
         let is_covered = self.stamps.present(&*self.clock).is_some();
         if is_covered { left } else { left.min(LOOK_AGAIN_NS) }
     }

@@ -19,6 +19,7 @@
 //! - `Settings::observer` receives every applied batch. Batches flushed before a restart are not
 //!   repeated: read their state from the engine between `open` and the first `poll`.
 //! - Output for which nobody waits is delayed briefly (`lazy`). Call `hurry` before waiting for it.
+//! - Delay new writes according to `write_pressure`, so that applying them need not wait.
 //! - On a full disk (`free_space`), proposals are refused and leadership is transferred.
 //! - Replicas are made, changed and dropped by the commands in `groups`, and brought up to date by
 //!   those in `snapshots`.
@@ -46,6 +47,7 @@ mod groups;
 mod lazy;
 mod log_view;
 mod peers;
+mod pressure;
 mod restore;
 mod routes;
 mod shared;
@@ -89,6 +91,7 @@ use frontiers::Frontiers;
 use groups::stored::{self, Dropped, Found};
 use lazy::Lazy;
 use peers::{Features, read_features};
+use pressure::Pressures;
 use snapshots::Snapshots;
 use snapshots::worker::Worker;
 use syncs::SyncWatch;
@@ -108,6 +111,8 @@ pub struct Settings {
     pub memory_bytes: usize,
     /// Size of a memtable in bytes; 0 follows from `memory_bytes`.
     pub memtable_bytes: usize,
+    /// The size of a full table file in bytes. The base level holds four times as much.
+    pub table_bytes: u64,
     /// The most table files that the engine keeps open.
     pub open_tables_max: usize,
     /// The size in bytes from which intents and the rows of snapshots are written straight to tables.
@@ -141,6 +146,7 @@ impl Default for Settings {
             limits: Limits::default(),
             memory_bytes: 256 << 20,
             memtable_bytes: 0,
+            table_bytes: 16 << 20,
             open_tables_max: 128,
             ingest_bytes: 256 << 10,
             segment_bytes: 4 << 20,
@@ -250,6 +256,7 @@ pub struct Replication {
     /// The interval between clock reports.
     report_every: Nanos,
     syncs: SyncWatch,
+    pressures: Pressures,
     /// Bytes of entries that this start applies again: tables did not hold them.
     replayed_bytes: u64,
     watch: SpaceWatch,
@@ -334,6 +341,7 @@ impl Replication {
             // Even on a WAN, because clock estimates loosen with age.
             report_every: Network::Lan.heartbeat_ns(),
             syncs: SyncWatch::default(),
+            pressures: Pressures::default(),
             replayed_bytes,
             watch,
             has_more: false,
@@ -400,6 +408,8 @@ fn open_engine(
     options.deferred = vec![phantom_lsm::Keyspace::APPLIED, phantom_lsm::Keyspace::PREPARED];
     options.memory_bytes = settings.memory_bytes;
     options.memtable_bytes = settings.memtable_bytes;
+    options.table_bytes = settings.table_bytes;
+    options.level_bytes = 4 * settings.table_bytes;
     options.ingest_bytes = settings.ingest_bytes;
     options.segment_bytes = settings.segment_bytes;
     options.disk_reserve = settings.disk_reserve;

@@ -8,6 +8,7 @@
 //! trace       a seed gives the same run in every process
 //! threads     the same objects with real threads
 //! networks    nodes that were started with different networks
+//! overload    writers that are faster than compaction
 //! starts      how long nodes take to serve
 //! late        clocks that are wrong and disks that are slow, one case each
 //! ```
@@ -22,6 +23,7 @@ mod judge;
 mod late;
 mod moves;
 mod networks;
+mod overload;
 mod rules;
 mod starts;
 mod threads;

@@ -53,6 +53,7 @@ pub struct Common {
     /// The results of snapshot commands, by token.
     pub snapshots: Map<u64, phantom_replication::Result<SnapshotReply>>,
     pub log_bytes_max: u64,
+    pub table_bytes: u64,
     pub disk_reserve: Option<u64>,
     /// The network profile of nodes started from now on.
     pub network: Network,
@@ -66,6 +67,7 @@ impl Default for Common {
             events,
             snapshots: Map::new(),
             log_bytes_max: 1 << 30,
+            table_bytes: Settings::default().table_bytes,
             disk_reserve: None,
             network,
         }
@@ -90,6 +92,7 @@ impl Replica {
             release_entries: 4,
             chunk_bytes: 4 << 10,
             log_bytes_max: common.log_bytes_max,
+            table_bytes: common.table_bytes,
             disk_reserve: common.disk_reserve,
             observer: Box::new(Witness(Arc::clone(&common.judge))),
             ..Settings::default()

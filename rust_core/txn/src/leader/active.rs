@@ -8,6 +8,7 @@ use phantom_exec::{StepBudget, StoredRow};
 use phantom_mvcc::{Mode, Overlay, Own, Reader, Reads, View};
 use phantom_query::catalog::Table;
 use phantom_replication::entry::BoundTable;
+use phantom_replication::write_queue::WriteTicket;
 use phantom_runtime::Pool;
 use phantom_types::{QueryMemory, Share, SideEffects};
 
@@ -68,6 +69,8 @@ pub struct Active {
     pub held: Share,
     /// The keys of its commit in flight, which session threads must not read.
     pub raised: Option<Raised>,
+    /// The place of its next write in the node's queue, if there was pressure.
+    pub write_ticket: Option<WriteTicket>,
 }
 
 impl Active {
@@ -102,6 +105,7 @@ impl Active {
             found: memory.share(),
             held: memory.share(),
             raised: None,
+            write_ticket: None,
         }
     }
 
@@ -324,6 +328,8 @@ pub enum Stage {
     InFlight(Timestamp, Term),
     /// Waiting for this node's replica of the local and reference tables.
     References,
+    /// Waiting for compactions to catch up (`throttle`).
+    Throttled,
     /// Waiting for table locks, before it requests its latches.
     Tables,
     /// Waiting for latches.

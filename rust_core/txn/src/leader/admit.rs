@@ -383,6 +383,8 @@ impl GroupLeader {
         } else if !self.is_ready {
             self.unready.push(request);
             active.stage = Stage::Ready;
+        } else if active.throttle(context, self.group, request) {
+            active.stage = Stage::Throttled;
         } else if self.shards.prepared.is_blocking(active, &self.admissions) {
             active.stage = Stage::Prepared;
             self.shards.parked.push(request);

@@ -166,6 +166,9 @@ impl GroupLeader {
             self.fail(context, request, error);
             return;
         }
+        if let Some(ticket) = &active.write_ticket {
+            context.shared.writes.correct(ticket, bytes as u64, context.replica.now());
+        }
         active.stage = Stage::Proposed(answer, commit);
         let owner = active.scope.owner;
         self.admissions.proposed(owner, commit, is_wide);

@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 
 use phantom_base::{Error, GroupId, LogIndex, Nanos, NodeId, Term, Timestamp};
+use phantom_lsm::WritePressure;
 use phantom_mvcc::Mode;
 use phantom_raft::Outcome;
 use phantom_replication::entry::{NewEntry, TxnId};
@@ -18,6 +19,8 @@ pub enum Input {
     Credit(Origin, u64),
     /// A heavy query has entered the queue for admission (true), or was admitted.
     Queued(RequestId, bool),
+    /// A write has left the queue in which it waited for compactions.
+    WriteAdmitted(RequestId),
     /// A transaction of a gateway has ended without a commit.
     End(TxnId),
     /// An open transaction releases advisory locks, or downgrades them to the given modes.
@@ -133,6 +136,8 @@ pub trait Replica {
     fn has_feature(&self, feature: u64) -> bool;
     /// Whether this node is transferring a group's leadership.
     fn is_transferring(&self, group: GroupId) -> bool;
+    /// The writes that must wait for the compactions of a group's majority.
+    fn write_pressure(&self, group: GroupId) -> WritePressure;
 }
 
 /// The environment of one `step`.

@@ -37,6 +37,7 @@
 //! rows       row lookups and system rows      storage       the executor's view of the rows
 //! claims     turns for SKIP LOCKED            absence       the check of a bulk load's keys
 //! requests   the table of active requests     lease_reads   reads by key on session threads
+//! throttle   writes that wait for compactions
 //! ```
 
 mod absence;
@@ -56,6 +57,7 @@ mod shards;
 mod shared;
 mod steps;
 mod storage;
+mod throttle;
 mod transactions;
 mod turns;
 pub mod work;
@@ -251,6 +253,7 @@ impl GroupLeader {
             | Input::Refused(request, _)
             | Input::CatalogIsNew(request, _)
             | Input::References(request, _)
+            | Input::WriteAdmitted(request)
             | Input::Worked(request, _)
                 if !self.active.contains(request) => {} // It was ended meanwhile.
             Input::Open(request, stamp, term) => self.opened(context, request, stamp, term),
@@ -258,6 +261,11 @@ impl GroupLeader {
             Input::Refused(request, refusal) => self.refused(context, request, refusal),
             Input::CatalogIsNew(request, result) => self.start_query(context, request, result),
             Input::References(request, at) => self.references_are_ready(context, request, at),
+            Input::WriteAdmitted(request) => {
+                let is_waiting = matches!(self.active[request].stage, Stage::Throttled);
+                assert!(is_waiting, "an admitted write was not waiting");
+                self.latch(context, request);
+            }
             Input::Worked(request, worked) => self.worked(context, request, worked),
         }
         self.resume_freed(context);

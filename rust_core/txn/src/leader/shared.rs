@@ -10,6 +10,7 @@ use phantom_lsm::Engine;
 use phantom_mvcc::{Horizon, Overlay};
 use phantom_query::bound::codec;
 use phantom_query::catalog::CatalogSnapshot;
+use phantom_replication::write_queue::WriteQueue;
 use phantom_runtime::Runtime;
 use phantom_sql::statement::Planned;
 use phantom_types::QueryMemory;
@@ -55,6 +56,8 @@ pub struct Shared {
     pub memory: QueryMemory,
     /// The queue of heavy statements; without it, all run at once.
     pub heavy: Option<Arc<HeavyQueue>>,
+    /// The writes that wait for compactions.
+    pub writes: WriteQueue,
     plans: Cache<u128, Arc<Planned>>,
     next_request: RequestId,
     /// The source of randomness for volatile functions.
@@ -86,6 +89,7 @@ impl Shared {
     ) -> Self {
         Self {
             node,
+            writes: WriteQueue::new(engine.large_write_bytes()),
             engine,
             records: Records::new(Arc::clone(&horizon)),
             has_long_wait: false,

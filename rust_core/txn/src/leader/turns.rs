@@ -83,6 +83,7 @@ impl GroupLeader {
             matches!(
                 stage,
                 Stage::Ready
+                    | Stage::Throttled
                     | Stage::Turn
                     | Stage::Prepared
                     | Stage::Resolution

@@ -11,6 +11,7 @@ pub use list::{Peer, Peers};
 
 use super::Replication;
 use super::clock::ClockReport;
+use super::pressure::Pressures;
 use crate::entry::{MalformedEntry, check_entry};
 use crate::features::{NUMBERED_PARTS, SUMS};
 use crate::frame::{BadFrame, Frame, Section};
@@ -80,6 +81,7 @@ impl Replication {
             self.machine.connected(peer);
             self.stamps.peers().disconnected(peer);
             self.reports_due.remove(&peer);
+            self.pressures.set(peer, phantom_lsm::WritePressure::Free);
             self.pending.received.retain(|received| received.from != peer);
         }
     }
@@ -108,8 +110,10 @@ impl Replication {
 
     fn take_frame(&mut self, peer: NodeId, stream: u8, frame: &Frame) -> Result<(), BadFrame> {
         let clocks = self.link(peer)?.contents(stream, frame, Section::Clock);
-        let reports = clocks.map(ClockReport::decode).collect::<Result<Vec<_>, _>>()?;
-        for report in reports {
+        let decode = |bytes| Ok((ClockReport::decode(bytes)?, Pressures::decode(bytes)));
+        let reports = clocks.map(decode).collect::<Result<Vec<_>, BadFrame>>()?;
+        for (report, pressure) in reports {
+            self.pressures.set(peer, pressure);
             self.follow_voters();
             // Handle reports first: one may explain why the frame's timestamp is so far ahead.
             self.stamps.hear(peer, report, &*self.clock);
@@ -172,7 +176,9 @@ impl Replication {
         let now = self.clock.monotonic_ns();
         let due = self.reports_due.get_mut(&peer).filter(|at| **at <= now)?;
         *due = now + self.report_every;
-        Some(self.stamps.report(peer, &*self.clock).encode())
+        let mut report = self.stamps.report(peer, &*self.clock).encode();
+        self.pressures.append_to(&mut report, self.announced(peer));
+        Some(report)
     }
 
     /// Queues a request, reply or control message; refused whole if the peer is disconnected or its

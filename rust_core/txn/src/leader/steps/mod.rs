@@ -202,6 +202,17 @@ impl StepsJob {
         matches!(self.planned.query.command, Command::Enforce(_))
     }
 
+    /// Whether the query continues after its present writes, which therefore become intents.
+    pub fn is_storing_a_part(&self) -> bool {
+        self.parked.is_some()
+    }
+
+    /// The size of the writes or the run that it is about to store.
+    pub fn written_bytes(&self) -> usize {
+        let writes = self.finished.iter().flat_map(|finished| &finished.writes);
+        writes.map(RowWrite::size_bytes).chain(self.run.as_ref().map(|run| run.0.len())).sum()
+    }
+
     /// The rows that the finished query locks without writing them.
     pub fn locks(&self) -> &[LockedRow] {
         self.finished.as_ref().map_or(&[], |finished| &finished.locks)
@@ -378,6 +389,7 @@ impl GroupLeader {
     /// Resumes a query after a part of its writes has been stored.
     pub(super) fn part_written(&mut self, context: &mut Context<'_>, request: RequestId) {
         let active = &mut self.active[request];
+        active.write_ticket = None;
         let job = active.steps_job();
         (job.finished, job.run) = (None, None);
         let rows = job.held.iter().map(Rows::size_bytes).sum();

@@ -29,6 +29,7 @@
 //! commit R  superseded R  unknown R       the outcome of R's entry; a committed one is applied
 //! credit FLOW BYTES [peer=N]  cancel FLOW [peer=N]  gone N
 //! clock stuck|runs  stamps                the clock stops or runs; requests for timestamps are retried
+//! pressure free|large|all                 sets the writes that must wait for compactions, and polls their queue
 //! pass MS                                 time passes
 //! catalog R [error]                       the barrier for R's catalog has ended
 //! schema VERSION                          sets the version in the table's schema key
@@ -50,7 +51,7 @@ use std::path::Path;
 use phantom_base::read_gate::KeyTable;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, GroupId, LogIndex, Map, Nanos, NodeId, Term, Timestamp, sqlstate};
-use phantom_lsm::{Batch, Engine, EngineOptions, Keyspace};
+use phantom_lsm::{Batch, Engine, EngineOptions, Keyspace, WritePressure};
 use phantom_mvcc::Overlay;
 use phantom_mvcc::intents::RECORDS;
 use phantom_mvcc::key::{DATA, value_of};
@@ -78,6 +79,7 @@ const OWN: NodeId = NodeId(1);
 struct FakeReplica {
     last: u64,
     is_stuck: bool,
+    pressure: WritePressure,
     now: Nanos,
 }
 
@@ -113,6 +115,10 @@ impl Replica for FakeReplica {
 
     fn is_transferring(&self, _: GroupId) -> bool {
         false
+    }
+
+    fn write_pressure(&self, _: GroupId) -> WritePressure {
+        self.pressure
     }
 
     fn leader(&self, _: GroupId) -> NodeId {
@@ -187,7 +193,12 @@ impl Scene for LeaderScene {
             shared,
             engine,
             catalog,
-            replica: FakeReplica { last: 10, is_stuck: false, now: 0 },
+            replica: FakeReplica {
+                last: 10,
+                is_stuck: false,
+                pressure: WritePressure::Free,
+                now: 0,
+            },
             effects: VecDeque::new(),
             tasks: Map::new(),
             worked: Map::new(),
@@ -202,6 +213,7 @@ impl Scene for LeaderScene {
     fn run(&mut self, words: &[&str], seen: &mut Vec<String>) {
         match words[0] {
             "clock" => self.replica.is_stuck = words[1] == "stuck",
+            "pressure" => self.set_pressure(words[1], seen),
             "memory" => {
                 let bytes = number(words, 1) as usize;
                 self.shared = Self::shared(&self.engine, &self.catalog, bytes);
@@ -266,6 +278,20 @@ impl LeaderScene {
             Shared::new(OWN, Arc::clone(engine), catalog.clone(), Arc::default(), memory);
         shared.keys_in_flight = Some(KeyTable::new(KEY_SLOTS));
         shared
+    }
+
+    fn set_pressure(&mut self, name: &str, seen: &mut Vec<String>) {
+        let pressure = match name {
+            "free" => WritePressure::Free,
+            "large" => WritePressure::LargeWait,
+            _ => WritePressure::AllWait,
+        };
+        self.replica.pressure = pressure;
+        self.replica.now = self.shared.writes.next_deadline().unwrap_or(self.replica.now);
+        for (_, request) in self.shared.writes.poll(self.replica.now, |_| pressure) {
+            self.step(Input::WriteAdmitted(request), seen);
+        }
+        seen.push(format!("{} writes wait", self.shared.writes.waiting()));
     }
 
     fn peek(&mut self, words: &[&str]) -> String {
