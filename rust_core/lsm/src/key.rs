@@ -87,6 +87,12 @@ pub(crate) fn prefix(logical: &[u8], bytes: usize) -> &[u8] {
     logical.get(..bytes).unwrap_or(logical)
 }
 
+/// Whether all keys from `prefix` up to the exclusive bound `end` begin with `prefix`.
+pub(crate) fn ends_under(prefix: &[u8], end: &[u8]) -> bool {
+    let Some(last) = prefix.iter().rposition(|byte| *byte != 0xFF) else { return true };
+    end.starts_with(prefix) || end.split_last() == Some((&(prefix[last] + 1), &prefix[..last]))
+}
+
 /// The hash of a logical key for Bloom filters.
 pub(crate) fn filter_hash(logical: &[u8]) -> u64 {
     xxh3_64(logical)

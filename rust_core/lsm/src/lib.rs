@@ -47,7 +47,7 @@ pub use engine::{Cached, Durability, Engine, Job, Purge, Seq, Slice, Snapshot, W
 pub use error::{Error, Result};
 pub use iter::{History, Iter, Version, VersionIter, Writes};
 pub use key::OpKind;
-pub use options::{EngineOptions, Keyspace, KeyspaceOptions, Source, disk_reserve};
+pub use options::{EngineOptions, FilterPrefix, Keyspace, KeyspaceOptions, Source, disk_reserve};
 pub use stats::Stats;
 pub use visibility::Visibility;
 

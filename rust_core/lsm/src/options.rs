@@ -40,6 +40,12 @@ pub struct KeyspaceOptions {
     pub versioned: bool,
 }
 
+/// Returns the leading bytes of a logical key that short scans have in common, if it has such a part.
+///
+/// Every key that begins with a returned prefix must return that same prefix. Tables store filters of
+/// these prefixes, so the function must never change for a database.
+pub type FilterPrefix = fn(&[u8]) -> Option<&[u8]>;
+
 /// The options for `Engine::open`.
 #[derive(Clone)]
 pub struct EngineOptions {
@@ -71,6 +77,8 @@ pub struct EngineOptions {
     pub ingest_bytes: usize,
     /// Keys that share this many leading bytes belong together, like the rows of a relation.
     pub prefix_bytes: usize,
+    /// Lets scans of versioned keyspaces skip the tables that lack their prefix.
+    pub filter_prefix: Option<FilterPrefix>,
     /// The target size in bytes of the base level, the first in use below level 0. Each further
     /// level is up to ten times as large.
     pub level_bytes: u64,
@@ -126,6 +134,7 @@ impl EngineOptions {
             table_bytes: 16 << 20,
             ingest_bytes: 256 << 10,
             prefix_bytes: 8,
+            filter_prefix: None,
             level_bytes: 64 << 20,
             l0_compact: 4,
             l0_max: 24,

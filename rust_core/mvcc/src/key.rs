@@ -115,6 +115,26 @@ impl RelationId {
     }
 }
 
+/// The part of a key up to the end of its first column, for the engine's prefix filters.
+///
+/// The column's type is unknown here, so its length is guessed from its first byte. A wrong guess only
+/// makes the filter useless for that relation. Stored files depend on this function: never change it.
+pub fn filter_prefix(key: &[u8]) -> Option<&[u8]> {
+    const TEXT_BYTES_MAX: usize = 32;
+    let (_, columns) = RelationId::parse(key)?;
+    let length = match *columns.first()? {
+        // A float, or the first half of a UUID.
+        0x01 => 9,
+        // An integer that is not negative, after the count of its bytes.
+        head @ 0x80..=0x88 => 1 + usize::from(head - 0x80),
+        _ => {
+            let end = columns.iter().take(TEXT_BYTES_MAX).position(|byte| *byte == 0);
+            end.map_or(TEXT_BYTES_MAX, |end| end + 1)
+        }
+    };
+    key.get(..key.len() - columns.len() + length)
+}
+
 /// The group that holds a set.
 #[inline]
 pub fn group_of_set(set: u32) -> GroupId {
@@ -149,6 +169,17 @@ pub fn row_of(value: &[u8]) -> Option<&[u8]> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_filter_prefix_is_the_first_column_whatever_follows_it() {
+        for column in [&[0x80][..], &[0x82, 0, 7], b"text\0", &[b'a'; 32], &[1; 9]] {
+            let prefix = RelationId::TABLES.key(column);
+            for rest in [&[][..], &[0], &[0xFF; 40]] {
+                assert_eq!(filter_prefix(&[&prefix, rest].concat()), Some(&*prefix));
+            }
+            assert!((0..prefix.len()).all(|cut| filter_prefix(&prefix[..cut]).is_none()));
+        }
+    }
 
     #[test]
     fn keys_of_a_relation_sort_between_its_prefix_and_its_end() {

@@ -120,6 +120,7 @@ impl Inner {
             kind,
             self.options.block_bytes,
         )
+        .map(|it| it.with_prefixes(self.options.filter_prefix.filter(|_| options.versioned)))
         .map_err(|e| write_failed(&e))
     }
 

@@ -19,7 +19,7 @@ use crate::iter::{
 use crate::key::{self, Target};
 use crate::memtable::{MemCursor, Memtable, Position};
 use crate::table::{Access, Block, Found, Table, TableCursor, Version};
-use crate::version::View;
+use crate::version::{Levels, Run, View};
 use crate::{Direction, Error, Keyspace, Result, Span, Visibility};
 
 /// The bytes of a value, pinned in a cached block or a memtable.
@@ -245,6 +245,28 @@ impl Inner {
         Ok(keyspace)
     }
 
+    /// The runs that may have keys in a span, each with the positions of those tables.
+    pub(super) fn runs_within<'a>(
+        &self,
+        levels: &'a Levels,
+        span: Span<'a>,
+        access: Access,
+    ) -> impl Iterator<Item = (&'a Run, Range<usize>)> {
+        let start = span.start.unwrap_or_default();
+        let prefix = self.options.filter_prefix.and_then(|prefix_of| prefix_of(start));
+        let hash = prefix
+            .filter(|it| span.end.is_some_and(|end| key::ends_under(it, end)))
+            .map(key::filter_hash);
+        levels.runs().map(move |(_, run)| (run, run.within(span))).filter(move |(run, inside)| {
+            match hash {
+                Some(hash) if inside.len() == 1 => {
+                    run.get(inside.start).is_some_and(|it| it.may_have_prefix(start, hash, access))
+                }
+                _ => !inside.is_empty(),
+            }
+        })
+    }
+
     /// Ensures that a read of a deferred keyspace misses no write.
     fn prepare_read(&self, at: Option<&Snapshot>, k: Keyspace) -> Result<()> {
         if !self.options.deferred.contains(&k) || at.is_some_and(|at| at.is_complete) {
@@ -427,11 +449,8 @@ impl Tree for Inner {
             }
         }
 
-        for (_, run) in view.levels[keyspace].runs() {
-            let inside = run.within(span);
-            if !inside.is_empty() {
-                sources.push(Source::Level(LevelCursor::cached(run.clone(), inside)));
-            }
+        for (run, inside) in self.runs_within(&view.levels[keyspace], span, Access::Fill) {
+            sources.push(Source::Level(LevelCursor::cached(run.clone(), inside)));
         }
         (Merge::new(sources, direction), view)
     }

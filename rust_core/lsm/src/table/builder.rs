@@ -17,7 +17,7 @@ use super::bloom;
 use super::footer::{Footer, Properties};
 use super::index::{self, BlockAt};
 use super::partition::PartitionAt;
-use crate::key;
+use crate::{FilterPrefix, key};
 
 /// Bytes that are collected before they are written.
 const WRITE_BYTES: usize = 256 << 10;
@@ -31,6 +31,7 @@ pub(crate) struct TableBuilder {
     file: u64,
     block_bytes: usize,
     block: BlockBuilder,
+    filter_prefix: Option<FilterPrefix>,
     /// The index, the keys' hashes and the first data offset of the open partition.
     index: Vec<u8>,
     hashes: Vec<u64>,
@@ -68,6 +69,7 @@ impl TableBuilder {
             file,
             block_bytes,
             block: BlockBuilder::default(),
+            filter_prefix: None,
             index: Vec::new(),
             hashes: Vec::new(),
             partition_start: 0,
@@ -80,6 +82,24 @@ impl TableBuilder {
             last_ts: 0,
             has_deletes: false,
         })
+    }
+
+    /// Adds the keys' prefixes to the filters of a new table.
+    pub fn with_prefixes(mut self, filter_prefix: Option<FilterPrefix>) -> Self {
+        self.properties.has_prefixes = filter_prefix.is_some();
+        self.filter_prefix = filter_prefix;
+        self
+    }
+
+    /// Adds a key to the open partition's filter, and its prefix unless the last key has added that.
+    fn add_to_filter(&mut self, logical: &[u8]) {
+        if let Some(prefix) = self.filter_prefix.and_then(|prefix_of| prefix_of(logical))
+            && prefix.len() < logical.len()
+            && (self.hashes.is_empty() || !self.last_logical().starts_with(prefix))
+        {
+            self.hashes.push(key::filter_hash(prefix));
+        }
+        self.hashes.push(key::filter_hash(logical));
     }
 
     /// The approximate size of the file so far, in bytes.
@@ -108,7 +128,7 @@ impl TableBuilder {
         }
         let is_new_key = first || logical != self.last_logical();
         if is_new_key || self.hashes.is_empty() {
-            self.hashes.push(key::filter_hash(logical));
+            self.add_to_filter(logical);
         }
         if !is_new_key {
             self.properties.superseded += 1;

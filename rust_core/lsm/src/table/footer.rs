@@ -3,7 +3,7 @@
 //! ```text
 //! footer 64 B   magic 8 | format u16 | flags u16 | filter_len u32 | filter_at u64 | index_at u64 |
 //!               index_len u32 | properties_len u32 | properties_at u64 | file u64 | 0 u32 | crc32c u32
-//! properties    keyspace u16 | flags u8 (1: versioned) | entries u64 | superseded u64 |
+//! properties    keyspace u16 | flags u8 (1: versioned, 2: prefixes) | entries u64 | superseded u64 |
 //!               superseded_by u64 | newest u64 | max_seq u64 |
 //!               smallest (len u32, bytes) | largest (len u32, bytes)
 //! ```
@@ -38,6 +38,8 @@ pub(crate) struct Footer {
 pub(crate) struct Properties {
     pub keyspace: u16,
     pub versioned: bool,
+    /// Whether its filters also hold the keys' prefixes (`FilterPrefix`).
+    pub has_prefixes: bool,
     pub entries: u64,
     pub superseded: u64,
     pub superseded_by: u64,
@@ -98,7 +100,7 @@ impl Footer {
 impl Properties {
     pub fn encode(&self) -> Vec<u8> {
         let mut out = self.keyspace.to_le_bytes().to_vec();
-        out.push(u8::from(self.versioned));
+        out.push(u8::from(self.versioned) | u8::from(self.has_prefixes) << 1);
         for number in [self.entries, self.superseded, self.superseded_by, self.newest, self.max_seq]
         {
             out.extend_from_slice(&number.to_le_bytes());
@@ -112,7 +114,7 @@ impl Properties {
 
     pub fn decode(bytes: &[u8]) -> Result<Self, Truncated> {
         let mut reader = Reader::new(bytes);
-        let (keyspace, versioned) = (reader.u16()?, reader.u8()? & 1 == 1);
+        let (keyspace, flags) = (reader.u16()?, reader.u8()?);
         let (entries, superseded, superseded_by) = (reader.u64()?, reader.u64()?, reader.u64()?);
         let (newest, max_seq) = (reader.u64()?, reader.u64()?);
         let mut key = || {
@@ -122,7 +124,8 @@ impl Properties {
         let (smallest, largest) = (key()?, key()?);
         Ok(Self {
             keyspace,
-            versioned,
+            versioned: flags & 1 != 0,
+            has_prefixes: flags & 2 != 0,
             entries,
             superseded,
             superseded_by,

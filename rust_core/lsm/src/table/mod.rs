@@ -237,6 +237,14 @@ impl Table {
         Ok(Found::Entry(Version { tag: entry.tag | self.seq_tag, ts, value: entry.value, block }))
     }
 
+    /// Whether the first key from `start` on may have the prefix with this hash. A filter that cannot
+    /// be read excludes nothing, and the read that follows reports the error.
+    pub fn may_have_prefix(&self, start: &[u8], hash: u64, access: Access) -> bool {
+        let passes = |partition: &Partition| bloom::may_contain(&partition.filter, hash);
+        !self.properties.has_prefixes
+            || !matches!(self.with_partition(start, u64::MAX, access, passes), Ok(Some(false)))
+    }
+
     /// Reads every block from the disk, and checks the order and the number of entries.
     pub fn verify(self: &Arc<Self>) -> Result<()> {
         let mut cursor = TableCursor::open(self.clone(), Access::Pass)?;

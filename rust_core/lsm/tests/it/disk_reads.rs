@@ -1,11 +1,11 @@
 //! The reads that reach the disk: read-ahead, the page cache, and scans beside a working set.
 
 use phantom_lsm::Direction::{Backward, Forward};
-use phantom_lsm::{Cached, Engine, EngineOptions};
+use phantom_lsm::{Cached, Engine, EngineOptions, FilterPrefix};
 
 use crate::oracle::tiny;
 use crate::probe::Probe;
-use crate::rows::{DATA, count, everything, has_row, ingest, key, puts, scan};
+use crate::rows::{DATA, apply, count, everything, has_row, ingest, key, puts, scan};
 
 const ROWS: u64 = 20_000;
 const BLOCK_BYTES: usize = 4_000;
@@ -84,5 +84,44 @@ fn a_look_up_reads_only_one_partition_of_a_large_filter_and_index() {
         let keys = engine.keys_between(DATA, (&key(0, 0), &key(0, rows)), pieces).unwrap();
         assert_eq!(keys.len(), pieces - 1);
         assert!((key(0, rows * 4 / 10)..key(0, rows * 7 / 10)).contains(&keys[pieces / 2 - 1]));
+    }
+}
+
+/// Six overlapping tables, each with every sixth of 600 relations. No block is cached.
+fn striped(probe: &Probe, filter_prefix: Option<FilterPrefix>) -> Engine {
+    let options = EngineOptions {
+        filter_prefix,
+        memtable_bytes: 1 << 20,
+        table_bytes: 1 << 20,
+        cache_bytes: Some(4 << 20),
+        l0_max: 100,
+        ..tiny()
+    };
+    let engine = probe.engine(options);
+    for stripe in engine.stats().sublevels as u64..6 {
+        let relations = (stripe..600).step_by(6);
+        apply(&engine, &puts(relations.flat_map(|it| [(it, 0), (it, 1)]), stripe + 1));
+        engine.flush().unwrap();
+    }
+    probe.take();
+    engine
+}
+
+#[test]
+fn a_scan_of_one_prefix_skips_the_tables_whose_filters_lack_it() {
+    let relation: FilterPrefix = |key| key.get(..8);
+    for (written_with, blocks_per_scan) in [(Some(relation), 1..3), (None, 6..15)] {
+        let probe = Probe::new();
+        drop(striped(&probe, written_with));
+        let engine = striped(&probe, Some(relation));
+        for direction in [Forward, Backward] {
+            assert!((0..600).all(|it| count(scan(&engine, it..it + 1, direction)) == 2));
+        }
+        let stats = engine.stats();
+        assert!(
+            blocks_per_scan.contains(&((stats.cache_hits + stats.cache_misses) / 1_200)),
+            "{stats:?}"
+        );
+        assert!((0..599).all(|it| count(scan(&engine, it..it + 2, Forward)) == 4));
     }
 }

@@ -50,6 +50,7 @@ pub fn tiny() -> EngineOptions {
         l0_compact: 2,
         l0_max: 6,
         open_tables_max: 4,
+        filter_prefix: Some(|key| key.get(..5)),
         segment_bytes: 32 << 10,
         disk_reserve: Some(0),
         ..EngineOptions::new(*b"an engine's test", Arc::new(NoClock))
