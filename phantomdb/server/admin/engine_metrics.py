@@ -16,6 +16,7 @@ _GAUGES = {
 _COUNTERS = {
     "flushed_bytes": "Bytes of tables that flushes have written.",
     "writes_delayed": "Writes that had to wait at this node's leaders for compactions.",
+    "prefetched_blocks": "Blocks that were requested from the disk ahead of their reads.",
     "table_metadata_reads": "Parts of filters and indexes that were loaded from table files.",
 }
 _BY_LEVEL = {

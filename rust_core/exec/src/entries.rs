@@ -14,12 +14,12 @@ use phantom_query::bound::{Expr, IndexFormulas};
 use phantom_query::catalog::{Index, Table};
 use phantom_query::scalar::Scope;
 use phantom_types::inverted::Class;
-use phantom_types::{Datum, EvalContext, codec};
+use phantom_types::{Batch, Datum, EvalContext, codec};
 
 use crate::earlier::EarlierWrites;
 use crate::errors::{duplicate_value, shown_value};
 use crate::operator::StepContext;
-use crate::path::write_item_prefix;
+use crate::path::{Place, write_item_prefix};
 use crate::storage::{RowWrite, Seen, Storage};
 
 /// The memory overhead of an entry: a node of the map, and the write that it becomes.
@@ -240,6 +240,37 @@ impl Indexes {
             index
                 .visit_entries(row, eval, key, |key, is_contended| visit(at, key, is_contended))?;
             eval.meter.settle(held);
+        }
+        Ok(())
+    }
+
+    /// Announces the look-ups that check new rows against the primary key and the plain unique indexes.
+    pub fn prefetch_conflicts(
+        &self,
+        table: &Table,
+        rows: &Batch,
+        storage: &dyn Storage,
+    ) -> Result<()> {
+        if rows.rows() < 2 || !storage.is_disk_bound() {
+            return Ok(());
+        }
+        let unique = self.iter().filter(|it| it.index.keeps_columns());
+        let unique = unique.map(|it| (&*it.relation, it.index.columns().collect::<Vec<_>>()));
+        for (relation, columns) in unique
+            .chain([(table, table.primary_key.clone())])
+            .filter(|(_, columns)| !columns.is_empty())
+        {
+            let place = |row| {
+                let mut key = Vec::new();
+                for attnum in &columns {
+                    codec::key::encode_column(
+                        &rows.columns().get(usize::from(*attnum) - 1)?.datum(row),
+                        &mut key,
+                    );
+                }
+                (key.len() <= codec::key::KEY_BYTES_MAX).then_some(Place::Key(key))
+            };
+            storage.prefetch(relation, &(0..rows.rows()).filter_map(place).collect::<Vec<_>>())?;
         }
         Ok(())
     }

@@ -86,7 +86,12 @@ pub trait Storage: Send + Sync {
         end: Option<&[u8]>,
     ) -> Result<Box<dyn RowSource>>;
 
-    /// Announces that these places will be read in turn, so that remote shards can answer together.
+    /// Whether reads are local and wait for the disk, so that it pays to compute keys just for `prefetch`.
+    fn is_disk_bound(&self) -> bool {
+        false
+    }
+
+    /// Announces that these places will be read in turn, so that the disk or remote shards can answer together.
     fn prefetch(&self, _table: &Table, _places: &[Place]) -> Result<()> {
         Ok(())
     }

@@ -43,7 +43,9 @@ pub use batch::{
     whole_ops_bytes,
 };
 pub use compact::unwanted::KeySpan;
-pub use engine::{Cached, Durability, Engine, Job, Purge, Seq, Slice, Snapshot, WritePressure};
+pub use engine::{
+    Cached, Durability, Engine, Job, PlannedRead, Purge, Seq, Slice, Snapshot, WritePressure,
+};
 pub use error::{Error, Result};
 pub use iter::{History, Iter, Version, VersionIter, Writes};
 pub use key::OpKind;

@@ -44,6 +44,8 @@ pub struct Stats {
     pub metadata_bytes: u64,
     /// Directories and partitions of filters and indexes that were loaded.
     pub metadata_reads: u64,
+    /// Blocks and partitions that were requested from the disk ahead of their reads.
+    pub prefetches: u64,
     /// Table files that are kept open.
     pub open_tables: u64,
     /// Flushes done.

@@ -3,7 +3,8 @@
 use phantom_base::sync::Arc;
 use phantom_base::{Timestamp, sqlstate};
 use phantom_lsm::{
-    Cached, Direction, Engine, Keyspace, Slice, Snapshot, Span, VersionIter, Visibility,
+    Cached, Direction, Engine, Keyspace, PlannedRead, Slice, Snapshot, Span, VersionIter,
+    Visibility,
 };
 
 use crate::horizon::Reading;
@@ -89,6 +90,16 @@ impl Reader {
             Cached::Miss => Cached::Miss,
             Cached::Hit(found) => Cached::Hit(found.map(checked).transpose()?),
         })
+    }
+
+    /// Whether recent reads have waited for the disk, so that a prefetch pays.
+    pub fn is_disk_bound(&self) -> bool {
+        self.engine.is_disk_bound()
+    }
+
+    /// Has the disk fetch the blocks of these reads side by side. May block on the disk.
+    pub fn prefetch<'a>(&self, reads: impl IntoIterator<Item = PlannedRead<'a>>) {
+        self.engine.prefetch(Keyspace(DATA), reads);
     }
 
     /// Finds another transaction's pending intent on one of `keys`, which must not be overwritten

@@ -93,6 +93,10 @@ impl Storage for SystemStorage<'_> {
         self.stored.is_as_new_as(table)
     }
 
+    fn is_disk_bound(&self) -> bool {
+        self.stored.is_disk_bound()
+    }
+
     fn prefetch(&self, table: &Table, places: &[Place]) -> Result<()> {
         if table.colocation == NO_COLOCATION { Ok(()) } else { self.stored.prefetch(table, places) }
     }

@@ -14,6 +14,7 @@
 //! - `deferred.rs`: the write-back buffer of short-lived values
 //! - `ingest.rs`: large batches that become tables at once
 //! - `read.rs`: point reads and scans
+//! - `prefetch.rs`: the disk reads of many keys at once
 //! - `sizes.rs`: estimates of the size of a span
 //! - `jobs.rs`, `output.rs`: flushes and compactions
 //! - `install.rs`: manifest edits
@@ -27,6 +28,7 @@ mod jobs;
 mod load;
 mod open;
 mod output;
+mod prefetch;
 mod purge;
 mod read;
 mod sizes;
@@ -57,6 +59,7 @@ use crate::version::{LEVELS, Levels, Totals, View};
 use crate::{EngineOptions, Error, Keyspace, KeyspaceOptions, Result, Span};
 
 pub use jobs::Job;
+pub use prefetch::PlannedRead;
 pub use purge::Purge;
 pub use read::{Cached, Slice};
 pub use snapshot::Snapshot;

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use arc_swap::Guard;
 use phantom_base::sync::Ordering;
 
-use super::{Engine, Inner, Snapshot};
+use super::{Engine, Inner, PlannedRead, Snapshot};
 use crate::iter::{
     EmptySpans, History, Iter, LevelCursor, Merge, Scope, Source, Tree, VersionIter, Writes,
 };
@@ -174,6 +174,7 @@ impl Engine {
         direction: Direction,
     ) -> Result<VersionIter> {
         let keyspace = self.inner.versioned(k)?;
+        self.prefetch(k, [PlannedRead::Scan(span, direction)]);
         let (tree, seq) = (self.inner.clone(), at.seq().0);
         let (start, end) = (span.start.map(<[u8]>::to_vec), span.end.map(<[u8]>::to_vec));
         VersionIter::new(Scope { tree, keyspace, seq, sight, direction, start, end }, since)
@@ -227,7 +228,7 @@ fn existing(found: Newest) -> Option<(u64, Slice)> {
 }
 
 /// The tables whose ranges include a logical key, newest first.
-fn candidates<'a>(
+pub(super) fn candidates<'a>(
     view: &'a View,
     keyspace: usize,
     logical: &'a [u8],

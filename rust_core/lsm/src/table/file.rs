@@ -4,7 +4,7 @@ use std::io;
 use std::sync::Arc;
 
 use phantom_base::sync::Ordering;
-use phantom_vfs::read_exact_at;
+use phantom_vfs::{read_exact_at, waits};
 
 use super::footer::{FOOTER_BYTES, Footer};
 use super::index::{BlockAt, Index};
@@ -33,7 +33,13 @@ impl TableFile<'_> {
     pub fn read(&self, offset: u64, len: usize) -> Result<Vec<u8>> {
         let handle = self.store.open(self.number, self.size)?;
         let mut stored = vec![0; len];
-        read_exact_at(&**handle, &mut stored, offset).map_err(|error| match error.kind() {
+        let cached = handle.read_cached_at(&mut stored, offset);
+        if cached == len {
+            return Ok(stored);
+        }
+        self.store.misses.record();
+        let rest = || read_exact_at(&**handle, &mut stored[cached..], offset + cached as u64);
+        waits::during(rest).map_err(|error| match error.kind() {
             io::ErrorKind::UnexpectedEof => self.corrupt(offset, "wrong table size"),
             _ => Error::io(format!("read {}", self.store.path(self.number).display()), &error),
         })?;

@@ -15,6 +15,7 @@ mod file;
 mod footer;
 mod index;
 mod partition;
+mod prefetch;
 mod read_ahead;
 mod shortcuts;
 mod sizes;
@@ -30,6 +31,7 @@ pub(crate) use block::Block;
 pub(crate) use builder::TableBuilder;
 pub(crate) use cursor::TableCursor;
 pub(crate) use footer::Properties;
+pub(crate) use prefetch::{Prefetch, Prefetched};
 pub(crate) use sizes::Mark;
 pub(crate) use store::TableStore;
 

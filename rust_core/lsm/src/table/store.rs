@@ -15,6 +15,7 @@ use phantom_vfs::{File, FileClass, OpenMode, Vfs};
 use super::Block;
 use super::cache::{Cache, Weight};
 use super::partition::{Directory, Partition};
+use super::prefetch::DiskMisses;
 use super::shortcuts::{SHORTCUT_BYTES, Shortcuts};
 use crate::stats::Stats;
 use crate::{Error, Result};
@@ -115,6 +116,7 @@ pub(crate) struct TableStore {
     /// Files that neither the manifest nor any reader needs.
     pub(super) obsolete: Mutex<Vec<u64>>,
     pub(super) counters: ReadCounters,
+    pub misses: DiskMisses,
 }
 
 #[derive(Default)]
@@ -122,6 +124,7 @@ pub(super) struct ReadCounters {
     pub block_hits: AtomicU64,
     pub block_misses: AtomicU64,
     pub metadata_reads: AtomicU64,
+    pub prefetches: AtomicU64,
 }
 
 fn name_of(file: u64) -> String {
@@ -143,6 +146,7 @@ impl TableStore {
             record_bytes: AtomicU64::new(0),
             obsolete: Mutex::default(),
             counters: ReadCounters::default(),
+            misses: DiskMisses::default(),
         })
     }
 
@@ -245,6 +249,7 @@ impl TableStore {
             cache_misses: count(&self.counters.block_misses),
             metadata_bytes: self.metadata.weight() + count(&self.record_bytes),
             metadata_reads: count(&self.counters.metadata_reads),
+            prefetches: count(&self.counters.prefetches),
             open_tables: self.files.weight(),
             ..Stats::default()
         }

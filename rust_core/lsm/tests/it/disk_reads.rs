@@ -1,7 +1,7 @@
 //! The reads that reach the disk: read-ahead, the page cache, and scans beside a working set.
 
 use phantom_lsm::Direction::{Backward, Forward};
-use phantom_lsm::{Cached, Engine, EngineOptions, FilterPrefix};
+use phantom_lsm::{Cached, Engine, EngineOptions, FilterPrefix, PlannedRead};
 
 use crate::oracle::tiny;
 use crate::probe::Probe;
@@ -95,6 +95,7 @@ fn striped(probe: &Probe, filter_prefix: Option<FilterPrefix>) -> Engine {
         table_bytes: 1 << 20,
         cache_bytes: Some(4 << 20),
         l0_max: 100,
+        open_tables_max: 16,
         ..tiny()
     };
     let engine = probe.engine(options);
@@ -124,4 +125,33 @@ fn a_scan_of_one_prefix_skips_the_tables_whose_filters_lack_it() {
         );
         assert!((0..599).all(|it| count(scan(&engine, it..it + 2, Forward)) == 4));
     }
+}
+
+#[test]
+fn a_batch_of_keys_is_requested_together_but_only_while_reads_miss_the_page_cache() {
+    let (probe, engine) = filled();
+    let rows = || (0..ROWS).step_by(400);
+    let prefetch = |relation| {
+        let keys: Vec<_> = rows().map(|row| key(relation, row)).collect();
+        engine.prefetch(DATA, keys.iter().map(|key| PlannedRead::Key(key)));
+    };
+    prefetch(0);
+    assert!(rows().all(|row| has_row(&engine, 0, row)));
+    let counts = probe.take();
+    assert_eq!((counts.reads, counts.unannounced), (50, 0));
+
+    // Neither cached blocks nor those in the page cache are requested.
+    prefetch(0);
+    probe.fill_page_cache();
+    (0..100).for_each(|_| prefetch(1));
+    assert_eq!((engine.stats().prefetches, engine.is_disk_bound()), (50, false));
+}
+
+#[test]
+fn a_scan_requests_its_first_block_in_all_levels_together() {
+    let probe = Probe::new();
+    let engine = striped(&probe, None);
+    drop(scan(&engine, 300..400, Forward));
+    let counts = probe.take();
+    assert_eq!((counts.reads, counts.unannounced), (6, 0));
 }

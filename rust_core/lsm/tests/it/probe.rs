@@ -5,6 +5,7 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
+use phantom_base::Set;
 use phantom_base::sync::Mutex;
 use phantom_lsm::{Engine, EngineOptions};
 use phantom_vfs::{Advice, File, FileClass, Lock, OpenMode, SimFs, Space, Vfs, VfsFile};
@@ -19,6 +20,8 @@ pub struct Counts {
     /// Reads that may wait for the disk.
     pub reads: usize,
     pub read_bytes: usize,
+    /// Reads of a range that no prefetch has requested.
+    pub unannounced: usize,
 }
 
 #[derive(Default)]
@@ -71,7 +74,7 @@ impl Probe {
         state.open += 1;
         state.counts.opens += 1;
         state.counts.open_max = state.counts.open_max.max(state.open);
-        Box::new(ProbedFile { file, state: self.state.clone() })
+        Box::new(ProbedFile { file, advised: Mutex::default(), state: self.state.clone() })
     }
 }
 
@@ -113,6 +116,8 @@ impl Vfs for Probe {
 
 struct ProbedFile {
     file: File,
+    /// The offsets of prefetches.
+    advised: Mutex<Set<u64>>,
     state: Arc<Mutex<State>>,
 }
 
@@ -126,6 +131,7 @@ impl VfsFile for ProbedFile {
     fn read_at(&self, buffer: &mut [u8], at: u64) -> io::Result<usize> {
         let counts = &mut self.state.lock().counts;
         counts.reads += 1;
+        counts.unannounced += usize::from(!self.advised.lock().contains(&at));
         counts.read_bytes += buffer.len();
         self.file.read_at(buffer, at)
     }
@@ -156,6 +162,7 @@ impl VfsFile for ProbedFile {
         self.file.allocate(at, len)
     }
     fn advise(&self, advice: Advice, at: u64, len: u64) {
+        self.advised.lock().insert(at);
         self.file.advise(advice, at, len);
     }
 }

@@ -30,6 +30,7 @@ fn engine_numbers(engine: &Stats, writes: &WriteQueue) -> Vec<(&'static str, u64
         ("cache_bytes", engine.cache_bytes),
         ("cache_hits", engine.cache_hits),
         ("cache_misses", engine.cache_misses),
+        ("prefetched_blocks", engine.prefetches),
         ("keys_read", engine.keys_read),
         ("flushes", engine.flushes),
         ("compactions", engine.compactions),

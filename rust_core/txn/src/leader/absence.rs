@@ -5,6 +5,7 @@
 
 use phantom_base::sync::Arc;
 use phantom_base::{Result, Timestamp, mutant};
+use phantom_lsm::PlannedRead;
 use phantom_mvcc::{SortedKeys, View};
 
 use super::work::SortedRows;
@@ -64,8 +65,11 @@ impl AbsenceCheck {
             return Ok(Absence::Refuted);
         }
         let end = self.rows.count().min(self.next + self.lookups);
-        for new in (self.next..end).filter_map(|at| self.rows.get(at)) {
-            if new.is_unique && !mutant!("load_skips_lookups") && is_taken(new.key)? {
+        let unique =
+            (self.next..end).filter_map(|at| self.rows.get(at)).filter(|new| new.is_unique);
+        view.stored().prefetch(unique.clone().map(|new| PlannedRead::Key(new.key)));
+        for new in unique {
+            if !mutant!("load_skips_lookups") && is_taken(new.key)? {
                 return Ok(Absence::Refuted);
             }
         }

@@ -5,6 +5,7 @@ use phantom_base::sync::{Arc, AtomicBool, Ordering};
 use phantom_base::{Error, Nanos, Term, Timestamp};
 use phantom_exec::point::TouchedKeys;
 use phantom_exec::{StepBudget, StoredRow};
+use phantom_lsm::PlannedRead;
 use phantom_mvcc::{Mode, Overlay, Own, Reader, Reads, View};
 use phantom_query::catalog::Table;
 use phantom_replication::entry::BoundTable;
@@ -456,6 +457,9 @@ impl Task {
     pub fn turn(self) -> Turn {
         Turn::Done(match self {
             Self::Fetch(Fetch { view, keys, checks, wanted, mut memory }) => {
+                if keys.len() > 1 {
+                    view.stored().prefetch(keys.iter().map(|key| PlannedRead::Key(key)));
+                }
                 match checks.run(&view, &keys) {
                     Ok(Some(at)) => TaskOutput::Taken(at),
                     Err(error) => TaskOutput::Fetched(Err(error)),

@@ -3,9 +3,10 @@
 use phantom_base::sync::{Arc, AtomicBool, Ordering};
 use phantom_base::{Map, Result, Timestamp};
 use phantom_exec::{
-    Fetch, KeySpan, Neighbours, RowSource, RowWrite, ScannedRow, Storage, StoredRow, VectorSearch,
+    Fetch, KeySpan, Neighbours, Place, RowSource, RowWrite, ScannedRow, Storage, StoredRow,
+    VectorSearch,
 };
-use phantom_lsm::{Cached, Direction, Visibility};
+use phantom_lsm::{Cached, Direction, PlannedRead, Span, Visibility};
 use phantom_mvcc::key::RelationId;
 use phantom_mvcc::{Mode, OWN, Seen, View, ViewIter};
 use phantom_query::bound::LockStrength;
@@ -123,6 +124,24 @@ impl GroupStorage {
         version == OWN || self.view.stored().sight().sees(version.0)
     }
 
+    /// Has the disk fetch the first blocks of these places side by side.
+    pub fn prefetch_blocks<'a>(&self, table: &Table, places: impl IntoIterator<Item = &'a Place>) {
+        if !self.is_disk_bound() {
+            return;
+        }
+        let relation = self.relation(table);
+        let (mut keys, mut spans) = (Vec::new(), Vec::new());
+        for place in places {
+            match place {
+                Place::Key(key) => keys.push(relation.key(key)),
+                Place::Span(span) => spans.push(whole_span(relation, span.bounds())),
+            }
+        }
+        let spans = spans.iter().map(|(start, end)| Span { start: Some(start), end: Some(end) });
+        let scans = spans.map(|span| PlannedRead::Scan(span, Direction::Forward));
+        self.view.stored().prefetch(keys.iter().map(|key| PlannedRead::Key(key)).chain(scans));
+    }
+
     fn relation(&self, table: &Table) -> RelationId {
         RelationId { set: self.set, number: table.storage_id }
     }
@@ -176,6 +195,15 @@ impl Storage for GroupStorage {
             Cached::Miss => Fetch::WouldWait,
             Cached::Hit(row) => Fetch::Found(row.as_ref().map(stored)),
         })
+    }
+
+    fn is_disk_bound(&self) -> bool {
+        self.view.stored().is_disk_bound()
+    }
+
+    fn prefetch(&self, table: &Table, places: &[Place]) -> Result<()> {
+        self.prefetch_blocks(table, places);
+        Ok(())
     }
 
     fn is_as_new_as(&self, table: &Table) -> Result<bool> {

@@ -141,6 +141,12 @@ impl ShardedStorage {
         self.sets.get(&set).map(SetStorage::rows).ok_or_else(unfenced)
     }
 
+    /// Whether the local sets, which share one engine, wait for the disk.
+    fn has_disk_bound_set(&self) -> bool {
+        let local = self.sets.values().find(|it| matches!(it, SetStorage::Local(_)));
+        local.is_some_and(|it| it.rows().is_disk_bound())
+    }
+
     fn of_key(&self, table: &Table, key: &[u8]) -> Result<&dyn Storage> {
         self.of_set(table, table.set_of(key))
     }
@@ -196,8 +202,13 @@ impl Storage for ShardedStorage {
         self.of_key(table, key)?.get_cached(table, key)
     }
 
+    fn is_disk_bound(&self) -> bool {
+        self.fetcher.is_none() && self.has_disk_bound_set()
+    }
+
     fn prefetch(&self, table: &Table, places: &[Place]) -> Result<()> {
-        if !self.fetcher.as_ref().is_some_and(|fetcher| fetcher.reads_many_spans) {
+        let asks_peers = self.fetcher.as_ref().is_some_and(|fetcher| fetcher.reads_many_spans);
+        if !asks_peers && !self.has_disk_bound_set() {
             return Ok(());
         }
         let mut by_set: Map<u32, Vec<&Place>> = Map::new();
@@ -212,8 +223,11 @@ impl Storage for ShardedStorage {
         }
         // All are requested before the first is awaited, so that the shards answer side by side.
         let request = |(set, places): (u32, Vec<&Place>)| match self.sets.get(&set)? {
-            SetStorage::Remote(remote) => remote.request(table, &places),
-            SetStorage::Local(_) => None,
+            SetStorage::Remote(remote) => asks_peers.then(|| remote.request(table, &places))?,
+            SetStorage::Local(local) => {
+                local.prefetch_blocks(table, places);
+                None
+            }
         };
         let requested: Vec<_> = by_set.into_iter().filter_map(request).collect();
         requested.into_iter().try_for_each(RequestedSpans::wait)

@@ -499,7 +499,9 @@ impl InsertRows {
         for program in row {
             columns.push(program.run(batch.columns(), batch.selection(), cx.eval)?);
         }
-        Ok(Progress::Batch(Batch::new(columns, batch.rows())))
+        let rows = Batch::new(columns, batch.rows());
+        self.entries.indexes.prefetch_conflicts(&self.parts.table, &rows, cx.newest())?;
+        Ok(Progress::Batch(rows))
     }
 
     fn keep(

@@ -12,8 +12,8 @@
 use phantom_base::sync::Arc;
 use phantom_base::{Error, GroupId, Result, Set, Term, Timestamp, mark, mutant, sqlstate};
 use phantom_exec::{
-    Fetch, Finished, KeySpan, LockedRow, Neighbours, RowSource, Storage, StoredRow, VectorSearch,
-    concurrent_update,
+    Fetch, Finished, KeySpan, LockedRow, Neighbours, Place, RowSource, Storage, StoredRow,
+    VectorSearch, concurrent_update,
 };
 use phantom_mvcc::key::set_of_group;
 use phantom_mvcc::{Mode, Overlay, Reader, View};
@@ -247,6 +247,15 @@ impl Storage for PinnedStorage {
 
     fn may_be_removed(&self, table: &Table, key: &[u8]) -> bool {
         self.own.may_be_removed(table, key)
+    }
+
+    fn is_disk_bound(&self) -> bool {
+        self.own.is_disk_bound()
+    }
+
+    fn prefetch(&self, table: &Table, places: &[Place]) -> Result<()> {
+        // Only a read may make the statement leave its shard.
+        self.of_table(table).map_or(Ok(()), |storage| storage.prefetch(table, places))
     }
 
     fn is_taken(&self, table: &Table, key: &[u8], strength: LockStrength) -> bool {

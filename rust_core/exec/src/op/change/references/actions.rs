@@ -2,7 +2,7 @@
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result};
-use phantom_query::catalog::{Index, Referential};
+use phantom_query::catalog::{Index, Referential, Table};
 use phantom_query::equality::refers_directly;
 use phantom_query::scalar::{NoColumns, Scope};
 use phantom_types::{Datum, codec};
@@ -19,17 +19,17 @@ use crate::referring::following;
 use crate::storage::Seen;
 
 impl References {
-    /// Starts a search for the rows that reference a changed row.
-    pub(super) fn begin_search(
-        &mut self,
-        (changed, child, foreign_key): (Arc<ChangedRow>, u32, usize),
+    /// The relation and the key prefix under which the children of a changed row are found.
+    pub(super) fn place_of_children(
+        &self,
+        changed: &ChangedRow,
+        child: u32,
+        foreign_key: usize,
         cx: &StepContext<'_>,
-    ) -> Result<()> {
-        self.locked.look_for_children();
+    ) -> Result<(Arc<Table>, Vec<u8>)> {
         let table = self.table(child)?;
         let key = foreign_key_of(&table, foreign_key)?;
         let old = changed.old.as_ref().expect("the parent has an old row");
-        let values = encoded(old, &key.parent_columns).expect("a referenced key has no NULL");
         let parent = self.table(key.parent)?;
 
         // Choose the key or index of the child whose prefix the parent's values fix furthest.
@@ -57,12 +57,26 @@ impl References {
             }
         }
 
-        // Scan that prefix.
         let (start, index) = best;
+        Ok((index.map_or_else(|| Arc::clone(&table), |it| it.relation(&table).into()), start))
+    }
+
+    /// Starts a search for the rows that reference a changed row.
+    pub(super) fn begin_search(
+        &mut self,
+        (changed, child, foreign_key): (Arc<ChangedRow>, u32, usize),
+        cx: &StepContext<'_>,
+    ) -> Result<()> {
+        self.locked.look_for_children();
+        let table = self.table(child)?;
+        let key = foreign_key_of(&table, foreign_key)?;
+        let old = changed.old.as_ref().expect("the parent has an old row");
+        let values = encoded(old, &key.parent_columns).expect("a referenced key has no NULL");
+
+        let (relation, start) = self.place_of_children(&changed, child, foreign_key, cx)?;
         let end = codec::key::after_prefix(&start);
-        let relation = index.map_or_else(|| Arc::clone(&table), |it| it.relation(&table).into());
         let source = cx.newest().scan(&relation, Some(&start), end.as_deref())?;
-        let by_index = index.is_some();
+        let by_index = relation.oid != child;
         let found = self.new_children.remove(&(key.oid, values.clone())).unwrap_or_default();
         let is_due = !self.gone.is_empty();
         let search =

@@ -11,6 +11,7 @@
 mod actions;
 mod columns;
 mod due;
+mod prefetch;
 mod unique;
 mod written;
 
@@ -37,6 +38,7 @@ use crate::referring::referenced_key;
 use crate::storage::{LockedRow, RowSource, RowWrite, Seen};
 use columns::{encoded, is_identical};
 use due::{PendingCheck, TableScan};
+use prefetch::Announced;
 use unique::UniqueCheck;
 use written::Rows;
 
@@ -104,6 +106,8 @@ pub(crate) struct References {
     searches: VecDeque<(Arc<ChangedRow>, u32, usize)>,
     search: Option<Search>,
     parent_checks: VecDeque<ParentCheck>,
+    announced_searches: Announced,
+    announced_parents: Announced,
     unique_checks: VecDeque<UniqueCheck>,
     /// The pending deferred checks.
     due: VecDeque<PendingCheck>,
@@ -178,6 +182,8 @@ impl References {
             searches: VecDeque::new(),
             search: None,
             parent_checks: VecDeque::new(),
+            announced_searches: Announced::default(),
+            announced_parents: Announced::default(),
             unique_checks: VecDeque::new(),
             due: VecDeque::new(),
             is_late: false,
@@ -486,8 +492,10 @@ impl References {
             }
             self.queue_checks(changed)?;
         } else if let Some(search) = self.searches.pop_front() {
+            self.prefetch_children(cx)?;
             self.begin_search(search, cx)?;
         } else if let Some(parent_check) = self.parent_checks.pop_front() {
+            self.prefetch_parents(cx)?;
             self.check(&parent_check, cx)?;
         } else if let Some(unique_check) = self.unique_checks.pop_front() {
             self.check_unique(&unique_check, cx)?;
