@@ -62,7 +62,7 @@ pub struct EngineOptions {
     /// Size of a memtable in bytes; 0: `memory_bytes` x 3/32.
     pub memtable_bytes: usize,
     /// The bytes of log after which a memtable is frozen even if it is not full. This bounds the
-    /// replay at a restart to four times as much.
+    /// replay at a restart to four times as much. 0: `memory_bytes` x 15/256, from 15 to 120 MiB.
     pub memtable_log_bytes: u64,
     /// The bytes for the tables' records, filters, indexes and blocks; `None` is half of
     /// `memory_bytes`.
@@ -127,7 +127,7 @@ impl EngineOptions {
             deferred: Vec::new(),
             memory_bytes: 256 << 20,
             memtable_bytes: 0,
-            memtable_log_bytes: 15 << 20,
+            memtable_log_bytes: 0,
             cache_bytes: None,
             open_tables_max: 128,
             block_bytes: 4 << 10,

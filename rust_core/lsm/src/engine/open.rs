@@ -28,6 +28,9 @@ use crate::{EngineOptions, Error, KeyspaceOptions, Result, key};
 
 const MEMORY_BYTES_MIN: usize = 16 << 20;
 const KEYSPACES_MAX: usize = 64;
+/// The default log of one memtable. The upper bound limits the time of a restart.
+const MEMTABLE_LOG_BYTES_MIN: u64 = 15 << 20;
+const MEMTABLE_LOG_BYTES_MAX: u64 = 120 << 20;
 
 pub(super) fn open(fs: Arc<dyn Vfs>, dir: &Path, mut options: EngineOptions) -> Result<Inner> {
     check(&mut options)?;
@@ -154,6 +157,10 @@ fn check(options: &mut EngineOptions) -> Result<()> {
     // Zero selects the default, a share of the memory.
     if options.memtable_bytes == 0 {
         options.memtable_bytes = options.memory_bytes / 32 * 3;
+    }
+    if options.memtable_log_bytes == 0 {
+        let share = options.memory_bytes as u64 / 256 * 15;
+        options.memtable_log_bytes = share.clamp(MEMTABLE_LOG_BYTES_MIN, MEMTABLE_LOG_BYTES_MAX);
     }
     Ok(())
 }

@@ -153,6 +153,22 @@ fn entries_are_released_up_to_the_durable_position_and_no_further() {
 }
 
 #[test]
+fn the_log_of_a_memtable_grows_with_memory_up_to_a_bound() {
+    for (memory_mib, log_mib) in [(16, 15), (256, 15), (1_024, 60), (65_536, 120)] {
+        let mut options = tiny();
+        options.memory_bytes = memory_mib << 20;
+        options.memtable_bytes = 1 << 20;
+        let engine = open(&SimFs::new(1), options).unwrap();
+        let freezes_at = |mib: &u64| {
+            let end = phantom_base::Lsn(engine.log().end().0 + (mib << 20));
+            engine.apply(&[crate::rows::puts([(0, 0)], *mib).bytes()], &[], end).unwrap();
+            engine.has_frozen()
+        };
+        assert_eq!((1..200).find(freezes_at), Some(log_mib));
+    }
+}
+
+#[test]
 fn a_restart_replays_little_because_the_memtable_is_frozen_by_log_bytes_too() {
     let fs = SimFs::new(1);
     let mut options = tiny();
