@@ -38,7 +38,20 @@ pub trait Random: Send {
 /// Starts threads. Only the threaded runtime has a real implementation.
 pub trait Spawner: Send + Sync {
     /// Starts a named thread that runs `body` to its end; `stack_bytes` 0 is the platform's default.
-    fn spawn(&self, name: &str, stack_bytes: usize, body: Box<dyn FnOnce() + Send>);
+    ///
+    /// # Errors
+    /// If the system refuses another thread.
+    fn try_spawn(
+        &self,
+        name: &str,
+        stack_bytes: usize,
+        body: Box<dyn FnOnce() + Send>,
+    ) -> std::io::Result<()>;
+
+    /// Like `try_spawn`, for a thread without which the process cannot run.
+    fn spawn(&self, name: &str, stack_bytes: usize, body: Box<dyn FnOnce() + Send>) {
+        self.try_spawn(name, stack_bytes, body).expect("the system can start another thread");
+    }
 }
 
 /// A reproducible random number generator: xoshiro256++ (Blackman, Vigna 2019), seeded through

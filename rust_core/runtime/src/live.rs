@@ -24,6 +24,14 @@ impl LiveThreads {
         stack_bytes: usize,
         body: impl FnOnce() + Send + 'static,
     ) {
+        spawner.spawn(name, stack_bytes, self.counted(body));
+    }
+
+    /// Wraps the body of a thread, which counts until it has ended or is dropped.
+    pub fn counted(
+        self: &Arc<Self>,
+        body: impl FnOnce() + Send + 'static,
+    ) -> Box<dyn FnOnce() + Send> {
         struct Ended(Arc<LiveThreads>);
         impl Drop for Ended {
             fn drop(&mut self) {
@@ -33,11 +41,10 @@ impl LiveThreads {
         }
         *self.count.lock() += 1;
         let ended = Ended(Arc::clone(self));
-        let body = move || {
+        Box::new(move || {
             let _ended = ended;
             body();
-        };
-        spawner.spawn(name, stack_bytes, Box::new(body));
+        })
     }
 
     /// Starts the workers of the parse pool.

@@ -96,7 +96,7 @@ impl WorkerPool {
     ) -> Arc<Self> {
         let pool = Arc::new(Self { options, spawner, alive, state: Mutex::default() });
         for _ in 0..options.permits {
-            pool.spawn(pool.state.lock());
+            pool.spawn(pool.state.lock()).expect("the system can start another thread");
         }
         pool
     }
@@ -127,19 +127,27 @@ impl WorkerPool {
         } else if state.running < permits
             && state.threads < permits + spare_threads
             && !state.jobs.is_empty()
+            && self.spawn(state).is_err()
         {
-            self.spawn(state);
+            // The job waits for an existing thread. One may have parked for lack of this permit.
+            let mut state = self.state.lock();
+            state.threads -= 1;
+            state.running -= 1;
+            if let Some(ticket) = state.grant(permits) {
+                ticket.changed.notify_one();
+            }
         }
     }
 
     /// Starts a thread that holds a permit.
-    fn spawn(self: &Arc<Self>, mut state: MutexGuard<'_, State>) {
+    fn spawn(self: &Arc<Self>, mut state: MutexGuard<'_, State>) -> std::io::Result<()> {
         let name = format!("{}-{}", self.options.name, state.threads);
         state.threads += 1;
         state.running += 1;
         drop(state);
         let pool = Arc::clone(self);
-        self.alive.spawn(&*self.spawner, &name, self.options.stack_bytes, move || pool.work());
+        let body = self.alive.counted(move || pool.work());
+        self.spawner.try_spawn(&name, self.options.stack_bytes, body)
     }
 
     fn work(self: Arc<Self>) {
@@ -262,6 +270,36 @@ mod tests {
         pool.alive.wait();
         let state = pool.state.lock();
         assert_eq!((state.running, state.threads, state.jobs.is_empty()), (0, 0, true));
+    }
+
+    /// Refuses all threads but the first.
+    struct OneThread(AtomicBool);
+
+    impl Spawner for OneThread {
+        fn try_spawn(
+            &self,
+            name: &str,
+            stack_bytes: usize,
+            body: Box<dyn FnOnce() + Send>,
+        ) -> std::io::Result<()> {
+            if self.0.swap(true, Ordering::Relaxed) {
+                return Err(std::io::ErrorKind::WouldBlock.into());
+            }
+            RealSpawner.try_spawn(name, stack_bytes, body)
+        }
+    }
+
+    #[test]
+    fn jobs_wait_for_the_existing_threads_if_the_system_refuses_a_spare_one() {
+        let options = PoolOptions { name: "test", permits: 1, spare_threads: 4, stack_bytes: 0 };
+        let pool = WorkerPool::start(options, Arc::new(OneThread(false.into())), Arc::default());
+        let disk = Arc::<Disk>::default();
+        pool.push(one_step(disk.reader()));
+        disk.reads.reach(1);
+        (0..3).for_each(|_| pool.push(one_step(disk.reader())));
+        disk.released.add();
+        disk.reads.reach(4);
+        finish(&pool);
     }
 
     #[test]

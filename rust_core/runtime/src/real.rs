@@ -92,7 +92,12 @@ impl Drop for AbortOnPanic {
 }
 
 impl Spawner for RealSpawner {
-    fn spawn(&self, name: &str, stack_bytes: usize, body: Box<dyn FnOnce() + Send>) {
+    fn try_spawn(
+        &self,
+        name: &str,
+        stack_bytes: usize,
+        body: Box<dyn FnOnce() + Send>,
+    ) -> std::io::Result<()> {
         let mut builder = std::thread::Builder::new().name(name.to_owned());
         if stack_bytes > 0 {
             builder = builder.stack_size(stack_bytes);
@@ -101,6 +106,6 @@ impl Spawner for RealSpawner {
             let _guard = AbortOnPanic;
             body();
         };
-        builder.spawn(guarded).expect("the system can start another thread");
+        builder.spawn(guarded).map(drop)
     }
 }

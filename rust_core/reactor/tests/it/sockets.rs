@@ -253,12 +253,17 @@ struct Late;
 
 impl Spawner for Late {
     #[expect(clippy::disallowed_methods, reason = "the caller blocks in `stop`, and cannot signal")]
-    fn spawn(&self, name: &str, stack_bytes: usize, body: Box<dyn FnOnce() + Send>) {
+    fn try_spawn(
+        &self,
+        name: &str,
+        stack_bytes: usize,
+        body: Box<dyn FnOnce() + Send>,
+    ) -> std::io::Result<()> {
         let late = move || {
             std::thread::sleep(Duration::from_millis(300));
             body();
         };
-        RealSpawner.spawn(name, stack_bytes, Box::new(late));
+        RealSpawner.try_spawn(name, stack_bytes, Box::new(late))
     }
 }
 
