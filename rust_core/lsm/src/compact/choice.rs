@@ -61,7 +61,7 @@ pub(crate) struct Claims {
     /// By the file number of the first input.
     running: Map<u64, Arc<Choice>>,
     busy: Set<u64>,
-    /// Corrupt tables, which are never compacted.
+    /// Corrupt tables, which are never merged or moved. They are deleted once all of their keys are garbage.
     refused: Set<u64>,
 }
 
@@ -75,7 +75,11 @@ impl Claims {
     }
 
     pub fn is_free(&self, table: &Table) -> bool {
-        !self.busy.contains(&table.file) && !self.refused.contains(&table.file)
+        !self.is_busy(table) && !self.refused.contains(&table.file)
+    }
+
+    pub fn is_busy(&self, table: &Table) -> bool {
+        self.busy.contains(&table.file)
     }
 
     /// Whether the output of a running compaction may overlap a range in a level.
@@ -86,7 +90,11 @@ impl Claims {
 
     /// Whether a compaction may start now.
     pub fn allow(&self, choice: &Choice) -> bool {
-        choice.inputs().all(|table| self.is_free(table))
+        let is_available = |table: &Arc<Table>| match choice.action {
+            Action::Delete => !self.is_busy(table),
+            _ => self.is_free(table),
+        };
+        choice.inputs().all(is_available)
             && (!self.may_write(choice.keyspace, choice.to, choice.bounds())
                 || mutant!("compaction_outputs_overlap"))
     }

@@ -138,7 +138,7 @@ impl Reclaimer<'_> {
         (!upper.is_empty()).then(|| self.layout.in_place(first.level, upper, Action::Delete))
     }
 
-    /// Up to `most` consecutive tables that are free and match.
+    /// Up to `most` consecutive tables that match, and that no compaction has taken.
     fn stretch(
         &self,
         first: Candidate<'_>,
@@ -146,7 +146,7 @@ impl Reclaimer<'_> {
         matches: impl Fn(&Table) -> bool,
     ) -> Vec<Arc<Table>> {
         let tables = first.run.tables(first.at..first.at + most);
-        tables.take_while(|it| matches(it) && self.layout.claims.is_free(it)).cloned().collect()
+        tables.take_while(|it| matches(it) && !self.layout.claims.is_busy(it)).cloned().collect()
     }
 
     fn entries_beneath(&self, level: usize, bounds: Bounds<'_>) -> u64 {

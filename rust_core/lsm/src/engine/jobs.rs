@@ -40,7 +40,7 @@ enum Kind {
 
 impl Job {
     /// Runs the job. On an error it is undone and `next_job` offers it again; the caller chooses
-    /// the back-off. Corrupt inputs are never offered again.
+    /// the back-off. Corrupt inputs are never read by a job again.
     pub fn run(self) -> Result<()> {
         let result = match &self.kind {
             Kind::Flush(memtable) => self.inner.flush(memtable),

@@ -141,3 +141,20 @@ fn a_partly_dropped_file_is_measured_once_even_if_no_index_stays_cached() {
     engine.run_jobs().unwrap();
     assert!(engine.stats().table_bytes < before.table_bytes / 2);
 }
+
+#[test]
+fn a_damaged_file_is_deleted_once_all_of_it_is_dropped() {
+    let probe = Probe::new();
+    let engine = probe.engine(EngineOptions { table_bytes: 1 << 20, ..tiny() });
+    apply(&engine, &puts((0..100).map(|relation| (relation, 0)), 1));
+    engine.flush().unwrap();
+    probe.fs.flip(&Path::new(DIR).join("tables/0000000001.tbl"), 40, 1).unwrap();
+    drop_relations(&engine, 10..70);
+    assert!(matches!(engine.run_jobs(), Err(Error::Corruption { .. })));
+    engine.run_jobs().unwrap();
+    assert!(has_row(&engine, 99, 0));
+
+    drop_relations(&engine, 0..100);
+    engine.run_jobs().unwrap();
+    assert_eq!(probe.table_files(), 0);
+}
