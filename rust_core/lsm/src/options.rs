@@ -56,8 +56,8 @@ pub struct EngineOptions {
     /// Plain, stream-fed keyspaces whose values are soon overwritten or deleted. Their writes are
     /// buffered until the memtable is frozen, and only a `complete_snapshot` can read them.
     pub deferred: Vec<Keyspace>,
-    /// All memory of the engine in bytes, at least 16 MiB: 3/8 memtables, 1/8 log entries, the rest
-    /// filters, indexes and the block cache.
+    /// All memory of the engine in bytes, at least 16 MiB: 11/32 memtables, 1/8 log entries,
+    /// 1/32 read-ahead, the rest filters, indexes and the block cache.
     pub memory_bytes: usize,
     /// Size of a memtable in bytes; 0: `memory_bytes` x 3/32.
     pub memtable_bytes: usize,

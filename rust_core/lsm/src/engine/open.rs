@@ -49,7 +49,14 @@ pub(super) fn open(fs: Arc<dyn Vfs>, dir: &Path, mut options: EngineOptions) -> 
 
     let files = table_numbers(&*fs, &tables_dir)?;
     let cache_bytes = options.cache_bytes.unwrap_or(options.memory_bytes / 2) as u64;
-    let store = TableStore::new(fs.clone(), tables_dir, cache_bytes, options.open_tables_max);
+    let read_ahead_bytes = options.memory_bytes as u64 / 32;
+    let store = TableStore::new(
+        fs.clone(),
+        tables_dir,
+        cache_bytes,
+        read_ahead_bytes,
+        options.open_tables_max,
+    );
     let levels = load_levels(&store, &mut state, &files, &options)?;
 
     let mut replay = Replay::new(&state, &options, levels);

@@ -83,7 +83,7 @@ mod tests {
 
     /// A table with more partitions than fit into the cache.
     fn table() -> Table {
-        let store = TableStore::new(Arc::new(SimFs::new(1)), "/".into(), 80_000, 1);
+        let store = TableStore::new(Arc::new(SimFs::new(1)), "/".into(), 80_000, 0, 1);
         let mut builder =
             TableBuilder::create(&*store.fs, &store.path(1), 1, (1, false), 100).unwrap();
         for n in 0..KEYS {

@@ -16,6 +16,7 @@ use super::Block;
 use super::cache::{Cache, Weight};
 use super::partition::{Directory, Partition};
 use super::prefetch::DiskMisses;
+use super::read_ahead::BufferBudget;
 use super::shortcuts::{SHORTCUT_BYTES, Shortcuts};
 use crate::stats::Stats;
 use crate::{Error, Result};
@@ -117,6 +118,7 @@ pub(crate) struct TableStore {
     pub(super) obsolete: Mutex<Vec<u64>>,
     pub(super) counters: ReadCounters,
     pub misses: DiskMisses,
+    pub(super) buffers: Arc<BufferBudget>,
 }
 
 #[derive(Default)]
@@ -132,7 +134,13 @@ fn name_of(file: u64) -> String {
 }
 
 impl TableStore {
-    pub fn new(fs: Arc<dyn Vfs>, dir: PathBuf, budget_bytes: u64, open_max: usize) -> Arc<Self> {
+    pub fn new(
+        fs: Arc<dyn Vfs>,
+        dir: PathBuf,
+        budget_bytes: u64,
+        read_ahead_bytes: u64,
+        open_max: usize,
+    ) -> Arc<Self> {
         let metadata_bytes = budget_bytes / 4 * 3;
         let metadata_shards = (metadata_bytes / METADATA_SHARD_BYTES).clamp(1, SHARDS);
         Arc::new(Self {
@@ -147,12 +155,13 @@ impl TableStore {
             obsolete: Mutex::default(),
             counters: ReadCounters::default(),
             misses: DiskMisses::default(),
+            buffers: BufferBudget::new(read_ahead_bytes),
         })
     }
 
     #[cfg(test)]
     pub fn simulated() -> Arc<Self> {
-        Self::new(Arc::new(phantom_vfs::SimFs::new(1)), PathBuf::new(), 0, 1)
+        Self::new(Arc::new(phantom_vfs::SimFs::new(1)), PathBuf::new(), 0, 0, 1)
     }
 
     /// The path of a table's file.

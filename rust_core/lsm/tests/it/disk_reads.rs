@@ -155,3 +155,28 @@ fn a_scan_requests_its_first_block_in_all_levels_together() {
     let counts = probe.take();
     assert_eq!((counts.reads, counts.unannounced), (6, 0));
 }
+
+#[test]
+fn open_scans_together_read_ahead_no_more_than_their_budget() {
+    const SCANS: u64 = 20;
+    let probe = Probe::new();
+    let engine = probe.engine(EngineOptions {
+        block_bytes: BLOCK_BYTES,
+        ingest_bytes: 1,
+        cache_bytes: Some(4 << 20),
+        ..tiny()
+    });
+    for relation in 0..SCANS {
+        ingest(&engine, &puts((0..4_000).map(|row| (relation, row)), 1));
+    }
+    probe.take();
+
+    let mut scans: Vec<_> = (0..SCANS).map(|it| scan(&engine, it..it + 1, Forward)).collect();
+    for rows in &mut scans {
+        (0..2_000).for_each(|_| assert!(rows.next().unwrap().is_some()));
+    }
+    // A block at the edge of a buffer is read twice.
+    let counts = probe.take();
+    let consumed = engine.stats().table_bytes as usize / 2 + counts.reads * BLOCK_BYTES / 2;
+    assert!(counts.read_bytes <= consumed + tiny().memory_bytes / 32, "{counts:?} for {consumed}");
+}
