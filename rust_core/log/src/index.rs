@@ -13,7 +13,6 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use phantom_base::{Lsn, Map};
-use phantom_vfs::VfsFile;
 
 use crate::codec::{APPEND_HEADER, ENTRY_HEADER};
 use crate::record::{Bounds, Entry, Record, Stream};
@@ -82,8 +81,8 @@ impl StreamState {
 /// One file of the log.
 pub(crate) struct Segment {
     pub number: u64,
-    /// `None` until the file has been created.
-    pub file: Option<Arc<dyn VfsFile>>,
+    /// `None` until the file has been created. A reader holds a clone, which keeps the file in place.
+    pub pin: Option<Arc<()>>,
     /// The end address of its last record, trailer included; grows while it is written.
     pub end: Lsn,
     /// The end address of its last batch.
@@ -96,10 +95,10 @@ pub(crate) struct Segment {
 }
 
 impl Segment {
-    pub fn new(number: u64, base: Lsn, file: Option<Arc<dyn VfsFile>>) -> Self {
+    pub fn new(number: u64, base: Lsn, is_created: bool) -> Self {
         Self {
             number,
-            file,
+            pin: is_created.then(Arc::default),
             end: base,
             batches_end: Lsn(0),
             live_entries: 0,
@@ -273,12 +272,12 @@ impl Index {
         found.expect("a segment with live records is retained").1
     }
 
-    /// The segment that holds an address that was written: its base, number and file.
-    pub fn file_of(&self, lsn: Lsn) -> (Lsn, (u64, Arc<dyn VfsFile>)) {
+    /// The segment that holds an address that was written: its base, number and pin.
+    pub fn file_of(&self, lsn: Lsn) -> (Lsn, (u64, Arc<()>)) {
         let found = self.segments.range(..=lsn).next_back();
         let (base, segment) = found.expect("a segment with live records is retained");
-        let file = segment.file.clone().expect("a written segment has a file");
-        (*base, (segment.number, file))
+        let pin = segment.pin.clone().expect("a written segment has a file");
+        (*base, (segment.number, pin))
     }
 
     /// Evicts the oldest cached entries until the cache fits its budget. Entries that have not been

@@ -5,6 +5,7 @@
 //! `commit`. The mutex is never held during I/O.
 
 mod preallocate;
+mod reader;
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -15,14 +16,15 @@ use phantom_base::sync::{Condvar, Mutex, MutexGuard};
 use phantom_base::{Histogram, Lsn, Nanos};
 use phantom_vfs::{Vfs, VfsFile, write_all_at};
 
-use crate::frame::{Found, Framing, PAGE};
+use self::reader::SegmentReader;
+use crate::frame::PAGE;
 use crate::index::{Index, Segment};
 use crate::queue::pace::Paced;
 use crate::queue::published::Published;
 use crate::queue::{Next, Queue};
 use crate::reclaim::{self, Failed, Oldest};
 use crate::recover;
-use crate::segment::{MAKE, SegmentRequest, path_of};
+use crate::segment::{MAKE, SegmentRequest};
 use crate::{
     Bounds, Entries, Error, Level, LogOptions, Reclaimed, Record, Recovered, Result, Stream,
     Ticket, codec,
@@ -218,8 +220,8 @@ impl Log {
         let state = &mut *self.state.lock();
         loop {
             return Some(Work(match state.queue.next()? {
-                Next::Begin { base, file } => {
-                    state.index.segment_of(base).file = Some(file);
+                Next::Begin { base } => {
+                    state.index.segment_of(base).pin = Some(Arc::default());
                     continue;
                 }
                 Next::Make { number, base, freed } => {
@@ -245,7 +247,7 @@ impl Log {
             }
             (Ok(()), Kind::Make { making, file }) => {
                 let file = file.expect("the step created the file");
-                state.index.segment_of(making.header.base).file = Some(file.clone());
+                state.index.segment_of(making.header.base).pin = Some(Arc::default());
                 state.queue.active = Some(file);
                 state.queue.ahead.is_making = false;
                 self.published.turned();
@@ -443,11 +445,16 @@ impl Log {
 
         // Read the others from disk. Consecutive entries often share a record.
         let mut record: Option<(Lsn, Vec<u8>)> = None;
-        for (place, entry, base, segment) in cold {
+        let mut open: Option<SegmentReader> = None;
+        for (place, entry, base, (number, _pin)) in cold {
+            let reader = match open.take().filter(|it| it.base == base) {
+                Some(reader) => reader,
+                None => SegmentReader::open(self, number, base)?,
+            };
             let known = record.take().filter(|(lsn, _)| *lsn == entry.lsn);
             let (lsn, payload) = match known {
                 Some(known) => known,
-                None => (entry.lsn, self.read_record(base, &segment, entry.lsn)?),
+                None => (entry.lsn, reader.record(entry.lsn)?),
             };
             let range = entry.at as usize..entry.at as usize + entry.len as usize;
             let content = payload.get(range).expect("a record that verified holds its entries");
@@ -455,6 +462,7 @@ impl Log {
                 slot.1 = content.into();
             }
             record = Some((lsn, payload));
+            open = Some(reader);
         }
         Ok(found)
     }
@@ -479,38 +487,6 @@ impl Log {
             found.list.push((entry.term, Arc::clone(bytes)));
         }
         Some(found)
-    }
-
-    /// Reads and verifies one record of a segment, a page at a time.
-    fn read_record(
-        &self,
-        base: Lsn,
-        (number, file): &(u64, Arc<dyn VfsFile>),
-        lsn: Lsn,
-    ) -> Result<Vec<u8>> {
-        let path = path_of(&self.dir, *number);
-        let failed = |e: &io::Error| Error::io(format!("read {}", path.display()), e);
-        let at = lsn.0 - base.0;
-        // The file is read from the page of the first frame on, as if it began there.
-        let page = at / PAGE * PAGE;
-        let framing = Framing::new(&self.options.database, Lsn(base.0 + page));
-        let mut bytes = Vec::new();
-        loop {
-            let old = bytes.len();
-            bytes.resize(old + PAGE as usize, 0);
-            let (_, free_space) = bytes.split_at_mut(old);
-            let n = phantom_vfs::read_up_to(&**file, free_space, page + old as u64);
-            let n = n.map_err(|e| failed(&e))?;
-            bytes.truncate(old + n);
-            match framing.decode(&bytes, at - page) {
-                Found::Record(record) => return Ok(record.payload.into_owned()),
-                Found::Bad(bad) if bad < bytes.len() as u64 || n < PAGE as usize => {
-                    let (file, what) = (path, "invalid entry frame");
-                    return Err(Error::Corruption { file, offset: page + bad, what });
-                }
-                _ => {}
-            }
-        }
     }
 
     /// Frees the oldest segments that are no longer needed, given that batches below
@@ -553,10 +529,8 @@ impl Log {
         Ok(None)
     }
 
-    fn give_back(&self, base: Lsn, mut segment: Segment) -> Result<()> {
-        // A file with a reader must not be recycled: the reader would see the new segment's data.
-        let is_read = segment.file.as_mut().is_none_or(|file| Arc::get_mut(file).is_none());
-        let keeps = !is_read && self.state.lock().queue.ahead.freed.len() < FREED_MAX;
+    fn give_back(&self, base: Lsn, segment: Segment) -> Result<()> {
+        let keeps = self.state.lock().queue.ahead.freed.len() < FREED_MAX;
         match reclaim::give_back(&*self.fs, &self.dir, segment.number, keeps) {
             Ok(()) => {
                 if keeps {
@@ -624,7 +598,7 @@ impl State {
             if let Some((_, before)) = self.index.segments.iter_mut().next_back() {
                 before.end = before.end.max(placed.closed);
             }
-            self.index.segments.insert(base, Segment::new(number, base, None));
+            self.index.segments.insert(base, Segment::new(number, base, false));
         }
         self.index.segment_of(placed.at).end = placed.end;
     }

@@ -7,6 +7,7 @@
 //! file.
 
 use std::path::Path;
+use std::sync::Arc;
 
 use phantom_base::Lsn;
 use phantom_vfs::Vfs;
@@ -23,7 +24,7 @@ pub(crate) enum Oldest {
     Free(Lsn, Segment),
     /// Only slots retain it: rewrite those in this address range.
     Slots(Lsn, Lsn),
-    /// The segment is still being written, or a record that freed it is not durable yet.
+    /// The segment is still being written or read, or a record that freed it is not durable yet.
     Busy,
     Batches,
     Entries,
@@ -32,7 +33,7 @@ pub(crate) enum Oldest {
 pub(crate) fn oldest(index: &mut Index, queue: &Queue, batches_below: Lsn) -> Oldest {
     // The newest segment stays, and the one before it until its file is durable: from an empty
     // directory the log would start over, and addresses would be used twice.
-    let is_followed = index.segments.values().nth(1).is_some_and(|next| next.file.is_some());
+    let is_followed = index.segments.values().nth(1).is_some_and(|next| next.pin.is_some());
     let Some(first) = index.segments.first_entry() else { return Oldest::Busy };
     let (base, segment) = (*first.key(), first.get());
     if !is_followed || segment.end > queue.durable {
@@ -47,7 +48,8 @@ pub(crate) fn oldest(index: &mut Index, queue: &Queue, batches_below: Lsn) -> Ol
     if segment.live_slots > 0 {
         return Oldest::Slots(base, segment.end);
     }
-    if segment.freed_at > queue.durable {
+    let is_read = segment.pin.as_ref().is_some_and(|pin| Arc::strong_count(pin) > 1);
+    if is_read || segment.freed_at > queue.durable {
         return Oldest::Busy;
     }
     let (base, segment) = first.remove_entry();

@@ -184,9 +184,7 @@ impl Recovery<'_> {
         self.outcome.recovered.bytes += len;
 
         let framing = Framing::new(&self.options.database, header.base);
-        self.index
-            .segments
-            .insert(header.base, Segment::new(number, header.base, Some(file.clone())));
+        self.index.segments.insert(header.base, Segment::new(number, header.base, true));
         let (stop, last_at) = self.records(&framing, &bytes, &path)?;
         let durable = framing.durable_before(&bytes, last_at).max(FILE_HEADER);
         let rewrite_tail = |end: u64| {

@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_with_a_reader_is_not_recycled() {
+    fn a_file_with_a_reader_is_neither_removed_nor_recycled() {
         let fs = SimFs::new(1);
         let log = log(&fs);
         log.commit(push(&log), Level::Durable).unwrap();
@@ -163,14 +163,14 @@ mod tests {
             log.commit(push(&log), Level::Durable).unwrap();
         }
         let freed = log.reclaim(Lsn(u64::MAX)).unwrap();
-        assert!(freed.freed_bytes > 0 && log.state.lock().queue.ahead.freed.is_empty());
-        assert_eq!(fs.list(Path::new("/")).unwrap().len(), 1);
+        assert!(freed.freed_bytes == 0 && log.state.lock().queue.ahead.freed.is_empty());
+        assert_eq!(fs.list(Path::new("/")).unwrap().len(), 2);
         drop(reader);
         for _ in 0..4 {
             log.commit(push(&log), Level::Durable).unwrap();
         }
         log.reclaim(Lsn(u64::MAX)).unwrap();
-        assert_eq!(log.state.lock().queue.ahead.freed, [2], "nobody read the next one");
+        assert_eq!(log.state.lock().queue.ahead.freed, [1, 2], "the reader has finished");
     }
 
     #[test]

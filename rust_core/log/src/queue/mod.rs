@@ -57,7 +57,6 @@ pub(crate) enum Next {
     /// Switches to a preallocated segment; needs no I/O.
     Begin {
         base: Lsn,
-        file: Arc<dyn VfsFile>,
     },
     Make {
         number: u64,
@@ -276,8 +275,8 @@ impl Queue {
                     self.published.turned();
                     if let Some((ready, file)) = self.ahead.ready.take() {
                         assert_eq!(ready, number, "segments are made in order");
-                        self.active = Some(Arc::clone(&file));
-                        return Some(Next::Begin { base, file });
+                        self.active = Some(file);
+                        return Some(Next::Begin { base });
                     }
                     self.ahead.is_making = true;
                     Next::Make { number, base, freed: self.ahead.freed.pop() }

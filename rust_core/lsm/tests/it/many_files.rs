@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use phantom_log::{Entry, Record, Stream};
 use phantom_lsm::Direction::{Backward, Forward};
 use phantom_lsm::{Cached, Engine, EngineOptions, Error};
 
@@ -157,4 +158,24 @@ fn a_damaged_file_is_deleted_once_all_of_it_is_dropped() {
     drop_relations(&engine, 0..100);
     engine.run_jobs().unwrap();
     assert_eq!(probe.table_files(), 0);
+}
+
+#[test]
+fn a_long_log_keeps_few_files_open_and_reads_a_large_entry_in_few_pieces() {
+    let mut probe = Probe::new();
+    probe.class = phantom_vfs::FileClass::Log;
+    let engine = probe.engine(tiny());
+    for first in 1..=50 {
+        let data = vec![7; if first == 1 { 4 << 20 } else { 30_000 }].into();
+        let entries = &[Entry::shared(1, &data)];
+        engine.log().push(&[Record::Append { stream: Stream(1), first, entries }]).unwrap();
+        engine.sync().unwrap();
+    }
+    drop(engine);
+    let engine = probe.engine(tiny());
+    assert_eq!(engine.log().read(Stream(1), 1, usize::MAX).unwrap().list.len(), 50);
+    assert!(probe.take().open_max <= 3);
+
+    engine.log().read(Stream(1), 1, 1).unwrap();
+    assert!((1..=10).contains(&probe.take().reads));
 }

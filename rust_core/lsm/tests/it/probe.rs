@@ -35,12 +35,14 @@ struct State {
 #[derive(Clone)]
 pub struct Probe {
     pub fs: SimFs,
+    /// The files that it counts.
+    pub class: FileClass,
     state: Arc<Mutex<State>>,
 }
 
 impl Probe {
     pub fn new() -> Self {
-        Self { fs: SimFs::new(1), state: Arc::default() }
+        Self { fs: SimFs::new(1), class: FileClass::Table, state: Arc::default() }
     }
 
     pub fn engine(&self, options: EngineOptions) -> Engine {
@@ -67,7 +69,7 @@ impl Probe {
     }
 
     fn wrap(&self, file: File, class: FileClass) -> File {
-        if class != FileClass::Table {
+        if class != self.class {
             return file;
         }
         let mut state = self.state.lock();
