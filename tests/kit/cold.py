@@ -5,7 +5,7 @@ reads of a ballast table displace all other blocks from its cache. A preloaded l
 system's page cache.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from itertools import cycle, islice
 from pathlib import Path
@@ -77,9 +77,10 @@ class ColdNode:
 
 
 @contextmanager
-def cold_node(directory: Path) -> Iterator[ColdNode]:
-    """Run a cluster of one."""
-    command = ("env", f"LD_PRELOAD={build_library('no_page_cache', directory)}", *COMMAND)
+def cold_node(directory: Path, prefix: Sequence[str] = ()) -> Iterator[ColdNode]:
+    """Run a cluster of one. `prefix` starts its command, and must hide the page cache itself."""
+    prefix = prefix or ("env", f"LD_PRELOAD={build_library('no_page_cache', directory)}")
+    command = (*prefix, *COMMAND)
     with running_cluster(directory, nodes=1, command=command, memory_bytes=MEMORY_BYTES) as cluster:
         [node] = cluster.nodes
         with Frontend.connect(node.pg.port) as session:

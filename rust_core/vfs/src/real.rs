@@ -185,14 +185,18 @@ impl VfsFile for RealFile {
         Ok(crate::Mapped::Real(unsafe { memmap2::Mmap::map(&self.0) }?))
     }
 
+    /// Calls the C library, like `read_cached_at`.
+    #[expect(unsafe_code, reason = "a call of the C library; see the SAFETY comment")]
     fn advise(&self, advice: Advice, at: u64, len: u64) {
         let advice = match advice {
-            Advice::Sequential => rustix::fs::Advice::Sequential,
-            Advice::Random => rustix::fs::Advice::Random,
-            Advice::WillNeed => rustix::fs::Advice::WillNeed,
-            Advice::DontNeed => rustix::fs::Advice::DontNeed,
+            Advice::Sequential => libc::POSIX_FADV_SEQUENTIAL,
+            Advice::Random => libc::POSIX_FADV_RANDOM,
+            Advice::WillNeed => libc::POSIX_FADV_WILLNEED,
+            Advice::DontNeed => libc::POSIX_FADV_DONTNEED,
         };
+        let (Ok(at), Ok(len)) = (at.try_into(), len.try_into()) else { return };
         // Advice is optional, so a file system that rejects it is not an error.
-        let _ = rustix::fs::fadvise(&self.0, at, std::num::NonZeroU64::new(len), advice);
+        // SAFETY: the descriptor is open, and the call takes only numbers.
+        let _ = unsafe { libc::posix_fadvise(self.0.as_raw_fd(), at, len, advice) };
     }
 }
