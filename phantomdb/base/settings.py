@@ -16,6 +16,9 @@ MEMORY_BYTES_MIN = 16 << 20
 #: The default of `--log-retention`, and its minimum: two segments of the log.
 LOG_BYTES_DEFAULT = 1 << 30
 LOG_BYTES_MIN = 8 << 20
+#: The default of `--snapshot-rate`, and its minimum, at which no transfer times out.
+SNAPSHOT_BYTES_PER_S_DEFAULT = 128 << 20
+SNAPSHOT_BYTES_PER_S_MIN = 1 << 20
 #: By default the engine gets this fraction (one in N) of the machine's memory. Its use can briefly
 #: reach twice that.
 _MEMORY_PART = 8
@@ -197,6 +200,8 @@ class NodeSettings:
     auto_analyze_s: float = AUTO_ANALYZE_S_DEFAULT
     #: How much of the log is kept for absent members.
     log_bytes: int = LOG_BYTES_DEFAULT
+    #: The highest rate of all snapshots in each direction.
+    snapshot_bytes_per_s: int = SNAPSHOT_BYTES_PER_S_DEFAULT
     network: Network = Network.LAN
     limits: Limits = field(default_factory=Limits)
     #: The other entries of `--join`.

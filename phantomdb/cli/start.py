@@ -17,6 +17,7 @@ from phantomdb.base.settings import (
     MEMORY_BYTES_MIN,
     SESSION_THREADS_MAX,
     SLOW_STATEMENT_MS_DEFAULT,
+    SNAPSHOT_BYTES_PER_S_MIN,
     SQL_MEMORY_BYTES_MIN,
     TRACKED_STATEMENTS_DEFAULT,
     Network,
@@ -259,6 +260,13 @@ def _join_entry(text: str) -> Address | Source:
     help="How much log to keep for absent members; at least 8MiB. Beyond it they get snapshots.",
 )
 @click.option(
+    "--snapshot-rate",
+    type=_Bytes(SNAPSHOT_BYTES_PER_S_MIN),
+    default="128MiB",
+    show_default=True,
+    help="The most bytes of snapshots to send, and to install, in a second; at least 1MiB.",
+)
+@click.option(
     "--slow-statement-ms",
     type=click.IntRange(0, _SLOW_STATEMENT_MS_MAX),
     default=SLOW_STATEMENT_MS_DEFAULT,
@@ -429,6 +437,7 @@ def start(
     sql_memory: int | None,
     session_threads: int | None,
     log_retention: int,
+    snapshot_rate: int,
     slow_statement_ms: int,
     tracked_statements: int,
     auto_analyze_s: float,
@@ -502,6 +511,7 @@ def start(
         auto_analyze_s=auto_analyze_s,
         session_threads=session_threads,
         log_bytes=log_retention,
+        snapshot_bytes_per_s=snapshot_rate,
         network=Network(network),
     )
     _run(settings, world, ready_fd)

@@ -31,8 +31,8 @@ logger = logging.getLogger("phantomdb.consensus.snapshots")
 
 #: How many snapshots a node installs at once, and how many it sends.
 TRANSFERS_MAX = 2
-#: The rate of all of a node's transfers in one direction.
-BYTES_PER_S = 32 << 20
+#: The interval between looks at the duration of the log's syncs.
+SYNCS_LOOK_S = 0.05
 #: How many chunks may be unacknowledged.
 WINDOW = 4
 #: A transfer is abandoned after this much silence, or at once if the link goes down.
@@ -49,16 +49,24 @@ _Inbox = trio.MemoryReceiveChannel[SnapshotMessage]
 
 
 class Pace:
-    """Limits the rate of several transfers together."""
+    """Limits the rate of several transfers together, and yields the disk to a slow log."""
 
-    def __init__(self, bytes_per_s: int) -> None:
+    def __init__(self, node: Node, bytes_per_s: int) -> None:
+        self._node = node
         self._bytes_per_s = bytes_per_s
+        #: The core's pause after each piece of bulk work, and when it was read.
+        self._pause_s = 0.0
+        self._looked_at = float("-inf")
         self._free_at = float("-inf")
 
     async def take(self, size_bytes: int) -> None:
         """Wait until the earlier bytes have had their time, and book this many."""
-        start = max(self._free_at, trio.current_time())
-        self._free_at = start + size_bytes / self._bytes_per_s
+        now = trio.current_time()
+        if now >= self._looked_at + SYNCS_LOOK_S:
+            self._looked_at = now
+            self._pause_s = self._node.stats()["bulk_pause_ms"] / 1_000
+        start = max(self._free_at, now)
+        self._free_at = start + size_bytes / self._bytes_per_s + self._pause_s
         await trio.sleep_until(start)
 
 
@@ -78,8 +86,8 @@ def choose_sender(group: GroupStatus, node: int, linked: Collection[int], attemp
 class Snapshots:
     """The transfers of one node, in both directions."""
 
-    def __init__(self, node: Node, linked: Callable[[], Collection[int]]) -> None:
-        """`linked` returns the peers to which a link is up."""
+    def __init__(self, node: Node, linked: Callable[[], Collection[int]], bytes_per_s: int) -> None:
+        """`linked` returns the peers to which a link is up. The rate holds for each direction."""
         self._node = node
         self._linked = linked
         self._is_due = trio.Event()
@@ -87,7 +95,7 @@ class Snapshots:
         #: The groups that a task is bringing up to date.
         self._healing: set[int] = set()
         self._installs = trio.CapacityLimiter(TRANSFERS_MAX)
-        self._pace_in, self._pace_out = Pace(BYTES_PER_S), Pace(BYTES_PER_S)
+        self._pace_in, self._pace_out = Pace(node, bytes_per_s), Pace(node, bytes_per_s)
         #: Numbers never repeat, so that chunks meant for an earlier process are ignored.
         self._numbers = count(node.incarnation << 32)
         #: The running transfers, by peer and number.

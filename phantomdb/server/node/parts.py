@@ -101,7 +101,9 @@ class Parts:
         self._analyzer = Analyzer(node, settings.auto_analyze_s)
         self._migration = Migration(node, self.membership.has_feature, world.random)
         self._transactions = TransactionService(node)
-        self._snapshots = Snapshots(node, lambda: self.links.connected)
+        self._snapshots = Snapshots(
+            node, lambda: self.links.connected, settings.snapshot_bytes_per_s
+        )
 
         # Availability and sharding, which depend on the members' reports.
         first = _first_report(software, read_port, settings)

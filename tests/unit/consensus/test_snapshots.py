@@ -9,7 +9,6 @@ from kit.status import a_group
 
 from phantomdb.base.errors import Refused
 from phantomdb.control.consensus.snapshots import (
-    BYTES_PER_S,
     TRANSFERS_MAX,
     WINDOW,
     Snapshots,
@@ -19,6 +18,7 @@ from phantomdb.core import Members, messages
 
 CHUNK = bytes(512 << 10)
 CHUNKS = 16
+BYTES_PER_S = 32 << 20
 
 
 class Core:
@@ -32,10 +32,14 @@ class Core:
             group: replace(a_group(group, leader=1), too_far_behind=number == 2) for group in groups
         }
         self.peer = None
-        self.snapshots = Snapshots(self, lambda: {3 - number})
+        self.snapshots = Snapshots(self, lambda: {3 - number}, BYTES_PER_S)
+        self.pause_ms = 0
         #: The chunks read or written so far, by group.
         self.counts = {}
         self.most_open = self.most_ahead = self.failures = 0
+
+    def stats(self):
+        return {"bulk_pause_ms": self.pause_ms}
 
     def status(self):
         return list(self.groups.values())
@@ -103,6 +107,19 @@ async def test_snapshots_go_two_at_once_at_one_rate_and_only_a_window_ahead(auto
     assert 0.95 * needed_s < trio.current_time() < 1.3 * needed_s
     assert sender.most_open == TRANSFERS_MAX
     assert sender.most_ahead <= WINDOW
+
+
+@pytest.mark.parametrize("slow", [0, 1], ids=["sender", "receiver"])
+async def test_a_transfer_pauses_only_while_a_log_syncs_slowly(autojump_clock, slow):
+    del autojump_clock
+    async with pair([3]) as nodes:
+        _, receiver = nodes
+        nodes[slow].pause_ms = 200
+        await trio.sleep(1)
+        assert receiver.counts[3] == 5
+        nodes[slow].pause_ms = 0
+        await trio.sleep(0.5)
+        assert receiver.counts[3] == CHUNKS
 
 
 async def test_a_transfer_that_fails_begins_again_and_leaves_no_snapshot_open(autojump_clock):
