@@ -95,7 +95,7 @@ def test_a_row_without_an_end_is_refused_at_the_limit(
 ) -> None:
     db.execute("CREATE TABLE t (v text)")
     with pytest.raises(errors.ProgramLimitExceeded, match="row of COPY data is longer") as refused:
-        copy_in(db, f"COPY t FROM STDIN (FORMAT {form})", start + filler * (17 << 17))
+        copy_in(db, f"COPY t FROM STDIN (FORMAT {form})", start + filler * (133 << 17))
     assert refused.value.diag.context == f"COPY t, line {line}"
     assert rows(db) == []
 

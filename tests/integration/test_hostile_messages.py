@@ -137,20 +137,20 @@ def test_large_values_and_texts_are_taken(ports: tuple[int, int]) -> None:
 def test_a_client_hears_why_its_message_is_too_large(node: NodeProcess) -> None:
     with Frontend.connect(node.pg.port) as db:
         # All of it is sent before anything is read: closing must not take the answer away.
-        db.send(parse("SELECT length($1::text)"), bind([b"x" * (100 << 20)]), execute(), SYNC)
+        db.send(parse("SELECT length($1::text)"), bind([b"x" * (140 << 20)]), execute(), SYNC)
         error = db.rest().error
         assert (error["S"], error["C"]) == ("FATAL", "54000")
 
 
 def test_it_hears_that_behind_a_running_statement(node: NodeProcess) -> None:
     with Frontend.connect(node.pg.port) as db:
-        db.send(query("SELECT pg_sleep(0.2)"), query("x" * (100 << 20)))
+        db.send(query("SELECT pg_sleep(0.2)"), query("x" * (140 << 20)))
         assert db.rest().sqlstate == "54000"
 
 
 def test_a_slow_client_hears_it_too(node: NodeProcess) -> None:
     with Frontend.connect(node.pg.port) as db:
-        db.send(b"Q" + (100 << 20).to_bytes(4))
+        db.send(b"Q" + (140 << 20).to_bytes(4))
         # Longer than the node waits for a silent client.
         for _ in range(30):
             db.send(b"x" * 1000)

@@ -22,7 +22,7 @@ from phantomdb.tools.backup.storage import Storage, Upload
 FORMAT, _PLAIN_FORMAT = 2, 1
 _MAGIC = b"PHANTBAK"
 _LENGTH_BYTES = 4
-_PAGE_BYTES_MAX = (64 << 20) + OVERHEAD_BYTES
+_PAGE_BYTES_MAX = (96 << 20) + OVERHEAD_BYTES
 _DOCUMENT_BYTES_MAX = 64 << 20
 
 

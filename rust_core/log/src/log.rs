@@ -30,8 +30,8 @@ use crate::{
     Ticket, codec,
 };
 
-/// The maximum record size in bytes: a batch of 48 MiB or an entry of 20 MiB, plus a margin.
-pub const RECORD_BYTES_MAX: usize = 64 << 20;
+/// The maximum record size in bytes: a batch of 88 MiB or an entry of 76 MiB, plus a margin.
+pub const RECORD_BYTES_MAX: usize = 96 << 20;
 
 /// How many freed files are kept for recycling: enough for the next two segments.
 const FREED_MAX: usize = 2;
@@ -580,6 +580,7 @@ impl State {
         fits.unwrap_or_else(|misfit| panic!("{}: {record:?}", misfit.0));
         let mut payload = std::mem::take(&mut self.scratch);
         payload.clear();
+        payload.reserve(codec::encoded_len(record));
         let kind = codec::encode(record, &mut payload);
         let placed = self.queue.place(kind, &payload, || options.clock.monotonic_ns());
         // Do not keep a scratch buffer of several megabytes.

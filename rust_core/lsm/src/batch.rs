@@ -15,9 +15,9 @@ use crate::{Error, Keyspace, OpKind, Result};
 /// The maximum key length in bytes, timestamp included.
 pub const KEY_BYTES_MAX: usize = u16::MAX as usize;
 /// The maximum value length in bytes.
-pub const VALUE_BYTES_MAX: usize = 16 << 20;
+pub const VALUE_BYTES_MAX: usize = 76 << 20;
 /// The maximum batch size in bytes, so that its log record fits in a segment of its own.
-pub const BATCH_BYTES_MAX: usize = 48 << 20;
+pub const BATCH_BYTES_MAX: usize = 88 << 20;
 
 /// The size of an operation's header in bytes.
 pub const OP_HEADER_BYTES: usize = 12;

@@ -14,8 +14,8 @@ use phantom_lsm::{Batch, Keyspace, compress_ops, decompress_ops};
 
 use crate::key::{DATA, KEY_BYTES_MAX, RelationId, value_of};
 
-/// The limit on a run's size as a batch.
-const BYTES_MAX: usize = 8 << 20;
+/// The limit on a run's size as a batch. Only a run with a very large row comes near it.
+const BYTES_MAX: usize = phantom_lsm::VALUE_BYTES_MAX;
 /// The bytes that a row takes in a batch, apart from its key columns and its own bytes.
 const ROW_OVERHEAD_BYTES: usize = 31;
 

@@ -51,4 +51,7 @@ pub use types::{
     BarrierAnswer, BarrierOutcome, Committed, Done, Event, HardState, Identity, Limits, LogRecord,
     Outcome, Ready, Restored, StepDownCause, Token,
 };
-pub use wire::{MalformedParcel, decode_parcel, encode_parcel, encoded_len, is_transferring};
+pub use wire::{
+    MalformedParcel, decode_parcel, encode_parcel, encode_parcel_parts, encoded_len,
+    is_transferring,
+};

@@ -14,7 +14,7 @@ use crate::{FreeSpace, Limits, Member};
 /// An unanswered probe is repeated after this many heartbeats.
 const PROBE_AGAIN_BEATS: u64 = 2;
 
-/// When a probe is repeated with an entry that travels in pieces: 20 MiB at 2 MiB/s.
+/// When a probe is repeated with an entry that travels in pieces: the largest at 8 MiB/s.
 const PROBE_LARGE_AGAIN_NS: Nanos = 10_000_000_000;
 
 /// A learner has caught up if all entries that it lacks are in flight and total at most this many

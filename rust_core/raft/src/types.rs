@@ -84,6 +84,9 @@ pub struct Limits {
     pub alone_bytes: usize,
     /// Largest entry; beyond it `Refused::TooLarge`.
     pub entry_bytes_max: usize,
+    /// A larger entry counts only against the node's limit on uncommitted bytes, so that the other
+    /// proposals of its group are not refused meanwhile.
+    pub oversized_bytes: usize,
     /// Proposed and not yet committed bytes of a group; beyond them `Refused::Busy`.
     pub uncommitted_group_bytes: usize,
     /// The same over all groups of the node.
@@ -134,7 +137,8 @@ impl Default for Limits {
             window_messages: 256,
             window_bytes: 8 << 20,
             alone_bytes: 512 << 10,
-            entry_bytes_max: 20 << 20,
+            entry_bytes_max: 76 << 20,
+            oversized_bytes: 8 << 20,
             uncommitted_group_bytes: 16 << 20,
             uncommitted_node_bytes: 256 << 20,
             tokens_max: 65_536,

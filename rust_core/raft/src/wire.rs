@@ -144,6 +144,23 @@ pub fn encoded_len(parcel: &Parcel) -> usize {
     }
 }
 
+/// Encodes a parcel in two parts. The second is the data of an append's last entry, which is not copied.
+pub fn encode_parcel_parts(parcel: &Parcel) -> (Vec<u8>, std::sync::Arc<[u8]>) {
+    let (mut parcel, mut head) = (parcel.clone(), Vec::new());
+    let last = match &mut parcel {
+        Parcel::Group(Message { body: Body::Append { entries, .. }, .. }) => entries.last_mut(),
+        _ => None,
+    };
+    let tail = last.map(|entry| std::mem::take(&mut entry.data));
+    encode_parcel(&parcel, &mut head);
+    if let Some(tail) = &tail {
+        // The head ends with the length of the entry that was emptied.
+        head.truncate(head.len() - size_of::<u32>());
+        put_count(&mut head, tail.len());
+    }
+    (head, tail.unwrap_or_default())
+}
+
 /// Appends one parcel to `out`.
 pub fn encode_parcel(parcel: &Parcel, out: &mut Vec<u8>) {
     let start = out.len();

@@ -2,7 +2,8 @@
 //!
 //! Small and large writes have a *lane* each, in the order of their arrival. A write leaves its lane
 //! when its group's pressure allows that, and few bytes of the lane are in flight: pressure rises only
-//! once writes are applied.
+//! once writes are applied. A write of a very large row keeps to that window even without pressure, so that
+//! a node replicates one at a time.
 //!
 //! Each lane also has a minimum rate, which nothing holds back. Otherwise writes in flight could wait
 //! for the locks of a queued commit forever, and the entries of other leaders could starve this node's.
@@ -18,6 +19,8 @@ use phantom_raft::Token;
 const POLL_EVERY_NS: Nanos = 1_000_000;
 /// The bytes of a lane that may be in flight, as a multiple of the smallest large write.
 const WINDOW_WRITES: u64 = 32;
+/// A write of this many windows is *oversized*.
+const OVERSIZED_WINDOWS: u64 = 4;
 /// The time that the smallest large write takes at the minimum rate.
 const SLOWEST_WRITE_NS: Nanos = 250_000_000;
 /// The longest that a lane admits nothing.
@@ -90,8 +93,13 @@ impl Lane {
         }
     }
 
-    fn is_open(&self, pressure: WritePressure, now: Nanos) -> bool {
+    fn is_free(&self, bytes: u64, pressure: WritePressure) -> bool {
         pressure == WritePressure::Free
+            && bytes < OVERSIZED_WINDOWS * WINDOW_WRITES * self.large_bytes
+    }
+
+    fn is_open(&self, bytes: u64, pressure: WritePressure, now: Nanos) -> bool {
+        self.is_free(bytes, pressure)
             || now >= self.due_at
             || pressure < self.closed_from && !self.is_window_full()
     }
@@ -143,7 +151,7 @@ impl WriteQueue {
         pressure: WritePressure,
         now: Nanos,
     ) -> Admission {
-        if pressure == WritePressure::Free {
+        if self.large.is_free(bytes, pressure) {
             return Admission::Free;
         }
         if self.waiting() == 0 {
@@ -156,7 +164,7 @@ impl WriteQueue {
         let lane = self.lane(ticket.is_large);
         if lane.waiting.is_empty() {
             lane.forget_ended();
-            if lane.is_open(pressure, now) {
+            if lane.is_open(bytes, pressure, now) {
                 lane.admit(write, now);
                 return Admission::Admitted(ticket);
             }
@@ -192,7 +200,7 @@ impl WriteQueue {
             for write in waiting.into_iter().filter(|write| write.ticket.strong_count() > 0) {
                 let pressure =
                     pressures.entry(write.group).or_insert_with(|| pressure_of(write.group));
-                if lane.is_open(*pressure, now) {
+                if lane.is_open(write.bytes, *pressure, now) {
                     admitted.push((write.group, write.token));
                     lane.admit(write, now);
                 } else {
@@ -221,7 +229,7 @@ impl WriteQueue {
 
 #[cfg(test)]
 mod tests {
-    use WritePressure::{AllWait, Paced};
+    use WritePressure::{AllWait, Free, Paced};
 
     use super::*;
 
@@ -240,6 +248,16 @@ mod tests {
         assert_eq!(queue.poll(16 * SLOWEST_WRITE_NS, |_| AllWait), []);
         assert_eq!(queue.poll(17 * SLOWEST_WRITE_NS, |_| AllWait), [(ROWS, 3)]);
         assert_eq!((queue.waits().delayed, queue.waits().throttled_ns), (3, 17 * SLOWEST_WRITE_NS));
+    }
+
+    #[test]
+    fn oversized_writes_take_turns_without_pressure_and_hold_no_other_back() {
+        let mut queue = WriteQueue::new(64 << 10);
+        let [first, _second] = [0, 1].map(|token| queue.request(ROWS, token, 8 << 20, Free, 0));
+        assert!(matches!(queue.request(ROWS, 2, 4 << 20, Free, 0), Admission::Free));
+        assert_eq!(queue.poll(POLL_EVERY_NS, |_| Free), []);
+        drop(first);
+        assert_eq!(queue.poll(2 * POLL_EVERY_NS, |_| Free), [(ROWS, 1)]);
     }
 
     #[test]

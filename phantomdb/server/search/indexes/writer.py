@@ -34,7 +34,7 @@ from phantomdb.server.search.indexes.mapping import Definition
 from phantomdb.server.search.indexes.sessions import Sessions
 from phantomdb.server.search.values import Scalar
 
-#: The largest document. A row has at most 4 MiB.
+#: The largest document. Every release accepts a row of 4 MiB.
 DOCUMENT_BYTES_MAX = 4_000_000
 #: The statements of one request that run at once.
 _CONCURRENCY = 8

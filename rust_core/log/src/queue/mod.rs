@@ -189,6 +189,7 @@ impl Queue {
         };
 
         // Encode the record, and publish the new end of the log.
+        bytes.reserve((end_of - tail.at) as usize);
         let start = tail.framing.encode(bytes, tail.at, self.durable, kind, payload);
         tail.at = end_of;
         self.end = Lsn(tail.framing.base.0 + end_of);

@@ -85,7 +85,7 @@ fn entries_of_twenty_megabytes_get_a_segment_of_their_own() {
     let (after, _) = open(&fs.crash(1, Crash::LoseAll)).unwrap();
     let read = after.read(Stream(1), 1, usize::MAX).unwrap();
     assert_eq!(read.list.iter().map(|e| e.1.len()).collect::<Vec<_>>(), [100, 20 << 20, 100]);
-    let too_large = vec![0; 65 << 20];
+    let too_large = vec![0; 97 << 20];
     let refused = after.push(&[Record::Batch { first_seq: 1, count: 1, ops: &too_large }]);
     assert!(matches!(refused, Err(Error::TooLarge { .. })));
 }

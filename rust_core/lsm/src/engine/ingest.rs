@@ -24,6 +24,9 @@ use crate::table::Table;
 use crate::version::{LEVELS, Levels};
 use crate::{Batch, Direction, Keyspace, Op, OpKind, Ops, Result, Source, key};
 
+/// A larger value is left to a flush, because all other writes would wait for its file.
+const INGESTED_VALUE_BYTES_MAX: usize = 4 << 20;
+
 /// A whole key and its value.
 type Put<'a> = (&'a [u8], &'a [u8]);
 
@@ -94,7 +97,9 @@ impl Engine {
     /// Whether a group of puts is large, and no stored key lies within its range. Sorts a large one.
     fn is_worth_a_table(&self, keyspace: usize, puts: &mut [Put<'_>]) -> Result<bool> {
         let bytes: usize = puts.iter().map(|(key, value)| key.len() + value.len()).sum();
-        if bytes < self.ingest_bytes() {
+        if bytes < self.ingest_bytes()
+            || puts.iter().any(|put| put.1.len() > INGESTED_VALUE_BYTES_MAX)
+        {
             return Ok(false);
         }
         puts.sort_unstable_by(|a, b| key::order(a.0, b.0));

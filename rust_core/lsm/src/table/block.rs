@@ -21,8 +21,8 @@ use crate::key;
 const RESTART_EVERY: u32 = 8;
 const RAW: u8 = 0;
 const LZ4: u8 = 1;
-/// The limit on an uncompressed block: a value of 16 MiB with its key, plus a margin.
-const RAW_BYTES_MAX: usize = 64 << 20;
+/// The limit on an uncompressed block: the largest value with its key, plus a margin.
+const RAW_BYTES_MAX: usize = crate::BATCH_BYTES_MAX;
 
 /// Collects entries into a block.
 #[derive(Default)]

@@ -25,6 +25,8 @@ const WRITE_BYTES: usize = 256 << 10;
 const SYNC_BYTES: u64 = 1 << 20;
 /// A partition ends once its filter and index are as large as this many data blocks.
 const PARTITION_BLOCKS: usize = 4;
+/// A value is large if it would fill this many data blocks.
+const LARGE_VALUE_BLOCKS: usize = 16;
 
 pub(crate) struct TableBuilder {
     out: File,
@@ -119,6 +121,11 @@ impl TableBuilder {
             first || key::compare((&self.last.0, self.last.1), (key, tag)).is_lt(),
             "table entries are out of order"
         );
+
+        // A large value gets its own block, so that reads of its neighbours do not load it.
+        if value.len() > LARGE_VALUE_BLOCKS * self.block_bytes {
+            self.end_block()?;
+        }
 
         // A filter gets each logical key once. Its older versions count as superseded.
         let versioned = self.properties.versioned;

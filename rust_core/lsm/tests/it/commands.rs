@@ -62,7 +62,7 @@ fn an_invalid_batch_is_refused_whole() {
         batch
     };
     assert!(engine.write(short.bytes(), Durability::Disk).is_err(), "no space for a timestamp");
-    let large = put(b"k", &vec![0; (16 << 20) + 1]);
+    let large = put(b"k", &vec![0; phantom_lsm::VALUE_BYTES_MAX + 1]);
     let refused = engine.write(large.bytes(), Durability::Disk);
     assert!(matches!(refused, Err(Error::TooLarge { .. })));
     assert!(engine.get(None, Keyspace(11), b"k").is_err(), "versions are read at a timestamp");

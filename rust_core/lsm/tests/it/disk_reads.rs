@@ -180,3 +180,18 @@ fn open_scans_together_read_ahead_no_more_than_their_budget() {
     let consumed = engine.stats().table_bytes as usize / 2 + counts.reads * BLOCK_BYTES / 2;
     assert!(counts.read_bytes <= consumed + tiny().memory_bytes / 32, "{counts:?} for {consumed}");
 }
+
+#[test]
+fn a_large_value_is_left_to_a_flush_and_is_not_read_with_its_neighbours() {
+    let probe = Probe::new();
+    let engine = probe.engine(tiny());
+    let mut batch = puts([(0, 0), (0, 2)], 1);
+    batch.put_at(DATA, &key(0, 1), 1, &vec![0; 5 << 20]);
+    ingest(&engine, &batch);
+    assert_eq!(probe.table_files(), 0);
+
+    engine.flush().unwrap();
+    probe.take();
+    assert!(has_row(&engine, 0, 0) && has_row(&engine, 0, 2));
+    assert!(probe.take().read_bytes < 1_000 && has_row(&engine, 0, 1));
+}

@@ -49,7 +49,9 @@ impl Front<'_> {
                 sessions.on_values(&mut services, number, event);
             }
             Owner::Span(job, group) => spans.answered(job, group, event),
-            Owner::Peer(peer, task) => spans.reply_to_peer(peer, task, event),
+            Owner::Peer(peer, task) => {
+                spans.reply_to_peer(peer, task, event, self.host.cluster().common_features())
+            }
             Owner::Commit(number, group) => {
                 let context = gateway::Context { leaders: self.host.cluster(), now };
                 commits.reply((number, group), event, gateway, context);

@@ -22,6 +22,8 @@ pub struct Leader {
     /// Entries of this leadership that are not committed, with their sizes.
     uncommitted: VecDeque<(LogIndex, usize)>,
     uncommitted_bytes: usize,
+    /// The part of those bytes that is in oversized entries.
+    oversized_bytes: usize,
     /// Whether followers may have entries or a commit index to receive.
     unsent: bool,
     /// When to send the commit index alone, unless an append carries it first.
@@ -71,6 +73,7 @@ impl Group {
             followers,
             uncommitted: VecDeque::new(),
             uncommitted_bytes: 0,
+            oversized_bytes: 0,
             unsent: true,
             notice_at: None,
             leaving_since: None,
@@ -89,6 +92,9 @@ impl Group {
         let Role::Leader(leader) = &mut self.role else { unreachable!("only a leader appends") };
         leader.uncommitted.push_back((index, bytes));
         leader.uncommitted_bytes += bytes;
+        if bytes > cx.limits.oversized_bytes {
+            leader.oversized_bytes += bytes;
+        }
         leader.unsent = true;
         cx.out.uncommitted += bytes;
         index
@@ -114,8 +120,10 @@ impl Group {
             return Err(Refused::DiskFull);
         }
         // One entry may always be in flight, or one above the bound could never be proposed.
-        let group_full = leader.uncommitted_bytes > 0
-            && leader.uncommitted_bytes + bytes > cx.limits.uncommitted_group_bytes;
+        let counted = leader.uncommitted_bytes - leader.oversized_bytes;
+        let group_full = counted > 0
+            && bytes <= cx.limits.oversized_bytes
+            && counted + bytes > cx.limits.uncommitted_group_bytes;
         let node_full =
             cx.out.uncommitted > 0 && cx.out.uncommitted + bytes > cx.limits.uncommitted_node_bytes;
         if group_full || node_full || self.proposals.len() >= cx.limits.tokens_max {
@@ -192,6 +200,9 @@ impl Group {
         while leader.uncommitted.front().is_some_and(|(index, _)| *index <= reached) {
             let (_, bytes) = leader.uncommitted.pop_front().expect("the queue is not empty");
             leader.uncommitted_bytes -= bytes;
+            if bytes > cx.limits.oversized_bytes {
+                leader.oversized_bytes -= bytes;
+            }
             cx.out.uncommitted -= bytes;
         }
     }

@@ -84,6 +84,19 @@ fn a_follower_that_reads_hears_of_a_commit_at_once() {
 }
 
 #[test]
+fn an_oversized_entry_leaves_the_limit_of_its_group_to_the_others() {
+    let limits = Limits { uncommitted_group_bytes: 100, oversized_bytes: 80, ..Limits::default() };
+    let mut cluster = led(3, limits);
+    for first in [1, 4] {
+        for (token, bytes) in (first..).zip([60, 500, 40]) {
+            assert!(cluster.propose(1, token, &vec![0; bytes]));
+        }
+        assert_eq!(propose(&mut cluster, 1, 1), Err(Refused::Busy));
+        cluster.settle(&[]);
+    }
+}
+
+#[test]
 fn the_limit_on_uncommitted_bytes_also_applies_to_the_whole_node() {
     let limits = Limits { uncommitted_node_bytes: 100, ..Limits::default() };
     let mut cluster = led(1, limits);

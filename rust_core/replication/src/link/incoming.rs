@@ -8,8 +8,8 @@ use phantom_raft::decode_parcel;
 use super::{Inbound, Link};
 use crate::frame::{BadFrame, Frame, Section};
 
-/// The largest reassembled parcel: one entry of 20 MiB plus overhead.
-const ASSEMBLED_BYTES_MAX: usize = (20 << 20) + (64 << 10);
+/// The largest reassembled parcel: one entry of 76 MiB plus overhead.
+const ASSEMBLED_BYTES_MAX: usize = (76 << 20) + (64 << 10);
 
 /// The time limit from a frame's first byte to its last: 1 MiB at 100 KiB/s. A corrupted length
 /// would otherwise swallow up to a megabyte of later frames.
@@ -106,7 +106,7 @@ fn assemble(slot: &mut Option<Assembly>, piece: &[u8]) -> Result<Option<Vec<u8>>
         if total > ASSEMBLED_BYTES_MAX {
             return Err(BadFrame::Piece);
         }
-        *slot = Some(Assembly { number, total, bytes: Vec::new() });
+        *slot = Some(Assembly { number, total, bytes: Vec::with_capacity(total) });
     }
     let assembly = slot.as_mut().ok_or(BadFrame::Piece)?;
     let follows = assembly.number == number

@@ -7,11 +7,12 @@
 //! parcel with an entry over 512 KiB travels in pieces on stream 1 and is delivered once complete.
 //!
 //! `outgoing` queues messages and builds frames; `incoming` decodes frames and reassembles parcels;
-//! `parts` keeps requests and replies in order across both streams.
+//! `parts` keeps requests and replies in order across both streams; `pieces` cuts large parcels.
 
 mod incoming;
 mod outgoing;
 mod parts;
+mod pieces;
 #[cfg(test)]
 mod tests;
 
@@ -22,6 +23,7 @@ use crate::frame::{Decoder, Route, Section};
 use incoming::Assembly;
 use outgoing::{Heartbeats, OutQueue};
 use parts::PartOrder;
+use pieces::Pieces;
 
 /// The number of streams in a link.
 pub const STREAMS: usize = 2;
@@ -62,7 +64,7 @@ pub struct Link {
     /// When the last frame arrived.
     heard_at: Option<Nanos>,
     assembly: Option<Assembly>,
-    next_piece: u64,
+    pieces: Pieces,
     parts: PartOrder,
     /// The size limit of each send queue.
     queue_bytes_max: usize,
@@ -80,7 +82,7 @@ impl Link {
             began_at: Default::default(),
             heard_at: None,
             assembly: None,
-            next_piece: 0,
+            pieces: Pieces::default(),
             parts: PartOrder::default(),
             queue_bytes_max,
         }
@@ -103,6 +105,7 @@ impl Link {
         self.began_at = Default::default();
         self.heard_at = None;
         self.assembly = None;
+        self.pieces = Pieces::default();
         self.parts = PartOrder::default();
     }
 

@@ -10,9 +10,10 @@ use crate::frame::{FRAME_BYTES_MAX, FrameBuilder, SECTION_BYTES_MAX, Section};
 
 /// A larger parcel travels in pieces: an entry of 512 KiB plus overhead.
 const WHOLE_BYTES_MAX: usize = (512 << 10) + 65;
-/// The payload size of one piece.
-const PIECE_BYTES: usize = 256 << 10;
-const PIECE_HEADER_BYTES: usize = 16;
+/// The most pieces in the bulk queue.
+const QUEUED_PIECES_MAX: usize = 8;
+/// The large parcels that may wait, in sizes of a queue. All links share the bytes of their entries.
+const UNCUT_QUEUES_MAX: usize = 4;
 /// A queue of this size is sent at once: waiting for more would save little.
 const LAZY_BYTES_MAX: usize = 64 << 10;
 
@@ -66,7 +67,11 @@ impl Link {
         if !self.is_connected() {
             return;
         }
-        let mut bytes = Vec::with_capacity(encoded_len(parcel));
+        let length = encoded_len(parcel);
+        if length > WHOLE_BYTES_MAX && matches!(parcel, Parcel::Group(_)) {
+            return self.send_in_pieces(parcel);
+        }
+        let mut bytes = Vec::with_capacity(length);
         encode_parcel(parcel, &mut bytes);
         match parcel {
             Parcel::Heartbeat(_) => return self.beats.heartbeat = Some(bytes),
@@ -75,36 +80,34 @@ impl Link {
             Parcel::SupportGiven(_) => return self.beats.given = Some(bytes),
             Parcel::Group(_) => {}
         }
-        let sent = if bytes.len() > WHOLE_BYTES_MAX {
-            self.send_pieces(&bytes)
-        } else {
-            let about_reads = matches!(parcel, Parcel::Group(m) if m.body.is_barrier());
-            let section = if about_reads { Section::Barriers } else { Section::Raft };
-            self.send_by(STREAM_CONTROL, section, bytes, due_at)
-        };
-        if sent.is_err() {
+
+        let about_reads = matches!(parcel, Parcel::Group(m) if m.body.is_barrier());
+        let section = if about_reads { Section::Barriers } else { Section::Raft };
+        if self.send_by(STREAM_CONTROL, section, bytes, due_at).is_err() {
             mark!("parcel_dropped_before_a_full_queue");
         }
     }
 
-    fn send_pieces(&mut self, bytes: &[u8]) -> Result<(), QueueFull> {
+    fn send_in_pieces(&mut self, parcel: &Parcel) {
+        if self.pieces.bytes >= UNCUT_QUEUES_MAX * self.queue_bytes_max {
+            mark!("parcel_dropped_before_a_full_queue");
+            return;
+        }
+        self.pieces.push(parcel);
+        self.cut_pieces();
+    }
+
+    /// Tops up the pieces in the bulk queue.
+    fn cut_pieces(&mut self) {
+        if self.pieces.bytes == 0 {
+            return;
+        }
         let [_, bulk] = &self.out;
-        if bulk.bytes + bytes.len() > self.queue_bytes_max {
-            return Err(QueueFull);
-        }
-        self.next_piece += 1;
-        let total = u32::try_from(bytes.len()).expect("an entry is at most 20 MiB");
-        let mut offset = 0_u32;
-        for chunk in bytes.chunks(PIECE_BYTES) {
-            let mut piece = Vec::with_capacity(PIECE_HEADER_BYTES + chunk.len());
-            piece.extend_from_slice(&self.next_piece.to_le_bytes());
-            piece.extend_from_slice(&offset.to_le_bytes());
-            piece.extend_from_slice(&total.to_le_bytes());
-            piece.extend_from_slice(chunk);
+        let queued = bulk.waiting.iter().filter(|(section, _)| *section == Section::Piece).count();
+        for _ in queued..QUEUED_PIECES_MAX {
+            let Some(piece) = self.pieces.pop() else { return };
             self.push(STREAM_BULK, Section::Piece, piece, AT_ONCE);
-            offset += chunk.len() as u32;
         }
-        Ok(())
     }
 
     /// Queues the content of a section; refused whole if it is too large or the queue is full.
@@ -156,6 +159,11 @@ impl Link {
 
     /// Writes frames of up to `limit` bytes in all, at least one frame if any message is queued.
     pub fn take_out(&mut self, into: &mut Vec<u8>, stream: u8, limit: usize, hlc: Timestamp) {
+        self.write_frames(into, stream, limit, hlc);
+        self.cut_pieces();
+    }
+
+    fn write_frames(&mut self, into: &mut Vec<u8>, stream: u8, limit: usize, hlc: Timestamp) {
         let Some(queue) = self.out.get_mut(usize::from(stream)) else { return };
         let start = into.len();
         while !queue.waiting.is_empty() {
@@ -200,7 +208,7 @@ impl Link {
         let (beside, rafts): (VecDeque<_>, VecDeque<_>) =
             waiting.into_iter().partition(needs_no_stamp);
         queue.waiting = beside;
-        self.take_out(into, stream, limit, Timestamp::MIN);
+        self.write_frames(into, stream, limit, Timestamp::MIN);
         if let Some(queue) = self.out.get_mut(usize::from(stream)) {
             queue.waiting.extend(rafts);
         }

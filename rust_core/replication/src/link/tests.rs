@@ -81,6 +81,20 @@ fn a_large_entry_travels_in_pieces_on_the_bulk_stream() {
 }
 
 #[test]
+fn the_largest_entry_is_not_copied_at_once_and_holds_no_other_message_back() {
+    let (mut sender, mut receiver) = pair();
+    let parcels = [append(phantom_raft::Limits::default().entry_bytes_max), append(1 << 20)];
+    for parcel in &parcels {
+        sender.send_parcel(parcel);
+    }
+    assert!(sender.out[1].bytes < 3 << 20 && !sender.has_out(STREAM_CONTROL));
+    sender.send(STREAM_BULK, Section::Replies, vec![7]).unwrap();
+    let came = transfer(&mut sender, &mut receiver, STREAM_BULK, 1 << 20);
+    assert!(came[0] == Inbound::Payload(Section::Replies, vec![7]));
+    assert!(came[1..] == parcels.map(Inbound::Parcel));
+}
+
+#[test]
 fn a_missing_piece_closes_the_link() {
     let (mut sender, mut receiver) = pair();
     sender.send_parcel(&append(2 << 20));

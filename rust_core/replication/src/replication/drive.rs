@@ -26,7 +26,7 @@ const RELEASE_EVERY_NS: Nanos = 250_000_000;
 /// that.
 const LOOK_AGAIN_NS: Nanos = 10_000_000;
 
-/// Larger appends are split into several records: the log's limit is 64 MiB.
+/// Larger appends are split into several records: the log's limit is 96 MiB.
 const RECORD_BYTES: usize = 16 << 20;
 
 impl Replication {

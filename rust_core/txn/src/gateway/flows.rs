@@ -6,7 +6,7 @@ use phantom_replication::features::{INVERTED, TERMS};
 use phantom_replication::frame::Section;
 use phantom_types::{Batch, Share, TypeId};
 
-use super::parts::MESSAGE_BYTES_MAX;
+use super::parts::message_bytes_max;
 use super::{
     Context, Effect, FlowEvent, Gateway, Holder, LEADER_WAIT_NS, LOOK_AGAIN_NS, Owner, no_leader,
     wire,
@@ -247,8 +247,9 @@ impl Gateway {
             rows: has != Some(flow.fragment.overlay.revision()),
         };
         let message = wire::encode_work(&flow.fragment, id, along);
-        if message.len() + wire::envelope::HEAD_BYTES > MESSAGE_BYTES_MAX {
-            let error = too_large("statement", message.len());
+        let bytes_max = message_bytes_max(context.leaders.common_features());
+        if message.len() + wire::envelope::HEAD_BYTES > bytes_max {
+            let error = too_large("statement", message.len(), bytes_max);
             self.finish(id, FlowEvent::Failed(error));
             return;
         }
@@ -396,9 +397,8 @@ fn is_unknown(sent: &mut Set<u128>, hash: u128, tree: &[u8]) -> bool {
 }
 
 /// The error for a message that exceeds the size limit between nodes.
-pub fn too_large(what: &str, bytes: usize) -> Error {
-    let message =
-        format!("the {what} takes {bytes} bytes between nodes; the limit is {MESSAGE_BYTES_MAX}");
+pub fn too_large(what: &str, bytes: usize, bytes_max: usize) -> Error {
+    let message = format!("the {what} takes {bytes} bytes between nodes; the limit is {bytes_max}");
     Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message)
         .with_hint("Split it into several statements.")
 }

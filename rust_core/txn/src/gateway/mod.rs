@@ -48,7 +48,7 @@ pub use self::inputs::{
     Transaction, Written,
 };
 pub use self::leaving::SILENCE_NS;
-pub use self::parts::{MESSAGE_BYTES_MAX, Parts};
+pub use self::parts::{Parts, message_bytes_max};
 pub(crate) use self::rounds::RoundPart;
 pub use self::rounds::{Loaded, Round};
 

@@ -12,6 +12,7 @@
 use std::borrow::Cow;
 use std::collections::VecDeque;
 
+use phantom_base::release::ReleaseLevel;
 use phantom_base::{Map, NodeId, Timestamp};
 use phantom_replication::frame::Section;
 use phantom_types::Share;
@@ -22,14 +23,25 @@ use crate::leader::work::{FlowId, Reply};
 
 /// The largest payload of a part, in bytes.
 const PART_BYTES: usize = 256 << 10;
-/// The size limit of a message, in bytes. Leaves ample margin above the largest entry and its metadata.
-pub const MESSAGE_BYTES_MAX: usize = 64 << 20;
+/// The size limit of a message, in bytes. A page of changes may have two versions of the largest row.
+const MESSAGE_BYTES_MAX: usize = 160 << 20;
+/// The limit of the releases below level 1.
+const FORMER_MESSAGE_BYTES_MAX: usize = 64 << 20;
 
 /// An upper bound on the bytes that precede the rows of a reply.
 const REPLY_HEAD_BYTES: usize = 64;
 
 const FIRST: u8 = 1;
 const LAST: u8 = 2;
+
+/// The size limit of a message to a node with these features.
+pub fn message_bytes_max(features: u64) -> usize {
+    if features & ReleaseLevel(1).bits() == 0 {
+        FORMER_MESSAGE_BYTES_MAX
+    } else {
+        MESSAGE_BYTES_MAX
+    }
+}
 
 /// An outgoing part.
 struct Part {
@@ -88,13 +100,14 @@ impl Parts {
         self.memory.count(self.memory.held() + message.len() + count);
     }
 
-    /// Queues a leader's reply. A reply over the size limit is replaced by an error (54000).
+    /// Queues a leader's reply. A reply over `bytes_max` is replaced by an error (54000).
     pub fn push_reply(
         &mut self,
         gateway: NodeId,
         flow: FlowId,
         stamp: Option<Timestamp>,
         reply: &Reply,
+        bytes_max: usize,
     ) {
         let rows = if let Reply::Rows(rows) = reply { rows.size_bytes() } else { 0 };
         // Most replies fit one part, so encode directly into the buffer that is queued.
@@ -103,8 +116,8 @@ impl Parts {
         wire::envelope::begin(stamp, &mut part);
         wire::append_reply(flow, reply, &mut part);
         let (_, message) = part.split_at(1);
-        if message.len() > MESSAGE_BYTES_MAX {
-            let error = too_large("answer", message.len());
+        if message.len() > bytes_max {
+            let error = too_large("answer", message.len(), bytes_max);
             let message = wire::encode_reply(flow, &Reply::Failed(error));
             self.push(gateway, Section::Replies, stamp, &message);
         } else if message.len() > PART_BYTES {
@@ -236,8 +249,14 @@ mod tests {
     #[test]
     fn an_oversized_reply_becomes_an_error_and_keeps_the_link_open() {
         let (mut leader, mut gateway) = (Parts::default(), Parts::default());
-        let bytes = vec![0; MESSAGE_BYTES_MAX];
-        leader.push_reply(NodeId(2), 7, None, &Reply::Rows(Rows::Remote { count: 1, bytes }));
+        let bytes = vec![0; FORMER_MESSAGE_BYTES_MAX];
+        leader.push_reply(
+            NodeId(2),
+            7,
+            None,
+            &Reply::Rows(Rows::Remote { count: 1, bytes }),
+            message_bytes_max(0),
+        );
         let parts = leader.waiting(NodeId(2));
         let received = parts.iter().map(|part| gateway.receive(NodeId(1), Section::Replies, part));
         let message = received.last().expect("a part").expect("it fits").expect("it is whole");

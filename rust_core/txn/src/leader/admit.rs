@@ -553,7 +553,7 @@ impl GroupLeader {
         let active = &mut self.active[request];
         active.found = memory;
         match &active.job {
-            Job::Point(_) => self.point_found(context, request, &found),
+            Job::Point(_) => self.point_found(context, request, found),
             Job::Steps(_) => self.steps_checked(context, request, &found),
             Job::WriteRows(_) => self.rows_checked(context, request, &found),
             Job::Commit(_) => self.commit_checked(context, request, &found),

@@ -3,6 +3,7 @@
 
 use std::borrow::Cow;
 
+use phantom_base::release::ReleaseLevel;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Timestamp, mutant, sqlstate};
 use phantom_exec::{RowWrite, Seen, StoredRow, concurrent_update};
@@ -11,6 +12,7 @@ use phantom_mvcc::key::{DATA, RelationId, value_of};
 use phantom_mvcc::{COVERED, Fate, Own, intents};
 use phantom_query::catalog::{FIRST_USER_OID, NO_COLOCATION, Table};
 use phantom_raft::Outcome;
+use phantom_replication::Refused;
 use phantom_replication::entry::{BoundTable, NewEntry};
 
 use super::active::{Active, Answer, Job, Stage};
@@ -18,11 +20,13 @@ use super::storage::whole_key;
 use super::transactions::locks::lost_locks;
 use super::transactions::schema::{is_schema_key, schema_key_in};
 use super::work::Grant;
-use super::{Context, Effect, GroupLeader, RequestId};
+use super::{Context, Effect, GroupLeader, Replica, RequestId};
 use crate::catalog::bound_table;
 
-/// The size limit of a transaction that commits in a single entry, in bytes.
-pub const ENTRY_BYTES_MAX: usize = 4 << 20;
+/// The size limit of the writes in one entry, in bytes: the largest row, and a full buffer beside it.
+pub const ENTRY_BYTES_MAX: usize = 72 << 20;
+/// Only very large rows make an entry larger than this. Below release level 1 it is the limit.
+pub const USUAL_ENTRY_BYTES_MAX: usize = 4 << 20;
 
 /// A row to write or delete, with its full key.
 pub struct Put<'a> {
@@ -34,6 +38,14 @@ impl<'a> Put<'a> {
     pub fn of(write: &'a RowWrite) -> Self {
         let row = write.row.as_deref().map(Cow::Borrowed);
         Self { key: whole_key(write), row }
+    }
+}
+
+/// Adds a row or its tombstone to an entry, with one copy of the row.
+pub fn add_version(ops: &mut Batch, key: &[u8], at: Timestamp, row: Option<&[u8]>) {
+    match row {
+        Some(row) => ops.put_parts_at(Keyspace(DATA), [key, &[]], at.0, [&value_of(&[]), row]),
+        None => _ = ops.delete_at(Keyspace(DATA), key, at.0),
     }
 }
 
@@ -86,8 +98,12 @@ fn changed_schema() -> Error {
 /// statement.
 ///
 /// # Errors
-/// `54000` beyond the largest entry.
-pub fn check_write_bytes(bytes: usize) -> Result<(), Error> {
+/// `54000` beyond the largest entry, and `55000` for one that a member's release could not take.
+pub fn check_write_bytes(bytes: usize, replica: &dyn Replica) -> Result<(), Error> {
+    let missing = ReleaseLevel(1).bits();
+    if bytes > USUAL_ENTRY_BYTES_MAX && !replica.has_feature(missing) {
+        return Err(Refused::NotNamed { missing }.to_client_error());
+    }
     if bytes <= ENTRY_BYTES_MAX {
         return Ok(());
     }
@@ -147,10 +163,7 @@ impl GroupLeader {
                 Fate::Committed(commit).write(group, *at, ops);
             }
             for put in puts {
-                match &put.row {
-                    Some(row) => ops.put_at(Keyspace(DATA), &put.key, commit.0, &value_of(row)),
-                    None => ops.delete_at(Keyspace(DATA), &put.key, commit.0),
-                };
+                add_version(ops, &put.key, commit, put.row.as_deref());
             }
         };
 
@@ -161,7 +174,7 @@ impl GroupLeader {
         };
         entry.is_removal = puts.iter().all(|put| adds_no_row(&put.key, put.row.is_some()));
         let bytes = entry.body_bytes();
-        let held = check_write_bytes(bytes).and_then(|()| active.held.grow(bytes));
+        let held = check_write_bytes(bytes, context.replica).and_then(|()| active.held.grow(bytes));
         if let Err(error) = held {
             self.fail(context, request, error);
             return;

@@ -19,8 +19,8 @@ use phantom_system::catalog_view;
 use phantom_types::{Datum, EvalContext, Meter, NO_TYPMOD, SideEffects, VolatileState, format};
 
 use super::active::{Active, Answer, Blocker, Job, Stage, Task};
-use super::rows::Checks;
-use super::rows::rows_for;
+use super::commit::USUAL_ENTRY_BYTES_MAX;
+use super::rows::{Checks, HERE_BYTES_MAX, rows_for};
 use super::sequences::{Calls, see_sequences};
 use super::shared::stale_schema;
 use super::steps::StepsJob;
@@ -29,7 +29,7 @@ use super::transactions::Transactions;
 use super::transactions::locks::{mode_of, mode_of_write};
 use super::transactions::schema::{SchemaLocks, schema_key_in};
 use super::work::{Call, Level, Query};
-use super::{Context, ENTRY_BYTES_MAX, GroupLeader, RequestId};
+use super::{Context, GroupLeader, RequestId};
 use crate::catalog::Catalog;
 
 /// A point plan with its parameters and the keys that it touches.
@@ -240,7 +240,7 @@ pub(super) fn query_job(
 ) -> Result<Option<Job>> {
     let Query { mut is_point, call, eval, defers, values, built } = query;
     // A point plan's writes must fit one entry, and are not much larger than the call.
-    is_point &= call.size_bytes() <= ENTRY_BYTES_MAX / 8 * 7;
+    is_point &= call.size_bytes() <= USUAL_ENTRY_BYTES_MAX / 8 * 7;
 
     // Give the statement this node's randomness, clock and names.
     let draws = VolatileState::of(&mut context.shared.random).at(context.replica.clock_ms());
@@ -508,7 +508,7 @@ impl GroupLeader {
         &mut self,
         context: &mut Context<'_>,
         request: RequestId,
-        found: &[Option<StoredRow>],
+        found: Vec<Option<StoredRow>>,
     ) {
         let active = &mut self.active[request];
         if let Some(violation) = active.point_job().violation.take() {
@@ -517,7 +517,7 @@ impl GroupLeader {
             let error = if was_there { concurrent_update() } else { violation };
             return self.prove(context, request, true, Err(error));
         }
-        if active.needs_stronger_lock(&self.admissions, found) {
+        if active.needs_stronger_lock(&self.admissions, &found) {
             // Release before locking again: two requests that upgrade the same lock would deadlock.
             self.release(request);
             self.latch(context, request);
@@ -526,18 +526,19 @@ impl GroupLeader {
 
         // Fail on a conflicting row that is newer than the snapshot.
         let active = &mut self.active[request];
-        let in_conflict = active.point_job().in_conflict(found);
+        let in_conflict = active.point_job().in_conflict(&found);
         if self.transactions.is_beyond_snapshot(active, in_conflict.into_iter()) {
             self.fail(context, request, concurrent_update());
             return;
         }
-        active.note_obstacles(&self.transactions, found);
+        active.note_obstacles(&self.transactions, &found);
 
         // Evaluate a cheap plan on this thread.
         let job = active.point_job();
-        if job.effort == Effort::Little {
+        let bytes = found.iter().flatten().map(|row| row.bytes.len()).sum();
+        if job.effort == Effort::Little && bytes <= HERE_BYTES_MAX {
             job.eval.meter = Meter::brief();
-            let evaluated = job.evaluate(found);
+            let evaluated = job.evaluate(&found);
             if !job.eval.meter.ran_out() {
                 self.point_evaluated(context, request, evaluated);
                 return;
@@ -546,12 +547,11 @@ impl GroupLeader {
         }
 
         // Give an expensive plan to a worker.
-        let bytes = found.iter().flatten().map(|row| row.bytes.len()).sum();
         if let Err(error) = active.hold_found(context, bytes) {
             self.fail(context, request, error);
             return;
         }
-        let task = Task::Evaluate(active.point_for_worker(context), found.to_vec());
+        let task = Task::Evaluate(active.point_for_worker(context), found);
         self.give_to_worker(context, request, task);
     }
 

@@ -110,12 +110,13 @@ pub(super) fn fetch_cached(
     let mut bytes = 0;
     for key in keys {
         let Cached::Hit(row) = view.get_cached(key)? else { return Ok(None) };
-        let row = row.as_ref().map(|row| wanted.of(row));
-        bytes += row.as_ref().map_or(0, |row| row.bytes.len());
+        if wanted != LookupData::Versions {
+            bytes += row.as_ref().map_or(0, |row| row.bytes().len());
+        }
         if bytes > HERE_BYTES_MAX {
             return Ok(None);
         }
-        found.push(row);
+        found.push(row.as_ref().map(|row| wanted.of(row)));
     }
     Ok(Some(found))
 }

@@ -16,10 +16,11 @@ use phantom_sql::statement::Planned;
 use phantom_types::QueryMemory;
 use phantom_vfs::Vfs;
 
+use super::RequestId;
+use super::commit::USUAL_ENTRY_BYTES_MAX;
 use super::sequences::Sequences;
 use super::transactions::commits::Commits;
 use super::work::{Call, Query};
-use super::{ENTRY_BYTES_MAX, RequestId};
 use crate::cache::{Bounds, Cache};
 use crate::catalog::Catalog;
 use crate::commit_records::Records;
@@ -106,7 +107,7 @@ impl Shared {
             repeats: 0,
             awaits_stamps: false,
             sequences: Sequences::default(),
-            intents_from_bytes: ENTRY_BYTES_MAX / 2,
+            intents_from_bytes: USUAL_ENTRY_BYTES_MAX / 2,
             resolve_after_ns: 0,
             clock: None,
             heavy: None,

@@ -6,7 +6,6 @@
 
 use phantom_base::GroupId;
 use phantom_exec::RowWrite;
-use phantom_lsm::WritePressure;
 use phantom_replication::write_queue::Admission;
 
 use super::active::{Active, Job};
@@ -39,7 +38,7 @@ impl Active {
         }
     }
 
-    /// Queues a write if its group is under pressure. Returns whether it waits.
+    /// Queues a write if it is oversized or its group is under pressure. Returns whether it waits.
     pub(super) fn throttle(
         &mut self,
         context: &mut Context<'_>,
@@ -49,15 +48,13 @@ impl Active {
         if self.write_ticket.is_some() || group == GroupId::SYSTEM {
             return false;
         }
-        let pressure = context.replica.write_pressure(group);
-        if pressure == WritePressure::Free {
-            return false;
-        }
+
         let bytes = self.logged_bytes(context.shared.intents_from_bytes) as u64;
         if bytes == 0 {
             return false;
         }
 
+        let pressure = context.replica.write_pressure(group);
         let now = context.replica.now();
         let admission = context.shared.writes.request(group, request, bytes, pressure, now);
         let is_queued = matches!(admission, Admission::Queued(_));

@@ -23,7 +23,8 @@ use crate::{Batch, Column, Datum, Nulls, Numeric, TextVector, TypeId, Values};
 /// The version of this format, stored in each row.
 pub const FORMAT: u8 = 1;
 /// The maximum length of a row, in bytes.
-pub const ROW_BYTES_MAX: usize = 16 * 1024 * 1024;
+/// A value of 64 MiB leaves room for other columns.
+pub const ROW_BYTES_MAX: usize = 65 << 20;
 /// The maximum number of columns in a table, as in PostgreSQL.
 pub const COLUMNS_MAX: usize = 1600;
 
@@ -89,7 +90,7 @@ impl RowLayout {
         &self.types
     }
 
-    /// Appends a row, one value a column. Fails with 54000 when it is longer than 16 MiB.
+    /// Appends a row, one value a column. Fails with 54000 when it is longer than `ROW_BYTES_MAX`.
     pub fn encode(&self, values: &[Datum], out: &mut Vec<u8>) -> Result<()> {
         assert_eq!(values.len(), self.types.len(), "a value for each column");
         let start = out.len();

@@ -13,7 +13,8 @@ use phantom_types::format::validate_utf8;
 use super::encoding::{decode, encode_lossy};
 
 /// The longest message of a client that has logged in, in bytes, its length field included.
-pub const MESSAGE_BYTES_MAX: usize = 64 << 20;
+/// The largest row fits even in hexadecimal digits.
+pub const MESSAGE_BYTES_MAX: usize = 132 << 20;
 /// The longest startup message, in bytes. It is small because the client is not authenticated yet.
 pub const STARTUP_BYTES_MAX: usize = 10 << 10;
 /// The longest SASL response, in bytes, as in PostgreSQL.

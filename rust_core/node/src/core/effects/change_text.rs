@@ -20,7 +20,8 @@ use phantom_types::{SessionFormat, format};
 
 const WRITES: &str = "writing to a String cannot fail";
 /// The limit on a page's text. A few stored bytes can stand for a number of 100,000 digits.
-const TEXT_BYTES_MAX: usize = 256 << 20;
+/// Two versions of the largest row fit in hexadecimal digits.
+const TEXT_BYTES_MAX: usize = 320 << 20;
 
 /// The JSON of an uncompressed page that was read with the rows before the changes.
 ///
@@ -38,12 +39,12 @@ pub fn json(table: &Table, catalog: Arc<CatalogSnapshot>, ops: &[u8]) -> Result<
             let comma = if out.len() > 1 { "," } else { "" };
             write!(out, "{comma}[\"{}\",", op.timestamp()).expect(WRITES);
             write_row_id(table, key, &mut out);
-            let text = |row: &'_ Option<String>| row.clone().unwrap_or_else(|| "null".to_owned());
-            write!(out, ",{},{}]", text(&before), text(&after)).expect(WRITES);
+            let [before, after] = [&before, &after].map(|row| row.as_deref().unwrap_or("null"));
+            write!(out, ",{before},{after}]").expect(WRITES);
         }
         if out.len() > TEXT_BYTES_MAX {
             let message =
-                format!("a page of changes of \"{}\" has over 256 MiB of text", table.name);
+                format!("a page of changes of \"{}\" has over 320 MiB of text", table.name);
             return Err(Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message));
         }
         (last_key, last_row) = (key, after);

@@ -14,8 +14,8 @@ use phantom_raft::{BarrierOutcome, Done, Event};
 use phantom_replication::frame::Section;
 use phantom_replication::{Received, Refused};
 use phantom_txn::adapters::refusal;
-use phantom_txn::gateway::FlowEvent;
 use phantom_txn::gateway::wire::{self, envelope};
+use phantom_txn::gateway::{FlowEvent, message_bytes_max};
 use phantom_txn::heavy::Waiter;
 use phantom_txn::leader::work::{FlowId, Origin, Reply, ShardReply, ToLeader};
 use phantom_txn::leader::{self, Input, RequestId, Turn};
@@ -108,7 +108,8 @@ impl NodeCore {
         if gateway == self.replication.node() {
             self.reply(now, gateway, flow, reply);
         } else {
-            self.parts.push_reply(gateway, flow, self.envelope_stamp(), &reply);
+            let bytes_max = message_bytes_max(self.replication.announced(gateway));
+            self.parts.push_reply(gateway, flow, self.envelope_stamp(), &reply, bytes_max);
         }
     }
 

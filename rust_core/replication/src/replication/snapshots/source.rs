@@ -18,6 +18,8 @@ pub struct Source {
     scans: Vec<Writes>,
     /// The header at first, then operations that did not fit into the previous chunk.
     unsent: Vec<u8>,
+    /// The bytes at the front of `unsent` that are already in chunks.
+    sent_bytes: usize,
     /// An estimate of the operations' size.
     pub total_bytes: u64,
 }
@@ -43,14 +45,15 @@ impl Source {
             scans.push(engine.writes(at, keyspace, (&start, &end))?);
         }
         let (unsent, total_bytes) = (header.encode(), header.total_bytes);
-        Ok(Self { name, number: 0, chunk_bytes, scans, unsent, total_bytes })
+        Ok(Self { name, number: 0, chunk_bytes, scans, unsent, sent_bytes: 0, total_bytes })
     }
 
-    /// The next chunk, and whether it is the last.
-    pub fn read(&mut self) -> Result<(Vec<u8>, bool)> {
-        let is_header = self.number == 0;
+    /// Reads operations until they fill a chunk, or end.
+    fn refill(&mut self) -> Result<()> {
+        self.unsent.drain(..std::mem::take(&mut self.sent_bytes));
+        self.unsent.shrink_to(2 * self.chunk_bytes);
         let mut ops = Batch::behind(std::mem::take(&mut self.unsent));
-        while let Some(scan) = self.scans.last_mut().filter(|_| !is_header) {
+        while let Some(scan) = self.scans.last_mut() {
             if ops.buffer_bytes() >= self.chunk_bytes {
                 break;
             }
@@ -62,12 +65,22 @@ impl Source {
                 None => drop(self.scans.pop()),
             }
         }
-        let mut payload = ops.into_bytes();
-        if !is_header && payload.len() > self.chunk_bytes {
-            self.unsent = payload.split_off(self.chunk_bytes);
+        self.unsent = ops.into_bytes();
+        Ok(())
+    }
+
+    /// The next chunk, and whether it is the last.
+    pub fn read(&mut self) -> Result<(Vec<u8>, bool)> {
+        let is_header = self.number == 0;
+        if !is_header && self.unsent.len() - self.sent_bytes < self.chunk_bytes {
+            self.refill()?;
         }
-        let is_last = self.scans.is_empty() && self.unsent.is_empty();
-        let chunk = Chunk { name: self.name, number: self.number, is_last, payload: &payload };
+        let (_, rest) = self.unsent.split_at(self.sent_bytes);
+        let payload = rest.get(..self.chunk_bytes).filter(|_| !is_header).unwrap_or(rest);
+        self.sent_bytes += payload.len();
+
+        let is_last = self.scans.is_empty() && self.sent_bytes == self.unsent.len();
+        let chunk = Chunk { name: self.name, number: self.number, is_last, payload };
         self.number += 1;
         Ok((chunk.encode(), is_last))
     }

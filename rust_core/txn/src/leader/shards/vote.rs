@@ -73,7 +73,9 @@ impl GroupLeader {
         let mut entry = NewEntry::vote(txn, tables, |ops| record.put(group, txn, ops));
         entry.is_removal = is_removal;
         let (active, bytes) = (&mut self.active[request], entry.body_bytes());
-        if let Err(error) = check_write_bytes(bytes).and_then(|()| active.held.grow(bytes)) {
+        if let Err(error) =
+            check_write_bytes(bytes, context.replica).and_then(|()| active.held.grow(bytes))
+        {
             return self.fail(context, request, error);
         }
 

@@ -27,7 +27,7 @@ use super::Transactions;
 use super::locks::not_available;
 use crate::leader::active::{Active, Answer, Job, Stage, Written};
 use crate::leader::admit::misrouted;
-use crate::leader::commit::{KeyedWrite, check_write_bytes};
+use crate::leader::commit::{KeyedWrite, add_version, check_write_bytes};
 use crate::leader::turns::cancelled;
 use crate::leader::work::{Fragment, NewRow, ShardWork, SortedRows, Verdict};
 use crate::leader::{ABORTS, Context, Effect, GroupLeader, RequestId};
@@ -219,10 +219,7 @@ impl GroupLeader {
         let mut entry = NewEntry::intents(txn, tables, |ops| {
             Fate::Pending.write(group, at, ops);
             for (key, row, _) in new {
-                match row {
-                    Some(row) => ops.put_at(Keyspace(DATA), &key, at.0, &value_of(row)),
-                    None => ops.delete_at(Keyspace(DATA), &key, at.0),
-                };
+                add_version(ops, &key, at, row);
                 keys.push(key);
             }
         });
@@ -320,7 +317,7 @@ impl GroupLeader {
         let group = self.group;
         let active = &mut self.active[request];
         let (owner, bytes) = (active.scope.owner, entry.body_bytes());
-        let held = check_write_bytes(bytes).and_then(|()| active.held.grow(bytes));
+        let held = check_write_bytes(bytes, context.replica).and_then(|()| active.held.grow(bytes));
         if let Err(error) = held {
             return self.fail(context, request, error);
         }

@@ -30,6 +30,7 @@
 //! credit FLOW BYTES [peer=N]  cancel FLOW [peer=N]  gone N
 //! clock stuck|runs  stamps                the clock stops or runs; requests for timestamps are retried
 //! pressure free|large|all                 sets the writes that must wait for compactions, and polls their queue
+//! level N                                 the release level of the oldest member
 //! pass MS                                 time passes
 //! catalog R [error]                       the barrier for R's catalog has ended
 //! schema VERSION                          sets the version in the table's schema key
@@ -49,6 +50,7 @@ use std::collections::VecDeque;
 use std::path::Path;
 
 use phantom_base::read_gate::KeyTable;
+use phantom_base::release::ReleaseLevel;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, GroupId, LogIndex, Map, Nanos, NodeId, Term, Timestamp, sqlstate};
 use phantom_lsm::{Batch, Engine, EngineOptions, Keyspace, WritePressure};
@@ -79,6 +81,7 @@ const OWN: NodeId = NodeId(1);
 struct FakeReplica {
     last: u64,
     is_stuck: bool,
+    level: ReleaseLevel,
     pressure: WritePressure,
     now: Nanos,
 }
@@ -109,8 +112,8 @@ impl Replica for FakeReplica {
         false
     }
 
-    fn has_feature(&self, _: u64) -> bool {
-        true
+    fn has_feature(&self, feature: u64) -> bool {
+        ReleaseLevel::of(feature) <= self.level
     }
 
     fn is_transferring(&self, _: GroupId) -> bool {
@@ -196,6 +199,7 @@ impl Scene for LeaderScene {
             replica: FakeReplica {
                 last: 10,
                 is_stuck: false,
+                level: ReleaseLevel::CURRENT,
                 pressure: WritePressure::Free,
                 now: 0,
             },
@@ -214,6 +218,7 @@ impl Scene for LeaderScene {
         match words[0] {
             "clock" => self.replica.is_stuck = words[1] == "stuck",
             "pressure" => self.set_pressure(words[1], seen),
+            "level" => self.replica.level = ReleaseLevel(number(words, 1) as usize),
             "memory" => {
                 let bytes = number(words, 1) as usize;
                 self.shared = Self::shared(&self.engine, &self.catalog, bytes);

@@ -17,7 +17,7 @@ use super::{Outgoing, Pushdown, Served, TaskEvent};
 use crate::catalog::Catalog;
 use crate::cbor::Read;
 use crate::columns;
-use crate::gateway::{self, Delivery, FlowEvent, Gateway, MESSAGE_BYTES_MAX, Owner, TaskId};
+use crate::gateway::{self, Delivery, FlowEvent, Gateway, Owner, TaskId};
 use crate::leader::work::Work;
 use crate::leader::{read_parameters, stale_schema, use_local_names};
 use crate::span::{self, Caller, Event, Query, Spans};
@@ -48,7 +48,12 @@ impl Spans {
             }
             Request::Run(order) => match serve(*order, catalog) {
                 Ok(query) => self.submit(owner, span::Request::Query(Box::new(query)), gateway),
-                Err(error) => self.reply_to_peer(peer, id, FlowEvent::Failed(error)),
+                Err(error) => self.reply_to_peer(
+                    peer,
+                    id,
+                    FlowEvent::Failed(error),
+                    context.leaders.common_features(),
+                ),
             },
             Request::Credit(bytes) => self.add_credit(owner, bytes),
             Request::Cancel => self.cancel(owner, gateway, context),
@@ -66,14 +71,14 @@ impl Spans {
         Ok(())
     }
 
-    /// Sends a gateway the rows or the end of its task.
-    pub fn reply_to_peer(&mut self, peer: NodeId, id: TaskId, result: FlowEvent) {
+    /// Sends a gateway the rows or the end of its task. All members have `features`.
+    pub fn reply_to_peer(&mut self, peer: NodeId, id: TaskId, result: FlowEvent, features: u64) {
         let reply = match result {
             FlowEvent::Rows(Delivery { batch, credit, .. }) => {
                 let (rows, mut bytes): (Vec<usize>, _) =
                     (batch.selection().iter().collect(), vec![]);
                 columns::encode(&batch, &rows, &mut bytes);
-                if bytes.len() > MESSAGE_BYTES_MAX / 2 {
+                if bytes.len() > gateway::message_bytes_max(features) / 2 {
                     let message = "a row is too large to be sent between nodes";
                     Reply::Failed(Error::new(sqlstate::CANNOT_CONNECT_NOW, message))
                 } else {

@@ -5,7 +5,8 @@ use std::borrow::Cow;
 use phantom_base::{Error, Result, sqlstate};
 use phantom_sql::copy::{CopyForm, CopyFormat, Forced, Header};
 use phantom_sql::settings::Encoding;
-use phantom_types::codec::row::ROW_BYTES_MAX;
+
+use crate::pg::MESSAGE_BYTES_MAX;
 
 use crate::pg::encoding::decode;
 
@@ -345,10 +346,10 @@ impl Reader {
         Ok(line)
     }
 
-    /// Refuses a row once more than `ROW_BYTES_MAX` of it has arrived. `lines` is then its first
+    /// Refuses a row once more than `MESSAGE_BYTES_MAX` of it has arrived. `lines` is then its first
     /// line.
     fn check_length(&mut self, bytes: usize) -> Result<()> {
-        if bytes <= ROW_BYTES_MAX {
+        if bytes <= MESSAGE_BYTES_MAX {
             return Ok(());
         }
         self.lines += 1;
@@ -356,7 +357,7 @@ impl Reader {
             CopyFormat::Csv => "Look for a quote that is never closed in this line.",
             CopyFormat::Text | CopyFormat::Binary => "Check the FORMAT of the data.",
         };
-        let message = format!("row of COPY data is longer than {ROW_BYTES_MAX} bytes");
+        let message = format!("row of COPY data is longer than {MESSAGE_BYTES_MAX} bytes");
         Err(Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message).with_hint(hint))
     }
 

@@ -1,0 +1,144 @@
+"""Values of 64 MiB on every path: statements, COPY, shards, snapshots, feeds and backups."""
+
+import hashlib
+import random
+from concurrent.futures import ThreadPoolExecutor, wait
+
+import pytest
+from kit.backups import back_up, restored
+from kit.cluster import ROWS_GROUP, leader_of, running_cluster, session, wait_ready, wait_until
+from kit.gauges import MIB, series
+from psycopg import errors
+
+from phantomdb.client.admin import Admin
+from phantomdb.feed import Source
+
+pytestmark = pytest.mark.timeout(900)
+
+SCHEMA = "CREATE TABLE t (k int PRIMARY KEY, n int, v bytea); CREATE INDEX ON t (n)"
+INSERT = "INSERT INTO t VALUES ($1, 0, $2)"
+DISTRIBUTE = "SELECT create_distributed_table('t', 'k', shard_count => 3)"
+WAIT_S = 300
+
+
+@pytest.fixture(scope="module")
+def value():
+    return random.Random(1).randbytes(64 * MIB)
+
+
+def connect(node):
+    return session(node, statement_timeout_s=WAIT_S)
+
+
+def digest(value):
+    return hashlib.sha256(value).hexdigest()
+
+
+def check(db, value, expected, where="v IS NOT NULL"):
+    """Compare the table with pairs of `k` and `n`, whose rows all have the value."""
+    rows = db.execute(f"SELECT k, n, v FROM t WHERE {where}", binary=True)
+    assert sorted((k, n, digest(v)) for k, n, v in rows) == [
+        (*it, digest(value)) for it in expected
+    ]
+
+
+@pytest.fixture
+def alone(tmp_path):
+    with running_cluster(tmp_path, nodes=1) as cluster:
+        with connect(cluster.nodes[0]) as db:
+            db.execute(SCHEMA)
+        yield cluster
+
+
+def test_large_rows_survive_transactions_a_crash_and_a_snapshot(alone, value):
+    [node] = alone.nodes
+    with connect(node) as db:
+        db.execute(INSERT, [1, value])
+        with pytest.raises(errors.ProgramLimitExceeded, match=r"row of \d+ bytes is longer"):
+            db.execute("UPDATE t SET v = v || $1 WHERE k = 1", [bytes(MIB)])
+        db.execute("BEGIN ISOLATION LEVEL REPEATABLE READ")
+        db.execute("INSERT INTO t VALUES (2, 2, '')")
+        db.execute("UPDATE t SET v = $1 WHERE k = 2", [value])
+        db.execute("UPDATE t SET n = 1 WHERE k = 1")
+        db.execute("COMMIT")
+        db.execute("ANALYZE t")
+    node.kill()
+    node.start()
+    wait_ready(node, seconds=WAIT_S)
+
+    joiner = alone.add(wait=False)
+    line = f"snapshot_installed of group {ROWS_GROUP}"
+    wait_until(joiner, line, lambda: line in joiner.log.read_text(), seconds=WAIT_S)
+    joiner.wait_ready()
+    with connect(joiner) as db:
+        db.execute("SET phantom.read_staleness = '10s'")
+        check(db, value, [(1, 1), (2, 2)])
+
+
+@pytest.mark.parametrize("form", ["binary", "text"])
+def test_copy_reads_the_large_row_that_it_has_written(alone, value, form):
+    with connect(alone.nodes[0]) as db:
+        db.execute(INSERT, [1, value])
+        with db.cursor().copy(f"COPY t TO STDOUT (FORMAT {form})") as copy:
+            data = b"".join(copy)
+        db.execute("TRUNCATE t")
+        with db.cursor().copy(f"COPY t FROM STDIN (FORMAT {form})") as copy:
+            copy.write(data)
+        check(db, value, [(1, 0)])
+
+
+def test_a_backup_and_its_changes_restore_large_rows(alone, value, tmp_path):
+    [node] = alone.nodes
+    with connect(node) as db:
+        db.execute(INSERT, [1, value])
+        back_up(node, tmp_path / "backup")
+        db.execute(INSERT, [2, value])
+        back_up(node, tmp_path / "backup", "follow")
+    with restored(tmp_path / "backup", tmp_path / "new") as copy, connect(copy.nodes[0]) as db:
+        check(db, value, [(1, 0), (2, 0)])
+
+
+def test_a_feed_shows_a_large_row_before_and_after_its_change(alone, value):
+    [node] = alone.nodes
+    with connect(node) as db, Source(Admin(node.admin, timeout_s=WAIT_S)) as source:
+        db.execute(INSERT, [1, value])
+        start = source.now()
+        db.execute("UPDATE t SET n = 1 WHERE k = 1")
+        [change] = source.window(["t"], start, None).changes()
+    rows = [(it["n"], digest(bytes.fromhex(it["v"][2:]))) for it in (change.before, change.after)]
+    assert rows == [("0", digest(value)), ("1", digest(value))]
+
+
+@pytest.mark.timed
+def test_large_rows_move_into_shards_and_commit_across_them(tmp_path, value):
+    with running_cluster(tmp_path) as cluster:
+        with connect(cluster.nodes[0]) as db:
+            db.execute(SCHEMA)
+            db.execute(INSERT, [1, value])
+            db.execute(DISTRIBUTE)
+            with db.transaction():
+                db.execute("INSERT INTO t SELECT generate_series(2, 20), 0")
+                db.execute("UPDATE t SET v = $1 WHERE k = 2", [value])
+        for node in cluster.nodes:
+            with connect(node) as db:
+                check(db, value, [(1, 0), (2, 0)])
+                check(db, value, [(2, 0)], "k = 2")
+
+
+@pytest.mark.timed
+def test_large_writes_cause_no_election_and_fail_no_other_write(tmp_path, value):
+    def write(key, node):
+        with connect(node) as db:
+            db.execute(INSERT, [key, value])
+
+    with running_cluster(tmp_path) as cluster, ThreadPoolExecutor(3) as threads:
+        leader = leader_of(cluster, ROWS_GROUP)
+        with connect(leader) as db:
+            db.execute(f"{SCHEMA}; CREATE TABLE small (n int)")
+            elections = [series(it, "phantomdb_elections_total") for it in cluster.nodes]
+            writes = [threads.submit(write, *it) for it in enumerate(cluster.nodes)]
+            while wait(writes, timeout=0.01).not_done:
+                db.execute("INSERT INTO small VALUES (1)")
+            assert [it.exception() for it in writes] == [None] * 3
+            check(db, value, [(0, 0), (1, 0), (2, 0)])
+        assert [series(it, "phantomdb_elections_total") for it in cluster.nodes] == elections
