@@ -169,7 +169,7 @@ TRUNCATE logs
 
 SELECT count(*) FROM logs_3
 
-DROP TABLE logs, kinds
+DROP TABLE logs, logs_3, kinds
 
 DROP FUNCTION log_row
 
