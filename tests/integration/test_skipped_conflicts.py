@@ -39,8 +39,10 @@ def test_a_row_takes_a_value_that_has_left_a_partial_index(pair):
     assert behind(pair, SAME_NAME, "UPDATE job SET is_pending = false WHERE id = 2") == "INSERT 0 1"
 
 
-def test_a_row_takes_a_key_that_a_large_transaction_has_deleted(pair):
-    pair[0].execute("INSERT INTO job SELECT k, lpad(k::text, 2000) FROM generate_series(3, 3000) k")
+@pytest.mark.parametrize("width", [4, 2000], ids=["buffered", "intents"])
+def test_a_row_takes_a_key_that_a_large_transaction_has_deleted(pair, width):
+    rows = f"SELECT k, lpad(k::text, {width}) FROM generate_series(3, 3000) k"
+    pair[0].execute(f"INSERT INTO job {rows}")
     assert behind(pair, SAME_KEY, DELETE) == "INSERT 0 1"
 
 

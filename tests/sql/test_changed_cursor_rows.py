@@ -104,6 +104,28 @@ def test_an_outdated_row_never_replaces_a_skipped_one(databases, clauses, sqlsta
     assert (last.sqlstate, last.rows) == (sqlstate, [])
 
 
+def test_a_limited_cursor_locks_only_its_rows_and_their_replacements(databases):
+    free = "SELECT k FROM t ORDER BY k LIMIT 1 FOR UPDATE SKIP LOCKED"
+    _, ours = databases
+    with ours.connect() as db, ours.connect() as other:
+        db.execute("BEGIN; DECLARE c CURSOR FOR SELECT k FROM t ORDER BY v LIMIT 3 FOR UPDATE")
+        assert other.execute(free).fetchall() == [(4,)]
+        db.execute("DELETE FROM t WHERE k = 2")
+        assert db.execute("FETCH ALL c").fetchall() == [(1,), (3,), (4,)]
+        assert other.execute(free).fetchall() == [(5,)]
+        db.execute("ROLLBACK")
+
+
+def test_a_cursor_that_runs_out_of_replacements_is_refused(databases):
+    _, ours = databases
+    with Frontend.connect(ours.port, database=ours.name) as db:
+        db.query("BEGIN; INSERT INTO t SELECT k, k FROM generate_series(100, 1200) k")
+        db.query("DECLARE c CURSOR FOR SELECT k FROM t ORDER BY v LIMIT 1 FOR UPDATE")
+        db.query("DELETE FROM t WHERE k < 1200")
+        assert db.query("FETCH c").sqlstate == "0A000"
+        db.query("ROLLBACK")
+
+
 def test_a_portal_ends_with_the_savepoint_under_which_it_has_locked(databases):
     _, ours = databases
     with Frontend.connect(ours.port, database=ours.name) as db:

@@ -50,12 +50,21 @@ fn fetched_locks(Builder { query, inputs, .. }: &Builder<'_>) -> Option<CursorLo
 
 /// Whether `FetchRows` applies the LIMIT of a query that takes locks, to replace the rows that it skips. Under SKIP LOCKED
 /// it does not, because other workers will have taken the next rows.
-pub(super) fn limits_fetches(builder: &Builder<'_>) -> bool {
+fn limits_fetches(builder: &Builder<'_>) -> bool {
     let query = builder.query;
     fetched_locks(builder).is_some()
         && !query.with_ties
         && !query.has_volatile_call()
         && !skips_locked(query)
+}
+
+/// The most rows that a query with locks needs for a bound, with those that may replace the skipped rows of a cursor.
+pub(super) fn with_replacements(builder: &Builder<'_>, bound: u64) -> u64 {
+    if bound > 0 && limits_fetches(builder) {
+        bound.saturating_mul(2).saturating_add(1_000)
+    } else {
+        bound
+    }
 }
 
 fn skips_locked(query: &Query) -> bool {
@@ -163,17 +172,13 @@ impl Builder<'_> {
         if let Some((locks, session)) = fetched_locks(self).zip(self.inputs.session.as_ref()) {
             let mut input = input;
             let limit = bound.filter(|_| limits_fetches(self));
-            if limit.is_some() {
-                input = Box::new(RowByRow::new(input));
+            if let Some(limit) = limit {
+                input = Box::new(RowByRow::after(input, limit));
             }
             let reads_ahead = locks == CursorLocks::AtStart;
             if reads_ahead {
-                input = Box::new(LockRows::new(
-                    input,
-                    rows.clone(),
-                    usize::MAX,
-                    self.inputs.locked.clone(),
-                ));
+                input =
+                    Box::new(LockRows::for_cursor(input, rows.clone(), self.inputs.locked.clone()));
             }
             return Ok(Box::new(FetchRows::new(FetchParts {
                 input,
@@ -183,7 +188,9 @@ impl Builder<'_> {
                 reads_ahead,
                 batch_rows: if self.inputs.statement.has_volatile_call() { 1 } else { usize::MAX },
                 limit,
-                cut_after: bound.filter(|_| limit.is_none() && !skips_locked(self.query)),
+                cut_after: bound
+                    .filter(|_| !skips_locked(self.query))
+                    .map(|it| with_replacements(self, it)),
             })));
         }
 

@@ -205,8 +205,9 @@ impl Builder<'_> {
         // OFFSET passes over rows once they are locked.
         let locks_offset = self.takes_locks(exported) && offset > 0 && limit != Some(0);
         let (skipped, limit) = if locks_offset { (0, bound) } else { (offset, limit) };
-        let limit = limit
-            .filter(|it| *it == 0 || !(self.takes_locks(exported) && lock::limits_fetches(self)));
+        let limit = limit.map(|it| {
+            if self.takes_locks(exported) { lock::with_replacements(self, it) } else { it }
+        });
 
         // Plan and build FROM and WHERE.
         let wanted = RowGoal::of(query, &self.estimator());
@@ -255,7 +256,8 @@ impl Builder<'_> {
             operator = self.counted(Role::Distinct, operator);
         }
         if is_ordered {
-            let bound = bound.filter(|_| limit.is_some() && !has_on && !query.with_ties);
+            let bound =
+                limit.filter(|_| !has_on && !query.with_ties).map(|it| it.saturating_add(skipped));
             operator = self.sorted((operator, &types), bound, sorted)?;
         }
         if has_on {

@@ -14,6 +14,8 @@ pub(crate) struct RowByRow {
     /// Whether it reads the whole input before it returns a row.
     reads_ahead: bool,
     is_read: bool,
+    /// The number of rows that may still be returned in larger batches.
+    unsplit: usize,
     batches: VecDeque<Batch>,
     bytes: usize,
     /// The next row of the first batch.
@@ -28,11 +30,17 @@ impl RowByRow {
             input,
             reads_ahead: false,
             is_read: false,
+            unsplit: 0,
             batches: VecDeque::new(),
             bytes: 0,
             row: 0,
             held,
         }
+    }
+
+    /// Splits only the rows after the first `unsplit`.
+    pub fn after(input: Box<dyn Operator>, unsplit: u64) -> Self {
+        Self { unsplit: usize::try_from(unsplit).unwrap_or(usize::MAX), ..Self::new(input) }
     }
 
     /// Reads the whole input first. Above `LockRows`, all rows are then locked before the first has an effect.
@@ -46,7 +54,9 @@ impl Operator for RowByRow {
         let held = cx.eval.meter.held();
         while !self.is_read && (self.reads_ahead || self.batches.is_empty()) {
             match self.input.step(cx)? {
-                Progress::Batch(batch) if self.reads_ahead || batch.rows() > 1 => {
+                Progress::Batch(batch)
+                    if self.reads_ahead || self.unsplit > 0 || batch.rows() > 1 =>
+                {
                     self.bytes += batch.size_bytes();
                     self.batches.push_back(batch);
                     cx.memory.resize(&mut self.held, self.bytes)?;
@@ -61,15 +71,17 @@ impl Operator for RowByRow {
         if self.reads_ahead && cx.take(1) == 0 {
             return Ok(Progress::Yield);
         }
+        let count = self.unsplit.min(batch.rows() - self.row).max(1);
+        self.unsplit = self.unsplit.saturating_sub(count);
         let columns =
-            batch.columns().iter().map(|column| column.slice(self.row..self.row + 1)).collect();
-        self.row += 1;
+            batch.columns().iter().map(|column| column.slice(self.row..self.row + count)).collect();
+        self.row += count;
         if self.row == batch.rows() {
             self.row = 0;
             self.bytes -= batch.size_bytes();
             self.batches.pop_front();
             cx.memory.resize(&mut self.held, self.bytes)?;
         }
-        Ok(Progress::Batch(Batch::new(columns, 1)))
+        Ok(Progress::Batch(Batch::new(columns, count)))
     }
 }

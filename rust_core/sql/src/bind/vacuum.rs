@@ -88,8 +88,10 @@ fn maintain_named(
         binder.look_up(range).map_err(|error| error.with_position(0))?;
         return Ok(());
     };
-    let is_allowed = may_maintain(binder, &table, options, meant);
-    if !is_allowed && table.partitioning.is_none() {
+    // Each partition has an owner of its own.
+    let mut members = binder.context.catalog.partition_tree(&table);
+    members.retain(|it| may_maintain(binder, it, options, meant));
+    if members.is_empty() {
         return Ok(());
     }
     let is_table = table.name == name
@@ -115,18 +117,10 @@ fn maintain_named(
         }
         numbers.push(number);
     }
-    for member in binder.context.catalog.partition_tree(&table) {
+    for member in members {
         let numbers: Vec<u16> =
             numbers.iter().filter_map(|it| member.column_like(&table, *it)).collect();
-        // Each partition has an owner of its own.
-        let is_own = if member.oid == table.oid {
-            is_allowed
-        } else {
-            may_maintain(binder, member, options, meant)
-        };
-        if is_own {
-            meant.maintain(member, &numbers, options);
-        }
+        meant.maintain(member, &numbers, options);
     }
     Ok(())
 }

@@ -24,7 +24,7 @@ pub(crate) struct FetchParts {
     pub reads_ahead: bool,
     /// The most rows of a returned batch.
     pub batch_rows: usize,
-    /// The most rows to return. The input must then yield single rows, so that no further one is locked.
+    /// The most rows to return. The input must yield any further rows singly, so that only the needed ones are locked.
     pub limit: Option<u64>,
     /// The number of rows after which another operator has cut the input.
     pub cut_after: Option<u64>,
@@ -126,7 +126,9 @@ impl FetchRows {
 
     /// Whether PostgreSQL might replace a skipped row with one beyond the limit, which is not locked here.
     fn lacks_rows(&self) -> bool {
-        self.rows_skipped > 0 && self.parts.cut_after.is_some_and(|bound| self.rows_read >= bound)
+        self.is_read
+            && self.rows_skipped > 0
+            && self.parts.cut_after.is_some_and(|bound| self.rows_read >= bound)
     }
 }
 

@@ -146,6 +146,8 @@ pub(crate) struct LockRows {
     /// The number of columns returned.
     width: usize,
     into: LockedRows,
+    /// Whether it also returns the rows that the statement has changed.
+    keeps_changed: bool,
 }
 
 impl LockRows {
@@ -156,7 +158,12 @@ impl LockRows {
         width: usize,
         into: LockedRows,
     ) -> Self {
-        Self { input, of, width, into }
+        Self { input, of, width, into, keeps_changed: false }
+    }
+
+    /// Returns all rows and columns of `input`, for a `FetchRows` that counts the changed rows.
+    pub fn for_cursor(input: Box<dyn Operator>, of: Vec<LockedColumns>, into: LockedRows) -> Self {
+        Self { keeps_changed: true, ..Self::new(input, of, usize::MAX, into) }
     }
 
     /// Records the locks of a row. Returns false if the statement has changed the row, which is then left out.
@@ -186,7 +193,7 @@ impl Operator for LockRows {
         };
         let mut kept = Vec::with_capacity(batch.rows());
         for row in 0..batch.rows() {
-            if self.note_locks(&batch, row, cx)? {
+            if self.note_locks(&batch, row, cx)? || self.keeps_changed {
                 kept.push(row as u32);
             }
         }

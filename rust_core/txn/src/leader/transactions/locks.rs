@@ -14,6 +14,8 @@ use crate::leader::{Context, GroupLeader, RequestId};
 
 /// The approximate memory of one held row lock, in bytes.
 pub const LOCK_BYTES: usize = 256;
+/// Beyond this many deleted keys of a relation, DO NOTHING checks each of its conflicts under a lock.
+const LISTED_REMOVALS_MAX: usize = 256;
 
 /// The lock mode for a locking clause.
 pub fn mode_of(strength: LockStrength) -> Mode {
@@ -115,13 +117,14 @@ impl Active {
     ) -> Vec<(Vec<u8>, Mode)> {
         let mut found = Vec::new();
         for number in storages {
-            let prefix = RelationId { set, number }.prefix();
-            found.extend(
-                admissions
-                    .removals
-                    .of_others(self.scope.owner, &prefix)
-                    .map(|key| (key.clone(), Mode::KeyShare)),
-            );
+            let relation = RelationId { set, number };
+            let prefix = relation.prefix();
+            let removed = || admissions.removals.of_others(self.scope.owner, &prefix);
+            if removed().nth(LISTED_REMOVALS_MAX).is_some() {
+                found.push((relation.key(&[]), Mode::KeyShare));
+            } else {
+                found.extend(removed().map(|key| (key.clone(), Mode::KeyShare)));
+            }
         }
         found
     }
