@@ -459,56 +459,15 @@ impl GroupLeader {
             return;
         }
 
-        // Read the newest versions of the latched keys.
-        let latched = active.job.latched_keys(&active.overlay);
-        let keys: Vec<Vec<u8>> = latched.into_iter().map(|(key, _)| key).collect();
-        // A commit validates against committed rows, so it ignores its own overlay.
-        let own =
-            if let Job::Commit(_) = active.job { Arc::default() } else { active.overlay.clone() };
-        let intents = Arc::clone(&active.scope.intents);
-        // Take both atomically: a commit in between would be neither seen nor waited for.
-        let (sight, open) = context.shared.horizon.newest(self.group, &intents);
-        let open =
-            if open.is_empty() { open } else { self.transactions.intents_of_others(active, open) };
-        let mut view = View::new(Reader::newest(Arc::clone(&context.shared.engine), sight), &own);
-        if let Some(rows) = active.as_apply().and_then(|(apply, _)| apply.inserts.clone()) {
-            let load = BulkAdmission {
-                request,
-                owner: active.scope.owner,
-                set: set_of_group(self.group),
-                admissions: &mut self.admissions,
-                watches: &mut self.watches,
-                prepared: &self.shards.prepared,
-                memory: &context.shared.memory,
-            };
-            return match load.admit(rows, &view, open, keys) {
-                Ok(Some(task)) => self.give_to_worker(context, request, task),
-                Ok(None) => self.send_verdict(context, request, Verdict::Changed),
-                Err(error) => self.fail(context, request, error),
-            };
+        // No row has a new hidden key, and the commit compares the keys of kept writes anyway.
+        if let Job::Point(job) = &active.job
+            && active.scope.keeps()
+            && job.has_only_new_keys()
+        {
+            let found = vec![None; job.keys().len()];
+            return self.point_found(context, request, found);
         }
-        let mut checks = Checks { open, ..Checks::default() };
-        // An INSERT reads the newest rows; its reads are noted once it is evaluated.
-        if matches!(&active.job, Job::Point(job) if !job.is_insert()) {
-            let has_snapshot = active.scope.has_snapshot();
-            if active.scope.level == Level::Serializable {
-                self.transactions.note_reads(active, &Reads::Keys(keys.clone()));
-            }
-            if has_snapshot && let Some(snapshot) = self.transactions.snapshot_view(context, active)
-            {
-                let prepared = &self.shards.prepared;
-                let (now, then) = (prepared.over(&view, &keys), prepared.over(&snapshot, &keys));
-                match rows::is_changed_cached(&now, &then, &keys) {
-                    Cached::Hit(true) => return self.fail(context, request, concurrent_update()),
-                    Cached::Hit(false) => {}
-                    Cached::Miss => checks.newest = Some(Box::new(now.into_owned())),
-                }
-                checks.storage =
-                    active.storage_check(context.shared, self.group, snapshot.stored());
-                view = snapshot;
-            }
-        }
-        self.fetch(context, request, &view, keys, checks);
+        read_latched(self, context, request);
     }
 
     /// Looks up keys, on this thread if all are cached and otherwise on a worker.
@@ -624,4 +583,55 @@ pub(super) fn deadlock() -> Error {
 /// The error for a request with keys of another group.
 pub(super) fn misrouted() -> Error {
     Error::internal("a request has reached a group that does not hold its rows")
+}
+
+/// Reads the newest versions of a request's latched keys.
+fn read_latched(leader: &mut GroupLeader, context: &mut Context<'_>, request: RequestId) {
+    let active = &mut leader.active[request];
+    let latched = active.job.latched_keys(&active.overlay);
+    let keys: Vec<Vec<u8>> = latched.into_iter().map(|(key, _)| key).collect();
+    // A commit validates against committed rows, so it ignores its own overlay.
+    let own = if let Job::Commit(_) = active.job { Arc::default() } else { active.overlay.clone() };
+    let intents = Arc::clone(&active.scope.intents);
+    // Take both atomically: a commit in between would be neither seen nor waited for.
+    let (sight, open) = context.shared.horizon.newest(leader.group, &intents);
+    let open =
+        if open.is_empty() { open } else { leader.transactions.intents_of_others(active, open) };
+    let mut view = View::new(Reader::newest(Arc::clone(&context.shared.engine), sight), &own);
+    if let Some(rows) = active.as_apply().and_then(|(apply, _)| apply.inserts.clone()) {
+        let load = BulkAdmission {
+            request,
+            owner: active.scope.owner,
+            set: set_of_group(leader.group),
+            admissions: &mut leader.admissions,
+            watches: &mut leader.watches,
+            prepared: &leader.shards.prepared,
+            memory: &context.shared.memory,
+        };
+        return match load.admit(rows, &view, open, keys) {
+            Ok(Some(task)) => leader.give_to_worker(context, request, task),
+            Ok(None) => leader.send_verdict(context, request, Verdict::Changed),
+            Err(error) => leader.fail(context, request, error),
+        };
+    }
+    let mut checks = Checks { open, ..Checks::default() };
+    // An INSERT reads the newest rows; its reads are noted once it is evaluated.
+    if matches!(&active.job, Job::Point(job) if !job.is_insert()) {
+        let has_snapshot = active.scope.has_snapshot();
+        if active.scope.level == Level::Serializable {
+            leader.transactions.note_reads(active, &Reads::Keys(keys.clone()));
+        }
+        if has_snapshot && let Some(snapshot) = leader.transactions.snapshot_view(context, active) {
+            let prepared = &leader.shards.prepared;
+            let (now, then) = (prepared.over(&view, &keys), prepared.over(&snapshot, &keys));
+            match rows::is_changed_cached(&now, &then, &keys) {
+                Cached::Hit(true) => return leader.fail(context, request, concurrent_update()),
+                Cached::Hit(false) => {}
+                Cached::Miss => checks.newest = Some(Box::new(now.into_owned())),
+            }
+            checks.storage = active.storage_check(context.shared, leader.group, snapshot.stored());
+            view = snapshot;
+        }
+    }
+    leader.fetch(context, request, &view, keys, checks);
 }

@@ -103,6 +103,14 @@ impl PointJob {
         matches!(self.planned.query.command, Command::Insert(_))
     }
 
+    /// Whether it touches only the hidden keys that were just drawn for its new rows.
+    pub fn has_only_new_keys(&self) -> bool {
+        let plan = self.plan();
+        self.is_insert()
+            && plan.table.as_ref().is_some_and(|table| table.primary_key.is_empty())
+            && plan.places(&self.touched).count() == self.keys().len()
+    }
+
     /// The tables that the plan is bound to.
     pub fn tables(&self) -> &[Arc<Table>] {
         &self.planned.tables
