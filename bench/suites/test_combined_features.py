@@ -106,4 +106,6 @@ def test_processor_time(benchmark, servers, name):
         cells = measure(benchmark, servers, "statements a second", take)
     line = verdict("combined features", "processor time", cells["one node"].cpu / cells[PEER].cpu)
     print(line)
-    known_miss([line])
+    if name == "audited_backfill":
+        known_miss([line])
+    assert not line.endswith("MISSED")
