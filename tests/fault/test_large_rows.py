@@ -7,7 +7,8 @@ from concurrent.futures import ThreadPoolExecutor, wait
 import pytest
 from kit.backups import back_up, restored
 from kit.cluster import ROWS_GROUP, leader_of, running_cluster, session, wait_ready, wait_until
-from kit.gauges import MIB, series
+from kit.gauges import MIB, metric, series
+from kit.waiting import blocked
 from psycopg import errors
 
 from phantomdb.client.admin import Admin
@@ -73,6 +74,21 @@ def test_large_rows_survive_transactions_a_crash_and_a_snapshot(alone, value):
     with connect(joiner) as db:
         db.execute("SET phantom.read_staleness = '10s'")
         check(db, value, [(1, 1), (2, 2)])
+
+
+def test_a_large_write_that_waits_for_a_lock_delays_no_other(alone):
+    [node] = alone.nodes
+    large = "repeat('x', 9 << 20)::bytea"
+    with connect(node) as holder, connect(node) as waiter:
+        holder.execute("INSERT INTO t VALUES (1)")
+        holder.execute("BEGIN; SELECT FROM t FOR UPDATE")
+        finish = blocked(waiter, f"UPDATE t SET v = {large} WHERE k < 2", observer=holder)
+        with connect(node) as other:
+            other.execute(f"INSERT INTO t SELECT k + 1, 0, {large} FROM t")
+        delayed = metric(node, "phantomdb_writes_delayed_total")
+        holder.execute("COMMIT")
+        assert finish() == "UPDATE 1"
+    assert delayed == 0
 
 
 @pytest.mark.parametrize("form", ["binary", "text"])

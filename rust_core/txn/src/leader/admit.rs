@@ -386,6 +386,7 @@ impl GroupLeader {
         } else if active.throttle(context, self.group, request) {
             active.stage = Stage::Throttled;
         } else if self.shards.prepared.is_blocking(active, &self.admissions) {
+            active.write_ticket = None;
             active.stage = Stage::Prepared;
             self.shards.parked.push(request);
         } else if self.transactions.attach_session_locks(active, &mut self.admissions) {

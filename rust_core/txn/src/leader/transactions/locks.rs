@@ -146,6 +146,8 @@ impl GroupLeader {
     pub(in crate::leader) fn begin_to_wait(&mut self, context: &Context<'_>, request: RequestId) {
         self.shards.alarms.watch(context, request);
         let active = &mut self.active[request];
+        // A waiter must not fill the window of writes, which the lock's holder may need.
+        active.write_ticket = None;
         if active.lock_timeout_ms > 0 {
             let timeout_ns = Nanos::from(active.lock_timeout_ms) * 1_000_000;
             let until = context.replica.now() + timeout_ns;
