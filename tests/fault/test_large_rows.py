@@ -45,7 +45,7 @@ def check(db, value, expected, where="v IS NOT NULL"):
 
 @pytest.fixture
 def alone(tmp_path):
-    with running_cluster(tmp_path, nodes=1) as cluster:
+    with running_cluster(tmp_path, nodes=1, sql_memory_bytes=8 * 64 * MIB) as cluster:
         with connect(cluster.nodes[0]) as db:
             db.execute(SCHEMA)
         yield cluster
@@ -101,6 +101,16 @@ def test_copy_reads_the_large_row_that_it_has_written(alone, value, form):
         with db.cursor().copy(f"COPY t FROM STDIN (FORMAT {form})") as copy:
             copy.write(data)
         check(db, value, [(1, 0)])
+
+
+def test_a_large_document_in_a_statement_is_stored_and_rewritten(alone):
+    size = 64 * MIB
+    with connect(alone.nodes[0]) as db:
+        db.execute("CREATE TABLE documents (body jsonb, n int)")
+        db.execute(f"""INSERT INTO documents VALUES ('{{"text": "{"x" * size}"}}', 1)""")
+        db.execute("ALTER TABLE documents ALTER n TYPE bigint")
+        query = "SELECT octet_length(body ->> 'text'), n FROM documents"
+        assert db.execute(query).fetchall() == [(size, 1)]
 
 
 def test_a_backup_and_its_changes_restore_large_rows(alone, value, tmp_path):

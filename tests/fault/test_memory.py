@@ -34,7 +34,7 @@ LOG_BYTES_MAX = 64 * MIB
 REPLAYED_BYTES_MAX = 64 * MIB
 ROW_BYTES = 8 << 10
 ROWS = LOAD_MIB * MIB // ROW_BYTES
-#: Rows of one INSERT: less than 4 MiB, the bound of an entry.
+#: Rows of one INSERT: less than 4 MiB, the usual bound of an entry.
 BATCH_ROWS_MAX = 384
 WRITERS_A_NODE = 2
 #: The number of updates of each row, in the test that loads a tenth of the rows.

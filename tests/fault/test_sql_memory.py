@@ -42,7 +42,7 @@ BESIDE_MIB = 512
 RESIDENT_MIB_MAX = (SQL_BYTES + 2 * ENGINE_BYTES) // MIB + BESIDE_MIB
 #: The limit for an idle node.
 AT_REST_MIB_MAX = 2 * ENGINE_BYTES // MIB + 160
-#: Rows of one INSERT: less than 4 MiB, the bound of an entry.
+#: Rows of one INSERT: less than 4 MiB, the usual bound of an entry.
 BATCH_ROWS = 2_000
 #: Clients that ask for everything and read nothing, at each node.
 SILENT = 4

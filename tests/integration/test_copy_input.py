@@ -90,6 +90,7 @@ BINARY_HEAD = b"PGCOPY\n\xff\r\n\0" + bytes(4)
     ],
     ids=["stray quote", "no line end", "binary field", "binary header"],
 )
+@pytest.mark.slow
 def test_a_row_without_an_end_is_refused_at_the_limit(
     db: Connection, form: str, start: bytes, filler: bytes, line: int
 ) -> None:
