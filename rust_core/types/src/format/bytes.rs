@@ -9,6 +9,7 @@ use crate::context::BytesOutput;
 use crate::lexical::{TO_STRING, invalid_input};
 
 const DIGITS: &[u8; 16] = b"0123456789abcdef";
+const HEX_BLOCK_BYTES: usize = 256;
 
 /// Appends the text of a `bytea`.
 pub(super) fn write_bytes(bytes: &[u8], output: BytesOutput, out: &mut String) {
@@ -32,7 +33,18 @@ pub(super) fn write_bytes(bytes: &[u8], output: BytesOutput, out: &mut String) {
 /// Appends two hex digits per byte.
 pub(crate) fn write_hex(bytes: &[u8], out: &mut String) {
     out.reserve(bytes.len() * 2);
-    for &byte in bytes {
+
+    // An event loop may convert a very large value, so whole blocks take a loop that is vectorized.
+    let (blocks, rest) = bytes.as_chunks::<HEX_BLOCK_BYTES>();
+    let digit_of = |value: u8| value + if value < 10 { b'0' } else { b'a' - 10 };
+    for block in blocks {
+        let mut pairs = [[0; 2]; HEX_BLOCK_BYTES];
+        for (pair, byte) in pairs.iter_mut().zip(block) {
+            *pair = [digit_of(byte >> 4), digit_of(byte & 0xF)];
+        }
+        out.push_str(str::from_utf8(pairs.as_flattened()).expect("hex digits are ASCII"));
+    }
+    for &byte in rest {
         for digit in [byte >> 4, byte & 0xF] {
             out.push(char::from(DIGITS[usize::from(digit)]));
         }

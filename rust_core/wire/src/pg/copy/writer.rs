@@ -11,6 +11,8 @@ use crate::pg::encoding::encode_tail;
 pub const BINARY_HEAD: &[u8] = b"PGCOPY\n\xff\r\n\0\0\0\0\0\0\0\0\0";
 /// The binary trailer.
 pub const BINARY_END: &[u8] = &[0xFF, 0xFF];
+/// The bytes of a text that are tested for escapes together.
+const BLOCK_BYTES: usize = 256;
 
 /// Appends a row of a batch. `quoted` says which columns of CSV are always quoted.
 ///
@@ -94,7 +96,20 @@ pub fn write_header(form: &CopyForm, names: &[&str], out: &mut Vec<u8>) {
 }
 
 fn write_escaped(form: &CopyForm, text: &str, out: &mut Vec<u8>) {
-    for byte in text.bytes() {
+    // Most blocks need no escape. Their test has no early exit, so that it is vectorized.
+    let is_special = |byte: u8| byte < b' ' || byte == b'\\' || byte == form.delimiter;
+    out.reserve(text.len() + BLOCK_BYTES);
+    for block in text.as_bytes().chunks(BLOCK_BYTES) {
+        if block.iter().fold(false, |has_any, byte| has_any | is_special(*byte)) {
+            escape_block(form, block, out);
+        } else {
+            out.extend_from_slice(block);
+        }
+    }
+}
+
+fn escape_block(form: &CopyForm, block: &[u8], out: &mut Vec<u8>) {
+    for &byte in block {
         let letter = match byte {
             8 => b'b',
             12 => b'f',
