@@ -50,7 +50,7 @@ impl Front<'_> {
             }
             Owner::Span(job, group) => spans.answered(job, group, event),
             Owner::Peer(peer, task) => {
-                spans.reply_to_peer(peer, task, event, self.host.cluster().common_features())
+                spans.reply_to_peer(peer, task, event, self.host.cluster().common_features());
             }
             Owner::Commit(number, group) => {
                 let context = gateway::Context { leaders: self.host.cluster(), now };

@@ -138,8 +138,8 @@ impl GroupStorage {
             }
         }
         let spans = spans.iter().map(|(start, end)| Span { start: Some(start), end: Some(end) });
-        let scans = spans.map(|span| PlannedRead::Scan(span, Direction::Forward));
-        self.view.stored().prefetch(keys.iter().map(|key| PlannedRead::Key(key)).chain(scans));
+        let reads = spans.map(|span| PlannedRead::Scan(span, Direction::Forward));
+        self.view.stored().prefetch(keys.iter().map(|key| PlannedRead::Key(key)).chain(reads));
     }
 
     fn relation(&self, table: &Table) -> RelationId {
