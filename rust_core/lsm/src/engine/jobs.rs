@@ -50,7 +50,8 @@ impl Job {
         if result.is_err() {
             self.inner.throttle.forgive();
         }
-        let store = self.inner.store.clone();
+        let inner = self.inner.clone();
+        let store = &inner.store;
         if let (Err(Error::Corruption { file, .. }), Kind::Compact(choice)) = (&result, &self.kind)
             && let Some(damaged) = choice.inputs().find(|table| store.path(table.file) == *file)
         {
@@ -59,7 +60,7 @@ impl Job {
 
         // The job is usually the last holder of its inputs.
         drop(self);
-        store.remove_obsolete();
+        store.remove_obsolete(&inner.are_jobs_stopped);
         result
     }
 

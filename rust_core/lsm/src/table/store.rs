@@ -9,7 +9,7 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use phantom_base::sync::{AtomicU64, Mutex, Ordering};
+use phantom_base::sync::{AtomicBool, AtomicU64, Mutex, Ordering};
 use phantom_vfs::{File, FileClass, OpenMode, Vfs};
 
 use super::Block;
@@ -241,9 +241,10 @@ impl TableStore {
     }
 
     /// Removes the files of replaced tables whose last reader has finished.
-    pub fn remove_obsolete(&self) {
+    /// There may be thousands, so it stops at a shutdown, and the next open removes the rest.
+    pub fn remove_obsolete(&self, is_stopped: &AtomicBool) {
         let files = std::mem::take(&mut *self.obsolete.lock());
-        for file in files {
+        for file in files.into_iter().take_while(|_| !is_stopped.load(Ordering::Relaxed)) {
             self.remove(file);
         }
         self.rebalance();

@@ -128,6 +128,24 @@ fn a_replaced_file_stays_until_its_last_reader_has_finished() {
 }
 
 #[test]
+fn a_shutdown_leaves_the_removal_of_replaced_files_to_the_next_open() {
+    let probe = filled(500);
+    let engine = probe.engine(options(500));
+    let reader = scan(&engine, 0..500, Forward);
+    drop_relations(&engine, 0..500);
+    engine.run_jobs().unwrap();
+    drop(reader);
+
+    let removal = engine.next_job().unwrap();
+    engine.stop_jobs();
+    removal.run().unwrap();
+    assert_eq!(probe.table_files(), 500);
+    drop(engine);
+    probe.engine(options(500));
+    assert_eq!(probe.table_files(), 0);
+}
+
+#[test]
 fn a_partly_dropped_file_is_measured_once_even_if_no_index_stays_cached() {
     let probe = Probe::new();
     let engine =
