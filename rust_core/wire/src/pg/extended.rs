@@ -272,7 +272,7 @@ impl PgSession {
                     && statement.is_bound_for(&self.settings);
                 match may_stay_open.then(|| as_locking_cursor(&statement, rows_max)).flatten() {
                     Some(cursor) => {
-                        self.ask(Request::Renew(cursor.into()), Activity::Opening(fetch))
+                        self.ask(Request::Renew(cursor.into()), Activity::Opening(fetch));
                     }
                     None => self.run_portal(statement, parameters, fetch, is_last),
                 }
