@@ -54,7 +54,8 @@ SELECT i4 + 1, count(*) FROM t GROUP BY i4 ORDER BY 1
 
 SELECT i4 + 1, count(*) FROM t GROUP BY i4 + 1 ORDER BY 1
 
-SELECT n, count(*) FROM t GROUP BY n ORDER BY n
+# Either of 1.1 and 1.10 may stand for their group, depending on the order of the scan.
+SELECT trim_scale(n), count(*) FROM t GROUP BY n ORDER BY n
 
 SELECT f, count(*) FROM t GROUP BY f ORDER BY f
 

@@ -128,7 +128,7 @@ SELECT k FROM t WHERE 'yes' ORDER BY k
 
 SELECT k FROM t WHERE 'x'
 
-SELECT k FROM t WHERE 1 / (k - 3) > 0
+SELECT k FROM t WHERE 1 / (k - 3) > 1
 
 SELECT k FROM t WHERE count(*) > 1
 
