@@ -206,7 +206,7 @@ def test_flipped_bytes_are_answered_or_end_the_session(node: NodeProcess) -> Non
 
 def test_a_message_beyond_the_limit_is_refused_before_it_is_read(node: NodeProcess) -> None:
     with Frontend.connect(node.pg.port) as frontend:
-        frontend.send(b"Q" + struct.pack("!i", (64 << 20) + 1))
+        frontend.send(b"Q" + struct.pack("!i", (132 << 20) + 1))
         assert frontend.rest().error["S"] == "FATAL"
 
 
