@@ -6,14 +6,15 @@
 //! commit.
 
 mod catalog_log;
+mod rows;
 
 use std::ops::Bound;
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Timestamp};
 use phantom_lsm::{Cached, Direction};
-use rpds::RedBlackTreeMapSync;
 
+use self::rows::Rows;
 use crate::key::RelationId;
 use crate::reader::{Entry, Reader, Row, RowIter};
 pub use catalog_log::{CatalogLog, CatalogWrites};
@@ -61,7 +62,7 @@ impl Own {
 /// statement can keep the state in which it began.
 #[derive(Clone, Debug, Default)]
 pub struct Overlay {
-    rows: RedBlackTreeMapSync<Vec<u8>, Own>,
+    rows: Rows,
     bytes: usize,
     /// Increases by one with each write, and to the next multiple of 2^32 with each undo. Equal
     /// copies that receive the same writes keep the same revision.
@@ -71,7 +72,7 @@ pub struct Overlay {
 
 impl PartialEq for Overlay {
     fn eq(&self, other: &Self) -> bool {
-        self.revision == other.revision && self.rows == other.rows
+        self.revision == other.revision && self.iter().eq(other.iter())
     }
 }
 
@@ -120,11 +121,11 @@ impl Overlay {
         };
         assert!(is_allowed, "a write does not match the version that was read");
         if is_catalog_key(&key) {
-            self.catalog_log.get_or_insert_default().push(&key, self.rows.size() + LOG_EXCESS_MAX);
+            self.catalog_log.get_or_insert_default().push(&key, self.rows.len() + LOG_EXCESS_MAX);
         }
         self.revision += 1;
         self.bytes += own.size_bytes(&key);
-        self.rows.insert_mut(key, own);
+        self.rows.insert(key, own);
     }
 
     /// Undoes a write by restoring the key's previous entry, `before`.
@@ -137,9 +138,9 @@ impl Overlay {
         self.bytes -= self.rows.get(&key).map_or(0, |written| written.size_bytes(&key));
         if let Some(before) = before {
             self.bytes += before.size_bytes(&key);
-            self.rows.insert_mut(key, before);
+            self.rows.insert(key, before);
         } else {
-            self.rows.remove_mut(&key);
+            self.rows.remove(&key);
         }
     }
 
@@ -165,13 +166,13 @@ impl Overlay {
         end: &[u8],
     ) -> impl Iterator<Item = (&'a Vec<u8>, &'a Own)> + use<'a> {
         let has_rows = start < end && !self.is_empty();
-        let rows = has_rows.then(|| self.rows.range(start.to_vec()..end.to_vec()));
+        let rows = has_rows.then(|| self.rows.range(start, end));
         rows.into_iter().flatten()
     }
 
     /// How many rows there are.
     pub fn len(&self) -> usize {
-        self.rows.size()
+        self.rows.len()
     }
 
     /// Whether nothing was written.
@@ -193,12 +194,7 @@ impl Overlay {
     ) -> Option<(&Vec<u8>, &Own)> {
         let is_empty =
             matches!(from, Bound::Included(start) | Bound::Excluded(start) if start >= end);
-        let mut rows =
-            (!is_empty).then(|| self.rows.range::<[u8], _>((from, Bound::Excluded(end))))?;
-        match direction {
-            Direction::Forward => rows.next(),
-            Direction::Backward => rows.next_back(),
-        }
+        (!is_empty).then(|| self.rows.first(direction, from, end))?
     }
 }
 
