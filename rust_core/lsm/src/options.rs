@@ -62,7 +62,7 @@ pub struct EngineOptions {
     /// Size of a memtable in bytes; 0: `memory_bytes` x 3/32.
     pub memtable_bytes: usize,
     /// The bytes of log after which a memtable is frozen even if it is not full. This bounds the
-    /// replay at a restart to four times as much. 0: `memory_bytes` x 15/256, from 15 to 120 MiB.
+    /// replay at a restart to four times as much. 0: `memory_bytes` x 15/128, from 15 to 120 MiB.
     pub memtable_log_bytes: u64,
     /// The bytes for the tables' records, filters, indexes and blocks; `None` is half of
     /// `memory_bytes`.
@@ -82,8 +82,8 @@ pub struct EngineOptions {
     /// The target size in bytes of the base level, the first in use below level 0. Each further
     /// level is up to ten times as large.
     pub level_bytes: u64,
-    /// The number of sublevels of level 0 that triggers a compaction. Beyond twice as many, writes
-    /// are throttled.
+    /// The number of sublevels of level 0 that triggers a compaction; twice as many while few scans
+    /// read them. Beyond that, writes are throttled.
     pub l0_compact: usize,
     /// The number of sublevels of level 0 at which writes stall.
     pub l0_max: usize,

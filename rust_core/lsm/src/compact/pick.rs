@@ -22,7 +22,7 @@ use super::choice::{Choice, Claims};
 use super::filter::Garbage;
 use super::inputs::Layout;
 use super::reclaim::{Candidate, Reclaimer};
-use super::shape::{FULL, Shape, level0_depth, pressure};
+use super::shape::{FULL, Shape, level0_depth, level0_target, pressure};
 use crate::EngineOptions;
 use crate::table::Table;
 use crate::version::{LAST_LEVEL, Levels, Run};
@@ -154,7 +154,7 @@ impl Picker {
 fn score(layout: &Layout<'_>, level: usize) -> u64 {
     if level == 0 {
         return level0_depth(layout.levels, layout.options) as u64 * FULL
-            / layout.options.l0_compact as u64;
+            / level0_target(layout.levels, layout.options) as u64;
     }
     let running = layout.claims.running(layout.keyspace);
     let downward = running.filter(|choice| choice.from == level && choice.to > level);

@@ -5,7 +5,7 @@
 //! is the *base level*, into which level 0 is compacted. Scores are in thousandths of a target.
 
 use crate::EngineOptions;
-use crate::version::{LAST_LEVEL, LEVELS, Levels};
+use crate::version::{LAST_LEVEL, LEVELS, Levels, Run};
 
 /// The score of a level that has reached its target.
 pub(crate) const FULL: u64 = 1_000;
@@ -23,9 +23,28 @@ pub(crate) fn level0_depth(levels: &Levels, options: &EngineOptions) -> usize {
     levels.sublevels().len().max(totals.tables / TABLES_PER_SUBLEVEL).max(by_bytes)
 }
 
+/// The depth up to which writes run freely.
+fn free_depth(options: &EngineOptions) -> usize {
+    (2 * options.l0_compact).min(options.l0_max - 1)
+}
+
+/// The depth at which level 0 is compacted.
+///
+/// Each compaction of overlapping flushes rewrites the base level, so half as many write far less.
+/// Only scans pay much for the greater depth, since look-ups have filters.
+pub(crate) fn level0_target(levels: &Levels, options: &EngineOptions) -> usize {
+    let deep = levels.sublevels().get(options.l0_compact - 1..).unwrap_or_default();
+    let bytes_beneath = || (1..LEVELS).map(|it| levels.totals(it).bytes).sum::<u64>();
+    let can_wait = !deep.is_empty()
+        && bytes_beneath() >= options.level_bytes / 2
+        && levels.totals(0).bytes / 4 < options.level_bytes
+        && !deep.iter().flat_map(Run::iter).any(|table| table.is_often_scanned());
+    if can_wait { free_depth(options).max(options.l0_compact) } else { options.l0_compact }
+}
+
 /// The backlog of level 0 in thousandths: 0 up to twice `l0_compact`, and `FULL` at `l0_max`.
 pub(crate) fn pressure(levels: &Levels, options: &EngineOptions) -> u64 {
-    let free = (2 * options.l0_compact).min(options.l0_max - 1);
+    let free = free_depth(options);
     let excess = level0_depth(levels, options).saturating_sub(free) as u64;
     (excess * FULL / (options.l0_max - free) as u64).min(FULL)
 }
@@ -79,7 +98,7 @@ impl Shape {
     pub fn debt_bytes(&self, levels: &Levels, options: &EngineOptions) -> u64 {
         let bytes = |level| levels.totals(level).bytes;
         let is_due = |level: &usize| match level {
-            0 => level0_depth(levels, options) >= options.l0_compact,
+            0 => level0_depth(levels, options) >= level0_target(levels, options),
             _ => self.score(*level, bytes(*level)) >= FULL,
         };
         let mut arriving: u64 = (0..self.base).filter(is_due).map(bytes).sum();

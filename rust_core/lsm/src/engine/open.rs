@@ -166,7 +166,7 @@ fn check(options: &mut EngineOptions) -> Result<()> {
         options.memtable_bytes = options.memory_bytes / 32 * 3;
     }
     if options.memtable_log_bytes == 0 {
-        let share = options.memory_bytes as u64 / 256 * 15;
+        let share = options.memory_bytes as u64 / 128 * 15;
         options.memtable_log_bytes = share.clamp(MEMTABLE_LOG_BYTES_MIN, MEMTABLE_LOG_BYTES_MAX);
     }
     Ok(())

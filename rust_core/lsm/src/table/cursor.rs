@@ -59,6 +59,9 @@ impl TableCursor {
     /// Creates an unpositioned cursor. Reads the table's directory unless it is cached.
     pub fn open(table: Arc<Table>, access: Access) -> Result<Self> {
         assert!(access != Access::CachedOnly, "a cursor needs disk access");
+        if access == Access::Fill {
+            table.count_scan();
+        }
         let directory = table.directory(access)?.expect("only CachedOnly may miss");
         let place = Place { seq_tag: table.seq_tag, ..Place::default() };
         let ahead = ReadAhead::default();

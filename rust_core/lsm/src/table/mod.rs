@@ -25,7 +25,7 @@ use std::ops::Range;
 use std::sync::{Arc, OnceLock};
 
 use phantom_base::mutant;
-use phantom_base::sync::{AtomicBool, Mutex, Ordering};
+use phantom_base::sync::{AtomicBool, AtomicU64, Mutex, Ordering};
 
 pub(crate) use block::Block;
 pub(crate) use builder::TableBuilder;
@@ -44,7 +44,9 @@ use sizes::Measurement;
 
 /// The memory of a table without its two keys: this record, its properties, its node in a run and
 /// its entry in the manifest's state.
-const RECORD_BYTES: usize = 504;
+const RECORD_BYTES: usize = 512;
+/// One seek of a scan costs about as much as the compaction of this many bytes, as LevelDB estimates.
+const SEEK_BYTES: u64 = 16 << 10;
 
 /// How a read uses the disk and the caches.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -91,6 +93,8 @@ pub(crate) struct Table {
     footer: OnceLock<Footer>,
     shortcuts: Arc<Shortcuts>,
     measured: Mutex<Measurement>,
+    /// The scans that have opened it, counted until `is_often_scanned`.
+    scans: AtomicU64,
     is_obsolete: AtomicBool,
 }
 
@@ -118,6 +122,7 @@ impl Table {
             footer: OnceLock::new(),
             shortcuts: Arc::default(),
             measured: Mutex::default(),
+            scans: AtomicU64::new(0),
             is_obsolete: AtomicBool::new(false),
         };
         store.record_bytes.fetch_add(table.record_bytes(), Ordering::Relaxed);
@@ -147,6 +152,17 @@ impl Table {
 
     fn record_bytes(&self) -> u64 {
         (RECORD_BYTES + self.properties.smallest.len() + self.properties.largest.len()) as u64
+    }
+
+    /// Whether the seeks of scans have cost more than its compaction would.
+    pub fn is_often_scanned(&self) -> bool {
+        self.scans.load(Ordering::Relaxed) > self.size / SEEK_BYTES
+    }
+
+    fn count_scan(&self) {
+        if !self.is_often_scanned() {
+            self.scans.fetch_add(1, Ordering::Relaxed);
+        }
     }
 
     /// Has the file removed after its last use. The edit that drops it must be durable.

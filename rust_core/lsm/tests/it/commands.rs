@@ -154,7 +154,7 @@ fn entries_are_released_up_to_the_durable_position_and_no_further() {
 
 #[test]
 fn the_log_of_a_memtable_grows_with_memory_up_to_a_bound() {
-    for (memory_mib, log_mib) in [(16, 15), (256, 15), (1_024, 60), (65_536, 120)] {
+    for (memory_mib, log_mib) in [(16, 15), (128, 15), (512, 60), (65_536, 120)] {
         let mut options = tiny();
         options.memory_bytes = memory_mib << 20;
         options.memtable_bytes = 1 << 20;

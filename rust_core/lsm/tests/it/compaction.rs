@@ -39,11 +39,18 @@ fn random_writes_leave_most_data_in_the_last_level_and_no_debt() {
     let stats = engine.stats();
     assert_eq!(stats.levels[1..4], [(0, 0); 3]);
     assert!(stats.levels[6].1 * 4 > stats.table_bytes * 3, "{stats:?}");
+    assert!(stats.sublevels < 8 && stats.debt_bytes == 0, "{stats:?}");
+    assert!(stats.table_bytes_written < 6 * stats.flushed_bytes, "{stats:?}");
+
+    // Level 0 stays deep only until scans read it.
+    assert!(stats.sublevels >= 4, "{stats:?}");
+    assert_eq!(count(scan(&engine, 1..2, Direction::Forward)), 20_000);
+    engine.run_jobs().unwrap();
+    let stats = engine.stats();
     assert!(stats.read_amplification <= 6 && stats.debt_bytes == 0, "{stats:?}");
-    assert!(stats.table_bytes_written < 8 * stats.flushed_bytes, "{stats:?}");
 
     // A backlog in level 0 drains in several ranges at once.
-    for _ in 0..6 {
+    for _ in 0..8 {
         apply(&engine, &random_rows(&mut random, 200));
         engine.flush().unwrap();
     }
@@ -53,7 +60,7 @@ fn random_writes_leave_most_data_in_the_last_level_and_no_debt() {
     let jobs: Vec<_> = std::iter::from_fn(|| engine.next_job()).collect();
     assert_eq!(jobs.len(), scaled().compactions_max);
     jobs.into_iter().rev().for_each(|job| job.run().unwrap());
-    assert_eq!(count(scan(&engine, 1..2, Direction::Forward)), 21_200);
+    assert_eq!(count(scan(&engine, 1..2, Direction::Forward)), 21_600);
 }
 
 #[test]
