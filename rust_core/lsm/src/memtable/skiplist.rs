@@ -132,9 +132,7 @@ impl SkipList {
         let writer = &mut *writer;
         let height = writer.height();
         let known = self.height.load(Ordering::Relaxed);
-        if !self.follows_last(writer, key, tag, known) {
-            self.find_before(key, tag, &mut writer.last);
-        }
+        self.move_last(&mut writer.last, key, tag, known);
         if height > known {
             // Levels above hold nothing; readers that see the new height find null links.
             writer.last[known..height].fill(null_mut());
@@ -162,12 +160,20 @@ impl SkipList {
         key::split(self.read(node).key).0 == logical
     }
 
-    /// Whether the key belongs directly after the last one inserted, on all levels.
-    fn follows_last(&self, writer: &Writer, key: &[u8], tag: u64, height: usize) -> bool {
-        writer.last.iter().enumerate().take(height).all(|(level, before)| {
-            let next = self.link(*before, level).load(Ordering::Relaxed);
-            self.is_before(*before, key, tag) && (next.is_null() || !self.is_before(next, key, tag))
-        })
+    /// Turns the predecessors of the last insert into those of a key. For a later key, the search climbs
+    /// only to the first level that needs no step. The levels above that need none either.
+    fn move_last(&self, last: &mut [*mut Node; HEIGHT_MAX], key: &[u8], tag: u64, height: usize) {
+        if !self.is_before(last[0], key, tag) {
+            self.find_before(key, tag, last);
+            return;
+        }
+        let needs_step = |level: &usize| {
+            let next = self.link(last[*level], *level).load(Ordering::Relaxed);
+            !next.is_null() && self.is_before(next, key, tag)
+        };
+        if let Some(top) = (0..height).take_while(needs_step).last() {
+            self.descend(last[top], top, key, tag, last);
+        }
     }
 
     fn make(
@@ -253,8 +259,20 @@ impl SkipList {
     /// It returns the node that it compared. Reloading the link could yield a node inserted since,
     /// which may be before the key.
     fn find_before(&self, key: &[u8], tag: u64, before: &mut [*mut Node; HEIGHT_MAX]) -> *mut Node {
-        let (mut node, mut stop) = (null_mut(), null_mut());
-        for level in (0..self.height.load(Ordering::Acquire)).rev() {
+        self.descend(null_mut(), self.height.load(Ordering::Acquire) - 1, key, tag, before)
+    }
+
+    /// Like `find_before`, from a node before the key, and from one of that node's levels downward.
+    fn descend(
+        &self,
+        mut node: *mut Node,
+        top: usize,
+        key: &[u8],
+        tag: u64,
+        before: &mut [*mut Node; HEIGHT_MAX],
+    ) -> *mut Node {
+        let mut stop = null_mut();
+        for level in (0..=top).rev() {
             loop {
                 let next = self.link(node, level).load(Ordering::Acquire);
                 // The node that ended the level above is compared once only.

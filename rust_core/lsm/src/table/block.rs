@@ -24,6 +24,9 @@ const LZ4: u8 = 1;
 /// The limit on an uncompressed block: the largest value with its key, plus a margin.
 const RAW_BYTES_MAX: usize = crate::BATCH_BYTES_MAX;
 
+/// After this many blocks in a row that did not compress, only one in as many is tried.
+const TRIED_EVERY: usize = 8;
+
 /// Collects entries into a block.
 #[derive(Default)]
 pub(crate) struct BlockBuilder {
@@ -31,6 +34,8 @@ pub(crate) struct BlockBuilder {
     restarts: Vec<u32>,
     since_restart: u32,
     last_key: Vec<u8>,
+    /// How many of the latest blocks in a row were stored raw.
+    raw_blocks: usize,
 }
 
 impl BlockBuilder {
@@ -68,7 +73,15 @@ impl BlockBuilder {
             self.bytes.extend_from_slice(&restart.to_le_bytes());
         }
         self.bytes.extend_from_slice(&(self.restarts.len() as u32).to_le_bytes());
-        encode(&self.bytes, out, file, offset);
+
+        // A large value is unlike the blocks before it.
+        let tries = self.raw_blocks < TRIED_EVERY
+            || self.raw_blocks.is_multiple_of(TRIED_EVERY)
+            || self.restarts.len() == 1;
+        let packed = tries.then(|| compress(&self.bytes)).flatten();
+        self.raw_blocks = if packed.is_some() { 0 } else { self.raw_blocks + 1 };
+        store(&self.bytes, packed.as_deref(), out, file, offset);
+
         self.bytes.clear();
         self.restarts.clear();
         self.since_restart = 0;
@@ -78,11 +91,17 @@ impl BlockBuilder {
 
 /// Appends `raw` to `out`, compressed if that saves an eighth, with its trailer.
 pub(crate) fn encode(raw: &[u8], out: &mut Vec<u8>, file: u64, offset: u64) {
+    store(raw, compress(raw).as_deref(), out, file, offset);
+}
+
+fn compress(raw: &[u8]) -> Option<Vec<u8>> {
+    Some(lz4_flex::block::compress(raw)).filter(|packed| packed.len() < raw.len() - raw.len() / 8)
+}
+
+fn store(raw: &[u8], packed: Option<&[u8]>, out: &mut Vec<u8>, file: u64, offset: u64) {
     let start = out.len();
-    let packed = lz4_flex::block::compress(raw);
-    let codec = if packed.len() < raw.len() - raw.len() / 8 { LZ4 } else { RAW };
-    out.extend_from_slice(if codec == LZ4 { &packed } else { raw });
-    out.push(codec);
+    out.extend_from_slice(packed.unwrap_or(raw));
+    out.push(if packed.is_some() { LZ4 } else { RAW });
     out.extend_from_slice(&(raw.len() as u32).to_le_bytes());
     let crc = checksum(&out[start..], file, offset);
     out.extend_from_slice(&crc.to_le_bytes());
@@ -312,6 +331,26 @@ mod tests {
                 assert_eq!(found, keys.get(at).cloned(), "{wanted:?} {tag}");
             }
         }
+    }
+
+    #[test]
+    fn compression_pauses_on_noise_and_soon_resumes() {
+        let mut random = SeededRandom::new(1);
+        let mut builder = BlockBuilder::default();
+        let mut is_compressed = |mask: u64| {
+            for key in 0..32 {
+                builder.add(
+                    &[key],
+                    1,
+                    [(); 16].map(|()| (random.next_u64() & mask).to_le_bytes()).as_flattened(),
+                );
+            }
+            let mut out = Vec::new();
+            builder.finish(&mut out, 7, 100);
+            out.len() < 4_096
+        };
+        assert!((0..=TRIED_EVERY).all(|_| !is_compressed(u64::MAX)));
+        assert_eq!((0..100).filter(|_| !is_compressed(0)).count(), TRIED_EVERY - 1);
     }
 
     #[test]
