@@ -4,9 +4,9 @@
 //! disk (`phantom_vfs::waits`), and a parked or new thread takes the next job. So two cores can have
 //! dozens of reads in flight, and jobs whose data is cached do not queue behind those.
 //!
-//! A worker whose read has ended gets the next free permit, ahead of queued jobs. It waits only
-//! briefly for that, because it may hold a lock that the running workers need. It then runs over
-//! the limit, and the next permit that is released makes up for it.
+//! A worker whose read has ended may run over the limit, and the next permit that is released makes up
+//! for it. Waiting would cost a second switch of threads for each read. Only if many run already does the
+//! worker wait, ahead of queued jobs, and briefly, because it may hold a lock that the others need.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -22,6 +22,8 @@ use crate::work::Steps;
 
 /// The longest that a worker waits for a permit in the middle of a job.
 const RESUME_WITHIN: Duration = Duration::from_millis(10);
+/// A worker resumes after a read while fewer than this many run for each permit.
+const RUNNING_PER_PERMIT: usize = 4;
 /// A spare thread ends after it has been parked for this long.
 const SPARE_FOR: Duration = Duration::from_secs(10);
 
@@ -76,7 +78,8 @@ impl State {
     /// Gives a free permit to a resuming worker, or else to a parked thread if there is a job.
     /// The caller must notify the returned ticket.
     fn grant(&mut self, permits: usize) -> Option<Arc<Ticket>> {
-        if self.running >= permits {
+        let limit = if self.resuming.is_empty() { permits } else { RUNNING_PER_PERMIT * permits };
+        if self.running >= limit {
             return None;
         }
         let has_job = !self.jobs.is_empty();
@@ -203,7 +206,7 @@ impl Observer for WorkerPool {
 
     fn end_wait(&self) {
         let mut state = self.state.lock();
-        if state.running >= self.options.permits {
+        if state.running >= RUNNING_PER_PERMIT * self.options.permits {
             let ticket = Arc::<Ticket>::default();
             state.resuming.push_back(Arc::clone(&ticket));
             if ticket.wait(&mut state, RESUME_WITHIN) {

@@ -174,7 +174,16 @@ impl Engine {
         direction: Direction,
     ) -> Result<VersionIter> {
         let keyspace = self.inner.versioned(k)?;
-        self.prefetch(k, [PlannedRead::Scan(span, direction)]);
+        let has_several_runs = || {
+            let view = self.inner.view.load();
+            self.inner
+                .runs_within(&view.levels[keyspace], span, Access::CachedOnly)
+                .nth(1)
+                .is_some()
+        };
+        if self.is_disk_bound() && has_several_runs() {
+            self.prefetch(k, [PlannedRead::Scan(span, direction)]);
+        }
         let (tree, seq) = (self.inner.clone(), at.seq().0);
         let (start, end) = (span.start.map(<[u8]>::to_vec), span.end.map(<[u8]>::to_vec));
         VersionIter::new(Scope { tree, keyspace, seq, sight, direction, start, end }, since)
