@@ -56,7 +56,7 @@ impl Engine {
         if ingested.is_empty() {
             return self.apply(batches, positions, needs);
         }
-        Inner::admit_debt(inner, Source::Stream)?;
+        Inner::admit_debt(inner, Source::Stream, batches)?;
         // A crash must not leave tables ahead of their log.
         if !mutant!("table_ingested_before_its_log") {
             inner.log.commit(needs, Level::Durable)?;

@@ -69,7 +69,7 @@ impl Engine {
 
         // Check the disk's space, the compaction debt and earlier failures.
         inner.admit_space(batch.len() as u64)?;
-        Inner::admit_debt(inner, Source::Batch)?;
+        Inner::admit_debt(inner, Source::Batch, &[])?;
         inner.refuse_if_poisoned()?;
 
         // Log and insert under one lock, so that both have the same order.
@@ -100,7 +100,7 @@ impl Engine {
     pub fn apply(&self, batches: &[&[u8]], positions: &[(u64, u64)], needs: Lsn) -> Result<Seq> {
         let inner = &self.inner;
         inner.check(batches, Source::Stream)?;
-        Inner::admit_debt(inner, Source::Stream)?;
+        Inner::admit_debt(inner, Source::Stream, batches)?;
         inner.refuse_if_poisoned()?;
         Ok(inner.apply(&mut inner.commit.lock(), batches, positions, needs))
     }
@@ -115,8 +115,11 @@ impl Engine {
         let inner = &self.inner;
         inner.check(batches, Source::Stream)?;
         inner.refuse_if_poisoned()?;
-        let commit =
-            if inner.is_throttled(Source::Stream) { None } else { inner.commit.try_lock() };
+        let commit = if inner.is_throttled(Source::Stream, batches) {
+            None
+        } else {
+            inner.commit.try_lock()
+        };
         Ok(commit.map(|mut commit| inner.apply(&mut commit, batches, positions, needs)))
     }
 
@@ -137,6 +140,18 @@ impl Engine {
             WritePressure::Free
         };
         of_flushes.max(inner.throttle.write_pressure(pressure))
+    }
+
+    /// Whether `apply` would now wait for a large entry, but not for a small one.
+    pub fn holds_back_large_entries(&self) -> bool {
+        let inner = &self.inner;
+        inner.held_back(inner.pressure(&inner.view.load()), Source::Stream)
+            == WritePressure::LargeWait
+    }
+
+    /// Counts the time of a caller's wait as throttled.
+    pub fn count_throttled<T>(&self, wait: impl FnOnce() -> T) -> T {
+        self.inner.count_throttled(wait)
     }
 
     /// The size in bytes from which a write counts as large.
@@ -294,21 +309,31 @@ impl Inner {
         view.levels.iter().map(|levels| pressure(levels, &self.options)).max().unwrap_or(0)
     }
 
-    /// Whether the throttle holds writes back. Writers that run the jobs have nobody to wait for.
-    fn must_slow_down(&self, pressure: u64, source: Source) -> bool {
-        !self.options.writers_work
-            && (source == Source::Batch || pressure > APPLY_PRESSURE_MAX)
-            && self.throttle.write_pressure(pressure) > WritePressure::Paced
+    /// The writes of a source that the throttle holds back. Writers that run the jobs have nobody to wait for.
+    fn held_back(&self, pressure: u64, source: Source) -> WritePressure {
+        let is_paced = !self.options.writers_work
+            && (source == Source::Batch || pressure > APPLY_PRESSURE_MAX);
+        if is_paced { self.throttle.write_pressure(pressure) } else { WritePressure::Free }
+    }
+
+    /// Whether a write must wait. Small committed `entries` do not wait for the debt of large ones.
+    fn must_slow_down(&self, pressure: u64, source: Source, entries: &[&[u8]]) -> bool {
+        let is_large = |entry: &&[u8]| entry.len() as u64 >= self.throttle.large_write_bytes();
+        match self.held_back(pressure, source) {
+            WritePressure::Free | WritePressure::Paced => false,
+            WritePressure::LargeWait => source == Source::Batch || entries.iter().any(is_large),
+            WritePressure::AllWait => true,
+        }
     }
 
     fn is_stalled(&self, view: &View, pressure: u64) -> bool {
         pressure == FULL || view.frozen.len() >= self.options.frozen_max
     }
 
-    fn is_throttled(&self, source: Source) -> bool {
+    fn is_throttled(&self, source: Source, entries: &[&[u8]]) -> bool {
         let view = self.view.load();
         let pressure = self.pressure(&view);
-        self.is_stalled(&view, pressure) || self.must_slow_down(pressure, source)
+        self.is_stalled(&view, pressure) || self.must_slow_down(pressure, source, entries)
     }
 
     /// The error for a write that cannot wait, if writes are stalled.
@@ -320,17 +345,23 @@ impl Inner {
     }
 
     /// Delays a write while background work is behind, and counts the time.
-    pub(super) fn admit_debt(inner: &Arc<Self>, source: Source) -> Result<()> {
-        if !inner.is_throttled(source) {
+    pub(super) fn admit_debt(inner: &Arc<Self>, source: Source, entries: &[&[u8]]) -> Result<()> {
+        if !inner.is_throttled(source, entries) {
             return Ok(());
         }
-        let began = inner.options.clock.monotonic_ns();
-        if inner.must_slow_down(inner.pressure(&inner.view.load()), source) {
-            inner.throttle.wait(THROTTLED_MAX.min(inner.options.stall_max));
-        }
-        let outcome = Self::outlast_stall(inner);
-        let waited = inner.options.clock.monotonic_ns().saturating_sub(began);
-        inner.counters.throttled_ns.fetch_add(waited, Ordering::Relaxed);
+        inner.count_throttled(|| {
+            if inner.must_slow_down(inner.pressure(&inner.view.load()), source, entries) {
+                inner.throttle.wait(THROTTLED_MAX.min(inner.options.stall_max));
+            }
+            Self::outlast_stall(inner)
+        })
+    }
+
+    fn count_throttled<T>(&self, wait: impl FnOnce() -> T) -> T {
+        let began = self.options.clock.monotonic_ns();
+        let outcome = wait();
+        let waited = self.options.clock.monotonic_ns().saturating_sub(began);
+        self.counters.throttled_ns.fetch_add(waited, Ordering::Relaxed);
         outcome
     }
 

@@ -19,7 +19,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use phantom_base::bytes::Reader;
-use phantom_base::sync::Mutex;
+use phantom_base::sync::{AtomicBool, Mutex, Ordering};
 use phantom_base::{GroupId, LogIndex, Lsn, Map, Term, Timestamp, mark};
 use phantom_log::Stream;
 use phantom_lsm::{Batch, Engine, Keyspace, Snapshot};
@@ -38,6 +38,9 @@ const CHUNK_BYTES: usize = 1 << 20;
 
 /// How much the node applies itself in one go, in bytes of entries: a tenth of a millisecond of work.
 const AT_ONCE_BYTES: usize = 32 << 10;
+
+/// The interval between checks while the engine holds large entries back.
+const HELD_BACK_FOR: Duration = Duration::from_millis(2);
 
 /// Receives every applied batch in order, on the applying thread, before its proposal is answered.
 /// After a restart it receives the unflushed batches again.
@@ -369,6 +372,8 @@ pub struct Applier {
     state: Mutex<State>,
     /// Pending commands, kept apart from `state` so that senders never wait for a chunk.
     commands: Mutex<VecDeque<Command>>,
+    /// Whether the last step has found only ranges that must wait for compactions.
+    is_held_back: AtomicBool,
 }
 
 impl Applier {
@@ -383,7 +388,14 @@ impl Applier {
         let queues = marks.into_iter().map(queue).collect();
         let state = State { queues, turns: VecDeque::new(), observer, failed: false };
         let (state, commands) = (Mutex::new(state), Mutex::default());
-        Self { engine, mailbox, worker_waker: WorkerWaker::default(), state, commands }
+        Self {
+            engine,
+            mailbox,
+            worker_waker: WorkerWaker::default(),
+            state,
+            commands,
+            is_held_back: AtomicBool::new(false),
+        }
     }
 
     /// Hands a range to the worker; ranges of a group follow each other.
@@ -442,6 +454,26 @@ impl Applier {
         self.worker_waker.close();
     }
 
+    /// The next range. A wait inside the engine would delay all groups, so small ranges pass those that
+    /// the engine holds back.
+    fn begin_turn(&self, state: &mut State) -> Option<Committed> {
+        let only_small = self.engine.holds_back_large_entries();
+        let small_bytes = self.engine.large_write_bytes() as usize;
+        let (at, range) = state.turns.iter().enumerate().find_map(|(at, gid)| {
+            let range = *state.queues.get(gid)?.ranges.front()?;
+            let is_small = || {
+                self.engine
+                    .log()
+                    .recent(Stream(gid.0), range.first.0, range.last.0, small_bytes)
+                    .is_some()
+            };
+            (!only_small || is_small()).then_some((at, range))
+        })?;
+        state.turns.remove(at);
+        state.turns.push_front(range.gid);
+        Some(range)
+    }
+
     fn apply_chunk(&self, state: &mut State, range: Committed) -> Result<LogIndex> {
         let Committed { gid, first, last } = range;
         let mark = state.mark(gid, first);
@@ -461,11 +493,9 @@ impl Service for Applier {
     fn step(&self) -> bool {
         let state = &mut *self.state.lock();
         state.run_commands(&self.commands);
-        let next = state.turns.front().filter(|_| !state.failed);
-        let Some(range) = next.and_then(|gid| state.queues.get(gid)?.ranges.front().copied())
-        else {
-            return false;
-        };
+        let next = self.begin_turn(state);
+        self.is_held_back.store(next.is_none() && !state.turns.is_empty(), Ordering::Relaxed);
+        let Some(range) = next.filter(|_| !state.failed) else { return false };
         match self.apply_chunk(state, range) {
             Ok(index) => state.end_turn(index),
             // Flushes are behind; the range stays where it is and is tried again.
@@ -479,6 +509,78 @@ impl Service for Applier {
     }
 
     fn wait(&self, timeout: Duration) -> bool {
+        if self.is_held_back.load(Ordering::Relaxed) {
+            return self
+                .engine
+                .count_throttled(|| self.worker_waker.wait(timeout.min(HELD_BACK_FOR)));
+        }
         self.worker_waker.wait(timeout)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use phantom_log::{Entry, Record};
+    use phantom_lsm::EngineOptions;
+    use phantom_runtime::Runtime;
+    use phantom_runtime::real::{RealClock, RealSpawner};
+    use phantom_vfs::SimFs;
+
+    use super::*;
+    use crate::entry::NewEntry;
+
+    const LARGE_BYTES: usize = 64 << 10;
+
+    /// An engine whose compactions have fallen so far behind that large entries must wait.
+    fn overloaded() -> Arc<Engine> {
+        let options = EngineOptions {
+            writers_work: false,
+            stall_max: Duration::ZERO,
+            ..EngineOptions::new([1; 16], Arc::new(RealClock::new()))
+        };
+        let engine = Engine::open(Arc::new(SimFs::new(1)), "/db".as_ref(), options).unwrap();
+        for at in 1..=25 {
+            let mut batch = Batch::new();
+            batch.put_at(Keyspace::DATA, b"a long key", at, &vec![0; LARGE_BYTES]);
+            engine.apply(&[batch.bytes()], &[], Lsn(0)).unwrap();
+            engine.flush().unwrap();
+            if at == 4 {
+                engine.next_job().unwrap().run().unwrap();
+            }
+        }
+        assert!(engine.holds_back_large_entries());
+        Arc::new(engine)
+    }
+
+    #[test]
+    fn small_entries_pass_the_large_ones_that_a_slow_replica_holds_back() {
+        let engine = overloaded();
+        let applier = Applier::new(
+            engine.clone(),
+            Runtime::inline(Arc::new(RealSpawner), phantom_base::SeededRandom::new(1)).mailbox(),
+            Map::new(),
+            Box::new(NoObserver),
+        );
+        for (gid, bytes) in [(GroupId(2), LARGE_BYTES), (GroupId(3), 1)] {
+            let entry = NewEntry::batch([0; 16], &[], |ops| {
+                ops.put_at(Keyspace::DATA, &gid.0.to_be_bytes(), 99, &vec![0; bytes]);
+            });
+            let entries = &[Entry::shared(1, &entry.bytes)];
+            engine
+                .log()
+                .push(&[Record::Append { stream: Stream(gid.0), first: 1, entries }])
+                .unwrap();
+            applier.add(gid, Mark::default());
+            applier.submit(Committed { gid, first: LogIndex(1), last: LogIndex(1) });
+        }
+        let applied = || -> Vec<u64> {
+            while applier.step() {}
+            applier.state.lock().queues.values().map(|queue| queue.mark.index.0).collect()
+        };
+
+        let throttled_ns = engine.stats().throttled_ns;
+        assert_eq!((applied(), engine.stats().throttled_ns), (vec![0, 1], throttled_ns));
+        engine.run_jobs().unwrap();
+        assert_eq!(applied(), [1, 1]);
     }
 }
