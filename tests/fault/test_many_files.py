@@ -13,8 +13,6 @@ FILES = 50_000
 MEMORY_BYTES = 96 * MIB
 #: The key prefix of relation 0 among the local tables.
 LOCAL_TABLES = 1 << 32
-#: Makes the allocator return free pages at once, so that resident memory is the memory in use.
-WITHOUT_SPARE_PAGES = ("env", "MIMALLOC_PURGE_DELAY=0", "MIMALLOC_ALLOW_THP=0")
 
 
 def scatter(node):
@@ -43,7 +41,7 @@ def blocks_read(node):
 
 @pytest.mark.timeout(1_800)
 def test_a_node_serves_50_000_files_with_1024_descriptors_within_its_memory(tmp_path):
-    command = (*WITHOUT_SPARE_PAGES, "prlimit", "--nofile=1024", *COMMAND)
+    command = ("prlimit", "--nofile=1024", *COMMAND)
     with running_cluster(tmp_path, nodes=1, command=command, memory_bytes=MEMORY_BYTES) as cluster:
         [node] = cluster.nodes
         empty_mib, _ = resident_mib(node)

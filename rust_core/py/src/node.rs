@@ -10,7 +10,7 @@ use phantom_node::control;
 use phantom_node::core;
 use phantom_replication::{claim, form_with_peers};
 use phantom_runtime::Runtime;
-use phantom_runtime::real::{RealClock, RealSpawner, share_arenas};
+use phantom_runtime::real::{RealClock, RealSpawner, choose_page_size, share_arenas, trim};
 use phantom_vfs::{RealFs, Vfs};
 use pyo3::prelude::*;
 
@@ -88,6 +88,7 @@ impl NodeCore {
         claim::guard(&fs, Path::new(directory)).map_err(|error| io(directory, &error))?;
         let clock: Arc<dyn Clock> = Arc::new(RealClock::new());
         share_arenas();
+        choose_page_size(settings.memory_bytes);
         let runtime = Runtime::threads(Arc::new(RealSpawner), settings.cores);
         let runtime = Arc::new(runtime.map_err(|error| io("the workers", &error))?);
         let random = Box::new(SecureRandom::new(seed));
@@ -97,6 +98,8 @@ impl NodeCore {
                 core::NodeCore::open(fs, Path::new(directory), &settings, opened, clock, random)
             })
             .map_err(|error| raise(&error))?;
+        // The manifest and the log were read into buffers that are free now.
+        trim();
         Ok(Self { core: Mutex::new(Some(core)), runtime })
     }
 

@@ -59,6 +59,21 @@ pub fn share_arenas() {
     assert_eq!(is_set, 1, "the allocator rejected an option");
 }
 
+/// The smallest engine budget with which a node uses transparent huge pages. They save some processor
+/// time, but their unused parts take 60 to 80 MiB.
+const HUGE_PAGES_FROM_BYTES: usize = 128 << 20;
+
+/// Turns huge pages off for a process with a small budget. Call before starting threads.
+#[allow(unsafe_code, reason = "a call of the C library; see the SAFETY comment")]
+pub fn choose_page_size(memory_bytes: usize) {
+    if memory_bytes < HUGE_PAGES_FROM_BYTES {
+        // A sandbox may refuse the call, which costs only memory.
+        // SAFETY: the call takes only numbers, and changes no content of memory.
+        let _ =
+            unsafe { libc::prctl(libc::PR_SET_THP_DISABLE, 1_usize, 0_usize, 0_usize, 0_usize) };
+    }
+}
+
 /// Returns freed memory to the system. This blocks allocating threads for some milliseconds, so
 /// call it only after much was freed.
 #[allow(unsafe_code, reason = "calls of two allocators; see the SAFETY comments")]
