@@ -27,6 +27,9 @@ INSERT INTO items SELECT k, k % 50, lpad(k::text, 5) || repeat('c', 300), ''
 INSERT INTO parents SELECT k, code FROM items;
 INSERT INTO children SELECT k, 0, code FROM items;
 CREATE TABLE spread (k int PRIMARY KEY, pad text);
+CREATE TABLE late (k int PRIMARY KEY REFERENCES parents INITIALLY DEFERRED, pad text);
+CREATE TABLE names (k int PRIMARY KEY, code text UNIQUE INITIALLY DEFERRED);
+INSERT INTO names SELECT k, code FROM items;
 CREATE TABLE hot (k int PRIMARY KEY);
 """
 STATEMENTS = {
@@ -39,6 +42,15 @@ STATEMENTS = {
     "children": f"DELETE FROM parents WHERE k IN ({LIST})",
     "unique keys": f"""INSERT INTO items SELECT k, 0, lpad(k::text, 5) || repeat('c', 300)
         FROM {SERIES} ON CONFLICT (k) DO UPDATE SET pad = 'new'""",
+    "deleted unique keys": f"DELETE FROM items WHERE k IN ({LIST})",
+    "changed unique keys": f"UPDATE items SET code = code || 'x' WHERE k IN ({LIST})",
+}
+DEFERRED = {
+    "parents": f"INSERT INTO late SELECT k FROM {SERIES}",
+    "parents of intents": f"INSERT INTO late SELECT k, repeat('x', 40000) FROM {SERIES}",
+    "unique keys": f"""UPDATE names
+        SET code = lpad(({KEYS.start + KEYS[-1]} - k)::text, 5) || repeat('c', 300)
+        WHERE k IN ({LIST})""",
 }
 
 
@@ -102,3 +114,16 @@ def test_a_statement_requests_the_blocks_of_its_keys_together(cold, disk, name):
             assert db.execute(STATEMENTS[name]).rowcount == len(KEYS)
         assert disk.round_trips <= len(KEYS) // 4
         assert cold.misses() - misses >= len(KEYS) * 3 // 4
+
+
+@pytest.mark.parametrize("name", DEFERRED)
+def test_deferred_checks_request_their_blocks_together(cold, disk, name):
+    with session(cold.node) as db:
+        evict(cold)
+        with db.transaction(force_rollback=True):
+            assert db.execute(DEFERRED[name]).rowcount == len(KEYS)
+            misses = cold.misses()
+            disk.round_trips = 0
+            db.execute("SET CONSTRAINTS ALL IMMEDIATE")
+            assert disk.round_trips <= len(KEYS) // 4
+            assert cold.misses() - misses >= len(KEYS) * 3 // 4

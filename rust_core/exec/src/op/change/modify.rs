@@ -13,6 +13,7 @@ use phantom_query::scalar::Scope;
 use phantom_types::codec::row::RowLayout;
 use phantom_types::{Batch, Column, Datum};
 
+use super::references::announce;
 use crate::check::check_row;
 use crate::entries::{Entry, EntryWrites, Indexes};
 use crate::errors::duplicate_key;
@@ -21,11 +22,14 @@ use crate::key_table::KeyTable;
 use crate::keys::updated_key;
 use crate::memory::Reservation;
 use crate::operator::{Operator, Progress, StepContext, TableKey, Writer};
+use crate::path::Place;
 use crate::program::Program;
 use crate::storage::{RowWrite, Seen};
 
 /// The memory overhead of a write: a node of the map, and the write itself.
 const WRITE_BYTES: usize = 160;
+/// A step ends once it has written this much, however few rows that is.
+const STEP_BYTES: usize = 4 << 20;
 
 /// The change to each row.
 pub(crate) enum Change {
@@ -154,6 +158,14 @@ impl Modify {
             batch = updated(batch, &mut self.parts.generated, &self.parts.columns, cx)?;
         }
 
+        let reads_keys =
+            self.changes_key || self.entries.indexes.iter().any(|it| it.index.is_unique);
+        if reads_keys && batch.rows() > 1 && cx.newest().is_disk_bound() {
+            let reads =
+                |row| self.keys_to_read(&batch, row, old.get(row).map_or(&[], Vec::as_slice), cx);
+            announce((0..batch.rows()).filter_map(reads).flatten(), cx.newest())?;
+        }
+
         // Record the write of each row that this statement has not changed yet.
         let mut kept = Vec::with_capacity(batch.rows());
         for row in 0..batch.rows() {
@@ -198,6 +210,28 @@ impl Modify {
 
         batch.select(kept);
         Ok(batch.compact())
+    }
+
+    /// The unique entries and the new key that the change of a row looks up. An error is left to the change itself.
+    fn keys_to_read(
+        &self,
+        batch: &Batch,
+        row: usize,
+        old: &[Datum],
+        cx: &StepContext<'_>,
+    ) -> Option<Vec<(Arc<Table>, Place)>> {
+        let ModifyParts { table, indexes, change, .. } = &self.parts;
+        let Datum::Bytes(key) = batch.column(self.parts.key).datum(row) else { return None };
+        let values = self.values(batch, row);
+        let moved = self.changes_key.then(|| updated_key(table, &key, &values)).transpose().ok()?;
+        let new = matches!(change, Change::Update(_))
+            .then(|| (&values[..], moved.as_deref().unwrap_or(&key)));
+
+        let (before, after) = indexes.difference((old, &key), new, cx.eval).ok()?;
+        let entries = before.into_iter().chain(after).filter(|entry| entry.is_contended);
+        let keys = entries.map(|entry| (&indexes.get(entry.index).relation, entry.key));
+        let keys = keys.chain(moved.map(|key| (table, key)));
+        Some(keys.map(|(relation, key)| (Arc::clone(relation), Place::Key(key))).collect())
     }
 
     /// Completes the rows so far, and moves their writes to those that the statement shares.
@@ -387,6 +421,7 @@ impl Modify {
 impl Operator for Modify {
     fn step(&mut self, cx: &mut StepContext<'_>) -> Result<Progress> {
         let held = cx.eval.meter.held();
+        let written_before = self.written_bytes;
 
         if let Some(row) = self.leaving_row.take().and_then(|row| self.moved_row(row))
             && !self.parts.returning.is_empty()
@@ -412,7 +447,9 @@ impl Operator for Modify {
                     if !self.parts.returning.is_empty() && changed.rows() > 0 {
                         return self.returned(&changed, cx).map(Progress::Batch);
                     }
-                    if self.parts.rule.earlier.is_eager {
+                    if self.parts.rule.earlier.is_eager
+                        || self.written_bytes > written_before + STEP_BYTES
+                    {
                         // The caller inserts moved rows, and limits the writes that pile up.
                         return Ok(Progress::Yield);
                     }

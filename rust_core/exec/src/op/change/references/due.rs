@@ -229,6 +229,8 @@ impl References {
             return Ok(());
         };
 
+        self.prefetch_scanned(of, foreign_key, row.key, cx)?;
+
         // The transaction's own rows get the ordinary check for a parent.
         if cx.storage.is_own(row.version) {
             let row = row.key.into();

@@ -39,6 +39,7 @@ use crate::storage::{LockedRow, RowSource, RowWrite, Seen};
 use columns::{encoded, is_identical};
 use due::{PendingCheck, TableScan};
 use prefetch::Announced;
+pub(super) use prefetch::announce;
 use unique::UniqueCheck;
 use written::Rows;
 
@@ -108,6 +109,7 @@ pub(crate) struct References {
     parent_checks: VecDeque<ParentCheck>,
     announced_searches: Announced,
     announced_parents: Announced,
+    announced_values: Announced,
     unique_checks: VecDeque<UniqueCheck>,
     /// The pending deferred checks.
     due: VecDeque<PendingCheck>,
@@ -184,6 +186,7 @@ impl References {
             parent_checks: VecDeque::new(),
             announced_searches: Announced::default(),
             announced_parents: Announced::default(),
+            announced_values: Announced::default(),
             unique_checks: VecDeque::new(),
             due: VecDeque::new(),
             is_late: false,
@@ -498,11 +501,15 @@ impl References {
             self.prefetch_parents(cx)?;
             self.check(&parent_check, cx)?;
         } else if let Some(unique_check) = self.unique_checks.pop_front() {
+            self.prefetch_duplicates(cx)?;
             self.check_unique(&unique_check, cx)?;
         } else if self.all.is_some() {
-            self.check_next_row(cx)?;
+            // A scan for unique keys only queues its checks.
+            let queues = self.all.as_ref().is_some_and(|all| all.foreign_key.is_none());
+            let rows = if queues && cx.storage.is_disk_bound() { prefetch::CHECKS } else { 1 };
+            (0..rows).try_for_each(|_| self.check_next_row(cx))?;
         } else if let Some(due) = self.due.pop_front() {
-            self.look_back(due, cx)?;
+            self.expand_due(due, cx)?;
         } else {
             return Ok(false);
         }

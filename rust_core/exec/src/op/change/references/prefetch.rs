@@ -1,16 +1,20 @@
-//! Announces the reads of queued foreign key checks to storage, so that the disk serves them together.
+//! Announces the reads of queued checks to storage, so that the disk serves them together.
+
+use std::mem::discriminant;
 
 use phantom_base::sync::Arc;
 use phantom_base::{Map, Result};
 use phantom_query::catalog::Table;
+use phantom_types::Datum;
 
 use super::References;
+use super::due::PendingCheck;
 use crate::operator::StepContext;
 use crate::path::{Place, Span};
 use crate::storage::Storage;
 
 /// The number of checks that are announced at a time.
-const CHECKS: usize = 256;
+pub(super) const CHECKS: usize = 256;
 
 /// How many checks at the head of a queue were announced.
 #[derive(Default)]
@@ -28,7 +32,8 @@ impl Announced {
     }
 }
 
-fn announce(
+/// Announces reads in any relations.
+pub(crate) fn announce(
     places: impl Iterator<Item = (Arc<Table>, Place)>,
     storage: &dyn Storage,
 ) -> Result<()> {
@@ -56,15 +61,69 @@ impl References {
         announce(places, cx.newest())
     }
 
+    /// Announces the values of the next unique checks, if that is due.
+    pub(super) fn prefetch_duplicates(&mut self, cx: &StepContext<'_>) -> Result<()> {
+        let count = self.announced_values.advance(self.unique_checks.len(), cx.newest());
+        let checks = self.unique_checks.iter().take(count);
+        announce(checks.filter_map(|check| check.place(&self.written)), cx.newest())
+    }
+
+    /// Expands a deferred check. While reads wait for the disk, the following ones of its kind go with it, so
+    /// that the queues have reads to announce. Checks of one kind share a queue, and thus keep their order.
+    pub(super) fn expand_due(&mut self, due: PendingCheck, cx: &StepContext<'_>) -> Result<()> {
+        let is_of_one_row = !matches!(due, PendingCheck::Key(..) | PendingCheck::Unique(_));
+        let most = if is_of_one_row && cx.storage.is_disk_bound() { CHECKS } else { 0 };
+        let is_alike = |other: &&PendingCheck| discriminant(*other) == discriminant(&due);
+        let count = self.due.iter().take(most).take_while(is_alike).count();
+        let others: Vec<_> = self.due.drain(..count).collect();
+        [due].into_iter().chain(others).try_for_each(|due| self.look_back(due, cx))
+    }
+
+    /// Announces the parents of the rows that a scan of a whole table reads from `start` on, if that is due.
+    pub(super) fn prefetch_scanned(
+        &mut self,
+        table: u32,
+        foreign_key: usize,
+        start: &[u8],
+        cx: &StepContext<'_>,
+    ) -> Result<()> {
+        let count = self.announced_parents.advance(CHECKS, cx.parents());
+        if count == 0 {
+            return Ok(());
+        }
+        let mut ahead = cx.storage.scan(&self.rows(table)?.table, Some(start), None)?;
+        let mut places = Vec::new();
+        for _ in 0..count {
+            let Some(row) = ahead.next()? else { break };
+            let row = self.rows(table)?.values(row.bytes)?;
+            places.extend(self.parent_of(table, foreign_key, &row, cx));
+        }
+        announce(places.into_iter(), cx.parents())
+    }
+
     /// The parent's key for a queued check. An error is left to the check itself, which comes in its turn.
     fn place_of_parent(&mut self, at: usize, cx: &StepContext<'_>) -> Option<(Arc<Table>, Place)> {
         let check = self.parent_checks.get(at)?;
         let rows = self.written.get(&check.table)?;
-        let (bytes, _) = rows.by_key.get(&rows.now(&check.row))?;
-        let row = rows.values(bytes.as_ref()?).ok()?;
-        let declared = rows.table.declared_key(rows.table.foreign_keys.get(check.foreign_key)?);
-        let (_, place) = self.tables.locate(declared, &row, cx.eval).ok()?;
-        let key = place.converted_key(&row, cx.eval).ok()??;
+        let key = rows.now(&check.row);
+        let row = match rows.by_key.get(&key) {
+            Some((bytes, _)) => rows.values(bytes.as_ref()?),
+            None => rows.values(&cx.newest().get(&rows.table, &key).ok()??.bytes),
+        };
+        self.parent_of(check.table, check.foreign_key, &row.ok()?, cx)
+    }
+
+    fn parent_of(
+        &mut self,
+        table: u32,
+        foreign_key: usize,
+        row: &[Datum],
+        cx: &StepContext<'_>,
+    ) -> Option<(Arc<Table>, Place)> {
+        let table = self.table(table).ok()?;
+        let declared = table.declared_key(table.foreign_keys.get(foreign_key)?);
+        let (_, place) = self.tables.locate(declared, row, cx.eval).ok()?;
+        let key = place.converted_key(row, cx.eval).ok()??;
         Some((Arc::clone(&place.relation), Place::Key(key)))
     }
 }

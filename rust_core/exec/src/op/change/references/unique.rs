@@ -4,14 +4,15 @@
 //! value's *guard*: the prefix of its entries, under which nothing is stored. That locks the value. As after a search
 //! for children, the statement then runs again if it may have missed a commit.
 
-use phantom_base::Result;
 use phantom_base::sync::Arc;
-use phantom_query::catalog::Index;
+use phantom_base::{Map, Result};
+use phantom_query::catalog::{Index, Table};
 use phantom_types::{Datum, codec};
 
 use super::due::{PendingCheck, TableScan};
-use super::{ChangedRow, References, WRITE_BYTES};
+use super::{ChangedRow, References, Rows, WRITE_BYTES};
 use crate::operator::StepContext;
+use crate::path::{Place, Span};
 
 /// A pending check that at most one row has a value.
 pub(super) struct UniqueCheck {
@@ -19,6 +20,16 @@ pub(super) struct UniqueCheck {
     index: u32,
     /// A row with that value. Its other columns are NULL.
     row: Vec<Datum>,
+}
+
+impl UniqueCheck {
+    /// The entries that the check reads.
+    pub fn place(&self, written: &Map<u32, Rows>) -> Option<(Arc<Table>, Place)> {
+        let mut indexes = written.get(&self.table)?.entries.indexes.iter();
+        let kept = indexes.find(|it| it.index.oid == self.index)?;
+        let guard = guard_of(&kept.index, &self.row)?;
+        Some((Arc::clone(&kept.relation), Place::Span(Span::under(&guard))))
+    }
 }
 
 /// The guard of a row's value; `None` if a NULL exempts the row.
