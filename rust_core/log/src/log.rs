@@ -21,6 +21,7 @@ use crate::frame::PAGE;
 use crate::index::{Index, Segment};
 use crate::queue::pace::Paced;
 use crate::queue::published::Published;
+use crate::queue::unframed::{LargeAppend, Unframed};
 use crate::queue::{Next, Queue};
 use crate::reclaim::{self, Failed, Oldest};
 use crate::recover;
@@ -65,9 +66,21 @@ pub(crate) struct State {
 pub struct Work(pub(crate) Kind);
 
 pub(crate) enum Kind {
-    Make { making: SegmentRequest, file: Option<Arc<dyn VfsFile>> },
-    Write { file: Arc<dyn VfsFile>, offset: u64, bytes: Vec<u8>, end: Lsn },
-    Sync { file: Arc<dyn VfsFile>, upto: Lsn },
+    Make {
+        making: SegmentRequest,
+        file: Option<Arc<dyn VfsFile>>,
+    },
+    Write {
+        file: Arc<dyn VfsFile>,
+        offset: u64,
+        bytes: Vec<u8>,
+        unframed: Option<Box<Unframed>>,
+        end: Lsn,
+    },
+    Sync {
+        file: Arc<dyn VfsFile>,
+        upto: Lsn,
+    },
 }
 
 impl Work {
@@ -77,6 +90,9 @@ impl Work {
             Kind::Make { making, file } => {
                 *file = Some(making.run().map_err(|not| not.cause)?);
                 Ok(())
+            }
+            Kind::Write { file, offset, unframed: Some(record), .. } => {
+                write_all_at(&**file, &record.frames(*offset), *offset)
             }
             Kind::Write { file, offset, bytes, .. } => write_all_at(&**file, bytes, *offset),
             Kind::Sync { file, .. } => file.sync_data(),
@@ -227,8 +243,8 @@ impl Log {
                 Next::Make { number, base, freed } => {
                     Kind::Make { making: self.making(number, base, freed, true), file: None }
                 }
-                Next::Write { file, offset, bytes, end } => {
-                    Kind::Write { file, offset, bytes, end }
+                Next::Write { file, offset, bytes, unframed, end } => {
+                    Kind::Write { file, offset, bytes, unframed, end }
                 }
                 Next::Sync { file, upto } => Kind::Sync { file, upto },
             }));
@@ -578,15 +594,21 @@ impl State {
     fn push(&mut self, record: &Record<'_>, options: &LogOptions) {
         let fits = self.index.check(record);
         fits.unwrap_or_else(|misfit| panic!("{}: {record:?}", misfit.0));
-        let mut payload = std::mem::take(&mut self.scratch);
-        payload.clear();
-        payload.reserve(codec::encoded_len(record));
-        let kind = codec::encode(record, &mut payload);
-        let placed = self.queue.place(kind, &payload, || options.clock.monotonic_ns());
-        // Do not keep a scratch buffer of several megabytes.
-        self.scratch = if payload.capacity() > 1 << 20 { Vec::new() } else { payload };
+        let now = || options.clock.monotonic_ns();
+        let placed = if let Some(append) = LargeAppend::of(record) {
+            self.queue.place_large(append, now)
+        } else {
+            let mut payload = std::mem::take(&mut self.scratch);
+            payload.clear();
+            payload.reserve(codec::encoded_len(record));
+            let kind = codec::encode(record, &mut payload);
+            let placed = self.queue.place(kind, &payload, now);
+            // Do not keep a scratch buffer of several megabytes.
+            self.scratch = if payload.capacity() > 1 << 20 { Vec::new() } else { payload };
+            placed
+        };
         self.placed(&placed);
-        if kind != codec::BATCH {
+        if !matches!(record, Record::Batch { .. }) {
             self.queue.wanted = placed.end;
         }
         let applied = self.index.apply(record, placed.at, placed.end, false);

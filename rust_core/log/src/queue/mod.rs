@@ -9,6 +9,7 @@
 
 pub(crate) mod pace;
 pub(crate) mod published;
+pub(crate) mod unframed;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -22,6 +23,7 @@ use crate::record::{Level, Ticket};
 use crate::{Error, Result, codec};
 use pace::Pace;
 use published::Published;
+use unframed::{LargeAppend, Unframed};
 
 /// The size limit of one write, unless a single record is larger. Syncing more takes noticeably
 /// longer.
@@ -48,6 +50,12 @@ pub(crate) enum Step {
         bytes: Vec<u8>,
         end: Lsn,
     },
+    /// Frames a large append, and writes it.
+    Frame {
+        offset: u64,
+        record: Box<Unframed>,
+        end: Lsn,
+    },
     /// Syncs the segment after its trailer, before the next segment starts.
     Seal,
 }
@@ -67,6 +75,8 @@ pub(crate) enum Next {
         file: Arc<dyn VfsFile>,
         offset: u64,
         bytes: Vec<u8>,
+        /// The record to write instead of `bytes`.
+        unframed: Option<Box<Unframed>>,
         end: Lsn,
     },
     Sync {
@@ -198,6 +208,26 @@ impl Queue {
         RecordLocation { at: Lsn(tail.framing.base.0 + start), end: self.end, begun, closed }
     }
 
+    /// Like `place`, but leaves the framing to the write.
+    pub fn place_large(&mut self, append: LargeAppend, now: impl Fn() -> Nanos) -> RecordLocation {
+        let begun = self.make_space(append.payload_bytes, &now);
+        let closed = self.end;
+        let tail = self.tail.as_mut().expect("a segment is open");
+        let Tail { framing, at: offset, .. } = *tail;
+        tail.at = frame::end_of(offset, append.payload_bytes);
+        self.end = Lsn(framing.base.0 + tail.at);
+
+        let record = Box::new(Unframed { append, framing, durable: self.durable });
+        self.unsynced.push_back((Lsn(framing.base.0 + offset), now()));
+        self.steps.push_back(Step::Frame { offset, record, end: self.end });
+        self.published.set_end(self.end);
+        self.last_is_idle = false;
+
+        // Padding may precede the first frame.
+        let start = frame::end_of(offset, 0) - FRAME_HEADER;
+        RecordLocation { at: Lsn(framing.base.0 + start), end: self.end, begun, closed }
+    }
+
     fn make_space(&mut self, payload: usize, now: &impl Fn() -> Nanos) -> Option<(u64, Lsn)> {
         if let Some(tail) = &self.tail {
             let end = frame::end_of(frame::end_of(tail.at, payload), 0);
@@ -283,7 +313,11 @@ impl Queue {
                     Next::Make { number, base, freed: self.ahead.freed.pop() }
                 }
                 Some(Step::Write { offset, bytes, end, .. }) => {
-                    Next::Write { file: self.active(), offset, bytes, end }
+                    Next::Write { file: self.active(), offset, bytes, unframed: None, end }
+                }
+                Some(Step::Frame { offset, record, end }) => {
+                    let unframed = Some(record);
+                    Next::Write { file: self.active(), offset, bytes: Vec::new(), unframed, end }
                 }
                 _ => unreachable!("the first step was matched above"),
             },
