@@ -168,3 +168,77 @@ def test_large_writes_cause_no_election_and_fail_no_other_write(tmp_path, value)
             assert [it.exception() for it in writes] == [None] * 3
             check(db, value, [(0, 0), (1, 0), (2, 0)])
         assert [series(it, "phantomdb_elections_total") for it in cluster.nodes] == elections
+
+
+def test_concurrent_small_updates_of_large_rows_take_turns(tmp_path):
+    def update(key):
+        with connect(node) as db:
+            return db.execute("UPDATE t SET n = 1 WHERE k = $1", [key]).rowcount
+
+    with running_cluster(tmp_path, nodes=1, sql_memory_bytes=48 * MIB) as cluster:
+        [node] = cluster.nodes
+        with connect(node) as db, ThreadPoolExecutor(10) as threads:
+            db.execute(SCHEMA)
+            for key in range(10):
+                db.execute(INSERT, [key, bytes(9 * MIB)])
+            assert list(threads.map(update, range(10))) == [1] * 10
+            assert db.execute("SELECT sum(n) FROM t").fetchone() == (10,)
+
+
+@pytest.mark.parametrize("place", ["local", "in a transaction", "in a shard"])
+def test_a_list_of_keys_takes_as_many_large_rows_as_a_scan(tmp_path, place):
+    value = bytes(5 * MIB)
+    keys = range(16)
+    listed = f"k IN ({', '.join(map(str, keys))})"
+    with (
+        running_cluster(tmp_path, nodes=1, sql_memory_bytes=64 * MIB) as cluster,
+        connect(cluster.nodes[0]) as db,
+    ):
+        db.execute("CREATE TABLE t (k int PRIMARY KEY, n int, v bytea)")
+        if place == "in a shard":
+            db.execute("SELECT create_distributed_table('t', 'k', shard_count => 1)")
+        for key in keys:
+            db.execute(INSERT, [key, value])
+        if place == "in a transaction":
+            db.execute("BEGIN ISOLATION LEVEL SERIALIZABLE")
+        assert db.execute(f"UPDATE t SET n = n + 1 WHERE {listed}").rowcount == len(keys)
+        check(db, value, [(key, 1) for key in keys], listed)
+        assert db.execute(f"DELETE FROM t WHERE {listed}").rowcount == len(keys)
+        db.execute("COMMIT")
+        check(db, value, [])
+
+
+def test_a_small_statement_by_key_writes_more_than_an_entry_holds(alone):
+    keys = ", ".join(map(str, range(40)))
+    with connect(alone.nodes[0]) as db:
+        db.execute("INSERT INTO t SELECT generate_series(0, 39)")
+        db.execute(f"UPDATE t SET v = $1 WHERE k IN ({keys})", [bytes(2 * MIB)])
+        rows = ", ".join(f"({key}, 0, $1)" for key in range(40, 80))
+        db.execute(f"INSERT INTO t VALUES {rows}", [bytes(2 * MIB)])
+        assert db.execute("SELECT sum(length(v)) FROM t").fetchone() == (160 * MIB,)
+
+
+@pytest.mark.parametrize("size", [MIB * 15 // 8, 3 * MIB])
+def test_a_statement_that_starts_again_for_its_large_rows_keeps_its_sequences(alone, size):
+    with connect(alone.nodes[0]) as db:
+        db.execute("CREATE TABLE s (k serial PRIMARY KEY, n int, v bytea, w bytea)")
+        statements = [
+            "INSERT INTO s (v, w) VALUES ($1, $1) RETURNING k",
+            "INSERT INTO s (v) VALUES ($1), ($1), ('') RETURNING k",
+            "UPDATE s SET n = nextval('s_k_seq'), v = $1, w = $1 WHERE k = 4 RETURNING n",
+        ]
+        drawn = [it for sql in statements for (it,) in db.execute(sql, [bytes(size)])]
+        assert drawn == [1, 2, 3, 4, 5]
+
+
+@pytest.mark.slow
+def test_a_feed_shows_a_large_row_of_escaped_characters(alone):
+    [node] = alone.nodes
+    text = "\x01" * (27 * MIB)
+    with connect(node) as db, Source(Admin(node.admin, timeout_s=WAIT_S)) as source:
+        db.execute("CREATE TABLE texts (n int, v text)")
+        db.execute("INSERT INTO texts VALUES (0, $1)", [text])
+        start = source.now()
+        db.execute("UPDATE texts SET n = 1")
+        [change] = source.window(["texts"], start, None).changes()
+    assert [it["v"] == text for it in (change.before, change.after)] == [True, True]

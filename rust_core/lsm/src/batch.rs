@@ -103,6 +103,22 @@ impl Batch {
         }
     }
 
+    /// Like `put_at`, for a value that begins with `head`. The caller must insert its other `rest_bytes`
+    /// at the present end of the buffer.
+    pub fn put_head_at(
+        &mut self,
+        keyspace: Keyspace,
+        key: &[u8],
+        ts: u64,
+        head: &[u8],
+        rest_bytes: usize,
+    ) {
+        self.push_header(OpKind::Put, keyspace, key.len() + 8, head.len() + rest_bytes);
+        for part in [key, &(!ts).to_be_bytes(), head] {
+            self.bytes.extend_from_slice(part);
+        }
+    }
+
     /// Adds the tombstone of a timestamp in a versioned keyspace.
     pub fn delete_at(&mut self, keyspace: Keyspace, key: &[u8], ts: u64) -> &mut Self {
         self.push(OpKind::Delete, keyspace, key, Some(ts), &[])

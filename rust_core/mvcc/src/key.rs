@@ -147,12 +147,12 @@ pub fn set_of_group(group: GroupId) -> u32 {
     group.0.saturating_sub(1) as u32
 }
 
+/// The flags that precede a row in a stored value.
+pub const ROW_FLAGS: [u8; 1] = [0];
+
 /// Encodes a row as a stored value.
 pub fn value_of(row: &[u8]) -> Vec<u8> {
-    let mut value = Vec::with_capacity(1 + row.len());
-    value.push(0);
-    value.extend_from_slice(row);
-    value
+    [&ROW_FLAGS, row].concat()
 }
 
 /// Extracts the row from a stored value.

@@ -52,6 +52,6 @@ pub use types::{
     Outcome, Ready, Restored, StepDownCause, Token,
 };
 pub use wire::{
-    MalformedParcel, decode_parcel, encode_parcel, encode_parcel_parts, encoded_len,
-    is_transferring,
+    MalformedParcel, decode_append_head, decode_parcel, encode_parcel, encode_parcel_parts,
+    encoded_len, is_transferring,
 };

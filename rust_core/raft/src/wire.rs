@@ -161,6 +161,23 @@ pub fn encode_parcel_parts(parcel: &Parcel) -> (Vec<u8>, std::sync::Arc<[u8]>) {
     (head, tail.unwrap_or_default())
 }
 
+/// Decodes the start of a parcel of `total` bytes, if the parcel is an append of one entry. Returns it
+/// without the entry's data, and the start of that data.
+pub fn decode_append_head(start: &[u8], total: usize) -> Option<(Parcel, &[u8])> {
+    /// The route, the fields of an append, and the entry's term.
+    const HEAD_BYTES: usize = 25 + 28 + 8;
+    let (head, rest) = start.split_at_checked(HEAD_BYTES)?;
+    let mut data = Reader::new(rest);
+    let data_bytes = data.u32().ok()? as usize;
+
+    let emptied = [head, &[0; size_of::<u32>()]].concat();
+    let parcel = decode_parcel(&mut Reader::new(&emptied)).ok()?;
+    let Parcel::Group(Message { body: Body::Append { entries, .. }, .. }) = &parcel else {
+        return None;
+    };
+    (entries.len() == 1 && emptied.len() + data_bytes == total).then(|| (parcel, data.rest()))
+}
+
 /// Appends one parcel to `out`.
 pub fn encode_parcel(parcel: &Parcel, out: &mut Vec<u8>) {
     let start = out.len();

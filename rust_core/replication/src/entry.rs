@@ -22,6 +22,7 @@ use phantom_mvcc::run::{self, Run};
 use phantom_raft::{MEMBERS_KIND, MalformedMembers, Members};
 
 use crate::features::{INTENTS, RUNS, SHARDS};
+use crate::shared_buffer::SharedBuffer;
 
 /// Bytes before an entry's body.
 pub const HEADER_BYTES: usize = 16;
@@ -208,6 +209,22 @@ impl NewEntry {
         let mut ops = Batch::behind(head);
         write(&mut ops);
         Self { kind, bytes: ops.into_bytes().into(), is_removal: false, is_lazy: false }
+    }
+
+    /// Inserts parts at ascending offsets; see `Batch::put_head_at`.
+    pub fn insert(&mut self, parts: &[(usize, &[u8])]) {
+        if parts.is_empty() {
+            return;
+        }
+        let added: usize = parts.iter().map(|(_, part)| part.len()).sum();
+        let mut whole = SharedBuffer::new(self.bytes.len() + added);
+        let mut copied = 0;
+        for (offset, part) in parts.iter().copied().chain([(self.bytes.len(), &[][..])]) {
+            whole.extend(self.bytes.get(copied..offset).expect("the offsets ascend"));
+            whole.extend(part);
+            copied = offset;
+        }
+        self.bytes = whole.finish();
     }
 
     /// The size of the body in bytes.

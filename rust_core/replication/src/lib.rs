@@ -16,6 +16,7 @@ pub mod features;
 pub mod frame;
 pub mod link;
 mod replication;
+mod shared_buffer;
 pub mod write_queue;
 
 pub use replication::*;

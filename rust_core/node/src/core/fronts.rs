@@ -133,12 +133,12 @@ impl NodeCore {
             Outbound::Gateway(effect) => self.perform_gateway_effect(now, front, effect),
             Outbound::Fragment(peer, section, message) => {
                 if self.replication.is_connected(peer) && self.threads.may_send(front, peer) {
-                    self.parts.push(peer, section, self.envelope_stamp(), &message);
+                    self.parts.push(peer, section, self.envelope_stamp(), message);
                 }
             }
             Outbound::ClockRound(round) => {
                 for peer in self.linked_peers() {
-                    self.parts.push(peer, Section::Requests, None, &envelope::encode_round(round));
+                    self.parts.push(peer, Section::Requests, None, envelope::encode_round(round));
                 }
             }
             Outbound::AwaitCatalog(wait) => self.ask_catalog_barrier(now, Purpose::Catalog(wait)),
@@ -170,10 +170,10 @@ impl NodeCore {
                 mark!("a_request_for_a_closed_link_is_dropped");
             }
             Effect::Send(peer, section, message) => {
-                self.parts.push(peer, section, self.envelope_stamp(), &message);
+                self.parts.push(peer, section, self.envelope_stamp(), message);
             }
             Effect::SendLazily(peer, message) => {
-                self.parts.push(peer, Section::Requests, None, &message);
+                self.parts.push(peer, Section::Requests, None, message);
                 self.parts.mark_lazy(peer);
             }
             Effect::Notify(Owner::Control(token), event) => self.report_to_control(token, event),

@@ -3,10 +3,11 @@
 use phantom_base::Nanos;
 use phantom_base::bytes::Reader;
 use phantom_base::mark;
-use phantom_raft::decode_parcel;
+use phantom_raft::{Body, Message, Parcel, decode_append_head, decode_parcel};
 
 use super::{Inbound, Link};
 use crate::frame::{BadFrame, Frame, Section};
+use crate::shared_buffer::SharedBuffer;
 
 /// The largest reassembled parcel: one entry of 76 MiB plus overhead.
 const ASSEMBLED_BYTES_MAX: usize = (76 << 20) + (64 << 10);
@@ -20,7 +21,23 @@ pub(super) const FRAME_TIME_MAX_NS: Nanos = 10_000_000_000;
 pub(super) struct Assembly {
     number: u64,
     total: usize,
-    bytes: Vec<u8>,
+    /// An append of one entry. `bytes` then has only that entry's data, which needs no further copy.
+    head: Option<Parcel>,
+    bytes: SharedBuffer,
+}
+
+impl Assembly {
+    fn finish(self) -> Result<Parcel, BadFrame> {
+        let bytes = self.bytes.finish();
+        let Some(mut parcel) = self.head else {
+            return Ok(decode_parcel(&mut Reader::new(&bytes))?);
+        };
+        let Parcel::Group(Message { body: Body::Append { entries, .. }, .. }) = &mut parcel else {
+            unreachable!("the head is that of an append")
+        };
+        entries.first_mut().expect("the append has an entry").data = bytes;
+        Ok(parcel)
+    }
 }
 
 impl Link {
@@ -83,10 +100,7 @@ impl Link {
                     }
                 }
                 Section::Piece => {
-                    if let Some(whole) = assemble(&mut self.assembly, bytes)? {
-                        let parcel = decode_parcel(&mut Reader::new(&whole))?;
-                        inbound.push(Inbound::Parcel(parcel));
-                    }
+                    inbound.extend(assemble(&mut self.assembly, bytes)?.map(Inbound::Parcel));
                 }
                 Section::Part => self.parts.receive(bytes, self.queue_bytes_max, &mut inbound)?,
                 // Already read, before the frame's timestamp was merged.
@@ -99,26 +113,28 @@ impl Link {
 }
 
 /// Appends a piece to the pieces received so far, and returns the parcel once it is complete.
-fn assemble(slot: &mut Option<Assembly>, piece: &[u8]) -> Result<Option<Vec<u8>>, BadFrame> {
+fn assemble(slot: &mut Option<Assembly>, piece: &[u8]) -> Result<Option<Parcel>, BadFrame> {
     let mut r = Reader::new(piece);
     let (number, offset, total) = (r.u64()?, r.u32()? as usize, r.u32()? as usize);
+    let mut data = r.rest();
+    let end = offset + data.len();
+    if data.is_empty() || end > total || total > ASSEMBLED_BYTES_MAX {
+        return Err(BadFrame::Piece);
+    }
+
     if offset == 0 {
-        if total > ASSEMBLED_BYTES_MAX {
-            return Err(BadFrame::Piece);
-        }
-        *slot = Some(Assembly { number, total, bytes: Vec::with_capacity(total) });
+        let (head, rest) = decode_append_head(data, total).unzip();
+        data = rest.unwrap_or(data);
+        let bytes = SharedBuffer::new(data.len() + total - end);
+        *slot = Some(Assembly { number, total, head, bytes });
     }
     let assembly = slot.as_mut().ok_or(BadFrame::Piece)?;
     let follows = assembly.number == number
         && assembly.total == total
-        && assembly.bytes.len() == offset
-        && offset + r.rest().len() <= total;
-    if !follows || r.is_empty() {
+        && assembly.bytes.room_bytes() == data.len() + total - end;
+    if !follows {
         return Err(BadFrame::Piece);
     }
-    assembly.bytes.extend_from_slice(r.rest());
-    if assembly.bytes.len() < total {
-        return Ok(None);
-    }
-    Ok(slot.take().map(|assembly| assembly.bytes))
+    assembly.bytes.extend(data);
+    slot.take_if(|_| end == total).map(Assembly::finish).transpose()
 }

@@ -17,8 +17,6 @@ use crate::leader::work::{
     ANY_TERM, Call, Finish, FlowId, Fragment, Reply, Rows, ShardWork, ToLeader, Work,
 };
 
-/// Copies of a statement's parameters: one each in the portal, the session and the flow.
-pub const COPIES: usize = 3;
 /// The limit on redirects to another leader for one statement.
 const NOT_LEADER_MAX: u32 = 8;
 /// The limit on plans remembered as sent, for each peer.

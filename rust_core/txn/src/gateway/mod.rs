@@ -202,7 +202,8 @@ impl Gateway {
         let staleness = start.staleness.filter(|_| context.leaders.is_readable(group));
         let (lock_timeout_ms, staleness) = (start.lock_timeout_ms, staleness.map(Box::new));
         let mut memory = self.memory.share();
-        let refused = memory.resize(flows::COPIES * work.size_bytes()).err();
+        // The portal, the session and the flow share the values of the parameters.
+        let refused = memory.resize(work.size_bytes()).err();
         let txn = part.as_ref().map_or_else(|| self.next_txn(context.leaders), |part| part.txn);
         let fragment = Fragment::autocommit(group, txn, catalog_version, work);
         let mut fragment = Fragment { pid, held, lock_timeout_ms, staleness, ..fragment };

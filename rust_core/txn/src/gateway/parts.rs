@@ -28,6 +28,8 @@ const MESSAGE_BYTES_MAX: usize = 160 << 20;
 /// The limit of the releases below level 1.
 const FORMER_MESSAGE_BYTES_MAX: usize = 64 << 20;
 
+/// An arriving message gets its final buffer from this size on.
+const LARGE_BYTES: usize = 8 << 20;
 /// An upper bound on the bytes that precede the rows of a reply.
 const REPLY_HEAD_BYTES: usize = 64;
 
@@ -43,18 +45,38 @@ pub fn message_bytes_max(features: u64) -> usize {
     }
 }
 
-/// An outgoing part.
-struct Part {
+/// An outgoing message. Its parts are cut as the link drains, so that no turn copies all of it.
+struct Outgoing {
     section: Section,
+    stamp: Option<Timestamp>,
     bytes: Vec<u8>,
-    /// Whether the part may wait for a later frame.
+    sent_bytes: usize,
+    /// Whether the last part may wait for a later frame.
     is_lazy: bool,
+}
+
+impl Outgoing {
+    /// The next part, and the bytes of the message that are sent with it.
+    fn next_part(&self) -> (Vec<u8>, usize) {
+        let stamp = self.stamp.filter(|_| self.sent_bytes == 0);
+        let head_bytes = stamp.map_or(0, |_| wire::envelope::HEAD_BYTES);
+        let end = self.bytes.len().min(self.sent_bytes + PART_BYTES - head_bytes);
+        let chunk = self.bytes.get(self.sent_bytes..end).unwrap_or_default();
+        let first = if self.sent_bytes == 0 { FIRST } else { 0 };
+        let last = if end == self.bytes.len() { LAST } else { 0 };
+
+        let mut part = Vec::with_capacity(1 + head_bytes + chunk.len());
+        part.push(first | last);
+        wire::envelope::begin(stamp, &mut part);
+        part.extend_from_slice(chunk);
+        (part, end)
+    }
 }
 
 /// Outgoing parts that wait for space in the links' queues, and partly received messages.
 #[derive(Default)]
 pub struct Parts {
-    waiting: Map<NodeId, VecDeque<Part>>,
+    waiting: Map<NodeId, VecDeque<Outgoing>>,
     arriving: Map<(NodeId, Section), Vec<u8>>,
     memory: Share,
     requests: u64,
@@ -77,27 +99,17 @@ impl Parts {
         peer: NodeId,
         section: Section,
         stamp: Option<Timestamp>,
-        message: &[u8],
+        message: Vec<u8>,
     ) {
-        if stamp.is_some() {
-            self.requests += u64::from(section == Section::Requests);
-            let mut whole = Vec::with_capacity(REPLY_HEAD_BYTES + message.len());
-            wire::envelope::begin(stamp, &mut whole);
-            whole.extend_from_slice(message);
-            return self.push(peer, section, None, &whole);
-        }
-        assert!(message.len() <= MESSAGE_BYTES_MAX, "the message exceeds the receiver's limit");
-        let queue = self.waiting.entry(peer).or_default();
-        let count = message.len().div_ceil(PART_BYTES).max(1);
-        for (at, chunk) in message.chunks(PART_BYTES).enumerate() {
-            let mut part = Vec::with_capacity(1 + chunk.len());
-            let first = if at == 0 { FIRST } else { 0 };
-            let last = if at + 1 == count { LAST } else { 0 };
-            part.push(first | last);
-            part.extend_from_slice(chunk);
-            queue.push_back(Part { section, bytes: part, is_lazy: false });
-        }
-        self.memory.count(self.memory.held() + message.len() + count);
+        let head_bytes = stamp.map_or(0, |_| wire::envelope::HEAD_BYTES);
+        assert!(
+            head_bytes + message.len() <= MESSAGE_BYTES_MAX,
+            "the message exceeds the receiver's limit"
+        );
+        self.requests += u64::from(stamp.is_some() && section == Section::Requests);
+        self.memory.count(self.memory.held() + message.len());
+        let message = Outgoing { section, stamp, bytes: message, sent_bytes: 0, is_lazy: false };
+        self.waiting.entry(peer).or_default().push_back(message);
     }
 
     /// Queues a leader's reply. A reply over `bytes_max` is replaced by an error (54000).
@@ -110,29 +122,19 @@ impl Parts {
         bytes_max: usize,
     ) {
         let rows = if let Reply::Rows(rows) = reply { rows.size_bytes() } else { 0 };
-        // Most replies fit one part, so encode directly into the buffer that is queued.
-        let mut part = Vec::with_capacity(1 + REPLY_HEAD_BYTES + rows);
-        part.push(FIRST | LAST);
-        wire::envelope::begin(stamp, &mut part);
-        wire::append_reply(flow, reply, &mut part);
-        let (_, message) = part.split_at(1);
-        if message.len() > bytes_max {
+        let mut message = Vec::with_capacity(REPLY_HEAD_BYTES + rows);
+        wire::append_reply(flow, reply, &mut message);
+        if wire::envelope::HEAD_BYTES + message.len() > bytes_max {
             let error = too_large("answer", message.len(), bytes_max);
-            let message = wire::encode_reply(flow, &Reply::Failed(error));
-            self.push(gateway, Section::Replies, stamp, &message);
-        } else if message.len() > PART_BYTES {
-            self.push(gateway, Section::Replies, None, message);
-        } else {
-            self.memory.count(self.memory.held() + part.len());
-            let part = Part { section: Section::Replies, bytes: part, is_lazy: false };
-            self.waiting.entry(gateway).or_default().push_back(part);
+            message = wire::encode_reply(flow, &Reply::Failed(error));
         }
+        self.push(gateway, Section::Replies, stamp, message);
     }
 
     /// Lets the message that was just queued for a peer wait for a later frame.
     pub fn mark_lazy(&mut self, peer: NodeId) {
-        if let Some(part) = self.waiting.get_mut(&peer).and_then(VecDeque::back_mut) {
-            part.is_lazy = true;
+        if let Some(message) = self.waiting.get_mut(&peer).and_then(VecDeque::back_mut) {
+            message.is_lazy = true;
         }
     }
 
@@ -141,23 +143,22 @@ impl Parts {
     pub fn flush(&mut self, mut send: impl FnMut(NodeId, Section, Vec<u8>, bool) -> bool) -> bool {
         let mut bytes = 0;
         for (peer, queue) in &mut self.waiting {
-            while let Some(part) = queue.front() {
-                if !send(*peer, part.section, part.bytes.clone(), part.is_lazy) {
+            while let Some(message) = queue.front_mut() {
+                let (part, end) = message.next_part();
+                let is_last = end == message.bytes.len();
+                if !send(*peer, message.section, part, message.is_lazy && is_last) {
                     break;
                 }
-                bytes += part.bytes.len();
-                queue.pop_front();
+                message.sent_bytes = end;
+                if is_last {
+                    bytes += end;
+                    queue.pop_front();
+                }
             }
         }
         self.memory.count(self.memory.held() - bytes);
         self.waiting.retain(|_, queue| !queue.is_empty());
         !self.waiting.is_empty()
-    }
-
-    /// The parts that wait for a peer.
-    #[cfg(test)]
-    pub fn waiting(&self, peer: NodeId) -> Vec<Vec<u8>> {
-        self.waiting[&peer].iter().map(|part| part.bytes.clone()).collect()
     }
 
     /// Accepts a part from a peer. Returns the whole message if this part completes it.
@@ -189,6 +190,10 @@ impl Parts {
             if begun.len() + bytes.len() > MESSAGE_BYTES_MAX {
                 return Err("message exceeds the size limit");
             }
+            if begun.len() > LARGE_BYTES {
+                // Growth would copy the message. Reserved pages take no memory until they are written.
+                begun.reserve_exact(MESSAGE_BYTES_MAX - begun.len());
+            }
             begun.extend_from_slice(bytes);
             self.memory.count(self.memory.held() + bytes.len());
         }
@@ -206,7 +211,7 @@ impl Parts {
     pub fn forget(&mut self, peer: NodeId) {
         self.waiting.remove(&peer);
         self.arriving.retain(|(from, _), _| *from != peer);
-        let waiting = self.waiting.values().flatten().map(|part| part.bytes.len());
+        let waiting = self.waiting.values().flatten().map(|message| message.bytes.len());
         let arriving = self.arriving.values().map(Vec::len);
         self.memory.count(waiting.chain(arriving).sum());
     }
@@ -219,16 +224,26 @@ mod tests {
     use super::*;
     use crate::leader::work::Rows;
 
+    fn sent(sender: &mut Parts) -> Vec<Vec<u8>> {
+        let mut parts = Vec::new();
+        sender.flush(|_, _, part, _| {
+            parts.push(part);
+            true
+        });
+        parts
+    }
+
     #[test]
     fn parts_are_reassembled_and_a_first_part_discards_an_incomplete_message() {
         let peer = NodeId(2);
         let account = Account::new(0);
         let mut sender = Parts::new(account.share());
         let message: Vec<u8> = (0..PART_BYTES * 2 + 5).map(|i| i as u8).collect();
-        sender.push(peer, Section::Requests, None, &message);
-        let parts = sender.waiting(peer);
+        sender.push(peer, Section::Requests, None, message.clone());
+        let parts = sent(&mut sender);
         assert_eq!(parts.len(), 3);
-        assert_eq!(account.held(), message.len() + parts.len());
+        sender.push(peer, Section::Requests, None, message.clone());
+        assert_eq!(account.held(), message.len());
         sender.forget(peer);
         assert_eq!(account.held(), 0, "a link that ends takes along what waited for it");
         let mut receiver = Parts::new(account.share());
@@ -257,7 +272,7 @@ mod tests {
             &Reply::Rows(Rows::Remote { count: 1, bytes }),
             message_bytes_max(0),
         );
-        let parts = leader.waiting(NodeId(2));
+        let parts = sent(&mut leader);
         let received = parts.iter().map(|part| gateway.receive(NodeId(1), Section::Replies, part));
         let message = received.last().expect("a part").expect("it fits").expect("it is whole");
         let (flow, reply) = wire::decode_reply(&message).expect("a reply");

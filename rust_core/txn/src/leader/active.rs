@@ -427,6 +427,8 @@ pub enum Turn {
 pub enum TaskOutput {
     /// The rows found, and the memory reserved for them.
     Fetched(Result<(Vec<Option<StoredRow>>, Share), Error>),
+    /// The rows of a point statement have at least this many bytes, and were not copied.
+    LargeRows(usize),
     /// Another transaction's intents, at this timestamp, cover one of the keys.
     Taken(Timestamp),
     /// A key of a bulk load has a row or an intent.
@@ -456,17 +458,15 @@ impl Task {
     /// Runs one turn of the task on the calling thread.
     pub fn turn(self) -> Turn {
         Turn::Done(match self {
-            Self::Fetch(Fetch { view, keys, checks, wanted, mut memory }) => {
+            Self::Fetch(Fetch { view, keys, checks, wanted, memory }) => {
                 if keys.len() > 1 {
                     view.stored().prefetch(keys.iter().map(|key| PlannedRead::Key(key)));
                 }
                 match checks.run(&view, &keys) {
                     Ok(Some(at)) => TaskOutput::Taken(at),
                     Err(error) => TaskOutput::Fetched(Err(error)),
-                    Ok(None) => {
-                        let found = rows::fetch(&view, &keys, wanted, &mut memory);
-                        TaskOutput::Fetched(found.map(|found| (found, memory)))
-                    }
+                    Ok(None) => rows::fetch(&view, &keys, wanted, memory)
+                        .unwrap_or_else(|error| TaskOutput::Fetched(Err(error))),
                 }
             }
             Self::Absence(mut task) => {

@@ -18,7 +18,9 @@ use super::transactions::locks::not_available;
 use super::transactions::schema::{SchemaLocks, WRITER};
 use super::turns::cancelled;
 use super::work::{Level, ShardWork, Verdict};
-use super::{Context, Effect, GroupLeader, Refusal, RequestId, leaves_its_shard, point};
+use super::{
+    Context, Effect, GroupLeader, Refusal, RequestId, large_rows, leaves_its_shard, point,
+};
 
 impl GroupLeader {
     pub(super) fn begin(&mut self, context: &mut Context<'_>, request: RequestId) {
@@ -480,10 +482,13 @@ impl GroupLeader {
         keys: Vec<Vec<u8>>,
         checks: Checks,
     ) {
+        let rows = |restart_bytes| LookupData::Rows {
+            restart_bytes,
+            bytes_max: context.shared.memory.bytes,
+        };
         let wanted = match &self.active[request].job {
-            Job::Point(_) | Job::WriteRows(_) | Job::Reservation(_) => {
-                LookupData::Rows(context.shared.memory.bytes)
-            }
+            Job::Point(job) => rows(job.restarts_from_bytes()),
+            Job::WriteRows(_) | Job::Reservation(_) => rows(usize::MAX),
             _ => LookupData::Versions,
         };
         let view = self.shards.prepared.over(view, &keys);
@@ -549,12 +554,16 @@ impl GroupLeader {
         let latched_in = active.latched_in;
         let has_outlived = latched_in.is_some() && latched_in != self.term;
         match worked {
-            TaskOutput::Fetched(_) | TaskOutput::Taken(_) | TaskOutput::Evaluated(_)
+            TaskOutput::Fetched(_)
+            | TaskOutput::LargeRows(_)
+            | TaskOutput::Taken(_)
+            | TaskOutput::Evaluated(_)
                 if has_outlived =>
             {
                 self.outlived(context, request);
             }
             TaskOutput::Fetched(found) => self.fetched(context, request, found),
+            TaskOutput::LargeRows(bytes) => large_rows::restart(self, context, request, bytes),
             TaskOutput::Taken(at) => self.wait_for_intents(context, request, at),
             TaskOutput::Occupied => self.send_verdict(context, request, Verdict::Changed),
             TaskOutput::Keys(keys) => self.keys_found(context, request, keys),

@@ -8,7 +8,7 @@ use phantom_base::sync::Arc;
 use phantom_base::{Error, Timestamp, mutant, sqlstate};
 use phantom_exec::{RowWrite, Seen, StoredRow, concurrent_update};
 use phantom_lsm::{Batch, Keyspace};
-use phantom_mvcc::key::{DATA, RelationId, value_of};
+use phantom_mvcc::key::{DATA, ROW_FLAGS, RelationId};
 use phantom_mvcc::{COVERED, Fate, Own, intents};
 use phantom_query::catalog::{FIRST_USER_OID, NO_COLOCATION, Table};
 use phantom_raft::Outcome;
@@ -16,6 +16,7 @@ use phantom_replication::Refused;
 use phantom_replication::entry::{BoundTable, NewEntry};
 
 use super::active::{Active, Answer, Job, Stage};
+use super::rows::HERE_BYTES_MAX;
 use super::storage::whole_key;
 use super::transactions::locks::lost_locks;
 use super::transactions::schema::{is_schema_key, schema_key_in};
@@ -44,8 +45,33 @@ impl<'a> Put<'a> {
 /// Adds a row or its tombstone to an entry, with one copy of the row.
 pub fn add_version(ops: &mut Batch, key: &[u8], at: Timestamp, row: Option<&[u8]>) {
     match row {
-        Some(row) => ops.put_parts_at(Keyspace(DATA), [key, &[]], at.0, [&value_of(&[]), row]),
+        Some(row) => ops.put_parts_at(Keyspace(DATA), [key, &[]], at.0, [&ROW_FLAGS, row]),
         None => _ = ops.delete_at(Keyspace(DATA), key, at.0),
+    }
+}
+
+/// The large rows of an entry, with their offsets. They are copied only once, into the finished entry.
+#[derive(Default)]
+pub struct LargeRows<'a>(Vec<(usize, &'a [u8])>);
+
+impl<'a> LargeRows<'a> {
+    /// Like `add_version`, but leaves the bytes of a large row to `insert_into`.
+    pub fn add_version(
+        &mut self,
+        ops: &mut Batch,
+        key: &[u8],
+        at: Timestamp,
+        row: Option<&'a [u8]>,
+    ) {
+        let Some(large) = row.filter(|row| row.len() > HERE_BYTES_MAX) else {
+            return add_version(ops, key, at, row);
+        };
+        ops.put_head_at(Keyspace(DATA), key, at.0, &ROW_FLAGS, large.len());
+        self.0.push((ops.buffer_bytes(), large));
+    }
+
+    pub fn insert_into(self, entry: &mut NewEntry) {
+        entry.insert(&self.0);
     }
 }
 
@@ -94,8 +120,7 @@ fn changed_schema() -> Error {
     Error::new(sqlstate::SERIALIZATION_FAILURE, message).with_hint("Nothing was done; try again.")
 }
 
-/// Checks the size of writes that must share one entry: a single row, or the rows of a point
-/// statement.
+/// Checks the size of writes that must share one entry.
 ///
 /// # Errors
 /// `54000` beyond the largest entry, and `55000` for one that a member's release could not take.
@@ -109,9 +134,7 @@ pub fn check_write_bytes(bytes: usize, replica: &dyn Replica) -> Result<(), Erro
     }
     let message = format!("cannot write {bytes} bytes at once; the limit is {ENTRY_BYTES_MAX}");
     Err(Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message)
-        .with_detail(
-            "The limit applies to one row, and to all rows that a statement writes by key.",
-        )
+        .with_detail("The limit applies to a row with its index entries.")
         .with_hint("Write smaller rows."))
 }
 
@@ -157,13 +180,14 @@ impl GroupLeader {
         let settled = if is_wide { context.shared.horizon.take_settled(group) } else { Vec::new() };
         let settled_upto =
             if is_wide { context.shared.horizon.forgotten_upto(group) } else { Timestamp::MIN };
+        let mut large = LargeRows::default();
         let write = |ops: &mut Batch| {
             intents::forget_committed(group, &settled, settled_upto, ops);
             for at in &active.intents {
                 Fate::Committed(commit).write(group, *at, ops);
             }
             for put in puts {
-                add_version(ops, &put.key, commit, put.row.as_deref());
+                large.add_version(ops, &put.key, commit, put.row.as_deref());
             }
         };
 
@@ -172,6 +196,7 @@ impl GroupLeader {
         } else {
             NewEntry::batch(active.scope.txn, tables, write)
         };
+        large.insert_into(&mut entry);
         entry.is_removal = puts.iter().all(|put| adds_no_row(&put.key, put.row.is_some()));
         let bytes = entry.body_bytes();
         let held = check_write_bytes(bytes, context.replica).and_then(|()| active.held.grow(bytes));

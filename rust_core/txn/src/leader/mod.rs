@@ -47,6 +47,7 @@ mod claims;
 mod commit;
 mod free_space;
 mod inputs;
+mod large_rows;
 mod lease_reads;
 mod point;
 pub(crate) mod proxies;

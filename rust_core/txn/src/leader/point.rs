@@ -29,8 +29,11 @@ use super::transactions::Transactions;
 use super::transactions::locks::{mode_of, mode_of_write};
 use super::transactions::schema::{SchemaLocks, schema_key_in};
 use super::work::{Call, Level, Query};
-use super::{Context, GroupLeader, RequestId};
+use super::{Context, GroupLeader, RequestId, large_rows};
 use crate::catalog::Catalog;
+
+/// The size up to which a call and its rows surely fit a usual entry.
+const POINT_BYTES_MAX: usize = USUAL_ENTRY_BYTES_MAX / 8 * 7;
 
 /// A point plan with its parameters and the keys that it touches.
 #[derive(Clone)]
@@ -55,6 +58,10 @@ pub struct PointJob {
     /// The statement's foreign key violation, while the missing parents are looked up in the
     /// snapshot.
     violation: Option<Error>,
+    /// The size of its only row, once that has turned out to be large; otherwise 0.
+    pub large_row_bytes: usize,
+    /// The state of its sequences before the keys drew from them.
+    first_draws: Option<Box<VolatileState>>,
 }
 
 /// Whether a point plan is cheap enough for the node's thread.
@@ -73,6 +80,10 @@ pub struct Evaluated {
     writes: Vec<RowWrite>,
     /// See `Effect::found`.
     found: Vec<usize>,
+}
+
+fn written_bytes(evaluated: &Result<Evaluated>) -> usize {
+    evaluated.iter().flat_map(|it| &it.writes).map(RowWrite::size_bytes).sum()
 }
 
 impl PointJob {
@@ -183,8 +194,24 @@ impl PointJob {
             }
         } else {
             self.touched = touched?;
+            self.first_draws = draws.map(Box::new);
         }
         Ok(())
+    }
+
+    /// Evaluates the plan inline. Returns `None`, and draws no values, if that takes long or yields large rows.
+    fn try_evaluate(&mut self, found: &[Option<StoredRow>]) -> Option<Result<Evaluated>> {
+        let draws = (!self.planned.sequences.is_empty()).then(|| self.eval.draws.clone());
+        self.eval.meter = Meter::brief();
+        let evaluated = self.evaluate(found);
+        if !self.eval.meter.ran_out() && written_bytes(&evaluated) <= POINT_BYTES_MAX {
+            return Some(evaluated);
+        }
+        self.effort = Effort::TooMuch;
+        if let Some(draws) = draws {
+            self.eval.draws = draws;
+        }
+        None
     }
 
     /// The values of sequences that the statement uses up, even if it fails.
@@ -231,6 +258,28 @@ impl PointJob {
         rows.filter_map(|(_, row)| row.as_ref()).collect()
     }
 
+    /// The size of its rows beyond which the statement starts again (`large_rows`).
+    pub fn restarts_from_bytes(&self) -> usize {
+        let restarts = match self.keys().len() {
+            0 => false,
+            1 => self.planned.query.is_write() && self.large_row_bytes == 0,
+            _ => !self.watches_locks(),
+        };
+        if restarts { POINT_BYTES_MAX } else { usize::MAX }
+    }
+
+    /// The same statement for the executor.
+    pub fn in_steps(&self) -> StepsJob {
+        let draws = self.first_draws.as_deref().unwrap_or(&self.eval.draws).clone();
+        StepsJob::new(
+            self.planned.clone(),
+            self.parameters.clone(),
+            EvalContext { draws, ..self.eval.clone() },
+            self.hidden_keys.clone(),
+            (self.is_local, self.defers),
+        )
+    }
+
     /// Copies the job for a worker, with a query's meter in place of the brief one.
     fn for_worker(&self, meter: Meter) -> Box<Self> {
         let mut job = Box::new(self.clone());
@@ -247,8 +296,7 @@ pub(super) fn query_job(
     locks: SchemaLocks<'_>,
 ) -> Result<Option<Job>> {
     let Query { mut is_point, call, eval, defers, values, built } = query;
-    // A point plan's writes must fit one entry, and are not much larger than the call.
-    is_point &= call.size_bytes() <= USUAL_ENTRY_BYTES_MAX / 8 * 7;
+    is_point &= call.size_bytes() <= POINT_BYTES_MAX;
 
     // Give the statement this node's randomness, clock and names.
     let draws = VolatileState::of(&mut context.shared.random).at(context.replica.clock_ms());
@@ -326,6 +374,8 @@ pub(super) fn query_job(
         meets_newer_row: false,
         missing_parents: Vec::new(),
         violation: None,
+        large_row_bytes: 0,
+        first_draws: None,
     };
     job.try_keys()?;
     Ok(Some(Job::Point(job)))
@@ -544,14 +594,11 @@ impl GroupLeader {
         // Evaluate a cheap plan on this thread.
         let job = active.point_job();
         let bytes = found.iter().flatten().map(|row| row.bytes.len()).sum();
-        if job.effort == Effort::Little && bytes <= HERE_BYTES_MAX {
-            job.eval.meter = Meter::brief();
-            let evaluated = job.evaluate(&found);
-            if !job.eval.meter.ran_out() {
-                self.point_evaluated(context, request, evaluated);
-                return;
-            }
-            job.effort = Effort::TooMuch;
+        if job.effort == Effort::Little
+            && bytes <= HERE_BYTES_MAX
+            && let Some(evaluated) = job.try_evaluate(&found)
+        {
+            return self.point_evaluated(context, request, evaluated);
         }
 
         // Give an expensive plan to a worker.
@@ -571,6 +618,10 @@ impl GroupLeader {
         evaluated: Result<Evaluated>,
     ) {
         let job = self.active[request].point_job();
+        let written = written_bytes(&evaluated);
+        if written > job.restarts_from_bytes() {
+            return large_rows::restart(self, context, request, written);
+        }
         let (takes_locks, made) = (job.takes_locks(), job.size_bytes());
         let planned = job.planned.clone();
         let evaluated = match evaluated {

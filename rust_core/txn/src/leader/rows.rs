@@ -11,7 +11,7 @@ use phantom_mvcc::{Overlay, Own, Reader, Reads, Seen, View};
 use phantom_query::catalog::{Object, Table};
 use phantom_types::{Batch, Share, ValueRef};
 
-use super::active::{Answer, Job, Stage};
+use super::active::{Answer, Job, Stage, TaskOutput};
 use super::commit::Put;
 use super::shared::stale_schema;
 use super::transactions::outcomes;
@@ -30,8 +30,8 @@ pub(super) const HERE_BYTES_MAX: usize = 1 << 20;
 /// The data that a lookup returns for each row.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum LookupData {
-    /// The row's bytes. The value limits the total size of all rows.
-    Rows(usize),
+    /// The row's bytes. The lookup stops if all rows together exceed `restart_bytes`, and fails beyond `bytes_max`.
+    Rows { restart_bytes: usize, bytes_max: usize },
     /// Only the version, to validate an earlier read.
     Versions,
 }
@@ -40,7 +40,7 @@ impl LookupData {
     /// Copies the requested data of a row.
     fn of(self, row: &Seen<'_>) -> StoredRow {
         let bytes = match self {
-            Self::Rows(_) => row.bytes().to_vec(),
+            Self::Rows { .. } => row.bytes().to_vec(),
             Self::Versions => Vec::new(),
         };
         StoredRow { bytes, version: row.version() }
@@ -129,24 +129,27 @@ pub(super) fn fetch(
     view: &View,
     keys: &[Vec<u8>],
     wanted: LookupData,
-    memory: &mut Share,
-) -> Result<Vec<Option<StoredRow>>> {
+    mut memory: Share,
+) -> Result<TaskOutput> {
     let mut found = Vec::with_capacity(keys.len());
     let mut bytes = 0;
     for key in keys {
-        let row = view.get(key)?.as_ref().map(|row| wanted.of(row));
-        bytes += row.as_ref().map_or(0, |row| row.bytes.len());
-        memory.resize(bytes)?;
-        if let LookupData::Rows(bytes_max) = wanted
-            && bytes > bytes_max
-        {
-            return Err(Error::new(phantom_base::sqlstate::OUT_OF_MEMORY, "out of memory")
-                .with_detail(format!("The rows that it reads take over {bytes_max} bytes."))
-                .with_hint("Read fewer rows at once."));
+        let row = view.get(key)?;
+        if let LookupData::Rows { restart_bytes, bytes_max } = wanted {
+            bytes += row.as_ref().map_or(0, |row| row.bytes().len());
+            if bytes > restart_bytes {
+                return Ok(TaskOutput::LargeRows(bytes));
+            }
+            memory.resize(bytes)?;
+            if bytes > bytes_max {
+                return Err(Error::new(phantom_base::sqlstate::OUT_OF_MEMORY, "out of memory")
+                    .with_detail(format!("The rows that it reads take over {bytes_max} bytes."))
+                    .with_hint("Read fewer rows at once."));
+            }
         }
-        found.push(row);
+        found.push(row.as_ref().map(|row| wanted.of(row)));
     }
-    Ok(found)
+    Ok(TaskOutput::Fetched(Ok((found, memory))))
 }
 
 /// Packages result rows: unchanged for a local gateway, encoded for a remote one.

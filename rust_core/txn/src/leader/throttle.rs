@@ -22,7 +22,8 @@ impl Active {
         match &self.job {
             Job::Commit(_) => self.overlay.size_bytes(),
             Job::Point(job) if job.lock().is_none() => {
-                unless_buffered(job.size_bytes() + job.keys().len() * RowWrite::OWN_BYTES)
+                let rows = job.size_bytes().max(job.large_row_bytes);
+                unless_buffered(rows + job.keys().len() * RowWrite::OWN_BYTES)
             }
             Job::Steps(job) if job.is_storing_a_part() => job.written_bytes(),
             Job::Steps(job) => unless_buffered(job.written_bytes()),

@@ -33,6 +33,10 @@ impl InputBuffer {
         // One whole message must fit, whatever its size; its length was checked or will be.
         let wanted = self.next_message_bytes(phase).max(INPUT_SLACK_BYTES);
         let taken = input.len().min(wanted.saturating_sub(held).max(usize::from(held == 0)));
+        if held > wanted / 16 && wanted > INPUT_SLACK_BYTES {
+            // Further doubling would copy most of a large message in one turn.
+            self.bytes.reserve(wanted.saturating_sub(held));
+        }
         self.bytes.extend_from_slice(input.get(..taken).unwrap_or_default());
         taken
     }

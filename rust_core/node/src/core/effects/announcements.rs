@@ -115,7 +115,7 @@ impl NodeCore {
 
     fn broadcast(&mut self, message: &[u8]) {
         for peer in self.linked_peers() {
-            self.parts.push(peer, Section::Requests, None, message);
+            self.parts.push(peer, Section::Requests, None, message.to_vec());
         }
     }
 
@@ -135,7 +135,7 @@ impl NodeCore {
                 let led = self.announcements.led.iter().map(|(group, route)| {
                     (group.0, route.term.0, route.voters.iter().map(|it| it.0).collect::<Vec<_>>())
                 });
-                self.parts.push(peer, Section::Requests, None, &encode(0, led.collect::<Vec<_>>()));
+                self.parts.push(peer, Section::Requests, None, encode(0, led.collect::<Vec<_>>()));
                 self.announcements.measured.clear();
             }
         }

@@ -19,9 +19,10 @@ use phantom_types::codec::row::RowLayout;
 use phantom_types::{SessionFormat, format};
 
 const WRITES: &str = "writing to a String cannot fail";
-/// The limit on a page's text. A few stored bytes can stand for a number of 100,000 digits.
-/// Two versions of the largest row fit in hexadecimal digits.
+/// The limit on a page's text beyond escapes. A few stored bytes can stand for a number of 100,000 digits.
 const TEXT_BYTES_MAX: usize = 320 << 20;
+/// The text for one stored byte: a control character in `jsonb` takes seven, and a version may be shown twice.
+const ESCAPED_BYTES_MAX: usize = 14;
 
 /// The JSON of an uncompressed page that was read with the rows before the changes.
 ///
@@ -42,9 +43,13 @@ pub fn json(table: &Table, catalog: Arc<CatalogSnapshot>, ops: &[u8]) -> Result<
             let [before, after] = [&before, &after].map(|row| row.as_deref().unwrap_or("null"));
             write!(out, ",{before},{after}]").expect(WRITES);
         }
-        if out.len() > TEXT_BYTES_MAX {
-            let message =
-                format!("a page of changes of \"{}\" has over 320 MiB of text", table.name);
+        if out.len() > TEXT_BYTES_MAX + ESCAPED_BYTES_MAX * ops.len() {
+            let message = format!(
+                "the change of \"{}\" at {} takes its page to {} bytes of text",
+                table.name,
+                op.timestamp(),
+                out.len()
+            );
             return Err(Error::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message));
         }
         (last_key, last_row) = (key, after);

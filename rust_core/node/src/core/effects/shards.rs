@@ -69,7 +69,7 @@ impl NodeCore {
             self.send_to_front(self.clock.monotonic_ns(), round, Inbound::ClockAnswer(peer, round));
         } else if self.replication.is_settled() {
             let stamp = Some(self.replication.clock_now());
-            self.parts.push(peer, Section::Replies, stamp, &envelope::encode_round(round));
+            self.parts.push(peer, Section::Replies, stamp, envelope::encode_round(round));
         }
     }
 

@@ -133,7 +133,9 @@ pub struct RequestParts {
 
 /// Encodes a request under the given flow id.
 pub fn encode_work(fragment: &Fragment, flow: FlowId, along: RequestParts) -> Vec<u8> {
-    let mut bytes = Vec::new();
+    // Growth would copy large parameters again.
+    let size = fragment.work.size_bytes();
+    let mut bytes = Vec::with_capacity(size + size / 8);
     encode_run(fragment, flow, along, &mut Encoder::new(&mut bytes)).expect(WRITES);
     bytes
 }

@@ -1,6 +1,8 @@
 //! The CBOR encoding of a request's operation: queries with parameters, system rows, commits and
 //! locks.
 
+use std::borrow::Cow;
+
 use minicbor::Decoder;
 use minicbor::data::Type;
 use minicbor::decode::Error as DecodeError;
@@ -88,8 +90,8 @@ fn write_call(call: &Call, has_tree: bool, out: &mut Out<'_>) -> Written {
             out.bytes(&planned.hash.to_be_bytes())?;
             write_maybe(has_tree.then_some(&*planned.encoded), out)?;
             out.array(parameters.len() as u64)?;
-            for value in encode_values(parameters) {
-                write_maybe(value.as_deref(), out)?;
+            for value in parameters.iter() {
+                write_maybe(encode_value(value).as_deref(), out)?;
             }
         }
         Call::Remote { hash, tree, parameters } => {
@@ -222,12 +224,18 @@ pub fn read_left(input: &mut Decoder<'_>) -> Read<Vec<(Vec<u8>, Option<Mode>)>> 
 
 /// Encodes parameter values in PostgreSQL's binary format.
 pub fn encode_values(values: &[Datum]) -> Vec<Option<Vec<u8>>> {
-    let encode = |value: &Datum| {
-        (!value.is_null()).then(|| {
+    values.iter().map(|value| encode_value(value).map(Cow::into_owned)).collect()
+}
+
+fn encode_value(value: &Datum) -> Option<Cow<'_, [u8]>> {
+    match value {
+        Datum::Null => None,
+        Datum::Bytes(bytes) => Some(Cow::Borrowed(bytes)),
+        Datum::Text(text) => Some(text.as_bytes().into()),
+        _ => {
             let mut bytes = Vec::new();
             format::write_binary(value, &mut bytes);
-            bytes
-        })
-    };
-    values.iter().map(encode).collect()
+            Some(bytes.into())
+        }
+    }
 }

@@ -579,7 +579,9 @@ impl GroupLeader {
         }
         let row = |write: &RowWrite| write.row.as_ref().map_or(0, Vec::len);
         let written: usize = finished.writes.iter().map(|write| write.key.len() + row(write)).sum();
-        let bytes = written + locks * LOCK_BYTES;
+        // A query that goes on still has its own reservation for the writes.
+        let bytes =
+            if active.steps_job().is_storing_a_part() { 0 } else { written + locks * LOCK_BYTES };
         active.steps_job().finished = Some(Arc::new(finished));
         match active.held.grow(bytes) {
             Ok(()) => self.latch(context, request),

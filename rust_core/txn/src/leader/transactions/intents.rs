@@ -14,8 +14,7 @@
 use phantom_base::sync::Arc;
 use phantom_base::{GroupId, Set, Timestamp, mutant};
 use phantom_exec::{RowWrite, concurrent_update};
-use phantom_lsm::Keyspace;
-use phantom_mvcc::key::{DATA, RelationId, value_of};
+use phantom_mvcc::key::RelationId;
 use phantom_mvcc::run::Run;
 use phantom_mvcc::{Fate, LockOutcome, Mode, Own, SortedKeys};
 use phantom_query::bound::WaitPolicy;
@@ -27,7 +26,7 @@ use super::Transactions;
 use super::locks::not_available;
 use crate::leader::active::{Active, Answer, Job, Stage, Written};
 use crate::leader::admit::misrouted;
-use crate::leader::commit::{KeyedWrite, add_version, check_write_bytes};
+use crate::leader::commit::{KeyedWrite, LargeRows, check_write_bytes};
 use crate::leader::turns::cancelled;
 use crate::leader::work::{Fragment, NewRow, ShardWork, SortedRows, Verdict};
 use crate::leader::{ABORTS, Context, Effect, GroupLeader, RequestId};
@@ -216,13 +215,15 @@ impl GroupLeader {
                 .map(|(key, row, seen)| (key, Own { row: row.map(Arc::from), seen })),
         );
         let mut keys = Vec::with_capacity(new.len());
+        let mut large = LargeRows::default();
         let mut entry = NewEntry::intents(txn, tables, |ops| {
             Fate::Pending.write(group, at, ops);
             for (key, row, _) in new {
-                add_version(ops, &key, at, row);
+                large.add_version(ops, &key, at, row);
                 keys.push(key);
             }
         });
+        large.insert_into(&mut entry);
         entry.is_removal = is_removal;
         keys.sort_unstable();
         self.propose_intents(context, request, (at, entry), (Written::Keys(keys), then));
@@ -244,14 +245,16 @@ impl GroupLeader {
             return self.write_intents(context, request, tables, writes, then);
         }
         let Some(at) = self.stamp_intents(context, request, tables, &mut then) else { return };
-        let (group, flags) = (self.group, value_of(&[]));
-        let entry = NewEntry::intents(txn, tables, |ops| {
+        let group = self.group;
+        let mut large = LargeRows::default();
+        let mut entry = NewEntry::intents(txn, tables, |ops| {
             Fate::Pending.write(group, at, ops);
             ops.reserve(rows.iter().map(NewRow::entry_bytes).sum());
             for new in rows.iter() {
-                ops.put_parts_at(Keyspace(DATA), [new.key, &[]], at.0, [&flags, new.row]);
+                large.add_version(ops, new.key, at, Some(new.row));
             }
         });
+        large.insert_into(&mut entry);
         self.propose_intents(
             context,
             request,

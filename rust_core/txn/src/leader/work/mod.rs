@@ -28,9 +28,6 @@ pub use self::shards::{
 };
 pub use self::sorted_rows::{NewRow, SortedRows};
 
-/// Copies of a remote call's parameters: one in the request, one in the executor.
-const COPIES: usize = 2;
-
 /// A term that never has a leader. In `Fragment::in_term` it means any term.
 pub const ANY_TERM: Term = Term(0);
 
@@ -334,7 +331,7 @@ impl Work {
         match self {
             Self::Query(query) => match &query.call {
                 Call::Local { .. } => 0,
-                call @ Call::Remote { .. } => COPIES * call.size_bytes(),
+                call @ Call::Remote { .. } => call.size_bytes(),
             },
             Self::Shard(ShardWork::Apply(apply, _)) => apply.size_bytes(),
             Self::Shard(ShardWork::Run(run)) => run.0.len(),
