@@ -431,7 +431,9 @@ def processors_of(affinity: int, quotas: Sequence[str]) -> float:
 
 def memory_bound_files(own_cgroups: str) -> list[str]:
     """Return the files with memory limits below `/sys/fs/cgroup`, those of parents included."""
-    return _cgroup_files(own_cgroups, "memory", v2="memory.max", v1="memory.limit_in_bytes")
+    hard = _cgroup_files(own_cgroups, "memory", v2="memory.max", v1="memory.limit_in_bytes")
+    # Above `memory.high`, the kernel throttles a process until it has all but stopped.
+    return hard + [it.removesuffix("max") + "high" for it in hard if it.endswith(".max")]
 
 
 def memory_of(meminfo: str, bounds: Sequence[str]) -> int:

@@ -115,19 +115,23 @@ def test_a_machine_that_does_not_tell_its_memory_is_taken_for_a_small_one() -> N
 
 def test_memory_limits_are_read_from_all_parent_cgroups_of_both_versions() -> None:
     roots = ["memory.max", "memory/memory.limit_in_bytes"]
-    assert memory_bound_files("") == roots
+    assert memory_bound_files("") == [*roots, "memory.high"]
     assert memory_bound_files("0::/a.slice/b.service\n") == [
         *roots,
         "a.slice/memory.max",
         "a.slice/b.service/memory.max",
+        "memory.high",
+        "a.slice/memory.high",
+        "a.slice/b.service/memory.high",
     ]
     version_1 = "9:cpu,cpuacct:/x\n4:memory:/docker/77\n1:name=systemd:/y\n"
     assert memory_bound_files(version_1) == [
         *roots,
         "memory/docker/memory.limit_in_bytes",
         "memory/docker/77/memory.limit_in_bytes",
+        "memory.high",
     ]
-    assert memory_bound_files("0::/../../elsewhere\nnonsense\n") == roots
+    assert memory_bound_files("0::/../../elsewhere\nnonsense\n") == [*roots, "memory.high"]
 
 
 def test_this_machine_has_memory() -> None:
