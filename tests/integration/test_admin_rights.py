@@ -12,6 +12,7 @@ import psycopg
 import pytest
 from click.testing import CliRunner
 from kit.availability import settled
+from kit.backups import attempt
 from kit.certified import Made, certified_cluster, made_certificates
 from kit.cluster import wait_until
 from kit.console import fetch
@@ -243,3 +244,26 @@ def test_feeds_and_backups_of_tables_with_row_security_need_bypassrls(guarded: G
     guarded.db.execute("ALTER ROLE admin BYPASSRLS")
     assert statuses() == [200, 200, 200]
     guarded.db.execute("ALTER ROLE admin NOBYPASSRLS; DROP TABLE plain, secured")
+
+
+def test_a_backup_warns_a_role_without_bypassrls(guarded: Guarded, tmp_path: Path) -> None:
+    def warnings(role: str) -> str:
+        admin = guarded.certified(role)
+        done = attempt(
+            "backup",
+            "create",
+            tmp_path,
+            "--hold",
+            0,
+            "--address",
+            admin.address,
+            "--certs",
+            admin.certs,
+        )
+        assert done.returncode == 0, done.stderr
+        return done.stderr
+
+    assert 'ALTER ROLE "admin" BYPASSRLS' in warnings("admin")
+    guarded.db.execute("ALTER ROLE admin BYPASSRLS")
+    assert "BYPASSRLS" not in warnings("admin") + warnings("postgres")
+    guarded.db.execute("ALTER ROLE admin NOBYPASSRLS")

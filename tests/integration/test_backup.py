@@ -4,7 +4,7 @@ import json
 import shutil
 import stat
 import time
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 import psycopg
@@ -21,10 +21,11 @@ from kit.spread import distribute
 from phantomdb.cli import main
 from phantomdb.client.admin import Admin
 from phantomdb.feed import Gap, Source
-from phantomdb.tools.backup import files
+from phantomdb.tools.backup import files, upkeep
 from phantomdb.tools.backup.chains import shown
 from phantomdb.tools.backup.copying import Copier
-from phantomdb.tools.backup.folder import Folder
+from phantomdb.tools.backup.encryption import Key
+from phantomdb.tools.backup.folder import Folder, Moment, Piece
 from phantomdb.tools.backup.storage import Directory
 
 
@@ -123,6 +124,35 @@ def test_prune_deletes_nothing_if_what_stays_is_damaged(folder):
     next((folder / "full-00000002").glob("*.data")).unlink()
     assert invoke("backup", "prune", folder, "--keep", 1).exit_code == 3
     assert (folder / "full-00000001").exists()
+
+
+def test_prune_reads_only_the_oldest_backup_that_stays(tmp_path, monkeypatch):
+    folder = Folder.prepare(tmp_path, "cluster")
+    for day in range(1, 9):
+        now, later = Moment(day, day), Moment(day + 1, day + 1)
+        for piece in Piece("full", day, None, now), Piece("changes", day, now, later):
+            writer = folder.writer(piece, 0)
+            writer.add(b"page")
+            folder.commit(replace(piece, files=tuple(writer.finish())))
+    opened, open_file = [], folder.storage.open
+    monkeypatch.setattr(folder.storage, "open", lambda it: opened.append(it) or open_file(it))
+    pruned = upkeep.prune(folder, 7, lambda *_: None)
+    assert [it.name for it in pruned] == ["full-00000001", "changes-00000001"]
+    assert [it for it in opened if it.endswith(".data")] == ["full-00000002/00000.data"]
+    assert sum(it.endswith("manifest.json") for it in opened) == 5
+
+
+def test_a_large_part_continues_in_further_files(tmp_path, monkeypatch):
+    monkeypatch.setattr(files, "FILE_BYTES", 2_000)
+    (tmp_path / "key").write_text("a" * 64)
+    folder = Folder.prepare(tmp_path / "backups", "cluster", Key.read(tmp_path / "key"))
+    piece, pages = Piece("full", 1, None, Moment(1, 1)), [bytes([n]) * 1_000 for n in range(5)]
+    writer = folder.writer(piece, 0)
+    for page in pages:
+        writer.add(page)
+    written = writer.finish()
+    assert [it.name for it in written] == ["00000.data", "00000-1.data", "00000-2.data"]
+    assert [page for file in written for page in folder.pages(piece, file)] == pages
 
 
 def flipped(data: bytes, at: int) -> bytes:

@@ -1,5 +1,7 @@
 """Backups in a real S3 server: parts, pages of listings, locks, outages, and a restore."""
 
+import base64
+import hashlib
 import itertools
 import os
 import sys
@@ -124,10 +126,78 @@ def test_a_frozen_writer_loses_its_lock_and_changes_nothing(url, monkeypatch):
     assert successor.read("piece/data").data == b"new"
 
 
-def test_a_server_that_ignores_conditions_is_refused(url):
+def test_a_bucket_with_object_lock_gets_content_md5_with_every_body(server):
+    server[1].create_bucket(Bucket="locked", ObjectLockEnabledForBucket=True)
+    rule = {"DefaultRetention": {"Mode": "COMPLIANCE", "Days": 1}}
+    server[1].put_object_lock_configuration(
+        Bucket="locked", ObjectLockConfiguration={"ObjectLockEnabled": "Enabled", "Rule": rule}
+    )
+    bucket, checked = s3.Bucket("s3://locked/shop"), set()
+
+    def check(request, event_name, **_):
+        if request.method == "PUT" or request.url.endswith("?delete"):
+            body = request.body.getvalue() if request.method == "PUT" else request.body
+            digest = hashlib.md5(body, usedforsecurity=False).digest()
+            assert base64.b64decode(request.headers["Content-MD5"]) == digest
+            assert not [it for it in request.headers if "checksum" in it.lower()]
+            checked.add(event_name.rpartition(".")[2])
+
+    bucket._client.meta.events.register("before-send.s3", check)
+    with bucket.locked("full.lock", wait=False), closing(bucket.create("piece/large")) as upload:
+        upload.write(bytes(s3.PART_BYTES + 1))
+        upload.finish()
+        bucket.remove(["piece"])
+    assert checked == {"PutObject", "UploadPart", "DeleteObjects"}
+    assert bucket.read("piece/large") is None
+
+
+def test_all_parts_but_the_last_have_one_size(url, monkeypatch):
+    monkeypatch.setattr(s3, "PART_BYTES", 4)
+    bucket, sizes = s3.Bucket(url), set()
+
+    def change(operation, _name, **arguments):
+        if operation == "upload_part":
+            sizes.add(len(arguments["Body"]))
+        return {"UploadId": "id", "ETag": "tag"}
+
+    monkeypatch.setattr(bucket, "change", change)
+    bucket.create("large").write(bytes(40_000))
+    assert sizes == {4}
+
+
+def matching_only(url, is_understood):
+    """Return a folder whose server matches only some spellings of an ETag."""
+
+    def spoil(params, **_):
+        if "IfMatch" in params and not is_understood(params["IfMatch"]):
+            params["IfMatch"] = '"another"'
+
+    folder = Folder(url)
+    folder.storage._client.meta.events.register("provide-client-params.s3", spoil)
+    return folder
+
+
+@pytest.mark.parametrize("has_quotes", [True, False])
+def test_locks_work_with_the_one_spelling_of_etags_that_a_server_matches(url, has_quotes):
+    for _ in range(2):
+        folder = matching_only(url, lambda tag: tag.startswith('"') == has_quotes)
+        with folder.locked("full"):
+            assert folder.storage.swap("full.lock", "stale", b"thief") is None
+        assert folder.storage.read("full.lock").data == b""
+
+
+def test_a_server_that_matches_no_etag_is_refused_each_time(url, monkeypatch):
+    monkeypatch.setattr(leases, "LEASE_S", 0)
+    monkeypatch.setattr(leases, "POLL_S", 0)
+    for _ in range(2):
+        with pytest.raises(NotSupported), matching_only(url, lambda _: False).locked("full"):
+            pass
+
+
+@pytest.mark.parametrize("ignored", ["IfNoneMatch", "IfMatch"])
+def test_a_server_that_ignores_conditions_is_refused(url, ignored):
     def drop_conditions(params, **_):
-        params.pop("IfNoneMatch", None)
-        params.pop("IfMatch", None)
+        params.pop(ignored, None)
 
     folder = Folder(url)
     folder.storage._client.meta.events.register("provide-client-params.s3", drop_conditions)

@@ -72,7 +72,7 @@ def create(api: Remote, *, path: str, key_file: Path | None, jobs: int, hold_s: 
     on_sigterm(_TERMINATED)
     with Source(api.admin) as source, progress(api.output, "copying") as advance:
         folder = Folder.prepare(path, source.cluster_id(), key_in(key_file))
-        piece = Copier(source, folder, jobs).create(advance, hold_s)
+        piece = Copier(source, folder, jobs, warn).create(advance, hold_s)
     _report(api, piece)
 
 
@@ -99,7 +99,7 @@ def follow(
     """
     on_sigterm(0)
     with Source(api.admin) as source:
-        copier = Copier(source, Folder(path, key_in(key_file)), jobs)
+        copier = Copier(source, Folder(path, key_in(key_file)), jobs, warn)
         for piece in copier.follow(None if once else every_s, warn):
             if piece.files or once or api.as_json:
                 _report(api, piece)
@@ -180,7 +180,7 @@ def prune(
     dry_run: bool,
     as_json: bool,
 ) -> None:
-    """Delete the old backups in DIR, after verifying those that stay."""
+    """Delete the old backups in DIR, after verifying the oldest one that stays."""
     with progress(output, "verifying") as advance:
         pieces = upkeep.prune(Folder(path, key_in(key_file)), keep, advance, is_dry=dry_run)
     total = sum(piece.size_bytes for piece in pieces)

@@ -22,6 +22,7 @@ import trio
 
 from phantomdb.base.errors import NoLeader, PhantomError
 from phantomdb.base.groups import ROWS_GROUP, SYSTEM_GROUP
+from phantomdb.base.quoting import quote_identifier
 from phantomdb.base.world import Address
 from phantomdb.control.catalog.keys import TOKENS
 from phantomdb.core import Node
@@ -83,7 +84,10 @@ class Caller:
     def needs_all_rows(self) -> None:
         """Raise `NotAllowed` if row security applies to the caller. Stored rows bypass policies."""
         if self.is_restricted:
-            raise NotAllowed(f'role "{self.role}" needs BYPASSRLS to read tables with row security')
+            raise NotAllowed(
+                f'role "{self.role}" needs BYPASSRLS to read tables with row security',
+                hint=f"As a superuser, run: ALTER ROLE {quote_identifier(self.role)} BYPASSRLS",
+            )
 
     def needs(self, power: Power) -> None:
         """Raise `NotAllowed` unless the caller has at least this level."""

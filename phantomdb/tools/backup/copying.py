@@ -10,6 +10,7 @@ from collections.abc import Callable, Iterator
 from concurrent.futures import FIRST_EXCEPTION, ThreadPoolExecutor, wait
 from contextlib import ExitStack, suppress
 from dataclasses import dataclass, field, replace
+from functools import cache
 
 from phantomdb.base.errors import PhantomError
 from phantomdb.base.retries import TRANSIENT_ADMIN
@@ -39,7 +40,7 @@ class _Copy:
     sizes: list[int] = field(default_factory=list)
     stop: threading.Event = field(default_factory=threading.Event)
 
-    def _copy_part(self, part: str | None, writer: DataWriter) -> DataFile | None:
+    def _copy_part(self, part: str | None, writer: DataWriter) -> list[DataFile]:
         start = self.piece.start
         window = {"from": start and str(start.ts), "to": str(self.piece.end.ts)}
         while part and not self.stop.is_set():
@@ -50,7 +51,7 @@ class _Copy:
                 writer.add(reply.body)
                 self.sizes.append(len(reply.body))
             part = reply.headers.get("phantom-next")
-        return None if start else writer.finish()
+        return [] if start else writer.finish()
 
     def run(self, parts: list[str], jobs: int, on_tick: Callable[[], None]) -> tuple[DataFile, ...]:
         """Copy the parts: each into its own file, or all changes into one."""
@@ -71,13 +72,21 @@ class _Copy:
                     copy.result()
                 on_tick()
             written = [writers[0].finish()] if self.piece.start else [it.result() for it in copies]
-        return tuple(file for file in written if file)
+        return tuple(file for files in written for file in files)
 
 
 class Copier:
     """Writes the backups of one cluster to one folder. All methods raise `PhantomError`."""
 
-    def __init__(self, source: Source, folder: Folder, jobs: int = JOBS) -> None:
+    def __init__(
+        self,
+        source: Source,
+        folder: Folder,
+        jobs: int = JOBS,
+        warn: Callable[[str], None] = lambda _: None,
+    ) -> None:
+        """`warn` receives each of the cluster's warnings once."""
+        self._warn_once = cache(warn)
         self._source = source
         self._folder = folder
         self._jobs = jobs
@@ -175,6 +184,8 @@ class Copier:
         number = folder.discard_unfinished(kind)
         since = {"from": str(last.end.ts), "skipped": last.skipped} if last else {}
         plan = self._source.connection.json("POST", "/v1/backup/plan", since)
+        for warning in plan.get("warnings", ()):
+            self._warn_once(warning)
         # Another node's wall clock may be behind.
         end = Moment(int(plan["to"]), max(plan["time_us"], start.time_us + 1 if start else 0))
         piece = Piece(kind, number, start, end, skipped=tuple(plan["skipped"]))

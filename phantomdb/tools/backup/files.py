@@ -24,6 +24,8 @@ _MAGIC = b"PHANTBAK"
 _LENGTH_BYTES = 4
 _PAGE_BYTES_MAX = (96 << 20) + OVERHEAD_BYTES
 _DOCUMENT_BYTES_MAX = 64 << 20
+#: The size at which the next data file begins. S3 allows an object 10,000 parts.
+FILE_BYTES = 16 << 30
 
 
 def damaged(path: str, why: str) -> Corrupted:
@@ -75,11 +77,13 @@ class DataFile:
 
 
 class DataWriter:
-    """Writes a data file, which is created with its first page. Threads may share it."""
+    """Writes pages to `STEM.data`, and then to `STEM-1.data` and so on. Threads may share it."""
 
-    def __init__(self, storage: Storage, name: str, key: Key | None) -> None:
+    def __init__(self, storage: Storage, stem: str, key: Key | None) -> None:
         self._storage = storage
-        self._name = name
+        self._stem = stem
+        self._name = f"{stem}.data"
+        self._finished: list[DataFile] = []
         self._key = key
         self._upload: Upload | None = None
         self._size = 0
@@ -88,8 +92,8 @@ class DataWriter:
 
     def add(self, page: bytes) -> None:
         """Append a page."""
-        page = self._key.encrypt(self._name, page) if self._key else page
         with self._lock:
+            page = self._key.encrypt(self._name, page) if self._key else page
             head = len(page).to_bytes(_LENGTH_BYTES, "little")
             if self._upload is None:
                 self._upload, head = self._storage.create(self._name), _MAGIC + head
@@ -97,13 +101,20 @@ class DataWriter:
                 self._upload.write(part)
                 self._digest.update(part)
                 self._size += len(part)
+            if self._size >= FILE_BYTES:
+                self.finish()
 
-    def finish(self) -> DataFile | None:
-        """Make the file durable and close it. Returns `None` if it has no page."""
-        if self._upload is None:
-            return None
-        self._upload.finish()
-        return DataFile(self._name.rpartition("/")[2], self._size, self._digest.hexdigest())
+    def finish(self) -> list[DataFile]:
+        """Make the open file durable and close it. Returns all files; none without a page."""
+        if self._upload is not None:
+            self._upload.finish()
+            name = self._name.rpartition("/")[2]
+            self._finished.append(DataFile(name, self._size, self._digest.hexdigest()))
+            self._name = f"{self._stem}-{len(self._finished)}.data"
+            self._upload = None
+            self._size = 0
+            self._digest = hashlib.sha256()
+        return self._finished
 
     def close(self) -> None:
         """Close the file, finished or not."""

@@ -254,8 +254,8 @@ class Folder:
         return None
 
     def writer(self, piece: Piece, number: int) -> DataWriter:
-        """Begin one of a piece's data files."""
-        return DataWriter(self.storage, f"{piece.name}/{number:05}.data", self._key)
+        """Begin the data files of one part of a piece."""
+        return DataWriter(self.storage, f"{piece.name}/{number:05}", self._key)
 
     def pages(self, piece: Piece, file: DataFile) -> Iterator[bytes]:
         """Yield a data file's pages. Raises `Corrupted`, at the latest after the last page."""

@@ -20,6 +20,8 @@ from phantomdb.tools.backup.storage import Locked
 LEASE_S = 30.0
 #: The pauses between renewals, and between the reads of a waiting process, in seconds.
 RENEW_S, POLL_S = 5.0, 0.5
+#: How often the takeover of an expired lock may fail before the server counts as faulty.
+_REFUSALS_MAX = 10
 
 
 class Version(NamedTuple):
@@ -79,16 +81,23 @@ class Lease:
                 raise InUse(f"another process has taken over the lock {path}")
 
     def check_conditions(self) -> None:
-        """Raise `NotSupported` if the server ignores the conditions of writes."""
+        """Raise `NotSupported` unless the server refuses false conditions and accepts true ones."""
         with self._mutex:
-            if self._objects.swap(self._name, None, self._owner) is not None:
-                raise NotSupported(
-                    f"the server of {self._objects.path()} does not support conditional writes",
-                    hint="Backups need If-None-Match and If-Match for their locks.",
-                )
+            wrong = (None, "0" * 32)
+            if any(self._objects.swap(self._name, tag, self._owner) for tag in wrong):
+                raise self._unsupported()
+            if not self._claim():
+                raise self._unsupported()
+
+    def _unsupported(self) -> NotSupported:
+        return NotSupported(
+            f"the server of {self._objects.path()} does not support conditional writes",
+            hint="Backups need If-None-Match and If-Match for their locks.",
+        )
 
     def _acquire(self, *, wait: bool) -> None:
         watched, since = None, _now()
+        refusals = 0
         while True:
             found = self._objects.read(self._name)
             if found and found.data and found.tag != watched:
@@ -99,6 +108,9 @@ class Lease:
                 self._tag = found.tag if found else None
                 if self._claim():
                     return
+                refusals = refusals + 1 if found and found.data else 0
+                if refusals == _REFUSALS_MAX:
+                    raise self._unsupported()
             time.sleep(POLL_S)
 
     def _renew(self, ended: threading.Event) -> None:

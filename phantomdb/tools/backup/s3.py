@@ -5,6 +5,8 @@ requests. An object appears whole or not at all. Large files go up in parts and 
 so memory is bounded and a broken connection costs one part.
 """
 
+import base64
+import hashlib
 import io
 import os
 import re
@@ -20,10 +22,8 @@ from phantomdb.base.errors import PhantomError, UsageError, by_sqlstate
 from phantomdb.tools.backup.leases import Lease, Version
 from phantomdb.tools.backup.storage import Missing, Upload
 
-#: The size of a range, and of the first parts of an upload.
+#: The size of a range, and of an upload's parts. Some servers require parts of equal size.
 PART_BYTES = 8 << 20
-#: S3 allows 10,000 parts. They grow after each so many, which allows files of 820 GiB.
-_PARTS_PER_SIZE = 500
 #: Names in one page of a listing, and in one request to delete.
 PAGE_NAMES = 1_000
 _RANGE_ATTEMPTS = 4
@@ -47,6 +47,8 @@ class Bucket:
         self._bucket = parts[1]
         self._prefix = "".join(f"{it}/" for it in (parts[2] or "").split("/") if it)
         self._leases: list[Lease] = []
+        #: Whether `If-Match` carries an ETag in quotes. Some versions of Ceph match only bare ones.
+        self._quotes_tags = True
         config = Config(
             connect_timeout=10,
             read_timeout=60,
@@ -60,6 +62,8 @@ class Bucket:
             self._client = boto3.Session().client("s3", config=config)
         except (exceptions.BotoCoreError, ValueError) as error:
             raise UsageError(f"{self.path()}: {error}", hint=_SETTINGS_HINT) from error
+        for operation in ("PutObject", "UploadPart", "DeleteObjects"):
+            self._client.meta.events.register(f"before-call.s3.{operation}", _add_md5)
 
     def path(self, name: str = "") -> str:
         """Return the URL of an object, or of the prefix."""
@@ -129,12 +133,23 @@ class Bucket:
         with suppress(Missing), self._errors(name):
             reply = self._client.get_object(Bucket=self._bucket, Key=self._prefix + name)
             with reply["Body"] as body:
-                return Version(body.read(_LOCK_BYTES_MAX), reply["ETag"])
+                return Version(body.read(_LOCK_BYTES_MAX), _tag(reply))
         return None
 
     def swap(self, name: str, tag: str | None, data: bytes) -> str | None:
         """Write an object if it has `tag`, or is absent for `None`. Returns the new tag if so."""
-        condition = {"IfNoneMatch": "*"} if tag is None else {"IfMatch": tag}
+        if tag is None:
+            return self._put_if(name, data, IfNoneMatch="*")
+        for has_quotes in (self._quotes_tags, not self._quotes_tags):
+            if written := self._put_if(name, data, IfMatch=f'"{tag}"' if has_quotes else tag):
+                self._quotes_tags = has_quotes
+                return written
+            found = self.read(name)
+            if found is None or found.tag != tag:
+                return None
+        return None
+
+    def _put_if(self, name: str, data: bytes, **condition: str) -> str | None:
         with self._errors(name):
             try:
                 key = self._prefix + name
@@ -145,7 +160,7 @@ class Bucket:
                 if _code(error) in _CONDITION_FAILED:
                     return None
                 raise
-        return str(reply["ETag"])
+        return _tag(reply)
 
     def change(self, operation: str, name: str, **arguments: object) -> dict[str, Any]:
         """Send a request that changes an object, provided that this process still has its locks."""
@@ -223,6 +238,19 @@ class Bucket:
             raise by_sqlstate("58030", f"{path}: {error}", hint=_SETTINGS_HINT) from error
 
 
+def _add_md5(params: dict[str, Any], **_: object) -> None:
+    """Give a request Content-MD5 in place of a newer checksum. Object Lock requires one of them."""
+    body = params["body"]
+    data = body.getvalue() if isinstance(body, io.BytesIO) else body
+    digest = hashlib.md5(data, usedforsecurity=False).digest()
+    params["headers"]["Content-MD5"] = base64.b64encode(digest).decode()
+    params["context"].pop("checksum", None)
+
+
+def _tag(reply: dict[str, Any]) -> str:
+    return str(reply["ETag"]).strip('"')
+
+
 def _code(error: Any) -> str:
     return str(error.response.get("Error", {}).get("Code"))
 
@@ -258,9 +286,8 @@ class _Upload:
 
     def write(self, data: bytes) -> None:
         self._buffer += data
-        # Some servers require parts of equal size.
-        while len(self._buffer) >= (size := PART_BYTES * (1 + len(self._parts) // _PARTS_PER_SIZE)):
-            self._send_part(size)
+        while len(self._buffer) >= PART_BYTES:
+            self._send_part(PART_BYTES)
 
     def finish(self) -> None:
         if self._id is None:

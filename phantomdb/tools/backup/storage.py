@@ -55,7 +55,7 @@ class Storage(Protocol):
         """Write a small file atomically and durably."""
 
     def create(self, name: str) -> Upload:
-        """Begin a file of any size."""
+        """Begin a large file."""
 
     def remove(self, directories: Collection[str]) -> None:
         """Delete directories with their files, finished or not. They need not exist."""

@@ -1,10 +1,11 @@
 """Verifies and prunes the pieces of a backup folder. Neither needs a cluster."""
 
 from collections.abc import Callable, Iterator, Sequence
+from dataclasses import replace
 
 from phantomdb.base.errors import Corrupted
 from phantomdb.tools.backup.chains import Contents
-from phantomdb.tools.backup.folder import Folder, Piece
+from phantomdb.tools.backup.folder import Folder, Index, Piece, no_backup
 
 #: Receives the bytes read so far, and their total.
 Progress = Callable[[int, int], None]
@@ -32,28 +33,37 @@ def verify(contents: Contents, progress: Progress) -> list[Corrupted]:
 def prune(folder: Folder, keep: int, progress: Progress, *, is_dry: bool = False) -> list[Piece]:
     """Delete all but the newest `keep` full backups and their changes; return what is deleted.
 
-    Raises `Corrupted`, and deletes nothing, unless all that stays is whole.
+    The oldest backup that stays takes the place of the deleted ones: if it is whole, no later time
+    needs them. So only that one is read. If it is damaged, raises `Corrupted` and deletes nothing.
     """
     index = folder.index()
-    contents = Contents.read(folder)
-    full = [folder.piece(index, "full", number) for number in index.full[-keep:]]
-    old = [
-        it for it in contents.changes if it.number in index.changes and it.end.ts <= full[0].end.ts
-    ]
-    first = old[-1].number + 1 if old else index.changes.start
+    if not index.full:
+        raise no_backup(folder.path)
+    base = folder.piece(index, "full", index.full[-keep:][0])
+    changes = list(_changes_begun_by(folder, index, base.end.ts))
     # A piece that begins before the oldest kept backup supersedes all earlier ones, damaged or not.
-    reaching = [it.number for it in contents.changes if it.start and it.start.ts <= full[0].end.ts]
-    first = max([first, *(number for number in reaching if number in index.changes)])
-    whole = {it.number: it for it in contents.changes}
-    changes = [
-        whole.get(number) or folder.piece(index, "changes", number)
-        for number in range(first, index.changes.stop)
-    ]
-    if first > index.changes.start or len(full) < len(index.full):
-        for error in find_damage(folder, full + changes, progress):
+    first = max(
+        (it.number + (it.end.ts <= base.end.ts) for it in changes), default=index.changes.start
+    )
+    if first > index.changes.start or keep < len(index.full):
+        for error in find_damage(folder, [base], progress):
             raise Corrupted(error.message, hint="Nothing was deleted. Take a new backup first.")
+
+    older = folder.pieces(replace(index, full=index.full[:-keep]), "full").values()
     if not is_dry:
-        folder.remove_before(full[0].number, first)
-    return [it for it in contents.full if it.number < full[0].number] + [
-        it for it in contents.changes if it.number < first
+        folder.remove_before(base.number, first)
+    return [it for it in older if isinstance(it, Piece)] + [
+        it for it in changes if it.number < first
     ]
+
+
+def _changes_begun_by(folder: Folder, index: Index, ts: int) -> Iterator[Piece]:
+    """Yield the oldest intact manifests of changes, until one begins after `ts`."""
+    step = folder.storage.readers
+    for at in range(0, len(index.changes), step):
+        batch = replace(index, changes=index.changes[at : at + step])
+        for piece in folder.pieces(batch, "changes").values():
+            if isinstance(piece, Piece):
+                if piece.start and piece.start.ts > ts:
+                    return
+                yield piece

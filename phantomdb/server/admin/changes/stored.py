@@ -9,6 +9,7 @@ from itertools import pairwise
 import trio
 
 from phantomdb.base.errors import UsageError, by_sqlstate
+from phantomdb.base.quoting import quote_identifier
 from phantomdb.control.catalog.descriptors import Table
 from phantomdb.control.sharding.placement import Condition
 from phantomdb.control.sharding.rebalancing.survey import Survey
@@ -21,6 +22,7 @@ _PAGE_BYTES = 2 << 20
 #: A full backup copies a group in parts of about this size, up to a limit on their number.
 _PART_BYTES, _PARTS_MAX = 32 << 20, 64
 _PART = re.compile(r"([0-9]{1,9}):([0-9]{1,18}):((?:[0-9a-f]{2})+):((?:[0-9a-f]{2})+)")
+_BYPASSES = "SELECT 1 FROM pg_catalog.pg_roles WHERE rolname = $1::text AND rolbypassrls"
 
 
 def _encode(keys: KeyRange) -> str:
@@ -50,6 +52,18 @@ async def _audit(call: Call, after: int | None, upto: int) -> None:
     """Audit each full backup, and each session that follows the changes."""
     full = {"read": "full backup", "ts": str(upto)}
     await call.audit_read(full if after is None else {"read": "backup of changes"})
+
+
+async def _warnings(call: Call) -> list[str]:
+    """Warn a role whose backups any table's owner could stop."""
+    role = call.caller.role
+    if call.caller.is_superuser:
+        return []
+    with await call.services.node.connect() as session:
+        if (await session.execute(_BYPASSES, role)).rows:
+            return []
+    risk = f'backups by role "{role}" will fail once any table has row security'
+    return [f"{risk}; as a superuser, run: ALTER ROLE {quote_identifier(role)} BYPASSRLS"]
 
 
 async def plan(call: Call) -> Response:
@@ -83,7 +97,8 @@ async def plan(call: Call) -> Response:
         bounds = pairwise([whole.start, *splits, whole.end])
         parts += [_encode(KeyRange(group, start, end)) for start, end in bounds]
     moment = {"to": str(upto), "time_us": wall_us}
-    return Response.of(moment | {"parts": parts, "bytes": total_bytes, "skipped": skipped})
+    contents = {"parts": parts, "bytes": total_bytes, "skipped": skipped}
+    return Response.of(moment | contents | {"warnings": await _warnings(call)})
 
 
 async def read_page(call: Call) -> Response:

@@ -35,7 +35,7 @@ backup:
   keep: 7
   # Seconds between two copies of the changes; 0 takes full backups only.
   followEverySeconds: 60
-  # A Secret with ca.crt, client.crt and client.key of a role in phantom_admin.
+  # A Secret with ca.crt, client.crt and client.key of a role in phantom_admin that has BYPASSRLS.
   secret: phantomdb-backup
   # A Secret of environment variables, such as AWS_ACCESS_KEY_ID and AWS_ENDPOINT_URL.
   envSecret: ""
