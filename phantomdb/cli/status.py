@@ -166,6 +166,8 @@ def _show(cluster: ClusterView, problems: list[str], output: TerminalOutput) -> 
     # Notices and the verdict.
     for notice in cluster.notices():
         output.say(notice)
+    if (count := cluster.survivable_failures) is not None:
+        output.say(f"survives: {count} node failure{'s' * (count != 1)}")
     if cluster.network:
         output.say(f"network: {cluster.network}")
     output.say("; ".join(problems) if problems else "healthy")

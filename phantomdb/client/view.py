@@ -116,6 +116,8 @@ class ClusterView:
     #: The age of the oldest retention hold; 0 without one.
     hold_age_s: float = 0.0
     impaired_links: tuple[Link, ...] = ()
+    #: How many more nodes may fail before some table has no quorum; `None` if unknown.
+    survivable_failures: int | None = None
 
     @property
     def primary(self) -> Member | None:
@@ -246,6 +248,7 @@ def _view(body: bytes) -> ClusterView:
         )
         for g in answer["groups"]
     )
+    survivable = answer.get("survivable_failures")
     return ClusterView(
         members,
         groups,
@@ -258,6 +261,7 @@ def _view(body: bytes) -> ClusterView:
             Link(tuple(map(str, it["nodes"])), str(it["state"]), it["via"] and str(it["via"]))
             for it in answer.get("impaired_links", ())
         ),
+        survivable_failures=None if survivable is None else int(survivable),
     )
 
 

@@ -32,14 +32,14 @@ def status(api: Remote) -> None:
 
 
 @region.command(epilog="Example: phantomdb region survive region")
-@click.argument("failure", type=click.Choice(["node", "zone", "region"]))
+@click.argument("failure", type=click.Choice(["node", "two-nodes", "zone", "region"]))
 @remote
 @NO_WAIT
 def survive(api: Remote, failure: str, *, no_wait: bool) -> None:
-    """Place all copies so that the cluster survives the loss of a zone or region.
+    """Place all copies so that the cluster survives the loss of two nodes, a zone or a region.
 
-    It takes three zones or regions. The default is node, which only spreads copies where it can.
-    Interrupting the command does not stop the moves.
+    FAILURE two-nodes takes five nodes; zone and region take three of those. The default is node,
+    which only spreads copies where it can. Interrupting the command does not stop the moves.
     """
     _change(api, {"survive": failure}, waits=not no_wait)
 

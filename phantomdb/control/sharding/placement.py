@@ -12,7 +12,7 @@ from typing import Any, Self
 from phantomdb.base.groups import ROWS_GROUP
 from phantomdb.control.consensus.elections import succession
 
-#: The default number of copies of a shard, and the number of voters of groups 1 and 2.
+#: The default number of copies of a shard, and of voters of groups 1 and 2.
 COPIES = 3
 _PAIR = 2
 

@@ -96,7 +96,7 @@ def plan(
         _drop_surplus(board, group)
         # Without a policy, spreading is part of balancing, so it does not undo an operator's moves.
         is_balanced = rules.balances and (rules.groups is None or group in rules.groups)
-        if is_balanced or not policy.is_default:
+        if is_balanced or not policy.ignores_location:
             _spread(board, group)
     if not (is_calm and rules.balances):
         return board.moves()

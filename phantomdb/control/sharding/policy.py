@@ -12,9 +12,9 @@ from enum import StrEnum
 
 from phantomdb.control.sharding.placement import COPIES, Condition, Host, Hosts, Placement
 
-#: The copies of each group under `survive region`. Two may share a region, so a group can also lose
-#: any two nodes, and its leader's region can lose one without giving up the leadership.
-REGION_COPIES = 5
+#: The copies of each group that survives two nodes or a region. Two may share a region, so
+#: the leader's region can lose one without giving up the leadership.
+COPIES_MAX = 5
 #: A majority survives the loss of a zone or region only if there are this many.
 DOMAINS_MIN = 3
 _PAIR = 2
@@ -24,6 +24,7 @@ class Survive(StrEnum):
     """The largest failure after which every group must still have a quorum."""
 
     NODE = "node"
+    TWO_NODES = "two-nodes"
     ZONE = "zone"
     REGION = "region"
 
@@ -36,9 +37,14 @@ class Policy:
     prefer: str = ""
 
     @property
-    def is_default(self) -> bool:
-        """Whether it asks for nothing, so that labels only guide new copies and balancing."""
-        return self.survive is Survive.NODE and not self.prefer
+    def ignores_location(self) -> bool:
+        """Whether it names no location, so that labels only guide new copies and balancing."""
+        return not (self.needs_labels or self.prefer)
+
+    @property
+    def needs_labels(self) -> bool:
+        """Whether the failure to survive is that of a zone or region."""
+        return self.survive in (Survive.ZONE, Survive.REGION)
 
     def domain(self, host: Host) -> str:
         """Return the zone or region that fails together with a node; "" if it has no such label."""
@@ -52,10 +58,12 @@ class Policy:
         """Return how many copies a group should have on `hosts`, if its table has `requested`."""
         if self.survive is Survive.NODE:
             return requested
+        if self.survive is Survive.TWO_NODES:
+            return COPIES_MAX
         sizes = Counter(filter(None, map(self.domain, hosts)))
-        has_room = sum(min(size, REGION_COPIES // 2) for size in sizes.values()) >= REGION_COPIES
+        has_room = sum(min(size, COPIES_MAX // 2) for size in sizes.values()) >= COPIES_MAX
         wants_more = self.survive is Survive.REGION or requested > COPIES
-        return REGION_COPIES if has_room and wants_more else COPIES
+        return COPIES_MAX if has_room and wants_more else COPIES
 
     def crowding(self, nodes: Iterable[int], hosts: Hosts) -> tuple[int, ...]:
         """Rank a group's nodes. Lower is better, and all sets of unlabelled nodes rank alike."""
@@ -63,13 +71,15 @@ class Policy:
         first, second = _pairs(it.region for it in held), _pairs(it.zone for it in held)
         if self.survive is Survive.ZONE:
             first, second = second, first
-        unlabelled = 0 if self.survive is Survive.NODE else sum(not self.domain(it) for it in held)
+        unlabelled = sum(not self.domain(it) for it in held) if self.needs_labels else 0
         return unlabelled, first, not any(map(self.is_preferred, held)), second
 
     def survives(self, voters: Collection[int], hosts: Hosts) -> bool:
         """Whether a group keeps a quorum after the failure that it must survive."""
         if self.survive is Survive.NODE:
             return True
+        if self.survive is Survive.TWO_NODES:
+            return len(voters) >= COPIES_MAX
         sizes = Counter(self.domain(hosts[node]) for node in voters)
         # A node without the label could be anywhere.
         unlabelled = sizes.pop("", 0)
@@ -83,7 +93,9 @@ class Policy:
     def obstacles(self, hosts: Hosts) -> list[str]:
         """Return why the members cannot meet the policy, even if all of them are running."""
         staying, found = members(hosts), []
-        if self.survive is not Survive.NODE:
+        if self.survive is Survive.TWO_NODES and len(staying) < COPIES_MAX:
+            found.append(f"surviving the loss of two nodes takes five nodes, not {len(staying)}")
+        if self.needs_labels:
             if unlabelled := [it.name for it in staying if not self.domain(it)]:
                 found.append(f"the label {self.survive} is missing on {', '.join(unlabelled)}")
             domains = sorted(filter(None, {self.domain(it) for it in staying}))
@@ -110,6 +122,20 @@ DEFAULT_POLICY = Policy()
 def members(hosts: Hosts) -> list[Host]:
     """Return the nodes that have joined and are not leaving, whether or not they are reachable."""
     return [it for it in hosts.values() if not (it.is_leaving or it.condition is Condition.JOINING)]
+
+
+def catalog_copies(used: Iterable[Placement], hosts: Hosts) -> int:
+    """Return the voters that groups 1 and 2 need to last as long as the best of the `used` shards.
+
+    More would slow down local commits for nothing, and four survive no more than three.
+    """
+    is_needed = any(it.copies >= COPIES_MAX for it in used)
+    return COPIES_MAX if is_needed and len(members(hosts)) >= COPIES_MAX else COPIES
+
+
+def spare_voters(voters: Collection[int], working: Collection[int]) -> int:
+    """Return how many more of its voters a group can lose; negative if it has no quorum."""
+    return sum(node in working for node in voters) - (len(voters) // 2 + 1)
 
 
 def _pairs(labels: Iterable[str]) -> int:

@@ -9,7 +9,7 @@ from dataclasses import replace
 from phantomdb.base.errors import Refused
 from phantomdb.control.sharding.placement import Condition, Hosts, Placement, has_quorum
 from phantomdb.control.sharding.planner import Kind, Move, Rules, apply, awaited_hosts, plan
-from phantomdb.control.sharding.policy import DEFAULT_POLICY, Policy, Survive
+from phantomdb.control.sharding.policy import DEFAULT_POLICY, Policy
 
 _START_THEM = "Start the unreachable nodes, or remove them first."
 
@@ -24,9 +24,7 @@ def check_drain(
     """Raise `CannotLeave` unless all copies can leave a node now. Returns warnings."""
     name = hosts[node].name
     # Nodes without labels hold no copies under a policy, so they neither help nor excuse.
-    located = {
-        n: it for n, it in hosts.items() if policy.survive is Survive.NODE or policy.domain(it)
-    }
+    located = {n: it for n, it in hosts.items() if not policy.needs_labels or policy.domain(it)}
     hosts = {**hosts, node: replace(hosts[node], condition=Condition.DRAINING)}
     obstacles = policy.obstacles({n: hosts[n] for n in located})
     if obstacles and not policy.obstacles(located):

@@ -102,6 +102,8 @@ class ClusterHealth:
     #: The age of the oldest retention hold; 0 without one.
     hold_age_s: float = 0.0
     impaired_links: tuple[LinkHealth, ...] = ()
+    #: How many more nodes may fail before some table has no quorum; `None` if unknown.
+    survivable_failures: int | None = None
 
 
 class Health(Protocol):

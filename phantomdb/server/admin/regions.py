@@ -65,7 +65,9 @@ async def _set_policy(call: Call) -> Response:
     sent = call.body("survive", "prefer")
     survive, prefer = taken(sent, "survive", ""), taken(sent, "prefer", "")
     if not sent or ("survive" in sent and survive not in tuple(Survive)):
-        raise UsageError('give "survive" as node, zone or region, or "prefer" as a region or null')
+        raise UsageError(
+            'give "survive" as node, two-nodes, zone or region, or "prefer" as a region or null'
+        )
     if prefer and not NodeSettings.is_name(prefer):
         raise UsageError("a region has up to 63 letters, digits, dots, hyphens and underscores")
     await call.audit(sent)

@@ -220,6 +220,7 @@ class NodeHealth:
             self._configured.known.scheduled,
             hold_age_s=self._node.stats().get("hold_age_ms", 0) / 1_000,
             impaired_links=tuple(map(self._link, self.impaired_links())),
+            survivable_failures=self._survey.survivable_failures(),
         )
 
     def _link(self, link: ImpairedLink) -> LinkHealth:

@@ -110,6 +110,7 @@ class ShardServices:
         )
         nursery.start_soon(house.keep, "spread shard leaders", balancer.step)
         nursery.start_soon(house.keep, "repair emptied shards", Repairs(self._survey).step)
+        nursery.start_soon(house.keep, "list the shards in use", self._survey.follow_tables)
         groups = range(FIRST_SHARD_SET + 1, self._store.end + 1)
         await self.groups.wait_for_leaders(groups, LEADERS_WAIT_S)
 

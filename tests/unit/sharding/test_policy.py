@@ -6,13 +6,13 @@ from dataclasses import replace
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
-from kit.placements import applied
+from kit.placements import applied, hosts_of
 
 from phantomdb.control.sharding.jobs import Rebalancing
 from phantomdb.control.sharding.leaders import preferred_leader
 from phantomdb.control.sharding.placement import Condition, Host, Placement
 from phantomdb.control.sharding.planner import Rules, found, plan
-from phantomdb.control.sharding.policy import Policy, Survive
+from phantomdb.control.sharding.policy import Policy, Survive, catalog_copies, spare_voters
 from phantomdb.control.sharding.safety import CannotLeave, check_drain
 from phantomdb.control.sharding.store import decode, encode
 
@@ -60,7 +60,7 @@ def test_a_policy_without_obstacles_is_met_by_old_and_new_groups(words, survive,
     for placement in placements + found(range(20, 26), copies, hosts, placements, policy):
         assert policy.is_met(placement, hosts)
         assert not (prefer and placement.is_shard) or hosts[placement.leader].region == prefer
-        for domain in {policy.domain(it) for it in hosts.values() if survive is not Survive.NODE}:
+        for domain in {policy.domain(it) for it in hosts.values() if policy.needs_labels}:
             left = [node for node in placement.voters if policy.domain(hosts[node]) != domain]
             assert 2 * len(left) > len(placement.voters)
 
@@ -142,3 +142,32 @@ def test_the_policy_is_stored_and_an_older_row_has_none():
     state = Rebalancing(policy=Policy(Survive.REGION, "eu"))
     assert decode(encode(state)) == state
     assert decode(bytes.fromhex("84f6f4f6a0")) == Rebalancing()
+
+
+def test_surviving_two_nodes_takes_five_voters_in_every_group_and_keeps_five_nodes():
+    policy, hosts = Policy(Survive.TWO_NODES), hosts_of(5)
+    placements = planned(hosts, on_founders(copies=1), policy)
+    assert {len(it.voters) for it in placements} == {5}
+    [new] = found(range(20, 21), 3, hosts_of(5, n2="unavailable"), placements, policy)
+    assert len(new.voters) == 5
+    with pytest.raises(CannotLeave, match="takes five nodes, not 4"):
+        check_drain(5, hosts, placements, policy)
+    assert check_drain(5, hosts_of(6), placements, policy) == []
+
+
+@pytest.mark.parametrize(
+    ("copies", "hosts", "voters"),
+    [
+        (5, hosts_of(5), 5),
+        (5, hosts_of(5, n1="lost"), 5),
+        (5, hosts_of(5, n1="draining"), 3),
+        (4, hosts_of(9), 3),
+    ],
+)
+def test_the_catalog_has_five_voters_only_where_that_saves_a_table(copies, hosts, voters):
+    assert catalog_copies(on_founders(copies=copies)[1:], hosts) == voters
+
+
+def test_only_working_voters_beyond_a_majority_are_spare():
+    assert [spare_voters(range(count), range(9)) for count in range(1, 6)] == [0, 0, 1, 1, 2]
+    assert [spare_voters(range(5), range(down, 9)) for down in range(4)] == [2, 1, 0, -1]

@@ -68,7 +68,8 @@ class Controller:
             return
         state, is_held = survey.store.state, survey.configured.known.is_paused
         labelled = survey.membership.nodes.version
-        inputs = self._basis, labelled, survey.store.version, survey.store.end, is_held
+        shards = survey.store.version, survey.store.end, survey.used
+        inputs = self._basis, labelled, shards, is_held
         may_start = is_settled and inputs != self._declined and not (state.is_paused or is_held)
         if not (state.running or state.leaving or may_start):
             return

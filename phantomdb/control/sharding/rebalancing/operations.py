@@ -134,12 +134,15 @@ class Operations:
         """Change the given parts of the policy, and start the moves. Raises `PolicyRefused`."""
 
         async def act(state: Rebalancing, cluster: ClusterState) -> None:
-            if not self.survey.membership.has_feature(messages.POLICY):
+            feature = messages.LEVEL_1 if survive is Survive.TWO_NODES else messages.POLICY
+            if not self.survey.membership.has_feature(feature):
                 message = "placement rules need a newer release on some member"
                 raise PolicyRefused(message, hint="Upgrade and start all nodes first.")
             # Only the changed part is checked, so that an unmet rule never blocks relaxing another.
             if obstacles := Policy(survive or Survive.NODE, prefer or "").obstacles(cluster.hosts):
                 hint = "Nodes get their location from `phantomdb start --labels region=R,zone=Z`."
+                if survive is Survive.TWO_NODES and not prefer:
+                    hint = "Add nodes with `phantomdb start --join`."
                 raise PolicyRefused(
                     f"the nodes cannot meet this: {'; '.join(obstacles)}", hint=hint
                 )
@@ -252,7 +255,7 @@ def single_move(cluster: ClusterState, group: int, source: int, target: int) -> 
     before, after = (
         policy.crowding(it, cluster.hosts) for it in (nodes, nodes - {source} | {target})
     )
-    if not policy.is_default and after > before:
+    if not policy.ignores_location and after > before:
         message = f"the copy cannot move to {new.name}: the placement rules would move it back"
         raise Refused(
             message, hint="Choose a node in the same zone. See `phantomdb region status`."

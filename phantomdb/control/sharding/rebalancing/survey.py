@@ -5,11 +5,13 @@ The answers are this node's view. Conditions and members are up to half a second
 
 from collections import Counter
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from functools import lru_cache
 
 import trio
 
 from phantomdb.base.groups import ROWS_GROUP, SYSTEM_GROUP
+from phantomdb.control.catalog.descriptors import Table
 from phantomdb.control.catalog.keys import DECISIONS
 from phantomdb.control.cluster.availability.configuration import Configured
 from phantomdb.control.cluster.availability.roster import AWAY, Roster
@@ -20,6 +22,7 @@ from phantomdb.control.cluster.nodes import NodeEntry, NodeState
 from phantomdb.control.cluster.reports import Reports
 from phantomdb.control.sharding.jobs import ClusterState
 from phantomdb.control.sharding.placement import Condition, Host, Hosts
+from phantomdb.control.sharding.policy import catalog_copies, spare_voters
 from phantomdb.control.sharding.store import PlacementStore
 from phantomdb.core import Node, messages
 from phantomdb.core.profile import check_setting
@@ -29,6 +32,7 @@ REPAIR_AFTER = "phantom.repair_after"
 _REPAIR_AFTER_DEFAULT = "5min"
 #: How long a running job waits for an unavailable node before it plans without it.
 EXCUSED_S = 30.0
+_WORKING = ("running", "starting")
 
 
 class Survey:
@@ -57,6 +61,42 @@ class Survey:
         self._named: tuple[tuple[int, int], set[int]] = ((-1, 0), set())
         #: The last result of `uneven_copies`, and what it was made from.
         self._uneven: tuple[object, list[tuple[int, Sequence[int]]]] = (None, [])
+        #: The shard groups that tables use; `None` until `follow_tables` has run.
+        self.used: frozenset[int] | None = None
+        self._catalog_version = -1
+        self._groups_by_descriptor: dict[bytes, Sequence[int]] = {}
+
+    async def follow_tables(self) -> None:
+        """Refresh `used` if this node's catalog has changed."""
+        version = self.node.stats()["catalog_version"]
+        if version == self._catalog_version:
+            return
+        found = {}
+        for _, descriptor in await self.node.distributed_tables():
+            if (groups := self._groups_by_descriptor.get(descriptor)) is None:
+                sharding = Table.decode(descriptor).sharding
+                groups = sharding.groups if sharding else ()
+                await trio.lowlevel.checkpoint()
+            found[descriptor] = groups
+        self.used = frozenset[int]().union(*set(found.values()))
+        self._catalog_version = version
+        self._groups_by_descriptor = found
+
+    def survivable_failures(self) -> int | None:
+        """Return how many more nodes may fail, whichever they are, before a table has no quorum.
+
+        Returns `None` until all groups in use have been reported.
+        """
+        if self.used is None:
+            return None
+        working = {it.node for it in self._roster.members() if it.state in _WORKING}
+        spare = []
+        for group in (SYSTEM_GROUP, ROWS_GROUP, *self.used):
+            reported = self.reports.groups.get(group)
+            if reported is None or reported.members is None:
+                return None
+            spare.append(spare_voters(reported.members.voters, working))
+        return max(0, min(spare))
 
     def can_move_copies(self) -> bool:
         """Whether every member's release can change a group's members."""
@@ -107,7 +147,7 @@ class Survey:
         elif entry.state == NodeState.JOINING:
             condition = Condition.JOINING
         else:
-            is_up = seen.state in ("running", "starting")
+            is_up = seen.state in _WORKING
             condition = Condition.UP if is_up else Condition.UNAVAILABLE
         return Host(
             entry.id, entry.name, condition, is_reachable, not seen.is_nofailover, entry.labels
@@ -147,10 +187,14 @@ class Survey:
         await self.store.refresh()
         await self.membership.read()
         actual = {group: it.actual for group, it in self.reports.groups.items()}
+        # A move stores this count with the voters, so a primary of an older release keeps them.
+        hosts, placements = self.hosts(), dict(self.store.placements)
+        copies = catalog_copies((it for it in placements.values() if it.group in sizes), hosts)
+        placements[SYSTEM_GROUP] = replace(placements[SYSTEM_GROUP], copies=copies)
         return ClusterState(
             self.node.now().isoformat(timespec="milliseconds"),
-            self.hosts(),
-            self.store.placements,
+            hosts,
+            placements,
             {group: it for group, it in actual.items() if it is not None},
             dict(sizes),
             self.excused(),
