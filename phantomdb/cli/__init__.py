@@ -54,7 +54,7 @@ phantomdb node list                 list the members; also drain or remove one
 phantomdb shard list                list the shards; also abandon a lost one
 phantomdb rebalance status          show, plan, start or stop moves of shards
 phantomdb backup create DIR         back up; also follow, list, verify or prune
-phantomdb restore DIR --data NEW    make a node from a backup
+phantomdb restore DIR --data NEW    make a node from a backup; or bring back one table
 phantomdb recover DIR --data NEW    make a node from the survivors of a lost quorum
 phantomdb feed TABLE                print the changes of tables as JSON lines
 phantomdb hold list                 show what keeps old row versions

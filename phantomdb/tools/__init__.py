@@ -4,6 +4,7 @@
 demo          the demos
 scaler        gets and releases machines
 recovery      a new cluster from the survivors of an old one
+extraction    one table or database of a backup, for a running cluster
 backup        backups and restores
 importing     CSV files, for `phantomdb import`
 certificates  a cluster's authority and certificates

@@ -1,4 +1,4 @@
-"""Runs nodes and other programs as child processes, for the demo and the tests.
+"""Runs nodes and other programs as child processes, for the demo, restores and the tests.
 
 Nodes are started as a user would, with the `phantomdb` command of the running interpreter.
 
@@ -176,12 +176,14 @@ class NodeProcess:
         """Whether the node was started, and has been neither killed nor stopped since."""
         return self._process is not None and self._killer is None and not self._is_stopping
 
-    def start(self, *options: str) -> None:
+    def start(self, *options: str, environment: Mapping[str, str] | None = None) -> None:
         """Start the process, with extra options for this run. See `wait_ready`."""
         assert not self.is_running, f"{self.name} runs"
         self._is_stopping = False
         self.directory.mkdir(parents=True, exist_ok=True)
-        self._process = _launch([*self._command, *options], self.log, pipes_stdout=True)
+        self._process = _launch(
+            [*self._command, *options], self.log, environment=environment, pipes_stdout=True
+        )
 
     def wait_ready(self, seconds: float = START_S) -> None:
         """Wait for the ready line; raises `NodeFailed` with the end of the log."""

@@ -39,6 +39,7 @@ ALLOWED = {
     "server/node/serving/system.py": "starts and confines the serving process",
     "client": "stands outside of nodes and is none",
     "tools/backup": "is a program outside of nodes",
+    "tools/extraction": "is a program outside of nodes",
     "tools/haproxy.py": "runs HAProxy, outside of nodes",
     "tools/processes.py": "starts nodes, from outside",
     "tools/recovery": "is a program outside of nodes",

@@ -1,0 +1,182 @@
+"""One table or database of a backup comes back into a running cluster."""
+
+import json
+from datetime import UTC, datetime
+from types import SimpleNamespace
+
+import psycopg
+import pytest
+from kit.backups import attempt, back_up
+from kit.cluster import running_cluster, session
+from kit.resp import client
+from kit.search import send
+
+from phantomdb.server.node.world import RealWorld
+from phantomdb.tools.extraction.scratch import serving
+
+pytestmark = pytest.mark.slow
+
+ODD = '"Odd.*"" ;%s"'
+SHOP = f"""
+CREATE TABLE customers (id int PRIMARY KEY);
+INSERT INTO customers VALUES (1), (2);
+CREATE TABLE orders (id serial PRIMARY KEY, note text UNIQUE CHECK (note <> ''));
+SELECT create_distributed_table('orders', 'id', shard_count => 2);
+ALTER TABLE orders OWNER TO clerk;
+CREATE TABLE orders_before (other int);
+CREATE FUNCTION shout() RETURNS trigger LANGUAGE plpgsql
+    AS 'BEGIN NEW.note = upper(NEW.note); RETURN NEW; END';
+CREATE TABLE visits (
+    id int GENERATED ALWAYS AS IDENTITY PRIMARY KEY, note text,
+    host int REFERENCES customers, guest int REFERENCES customers);
+INSERT INTO visits (note, host, guest) VALUES ('quiet', 1, 2);
+CREATE TRIGGER shout BEFORE INSERT ON visits FOR EACH ROW EXECUTE FUNCTION shout();
+CREATE TABLE {ODD} (day int PRIMARY KEY) PARTITION BY RANGE (day);
+CREATE TABLE early PARTITION OF {ODD} FOR VALUES FROM (0) TO (10);
+CREATE TABLE late PARTITION OF {ODD} DEFAULT;
+INSERT INTO {ODD} VALUES (1), (11);
+CREATE VIEW notes AS SELECT note FROM orders;
+"""
+MISTAKES = """
+UPDATE orders SET note = 'spoiled ' || id; DROP TABLE visits, orders_before;
+DELETE FROM customers WHERE id = 2; CREATE SCHEMA saved
+"""
+
+
+@pytest.fixture(scope="module")
+def site(tmp_path_factory):
+    home = tmp_path_factory.mktemp("site")
+    with (
+        running_cluster(home, nodes=1, serves_resp=True, serves_search=True) as cluster,
+        session(cluster.nodes[0]) as first,
+    ):
+        [node], folder = cluster.nodes, home / "backups"
+        first.execute("CREATE ROLE clerk; CREATE ROLE gone")
+        first.execute("CREATE TABLE owned AS SELECT 7 AS k; GRANT SELECT ON owned TO gone")
+        first.execute("CREATE TABLE cached (k int PRIMARY KEY) WITH (phantom.key_prefix = 'c:')")
+        first.execute("INSERT INTO cached VALUES (1)")
+        assert send(node.search, "PUT", "/products/_doc/1", {"title": "lamp"})[0] == 201
+        with client(node) as cache:
+            cache.set("greeting", "hello")
+        first.execute("CREATE DATABASE shop OWNER clerk")
+        first.execute("REVOKE CONNECT ON DATABASE shop FROM PUBLIC")
+        first.execute("ALTER DATABASE shop SET lock_timeout = '77s'")
+        with psycopg.connect(first.info.dsn, dbname="shop", autocommit=True) as shop:
+            shop.execute(SHOP)
+            back_up(node, folder)
+            shop.execute("INSERT INTO orders (note) VALUES ('one'), ('two')")
+            at = back_up(node, folder, "follow")["time"]
+            shop.execute(MISTAKES)
+            first.execute("DROP TABLE owned; DROP ROLE gone")
+            back_up(node, folder, "follow")
+            yield SimpleNamespace(node=node, folder=folder, at=at, first=first, shop=shop)
+
+
+@pytest.fixture
+def restore(site, tmp_path):
+    """Give a function that returns the command's warnings, or its errors if it must fail."""
+
+    def run(*words, code=0):
+        words = site.folder, "--into", site.node.pg, "--at", site.at, "--json", *words
+        done = attempt("restore", *words, cwd=tmp_path)
+        assert (done.returncode, list(tmp_path.iterdir())) == (code, []), done.stderr
+        return done.stderr if code else json.loads(done.stdout)["warnings"]
+
+    return run
+
+
+def column(db, query):
+    return sorted(row[0] for row in db.execute(query))
+
+
+def test_a_table_comes_back_as_of_a_time_beside_the_live_one(site, restore):
+    assert restore("--database=shop", "--table=Orders", "--as=orders_before") == []
+    db = site.shop
+    assert column(db, "SELECT note FROM orders_before") == ["one", "two"]
+    assert column(db, "TABLE notes") == ["spoiled 1", "spoiled 2"]
+    assert column(db, "INSERT INTO orders_before DEFAULT VALUES RETURNING id > 2") == [True]
+    own = "WHERE tablename = 'orders_before'"
+    assert column(db, f"SELECT tableowner FROM pg_tables {own}") == ["clerk"]
+    assert column(db, f"SELECT indexname FROM pg_indexes {own}") == [
+        "orders_before_note_key",
+        "orders_before_pkey",
+    ]
+    assert column(db, "SELECT shard_count FROM citus_tables") == [2, 2]
+
+
+def test_only_the_old_name_gets_triggers_and_the_foreign_keys_that_still_hold(site, restore):
+    assert len(restore("--database=shop", "--table=visits", "--as=saved.visits")) == 3
+    [warning] = restore("--database=shop", "--table=visits")
+    assert "visits_guest_fkey" in warning
+    site.shop.execute("INSERT INTO saved.visits (note, host) VALUES ('new', 9)")
+    site.shop.execute("INSERT INTO visits (note) VALUES ('new')")
+    assert column(site.shop, "SELECT note FROM saved.visits") == ["new", "quiet"]
+    assert column(site.shop, "SELECT note FROM visits") == ["NEW", "quiet"]
+    with pytest.raises(psycopg.errors.ForeignKeyViolation):
+        site.shop.execute("INSERT INTO visits (host) VALUES (9)")
+
+
+def test_partitions_come_back_with_their_table_or_detached(site, restore):
+    longest = f'saved."{"é" * 31}?"'
+    restore("--database=shop", "--table", ODD, "--as", longest)
+    assert "not attached" in restore("--database=shop", "--table=early", "--as=early_before")[0]
+    found = [column(site.shop, f"TABLE {it}") for it in (longest, "early_before", ODD)]
+    assert found == [[1, 11], [1], [1, 11]]
+
+
+def test_a_copy_leaves_the_keys_of_redis_to_the_live_table(site, restore):
+    assert "phantom.key_prefix" in restore("--table=cached", "--as=cached_before")[0]
+    site.first.execute("DROP TABLE cached")
+    assert restore("--table=cached") == []
+    with client(site.node) as cache:
+        assert cache.exists("c:1")
+
+
+def test_a_database_comes_back_with_its_owner_grants_and_settings(site, restore):
+    name = "host='Shop' \"before\""
+    assert restore("--database=shop", "--as", name) == []
+    access = "SELECT datdba, unnest(datacl)::text FROM pg_database"
+    access += " WHERE datname = current_database() ORDER BY 2"
+    with psycopg.connect(site.first.info.dsn, dbname=name) as db:
+        assert column(db, "TABLE notes") + column(db, "SHOW lock_timeout") == ["one", "two", "77s"]
+        assert db.execute(access).fetchall() == site.shop.execute(access).fetchall()
+
+
+def test_a_restore_that_fails_at_its_end_leaves_nothing(site, restore):
+    names = "SELECT datname FROM pg_database UNION SELECT relname FROM pg_class"
+    before = column(site.first, names)
+    for words in (["--table=owned"], ["--database=postgres", "--as=copy"]):
+        assert 'role "gone" does not exist' in restore(*words, code=3)
+        assert column(site.first, names) == before
+    restore("--database=postgres", "--as=copy", "--no-owner")
+    with psycopg.connect(site.first.info.dsn, dbname="copy") as db:
+        assert column(db, "TABLE owned") == [7]
+    assert send(site.node.search, "PUT", "/products/_doc/2", {"title": "desk"})[0] == 201
+    assert send(site.node.search, "GET", "/_count")[1]["count"] == 2
+
+
+@pytest.mark.parametrize(
+    ("words", "message"),
+    [
+        ("--database=shop", "already exists"),
+        ("--database=shop --table=orders", "already exists"),
+        ("--database=never", 'has no database "never"'),
+        ("--database=shop --table=notes --as=n", "has no table"),
+        ("--table=a.b.c", "not a table's name"),
+        ("--table=t --as=nowhere.t", 'schema "nowhere" does not exist'),
+        ("--table=t --as=" + "n" * 64, "1 to 63 bytes"),
+        ("--table=t --data=new", "either --data"),
+        ("--as=t", "either --data"),
+    ],
+)
+def test_wrong_names_and_options_are_explained(restore, words, message):
+    assert message in restore(*words.split(), code=2)
+
+
+def test_the_private_node_ignores_a_real_nodes_variables_and_trusts_nobody(tmp_path, monkeypatch):
+    monkeypatch.setenv("PHANTOMDB_CONFIG", str(tmp_path / "absent.toml"))
+    world = RealWorld.make()
+    with serving(tmp_path / "data", datetime.now(UTC), world.clock, world.random) as server:
+        assert server.has_database("postgres")
+        with pytest.raises(psycopg.OperationalError, match="password"):
+            psycopg.connect(host="127.0.0.1", port=server.parameters["port"], user="postgres")
