@@ -16,6 +16,7 @@ datatypes   the definitions of the columns' types, and which types can identify 
 spellings   the normal forms of keys that have several texts; pure
 renames     follows the renames of labels and objects in stored keys
 constraints foreign keys and unique indexes, and which of them a repair can judge
+partitions  the rules that the partitions of a table add
 pairing     which tables, columns and labels of the two clusters hold the same data
 recopy      merges the clusters' rows for --recopy
 history     a cluster's unsent writes, read across rewrites of its tables

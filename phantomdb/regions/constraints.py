@@ -15,14 +15,18 @@ from phantomdb.regions.session import Session
 
 #: Within each of these families, equal values have equal texts.
 _FAMILIES = (r"smallint|integer|bigint", r"text|character varying(\(\d+\))?")
-_NAME = "(SELECT quote_ident(nspname) || '.' || quote_ident(relname) FROM pg_class c"
-_NAME += " JOIN pg_namespace n ON n.oid = relnamespace WHERE c.oid = {})"
+FULL_NAME = "(SELECT quote_ident(nspname) || '.' || quote_ident(relname) FROM pg_class c"
+FULL_NAME += " JOIN pg_namespace n ON n.oid = relnamespace WHERE c.oid = {})"
+#: The key of a partitioned child stands for its partitions' copies of it.
 _FOREIGN_KEYS = f"""
-    SELECT conname, {_NAME.format("conrelid")}, {_NAME.format("confrelid")}, conrelid, confrelid,
-        conkey, confkey, confdeltype::text = 'n', confdelsetcols, convalidated,
+    SELECT conname, {FULL_NAME.format("conrelid")}, {FULL_NAME.format("confrelid")},
+        conrelid, confrelid, conkey, confkey, confdeltype::text = 'n', confdelsetcols, convalidated,
         EXISTS (SELECT FROM pg_class c WHERE c.oid = confrelid
             AND (relkind = 'p' OR relispartition AND conparentid <> 0))
-    FROM pg_constraint WHERE contype = 'f' AND (conrelid = $1 OR confrelid = $1) ORDER BY 2, 1
+    FROM pg_constraint k WHERE contype = 'f' AND (conrelid = $1 OR confrelid = $1)
+        AND (conrelid = $1 OR conparentid = 0 OR EXISTS (
+            SELECT FROM pg_constraint p WHERE p.oid = k.conparentid AND p.conrelid = k.conrelid))
+    ORDER BY 2, 1
 """
 _KEY = "SELECT conkey FROM pg_constraint WHERE contype = 'p' AND conrelid = $1"
 _COLUMNS = """

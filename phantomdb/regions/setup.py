@@ -36,8 +36,9 @@ def begin(
         store.create(site.sql)
     known = [store.positions(site.sql) for site in sites]
     for site, links in zip(sites, known, strict=True):
+        covered = set(names).union(*(it.relatives for it in site.tables.values()))
         for other in links.values():
-            if other.name != name and (shared := sorted(set(other.tables) & set(names))):
+            if other.name != name and (shared := sorted(set(other.tables) & covered)):
                 hint = f"Remove that link with `phantomdb region unlink {other.name}`."
                 raise Refused(f"{shared[0]} at {site} belongs to link {other.name}", hint=hint)
     first, second = (links.get(name) for links in known)

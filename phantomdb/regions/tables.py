@@ -15,7 +15,7 @@ from typing import Any
 
 from phantomdb.base.errors import Refused
 from phantomdb.base.quoting import quote_identifier
-from phantomdb.regions import constraints, datatypes, spellings
+from phantomdb.regions import constraints, datatypes, partitions, spellings
 from phantomdb.regions.constraints import ForeignKey, Obstacle, Unique
 from phantomdb.regions.datatypes import DataType, Spelling
 from phantomdb.regions.resolution import Encoded
@@ -28,7 +28,7 @@ _NUMBER = re.compile(r"smallint|integer|bigint|numeric(\(.*\))?|real|double prec
 _NEXTVAL = re.compile(r"nextval\('((?:[^']|'')+)'")
 _RELATION = """
     SELECT c.oid, quote_ident(n.nspname) || '.' || quote_ident(c.relname),
-        CASE WHEN c.relhassubclass THEN 'p' ELSE c.relkind::text END, nspname
+        relkind = 'r' AND NOT relhassubclass, relkind = 'p', relispartition, nspname
     FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace WHERE c.oid = to_regclass($1)
 """
 _COLUMNS = """
@@ -95,7 +95,7 @@ class Table:
     name: str
     columns: tuple[Column, ...]
     key: tuple[str, ...]
-    #: Its CHECK constraints.
+    #: Its CHECK constraints, and the bounds and constraints of its partitions.
     rules: frozenset[str] = field(compare=False)
     #: The sequences that fill columns of the key.
     sequences: Mapping[str, Series] = field(compare=False)
@@ -103,6 +103,8 @@ class Table:
     #: Its foreign keys, and those that refer to it.
     foreign_keys: tuple[ForeignKey, ...] = ()
     uniques: tuple[Unique, ...] = ()
+    #: Its partitions, and the tables that it is a partition of.
+    relatives: frozenset[str] = field(default=frozenset(), compare=False)
 
     @property
     def needs_repairs(self) -> bool:
@@ -186,8 +188,9 @@ def inspect(sql: Session, where: str, name: str, *, repairs: bool = False) -> Ta
     if not found:
         hint = "Schemas are not replicated. Create the table in both clusters."
         raise CannotConverge(f"table {name} does not exist at {where}", hint=hint)
-    [(oid, name, kind, schema)] = found
-    if kind != "r" or schema in ("phantom_region", "pg_catalog", "information_schema"):
+    [(oid, name, is_plain, is_partitioned, is_partition, schema)] = found
+    is_internal = schema in ("phantom_region", "pg_catalog", "information_schema")
+    if is_internal or not (is_plain or is_partitioned):
         raise CannotConverge(f"{name} at {where} is not a table that can be linked")
     attributes = {row[6]: row for row in sql.run(_COLUMNS, oid)}
     by_number = {number: _column(sql, *row) for number, row in attributes.items()}
@@ -200,6 +203,7 @@ def inspect(sql: Session, where: str, name: str, *, repairs: bool = False) -> Ta
     for reason, hint in (
         *_key_obstacles(sql, name, [by_number[it] for it in numbers]),
         *constraints.obstacles(*spanning, repairs=repairs),
+        *(partitions.obstacles(sql, oid) if is_partitioned else ()),
     ):
         raise CannotConverge(f"{name} at {where} cannot converge: {reason}", hint=hint)
     sequences = {}
@@ -211,8 +215,10 @@ def inspect(sql: Session, where: str, name: str, *, repairs: bool = False) -> Ta
             sequences[column] = _series(sql, called[1].replace("''", "'"))
     columns = tuple(sorted(by_number.values(), key=lambda it: it.name))
     rules = {it[2] for it in own if it[0] == "c"}
+    rules |= partitions.rules(sql, oid) if is_partitioned else set()
+    relatives = partitions.relatives(sql, oid) if is_partitioned or is_partition else frozenset()
     key = tuple(attributes[it][0] for it in numbers)
-    return Table(name, columns, key, frozenset(rules), sequences, oid, *spanning)
+    return Table(name, columns, key, frozenset(rules), sequences, oid, *spanning, relatives)
 
 
 def _column(sql: Session, *row: Any) -> Column:
@@ -254,7 +260,11 @@ def _series(sql: Session, sequence: str) -> Series:
 
 
 def check_related(tables: Mapping[str, Table], where: str) -> None:
-    """Raise `CannotConverge` unless both tables of each foreign key are among these."""
+    """Raise `CannotConverge` if two tables share rows, or a foreign key leads to another."""
+    for table in tables.values():
+        for name in sorted(table.relatives & tables.keys()):
+            hint = "Name either a partitioned table or its partitions in --tables."
+            raise CannotConverge(f"{table.name} and {name} at {where} share rows", hint=hint)
     for key in (it for table in tables.values() for it in table.foreign_keys):
         for name in {key.child, key.parent} - tables.keys():
             raise CannotConverge(

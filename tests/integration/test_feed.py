@@ -356,3 +356,54 @@ def test_backups_and_feeds_log_in_over_tls(tmp_path):
         create = ("backup", "create", tmp_path / "backups", *remote, "--user", "keeper")
         assert "28P01" in attempt(*create, env=os.environ | {"PHANTOMDB_PASSWORD": "wrong"}).stderr
         assert run(*create, env=os.environ | {"PHANTOMDB_PASSWORD": "secret"})[0]["bytes"]
+
+
+PARTITIONED = """
+    SET search_path = fed;
+    CREATE TABLE p (k int NOT NULL, v text{key}) PARTITION BY RANGE (k);
+    CREATE TABLE low (gone int, v text, k int PRIMARY KEY);
+    ALTER TABLE low DROP gone;
+    ALTER TABLE p ATTACH PARTITION low FOR VALUES FROM (0) TO (10);
+    CREATE TABLE rest PARTITION OF p DEFAULT PARTITION BY HASH (k);
+    CREATE TABLE even PARTITION OF rest FOR VALUES WITH (MODULUS 2, REMAINDER 0);
+    CREATE TABLE odd PARTITION OF rest FOR VALUES WITH (MODULUS 2, REMAINDER 1);
+    INSERT INTO p SELECT n, 'v' || n FROM generate_series(5, 20) n;
+    INSERT INTO t VALUES (70, 'outside')"""
+NEW = "CREATE TABLE new PARTITION OF p FOR VALUES FROM (20) TO (30)"
+MOVED_OUT = ["DELETE FROM p WHERE k = 20", NEW, "INSERT INTO p VALUES (20, 'again')"]
+DETACH = "ALTER TABLE p DETACH PARTITION low"
+
+
+@pytest.mark.parametrize("key", [", PRIMARY KEY (k)", ""])
+@pytest.mark.parametrize(
+    ("statements", "is_reset"),
+    [
+        (["UPDATE p SET k = k + 100 WHERE k % 3 = 0", "UPDATE p SET v = NULL"], False),
+        (["ALTER TABLE low RENAME TO lower"], False),
+        (MOVED_OUT, False),
+        ([";".join(MOVED_OUT)], True),
+        (["TRUNCATE odd"], True),
+        (["DROP TABLE even"], True),
+        ([DETACH], True),
+        ([DETACH, "ALTER TABLE p ATTACH PARTITION low FOR VALUES FROM (0) TO (10)"], True),
+        (["ALTER TABLE p ATTACH PARTITION t FOR VALUES FROM (70) TO (80)"], True),
+    ],
+)
+def test_a_copy_of_a_partitioned_table_stays_equal_to_it(db, source, key, statements, is_reset):
+    db.execute(PARTITIONED.format(key=key))
+    first = source.window(["fed.p"], None)
+    for statement in statements:
+        db.execute(statement)
+    second = source.window(["fed.p"], first.upto)
+    copy = apply_lines(printed(first) + printed(second))
+    assert rows_of(copy, "fed.p") == sorted(db.execute("TABLE p"))
+    assert second.tables[0].is_reset == is_reset
+
+
+def test_a_cursor_goes_through_all_shards_of_all_partitions(db, source):
+    db.execute(PARTITIONED.format(key=", PRIMARY KEY (k)"))
+    distribute(db, "fed.p", "k", shards=4)
+    start = source.now()
+    db.execute("UPDATE p SET v = repeat(v, 100000)")
+    found = [(int(it.key["k"]), it.after["v"]) for it in source.window(["fed.p"], start).changes()]
+    assert sorted(found) == sorted(db.execute("TABLE p"))

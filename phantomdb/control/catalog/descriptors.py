@@ -459,6 +459,11 @@ class Table:
         return self.partitioning.partitions if self.partitioning else ()
 
     @property
+    def is_default_partition(self) -> bool:
+        """Whether it takes the rows that fit none of its parent's other partitions."""
+        return self.partition is not None and self.partition[1] == "default"
+
+    @property
     def routines(self) -> frozenset[int]:
         """The OIDs of the routines that its triggers, stored expressions or view call."""
         formulas = [it for index in self.indexes for it in index.formulas]

@@ -7,6 +7,7 @@ the names still mean the same objects, and every change of a row has left a vers
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
+from functools import partial
 from typing import Self
 
 import cbor2
@@ -15,10 +16,11 @@ from phantomdb.base.errors import by_sqlstate
 from phantomdb.base.groups import ROWS_GROUP
 from phantomdb.base.oids import FIRST_USER_OID, shown_type_oid
 from phantomdb.control.catalog.descriptors import TABLE, Column, Table, UserType
-from phantomdb.control.catalog.keys import FORMER_TABLES, TABLES
+from phantomdb.control.catalog.keys import TABLES
 from phantomdb.control.sharding.placement import Placement
 from phantomdb.core import Node
-from phantomdb.core.changes import Changes, KeyRange
+from phantomdb.core.changes import Changes
+from phantomdb.server.admin.changes.partitions import Tree, Version, descriptor
 
 #: The positions of the kind and the name in every descriptor.
 _KIND, _NAME = 5, 7
@@ -31,9 +33,10 @@ class Followed:
     """A table as of a window's end. `after` is `None` if all of its rows are sent."""
 
     name: str
-    encoded: bytes
     table: Table
-    #: The commit timestamp of its descriptor.
+    #: The tables that store its rows: its partitions, or itself.
+    leaves: Sequence[Version]
+    #: The commit timestamp of its descriptor, or of a newer one of a partition.
     altered: int
     after: int | None
 
@@ -65,13 +68,6 @@ class Followed:
         is_emptied = any(self.after is not None and self.after <= at < upto for at in emptied if at)
         return replace(self, after=None) if is_emptied else self
 
-    def parts(self) -> list[KeyRange]:
-        """Return its keys in each shard."""
-        table = self.table
-        sharding = table.sharding
-        first, count = (sharding.first_set, sharding.count) if sharding else (table.colocation, 1)
-        return [KeyRange.of_relation(first + 1 + at, table.storage_id) for at in range(count)]
-
 
 async def resolve(node: Node, database: str, names: Sequence[str]) -> list[int]:
     """Return the present OIDs of the database and of the tables."""
@@ -98,29 +94,32 @@ async def follow(
         after = None
     tables = []
     for name, oid in zip(names, oids[1:], strict=True):
-        found = await _descriptor(changes, oid, upto)
+        found = await descriptor(changes, oid, upto)
         if found is None:
             raise by_sqlstate("42P01", f'"{name}" is not a stored table at timestamp {upto}')
         altered, encoded = found
         if cbor2.loads(encoded)[_KIND] != TABLE:
             raise by_sqlstate("42809", f'"{name}" is not a table')
         table, start = Table.decode(encoded), after
-        if table.partitioning:
-            raise by_sqlstate("0A000", f'"{name}" is partitioned; follow its partitions instead')
         if after is not None and altered > after:
-            old = await _descriptor(changes, oid, after)
+            old = await descriptor(changes, oid, after)
             if not (old and _is_continued(Table.decode(old[1]), table, by_number=by_number)):
                 start = None
         if start is not None and not by_number:
             start = None if await _has_renamed_label(changes, table.columns, start, upto) else start
-        tables.append(Followed(name, encoded, table, altered, start))
+        leaves = [Version(altered, encoded, table)]
+        if table.partitioning:
+            tree = Tree(changes, start, upto, partial(_is_continued, by_number=by_number))
+            leaves = await tree.read(oid)
+            altered, start = tree.altered, tree.after
+        tables.append(Followed(name, table, leaves, altered, start))
     return tables
 
 
 async def has_row_security(changes: Changes, tables: Sequence[Followed], now: int) -> bool:
     """Whether a table has row security now, or had it at the window's end."""
     for followed in tables:
-        newest = await _descriptor(changes, followed.table.oid, now)
+        newest = await descriptor(changes, followed.table.oid, now)
         versions = [followed.table, *([Table.decode(newest[1])] if newest else [])]
         if any(it.security.is_enabled for it in versions):
             return True
@@ -130,15 +129,10 @@ async def has_row_security(changes: Changes, tables: Sequence[Followed], now: in
 async def find_renamed(changes: Changes, tables: Sequence[Followed], now: int) -> Followed | None:
     """Return a table that has got its name only after the window's end."""
     for followed in tables:
-        old, found = followed.table, await _descriptor(changes, followed.table.oid, now)
+        old, found = followed.table, await descriptor(changes, followed.table.oid, now)
         if found and found[0] != followed.altered and not _has_name_of(old, Table.decode(found[1])):
             return followed
     return None
-
-
-async def _descriptor(changes: Changes, oid: int, at: int) -> tuple[int, bytes] | None:
-    found = await changes.version_at(TABLES, oid, at)
-    return found or await changes.version_at(FORMER_TABLES, oid, at)
 
 
 async def _was_renamed(changes: Changes, database: int, after: int, upto: int) -> bool:
@@ -157,10 +151,10 @@ async def _has_renamed_label(
     # The OID of an array type is that of its elements with the lowest bit set.
     types = {it.type_oid & ~1 for it in columns if not it.is_dropped}
     for oid in sorted(it for it in types if it >= FIRST_USER_OID):
-        if (found := await _descriptor(changes, oid, upto)) is None:
+        if (found := await descriptor(changes, oid, upto)) is None:
             raise by_sqlstate("42704", f"type {oid} does not exist at timestamp {upto}")
         altered, new = found[0], UserType.decode(found[1])
-        old = await _descriptor(changes, oid, after) if altered > after else None
+        old = await descriptor(changes, oid, after) if altered > after else None
         if old and not set(UserType.decode(old[1]).labels) <= set(new.labels):
             return True
         if await _has_renamed_label(changes, new.columns, after, upto):

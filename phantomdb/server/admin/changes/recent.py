@@ -10,7 +10,7 @@ from typing import NamedTuple
 from phantomdb.control.sharding.rebalancing.survey import Survey
 from phantomdb.core.changes import Changes
 from phantomdb.server.admin.changes.followed import Followed, follow
-from phantomdb.server.admin.changes.tables import Reading
+from phantomdb.server.admin.changes.tables import Reading, parts_of
 from phantomdb.server.admin.changes.timestamps import now_from
 
 #: The text of one window's rows, before and after their changes.
@@ -51,7 +51,7 @@ async def read_recent(
 async def _read(
     changes: Changes, database: int, tables: Sequence[Followed], upto: int
 ) -> list[bytes] | None:
-    parts = [(at, keys) for at, table in enumerate(tables) for keys in table.parts()]
+    parts = parts_of(tables)
     reading = Reading(changes, database, list(tables), upto, parts)
     pages: list[bytes] = []
     while reading.done < len(parts):

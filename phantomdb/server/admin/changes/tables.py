@@ -1,13 +1,15 @@
 """`POST /v1/changes`: the changes of tables in a window of time, as text, a page per request.
 
-The *parts* of a window are the shards of its tables, in order. A cursor names a part and a key in
-it, so any node can continue. Tables are read with their descriptors as of the window's end.
+The *parts* of a window are the shards of its tables and partitions, in order. A cursor names a
+part and a key in it, so any node can continue. Tables are read with their descriptors as of the
+window's end.
 """
 
 import json
 import re
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
-from typing import Any
+from typing import Any, NamedTuple
 from urllib.parse import parse_qs
 
 import trio
@@ -22,6 +24,7 @@ from phantomdb.server.admin.changes.followed import (
     has_row_security,
     resolve,
 )
+from phantomdb.server.admin.changes.partitions import Version, as_parent
 from phantomdb.server.admin.changes.timestamps import window
 
 #: The stored bytes of one part's page, and the text after which a response ends.
@@ -31,15 +34,29 @@ _WIDTH_MAX = 16
 _TABLES_MAX = 256
 
 
+class Part(NamedTuple):
+    """The unread keys of one shard of `leaf`, which stores rows of the table at `position`."""
+
+    position: int
+    leaf: Version
+    keys: KeyRange
+
+
+def parts_of(tables: Sequence[Followed]) -> list[Part]:
+    """Return all parts of a window."""
+    leaves = ((at, leaf) for at, table in enumerate(tables) for leaf in table.leaves)
+    return [Part(at, leaf, keys) for at, leaf in leaves for keys in leaf.ranges()]
+
+
 @dataclass(slots=True)
 class Reading:
-    """The parts of a window that remain to be read, each with its table's position."""
+    """The parts of a window that remain to be read."""
 
     changes: Changes
     database: int
     tables: list[Followed]
     upto: int
-    parts: list[tuple[int, KeyRange]]
+    parts: list[Part]
     done: int = 0
 
     async def read(self, width: int) -> list[bytes]:
@@ -48,36 +65,35 @@ class Reading:
         while self.done < len(self.parts) and sum(map(len, pages)) < _RESPONSE_BYTES:
             parts = self.parts[self.done : self.done + width]
             width = min(2 * width, _WIDTH_MAX)
-            for (table, _), (text, rest) in zip(parts, await self._read_all(parts), strict=True):
+            for part, (text, rest) in zip(parts, await self._read_all(parts), strict=True):
                 if text:
-                    pages.append(b"[%d,%s]" % (table, text))
+                    pages.append(b"[%d,%s]" % (part.position, text))
                 if rest is not None:
-                    self.parts[self.done] = (table, rest)
+                    self.parts[self.done] = part._replace(keys=rest)
                     return pages
                 self.done += 1
                 if sum(map(len, pages)) >= _RESPONSE_BYTES:
                     break
         return pages
 
-    async def _read_all(
-        self, parts: list[tuple[int, KeyRange]]
-    ) -> list[tuple[bytes, KeyRange | None]]:
+    async def _read_all(self, parts: list[Part]) -> list[tuple[bytes, KeyRange | None]]:
         results: list[tuple[bytes, KeyRange | None]] = [(b"", None)] * len(parts)
         errors: list[PhantomError] = []
 
-        async def read(at: int, table: Followed, keys: KeyRange) -> None:
+        async def read(at: int, part: Part) -> None:
+            table = self.tables[part.position]
             try:
                 page = await self.changes.read(
-                    keys, table.after, self.upto, _PAGE_BYTES, for_text=True
+                    part.keys, table.after, self.upto, _PAGE_BYTES, for_text=True
                 )
-                text = await self.changes.text(self.database, table.encoded, page)
-                results[at] = text, page.rest
+                text = await self.changes.text(self.database, part.leaf.encoded, page)
+                results[at] = as_parent(text, part.leaf.table, table.table), page.rest
             except PhantomError as error:
                 errors.append(error)
 
         async with trio.open_nursery() as nursery:
-            for at, (table, keys) in enumerate(parts):
-                nursery.start_soon(read, at, self.tables[table], keys)
+            for at, part in enumerate(parts):
+                nursery.start_soon(read, at, part)
         if errors:
             raise errors[0]
         return results
@@ -86,15 +102,16 @@ class Reading:
         """Return the position of the next page, if there is one."""
         if self.done == len(self.parts):
             return None
-        _, keys = self.parts[self.done]
+        keys = self.parts[self.done].keys
         return f"{','.join(map(str, oids))}:{self.done}:{keys.resume}:{keys.start.hex()}"
 
     def seek(self, part: int, resume: int, start: bytes) -> None:
         """Continue at a cursor's position. Raises `UsageError`."""
-        if part >= len(self.parts) or start[:8] != self.parts[part][1].start:
+        if part >= len(self.parts) or start[:8] != self.parts[part].keys.start:
             raise UsageError('"cursor" does not belong to this window')
-        table, keys = self.parts[part]
-        self.done, self.parts[part] = part, (table, replace(keys, start=start, resume=resume))
+        rest = replace(self.parts[part].keys, start=start, resume=resume)
+        self.parts[part] = self.parts[part]._replace(keys=rest)
+        self.done = part
 
 
 def _names(body: dict[str, object]) -> list[str]:
@@ -142,8 +159,7 @@ async def read_changes(call: Call) -> Response:
     await call.audit_read({"read": "feed", "database": oids[0], "tables": read})
 
     # Read the next pages from the cursor's position.
-    parts = [(at, keys) for at, table in enumerate(tables) for keys in table.parts()]
-    reading = Reading(changes, oids[0], tables, upto, parts)
+    reading = Reading(changes, oids[0], tables, upto, parts_of(tables))
     if position:
         reading.seek(int(position[2]), int(position[3]), bytes.fromhex(position[4]))
     pages = await reading.read(1 if position or after is None else _WIDTH_MAX)
