@@ -29,7 +29,7 @@ from phantomdb.tools.processes import free_ports
 #: Where `ci/kubernetes` links the programs.
 BIN = Path(sys.executable).parent
 START_S = 120
-_PORTS = ("5432", "7400", "8008")
+_PORTS = ("5432", "7400", "8008", "6379", "9200")
 
 
 def has_kubernetes() -> bool:
@@ -162,7 +162,8 @@ class Kubelet:
         self._plane, self._namespace, self.directory = plane, namespace, directory
         ports = iter(free_ports(6 * len(_PORTS), RealWorld.make().random))
         self._ports = [{port: next(ports) for port in _PORTS} for _ in range(6)]
-        self.pg, _, self.admin = (Address("127.0.0.1", it) for it in self._ports[0].values())
+        first = (Address("127.0.0.1", it) for it in self._ports[0].values())
+        self.pg, _, self.admin, self.resp, self.search = first
         #: What ends each running pod, by its uid.
         self._pods: dict[str, ExitStack] = {}
         self._synced_at = 0.0
@@ -181,7 +182,8 @@ class Kubelet:
             pod, self._pods[uid] = pods[uid], ExitStack()
             for container in pod["spec"]["initContainers"]:
                 command = self.command(pod, container)
-                subprocess.run(command, check=True, env=self._plane.environment, timeout=START_S)
+                variables = self.environment(pod, container)
+                subprocess.run(command, check=True, env=variables, timeout=START_S)
             [container] = pod["spec"]["containers"]
             log = self.directory / f"{pod['metadata']['name']}.log"
             process = _process(self.command(pod, container), log, self._plane.environment)
@@ -200,8 +202,10 @@ class Kubelet:
         return self.localize(pod, container, [*container["command"], *container["args"]])
 
     def environment(self, pod, container) -> dict[str, str]:
-        """Return the variables of a container that has only literal ones and Secrets."""
-        words = [f"{it['name']}={it['value']}" for it in container["env"]]
+        """Return a container's literal variables, and those of its Secrets."""
+        # The domain of the pods has no local counterpart, and only commands use it.
+        literal = (it for it in container["env"] if "value" in it and it["name"] != "DOMAIN")
+        words = [f"{it['name']}={it['value']}" for it in literal]
         variables = dict(word.split("=", 1) for word in self.localize(pod, container, words))
         for source in container.get("envFrom", ()):
             data = self._plane.get(self._namespace, "secret", source["secretRef"]["name"])["data"]

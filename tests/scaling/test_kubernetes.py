@@ -8,14 +8,16 @@ from pathlib import Path
 
 import boto3
 import pytest
+import redis
 import yaml
 from kit.applications import eventually
-from kit.availability import status
-from kit.backups import restored, run
-from kit.cluster import session, wait_until
+from kit.availability import get, status
+from kit.backups import back_up, restored, run
+from kit.cluster import running_cluster, session, wait_until
 from kit.kubernetes import BIN, Kubelet, control_plane, has_kubernetes
 from kit.s3 import point_at, s3_server, weed_program
 from kit.scaling import SCALE_S, Scaler, crowd, set_policy, wait_rest
+from kit.search import send
 from kit.writer import writing
 
 from phantomdb.base.errors import UsageError
@@ -375,7 +377,8 @@ def test_the_backup_jobs_of_the_chart_write_what_can_be_restored(plane, tmp_path
             return [it["backup"] for it in run("backup", "list", url)]
 
         with session(node) as db:
-            db.execute("CREATE ROLE phantom_admin; CREATE ROLE backup LOGIN IN ROLE phantom_admin")
+            db.execute("CREATE ROLE phantom_admin")
+            db.execute("CREATE ROLE backup LOGIN BYPASSRLS IN ROLE phantom_admin")
             assert run_pod("deployment/phantomdb-backup", "--once") == ["full-00000001"]
             assert run_pod("cronjob/phantomdb-backup") == ["full-00000002"]
             db.execute("CREATE TABLE t AS SELECT 7 AS k")
@@ -383,3 +386,54 @@ def test_the_backup_jobs_of_the_chart_write_what_can_be_restored(plane, tmp_path
         monkeypatch.setenv("PHANTOMDB_BACKUP_KEY_FILE", str(key))
         with restored(url, tmp_path / "new") as copy, session(copy.nodes[0]) as db:
             assert db.execute("TABLE t").fetchall() == [(7,)]
+
+
+def test_the_chart_restores_a_backup_once_and_serves_redis_and_search(plane, tmp_path, monkeypatch):
+    if (weed := weed_program()) is None:
+        pytest.skip("needs SeaweedFS, or micromamba to install it")
+    certs, key, url = tmp_path / "certs", tmp_path / "key", "s3://backups/shop"
+    subprocess.run([BIN / "phantomdb", "cert", "authority", f"--certs={certs}"], check=True)
+    key.write_text(os.urandom(32).hex())
+    monkeypatch.setenv("PHANTOMDB_BACKUP_KEY_FILE", str(key))
+    plane.create_namespace("anew")
+    secret = "kubectl", "create", "secret", "generic", "-n", "anew"
+    plane.run(*secret, "phantomdb-authority", f"--from-file={certs}")
+    plane.run(*secret, "key", f"--from-file={key}")
+    (tmp_path / "s3").mkdir()
+    with s3_server(weed, tmp_path / "s3") as port, Kubelet(plane, "anew", tmp_path) as node:
+        settings = point_at(monkeypatch, port)
+        plane.run(*secret, "s3", *(f"--from-literal={k}={v}" for k, v in settings.items()))
+        boto3.Session().client("s3").create_bucket(Bucket="backups")
+        with running_cluster(tmp_path / "old", nodes=1) as old, session(old.nodes[0]) as db:
+            db.execute("CREATE TABLE t AS SELECT 7 AS k")
+            at = back_up(old.nodes[0], url)["time"]
+            db.execute("DROP TABLE t")
+            back_up(old.nodes[0], url, "follow")
+
+        values = f"--set=restore.url={url},restore.at={at},restore.envSecret=s3"
+        values += ",restore.keySecret=key,redis.enabled=true,search.enabled=true"
+        refused = plane.attempt("helm", "template", CHART, f"{values},backup.url={url}/")
+        assert "must differ" in refused.stderr
+        plane.run("helm", "install", "-n", "anew", "phantomdb", CHART, values)
+        prepare(plane, "anew", "job/phantomdb-replicas-1")
+        wait_until(node, "it is ready", lambda: status(node, "/readiness") == 200, seconds=SCALE_S)
+        wait_until(
+            node,
+            "three vote",
+            lambda: get(node, "/cluster")["survivable_failures"],
+            seconds=SCALE_S,
+        )
+        with session(node) as db, redis.Redis(node.resp.host, node.resp.port) as cache:
+            assert (db.execute("TABLE t").fetchall(), cache.incr("n")) == ([(7,)], 1)
+        assert send(node.search, "GET", "/")[0] == 200
+        ports = plane.get("anew", "service", "phantomdb")["spec"]["ports"]
+        assert [it["port"] for it in ports] == [5432, 8008, 6379, 9200]
+
+        # With an empty volume, the first pod does not found a rival of the running cluster.
+        pod = plane.get("anew", "pod", "phantomdb-0")
+        for volume in pod["spec"]["volumes"]:
+            volume.pop("persistentVolumeClaim", None)
+        container = pod["spec"]["initContainers"][-1]
+        command, variables = node.command(pod, container), node.environment(pod, container)
+        subprocess.run(command, env=variables, check=True, timeout=300)
+        assert list((tmp_path / f"{pod['metadata']['uid']}-data").iterdir()) == []

@@ -10,8 +10,12 @@ COPY phantomdb phantomdb
 RUN /opt/build/bin/pip wheel --no-deps --wheel-dir /wheels .
 
 FROM python:3.11-slim-bookworm
+# `phantomdb restore --into` runs pg_dump and pg_restore.
 RUN --mount=from=build,source=/wheels,target=/wheels \
-    pip install --no-cache-dir "$(echo /wheels/phantomdb-*.whl)[kubernetes,s3]" \
+    apt-get update \
+    && apt-get install -y --no-install-recommends postgresql-client-15 \
+    && rm -rf /var/lib/apt/lists/* \
+    && pip install --no-cache-dir "$(echo /wheels/phantomdb-*.whl)[client,kubernetes,s3]" \
     && useradd --uid 10001 --user-group --home-dir /var/lib/phantomdb phantomdb \
     && install -d -m 0700 -o phantomdb -g phantomdb /var/lib/phantomdb
 USER 10001:10001

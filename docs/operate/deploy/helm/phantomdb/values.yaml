@@ -8,6 +8,9 @@ replicas: 3
 authoritySecret: phantomdb-authority
 clusterDomain: cluster.local
 network: shared
+# Whether the Service also takes Redis clients on port 6379, and search clients on port 9200.
+redis: {enabled: false}
+search: {enabled: false}
 # Further options of `phantomdb start`, such as --memory=1GiB.
 extraArgs: []
 # The names of three zones. Each gets a StatefulSet that begins with one node, whatever `replicas`
@@ -46,3 +49,12 @@ backup:
   resources:
     requests: {cpu: 100m, memory: 256Mi}
     limits: {memory: 1Gi}
+restore:
+  # s3://BUCKET/PREFIX fills a new installation from these backups. Clear it once the pods are ready.
+  url: ""
+  # The time to restore to, as a string; by default the latest.
+  at: ""
+  # As under `backup`.
+  envSecret: ""
+  serviceAccountName: ""
+  keySecret: ""

@@ -1,5 +1,6 @@
 {{- $name := .Release.Name }}
 {{- $sets := include "phantomdb.sets" . | splitList "," }}
+{{- $restore := ternary .Values.restore dict (not (empty (.Values.restore).url)) }}
 {{- $founders := list }}
 {{- range $at := until 3 }}
 {{- if $.Values.zones }}
@@ -49,6 +50,9 @@ spec:
       labels: {{ $pods }}
     spec:
       automountServiceAccountToken: false
+      {{- with $restore.serviceAccountName }}
+      serviceAccountName: {{ quote . }}
+      {{- end }}
       # The variables of a Service named phantomdb would look like options of the node.
       enableServiceLinks: false
       terminationGracePeriodSeconds: 30
@@ -98,6 +102,9 @@ spec:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
             capabilities: {drop: [ALL]}
+        {{- if $restore }}
+        {{- include "phantomdb.restoreContainer" (list $ $founders) | nindent 8 }}
+        {{- end }}
       containers:
         - name: node
           image: {{ $.Values.image | quote }}
@@ -113,6 +120,12 @@ spec:
             - --listen-peer=0.0.0.0:7400
             - --listen-pg=0.0.0.0:5432
             - --listen-admin=0.0.0.0:8008
+            {{- if ($.Values.redis).enabled }}
+            - --listen-resp=0.0.0.0:6379
+            {{- end }}
+            {{- if ($.Values.search).enabled }}
+            - --listen-search=0.0.0.0:9200
+            {{- end }}
             - --advertise-peer=$(POD).$(DOMAIN):7400
             - --advertise-pg=$(POD).$(DOMAIN):5432
             - --advertise-admin=$(POD).$(DOMAIN):8008
@@ -130,6 +143,12 @@ spec:
             - {name: sql, containerPort: 5432}
             - {name: peer, containerPort: 7400}
             - {name: admin, containerPort: 8008}
+            {{- if ($.Values.redis).enabled }}
+            - {name: redis, containerPort: 6379}
+            {{- end }}
+            {{- if ($.Values.search).enabled }}
+            - {name: search, containerPort: 9200}
+            {{- end }}
           startupProbe:
             httpGet: {path: /liveness, port: admin}
             periodSeconds: 2
@@ -156,6 +175,9 @@ spec:
       volumes:
         - {name: authority, secret: {secretName: {{ $.Values.authoritySecret | quote }}, defaultMode: 0440}}
         - {name: certs, emptyDir: {medium: Memory}}
+        {{- with $restore.keySecret }}
+        - {name: key, secret: {secretName: {{ quote . }}, defaultMode: 0440}}
+        {{- end }}
   volumeClaimTemplates:
     - metadata:
         name: data

@@ -23,6 +23,12 @@ spec:
   ports:
     - {name: sql, port: 5432}
     - {name: admin, port: 8008}
+    {{- if ($.Values.redis).enabled }}
+    - {name: redis, port: 6379}
+    {{- end }}
+    {{- if ($.Values.search).enabled }}
+    - {name: search, port: 9200}
+    {{- end }}
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
