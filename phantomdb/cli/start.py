@@ -28,6 +28,7 @@ from phantomdb.base.settings import (
 )
 from phantomdb.base.world import Address
 from phantomdb.cli import config_file
+from phantomdb.server.admin.diagnostics import RECENT_LOG
 from phantomdb.server.node.logs import to_stderr
 from phantomdb.server.node.world import RealWorld
 
@@ -481,7 +482,7 @@ def start(
 
     world = RealWorld.make()
     shown = name or NodeSettings.name_of(data)
-    to_stderr(shown)
+    to_stderr(shown, RECENT_LOG)
     settings = NodeSettings(
         directory=data,
         name=shown,

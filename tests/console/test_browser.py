@@ -8,6 +8,7 @@ import shutil
 from contextlib import closing
 
 import pytest
+from kit.availability import get
 from kit.cluster import running_cluster, session, wait_until
 from kit.console import MARKUP, PAGES, details, fetch, furnish, lock_wait, operations
 from kit.members import wait_state, wait_voters
@@ -15,6 +16,7 @@ from kit.rebalancing import wait_moved, wait_moving, wait_status
 from playwright.sync_api import expect, sync_playwright
 
 from phantomdb.client.admin import Admin
+from phantomdb.server.console.figures import FIGURES
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]
 
@@ -88,6 +90,34 @@ def test_a_button_ends_the_session_that_blocks_another(browser, furnished):
         assert questions == [f"Roll back and close session {holder}?"]
 
 
+def test_the_history_of_a_dead_node_is_shown_after_a_restart_of_the_others(tab, tmp_path):
+    with running_cluster(tmp_path) as cluster:
+        first, second, dead = cluster.nodes
+        with session(dead) as db:
+
+            def is_saved():
+                db.execute("SELECT pg_sleep(0.2)")
+                blocks = get(first, "/v1/trends")["blocks"]
+                return {it["node"] for it in blocks} == {"n1", "n2", "n3"}
+
+            wait_until(first, "the others have saved figures", is_saved, seconds=300)
+        for node in cluster.nodes:
+            node.kill()
+        for node in first, second:
+            node.start()
+        for node in first, second:
+            node.wait_ready()
+        assert "peak on n3" in visit_all(tab, first, "night", {})["history"]
+        for page, figures in FIGURES.items():
+            tab.goto(f"http://{first.admin}/ui/{page}")
+            for link in "n3", "week":
+                tab.get_by_role("link", name=link, exact=True).click()
+                expect(tab.locator(".tabs [aria-current]", has_text=link)).to_be_visible(
+                    timeout=WAIT_MS
+                )
+                expect(tab.locator(".line")).to_have_text(["n3"] * len(figures), timeout=WAIT_MS)
+
+
 def test_every_page_of_five_nodes_that_rebalance_and_then_fail(tab, tmp_path):
     with running_cluster(tmp_path, nodes=4, serves_resp=True, serves_search=True) as cluster:
         first = cluster.nodes[0]
@@ -119,7 +149,8 @@ def test_every_page_of_five_nodes_that_rebalance_and_then_fail(tab, tmp_path):
         expect(tab.locator(".cells .down").first).to_be_visible(timeout=WAIT_MS)
         wait_until(asked, "one problem", lambda: "1 problem" in fetch(asked, "/ui/nodes")[1])
         texts = visit_all(tab, asked, "dead", paths)
-        assert "2 problems" in texts[""], "the overview also counts the stuck saga"
+        assert "3 problems" in texts[""], "it also counts the stuck saga and the missing backup"
+        assert "Survives\n0" in texts["replication"]
         assert all(f"{second.name} is unreachable" in text for text in texts.values())
         assert f"phantomdb node remove {second.name} --address {asked.admin}" in texts["nodes"]
 

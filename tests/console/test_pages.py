@@ -71,6 +71,20 @@ def test_the_pages_show_what_is_in_the_cluster(furnished):
     assert f"The saga order {MARKUP} is stuck" in text_of(furnished, "sagas")
 
 
+def test_the_warning_about_a_missing_backup_ends_with_the_first_one(furnished, tmp_path):
+    assert "The cluster has no backup" in text_of(furnished, "")
+    [command] = commands_of(furnished, "backups")
+    run(command.replace("DIR", f"{tmp_path} --hold 0"))
+    wait_until(furnished, "it is reported", lambda: "newest full" in text_of(furnished, "backups"))
+    assert "has no backup" not in text_of(furnished, "")
+
+
+def test_an_unknown_span_or_node_shows_the_last_day(furnished):
+    text = text_of(furnished, f"history?span={quote(MARKUP)}&node={quote(MARKUP)}")
+    assert ("the last day" in text, MARKUP in text) == (True, False)
+    assert fetch(furnished, "/v1/trends?span=year")[0] == 400
+
+
 def test_a_table_has_a_page_with_its_indexes_and_shards(furnished):
     text = text_of(furnished, details(furnished)["table"])
     assert f"Placement distributed by {MARKUP}" in text

@@ -17,8 +17,8 @@ from kit.waiting import blocked
 import phantomdb
 from phantomdb.client.admin import Admin
 
-PAGES = ("", "nodes", "shards", "tables", "table", "statements", "statement", "sessions")
-PAGES += ("balancing", "sagas", "search", "backups")
+PAGES = ("", "history", "nodes", "storage", "replication", "shards", "tables", "table")
+PAGES += ("statements", "statement", "sessions", "balancing", "sagas", "search", "backups")
 MARKUP = "<img src=x onerror=alert(1)>"
 LONG_NAME = "a_name_without_spaces_that_is_as_long_as_an_identifier_can_be_x"
 

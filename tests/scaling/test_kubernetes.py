@@ -420,7 +420,7 @@ def test_the_chart_restores_a_backup_once_and_serves_redis_and_search(plane, tmp
         wait_until(
             node,
             "three vote",
-            lambda: get(node, "/cluster")["survivable_failures"],
+            lambda: get(node, "/cluster").get("survivable_failures"),
             seconds=SCALE_S,
         )
         with session(node) as db, redis.Redis(node.resp.host, node.resp.port) as cache:

@@ -40,6 +40,9 @@ LINK_REPORTS = 35
 SCALING = 38
 #: The time of the newest backup, by kind: `full` or `changes`.
 BACKUP_REPORTS = 39
+#: The peaks of the nodes' figures over a day and over a week, by time and node name.
+DAY_TRENDS = 41
+WEEK_TRENDS = 42
 
 #: A shard's id is its table's OID times this, plus its index, as in `pg_dist_shard`.
 SHARD_ID_FACTOR = 1_000

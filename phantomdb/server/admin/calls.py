@@ -13,6 +13,7 @@ from phantomdb.control.cluster.activity.sessions import Sessions
 from phantomdb.control.cluster.availability.configuration import Configured
 from phantomdb.control.cluster.availability.switchover import Switcher
 from phantomdb.control.cluster.journal import Journal
+from phantomdb.control.cluster.trends import Trends
 from phantomdb.control.scaling.operations import Operations as ScalingOperations
 from phantomdb.control.sharding.rebalancing.operations import Operations
 from phantomdb.core import Node
@@ -55,6 +56,7 @@ class Services:
     rebalancing: Operations
     scaling: ScalingOperations
     sessions: Sessions
+    trends: Trends
     readers: Readers = field(default_factory=Readers)
 
 

@@ -29,6 +29,7 @@ from phantomdb.core import Reactor
 from phantomdb.core.events import HttpRequest
 from phantomdb.server.admin import (
     config,
+    diagnostics,
     patroni,
     rebalancing,
     records,
@@ -56,6 +57,7 @@ logger = logging.getLogger("phantomdb.serve.admin.dispatch")
 ROUTES: Routes = (
     patroni.ROUTES
     | config.ROUTES
+    | diagnostics.ROUTES
     | records.ROUTES
     | shards.ROUTES
     | rebalancing.ROUTES
@@ -153,7 +155,8 @@ class AdminApi:
         node, caller = self.services.node, Caller()
         if power:
             check_browser(request)
-            caller = await log_in(node, request, self._guesses, needs_quorum=not is_stop)
+            is_local = is_stop or (method, request.path) == diagnostics.OF_NODE
+            caller = await log_in(node, request, self._guesses, needs_quorum=not is_local)
         caller.needs(power)
         call = Call(request, caller, self.services)
         for _ in range(_REPEATS):

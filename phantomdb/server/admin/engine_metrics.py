@@ -4,7 +4,7 @@ from collections.abc import Iterator, Mapping
 
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
 
-_LEVELS = 7
+LEVELS = 7
 _GAUGES = {
     "compaction_debt_bytes": "Estimated bytes that compactions must write to catch up.",
     "level0_sublevels": "Depth of overlapping files in level 0. Writes slow down above 8.",
@@ -33,7 +33,7 @@ def of_engine(stats: Mapping[str, int]) -> Iterator[Metric]:
         yield CounterMetricFamily(f"phantomdb_{name}", help_, value=stats.get(name, 0))
     for name, help_ in _BY_LEVEL.items():
         family = GaugeMetricFamily(f"phantomdb_{name}", help_, labels=["level"])
-        for level in range(_LEVELS):
+        for level in range(LEVELS):
             family.add_metric([str(level)], stats.get(f"{name}_{level}", 0))
         yield family
     help_ = "Seconds that writes were throttled or stalled for flushes and compactions."

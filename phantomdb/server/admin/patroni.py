@@ -43,6 +43,8 @@ def cluster(health: Health) -> Response:
         member.update(lag=lag, receive_lag=lag, replay_lag=lag)
     # The first release's name for the cluster's id; `scope` is Patroni's.
     described["cluster"] = described["scope"]
+    if described["survivable_failures"] is None:
+        del described["survivable_failures"]
     optional = ("pause", "scheduled_switchover", "hold_age_s", "impaired_links")
     return Response.of({name: it for name, it in described.items() if it or name not in optional})
 

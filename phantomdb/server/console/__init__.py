@@ -11,6 +11,8 @@ surfaces   the facts about search indexes and the cache
 problems   turns facts into problems, each with the commands that mend it
 samples    the last ten minutes of statements, latencies and errors
 charts     the geometry of the charts
+figures    the figures that each node measures for the last day and week
+history    their charts
 shard_map  the grid of shards by node
 formats    sizes, counts and durations as text
 rendering  Jinja2, with automatic escaping

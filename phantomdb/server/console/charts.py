@@ -74,13 +74,13 @@ def _chart(
     oldest_s = max((age_s for age_s, _ in points), default=0)
     span_s = next(it for it in _SPANS_S if it >= oldest_s)
     lines = [
-        Line(label, *_paths(own, span_s, top), text(own[-1][1] if own else None))
+        Line(label, *paths(own, span_s, top, INTERVAL_S), text(own[-1][1] if own else None))
         for label, own in series.items()
     ]
     return Chart(name, title, text(top), f"{span_s / 60:.0f} min", lines)
 
 
-def _paths(points: _Points, span_s: float, top: float) -> tuple[str, str]:
+def paths(points: _Points, span_s: float, top: float, step_s: float) -> tuple[str, str]:
     """Return the line and its area. Both have gaps where values are unknown."""
     line, area = [], []
     for is_unknown, run in groupby(points, lambda it: it[1] is None):
@@ -88,7 +88,7 @@ def _paths(points: _Points, span_s: float, top: float) -> tuple[str, str]:
             continue
         xy = [(WIDTH * (1 - age_s / span_s), HEIGHT * (1 - (it or 0) / top)) for age_s, it in run]
         # The first value holds for its whole interval, so a lone one is visible too.
-        xy.insert(0, (max(0, xy[0][0] - WIDTH * INTERVAL_S / span_s), xy[0][1]))
+        xy.insert(0, (max(0, xy[0][0] - WIDTH * step_s / span_s), xy[0][1]))
         path = "M" + " ".join(f"{x:.1f},{y:.1f}" for x, y in xy)
         line.append(path)
         area.append(f"{path}V{HEIGHT}H{xy[0][0]:.1f}Z")

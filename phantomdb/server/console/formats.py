@@ -22,6 +22,11 @@ def number(value: float | None) -> str:
     return f"{value:.{2 if abs(value) < 1 else 1}f}".rstrip("0").rstrip(".")
 
 
+def percent(value: float | None) -> str:
+    """Return a percentage with its sign."""
+    return UNKNOWN if value is None else f"{number(value)} %"
+
+
 def size(size_bytes: float | None) -> str:
     """Return bytes in binary units."""
     if size_bytes is None:

@@ -3,13 +3,27 @@
 from collections import Counter
 from collections.abc import Awaitable, Callable, Iterator
 from dataclasses import dataclass
+from datetime import datetime
 from functools import partial
 from typing import Any
+
+import trio
 
 from phantomdb.base.groups import ROWS_GROUP
 from phantomdb.base.quoting import quote_identifier
 from phantomdb.control.cluster.availability.roster import AWAY
-from phantomdb.server.console import charts, queries, rendering, shard_map, statements, surfaces
+from phantomdb.control.cluster.trends import SPANS
+from phantomdb.server.admin.engine_metrics import LEVELS
+from phantomdb.server.console import (
+    charts,
+    history,
+    queries,
+    rendering,
+    shard_map,
+    statements,
+    surfaces,
+)
+from phantomdb.server.console.figures import FIGURES
 from phantomdb.server.console.problems import Advisor, Problem, worst_first
 from phantomdb.server.console.sources import (
     FIRST_DATABASE,
@@ -88,6 +102,7 @@ async def _overview(sources: Sources, advisor: Advisor) -> Json:
     }
     found = await gather(reads)
     problems = [*advisor.of_activity(found["activity"]["sessions"] if found["activity"] else [])]
+    problems += advisor.of_backups(sources.backup_ages_s)
     for database, sagas in (await _STUCK_SAGAS.attempt(sources) or {}).items():
         problems += advisor.of_sagas(sagas, database)
     return _shares(sources) | {
@@ -101,6 +116,49 @@ async def _overview(sources: Sources, advisor: Advisor) -> Json:
 
 async def _nodes(sources: Sources, _: Advisor) -> Json:
     return _shares(sources)
+
+
+async def _trends(sources: Sources) -> Json:
+    """Return the page's charts for the chosen span, of all nodes or of the chosen one."""
+    span = next(it for it in (sources.parameters.get("span", ""), "day") if it in SPANS)
+    found = await attempt(partial(sources.route, "/v1/trends", f"span={span}"))
+    blocks = [] if isinstance(found, Missing) else found["blocks"]
+    names = sorted({it["node"] for it in blocks})
+    chosen = next((it for it in names if it == sources.parameters.get("node")), "")
+    blocks = [it for it in blocks if chosen in ("", it["node"])]
+
+    now_s, drawn = sources.node.now().timestamp(), []
+    for name, figure in FIGURES[sources.page].items() if blocks else ():
+        drawn.append(history.chart(name, figure, blocks, SPANS[span], now_s))
+        await trio.lowlevel.checkpoint()  # This process also serves Redis and search.
+    return {"trends": found and drawn, "span": span, "spans": SPANS, "names": names, "node": chosen}
+
+
+async def _history(sources: Sources, _: Advisor) -> Json:
+    trends = await _trends(sources)
+    since_s = sources.node.now().timestamp() - SPANS[trends["span"]].kept_s
+    found = await attempt(partial(sources.route, "/v1/decisions", f"limit={queries.ROWS_MAX}"))
+    if not isinstance(found, Missing):
+        found = [it for it in found if datetime.fromisoformat(it["time"]).timestamp() >= since_s]
+    return trends | {"decisions": found}
+
+
+async def _storage(sources: Sources, _: Advisor) -> Json:
+    stats = sources.stats
+    levels = [
+        {"level": level, "files": files, "size_bytes": stats[f"level_bytes_{level}"]}
+        for level in range(LEVELS)
+        if (files := stats.get(f"level_files_{level}"))
+    ]
+    return await _trends(sources) | {"stats": stats, "levels": levels}
+
+
+async def _replication(sources: Sources, _: Advisor) -> Json:
+    def urgency(group: Json) -> tuple[bool, int]:
+        return group["leader"] is None, max((it["lag"] for it in group["replicas"]), default=0)
+
+    groups = sorted(sources.cluster["groups"], key=urgency, reverse=True)
+    return await _trends(sources) | {"groups": groups}
 
 
 async def _shards(sources: Sources, _: Advisor) -> Json:
@@ -195,14 +253,17 @@ async def _search(sources: Sources, advisor: Advisor) -> Json:
     return found | {"counts": sources.cache_stats, "problems": problems}
 
 
-async def _backups(_sources: Sources, _: Advisor) -> Json:
-    return {}
+async def _backups(sources: Sources, advisor: Advisor) -> Json:
+    return {"ages_s": sources.backup_ages_s, "problems": advisor.of_backups(sources.backup_ages_s)}
 
 
 #: By their paths below `/ui`. Pages that scan tables refresh less often.
 PAGES = {
     "": Page("Overview", "overview", _overview),
+    "history": Page("History", "history", _history, refresh_s=10),
     "nodes": Page("Nodes", "nodes", _nodes),
+    "storage": Page("Storage", "storage", _storage, refresh_s=10),
+    "replication": Page("Replication", "replication", _replication, refresh_s=10),
     "shards": Page("Shards", "shards", _shards),
     "tables": Page("Tables", "tables", _tables, refresh_s=10),
     "table": Page("Table", "table", _table, refresh_s=10, parent="tables"),

@@ -21,6 +21,8 @@ SEVERITIES = ("critical", "warning", "notice")
 BLOCKED_S, IDLE_S, LAG_S = 5.0, 60.0, 5.0
 #: A backup, feed or link whose hold has not advanced for this long has probably stopped.
 HOLD_S = 900.0
+#: The age from which the newest backup is a problem. It suits a nightly one, as the alert does.
+BACKUP_S = 26 * 3_600.0
 #: The most problems of one kind that are listed one by one.
 LISTED_MAX = 5
 _RECOVER = "phantomdb recover DIR --data NEW"
@@ -176,6 +178,15 @@ class Advisor:
             # A backup that runs on a schedule is late in between, and that is no fault.
             severity = "warning" if is_backup and hold["expires_in_s"] <= 0 else "notice"
             yield Problem(severity, title, detail, steps)
+
+    def of_backups(self, ages_s: Mapping[str, float] | None) -> Iterator[Problem]:
+        """Yield the problem of a cluster without a recent backup, unless the ages are unknown."""
+        steps = [("Take one, and repeat it each night", self._command("backup", "create", "DIR"))]
+        if ages_s == {}:
+            detail = "Copies on other nodes do not undo a mistaken DELETE or DROP."
+            yield Problem("warning", "The cluster has no backup", detail, steps)
+        elif ages_s and (age_s := min(ages_s.values())) > BACKUP_S:
+            yield Problem("warning", f"The newest backup is {duration(age_s)} old", "", steps)
 
     def of_regions(self, regions: Json) -> Iterator[Problem]:
         """Yield the problems in `/v1/regions`."""

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 import trio
 
 from phantomdb.core import Node
-from phantomdb.core.distributions import Distributions
+from phantomdb.core.distributions import Distributions, Histogram
 
 INTERVAL_S = 2.0
 KEPT_S = 600.0
@@ -39,10 +39,14 @@ def quantile(within: Mapping[float, int], share: float) -> float | None:
     return lower
 
 
+def added(before: Histogram, after: Histogram) -> dict[float, int]:
+    """Return the cumulative histogram of the durations between two readings."""
+    return {bound: count - before.within.get(bound, 0) for bound, count in after.within.items()}
+
+
 def between(before: Distributions, after: Distributions, at_s: float, seconds: float) -> Sample:
     """Return the sample for the interval between two readings of the counters."""
-    earlier = before.statements.within
-    within = {bound: n - earlier.get(bound, 0) for bound, n in after.statements.within.items()}
+    within = added(before.statements, after.statements)
     errors = sum(after.errors.values()) - sum(before.errors.values())
     return Sample(
         at_s,

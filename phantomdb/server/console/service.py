@@ -15,6 +15,8 @@ from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import astuple, dataclass, replace
 from functools import partial
 
+import trio
+
 from phantomdb.base.errors import NoLeader, PhantomError
 from phantomdb.base.groups import ROWS_GROUP, SYSTEM_GROUP
 from phantomdb.base.quoting import quote_identifier
@@ -35,7 +37,9 @@ from phantomdb.server.admin.login import (
     is_trusted,
     log_in,
 )
+from phantomdb.server.admin.reported import ReportedCopy
 from phantomdb.server.admin.sessions import CANCEL
+from phantomdb.server.console import figures
 from phantomdb.server.console.samples import Samples
 from phantomdb.server.console.sources import NEEDS_QUORUM
 
@@ -56,7 +60,10 @@ _HTML = "text/html; charset=utf-8"
 #: The keys of `pages.PAGES`, which only the serving process loads.
 PAGE_NAMES = (
     "",
+    "history",
     "nodes",
+    "storage",
+    "replication",
     "shards",
     "tables",
     "table",
@@ -84,6 +91,7 @@ class NodeFacts:
     render: Callable[
         [Mapping[str, object], Callable[[str, str], Awaitable[bytes]]], Awaitable[bytes]
     ]
+    reported: ReportedCopy
 
 
 class Console:
@@ -96,7 +104,10 @@ class Console:
     async def run(self, facts: NodeFacts) -> None:
         """Show an open node's facts, and sample its counters until cancelled."""
         self._facts = facts
-        await self._samples.run(facts.services.node)
+        services = facts.services
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(self._samples.run, services.node)
+            nursery.start_soon(figures.record, services.node, facts.health, services.trends)
 
     async def answer(self, request: HttpRequest, guesses: Guesses) -> Response:
         """Return the response to a request. A refusal is a page too."""
@@ -163,6 +174,7 @@ def _describe(page: str, call: Call, facts: NodeFacts, samples: Samples) -> dict
     job, placements = survey.store.state.job, survey.store.placements
     name_of = survey.membership.nodes.name_of
     cluster = bytes(patroni.cluster(facts.health).body)
+    reported = facts.reported.now()
     return {
         "page": page,
         "role": call.caller.role,
@@ -181,6 +193,7 @@ def _describe(page: str, call: Call, facts: NodeFacts, samples: Samples) -> dict
             for group in (it["id"] for it in json.loads(cluster)["groups"])
         },
         "samples": [astuple(it) for it in samples.recent] if not page else [],
+        "backup_ages_s": reported.backup_ages_s if reported else None,
         "stats": call.services.node.stats(),
         "cache_stats": facts.cache_stats(),
     }

@@ -122,6 +122,8 @@ class Sources:
         #: The counts of the Redis listener; none if the node has no such listener.
         self.cache_stats: dict[str, int] = visit["cache_stats"]
         self.stats: dict[str, int] = visit["stats"]
+        #: The age of the newest backup of each kind; `None` until the node has read the reports.
+        self.backup_ages_s: dict[str, float] | None = visit["backup_ages_s"]
 
     def require_quorum(self) -> None:
         """Raise `NoLeader` at once, instead of waiting for the system group or the catalog."""

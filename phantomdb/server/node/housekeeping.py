@@ -62,11 +62,13 @@ class Housekeeper:
             with trio.move_on_after(HOUSEKEEPING_S):
                 await self._orphaned_schemas.wait()
 
-    async def keep(self, what: str, act: Callable[[], Awaitable[None]]) -> None:
+    async def keep(
+        self, what: str, act: Callable[[], Awaitable[None]], every_s: float = KEEP_S
+    ) -> None:
         """Run a cheap task repeatedly until cancelled. `what` names it in the log."""
         while True:
             await self._tried(what, act)
-            await trio.sleep(KEEP_S)
+            await trio.sleep(every_s)
 
     async def see_to(self, what: str, act: Callable[[], Awaitable[None]]) -> None:
         """Retry a task until it succeeds. `what` names it in the log."""

@@ -202,11 +202,17 @@ class Launcher:
             parts.shards.operations,
             parts.scaling,
             parts.sessions,
+            parts.trends,
         )
         serving = parts.serving
         admin.refresh_metrics = serving.refresh_stats
         facts = NodeFacts(
-            services, parts.health, serving.refresh_stats, serving.cache_stats, serving.page
+            services,
+            parts.health,
+            serving.refresh_stats,
+            serving.cache_stats,
+            serving.page,
+            parts.health.reported,
         )
         nursery.start_soon(self._console.run, facts)
 

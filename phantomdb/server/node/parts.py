@@ -26,6 +26,7 @@ from phantomdb.control.cluster.links import AddressSources, Links
 from phantomdb.control.cluster.membership import Membership
 from phantomdb.control.cluster.orphaned_schemas import OrphanedSchemas
 from phantomdb.control.cluster.reports import Reports
+from phantomdb.control.cluster.trends import SAVE_S, Trends
 from phantomdb.control.consensus.elections import ElectionController
 from phantomdb.control.consensus.snapshots import Snapshots
 from phantomdb.control.corrections.migration import Migration
@@ -99,6 +100,7 @@ class Parts:
             node, lambda: self.links.connected, self.membership.is_removed
         )
         self._analyzer = Analyzer(node, settings.auto_analyze_s)
+        self.trends = Trends(node, self.membership.own.name)
         self._migration = Migration(node, self.membership.has_feature, world.random)
         self._transactions = TransactionService(node)
         self._snapshots = Snapshots(
@@ -262,6 +264,7 @@ class Parts:
         nursery.start_soon(house.keep, "move the primary to its region", self._primary_region.step)
         nursery.start_soon(house.keep, "record cluster events", self.event_history.write)
         nursery.start_soon(house.keep, "decide on scaling", self.scaling.controller.step)
+        nursery.start_soon(house.keep, "save the history of figures", self.trends.save, SAVE_S)
         nursery.start_soon(self._migration.run)
         await self.serving.open()
 

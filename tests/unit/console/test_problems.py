@@ -37,6 +37,8 @@ STATUS = {"waiting": None, "draining": ["n2"], "job": None, "paused": False}
 SAGA = {"id": "1", "name": "order", "version": 1, "key": NAME, "error": "", "overdue_s": None}
 HOLD = {"name": "h", "updated_s": 3_600, "expires_in_s": 9}
 CASES = {
+    "The cluster has no backup": advisor().of_backups({}),
+    "The newest backup is 3 d old": advisor().of_backups({"full": 9e6, "changes": 3 * 86_400}),
     "n2 is unreachable": advisor(member("n2", "unreachable")).of_cluster(),
     "n2 is silent": advisor(member("n2", "silent")).of_cluster(),
     "n1 has no quorum": advisor(member("n2", "stopped"), leaders=[None] * 3).of_cluster(),

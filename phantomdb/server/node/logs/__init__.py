@@ -31,10 +31,10 @@ class JsonFormatter(logging.Formatter):
         return json.dumps(line)
 
 
-def to_stderr(node: str) -> None:
-    """Send all logs to stderr from now on."""
+def to_stderr(node: str, *others: logging.Handler) -> None:
+    """Send all logs to stderr from now on, and to the `others`."""
     handler = logging.StreamHandler(sys.stderr)
     handler.setFormatter(JsonFormatter(node))
     root = logging.getLogger()
-    root.handlers[:] = [handler]
+    root.handlers[:] = [handler, *others]
     root.setLevel(logging.INFO)

@@ -1,0 +1,106 @@
+"""Collects the files of a bug report from the admin API.
+
+Free text can quote a row, a statement or a secret. So a route that has any is reduced to a list of
+fields, and a field that is added to it later stays out.
+"""
+
+import json
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, field, replace
+from importlib.metadata import version
+from typing import Any
+from urllib.parse import quote
+
+from phantomdb.base.errors import PhantomError
+from phantomdb.client import view
+from phantomdb.client.admin import Admin
+
+Json = Mapping[str, Any]
+#: The errors of a login, which no other route would be spared.
+_REFUSED_LOGIN = ("28P01", "42501")
+
+
+def _only(fields: Json, *names: str) -> dict[str, Any]:
+    return {name: fields.get(name) for name in names}
+
+
+def _events(entries: list[Json]) -> object:
+    # A scaling decision can quote the output of the user's own command.
+    return [
+        _only(it, "id", "time", "kind", *(() if it["kind"] == "scale" else ("what",)))
+        for it in entries
+    ]
+
+
+def _moves(status: Json) -> object:
+    job = status["job"] and _only(status["job"], "id", "kind", "state", "error", "moves")
+    return _only(status, "state", "paused", "draining", "waiting", "nodes") | {"job": job}
+
+
+def _regions(status: Json) -> object:
+    links = [_only(it, "state", "lag_s", "rows", "conflicts") for it in status["links"]]
+    return _only(status, "survive", "prefer", "unmet", "misplaced", "regions") | {"links": links}
+
+
+def _settings(config: Json) -> object:
+    return sorted(config.get("postgresql", {}).get("parameters", {}))
+
+
+#: Each file's route, and the function that reduces its JSON, if it needs one.
+_Routes = Mapping[str, tuple[str, Callable[[Any], object] | None]]
+_OF_NODE: _Routes = {
+    "cluster.json": ("/cluster", None),
+    "metrics.txt": ("/metrics", None),
+    "diagnostics.json": ("/v1/diagnostics", None),
+}
+_OF_CLUSTER: _Routes = {
+    "events.json": ("/v1/decisions?limit=1000", _events),
+    "moves.json": ("/v1/rebalance", _moves),
+    "regions.json": ("/v1/regions", _regions),
+    "settings.json": ("/config", _settings),
+    "day.json": ("/v1/trends?span=day", None),
+    "week.json": ("/v1/trends?span=week", None),
+}
+
+
+@dataclass(slots=True)
+class Report:
+    """The texts of the files by name, and for each missing file the reason."""
+
+    files: dict[str, str] = field(default_factory=dict)
+    missing: dict[str, str] = field(default_factory=dict)
+
+    def fetch(self, admin: Admin, folder: str, routes: _Routes) -> None:
+        """Add a folder. After one failure the rest is skipped, since each could take a timeout."""
+        failure = ""
+        for name, (path, reduce) in routes.items():
+            if not failure:
+                try:
+                    text = admin.ask("GET", path)
+                except PhantomError as error:
+                    if error.sqlstate in _REFUSED_LOGIN and not self.files:
+                        raise
+                    failure = error.message
+                else:
+                    reduced = json.dumps(reduce(json.loads(text)), indent=1) if reduce else text
+                    self.files[f"{folder}/{name}"] = reduced
+                    continue
+            self.missing[f"{folder}/{name}"] = failure
+
+
+def collect(admin: Admin) -> Report:
+    """Ask all members. Raises `PhantomError` if the first is unreachable or refuses the login."""
+    cluster = view.read(admin.ask("GET", "/cluster").encode(), admin.address)
+    report = Report()
+    report.fetch(admin, "cluster", _OF_CLUSTER)
+    for member in cluster.members:
+        folder = f"node-{quote(member.name, safe='')}"
+        if member.name == cluster.answered_by:
+            report.fetch(admin, folder, _OF_NODE)
+        elif member.api_url:
+            report.fetch(replace(admin, address=member.admin), folder, _OF_NODE)
+        else:
+            report.missing[folder] = "its admin address is unknown"
+    summary = {"version": version("phantomdb"), "problems": cluster.problems()}
+    report.files["report.json"] = json.dumps(summary | {"missing": report.missing}, indent=1)
+    return report

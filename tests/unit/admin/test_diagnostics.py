@@ -1,0 +1,20 @@
+"""The recent log keeps no text that may come from a user."""
+
+import logging
+
+from phantomdb.server.admin.diagnostics import RecentLog
+
+
+def test_a_line_keeps_only_its_template_its_numbers_and_its_stack():
+    log = RecentLog()
+    try:
+        int("zebra")
+    except ValueError as error:
+        failure = ValueError, error, error.__traceback__
+        values = "zebra", [7, b"zebra"], error
+    log.handle(logging.LogRecord("phantomdb.node", 40, "", 0, "%s in %s: %s", values, failure))
+    log.handle(logging.LogRecord("library", 40, "", 0, "zebra", (), None))
+    own = log.lines[0]
+    assert (own["values"], own["exception"]) == (["?", [7, "?"], "?"], "ValueError")
+    assert own["stack"][0].startswith("test_diagnostics.py:")
+    assert "zebra" not in str(log.lines)
