@@ -117,7 +117,7 @@ class Transfer:
 def remove_prefixes(db: Connection, oids: Sequence[int] | None = None) -> list[str]:
     """Unbind some tables, or all, from Redis keys. Returns the statements that bind them again.
 
-    A prefix belongs to one table, and needs a primary key, which a dump adds only later.
+    A prefix belongs to one table of the first database, so a copy could not have it.
     """
     found = [it for it in db.execute(_PREFIXES) if oids is None or it[0] in oids]
     for _, reset, _ in found:
