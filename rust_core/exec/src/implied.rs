@@ -162,7 +162,7 @@ impl Premises<'_> {
 
 fn key_of(value: &Datum) -> Vec<u8> {
     let mut key = Vec::new();
-    codec::key::encode_column(value, &mut key);
+    codec::comparison::encode_column(value, &mut key);
     key
 }
 

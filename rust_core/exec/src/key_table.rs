@@ -112,7 +112,7 @@ pub(crate) fn row_key<'a>(
     for column in columns {
         let value = column.value(row);
         has_null |= value.is_null();
-        codec::key::encode_column(value, out);
+        codec::comparison::encode_column(value, out);
     }
     has_null
 }

@@ -3,7 +3,7 @@
 use std::cmp::Ordering;
 
 use crate::ValueRef;
-use crate::codec::key::sort_key;
+use crate::codec::comparison::packed_key;
 use crate::float::{compare_floats, compare_vectors};
 use crate::json::Json;
 use crate::value::datum::unpadded;
@@ -39,7 +39,7 @@ impl ValueRef<'_> {
             (Self::Float8(a), Self::Float8(b)) => compare_floats(a, b),
             (Self::Numeric(a), Self::Numeric(b)) => a.compare(b),
             (Self::Text(a), Self::Text(b)) => a.as_bytes().cmp(b.as_bytes()),
-            (Self::Packed(ty, a), Self::Packed(_, b)) => sort_key(ty, a).cmp(&sort_key(ty, b)),
+            (Self::Packed(ty, a), Self::Packed(_, b)) => packed_key(ty, a).cmp(&packed_key(ty, b)),
             (Self::Bytes(a), Self::Bytes(b)) => a.cmp(b),
             (Self::Uuid(a), Self::Uuid(b)) => a.cmp(&b),
             (Self::Lsn(a), Self::Lsn(b)) => a.cmp(&b),

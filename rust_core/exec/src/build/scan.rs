@@ -156,7 +156,7 @@ impl Builder<'_> {
                     && let Some(value) = compiler.constant(value)
                 {
                     columns.push(attnum);
-                    codec::key::encode_column(&value, &mut key);
+                    codec::comparison::encode_column(&value, &mut key);
                 }
             }
         }

@@ -8,6 +8,7 @@
 use phantom_base::sync::{Arc, AtomicBool, AtomicUsize, Ordering};
 use phantom_query::bound::{Expr, ExprKind, JoinTree, Query, SortKey};
 use phantom_query::equality::same_keys;
+use phantom_types::codec::comparison::KeySupport;
 use phantom_types::{BATCH_ROWS, Datum, TypeId};
 
 use super::choose::Scope;
@@ -145,6 +146,9 @@ impl Sorted {
             Self { keys: 0, parts: equal, is_backward: false, group: None, are_nulls_apart: false };
         let is_repeated = |at: &usize| parts.iter().take(*at).any(|it| Some(it) == parts.get(*at));
         for (expr, key) in scope.order {
+            if scope.with.compiler.key_support(expr.ty) < KeySupport::Order {
+                break;
+            }
             let is = |part: &Part<'_>| {
                 let is_alike = part.ty(table).is_some_and(|ty| same_keys(ty, expr.ty));
                 is_alike && part.is(expr, scope.relation)

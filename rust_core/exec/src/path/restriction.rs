@@ -7,6 +7,7 @@
 
 use phantom_query::bound::{Expr, ExprKind, Test};
 use phantom_query::equality::{is_equality, same_keys};
+use phantom_types::codec::comparison::KeySupport;
 use phantom_types::{Datum, TypeId, codec};
 
 use super::Part;
@@ -262,8 +263,13 @@ impl Matcher<'_> {
         Span { start: Vec::new(), end }
     }
 
-    fn encodes_like(&self, part: Part<'_>, ty: TypeId) -> bool {
-        part.ty(self.scope.table).is_some_and(|own| same_keys(own, ty))
+    /// Whether the keys of a part can be compared with those of a type.
+    fn can_compare(&self, part: Part<'_>, comparison: Comparison, ty: TypeId) -> bool {
+        let needed =
+            if comparison == Comparison::Equal { KeySupport::Equality } else { KeySupport::Order };
+        part.ty(self.scope.table).is_some_and(|own| {
+            same_keys(own, ty) && self.scope.with.compiler.key_support(own) >= needed
+        })
     }
 
     /// Marks values as generic or unknown, according to their source expression.
@@ -280,7 +286,7 @@ impl Matcher<'_> {
         value: &Expr,
         number: usize,
     ) -> Option<Values> {
-        self.encodes_like(part, value.ty).then_some(())?;
+        self.can_compare(part, comparison, value.ty).then_some(())?;
         let is_unknown = self.scope.is_unknown(value);
         let key = if is_unknown {
             placeholder(number)
@@ -305,7 +311,7 @@ impl Matcher<'_> {
 
     /// The values that `part = ANY (array)` allows.
     fn elements(&self, part: Part<'_>, array: &Expr) -> Option<Values> {
-        self.encodes_like(part, array.ty.element()?).then_some(())?;
+        self.can_compare(part, Comparison::Equal, array.ty.element()?).then_some(())?;
         if self.scope.is_unknown(array) {
             let values = Values::points((0..UNKNOWN_ELEMENTS).map(placeholder));
             return Some(self.given_by(array, true, values));

@@ -7,6 +7,7 @@ use phantom_query::bound::{Expr, ExprKind, JoinKind, Query};
 use phantom_query::catalog::{Index, Table};
 use phantom_query::equality::{is_equality, same_keys};
 use phantom_types::codec;
+use phantom_types::codec::comparison::KeySupport;
 
 use super::partitions::{JoinPruning, partition_arms};
 use super::{Join, KeyFeed, Plan, ScanPlan};
@@ -52,7 +53,13 @@ impl Lookup {
                 Some(at) => Some(KeyPart::Fed(at)),
                 None => constant_of((relation, *attnum), conditions, with).map(KeyPart::Constant),
             };
-            let parts: Vec<KeyPart> = key.iter().map_while(part).collect();
+            let is_searchable = |attnum: &&u16| {
+                table
+                    .column(**attnum)
+                    .is_some_and(|it| with.compiler.key_support(it.ty) >= KeySupport::Equality)
+            };
+            let parts: Vec<KeyPart> =
+                key.iter().take_while(is_searchable).map_while(part).collect();
             parts.iter().find(|part| matches!(part, KeyPart::Fed(_)))?;
             let finder = Finder { table, relation, conditions, with };
             index.is_none_or(|index| finder.is_covered_by(index, fed)).then_some(())?;

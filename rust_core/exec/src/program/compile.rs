@@ -6,6 +6,7 @@ use phantom_base::{Error, Result};
 use phantom_query::bound::{Expr, ExprKind, Pure};
 use phantom_query::equality::{is_equality, same_form, same_keys};
 use phantom_types::catalog::{self, Procedure, ResolvedTypes, Volatility};
+use phantom_types::codec::comparison::KeySupport;
 use phantom_types::{Datum, EvalContext, NO_TYPMOD, Selection, TypeId, codec, format};
 
 use super::{InSet, Instruction, Keep, Op, Operand, Program, Shape, Source};
@@ -23,6 +24,11 @@ pub(crate) struct Compiler<'a> {
 }
 
 impl Compiler<'_> {
+    /// The comparisons of a type that an index can answer.
+    pub fn key_support(&self, ty: TypeId) -> KeySupport {
+        KeySupport::of(ty, &self.eval.format.names)
+    }
+
     /// Compiles an expression over batches of a shape.
     ///
     /// # Errors
@@ -575,7 +581,7 @@ impl InSet {
             return;
         }
         let mut key = Vec::with_capacity(16);
-        codec::key::encode_column(value, &mut key);
+        codec::comparison::encode_column(value, &mut key);
         self.keys.insert(&key);
     }
 }

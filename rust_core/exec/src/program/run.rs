@@ -270,7 +270,7 @@ impl<'a> Frame<'a> {
                 return None;
             }
             key.clear();
-            codec::key::encode_column(value, &mut key);
+            codec::comparison::encode_column(value, &mut key);
             let found = set.keys.find(&key).is_some();
             if found { Some(true) } else { (!set.has_null).then_some(false) }
         })

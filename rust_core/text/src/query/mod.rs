@@ -9,6 +9,7 @@
 //! ```
 
 mod matching;
+mod order;
 mod parse;
 
 use std::borrow::Cow;
@@ -19,6 +20,7 @@ use phantom_base::{Error, Result, sqlstate};
 use crate::config::LEXEME_BYTES_MAX;
 use crate::literal::{Binary, invalid_binary, write_lexeme};
 use crate::vector::Position;
+pub use order::comparison_key;
 pub use parse::{Syntax, of_text, read_text};
 
 /// The deepest nesting of operators, since all walks recurse.

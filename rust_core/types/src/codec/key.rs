@@ -3,7 +3,7 @@
 //! A key is the concatenation of its columns. Each column's encoding is self-delimiting and
 //! prefix-free, so that bytes compare as the tuples of values do. Values that are equal have the
 //! same bytes: integers of all widths, numerics of all display scales, -0 and 0. The row keeps the
-//! exact value. NULL is `FF`, after everything.
+//! exact value. NULL is `FF`, after everything. `comparison` lists the two types that break these rules.
 //!
 //! ```text
 //! integer, oid,   80+n or 7F-n | n bytes, big endian     the last n of two's complement, as few as
@@ -130,7 +130,7 @@ pub fn encode_column<'a>(value: impl Into<ValueRef<'a>>, out: &mut Vec<u8>) {
             out.push(TEXT_END);
         }
         ValueRef::Numeric(value) => encode_numeric(value, out),
-        ValueRef::Array(array) => encode_array(array, out),
+        ValueRef::Array(array) => encode_array(array, |it, out| encode_column(it, out), out),
         ValueRef::Vector(vector) => encode_vector(vector, out),
     }
 }
@@ -276,13 +276,17 @@ pub fn encode_bytes(bytes: &[u8], out: &mut Vec<u8>) {
     out.extend_from_slice(&BYTES_END);
 }
 
-fn encode_array(array: &Array, out: &mut Vec<u8>) {
+pub(super) fn encode_array(
+    array: &Array,
+    encode_element: fn(ValueRef<'_>, &mut Vec<u8>),
+    out: &mut Vec<u8>,
+) {
     if array.ty() == TypeId::OIDVECTOR {
         encode_integer(array.len() as i64, out);
     }
     for row in 0..array.len() {
         out.push(ELEMENT);
-        encode_column(array.elements().value(row), out);
+        encode_element(array.elements().value(row), out);
     }
     out.push(ELEMENTS_END);
     out.push(array.dimensions().len() as u8);
@@ -386,8 +390,8 @@ impl Column {
     }
 }
 
-/// Bytes that compare as a packed value does. For most types, those are its own.
-pub(crate) fn sort_key(ty: TypeId, bytes: &[u8]) -> std::borrow::Cow<'_, [u8]> {
+/// The bytes that stand for a packed value in a key. For most types, those are its own.
+pub(super) fn sort_key(ty: TypeId, bytes: &[u8]) -> std::borrow::Cow<'_, [u8]> {
     let mut key = Vec::new();
     if ty.is_row() {
         for (_, value) in crate::record::unpack(bytes) {

@@ -3,6 +3,7 @@
 
 mod array;
 pub mod columns;
+pub mod comparison;
 pub mod key;
 pub mod row;
 mod value;

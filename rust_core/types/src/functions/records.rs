@@ -5,7 +5,7 @@ use std::cmp::Ordering;
 use phantom_base::{Error, Result, sqlstate};
 
 use super::definition::{Function, function};
-use crate::codec::key::sort_key;
+use crate::codec::comparison::packed_key;
 use crate::functions::lanes::{Bool, Int4, Kind, Oid, Text};
 use crate::record::{Encoded, decode, pack};
 use crate::{Addition, Datum, EvalContext, Kernel, NO_TYPMOD, TypeId, oids};
@@ -74,7 +74,7 @@ fn compare(arguments: &[Datum], cx: &EvalContext) -> Result<Ordering> {
             ));
         }
     }
-    Ok(sort_key(TypeId::RECORD, left).cmp(&sort_key(TypeId::RECORD, right)))
+    Ok(packed_key(TypeId::RECORD, left).cmp(&packed_key(TypeId::RECORD, right)))
 }
 
 macro_rules! comparisons {

@@ -70,7 +70,13 @@ pub fn partition_span(operator: &str, value: &Datum) -> (Vec<u8>, Vec<u8>) {
     let mut first = Vec::new();
     codec::key::encode_column(value, &mut first);
     let after = [first.as_slice(), &[0xFF]].concat();
+    let is_out_of_order = || {
+        let mut compared = Vec::new();
+        codec::comparison::encode_column(value, &mut compared);
+        compared != first
+    };
     match operator {
+        "<" | "<=" | ">" | ">=" if is_out_of_order() => (Vec::new(), vec![0xFF]),
         "<" => (Vec::new(), first),
         "<=" => (Vec::new(), after),
         ">" => (after, vec![0xFF]),

@@ -26,6 +26,19 @@ pub(crate) fn unpack(bytes: &[u8]) -> impl ExactSizeIterator<Item = (&str, Optio
     })
 }
 
+/// Bytes that compare like the value. PostgreSQL compares the concatenated keys and values, then the number of pairs,
+/// then the length of each text. NULL comes after the empty text.
+pub(crate) fn comparison_key(bytes: &[u8]) -> Vec<u8> {
+    let texts = || unpack(bytes).flat_map(|(key, value)| [Some(key), value]);
+    let mut key: Vec<u8> = texts().flatten().flat_map(str::bytes).chain([0]).collect();
+    key.extend((unpack(bytes).len() as u32).to_be_bytes());
+    for text in texts() {
+        key.extend((text.map_or(0, str::len) as u32).to_be_bytes());
+        key.push(text.is_none().into());
+    }
+    key
+}
+
 pub(crate) fn is_whole(bytes: &[u8]) -> bool {
     json::is_whole(bytes, 0) && Json::new(bytes).kind() == "object"
 }

@@ -16,6 +16,7 @@ pub mod change;
 mod cursors;
 mod distribution;
 mod key_casts;
+mod key_types;
 pub(super) mod lookups;
 pub mod routes;
 mod rows;

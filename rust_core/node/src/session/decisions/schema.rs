@@ -229,6 +229,7 @@ impl Session {
         // Refuse a change that an open cursor or an older member forbids.
         if let Some(Body::Schema(bound)) = body {
             check_unused(&self.pg, bound, &catalog, &objects)?;
+            super::key_types::check(&catalog, &objects, &self.pg.settings().format().names)?;
         }
         let needed = needs(&objects)
             | running.statement.as_ref().map_or(0, |statement| statement.additions)
