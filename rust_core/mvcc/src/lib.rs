@@ -29,5 +29,6 @@ pub use horizon::{Horizon, Reading};
 pub use intents::Fate;
 pub use overlay::{
     COVERED, CatalogLog, CatalogWrites, DecidedRows, OWN, Overlay, Own, Seen, View, ViewIter,
+    reused_key,
 };
 pub use reader::{Entry, Reader, Row, RowIter, WrittenKeys};

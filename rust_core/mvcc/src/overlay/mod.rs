@@ -11,7 +11,7 @@ mod rows;
 use std::ops::Bound;
 
 use phantom_base::sync::Arc;
-use phantom_base::{Error, Map, Timestamp};
+use phantom_base::{Error, Map, Timestamp, sqlstate};
 use phantom_lsm::{Cached, Direction};
 
 use self::rows::Rows;
@@ -48,6 +48,11 @@ impl Own {
         key.len() + ROW_BYTES + self.row.as_ref().map_or(0, |row| row.len())
     }
 
+    /// Whether the key was free when the transaction first wrote it.
+    pub fn is_new(&self) -> bool {
+        self.seen == Timestamp::MIN
+    }
+
     /// Whether a write that read the version `seen` is consistent with this buffered row.
     fn allows(&self, seen: Timestamp) -> bool {
         seen == OWN || seen == self.seen || self.row.is_none()
@@ -56,6 +61,17 @@ impl Own {
     fn as_seen(&self) -> Option<Seen<'_>> {
         self.row.as_deref().map(Seen::Own)
     }
+}
+
+/// The error for a key with two rows: the snapshot's, which another transaction has since removed, and the reader's
+/// own. PostgreSQL shows both, but a view has only one row for each key.
+pub fn reused_key() -> Error {
+    Error::new(
+        sqlstate::SERIALIZATION_FAILURE,
+        "could not serialize access due to concurrent delete",
+    )
+    .with_detail("The transaction reuses a key that belongs to another row in its snapshot.")
+    .with_hint("The transaction might succeed if retried.")
 }
 
 /// The write buffer of a transaction, by full key. A clone takes constant time and shares the rows, so a
@@ -207,6 +223,8 @@ pub struct View {
     own: Option<Arc<Overlay>>,
     /// See `with_decided`.
     decided: Option<Arc<DecidedRows>>,
+    /// See `of_snapshot`.
+    is_snapshot: bool,
 }
 
 /// Committed rows that are not in storage yet, by full key, with their versions. `None` is a deletion.
@@ -244,7 +262,24 @@ impl Seen<'_> {
 impl View {
     /// Creates a view of `reader` with the writes in `own` on top.
     pub fn new(reader: Reader, own: &Arc<Overlay>) -> Self {
-        Self { reader, own: (!own.is_empty()).then(|| Arc::clone(own)), decided: None }
+        Self {
+            reader,
+            own: (!own.is_empty()).then(|| Arc::clone(own)),
+            decided: None,
+            is_snapshot: false,
+        }
+    }
+
+    /// Sets whether the reader is a transaction's snapshot. Reads of a `reused_key` then fail.
+    #[must_use]
+    pub fn of_snapshot(self, is_snapshot: bool) -> Self {
+        Self { is_snapshot, ..self }
+    }
+
+    /// The view without its buffered rows, if the key must have no row there.
+    fn below_new_key(&self, key: &[u8]) -> Option<Self> {
+        let own = self.own.as_ref().filter(|_| self.is_snapshot)?.get(key)?;
+        own.is_new().then(|| Self { own: None, ..self.clone() })
     }
 
     /// A copy for lookups by key, in which `rows` replace the stored ones. It cannot be scanned.
@@ -274,6 +309,11 @@ impl View {
     /// # Errors
     /// Any error from storage.
     pub fn get(&self, key: &[u8]) -> Result<Option<Seen<'_>>, Error> {
+        if let Some(below) = self.below_new_key(key)
+            && below.get(key)?.is_some()
+        {
+            return Err(reused_key());
+        }
         match self.in_memory(key) {
             Cached::Hit(row) => Ok(row),
             Cached::Miss => Ok(self.reader.get(key)?.map(Seen::Stored)),
@@ -303,6 +343,11 @@ impl View {
     /// # Errors
     /// Any error from storage.
     pub fn get_cached(&self, key: &[u8]) -> Result<Cached<Option<Seen<'_>>>, Error> {
+        if let Some(below) = self.below_new_key(key)
+            && !matches!(below.get_cached(key)?, Cached::Hit(None))
+        {
+            return Ok(Cached::Miss);
+        }
         if let Cached::Hit(row) = self.in_memory(key) {
             return Ok(Cached::Hit(row));
         }
@@ -347,6 +392,7 @@ impl View {
             |own: &&Arc<Overlay>| own.next(direction, Bound::Included(start), end).is_some();
         let merged = self.own.as_ref().filter(has_own).map(|own| Merged {
             own: Arc::clone(own),
+            is_snapshot: self.is_snapshot,
             direction,
             from: Bound::Included(start.to_vec()),
             end: end.to_vec(),
@@ -367,6 +413,7 @@ pub struct ViewIter {
 
 struct Merged {
     own: Arc<Overlay>,
+    is_snapshot: bool,
     direction: Direction,
     /// The key range of the buffered rows that remain.
     from: Bound<Vec<u8>>,
@@ -429,7 +476,7 @@ impl ViewIter {
                     break false;
                 }
                 (Some(own), _) => {
-                    if merged.pass(own) {
+                    if merged.pass(own)? {
                         break true;
                     }
                 }
@@ -470,8 +517,11 @@ impl Merged {
 
     /// Advances to a buffered key, skipping a stored row with that key. Returns false for a
     /// deletion.
-    fn pass(&mut self, own: Vec<u8>) -> bool {
+    fn pass(&mut self, own: Vec<u8>) -> Result<bool, Error> {
         if matches!(&self.next, Next::Row(stored) if stored.key == own) {
+            if self.is_snapshot && self.own.get(&own).is_some_and(Own::is_new) {
+                return Err(reused_key());
+            }
             self.next = Next::Unknown;
         }
         match self.direction {
@@ -479,7 +529,7 @@ impl Merged {
             Direction::Backward => self.end.clone_from(&own),
         }
         self.at = own;
-        self.own_entry().is_some()
+        Ok(self.own_entry().is_some())
     }
 
     /// The buffered row at the current position.

@@ -35,14 +35,16 @@ pub struct AbsenceCheck {
     rows: Arc<SortedRows>,
     /// The keys that have writes in memory, which a scan of storage would miss.
     unstored: Vec<Vec<u8>>,
+    /// The transaction's snapshot, if the keys must be free there too (`ReuseCheck`).
+    snapshot: Option<View>,
     /// The position of the first key that is not checked yet.
     next: usize,
     lookups: usize,
 }
 
 impl AbsenceCheck {
-    pub fn new(rows: Arc<SortedRows>, unstored: Vec<Vec<u8>>) -> Self {
-        Self { rows, unstored, next: 0, lookups: LOOKUPS_MIN }
+    pub fn new(rows: Arc<SortedRows>, unstored: Vec<Vec<u8>>, snapshot: Option<View>) -> Self {
+        Self { rows, unstored, snapshot, next: 0, lookups: LOOKUPS_MIN }
     }
 
     /// Runs one scan and one run of lookups. `open` lists the intents of other transactions.
@@ -51,10 +53,12 @@ impl AbsenceCheck {
     /// Any error from storage.
     pub fn step(&mut self, view: &View, open: &[Timestamp]) -> Result<Absence> {
         let open = if mutant!("load_overwrites_intents") { &[] } else { open };
+        let snapshot = self.snapshot.clone();
         let is_taken = |key: &[u8]| -> Result<bool> {
             let has_intent =
                 !open.is_empty() && view.intents_over(&[key.to_vec()], open)?.is_some();
-            Ok(has_intent || view.get(key)?.is_some())
+            let former = snapshot.as_ref().map(|it| it.get(key)).transpose()?.flatten();
+            Ok(has_intent || former.is_some() || view.get(key)?.is_some())
         };
         for key in std::mem::take(&mut self.unstored) {
             if is_taken(&key)? {

@@ -55,6 +55,8 @@ pub struct Active {
     pub prepare: Option<Box<Prepare>>,
     /// Whether a read has met a commit across groups, and takes a new timestamp for that once.
     pub has_met_prepared: bool,
+    /// The outcome of its `ReuseCheck`.
+    pub reuses_key: Option<Arc<AtomicBool>>,
     /// A read waits for the prepared parts with votes up to this timestamp.
     pub admitted_upto: Timestamp,
     /// Writes over rows that are buffered at the gateway, to be returned to it.
@@ -97,6 +99,7 @@ impl Active {
             cancelled: None,
             prepare: None,
             has_met_prepared: false,
+            reuses_key: None,
             admitted_upto: Timestamp::MIN,
             intents: Vec::new(),
             kept: Vec::new(),

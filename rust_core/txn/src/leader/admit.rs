@@ -5,7 +5,7 @@ use phantom_base::{Error, Term, Timestamp, mutant, sqlstate};
 use phantom_exec::{StoredRow, concurrent_update};
 use phantom_lsm::Cached;
 use phantom_mvcc::key::set_of_group;
-use phantom_mvcc::{LockOutcome, Reader, Reads, View};
+use phantom_mvcc::{LockOutcome, Mode, Reader, Reads, View};
 use phantom_query::bound::WaitPolicy;
 use phantom_types::Share;
 
@@ -354,7 +354,8 @@ impl GroupLeader {
                 let keys = if let Some(Reads::Keys(keys)) = reads { keys } else { job.full_keys() };
                 match self.watch_locks(context, request, &keys) {
                     Ok(open) => {
-                        let checks = Checks { open, storage: check, newest: None };
+                        let checks = Checks { open, storage: check, ..Checks::default() };
+                        let view = view.of_snapshot(self.active[request].scope.has_snapshot());
                         self.fetch(context, request, &view, keys, checks);
                     }
                     Err(error) => self.fail(context, request, error),
@@ -599,6 +600,17 @@ pub(super) fn misrouted() -> Error {
 fn read_latched(leader: &mut GroupLeader, context: &mut Context<'_>, request: RequestId) {
     let active = &mut leader.active[request];
     let latched = active.job.latched_keys(&active.overlay);
+    let reuse = leader.transactions.snapshot_of_inserter(context, active).map(|snapshot| {
+        let keys =
+            latched.iter().filter(|(_, mode)| *mode == Mode::Update).map(|(key, _)| key.clone());
+        let keys: Vec<Vec<u8>> = keys.collect();
+        let snapshot = leader.shards.prepared.over(&snapshot, &keys).into_owned();
+        Box::new(rows::ReuseCheck {
+            snapshot,
+            keys,
+            has_found: Arc::clone(active.reuses_key.get_or_insert_default()),
+        })
+    });
     let keys: Vec<Vec<u8>> = latched.into_iter().map(|(key, _)| key).collect();
     // A commit validates against committed rows, so it ignores its own overlay.
     let own = if let Job::Commit(_) = active.job { Arc::default() } else { active.overlay.clone() };
@@ -617,6 +629,7 @@ fn read_latched(leader: &mut GroupLeader, context: &mut Context<'_>, request: Re
             watches: &mut leader.watches,
             prepared: &leader.shards.prepared,
             memory: &context.shared.memory,
+            snapshot: reuse.map(|it| it.snapshot),
         };
         return match load.admit(rows, &view, open, keys) {
             Ok(Some(task)) => leader.give_to_worker(context, request, task),
@@ -624,7 +637,8 @@ fn read_latched(leader: &mut GroupLeader, context: &mut Context<'_>, request: Re
             Err(error) => leader.fail(context, request, error),
         };
     }
-    let mut checks = Checks { open, ..Checks::default() };
+    let reuse = reuse.filter(|it| !it.passes_cached(&leader.shards.prepared.over(&view, &it.keys)));
+    let mut checks = Checks { open, reuse, ..Checks::default() };
     // An INSERT reads the newest rows; its reads are noted once it is evaluated.
     if matches!(&active.job, Job::Point(job) if !job.is_insert()) {
         let has_snapshot = active.scope.has_snapshot();
@@ -640,7 +654,7 @@ fn read_latched(leader: &mut GroupLeader, context: &mut Context<'_>, request: Re
                 Cached::Miss => checks.newest = Some(Box::new(now.into_owned())),
             }
             checks.storage = active.storage_check(context.shared, leader.group, snapshot.stored());
-            view = snapshot;
+            view = snapshot.of_snapshot(true);
         }
     }
     leader.fetch(context, request, &view, keys, checks);

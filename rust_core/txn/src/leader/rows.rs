@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use phantom_base::sync::Arc;
+use phantom_base::sync::{Arc, AtomicBool, Ordering};
 use phantom_base::{Error, Result, Term, Timestamp};
 use phantom_exec::{StoredRow, concurrent_update};
 use phantom_lsm::Cached;
@@ -55,11 +55,43 @@ pub(super) struct Checks {
     pub storage: StorageCheck,
     /// The newest rows, if the lookup reads a snapshot whose rows must not have changed since.
     pub newest: Option<Box<View>>,
+    pub reuse: Option<Box<ReuseCheck>>,
+}
+
+/// Looks for a key that another transaction has freed since the snapshot. Such a key must not get an intent, because
+/// reads notice a `reused_key` only among buffered rows.
+pub(super) struct ReuseCheck {
+    pub snapshot: View,
+    /// The keys that the request may insert.
+    pub keys: Vec<Vec<u8>>,
+    pub has_found: Arc<AtomicBool>,
+}
+
+impl ReuseCheck {
+    /// Whether the cached rows alone show that no key was freed.
+    pub fn passes_cached(&self, newest: &View) -> bool {
+        self.keys.iter().all(|key| {
+            matches!(self.snapshot.get_cached(key), Ok(Cached::Hit(None)))
+                || matches!(newest.get_cached(key), Ok(Cached::Hit(Some(_))))
+        })
+    }
+
+    fn run(&self, newest: &View) -> Result<()> {
+        for key in &self.keys {
+            if self.snapshot.get(key)?.is_some() && newest.get(key)?.is_none() {
+                self.has_found.store(true, Ordering::Relaxed);
+            }
+        }
+        Ok(())
+    }
 }
 
 impl Checks {
     pub fn is_empty(&self) -> bool {
-        self.open.is_empty() && self.storage.is_empty() && self.newest.is_none()
+        self.open.is_empty()
+            && self.storage.is_empty()
+            && self.newest.is_none()
+            && self.reuse.is_none()
     }
 
     /// Returns the timestamp of intents that cover one of the keys, if any do.
@@ -68,6 +100,9 @@ impl Checks {
     /// `40001` if a row or its table's storage has changed since the snapshot of `view`.
     pub fn run(&self, view: &View, keys: &[Vec<u8>]) -> Result<Option<Timestamp>> {
         self.storage.run(view.stored())?;
+        if let Some(reuse) = &self.reuse {
+            reuse.run(view)?;
+        }
         if let Some(newest) = &self.newest {
             for key in keys {
                 if is_changed(newest.get(key)?.as_ref(), view.get(key)?.as_ref()) {

@@ -82,7 +82,7 @@ impl GroupStorage {
         let earlier = earlier.map(|snapshot| (snapshot, AtomicBool::new(false)));
         Self {
             set,
-            view,
+            view: view.of_snapshot(is_snapshot),
             taken,
             intents,
             newest,

@@ -27,6 +27,8 @@ pub struct BulkAdmission<'a> {
     pub watches: &'a mut Watches,
     pub prepared: &'a PreparedParts,
     pub memory: &'a QueryMemory,
+    /// See `AbsenceCheck::snapshot`.
+    pub snapshot: Option<View>,
 }
 
 impl BulkAdmission<'_> {
@@ -60,7 +62,8 @@ impl BulkAdmission<'_> {
         let checks = Checks { open, ..Checks::default() };
         let memory = self.memory.share();
         let fetch = Fetch { view, keys, checks, wanted: LookupData::Versions, memory };
-        let task = Task::Absence(Box::new((AbsenceCheck::new(rows, unstored), fetch)));
+        let task =
+            Task::Absence(Box::new((AbsenceCheck::new(rows, unstored, self.snapshot), fetch)));
         Ok(Some(task))
     }
 }

@@ -11,7 +11,7 @@
 //! - Only the leader of the term in which intents were written commits them. The next leader aborts all
 //!   open intents, except those of prepared parts, before it admits a write.
 
-use phantom_base::sync::Arc;
+use phantom_base::sync::{Arc, Ordering};
 use phantom_base::{GroupId, Set, Timestamp, mutant};
 use phantom_exec::{RowWrite, concurrent_update};
 use phantom_mvcc::key::RelationId;
@@ -195,6 +195,9 @@ impl GroupLeader {
         writes: impl Iterator<Item = KeyedWrite<'a>>,
         mut then: Option<Answer>,
     ) {
+        if self.active[request].reuses_key.as_ref().is_some_and(|it| it.load(Ordering::Relaxed)) {
+            return self.fail(context, request, phantom_mvcc::reused_key());
+        }
         let Some(at) = self.stamp_intents(context, request, tables, &mut then) else { return };
         let group = self.group;
         let active = &mut self.active[request];

@@ -17,9 +17,9 @@ use phantom_query::catalog::{CatalogSnapshot, NO_COLOCATION, Object, PartitionBo
 use super::Transactions;
 use super::schema::schema_key;
 use crate::catalog::{name_key, number_key, schema_value};
-use crate::leader::active::Active;
+use crate::leader::active::{Active, Job};
 use crate::leader::shared::{Shared, stale_schema};
-use crate::leader::{Context, GroupLeader, RequestId};
+use crate::leader::{Context, GroupLeader, Level, RequestId};
 
 /// Tables that may have changed since a snapshot. Finding out may read the disk, so a worker does it.
 #[derive(Default)]
@@ -187,6 +187,22 @@ impl Active {
 }
 
 impl Transactions {
+    /// The snapshot of a request that may insert rows at REPEATABLE READ. At SERIALIZABLE, a transaction that reads a
+    /// reused key fails at its commit.
+    pub(in crate::leader) fn snapshot_of_inserter(
+        &self,
+        context: &Context<'_>,
+        active: &Active,
+    ) -> Option<View> {
+        active.scope.read_ts.filter(|_| active.scope.level == Level::RepeatableRead)?;
+        let may_insert = match &active.job {
+            Job::Point(job) => job.is_insert(),
+            Job::Steps(_) => true,
+            _ => active.as_apply().is_some(),
+        };
+        may_insert.then(|| self.snapshot_view(context, active))?
+    }
+
     /// A view of the transaction's snapshot with its own writes on top, if it has a snapshot.
     pub(in crate::leader) fn snapshot_view(
         &self,

@@ -4,7 +4,7 @@ use phantom_base::sync::{Arc, AtomicBool, Ordering};
 use phantom_base::{Map, Result, Timestamp};
 use phantom_exec::{Fetch, KeySpan, Place, RowSource, ScannedRow, Storage, StoredRow};
 use phantom_mvcc::key::RelationId;
-use phantom_mvcc::{OWN, Overlay};
+use phantom_mvcc::{OWN, Overlay, reused_key};
 use phantom_query::bound::LockStrength;
 use phantom_query::catalog::Table;
 
@@ -95,6 +95,11 @@ impl RemoteStorage {
 
     fn row(&self, relation: RelationId, key: &[u8]) -> Result<Option<StoredRow>> {
         match self.overlay.get(key) {
+            Some(own)
+                if self.is_snapshot && own.is_new() && self.stored(relation, key)?.is_some() =>
+            {
+                Err(reused_key())
+            }
             Some(own) => {
                 Ok(own.row.as_ref().map(|it| StoredRow { bytes: it.to_vec(), version: OWN }))
             }
@@ -111,6 +116,7 @@ impl RemoteStorage {
         Box::new(Scan {
             pages: Arc::clone(&self.pages),
             overlay: Arc::clone(&self.overlay),
+            is_snapshot: self.is_snapshot,
             relation,
             is_backward,
             left,
@@ -217,6 +223,7 @@ enum Rows {
 struct Scan {
     pages: Arc<Pages>,
     overlay: Arc<Overlay>,
+    is_snapshot: bool,
     relation: RelationId,
     is_backward: bool,
     /// The keys beyond `rows`.
@@ -244,6 +251,9 @@ impl Scan {
             let mut rows: Map<&[u8], PageRow> =
                 stored.map(|row| (&*row.key, row.clone())).collect();
             for (key, own) in own {
+                if self.is_snapshot && own.is_new() && rows.contains_key(key.as_slice()) {
+                    return Err(reused_key());
+                }
                 match &own.row {
                     Some(row) => rows.insert(
                         key,
