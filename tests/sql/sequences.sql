@@ -223,3 +223,17 @@ ALTER TABLE sale ALTER extra DROP DEFAULT
 DROP SEQUENCE receipt
 
 INSERT INTO sale DEFAULT VALUES RETURNING *
+
+# Several rows of VALUES draw for their written values first, and then for their defaults.
+
+CREATE SEQUENCE shared_by_columns
+
+CREATE TABLE drawn_thrice (id int DEFAULT nextval('shared_by_columns'), a int, b int DEFAULT nextval('shared_by_columns'))
+
+INSERT INTO drawn_thrice (a) VALUES (nextval('shared_by_columns')), (nextval('shared_by_columns')) RETURNING *
+
+INSERT INTO drawn_thrice (a) VALUES (nextval('shared_by_columns')) RETURNING *
+
+INSERT INTO drawn_thrice (b, id) VALUES (DEFAULT, DEFAULT), (DEFAULT, DEFAULT) RETURNING *
+
+INSERT INTO drawn_thrice (a) VALUES (currval('shared_by_columns')), (currval('shared_by_columns')) RETURNING *

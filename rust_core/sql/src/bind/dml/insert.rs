@@ -4,7 +4,7 @@ use pg_query::NodeRef;
 use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, OverridingKind, SetOperation};
 use phantom_base::sync::Arc;
-use phantom_base::{Error, Result, sqlstate};
+use phantom_base::{Error, Map, Result, sqlstate};
 use phantom_query::bound::{
     Command, Event, Expr, Insert, JoinTree, Nested, Query, Rows, SetOperation as Operation, Target,
 };
@@ -12,6 +12,7 @@ use phantom_query::catalog::{Column, ColumnDefault, Identity, Table};
 use phantom_types::{NO_TYPMOD, TypeId};
 
 use super::conflict::Conflicts;
+use super::draws::draw_order;
 use crate::bind::expr::coerce::{Context, can_coerce};
 use crate::bind::expr::location_of;
 use crate::bind::query::nested::Selected;
@@ -74,7 +75,8 @@ impl Binder<'_> {
                     self.insert_sets(values, &wanted, &table, insert)?
                 } else {
                     let rows = self.insert_rows(select, &wanted, &table, insert)?;
-                    self.without_queries(rows, &table)
+                    let order = draw_order(select, &rows, &wanted);
+                    self.without_queries(rows, order, &table)
                 }
             }
             Some(node) => {
@@ -271,13 +273,19 @@ impl Binder<'_> {
         self.insert_found(&Node::SelectStmt(Box::new(select)), &wanted, table, insert)
     }
 
-    /// Returns VALUES rows unchanged, unless they contain subqueries. Then each row becomes a
-    /// query.
-    fn without_queries(&mut self, rows: Vec<Vec<Expr>>, table: &Table) -> Inserted {
-        if !rows.iter().flatten().any(Expr::has_subquery) {
+    /// Returns VALUES rows unchanged, unless they contain subqueries or their columns must be computed in an `order`.
+    /// Then each row becomes a query.
+    fn without_queries(
+        &mut self,
+        rows: Vec<Vec<Expr>>,
+        order: Option<Vec<usize>>,
+        table: &Table,
+    ) -> Inserted {
+        if order.is_none() && !rows.iter().flatten().any(Expr::has_subquery) {
             return (rows, Vec::new());
         }
-        let columns = table.columns.iter().map(|column| RangeColumn {
+        let order = order.unwrap_or_else(|| (0..table.columns.len()).collect());
+        let columns = order.iter().map(|at| &table.columns[*at]).map(|column| RangeColumn {
             name: column.name.clone(),
             ty: column.ty,
             typmod: column.typmod,
@@ -286,10 +294,12 @@ impl Binder<'_> {
             domain: None,
         });
         let columns: Vec<RangeColumn> = columns.collect();
-        let rows = queries_of(rows);
+        let ordered = |row: &Vec<Expr>| order.iter().map(|at| row[*at].clone()).collect();
+        let rows = queries_of(rows.iter().map(ordered).collect());
         let derived = self.derived("", rows, columns);
         let range = self.ranges.get(&derived.relation).expect("the relation is in scope");
-        let row = (1..).take(derived.types.len()).map(|at| range.column(derived.relation, at));
+        let places: Map<usize, u16> = order.into_iter().zip(1..).collect();
+        let row = places.into_values().map(|at| range.column(derived.relation, at));
         (vec![row.collect()], vec![JoinTree::Derived(Box::new(derived))])
     }
 
