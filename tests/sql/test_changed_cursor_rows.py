@@ -20,6 +20,7 @@ INSERT INTO keyless TABLE t; INSERT INTO parted TABLE t; INSERT INTO sharded TAB
 QUERIES = {
     "plain": "SELECT * FROM {} ORDER BY k FOR UPDATE",
     "limited": "SELECT * FROM {} ORDER BY k OFFSET 1 LIMIT 30 FOR SHARE",
+    "queue": "SELECT * FROM {} ORDER BY k LIMIT 30 FOR UPDATE SKIP LOCKED",
     "joined": "SELECT a.* FROM {} a LEFT JOIN low b USING (k) ORDER BY k FOR UPDATE OF a",
     "locking_sublink": "SELECT * FROM {} WHERE k >= ANY (SELECT k FROM low FOR SHARE)"
     " ORDER BY k FOR UPDATE",
@@ -87,7 +88,6 @@ def test_a_changed_row_is_skipped(databases, query, table, read):
 @pytest.mark.parametrize(
     ("clauses", "sqlstate"),
     [
-        ("LIMIT 2 FOR UPDATE SKIP LOCKED", ""),
         ("LIMIT 2 FOR UPDATE", "40001"),
         ("FETCH FIRST 2 ROWS WITH TIES FOR UPDATE", "0A000"),
     ],
@@ -102,6 +102,51 @@ def test_an_outdated_row_never_replaces_a_skipped_one(databases, clauses, sqlsta
         last = db.query("FETCH c")
         db.query("ROLLBACK")
     assert (last.sqlstate, last.rows) == (sqlstate, [])
+
+
+@pytest.mark.parametrize("table", ["t", "parted", "sharded"])
+def test_a_replacement_passes_the_rows_that_other_workers_have_taken(databases, table):
+    take = f"SELECT k FROM {table} WHERE v > 0 ORDER BY k LIMIT 2 FOR UPDATE SKIP LOCKED"
+    for database in databases:
+        with database.connect() as db, database.connect() as other:
+            db.execute(f"BEGIN; DECLARE c CURSOR FOR {take}; DELETE FROM {table} WHERE k = 1")
+            other.execute(f"UPDATE {table} SET v = 0 WHERE k = 3")
+            other.execute(f"BEGIN; SELECT FROM {table} WHERE k = 4 FOR UPDATE")
+            assert db.execute("FETCH ALL c").fetchall() == [(2,), (5,)]
+            assert other.execute(take).fetchall() == [(4,), (6,)]
+            db.execute("ROLLBACK")
+            other.execute(f"UPDATE {table} SET v = 3 WHERE k = 3; COMMIT")
+
+
+@pytest.mark.parametrize("read", [declared, with_fetch_size, in_routine])
+@pytest.mark.parametrize("table", ["t", "parted", "sharded"])
+@pytest.mark.parametrize(
+    "query",
+    [
+        "SELECT * FROM (SELECT * FROM {} ORDER BY k FOR UPDATE) s LIMIT 40",
+        "SELECT s.* FROM (SELECT * FROM {} ORDER BY k FOR UPDATE) s LEFT JOIN low USING (k)",
+    ],
+)
+def test_a_changed_row_of_a_locking_subquery_is_refused_unless_it_was_fetched(
+    databases, query, table, read
+):
+    _, ours = databases
+    with Frontend.connect(ours.port, database=ours.name) as db:
+        for key, sqlstate in (1, ""), (30, "0A000"):
+            db.query("BEGIN")
+            answers = read(db, query.format(table), f"DELETE FROM {table} WHERE k = {key}")
+            db.query("ROLLBACK")
+            assert answers[-1].sqlstate == sqlstate
+
+
+@pytest.mark.parametrize(("between", "sqlstate"), [("TABLE t", ""), ("DELETE FROM t", "0A000")])
+def test_the_unnamed_portal_is_refused_after_a_write(databases, between, sqlstate):
+    _, ours = databases
+    with Frontend.connect(ours.port, database=ours.name) as db:
+        db.query("BEGIN")
+        db.send(parse(QUERIES["plain"].format("t")), bind(), execute("", 1))
+        db.send(parse(between), bind(portal="other"), execute("other"), execute(""), SYNC)
+        assert db.answer().sqlstate == sqlstate
 
 
 def test_a_limited_cursor_locks_only_its_rows_and_their_replacements(databases):

@@ -11,6 +11,7 @@ use phantom_types::{
 };
 
 use crate::brief::allows_brief_steps;
+use crate::build::lock::watching_subqueries;
 use crate::build::{Builder, Inputs, SessionLink};
 use crate::earlier::{ChangedRow, EarlierWrites};
 use crate::explain::Analyzed;
@@ -207,7 +208,7 @@ impl Fragment {
         } else if query.is_write() {
             Root::Write(builder.write(&query, hidden_keys)?)
         } else {
-            Root::Read(builder.select()?)
+            Root::Read(watching_subqueries(&inputs, builder.select()?))
         };
         let visible = builder.visible();
         let visible = (visible.len() < query.targets.len()).then_some(visible);

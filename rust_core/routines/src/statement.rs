@@ -3,7 +3,7 @@
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, Set, sqlstate};
 use phantom_exec::CallResults;
-use phantom_query::bound::{FIRST_VOLATILE_CALL, NEXT_FETCH, call_position};
+use phantom_query::bound::{FIRST_VOLATILE_CALL, NEXT_FETCH, TRY_LOCKS, call_position};
 use phantom_statements::routine::staged::{Callable, Event, Input, Staged, Verb};
 use phantom_statements::routine::view::{OpenView, Suspension};
 use phantom_statements::schema::SchemaChange;
@@ -513,6 +513,8 @@ impl StatementFrame {
                 .as_ref()
                 .and_then(|_| i64::try_from(self.rows_max.saturating_sub(self.rows.len())).ok());
             results.push(vec![vec![wanted.map_or(Datum::Null, Datum::Int8)]]);
+        } else if request.number == TRY_LOCKS && results.is_empty() {
+            results.push(request.arguments.clone());
         } else if let Some(arguments) = request.arguments.get_mut(results.len()) {
             cx.tick()?;
             let callable =

@@ -9,7 +9,7 @@ use phantom_query::bound::{CursorLocks, Derived, Expr, Query, RowLock, WaitPolic
 use phantom_types::{Datum, TypeId};
 
 use super::pipeline::one_by_one;
-use super::{Builder, Built};
+use super::{Builder, Built, Inputs};
 use crate::op::{FetchParts, FetchRows, LockRows, LockedColumns, RowByRow, SkipLocked};
 use crate::operator::Operator;
 use crate::program::{Program, Shape, Source};
@@ -42,20 +42,17 @@ pub(super) fn identity_type(source: Source) -> TypeId {
 /// The treatment of a query's locks if it waits for the fetches of a cursor, which it does above all locks. A
 /// volatile call after the locks already pauses it for each row.
 fn fetched_locks(Builder { query, inputs, .. }: &Builder<'_>) -> Option<CursorLocks> {
-    inputs.statement.cursor_locks().filter(|_| {
-        !(inputs.locks_first && query.has_volatile_call())
+    inputs.statement.cursor_locks().filter(|locks| {
+        *locks != CursorLocks::InSubqueries
+            && !(inputs.locks_first && query.has_volatile_call())
             && query.lock_count() == inputs.statement.lock_count()
     })
 }
 
-/// Whether `FetchRows` applies the LIMIT of a query that takes locks, to replace the rows that it skips. Under SKIP LOCKED
-/// it does not, because other workers will have taken the next rows.
+/// Whether `FetchRows` applies the LIMIT of a query that takes locks, to replace the rows that it skips.
 fn limits_fetches(builder: &Builder<'_>) -> bool {
     let query = builder.query;
-    fetched_locks(builder).is_some()
-        && !query.with_ties
-        && !query.has_volatile_call()
-        && !skips_locked(query)
+    fetched_locks(builder).is_some() && !query.with_ties && !query.has_volatile_call()
 }
 
 /// The most rows that a query with locks needs for a bound, with those that may replace the skipped rows of a cursor.
@@ -65,6 +62,32 @@ pub(super) fn with_replacements(builder: &Builder<'_>, bound: u64) -> u64 {
     } else {
         bound
     }
+}
+
+/// Whether the query is a locking subquery of a cursor, whose changed rows the cursor cannot skip.
+fn is_watched(Builder { query, inputs, .. }: &Builder<'_>) -> bool {
+    inputs.statement.cursor_locks().is_some_and(|locks| {
+        locks == CursorLocks::InSubqueries || query.lock_count() < inputs.statement.lock_count()
+    })
+}
+
+/// Makes a statement wait for its fetches, if it is a cursor in which only subqueries lock rows.
+pub(crate) fn watching_subqueries(inputs: &Inputs, input: Box<dyn Operator>) -> Box<dyn Operator> {
+    let session =
+        inputs.session.as_ref().filter(|it| it.calls.cursor == Some(CursorLocks::InSubqueries));
+    let Some(session) = session else { return input };
+    Box::new(FetchRows::new(FetchParts {
+        input,
+        identities: Vec::new(),
+        width: usize::MAX,
+        queue: session.queue.clone(),
+        locked: inputs.locked.clone(),
+        reads_ahead: true,
+        batch_rows: usize::MAX,
+        limit: None,
+        skips_locked: false,
+        cut_after: None,
+    }))
 }
 
 fn skips_locked(query: &Query) -> bool {
@@ -162,7 +185,11 @@ impl Builder<'_> {
         width: usize,
         bound: Option<u64>,
     ) -> Result<Box<dyn Operator>> {
-        let input = if self.locks_on_demand() { Box::new(RowByRow::new(input)) } else { input };
+        let input = if self.locks_on_demand() || is_watched(self) {
+            Box::new(RowByRow::new(input))
+        } else {
+            input
+        };
         let place = |source| {
             let at = self.identities().position(|identity| identity == source);
             at.map(|at| width + at).ok_or_else(|| Error::internal("row lock lacks a row identity"))
@@ -185,16 +212,17 @@ impl Builder<'_> {
                 identities: rows,
                 width,
                 queue: session.queue.clone(),
+                locked: self.inputs.locked.clone(),
                 reads_ahead,
                 batch_rows: if self.inputs.statement.has_volatile_call() { 1 } else { usize::MAX },
                 limit,
-                cut_after: bound
-                    .filter(|_| !skips_locked(self.query))
-                    .map(|it| with_replacements(self, it)),
+                skips_locked: self.query.locks.iter().all(|lock| lock.taken == WaitPolicy::Skip),
+                cut_after: bound.map(|it| with_replacements(self, it)),
             })));
         }
 
-        let locked = LockRows::new(input, rows, width, self.inputs.locked.clone());
+        let locked =
+            LockRows::new(input, rows, width, self.inputs.locked.clone()).watched(is_watched(self));
         Ok(if self.inputs.locks_first && !self.query.has_volatile_call() {
             one_by_one(self.query, locked)
         } else {

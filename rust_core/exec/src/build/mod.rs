@@ -7,7 +7,7 @@
 
 mod derived;
 mod each;
-mod lock;
+pub(crate) mod lock;
 mod merge;
 mod partitions;
 mod pipeline;

@@ -17,6 +17,9 @@ pub const FIRST_VOLATILE_CALL: u32 = 3 << 30;
 pub const EVALUATE_ONCE: u32 = u32::MAX;
 /// The number of a call that waits for a cursor's next fetch. It returns the number of rows wanted, or NULL for all.
 pub const NEXT_FETCH: u32 = u32::MAX - 1;
+/// The number of a call that takes the locks of its pause, unless a row is locked or has changed. Its argument and its
+/// result tell whether it has.
+pub const TRY_LOCKS: u32 = u32::MAX - 2;
 
 /// The treatment of the locking clause in a cursor's query.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -25,6 +28,8 @@ pub enum CursorLocks {
     AtStart,
     /// The query only lists its rows. Another statement locks those of each fetch.
     AtFetch,
+    /// Only its subqueries lock rows, all when it starts. It cannot skip such a row that its transaction changes.
+    InSubqueries,
 }
 
 /// The number for the call at a position in its statement's list.

@@ -27,7 +27,7 @@ mod writes;
 pub use analysis::{Analysis, AnalysisMode, RelationNames};
 pub use calls::{
     Branching, CursorLocks, EVALUATE_ONCE, FIRST_SESSION_CALL, FIRST_VOLATILE_CALL, NEXT_FETCH,
-    SessionCalls, call_number, call_position,
+    SessionCalls, TRY_LOCKS, call_number, call_position,
 };
 pub use lock::{LockStrength, RowLock, WaitPolicy};
 pub use nested::{

@@ -6,8 +6,9 @@ use phantom_exec::{
     CallRequest, ChangedRow, Finished, FragmentInput, LockedRow, RowWrite, Seen, concurrent_update,
 };
 use phantom_mvcc::key::group_of_set;
-use phantom_query::bound::Command;
+use phantom_query::bound::{Command, TRY_LOCKS};
 use phantom_query::catalog::Index;
+use phantom_types::Datum;
 use phantom_types::{EvalContext, Meter, SequenceValues, Share, VolatileState};
 
 use super::fragments::Gather;
@@ -17,7 +18,7 @@ use super::storage::ShardedStorage;
 use super::writes::{empty, split};
 use super::{Flows, Query};
 use crate::gateway::{Delivery, FlowEvent};
-use crate::leader::work::{Apply, ApplyAction, Level, Rows, UncommittedResult};
+use crate::leader::work::{Apply, ApplyAction, Level, Rows, UncommittedResult, Verdict};
 use crate::leader::{Running, changed_reads, too_much_returned};
 
 /// One execution of a statement.
@@ -77,6 +78,15 @@ impl Run {
             Seen::Nothing | Seen::Covered => false,
         };
         if writes.iter().any(is_newer) { Err(concurrent_update()) } else { Ok(()) }
+    }
+
+    /// Takes the request of a pause that has tried its locks in vain, and writes that outcome into it. At a
+    /// transaction's snapshot, a changed row is an error instead.
+    pub fn take_failed_attempt(&mut self, query: &Query, verdict: Verdict) -> Option<CallRequest> {
+        let has_failed = verdict == Verdict::Skipped
+            || verdict == Verdict::Changed && query.has_view_timestamp();
+        let request = self.request.take_if(|it| has_failed && it.number == TRY_LOCKS)?;
+        Some(CallRequest { arguments: vec![vec![Datum::Bool(false)]], ..request })
     }
 
     pub fn reserve(&mut self, applies: &Map<GroupId, Apply>, flows: &Flows<'_, '_>) -> Result<()> {

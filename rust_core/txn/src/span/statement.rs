@@ -604,6 +604,10 @@ impl Statement {
         };
         self.run.has_intents |= kept.iter().any(|(_, kept)| !kept.intents.is_empty());
         self.run.kept.extend(kept);
+        if let Some(request) = self.run.take_failed_attempt(&self.query, verdict) {
+            self.report_pause(request, flows);
+            return Ok(());
+        }
         match (verdict, then, end) {
             // A run without storage has waited for a table, and must see its holder's commit.
             _ if self.query.has_view_timestamp()

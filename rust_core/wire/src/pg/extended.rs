@@ -239,6 +239,7 @@ impl PgSession {
         portal.rest = Some(UnsentRows::ended());
         let (statement, formats) = (portal.statement.clone(), portal.result_formats.clone());
         let parameters = portal.parameters.clone();
+        self.portals.guard_unnamed(&statement);
         match &statement.body {
             Body::Empty => codec::write_message(&mut self.out.bytes, b'I', |_| {}),
             Body::Copy(copy) => self.begin_copy(copy.clone(), After::Message),

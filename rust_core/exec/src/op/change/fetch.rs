@@ -1,17 +1,19 @@
 //! Returns the rows of a locking cursor as they are fetched.
 //!
-//! As in PostgreSQL, a row is left out if the cursor's own transaction has changed it in the meantime.
+//! As in PostgreSQL, a row is left out if the cursor's own transaction has changed it in the meantime. A row of a
+//! locking subquery may already have been joined or counted, so its change fails the fetch instead.
 
 use std::collections::VecDeque;
 
 use phantom_base::{Error, Result};
-use phantom_query::bound::NEXT_FETCH;
+use phantom_query::bound::{NEXT_FETCH, TRY_LOCKS};
 use phantom_types::{Batch, Datum};
 
-use super::LockedColumns;
+use super::{LockedColumns, LockedRows};
 use crate::memory::Reservation;
 use crate::operator::{Operator, Progress, RowState, StepContext};
 use crate::pause::{CallQueue, PendingCalls};
+use crate::storage::LockedRow;
 
 /// The configuration of a `FetchRows`.
 pub(crate) struct FetchParts {
@@ -20,12 +22,15 @@ pub(crate) struct FetchParts {
     /// The number of columns returned.
     pub width: usize,
     pub queue: CallQueue,
+    pub locked: LockedRows,
     /// Whether it reads the whole input first, so that all rows are locked before the first fetch.
     pub reads_ahead: bool,
     /// The most rows of a returned batch.
     pub batch_rows: usize,
     /// The most rows to return. The input must yield any further rows singly, so that only the needed ones are locked.
     pub limit: Option<u64>,
+    /// Whether such a further row is passed over if another transaction has taken it.
+    pub skips_locked: bool,
     /// The number of rows after which another operator has cut the input.
     pub cut_after: Option<u64>,
 }
@@ -33,7 +38,8 @@ pub(crate) struct FetchParts {
 /// Pauses the query until its session fetches rows, and then returns that many.
 pub(crate) struct FetchRows {
     parts: FetchParts,
-    batches: VecDeque<Batch>,
+    /// Each batch with the rows that locking subqueries have returned for it.
+    batches: VecDeque<(Batch, Vec<LockedRow>)>,
     bytes: usize,
     held: Reservation,
     is_read: bool,
@@ -44,6 +50,8 @@ pub(crate) struct FetchRows {
     wanted: usize,
     next_fetch: Option<PendingCalls>,
     rows_skipped: u64,
+    /// The attempt to lock the only buffered row.
+    attempt: Option<PendingCalls>,
 }
 
 impl FetchRows {
@@ -59,6 +67,7 @@ impl FetchRows {
             wanted: 0,
             next_fetch: None,
             rows_skipped: 0,
+            attempt: None,
         }
     }
 
@@ -89,7 +98,13 @@ impl FetchRows {
                 Progress::Batch(batch) => {
                     self.rows_read += batch.rows() as u64;
                     self.bytes += batch.size_bytes();
-                    self.batches.push_back(batch);
+                    self.batches.push_back((batch, self.parts.locked.take_watched()));
+                    if self.parts.skips_locked
+                        && self.parts.limit.is_some_and(|it| self.rows_read > it)
+                    {
+                        self.attempt =
+                            Some(self.parts.queue.post(TRY_LOCKS, vec![vec![Datum::Bool(true)]]));
+                    }
                     cx.memory.resize(&mut self.held, self.bytes)?;
                     cx.eval.meter.settle(held);
                 }
@@ -98,6 +113,20 @@ impl FetchRows {
             }
         }
         Ok(true)
+    }
+
+    /// Drops a replacement that could not be locked. Returns false if it has, or if the attempt is still under way.
+    fn await_locks(&mut self, cx: &mut StepContext<'_>) -> bool {
+        let Some(attempt) = &self.attempt else { return true };
+        let Some(results) = attempt.poll(cx) else { return false };
+        self.attempt = None;
+        let is_locked = results.iter().flatten().flatten().any(|it| *it == Datum::Bool(true));
+        if !is_locked {
+            self.batches.clear();
+            self.bytes = 0;
+            self.rows_skipped += 1;
+        }
+        is_locked
     }
 
     /// Asks the session for the size of its next fetch, if the last one is served.
@@ -132,9 +161,25 @@ impl FetchRows {
     }
 }
 
+/// Refuses a result that comes from changed rows of locking subqueries.
+fn check_unchanged(watched: &[LockedRow], cx: &StepContext<'_>) -> Result<()> {
+    for row in watched {
+        if !matches!(
+            cx.row_state(&row.table, &row.key, row.version.unwrap_or_default())?,
+            RowState::Unchanged(_)
+        ) {
+            let error = Error::unsupported(
+                "changing rows that a cursor has yet to fetch from a locking subquery",
+            );
+            return Err(error.with_hint("Put the locking clause on the outermost query."));
+        }
+    }
+    Ok(())
+}
+
 impl Operator for FetchRows {
     fn step(&mut self, cx: &mut StepContext<'_>) -> Result<Progress> {
-        if !self.fill(cx)? {
+        if !self.fill(cx)? || !self.await_locks(cx) {
             return Ok(Progress::Yield);
         }
         if !self.may_have_rows() {
@@ -144,11 +189,14 @@ impl Operator for FetchRows {
         if self.wanted == 0 || self.needs_input() {
             return Ok(Progress::Yield);
         }
-        let Some(batch) = self.batches.front() else {
+        let Some((batch, watched)) = self.batches.front() else {
             return Err(Error::unsupported(
                 "changing rows that a cursor with LIMIT and a locking clause has yet to fetch",
             ));
         };
+        if self.row == 0 {
+            check_unchanged(watched, cx)?;
+        }
 
         // Take the next rows, without those that have changed.
         let count = cx.take(self.wanted.min(self.parts.batch_rows).min(batch.rows() - self.row));

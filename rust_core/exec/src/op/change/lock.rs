@@ -25,6 +25,9 @@ struct LockSet {
     /// By the OID of the table, and the key.
     rows: Map<(u32, Arc<[u8]>), LockedRow>,
     bytes: usize,
+    /// The rows that a cursor's subqueries have returned since its last result row.
+    watched: Vec<LockedRow>,
+    watched_bytes: usize,
     looked_for_children: bool,
 }
 
@@ -67,12 +70,27 @@ impl LockedRows {
 
     /// Its memory use in bytes.
     pub fn size_bytes(&self) -> usize {
-        self.0.lock().bytes
+        let noted = self.0.lock();
+        noted.bytes + noted.watched_bytes
     }
 
     /// Takes the rows that were recorded so far.
     pub fn take(&self) -> Vec<LockedRow> {
-        std::mem::take(&mut *self.0.lock()).rows.into_values().collect()
+        let mut noted = self.0.lock();
+        noted.bytes = 0;
+        noted.looked_for_children = false;
+        std::mem::take(&mut noted.rows).into_values().collect()
+    }
+
+    fn watch(&self, row: LockedRow) {
+        let mut noted = self.0.lock();
+        noted.watched_bytes += row.key.len() + ROW_BYTES;
+        noted.watched.push(row);
+    }
+
+    /// Takes the rows that were watched so far. Their memory stays counted until the query ends.
+    pub(super) fn take_watched(&self) -> Vec<LockedRow> {
+        std::mem::take(&mut self.0.lock().watched)
     }
 }
 
@@ -148,6 +166,8 @@ pub(crate) struct LockRows {
     into: LockedRows,
     /// Whether it also returns the rows that the statement has changed.
     keeps_changed: bool,
+    /// Whether a `FetchRows` further up watches its rows for changes.
+    is_watched: bool,
 }
 
 impl LockRows {
@@ -158,7 +178,12 @@ impl LockRows {
         width: usize,
         into: LockedRows,
     ) -> Self {
-        Self { input, of, width, into, keeps_changed: false }
+        Self { input, of, width, into, keeps_changed: false, is_watched: false }
+    }
+
+    /// Sets whether a `FetchRows` further up watches its rows for changes.
+    pub fn watched(self, is_watched: bool) -> Self {
+        Self { is_watched, ..self }
     }
 
     /// Returns all rows and columns of `input`, for a `FetchRows` that counts the changed rows.
@@ -178,8 +203,11 @@ impl LockRows {
                 RowState::ChangedByRoutine => continue,
             };
             let RowLock { strength, taken, .. } = of.lock;
-
-            self.into.note(LockedRow { table, key, version, strength, taken });
+            let locked = LockedRow { table, key, version, strength, taken };
+            if self.is_watched {
+                self.into.watch(locked.clone());
+            }
+            self.into.note(locked);
         }
         Ok(true)
     }

@@ -171,11 +171,12 @@ impl Binder<'_> {
             triggers = Triggers::default();
         }
 
-        self.routines.cursor = self.routines.cursor.filter(|locks| match locks {
-            CursorLocks::AtStart => query.returns_locked_rows(),
-            CursorLocks::AtFetch => {
-                query.lock_count() == query.locks.len() && !query.has_volatile_call()
-            }
+        self.routines.cursor = self.routines.cursor.and_then(|locks| match locks {
+            CursorLocks::AtFetch => (query.lock_count() == query.locks.len()
+                && !query.has_volatile_call())
+            .then_some(locks),
+            _ if query.returns_locked_rows() => Some(CursorLocks::AtStart),
+            _ => (query.has_locks() && !query.is_write()).then_some(CursorLocks::InSubqueries),
         });
         let has_calls = self.routines.cursor.is_some()
             || !self.routines.callees.is_empty() && query.has_call()

@@ -64,7 +64,7 @@ pub(in crate::pg) fn as_locking_cursor(statement: &Prepared, rows_max: u32) -> O
     let fits = |count: &Expr| matches!(count.kind, ExprKind::Const(Datum::Int8(it)) if it <= rows_max.into());
     let takes_all = planned.query.limit.as_ref().is_some_and(fits) && !planned.query.with_ties
         || planned.point.as_ref().is_some_and(|it| !it.is_key_list);
-    (!takes_all && planned.query.returns_locked_rows())
+    (!takes_all && !planned.query.is_write())
         .then(|| Prepared { cursor: Some(CursorLocks::AtStart), ..statement.clone() })
 }
 
@@ -86,6 +86,25 @@ pub(in crate::pg) fn cursor_bound(session: &mut PgSession, fetch: Fetch, outcome
 }
 
 impl Portals {
+    /// Fails the further fetches of an unnamed locking portal before a statement that may write. That portal is not
+    /// run as a cursor, so it could not skip the changed rows.
+    pub(in crate::pg) fn guard_unnamed(&mut self, next: &Prepared) {
+        if let Some(Portal { statement, rest: Some(rest), .. }) = self.get_mut("").map(Box::as_mut)
+            && !rest.batches.is_empty()
+            && statement.takes_locks()
+            && !statement.is_write()
+            && (next.is_write() || next.has_parts())
+        {
+            let error = Error::unsupported(
+                "writing between the fetches of an unnamed portal with a locking clause",
+            );
+            *rest = UnsentRows {
+                end: Some(Err(error.with_hint("Give the portal a name."))),
+                ..UnsentRows::default()
+            };
+        }
+    }
+
     /// Whether a statement needs exclusive use of the driver.
     fn needs_driver(&self, statement: &Prepared) -> bool {
         match &statement.body {
