@@ -67,3 +67,23 @@ DROP FUNCTION less(above_zero, above_zero), counted, uncaught
 DROP TABLE stock
 
 DROP DOMAIN above_zero, few
+
+# pg_typeof names a value's domain.
+
+CREATE DOMAIN named_int AS int
+
+CREATE TABLE typed_values (k int PRIMARY KEY, v named_int)
+
+INSERT INTO typed_values VALUES (1, 1)
+
+SELECT pg_typeof(v)::text, pg_typeof(v + 1)::text, pg_typeof(v::int)::text, pg_typeof(k::named_int)::text FROM (TABLE typed_values) s
+
+CREATE VIEW typed_view AS SELECT v, pg_typeof(v)::text AS name FROM (TABLE typed_values) s
+
+SELECT name FROM typed_view
+
+SELECT PG_TYPEOF(v)::text FROM typed_view
+
+CREATE FUNCTION types_of(given named_int) RETURNS text LANGUAGE plpgsql AS $$ DECLARE own named_int; whole typed_values; BEGIN RETURN concat(pg_typeof(given), pg_typeof(own), pg_typeof(whole.v), pg_typeof(whole.k)); END $$
+
+SELECT types_of(1)

@@ -156,6 +156,7 @@ impl Operands {
                 let environment = Environment {
                     names,
                     shapes,
+                    domains: loaded.domains.clone(),
                     positional: loaded.positional,
                     conflict,
                     tables: Vec::new(),

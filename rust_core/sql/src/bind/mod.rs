@@ -237,7 +237,7 @@ struct Binder<'a> {
     exemptions: Option<Arc<Exemptions>>,
     /// Whether `current_user` and its like are bound as placeholders, in order to print them.
     keeps_keywords: bool,
-    /// Whether result columns record their domains, which only CREATE TABLE AS needs.
+    /// Whether result columns record their domains, which few statements need.
     tracks_domains: bool,
     /// Whether EXPLAIN shows the plan, which must then have its partitions.
     shows_plan: bool,
@@ -286,7 +286,7 @@ impl<'a> Binder<'a> {
             partition_steps: None,
             exemptions: None,
             keeps_keywords: false,
-            tracks_domains: false,
+            tracks_domains: expr::domains::may_ask_for_type(text),
             shows_plan: false,
             routines: routines::Routines::default(),
         })

@@ -1,5 +1,5 @@
-//! Finds the domain that PostgreSQL would give as a value's type, for the columns of CREATE TABLE AS and the
-//! checks of a write.
+//! Finds the domain that PostgreSQL would give as a value's type, for `pg_typeof`, the columns of CREATE TABLE AS
+//! and the checks of a write.
 //!
 //! A bound value has its base type. It keeps its domain as long as it is only selected or chosen among values
 //! of the same domain.
@@ -10,8 +10,38 @@ use phantom_types::Datum;
 use phantom_types::catalog::{DOMAIN_CAST, DOMAIN_TEST};
 
 use crate::bind::Binder;
-use crate::routine::Callee;
+use crate::routine::{Callee, Environment, Shape, Source};
 use crate::schema::StepKind;
+
+/// Whether a text may call `pg_typeof`. Its subqueries are bound before that call, and must track domains already.
+pub(in crate::bind) fn may_ask_for_type(text: &str) -> bool {
+    let after = |(at, _): (usize, &str)| text.get(at + 1..at + "_typeof".len());
+    text.match_indices('_')
+        .filter(|(at, _)| text[..*at].ends_with(['g', 'G']))
+        .filter_map(after)
+        .any(|it| it.eq_ignore_ascii_case("typeof"))
+}
+
+/// Records the domains of the parameters that stand for a routine's variables.
+pub(in crate::bind) fn track_variables(
+    binder: &mut Binder<'_>,
+    environment: &Environment,
+    sources: &[Source],
+) {
+    if !binder.tracks_domains {
+        return;
+    }
+    let domain = |source: &Source| match *source {
+        Source::Scalar(slot) => domain_of(binder, environment.domains.get(&slot)?),
+        Source::Field(slot, at) => {
+            let Shape::Row(fields) = environment.shapes.get(slot)? else { return None };
+            let field = fields.get(at)?;
+            binder.context.catalog.table_by_oid(field.table)?.column(field.attnum)?.domain
+        }
+        Source::Presence(_) | Source::Table(_) => None,
+    };
+    binder.routines.parameter_domains = sources.iter().map(domain).collect();
+}
 
 /// The OID of a value's domain, if the statement tracks domains.
 pub(in crate::bind) fn domain_of(binder: &Binder<'_>, value: &Expr) -> Option<u32> {
@@ -29,6 +59,7 @@ pub(in crate::bind) fn domain_of(binder: &Binder<'_>, value: &Expr) -> Option<u3
         ExprKind::Call(number, _) => {
             result_domain(binder.context.catalog, binder.routines.callee(*number)?, 0)
         }
+        ExprKind::Param(at) => *binder.routines.parameter_domains.get(usize::from(*at))?,
         ExprKind::Collate(_, of) => domain_of(binder, of),
         ExprKind::Coalesce(of) | ExprKind::Extreme { of, .. } => common_domain(binder, of.iter()),
         ExprKind::Case { whens, otherwise } => {

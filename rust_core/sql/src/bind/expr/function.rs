@@ -122,7 +122,11 @@ fn scalar_call(
             Ok(binder.current_schemas(*with_system))
         }
         ("pg_typeof", [argument], []) => {
-            let ty = Datum::Registered(TypeId::REGTYPE, argument.ty.shown_oid());
+            // The call may stand in the stored text of a constraint or a policy.
+            binder.tracks_domains = true;
+            let oid =
+                super::domains::domain_of(binder, argument).unwrap_or(argument.ty.shown_oid());
+            let ty = Datum::Registered(TypeId::REGTYPE, oid);
             Ok(Expr::constant(ty, TypeId::REGTYPE))
         }
         _ => builtin::scalar_call(binder, &site, arguments),

@@ -83,6 +83,8 @@ pub(super) struct Routines {
     definer: Option<u32>,
     /// See `Prepared::cursor`.
     pub cursor: Option<phantom_query::bound::CursorLocks>,
+    /// The domain of each parameter that stands for a variable, if `pg_typeof` may ask for it.
+    pub parameter_domains: Vec<Option<u32>>,
     /// For CALL: the position of each output among the arguments.
     outputs: Option<Vec<Option<usize>>>,
     /// Whether the statement depends on routines, so that any change of the catalog may change it.

@@ -90,6 +90,7 @@ fn bind_text(
             | Node::CreateTableAsStmt(_)
     );
     let sources = if takes_variables { binder.see_variables(environment)? } else { Vec::new() };
+    crate::bind::expr::domains::track_variables(&mut binder, environment, &sources);
     let ((mut body, columns), yields_row) = binder.nested_statement(node, usage)?;
     let mut used = Vec::new();
     if let Statement::Query(query) = &mut body {

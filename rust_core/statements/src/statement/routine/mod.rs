@@ -182,6 +182,8 @@ pub struct Environment {
     pub names: Vec<(String, Option<usize>)>,
     /// The type of each slot.
     pub shapes: Vec<Shape>,
+    /// See `Loaded::domains`.
+    pub domains: Map<usize, Expr>,
     /// The number of leading slots that `$1`, `$2`, .. refer to.
     pub positional: usize,
     /// The meaning of a name that is both a variable and a column.
