@@ -40,6 +40,11 @@ pub trait Storage: Send + Sync {
         false
     }
 
+    /// Whether each key that is read can cause a serialization failure, so that no read should pass other rows.
+    fn records_reads(&self) -> bool {
+        false
+    }
+
     /// Whether the snapshot is at least as new as a table's descriptor. An older one lacks the
     /// entries of later indexes.
     fn is_as_new_as(&self, _table: &Table) -> Result<bool> {

@@ -23,6 +23,7 @@ pub mod key;
 mod overlay;
 mod reader;
 pub mod run;
+mod spans;
 
 pub use admission::{Admissions, LockOutcome, Mode, Owner, Reads, RequestId, SortedKeys};
 pub use horizon::{Horizon, Reading};
@@ -32,3 +33,4 @@ pub use overlay::{
     reused_key,
 };
 pub use reader::{Entry, Reader, Row, RowIter, WrittenKeys};
+pub use spans::KeySpans;

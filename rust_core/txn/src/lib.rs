@@ -11,6 +11,7 @@
 //! commit_records          the stored parts and outcomes of commits across groups
 //! heavy                   the queue of statements that need much memory
 //! indexes                 the search and vector indexes of this node's replicas
+//! read_set                the keys that a serializable transaction has read
 //! leader                  executes requests in a group that this node leads
 //! intent_records          the status of large transactions' intents
 //! recovery                the rows of a stopped survivor
@@ -35,6 +36,7 @@ pub mod heavy;
 pub mod indexes;
 pub mod intent_records;
 pub mod leader;
+pub mod read_set;
 pub mod recovery;
 #[cfg(test)]
 mod scripts;

@@ -3,16 +3,19 @@
 use phantom_base::sync::Arc;
 use phantom_base::{Error, GroupId, LogIndex, Map, Nanos, NodeId, Term, Timestamp};
 use phantom_exec::Fill;
+use phantom_mvcc::key::set_of_group;
 use phantom_mvcc::{Mode, Overlay, Reading};
 use phantom_replication::entry::TxnId;
 use phantom_replication::frame::Section;
 use phantom_types::SideEffects;
 
 use super::{Delivery, Loaded};
+use crate::leader::work::KeyRange;
 use crate::leader::work::{
     Finish, FlowId, Grant, Held, Level, Reply, RowCounts, ShardReply, Staleness, SystemRows,
     ToLeader, UncommittedResult, Work,
 };
+use crate::read_set::ReadSet;
 
 /// The originator of a request. An owner has one flow at a time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -93,6 +96,8 @@ pub struct Transaction {
     pub read_ts: Option<Timestamp>,
     /// The groups in which it has written or locked.
     pub groups: Map<GroupId, Written>,
+    /// The keys that its spanning statements have read, if it is serializable.
+    pub reads: ReadSet,
 }
 
 /// A transaction's writes and locks in one group.
@@ -121,7 +126,19 @@ impl Transaction {
         let Self { txn, level, read_ts, .. } = *self;
         let Written { overlay, intents, grant } =
             self.groups.get(&group).cloned().unwrap_or_default();
-        Part { txn, level, read_ts, intents, finish: Finish::Keep, overlay, grant }
+        // The leader needs the reads early to report a constraint violation as a serialization failure.
+        let reads = if level == Level::Serializable {
+            self.reads.take_new(&set_of_group(group).to_be_bytes())
+        } else {
+            Vec::new()
+        };
+        Part { txn, level, read_ts, intents, finish: Finish::Keep, overlay, grant, reads }
+    }
+
+    /// The state to send with the commit. It has all reads, since earlier requests may have been lost.
+    pub fn last_part(&self, group: GroupId) -> Part {
+        let reads = self.reads.all(&set_of_group(group).to_be_bytes()).into_iter().collect();
+        Part { finish: Finish::Commit, reads, ..self.part(group) }
     }
 
     /// The size of the writes buffered on this node, in bytes.
@@ -146,6 +163,8 @@ pub struct Part {
     pub overlay: Arc<Overlay>,
     /// The grant for rows that the transaction has locked without writing them.
     pub grant: Option<Grant>,
+    /// See `Fragment::reads`.
+    pub reads: Vec<KeyRange>,
 }
 
 /// An event for the gateway's state machine.

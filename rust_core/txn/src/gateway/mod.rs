@@ -207,7 +207,8 @@ impl Gateway {
         let txn = part.as_ref().map_or_else(|| self.next_txn(context.leaders), |part| part.txn);
         let fragment = Fragment::autocommit(group, txn, catalog_version, work);
         let mut fragment = Fragment { pid, held, lock_timeout_ms, staleness, ..fragment };
-        if let Some(Part { txn: _, level, read_ts, intents, finish, overlay, grant }) = part {
+        if let Some(Part { txn: _, level, read_ts, intents, finish, overlay, grant, reads }) = part
+        {
             let visit = match self.receipt(txn, group) {
                 _ if context.leaders.common_features() & phantom_replication::features::SHARDS
                     == 0 =>
@@ -217,8 +218,17 @@ impl Gateway {
                 Some(_) => Visit::Again,
                 None => Visit::First,
             };
-            fragment =
-                Fragment { level, read_ts, intents, finish, overlay, grant, visit, ..fragment };
+            fragment = Fragment {
+                level,
+                read_ts,
+                intents,
+                finish,
+                overlay,
+                grant,
+                reads,
+                visit,
+                ..fragment
+            };
         }
         let flow = Flow::new(owner, fragment, context.now + LEADER_WAIT_NS, memory);
         let id = self.front.take(&mut self.next_flow);

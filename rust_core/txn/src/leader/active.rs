@@ -6,7 +6,7 @@ use phantom_base::{Error, Nanos, Term, Timestamp};
 use phantom_exec::point::TouchedKeys;
 use phantom_exec::{StepBudget, StoredRow};
 use phantom_lsm::PlannedRead;
-use phantom_mvcc::{Mode, Overlay, Own, Reader, Reads, View};
+use phantom_mvcc::{KeySpans, Mode, Overlay, Own, Reader, Reads, View};
 use phantom_query::catalog::Table;
 use phantom_replication::entry::BoundTable;
 use phantom_replication::write_queue::WriteTicket;
@@ -51,6 +51,8 @@ pub struct Active {
     cancelled: Option<Arc<AtomicBool>>,
     /// Intents written but not yet handed to the transaction, or the intents being committed.
     pub intents: Vec<Timestamp>,
+    /// The keys that those intents may have.
+    pub intent_keys: KeySpans,
     /// Set if the commit is one part of a commit across groups.
     pub prepare: Option<Box<Prepare>>,
     /// Whether a read has met a commit across groups, and takes a new timestamp for that once.
@@ -100,6 +102,7 @@ impl Active {
             prepare: None,
             has_met_prepared: false,
             reuses_key: None,
+            intent_keys: KeySpans::default(),
             admitted_upto: Timestamp::MIN,
             intents: Vec::new(),
             kept: Vec::new(),
@@ -287,6 +290,15 @@ impl Job {
             Self::Shard(ShardWork::Apply(apply, _)) => apply.tables.clone(),
             Self::Steps(job) => bound_to(job.checked_tables()),
             job => bound_to(job.tables()),
+        }
+    }
+
+    /// Whether storage records the keys that the job's statement really reads, so that `reads` only bounds them.
+    pub fn records_reads(&self) -> bool {
+        match self {
+            Self::Steps(_) => true,
+            Self::Shard(ShardWork::Fence(fence)) => fence.records_reads,
+            _ => false,
         }
     }
 

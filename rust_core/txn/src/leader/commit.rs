@@ -165,8 +165,8 @@ impl GroupLeader {
             return;
         }
         let active = &mut self.active[request];
-        let has_intents = !active.intents.is_empty();
-        if self.shards.prepared.has_reader_of(&puts.iter().map(|put| &put.key), has_intents) {
+        if self.shards.prepared.has_reader_of(&puts.iter().map(|put| &put.key), &active.intent_keys)
+        {
             // That part may commit above this write, and its reads must hold until then.
             self.look_again_later(request, Some(answer));
             return self.shards.parked.push(request);
@@ -216,10 +216,9 @@ impl GroupLeader {
                 && !mutant!("gate_open_for_a_schema_change");
             self.active[request].raised = self.raise(keys, is_wide || changes_schema);
         }
+        self.recent.wrote(commit, puts.iter().map(|put| &put.key), context.shared);
         if is_wide {
-            self.recent.wrote_much(commit);
-        } else {
-            self.recent.wrote(commit, puts.iter().map(|put| &put.key), context.shared);
+            self.recent.wrote_spans(commit, &self.active[request].intent_keys);
         }
         context.effects.push_back(Effect::Propose(group, request, entry));
     }

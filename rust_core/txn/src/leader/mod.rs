@@ -319,12 +319,13 @@ impl GroupLeader {
         let committed = if commits {
             self.transactions.take_intents(&mut self.abandoned, txn, &scope.intents)
         } else {
-            Vec::new()
+            Default::default()
         };
         let wants_receipt =
             visit == Visit::First || visit == Visit::Again && !self.transactions.contains(txn);
         let Self { transactions, admissions, recent, .. } = self;
         let scope = transactions.enter(admissions, recent, scope, origin, commits, visit);
+        transactions.read_set(&scope).inspect(|it| it.add(fragment.reads));
         if let Some(receipt) =
             transactions.receipt_of(self.term, txn).filter(|_| wants_receipt && !commits)
         {
@@ -332,7 +333,7 @@ impl GroupLeader {
         }
         let memory = &context.shared.memory;
         let mut active = Active::new(origin, scope, overlay, job, budget, statement, memory);
-        (active.lock_timeout_ms, active.intents, active.prepare) =
+        (active.lock_timeout_ms, (active.intents, active.intent_keys), active.prepare) =
             (lock_timeout_ms, committed, prepare);
         self.active.insert(request, active);
         self.by_origin.insert(origin, request);

@@ -16,6 +16,7 @@ use super::transactions::locks::mode_of;
 use super::transactions::schema::schema_key_in;
 use crate::catalog::schema_value;
 use crate::indexes::Watcher;
+use crate::read_set::ReadSet;
 
 /// The relation of a table's rows in one of its sets, or of an index's entries.
 pub fn relation_in(set: u32, table: &Table) -> RelationId {
@@ -51,6 +52,8 @@ pub struct GroupStorage {
     earlier: Option<(View, AtomicBool)>,
     /// The vector indexes that it may search.
     indexes: Option<Watcher>,
+    /// The read set of a serializable transaction.
+    reads: Option<ReadSet>,
 }
 
 /// Rows locked by other transactions, by full key, each with the weakest mode that conflicts.
@@ -77,6 +80,7 @@ impl GroupStorage {
                 beside: Some((view.stored().sight().clone(), AtomicBool::new(false))),
                 earlier: None,
                 indexes: None,
+                reads: None,
             })
         });
         let earlier = earlier.map(|snapshot| (snapshot, AtomicBool::new(false)));
@@ -90,6 +94,7 @@ impl GroupStorage {
             beside: None,
             earlier,
             indexes: None,
+            reads: None,
         }
     }
 
@@ -97,6 +102,24 @@ impl GroupStorage {
     #[must_use]
     pub(crate) fn searching(self, indexes: &Watcher) -> Self {
         Self { indexes: Some(indexes.clone()), ..self }
+    }
+
+    /// Makes new storage record its reads, also those of the newest rows.
+    #[must_use]
+    pub(crate) fn recording(mut self, reads: Option<ReadSet>) -> Self {
+        if let Some(newest) = &mut self.newest {
+            Arc::get_mut(newest).expect("new storage is not shared").reads.clone_from(&reads);
+        }
+        Self { reads, ..self }
+    }
+
+    /// The whole key of a row that is being read.
+    fn read_key(&self, table: &Table, key: &[u8]) -> Vec<u8> {
+        let key = self.relation(table).key(key);
+        if let Some(reads) = &self.reads {
+            reads.add_key(&key);
+        }
+        key
     }
 
     /// Whether a deferred constraint check has missed a row that was deleted since the snapshot.
@@ -154,7 +177,9 @@ impl GroupStorage {
     ) -> Result<Box<dyn RowSource>> {
         let (from, to) = whole_span(self.relation(table), (start, end));
         let prefix = self.relation(table).key(&[]).len();
-        Ok(Box::new(Scan { rows: self.view.scan_towards(direction, &from, &to)?, prefix }))
+        let rows = Box::new(Scan { rows: self.view.scan_towards(direction, &from, &to)?, prefix });
+        let Some(reads) = &self.reads else { return Ok(rows) };
+        Ok(reads.record(rows, self.relation(table), (from, to), direction == Direction::Backward))
     }
 }
 
@@ -170,7 +195,7 @@ fn stored(row: &Seen<'_>) -> StoredRow {
 
 impl Storage for GroupStorage {
     fn get(&self, table: &Table, key: &[u8]) -> Result<Option<StoredRow>> {
-        let key = self.relation(table).key(key);
+        let key = self.read_key(table, key);
         let row = self.view.get(&key)?;
         if let (Some((snapshot, has_missed)), None) = (&self.earlier, &row)
             && snapshot.get(&key)?.is_some()
@@ -191,7 +216,7 @@ impl Storage for GroupStorage {
     }
 
     fn get_cached(&self, table: &Table, key: &[u8]) -> Result<Fetch> {
-        Ok(match self.view.get_cached(&self.relation(table).key(key))? {
+        Ok(match self.view.get_cached(&self.read_key(table, key))? {
             Cached::Miss => Fetch::WouldWait,
             Cached::Hit(row) => Fetch::Found(row.as_ref().map(stored)),
         })
@@ -204,6 +229,10 @@ impl Storage for GroupStorage {
     fn prefetch(&self, table: &Table, places: &[Place]) -> Result<()> {
         self.prefetch_blocks(table, places);
         Ok(())
+    }
+
+    fn records_reads(&self) -> bool {
+        self.reads.is_some()
     }
 
     fn is_as_new_as(&self, table: &Table) -> Result<bool> {
@@ -231,6 +260,10 @@ impl Storage for GroupStorage {
     }
 
     fn nearest(&self, table: &Table, search: VectorSearch<'_>) -> Option<Neighbours> {
+        // Any new row could be a neighbour.
+        if let Some(reads) = &self.reads {
+            reads.add([whole_span(self.relation(table), (None, None))]);
+        }
         self.indexes.as_ref()?.nearest(self.relation(table), &self.view, search)
     }
 

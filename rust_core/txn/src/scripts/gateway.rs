@@ -144,6 +144,7 @@ impl GatewayScene {
             finish: if commits { Finish::Commit } else { Finish::Keep },
             overlay: Arc::default(),
             grant: None,
+            reads: Vec::new(),
         });
         let owner = self.owner(session);
         let lock_timeout_ms = 0;

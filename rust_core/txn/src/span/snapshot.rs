@@ -31,6 +31,7 @@ use crate::catalog::bound_table;
 use crate::gateway::{LEADER_WAIT_NS, Written};
 use crate::leader::work::{Fence, KeyRange, Level, ShardWork, Work};
 use crate::leader::{GroupStorage, StorageCheck, TakenRows, WRITER, schema_key_in, stale_schema};
+use crate::read_set::ReadSet;
 
 /// A shard is read from its leader if the local replica is still behind after this long.
 const REPLICA_WAIT_NS: Nanos = 1_000_000_000;
@@ -69,6 +70,8 @@ pub struct Fences {
     indexes: Vec<(GroupId, LogIndex)>,
     bundles: Bundles,
     taken: Map<GroupId, TakenRows>,
+    /// The read set of a serializable statement, unless the leaders note whole tables.
+    reads: Option<ReadSet>,
     /// When the last leader answered.
     answered: Nanos,
 }
@@ -80,8 +83,16 @@ impl Fences {
         let mut plain = Vec::new();
         let is_serializable = query.level() == Level::Serializable;
         let level = ReleaseLevel::of(flows.context.cluster.common_features());
+        let recording = query
+            .caller
+            .transaction
+            .as_ref()
+            .filter(|_| is_serializable && level >= ReleaseLevel::CURRENT);
+        fences.reads =
+            recording.map(|it| it.reads.clone()).or_else(|| query.pushdown.as_ref()?.reads());
         for group in groups_of(query) {
             let mut fence = fence_of(query, set_of_group(group), fences.at, level);
+            fence.records_reads = recording.is_some();
             // A serializable transaction's commit checks that these tables are unchanged.
             let notes_tables =
                 is_serializable && flows.context.cluster.common_features() & MEMBERS != 0;
@@ -109,7 +120,7 @@ impl Fences {
     /// The fences of a peer's fragment, if its gateway has sent the answers for all groups.
     pub fn of_gateway(query: &Query, context: &mut Context<'_>) -> Option<Self> {
         let answers: Map<_, _> = query.pushdown.as_ref()?.fenced()?.iter().copied().collect();
-        let mut fences = Self::none(context);
+        let mut fences = Self { reads: query.pushdown.as_ref()?.reads(), ..Self::none(context) };
         for group in groups_of(query) {
             fences.note(group, *answers.get(&group)?, Vec::new(), context.now);
         }
@@ -140,7 +151,15 @@ impl Fences {
     pub fn none(context: &mut Context<'_>) -> Self {
         let at = context.cluster.clock_now();
         let (indexes, bundles) = Default::default();
-        Self { at, missing: Map::new(), indexes, bundles, taken: Map::new(), answered: 0 }
+        Self {
+            at,
+            missing: Map::new(),
+            indexes,
+            bundles,
+            taken: Map::new(),
+            answered: 0,
+            reads: None,
+        }
     }
 
     /// The timestamp that was fenced.
@@ -223,6 +242,7 @@ impl Fences {
         let earlier = query.view.as_ref().map(|view| open(Some(&view.groups))).transpose()?;
 
         let mut storage = ShardedStorage::new(current.sets, current.newest_sets, fetcher);
+        storage.reads.clone_from(&self.reads);
         storage.sees_newer_parents = query.has_view_timestamp();
         if let Some((earlier, view)) = earlier.zip(query.view.as_ref()) {
             storage.show_view(earlier.sets, view.written_by_routines.clone());
@@ -269,7 +289,8 @@ impl Fences {
                 }
                 let level = (is_of_transaction, None);
                 let local = GroupStorage::over(set, (seen, newest), taken, intents, level)
-                    .searching(&context.node.indexes);
+                    .searching(&context.node.indexes)
+                    .recording(self.reads.clone());
                 newest_sets.extend(local.shared_newest().map(|it| (set, SetStorage::Local(it))));
                 sets.insert(set, SetStorage::Local(local.into()));
                 continue;
@@ -286,7 +307,14 @@ impl Fences {
             }
             let pages =
                 Pages::new(fetcher.clone().expect("the fetcher exists"), group, at, intents);
-            let mut remote = RemoteStorage::new(set, pages, overlay, taken, is_of_transaction);
+            let mut remote = RemoteStorage::new(
+                set,
+                pages,
+                overlay,
+                taken,
+                is_of_transaction,
+                self.reads.clone(),
+            );
             if let Some(target) = query.planned.tables.first().filter(|_| !is_fenced && is_bulk) {
                 remote.assume_empty(target);
             }
@@ -378,7 +406,14 @@ fn fence_of(query: &Query, set: u32, at: Timestamp, level: ReleaseLevel) -> Fenc
     // An older leader lacks `WaitPolicy::Pass`.
     let conflicts =
         planned.skipped_conflicts().filter(|_| level >= ReleaseLevel::CURRENT).collect();
-    Fence { at, reads: reads.into_iter().collect(), skips, conflicts, tables: Vec::new() }
+    Fence {
+        at,
+        reads: reads.into_iter().collect(),
+        skips,
+        conflicts,
+        tables: Vec::new(),
+        records_reads: false,
+    }
 }
 
 fn late() -> Error {

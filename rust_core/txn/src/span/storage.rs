@@ -18,6 +18,7 @@ use phantom_runtime::{Mailbox, Runtime, Steps};
 
 use super::remote::{Fetcher, RemoteStorage, RequestedSpans};
 use crate::leader::{GroupStorage, Running, Stepped, leaves_its_shard};
+use crate::read_set::ReadSet;
 
 /// The rows of one set.
 pub enum SetStorage {
@@ -47,6 +48,8 @@ pub struct ShardedStorage {
     current: Option<Box<Self>>,
     written_by_routines: Set<u32>,
     pub sees_newer_parents: bool,
+    /// The read set in which its sets record their reads.
+    pub reads: Option<ReadSet>,
 }
 
 impl ShardedStorage {
@@ -64,6 +67,7 @@ impl ShardedStorage {
             current: None,
             written_by_routines: Set::new(),
             sees_newer_parents: false,
+            reads: None,
         }
     }
 
@@ -83,7 +87,8 @@ impl ShardedStorage {
             SetStorage::Local(local) => (*set, SetStorage::Local(Arc::clone(local))),
             SetStorage::Remote(remote) => (*set, SetStorage::Remote(remote.fork(&fetcher))),
         };
-        Arc::new(Self::new(self.sets.iter().map(fork).collect(), Map::new(), Some(fetcher)))
+        let forked = Self::new(self.sets.iter().map(fork).collect(), Map::new(), Some(fetcher));
+        Arc::new(Self { reads: self.reads.clone(), ..forked })
     }
 
     /// Steps a query over this storage on the workers, and posts its next result under `id`.
@@ -239,6 +244,10 @@ impl Storage for ShardedStorage {
 
     fn is_taken(&self, table: &Table, key: &[u8], strength: LockStrength) -> bool {
         self.of_key(table, key).is_ok_and(|storage| storage.is_taken(table, key, strength))
+    }
+
+    fn records_reads(&self) -> bool {
+        self.reads.is_some()
     }
 
     fn is_as_new_as(&self, table: &Table) -> Result<bool> {

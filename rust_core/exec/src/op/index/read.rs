@@ -144,7 +144,11 @@ impl PathScan {
                 continue;
             }
             let few = self.few.filter(|_| entries.presorted > 0 || self.takes_any_rows);
-            if entries.are_read() && few.is_none() && entries.keys.len() >= CLOSE_FROM {
+            if entries.are_read()
+                && few.is_none()
+                && entries.keys.len() >= CLOSE_FROM
+                && !cx.storage.records_reads()
+            {
                 return self.read_close(cx);
             }
             if entries.are_read() || few.is_some_and(|few| entries.keys.len() >= few) {

@@ -218,6 +218,7 @@ impl Session {
             finish: Finish::Keep,
             overlay: phantom_base::sync::Arc::default(),
             grant: locks.grant,
+            reads: Vec::new(),
         }
     }
 

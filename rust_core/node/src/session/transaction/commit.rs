@@ -4,9 +4,9 @@ use phantom_base::sync::Arc;
 use phantom_base::{GroupId, Set};
 use phantom_replication::entry::BoundTable;
 use phantom_txn::commit::Commit;
-use phantom_txn::gateway::{self, Gateway, Input, Owner, Part, Start};
+use phantom_txn::gateway::{self, Gateway, Input, Owner, Start};
 use phantom_txn::leader::lost_registration;
-use phantom_txn::leader::work::{Finish, Level, Prepare, ShardWork, Work};
+use phantom_txn::leader::work::{Level, Prepare, ShardWork, Work};
 use phantom_wire::pg::Outcome;
 
 use super::Transaction;
@@ -72,7 +72,7 @@ impl Sessions {
         let owner = Owner::Session(id, self.run_next(services, id, running));
         let memory = std::mem::take(&mut transaction.memory);
         let start = |group, work| {
-            let part = Some(Part { finish: Finish::Commit, ..transaction.state.part(group) });
+            let part = Some(transaction.state.last_part(group));
             let held = held.filter(|_| group == GroupId::ROWS);
             Start { part, pid, held, ..Start::new(owner, group, work) }
         };

@@ -10,6 +10,7 @@ use phantom_sql::routine::view::{OpenView, ViewUse};
 use phantom_txn::gateway;
 use phantom_txn::leader::ENTRY_BYTES_MAX;
 use phantom_txn::leader::work::{FlowId, Level, UncommittedResult};
+use phantom_txn::read_set::ReadSet;
 use phantom_txn::span::tables_in;
 use phantom_types::Share;
 
@@ -100,7 +101,13 @@ impl Transaction {
     pub(super) fn new(txn: TxnId, memory: Share) -> Self {
         let (level, groups) = (Level::ReadCommitted, Map::new());
         Self {
-            state: gateway::Transaction { txn, level, read_ts: None, groups },
+            state: gateway::Transaction {
+                txn,
+                level,
+                read_ts: None,
+                groups,
+                reads: ReadSet::default(),
+            },
             has_begun: false,
             snapshot: None,
             kept_versions: None,

@@ -83,7 +83,7 @@ use work::{read_left, read_work, write_left, write_work};
 
 pub use work::encode_values;
 
-pub use shards::{read_changes, write_rest, write_waits};
+pub use shards::{read_changes, read_range, write_range, write_rest, write_waits};
 pub(crate) use shards::{read_request, write_request};
 
 /// Encodes a message for a leader. A bound query's plan is included if `has_tree`.

@@ -6,7 +6,10 @@ use phantom_base::sync::Arc;
 use phantom_base::{Term, Timestamp};
 use phantom_mvcc::{Overlay, Own};
 
-use crate::cbor::{Out, Read, Written, counted, expect_fields, list, maybe, write_maybe};
+use super::shards::{read_range, write_range};
+use crate::cbor::{
+    Out, Read, Written, counted, expect_fields, list, maybe, write_list, write_maybe,
+};
 use crate::leader::work::{ANY_TERM, Finish, Fragment, Grant, Held, Level, Visit};
 
 /// Encodes a request's transaction state. The buffered writes are included if `with_rows`.
@@ -31,12 +34,14 @@ pub fn write_part(fragment: &Fragment, with_rows: bool, out: &mut Out<'_>) -> Wr
 pub fn write_locks(fragment: &Fragment, out: &mut Out<'_>) -> Written {
     // Fields are positional, so writing one requires all those before it.
     let has_visit = fragment.visit != Visit::Untracked;
+    let has_reads = !fragment.reads.is_empty();
+    assert!(has_visit || !has_reads, "a cluster that records reads also has receipts");
     let has_term = fragment.in_term > ANY_TERM || has_visit;
     let has_session = fragment.pid > 0 || has_term;
     let is_held = fragment.held.is_some() || has_session;
     let has_intents = !fragment.intents.is_empty() || is_held;
     let fields = 2 + u64::from(has_intents) + u64::from(is_held) + u64::from(has_session);
-    let fields = fields + u64::from(has_term) + u64::from(has_visit);
+    let fields = fields + u64::from(has_term) + u64::from(has_visit) + u64::from(has_reads);
 
     out.array(fields)?.u32(fragment.lock_timeout_ms)?;
     match fragment.grant {
@@ -65,6 +70,9 @@ pub fn write_locks(fragment: &Fragment, out: &mut Out<'_>) -> Written {
     if has_visit {
         out.bool(fragment.visit == Visit::First)?;
     }
+    if has_reads {
+        write_list(&fragment.reads, out, write_range)?;
+    }
     Ok(())
 }
 
@@ -92,7 +100,7 @@ fn stamp(input: &mut Decoder<'_>) -> Read<u64> {
 /// Reads the output of `write_locks`.
 pub fn read_locks(fragment: &mut Fragment, input: &mut Decoder<'_>) -> Read<()> {
     let fields = counted(input)?;
-    if !(2..=7).contains(&fields) {
+    if !(2..=8).contains(&fields) {
         return Err(DecodeError::message(format!("invalid locks with {fields} fields")));
     }
     fragment.lock_timeout_ms = input.u32()?;
@@ -120,6 +128,9 @@ pub fn read_locks(fragment: &mut Fragment, input: &mut Decoder<'_>) -> Read<()> 
     }
     if fields > 6 {
         fragment.visit = if input.bool()? { Visit::First } else { Visit::Again };
+    }
+    if fields > 7 {
+        fragment.reads = list(input, read_range)?;
     }
     Ok(())
 }

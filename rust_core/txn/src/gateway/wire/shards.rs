@@ -59,6 +59,7 @@ pub fn write_request(work: &ShardWork, out: &mut Out<'_>) -> Written {
     match work {
         ShardWork::Fence(fence) => {
             let (fields, tag) = match (fence.tables.is_empty(), fence.conflicts.is_empty()) {
+                _ if fence.records_reads => (7, 7),
                 (true, true) => (4, 0),
                 (false, true) => (5, 7),
                 (_, false) => (6, 7),
@@ -70,6 +71,9 @@ pub fn write_request(work: &ShardWork, out: &mut Out<'_>) -> Written {
             }
             if fields > 5 {
                 out.encode(&fence.conflicts)?;
+            }
+            if fields > 6 {
+                out.bool(fence.records_reads)?;
             }
             Ok(())
         }
@@ -114,12 +118,13 @@ pub fn write_request(work: &ShardWork, out: &mut Out<'_>) -> Written {
 pub fn read_request(input: &mut Decoder<'_>) -> Read<ShardWork> {
     let fields = counted(input)?;
     Ok(match (input.u8()?, fields) {
-        (0, 4) | (7, 5 | 6) => ShardWork::Fence(Box::new(Fence {
+        (0, 4) | (7, 5..=7) => ShardWork::Fence(Box::new(Fence {
             at: Timestamp(input.u64()?),
             reads: list(input, read_range)?,
             skips: list(input, read_range)?,
             tables: if fields > 4 { read_tables(input)? } else { Vec::new() },
             conflicts: if fields > 5 { input.decode()? } else { Vec::new() },
+            records_reads: fields > 6 && input.bool()?,
         })),
         (20, 3) => ShardWork::Newest(Timestamp(input.u64()?), read_range(input)?),
         (30, 2) => ShardWork::Run(Run(input.bytes()?.into())),
@@ -332,11 +337,16 @@ pub fn read_table_locks(input: &mut Decoder<'_>) -> Read<TableLocks> {
     Ok(TableLocks { keys, mode, step })
 }
 
-fn write_range((start, end): &KeyRange, out: &mut Out<'_>) -> Written {
+/// Encodes a span of keys.
+pub fn write_range((start, end): &KeyRange, out: &mut Out<'_>) -> Written {
     out.array(2)?.bytes(start)?.bytes(end).map(drop)
 }
 
-fn read_range(input: &mut Decoder<'_>) -> Read<KeyRange> {
+/// Decodes a span of keys.
+///
+/// # Errors
+/// Fails on bytes that no peer sends.
+pub fn read_range(input: &mut Decoder<'_>) -> Read<KeyRange> {
     expect_fields(input, 2)?;
     Ok((input.bytes()?.to_vec(), input.bytes()?.to_vec()))
 }

@@ -8,13 +8,12 @@ use std::borrow::Cow;
 use phantom_base::read_gate::Raised;
 use phantom_base::sync::Arc;
 use phantom_base::{Map, Timestamp, mark, mutant};
-use phantom_mvcc::{Admissions, DecidedRows, Mode, Owner, View};
+use phantom_mvcc::{Admissions, DecidedRows, KeySpans, Mode, Owner, View};
 use phantom_query::bound::WaitPolicy;
 use phantom_replication::entry::TxnId;
 
 use crate::commit_records::{Part, Record};
 use crate::leader::active::{Active, Job};
-use crate::leader::transactions::ReadSet;
 use crate::leader::work::{Advisory, AdvisoryAsk, ShardWork};
 
 /// One prepared part.
@@ -23,7 +22,9 @@ pub struct Prepared {
     pub owner: Owner,
     pub record: Arc<Record>,
     /// The part's read set; `None` after a change of leader, when it may have read anything.
-    pub reads: Option<ReadSet>,
+    pub reads: Option<KeySpans>,
+    /// The keys of its intents; `None` if a former leader has written some.
+    pub intent_keys: Option<KeySpans>,
     /// Whether its record or its resolution is being logged.
     pub is_in_flight: bool,
     /// The commit timestamp, once the part is decided (`decided`).
@@ -36,9 +37,20 @@ pub struct Prepared {
 
 impl Prepared {
     /// An undecided part. `reads` is `None` if a former leader has logged it.
-    pub fn new(owner: Owner, record: Arc<Record>, reads: Option<ReadSet>) -> Self {
+    pub fn new(owner: Owner, record: Arc<Record>, reads: Option<KeySpans>) -> Self {
         let is_in_flight = reads.is_some();
-        Self { owner, record, reads, is_in_flight, commit: None, is_awaited: false, raised: None }
+        let intent_keys =
+            record.part.iter().all(|it| it.intents.is_empty()).then(KeySpans::default);
+        Self {
+            owner,
+            record,
+            reads,
+            intent_keys,
+            is_in_flight,
+            commit: None,
+            is_awaited: false,
+            raised: None,
+        }
     }
 
     /// The keys of the rows in its record.
@@ -141,24 +153,25 @@ impl PreparedParts {
             && !mutant!("unlisted_locks_lost")
     }
 
-    /// Whether an undecided part writes into a read set. A part with intents may write any key.
-    pub fn writes_into(&self, reads: &ReadSet) -> bool {
-        self.undecided()
-            .map(Prepared::part)
-            .any(|part| !part.intents.is_empty() || part.rows.iter().any(|(key, _)| reads.has(key)))
+    /// Whether an undecided part writes into a read set.
+    pub fn writes_into(&self, reads: &KeySpans) -> bool {
+        self.undecided().any(|it| {
+            it.intent_keys.as_ref().is_none_or(|keys| keys.overlaps(reads))
+                || it.keys().any(|key| reads.has(key))
+        })
     }
 
-    /// Whether a serializable one has read one of these keys. A write with intents may have any key.
+    /// Whether a serializable one has read one of these keys, or one of those of some intents.
     pub fn has_reader_of<'a>(
         &self,
         keys: &(impl Iterator<Item = &'a Vec<u8>> + Clone),
-        has_intents: bool,
+        intent_keys: &KeySpans,
     ) -> bool {
         let mut serializable = self.undecided().filter(|it| it.part().is_serializable);
         serializable.any(|prepared| match &prepared.reads {
             Some(reads) if reads.is_empty() => false,
-            Some(reads) => has_intents || keys.clone().any(|key| reads.has(key)),
-            None => has_intents || keys.clone().next().is_some(),
+            Some(reads) => reads.overlaps(intent_keys) || keys.clone().any(|key| reads.has(key)),
+            None => !intent_keys.is_empty() || keys.clone().next().is_some(),
         })
     }
 

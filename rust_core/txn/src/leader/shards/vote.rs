@@ -47,8 +47,9 @@ impl GroupLeader {
         let (txn, owner) = (active.scope.txn, active.scope.owner);
         let is_serializable = active.scope.level == Level::Serializable;
         let keys = active.overlay.iter().map(|(key, _)| key).collect::<Vec<_>>();
-        let has_intents = !active.intents.is_empty();
-        if is_serializable && self.shards.prepared.has_reader_of(&keys.into_iter(), has_intents) {
+        if is_serializable
+            && self.shards.prepared.has_reader_of(&keys.into_iter(), &active.intent_keys)
+        {
             return self.fail(context, request, changed_reads());
         }
         // Odd, while the intents that are written beside a prepared part get even timestamps: a
@@ -82,8 +83,9 @@ impl GroupLeader {
         // The part counts as prepared from now on, while its entry is still in flight.
         active.stage = Stage::Proposed(Answer::default(), vote);
         self.admissions.proposed(owner, vote, is_wide);
-        let reads = Some(self.transactions.take_reads(txn));
-        let mut prepared = Prepared::new(owner, record, reads);
+        let reads = Some(self.transactions.reads_of(txn));
+        let intent_keys = Some(active.intent_keys.clone());
+        let mut prepared = Prepared { intent_keys, ..Prepared::new(owner, record, reads) };
         if !mutant!("gate_open_for_a_prepared_part") {
             prepared.raised = self.raise(prepared.keys(), is_wide);
         }
@@ -149,11 +151,12 @@ impl GroupLeader {
             (None, _) => self.end_transaction(txn),
             (Some(prepared), commit) => {
                 prepared.is_in_flight = true;
-                match (commit, prepared.part()) {
-                    (Some(at), Part { intents, rows, .. }) if intents.is_empty() => {
-                        self.recent.wrote(at, rows.iter().map(|(key, _)| key), context.shared);
+                match (commit, &prepared.intent_keys) {
+                    (Some(at), Some(spans)) => {
+                        self.recent.wrote(at, prepared.keys(), context.shared);
+                        self.recent.wrote_spans(at, spans);
                     }
-                    (Some(at), _) => self.recent.wrote_much(at),
+                    (Some(at), None) => self.recent.restart(at),
                     (None, _) => mark!("a_prepared_part_is_aborted"),
                 }
             }

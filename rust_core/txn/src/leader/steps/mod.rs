@@ -352,9 +352,11 @@ impl GroupLeader {
         let check = (!check.is_empty()).then(|| (check, view.stored().clone()));
         let settles = matches!(planned.query.command, Command::Settle(_));
         let earlier = settles.then(|| self.transactions.snapshot_view(context, active)).flatten();
+        let reads = self.transactions.read_set(&active.scope).cloned();
         let storage = Arc::new(
             GroupStorage::over(self.set(), (view, newest), taken, intents, (has_snapshot, earlier))
-                .searching(&context.shared.indexes),
+                .searching(&context.shared.indexes)
+                .recording(reads),
         );
         let active = &mut self.active[request];
         active.steps_job().storage = Some(Arc::clone(&storage));

@@ -262,6 +262,10 @@ impl Storage for PinnedStorage {
         self.own.is_taken(table, key, strength)
     }
 
+    fn records_reads(&self) -> bool {
+        self.own.records_reads()
+    }
+
     fn is_as_new_as(&self, table: &Table) -> Result<bool> {
         self.of_table(table)?.is_as_new_as(table)
     }

@@ -16,7 +16,7 @@ use phantom_base::{GroupId, Set, Timestamp, mutant};
 use phantom_exec::{RowWrite, concurrent_update};
 use phantom_mvcc::key::RelationId;
 use phantom_mvcc::run::Run;
-use phantom_mvcc::{Fate, LockOutcome, Mode, Own, SortedKeys};
+use phantom_mvcc::{Fate, KeySpans, LockOutcome, Mode, Own, SortedKeys};
 use phantom_query::bound::WaitPolicy;
 use phantom_query::catalog::FIRST_USER_OID;
 use phantom_raft::Outcome;
@@ -140,20 +140,22 @@ impl Transactions {
         !fragment.intents.iter().all(is_known) && !mutant!("lost_intents_trusted")
     }
 
-    /// Removes and returns the intents that a commit lists in `wanted`. The others were rolled back and
+    /// Removes and returns the intents that a commit lists in `wanted`, and their keys. The others were rolled back and
     /// are abandoned.
     pub(in crate::leader) fn take_intents(
         &mut self,
         abandoned: &mut AbandonedIntents,
         txn: TxnId,
         wanted: &[u64],
-    ) -> Vec<Timestamp> {
+    ) -> (Vec<Timestamp>, KeySpans) {
         let transaction = self.open.get_mut(&txn);
-        let all = transaction.map(|it| std::mem::take(&mut it.intents)).unwrap_or_default();
+        let (all, keys) = transaction
+            .map(|it| (std::mem::take(&mut it.intents), std::mem::take(&mut it.intent_keys)))
+            .unwrap_or_default();
         let is_wanted = |at: &Timestamp| wanted.binary_search(&at.0).is_ok();
         let (commits, given_up): (Vec<_>, Vec<_>) = all.into_iter().partition(is_wanted);
         abandoned.new.extend(given_up);
-        commits
+        (commits, keys)
     }
 
     /// Hands the intents of a successful statement to its open transaction, and returns them.
@@ -164,6 +166,7 @@ impl Transactions {
         let (txn, intents) = (active.scope.txn, std::mem::take(&mut active.intents));
         if let Some(transaction) = self.open.get_mut(&txn) {
             transaction.intents.extend(&intents);
+            transaction.intent_keys.extend(std::mem::take(&mut active.intent_keys));
         }
         intents
     }
@@ -328,6 +331,10 @@ impl GroupLeader {
             return self.fail(context, request, error);
         }
         active.intents.push(at);
+        match &written {
+            Written::Keys(keys) => active.intent_keys.add_bounds(keys.iter().map(Vec::as_slice)),
+            Written::Load(rows) => active.intent_keys.add_bounds(rows.iter().map(|it| it.key)),
+        }
         active.stage = Stage::Writing(written, then);
         context.shared.horizon.set_fate(group, at, Fate::Pending);
         let locked = self.admissions.lock(request, owner, vec![(key_of_intents(at), Mode::Update)]);

@@ -15,7 +15,6 @@ pub mod gates;
 pub mod intents;
 pub mod locks;
 pub mod outcomes;
-mod reads;
 mod recent;
 pub mod schema;
 pub mod snapshots;
@@ -25,15 +24,15 @@ use phantom_base::sync::Arc;
 use phantom_base::{Error, GroupId, Map, NodeId, Set, Term, Timestamp, mark, mutant};
 use phantom_exec::StoredRow;
 use phantom_mvcc::key::set_of_group;
-use phantom_mvcc::{Admissions, Mode, OWN, Overlay, Own, Owner, Reading, Reads};
+use phantom_mvcc::{Admissions, KeySpans, Mode, OWN, Overlay, Own, Owner, Reading, Reads};
 use phantom_replication::entry::TxnId;
 use phantom_types::Share;
 
 use super::active::Active;
 use super::work::{Finish, FlowId, Fragment, Grant, Held, Level, Origin, Staleness, Visit};
 use super::{Context, GroupLeader, RequestId, Shared};
+use crate::read_set::ReadSet;
 use intents::key_of_intents;
-pub(super) use reads::ReadSet;
 pub(super) use recent::RecentWrites;
 
 /// Set in the id of a transaction's first request to form its lock owner. The two ids must differ because a
@@ -60,7 +59,9 @@ struct Transaction {
     read_ts: Option<Timestamp>,
     /// Whether the commit must validate the reads.
     is_serializable: bool,
-    reads: ReadSet,
+    reads: Option<ReadSet>,
+    /// The keys that its intents may have.
+    intent_keys: KeySpans,
     /// The timestamps of its intents: writes too large to buffer at the gateway.
     intents: Set<Timestamp>,
     /// A copy of its buffered writes, so that a remote gateway need not send them again.
@@ -88,7 +89,8 @@ impl Transaction {
             snapshot: None,
             read_ts: None,
             is_serializable: level == Level::Serializable,
-            reads: ReadSet::default(),
+            reads: None,
+            intent_keys: KeySpans::default(),
             intents: Set::new(),
             written: None,
             memory: Share::default(),
@@ -237,17 +239,25 @@ impl Transactions {
         rows.any(|row| !is_own(row.version) && !snapshot.sight().sees(row.version.0))
     }
 
-    /// Adds to the read set of a serializable transaction, for validation at commit.
+    /// The read set that must record a request's reads, if any. Rewrites and constraint checks run at a lower level,
+    /// because locks protect their reads.
+    pub(super) fn read_set(&mut self, scope: &Scope) -> Option<&ReadSet> {
+        (scope.level == Level::Serializable).then_some(())?;
+        Some(self.open.get_mut(&scope.txn)?.reads.get_or_insert_default())
+    }
+
+    /// Adds to the read set of a serializable transaction, for validation at commit. That includes the schema keys of
+    /// the request's tables: after a schema change, their rows may be written under other keys.
     pub(super) fn note_reads(&mut self, active: &Active, reads: &Reads) {
         let set = set_of_group(self.group);
-        let Scope { txn, level, .. } = active.scope;
-        // Rewrites and constraint checks run at a lower level: locks protect their reads.
-        let is_checked = |it: &&mut Transaction| it.is_serializable && level == Level::Serializable;
-        if let Some(transaction) = self.open.get_mut(&txn).filter(is_checked) {
-            transaction.reads.add(reads);
-            for table in active.job.bound_tables() {
-                transaction.reads.add_table(schema::schema_key_in(set, table.oid));
-            }
+        let Some(noted) = self.read_set(&active.scope) else { return };
+        match reads {
+            _ if active.job.records_reads() => {}
+            Reads::Keys(keys) => keys.iter().for_each(|key| noted.add_key(key)),
+            Reads::Span(start, end) => noted.add([(start.clone(), end.clone())]),
+        }
+        for table in active.job.bound_tables() {
+            noted.add_key(&schema::schema_key_in(set, table.oid));
         }
     }
 
@@ -329,9 +339,9 @@ impl Transactions {
         self.open.remove(&txn);
     }
 
-    /// Takes a transaction's read set.
-    pub(super) fn take_reads(&mut self, txn: TxnId) -> ReadSet {
-        self.open.get_mut(&txn).map(|it| std::mem::take(&mut it.reads)).unwrap_or_default()
+    /// The keys that a transaction has read.
+    pub(super) fn reads_of(&self, txn: TxnId) -> KeySpans {
+        self.open.get(&txn).and_then(|it| Some(it.reads.as_ref()?.all(&[]))).unwrap_or_default()
     }
 }
 
@@ -360,7 +370,7 @@ impl GroupLeader {
         // An unregistered transaction has read under a former leader.
         let transaction = self.transactions.open.get(&txn);
         let stands = transaction.is_some_and(|transaction| {
-            let reads = &transaction.reads;
+            let reads = &self.transactions.reads_of(txn);
             let leaves =
                 |at| self.recent.leaves(reads, at) && !self.shards.prepared.writes_into(reads);
             !transaction.has_former_reads

@@ -1,16 +1,16 @@
 //! Recently written keys, against which serializable transactions validate their reads.
 //!
 //! Recording starts with the first statement of such a transaction, because its snapshot may be taken long
-//! before the leader learns the timestamp. The history is bounded, and a transaction with an older snapshot
-//! is refused. In a cluster with shards a snapshot may predate the transaction's first statement in this
+//! before the leader learns the timestamp. The history is bounded: of older and of very large commits, only
+//! one span for each relation remains. In a cluster with shards a snapshot may predate the transaction's first statement in this
 //! group, so the last few seconds are always kept.
 
 use std::collections::VecDeque;
 
-use phantom_base::Timestamp;
+use phantom_base::{Map, Timestamp};
+use phantom_mvcc::KeySpans;
 use phantom_mvcc::key::RelationId;
 
-use super::reads::ReadSet;
 use crate::leader::shared::Shared;
 
 /// The limit on remembered keys.
@@ -27,8 +27,39 @@ pub struct RecentWrites {
     since: Option<Timestamp>,
     writes: VecDeque<(Timestamp, Vec<Vec<u8>>)>,
     keys: usize,
+    /// The writes that are not in `writes`.
+    summaries: Summaries,
     /// Whether writes are remembered even while no serializable transaction is known.
     is_always_kept: bool,
+}
+
+/// For each relation, a span over some written keys, and the newest of their commits.
+#[derive(Default)]
+struct Summaries(Map<Option<RelationId>, Summary>);
+
+struct Summary {
+    newest: Timestamp,
+    start: Vec<u8>,
+    end: Vec<u8>,
+}
+
+impl Summaries {
+    /// Adds the keys from `first` to `last`, both included.
+    fn add(&mut self, commit: Timestamp, first: &[u8], last: &[u8]) {
+        let relation = RelationId::parse(first).map(|(relation, _)| relation);
+        let summary = self.0.entry(relation).or_insert_with(|| Summary {
+            newest: commit,
+            start: first.to_vec(),
+            end: Vec::new(),
+        });
+        summary.newest = summary.newest.max(commit);
+        if first < summary.start.as_slice() {
+            summary.start = first.to_vec();
+        }
+        if last >= summary.end.as_slice() {
+            summary.end = [last, &[0]].concat();
+        }
+    }
 }
 
 impl RecentWrites {
@@ -55,7 +86,7 @@ impl RecentWrites {
 
     /// Whether any remembered writes will be dropped only by `forget`.
     pub fn needs_trimming(&self) -> bool {
-        self.is_always_kept && !self.writes.is_empty()
+        self.is_always_kept && !(self.writes.is_empty() && self.summaries.0.is_empty())
     }
 
     /// Marks the writes up to `newest` as unknown, because former leaders proposed them.
@@ -69,8 +100,8 @@ impl RecentWrites {
         *self = Self { last: self.last, ..Self::default() };
     }
 
-    /// Records the keys of a proposed commit, except the entries of inverted indexes. A few hundred
-    /// documents would fill the history with those, and a search is recorded as a read of its table.
+    /// Records the keys of a proposed commit. The entries of inverted indexes are only summarised, because a few
+    /// hundred documents would fill the history with them.
     pub fn wrote<'a>(
         &mut self,
         commit: Timestamp,
@@ -79,27 +110,43 @@ impl RecentWrites {
     ) {
         // A commit across groups may lie below earlier entries.
         self.last = self.last.max(commit);
-        let Some(since) = &mut self.since else { return };
+        if self.since.is_none() {
+            return;
+        }
         let catalog = (keys.len() > UNFILTERED_MAX).then(|| shared.catalog.snapshot());
         let is_entry = |key: &[u8]| {
             let relation = catalog.as_ref().and_then(|it| Some((it, RelationId::parse(key)?.0)));
             relation.is_some_and(|(catalog, relation)| catalog.is_inverted(relation.number))
         };
-        let keys: Vec<Vec<u8>> = keys.filter(|key| !is_entry(key)).cloned().collect();
-        self.keys += keys.len();
-        self.writes.push_back((commit, keys));
-        while self.keys > KEYS_MAX {
-            let Some((commit, keys)) = self.writes.pop_front() else { return };
+        let is_large = keys.len() > KEYS_MAX / 8;
+        let mut exact = Vec::new();
+        for key in keys {
+            if is_large || is_entry(key) {
+                self.summaries.add(commit, key, key);
+            } else {
+                exact.push(key.clone());
+            }
+        }
+        self.keys += exact.len();
+        self.writes.push_back((commit, exact));
+
+        while self.keys > KEYS_MAX
+            && let Some((commit, keys)) = self.writes.pop_front()
+        {
             self.keys -= keys.len();
-            *since = commit.max(*since);
+            for key in &keys {
+                self.summaries.add(commit, key, key);
+            }
         }
     }
 
-    /// Records a commit with too many keys to remember. Reads at earlier snapshots then fail validation.
-    pub fn wrote_much(&mut self, commit: Timestamp) {
-        let last = self.last.max(commit);
-        let (since, is_always_kept) = (self.since.map(|_| last), self.is_always_kept);
-        *self = Self { last, since, is_always_kept, ..Self::default() };
+    /// Records the intents of a commit that `wrote` has recorded.
+    pub fn wrote_spans(&mut self, commit: Timestamp, spans: &KeySpans) {
+        if self.since.is_some() {
+            for (start, end) in spans.under(&[]) {
+                self.summaries.add(commit, &start, &end);
+            }
+        }
     }
 
     /// Drops the writes at or below the oldest snapshot. Stops recording if there is no snapshot.
@@ -110,12 +157,20 @@ impl RecentWrites {
             self.keys -= keys.len();
             self.since = self.since.max(Some(commit));
         }
+        let dropped = self.summaries.0.values().map(|it| it.newest).filter(|it| *it <= oldest);
+        self.since = self.since.max(dropped.max());
+        self.summaries.0.retain(|_, it| it.newest > oldest);
     }
 
     /// Whether the history reaches back to `snapshot` and shows no later write to `reads`.
-    pub fn leaves(&self, reads: &ReadSet, snapshot: Timestamp) -> bool {
+    pub fn leaves(&self, reads: &KeySpans, snapshot: Timestamp) -> bool {
         let later = self.writes.iter().filter(|(commit, _)| *commit > snapshot);
         self.since.is_some_and(|since| since <= snapshot)
             && !later.flat_map(|(_, keys)| keys).any(|key| reads.has(key))
+            && !self
+                .summaries
+                .0
+                .values()
+                .any(|it| it.newest > snapshot && reads.has_any(&it.start, &it.end))
     }
 }

@@ -62,6 +62,8 @@ pub struct Fragment {
     pub finish: Finish,
     /// The transaction's buffered writes in this group.
     pub overlay: Arc<Overlay>,
+    /// Keys that a serializable transaction has read elsewhere than at this leader.
+    pub reads: Vec<KeyRange>,
     /// If the overlay was not sent, the revision of the copy that the leader must have.
     pub known: Option<u64>,
     /// The grant for rows that the transaction has locked without writing them, if any.
@@ -160,6 +162,7 @@ impl Fragment {
             intents: Arc::default(),
             finish: Finish::Commit,
             overlay: Arc::default(),
+            reads: Vec::new(),
             known: None,
             grant: None,
             pid: 0,

@@ -57,6 +57,8 @@ pub struct Fence {
     pub conflicts: Vec<u32>,
     /// Tables whose versions the leader checks, for a gateway that may have no replica.
     pub tables: Vec<BoundTable>,
+    /// Whether the gateway records a serializable statement's reads. Otherwise all of `reads` count as read.
+    pub records_reads: bool,
 }
 
 /// See `ShardWork::Read`.

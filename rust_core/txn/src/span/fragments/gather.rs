@@ -322,6 +322,7 @@ impl Gather {
         let has_feature = features & PINNED != 0;
 
         Order {
+            records_reads: self.shards.reads.is_some(),
             fenced: if has_feature { self.fenced.clone() } else { Vec::new() },
             catalog_version: flows.context.node.catalog.version(),
             read_ts: self.read_ts,
@@ -439,6 +440,13 @@ impl Gather {
     fn on_stepped(&mut self, number: u64, stepped: Stepped, flows: &mut Flows<'_, '_>) {
         let Some(task) = self.tasks.get_mut(&number) else { return };
         flows.report_rows_read(stepped.rows_read());
+        if let (Owner::Peer(peer, id), Some(reads)) = (flows.job.owner, &self.shards.reads) {
+            self.outbox.post((
+                peer,
+                Section::Replies,
+                Reply::Reads(reads.take_new(&[])).encode(id),
+            ));
+        }
         match stepped.result {
             Ok(Progress::Rows(all)) => {
                 task.parked = Some(stepped.running);
@@ -470,6 +478,7 @@ impl Gather {
             Reply::Queued(true) => _ = self.queued.insert(number),
             Reply::Queued(false) => _ = self.queued.remove(&number),
             Reply::RowsRead(count) => flows.report_rows_read(Some(count)),
+            Reply::Reads(spans) => _ = self.shards.reads.as_ref().inspect(|it| it.add(spans)),
             Reply::Done => self.end_task(number, None, flows),
             Reply::Failed(error) if is_about_node(&error) => {
                 self.lose_task(number, &format!("It answered: {}.", error.message), flows);

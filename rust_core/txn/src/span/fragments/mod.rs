@@ -33,6 +33,7 @@ pub use self::plan::{Plan, encode_facts};
 pub use self::wire::{is_fragment_message, job_of_message};
 use crate::gateway::TaskId;
 use crate::leader::Stepped;
+use crate::read_set::ReadSet;
 
 /// How often a statement checks that the nodes of its tasks are alive.
 const CHECK_EVERY_NS: Nanos = 250_000_000;
@@ -53,6 +54,8 @@ struct Served {
     shard_count: usize,
     /// The answers to the gateway's fences.
     fenced: Vec<(GroupId, LogIndex)>,
+    /// The reads to report to the gateway of a serializable transaction.
+    reads: Option<ReadSet>,
 }
 
 impl Pushdown {
@@ -64,6 +67,11 @@ impl Pushdown {
     /// The timestamp at which a peer's statement reads.
     pub(super) fn read_ts(&self) -> Option<Timestamp> {
         self.served.as_ref().map(|served| served.read_ts)
+    }
+
+    /// The read set of a peer's statement.
+    pub(super) fn reads(&self) -> Option<ReadSet> {
+        self.served.as_ref()?.reads.clone()
     }
 
     /// The answers to the fences of a peer's statement.

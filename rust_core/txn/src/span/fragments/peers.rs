@@ -176,8 +176,12 @@ fn serve(order: Order, catalog: &Catalog) -> Result<Query> {
         reason: String::new(),
     };
     let plan = Arc::new(Plan { fragments: vec![fragment], ..Plan::spanning("") });
-    let served =
-        Served { read_ts: order.read_ts, shard_count: order.shard_count, fenced: order.fenced };
+    let served = Served {
+        read_ts: order.read_ts,
+        shard_count: order.shard_count,
+        fenced: order.fenced,
+        reads: order.records_reads.then(Default::default),
+    };
     let pushdown = Some(Pushdown { served: Some(served), ..Pushdown::new(plan) });
     let (caller, changed_tables, values) = (Caller::default(), Vec::new(), Vec::new());
     Ok(Query {

@@ -99,6 +99,10 @@ impl Storage for TaskStorage {
         self.shards.prefetch(table, places)
     }
 
+    fn records_reads(&self) -> bool {
+        self.shards.records_reads()
+    }
+
     fn is_as_new_as(&self, table: &Table) -> Result<bool> {
         self.shards.is_as_new_as(table)
     }

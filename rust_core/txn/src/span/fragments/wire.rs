@@ -22,9 +22,10 @@ use crate::cbor::{
 };
 use crate::gateway::TaskId;
 use crate::gateway::wire::{
-    read_error, read_eval, read_request, write_error, write_eval, write_request,
+    read_error, read_eval, read_range, read_request, write_error, write_eval, write_range,
+    write_request,
 };
-use crate::leader::work::ShardWork;
+use crate::leader::work::{KeyRange, ShardWork};
 
 /// The first byte of these messages. No CBOR array and no envelope begins with it.
 const FRAGMENT: u8 = 0xFC;
@@ -61,6 +62,8 @@ pub struct Order {
     pub workers_max: usize,
     /// The answers to the gateway's fences, which the node need not repeat.
     pub fenced: Vec<(GroupId, LogIndex)>,
+    /// Whether the node must send `Reply::Reads`.
+    pub records_reads: bool,
 }
 
 /// A message for a gateway.
@@ -82,6 +85,8 @@ pub enum Reply {
     Queued(bool),
     /// The index at which each group was fenced.
     Fenced(Vec<(GroupId, LogIndex)>),
+    /// Keys that were read. They precede the rows or the end that depend on them.
+    Reads(Vec<KeyRange>),
     Done,
     Failed(Error),
 }
@@ -115,7 +120,8 @@ impl Request {
     pub fn encode(&self, id: TaskId) -> Vec<u8> {
         match self {
             Self::Run(order) => {
-                encode(id, (0, 10 + u64::from(!order.fenced.is_empty())), |out| order.write(out))
+                let tag = if order.records_reads { 4 } else { 0 };
+                encode(id, (tag, 10 + u64::from(!order.fenced.is_empty())), |out| order.write(out))
             }
             Self::Fence(fences) => encode(id, (3, 1), |out| {
                 write_list(fences, out, |(group, it), out| {
@@ -130,7 +136,10 @@ impl Request {
     pub fn decode(content: &[u8]) -> Read<(TaskId, Self)> {
         let (id, kind, mut input) = open(content)?;
         let request = match kind {
-            (0, 10 | 11) => Self::Run(Box::new(Order::read(&mut input, kind.1 == 11)?)),
+            (tag @ (0 | 4), 10 | 11) => Self::Run(Box::new(Order {
+                records_reads: tag == 4,
+                ..Order::read(&mut input, kind.1 == 11)?
+            })),
             (3, 1) => Self::Fence(list(&mut input, read_fence)?),
             (1, 1) => Self::Credit(input.decode()?),
             (2, 0) => Self::Cancel,
@@ -164,6 +173,7 @@ impl Order {
             driver: input.u16()?,
             shard_count: input.decode()?,
             workers_max: input.decode()?,
+            records_reads: false,
             fenced: if is_fenced { read_fenced(input)? } else { Vec::new() },
         })
     }
@@ -181,6 +191,7 @@ impl Reply {
             Self::Queued(it) => encode(id, (6, 1), |out| out.bool(*it).map(drop)),
             Self::RowsRead(count) => encode(id, (4, 1), |out| out.u64(*count).map(drop)),
             Self::Fenced(answers) => encode(id, (5, 1), |out| write_fenced(answers, out)),
+            Self::Reads(spans) => encode(id, (7, 1), |out| write_list(spans, out, write_range)),
             Self::Done => encode(id, (2, 0), |_| Ok(())),
             Self::Failed(error) => encode(id, (3, 1), |out| write_error(error, out)),
         }
@@ -198,6 +209,7 @@ impl Reply {
                 Self::Summary { workers, task_plan: list(&mut input, |it| Ok(it.str()?.into()))? }
             }
             (5, 1) => Self::Fenced(read_fenced(&mut input)?),
+            (7, 1) => Self::Reads(list(&mut input, read_range)?),
             (2, 0) => Self::Done,
             (4, 1) => Self::RowsRead(input.u64()?),
             (6, 1) => Self::Queued(input.bool()?),

@@ -13,6 +13,7 @@ use super::{Fetcher, unexpected_reply};
 use crate::catalog::schema_value;
 use crate::leader::work::{KeyRange, PageRow, ReadKind, ShardReply};
 use crate::leader::{TakenRows, mode_of, schema_key_in, whole_span};
+use crate::read_set::ReadSet;
 
 /// The rows of one remote shard, as a transaction sees them.
 pub struct RemoteStorage {
@@ -26,6 +27,8 @@ pub struct RemoteStorage {
     assumed_empty: Vec<u32>,
     /// Whether `get` has returned a row that the snapshot does not see.
     has_met_newer: AtomicBool,
+    /// The read set of a serializable transaction.
+    reads: Option<ReadSet>,
 }
 
 impl RemoteStorage {
@@ -36,9 +39,10 @@ impl RemoteStorage {
         overlay: Arc<Overlay>,
         taken: TakenRows,
         is_snapshot: bool,
+        reads: Option<ReadSet>,
     ) -> Self {
         let (pages, assumed_empty, has_met_newer) = (Arc::new(pages), Vec::new(), false.into());
-        Self { set, pages, overlay, taken, is_snapshot, assumed_empty, has_met_newer }
+        Self { set, pages, overlay, taken, is_snapshot, assumed_empty, has_met_newer, reads }
     }
 
     /// Makes lookups in a table and its indexes behave as on an empty replica.
@@ -50,12 +54,19 @@ impl RemoteStorage {
     /// The same rows for a reader that locks nothing, through another fetcher.
     pub fn fork(&self, fetcher: &Arc<Fetcher>) -> Self {
         let (pages, overlay) = (self.pages.fork(fetcher), Arc::clone(&self.overlay));
-        Self::new(self.set, pages, overlay, TakenRows::new(), self.is_snapshot)
+        Self::new(self.set, pages, overlay, TakenRows::new(), self.is_snapshot, self.reads.clone())
     }
 
     /// The newest rows beside this snapshot.
     pub fn newest_at(&self, at: Timestamp) -> Self {
-        Self::new(self.set, self.pages.at(at), Arc::clone(&self.overlay), TakenRows::new(), false)
+        Self::new(
+            self.set,
+            self.pages.at(at),
+            Arc::clone(&self.overlay),
+            TakenRows::new(),
+            false,
+            self.reads.clone(),
+        )
     }
 
     /// Whether this view of the newest rows has returned a row that the snapshot does not see.
@@ -113,7 +124,7 @@ impl RemoteStorage {
         // Requested now, so that the scans of all shards share a round trip.
         let first =
             (left.0 < left.1).then(|| self.pages.want(relation, left.clone(), is_backward, false));
-        Box::new(Scan {
+        let rows = Box::new(Scan {
             pages: Arc::clone(&self.pages),
             overlay: Arc::clone(&self.overlay),
             is_snapshot: self.is_snapshot,
@@ -123,14 +134,20 @@ impl RemoteStorage {
             first,
             rows: Rows::Merged(Vec::new()),
             positions: 0..0,
-        })
+        });
+        let Some(reads) = &self.reads else { return rows };
+        reads.record(rows, relation, whole_span(relation, span), is_backward)
     }
 }
 
 impl Storage for RemoteStorage {
     fn get(&self, table: &Table, key: &[u8]) -> Result<Option<StoredRow>> {
         let relation = self.relation(table);
-        let row = self.row(relation, &relation.key(key))?;
+        let key = relation.key(key);
+        if let Some(reads) = &self.reads {
+            reads.add_key(&key);
+        }
+        let row = self.row(relation, &key)?;
         if row.as_ref().is_some_and(|row| !self.sees(row.version)) {
             self.has_met_newer.store(true, Ordering::Relaxed);
         }
