@@ -87,3 +87,9 @@ SELECT PG_TYPEOF(v)::text FROM typed_view
 CREATE FUNCTION types_of(given named_int) RETURNS text LANGUAGE plpgsql AS $$ DECLARE own named_int; whole typed_values; BEGIN RETURN concat(pg_typeof(given), pg_typeof(own), pg_typeof(whole.v), pg_typeof(whole.k)); END $$
 
 SELECT types_of(1)
+
+CREATE FUNCTION stores_type() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN NEW.v := length(pg_typeof(NEW.v)::text); RETURN NEW; END $$
+
+CREATE TRIGGER stores_type BEFORE INSERT ON typed_values FOR EACH ROW EXECUTE FUNCTION stores_type()
+
+INSERT INTO typed_values VALUES (2, 2) RETURNING v

@@ -125,6 +125,8 @@ def test_a_replacement_passes_the_rows_that_other_workers_have_taken(databases, 
     [
         "SELECT * FROM (SELECT * FROM {} ORDER BY k FOR UPDATE) s LIMIT 40",
         "SELECT s.* FROM (SELECT * FROM {} ORDER BY k FOR UPDATE) s LEFT JOIN low USING (k)",
+        "SELECT k, (SELECT v FROM {} b WHERE b.k = a.k FOR UPDATE) FROM t a",
+        "SELECT s.* FROM t a, LATERAL (SELECT * FROM {} b WHERE b.k = a.k FOR UPDATE) s",
     ],
 )
 def test_a_changed_row_of_a_locking_subquery_is_refused_unless_it_was_fetched(
@@ -139,7 +141,10 @@ def test_a_changed_row_of_a_locking_subquery_is_refused_unless_it_was_fetched(
             assert answers[-1].sqlstate == sqlstate
 
 
-@pytest.mark.parametrize(("between", "sqlstate"), [("TABLE t", ""), ("DELETE FROM t", "0A000")])
+@pytest.mark.parametrize(
+    ("between", "sqlstate"),
+    [("TABLE t", ""), ("DELETE FROM keyless", ""), ("DELETE FROM t", "0A000")],
+)
 def test_the_unnamed_portal_is_refused_after_a_write(databases, between, sqlstate):
     _, ours = databases
     with Frontend.connect(ours.port, database=ours.name) as db:

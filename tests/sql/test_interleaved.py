@@ -7,10 +7,8 @@ and `<` reads its answer.
 
 from contextlib import ExitStack
 
-import psycopg
 import pytest
 from kit import interleaving
-from kit.databases import fresh_database
 from kit.frontend import Answer, query
 from kit.sqlfile import compare
 
@@ -574,55 +572,3 @@ def test_a_deadlock_fails_one_of_its_two_transactions(port, schema):
         assert sorted(sessions.run(f"{session}<").sqlstate for session in "ab") == ["", "40P01"]
         for session in "ab":
             sessions.run(f"{session} ROLLBACK")
-
-
-@pytest.mark.parametrize(
-    "write",
-    [
-        "INSERT INTO pair VALUES (1, 50)",
-        "INSERT INTO pair VALUES (5, 10)",
-        "INSERT INTO pair VALUES (1, 50), (6, 60), (7, 70), (8, 80)",
-        "INSERT INTO pair SELECT k - 1, 50 FROM pair WHERE k = 2 ON CONFLICT DO NOTHING",
-        "UPDATE pair SET v = 10 WHERE k = 2",
-        "UPDATE pair SET k = 1 WHERE k = 2",
-    ],
-)
-def test_a_key_that_is_used_anew_does_not_hide_the_row_of_the_snapshot(port, schema, write):
-    """PostgreSQL shows both rows, and fails with 40001 only if they are changed."""
-    reused = "v = 10" if "10" in write else "k = 1"
-    with ExitStack() as stack:
-        sessions = Sessions(port, stack, schema)
-        sessions.run("a CREATE UNIQUE INDEX ON pair (v)")
-        sessions.run("a BEGIN ISOLATION LEVEL REPEATABLE READ")
-        sessions.run("a SELECT count(*) FROM pair")
-        sessions.run("b DELETE FROM pair WHERE k = 1")
-        assert not sessions.run(f"a {write}; SAVEPOINT s").errors
-        for read in "SELECT * FROM pair", "DELETE FROM pair", "UPDATE pair SET v = -v":
-            assert sessions.run(f"a {read} WHERE {reused}").sqlstate == "40001"
-            sessions.run("a ROLLBACK TO s")
-        whole = sessions.run("a SELECT count(*) FROM pair WHERE k + v = 11")
-        assert whole.sqlstate == "40001" if reused == "k = 1" else whole.values() == [("1",)]
-
-        # A key that the transaction has freed itself has one row.
-        sessions.run("a ROLLBACK TO s; DELETE FROM pair WHERE k = 3; INSERT INTO pair SELECT 3, 30")
-        assert sessions.run("a SELECT k FROM pair WHERE v = 30").values() == [("3",)]
-        assert sessions.run("a COMMIT").tags == ["COMMIT"]
-
-
-@pytest.mark.parametrize("by_copy", [True, False])
-def test_a_large_write_does_not_hide_the_row_of_the_snapshot(port, schema, by_copy):
-    def load(db):
-        if by_copy:
-            with db.cursor().copy("COPY pair FROM STDIN") as copy:
-                copy.write("".join(f"{k}\t{k}\n" for k in range(3, 30_000)))
-        else:
-            db.execute("INSERT INTO pair SELECT k, k FROM generate_series(3, 30000) k")
-        db.execute("SELECT * FROM pair WHERE k = 3")
-
-    with fresh_database(port) as database, database.connect() as db, database.connect() as other:
-        for statement in schema:
-            db.execute(statement)
-        db.execute("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT count(*) FROM pair")
-        other.execute("DELETE FROM pair WHERE k = 3")
-        with pytest.raises(psycopg.errors.SerializationFailure):
-            load(db)

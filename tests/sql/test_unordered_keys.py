@@ -67,6 +67,13 @@ def test_values_compare_alike_with_an_index_and_in_shards(both, ty, draw, value)
         assert {it: ours.execute(it).fetchall() for it in queries} == wanted, change
 
 
+def test_an_inverted_index_finds_all_equal_queries(both):
+    for db in both:
+        db.execute("CREATE TABLE t (v tsquery[]); CREATE INDEX ON t USING gin (v)")
+        db.execute("INSERT INTO t VALUES ('{a}'), ('{a:*}')")
+        assert db.execute("SELECT count(*) FROM t WHERE v @> '{a}'").fetchone() == (2,)
+
+
 def test_an_inequality_finds_the_list_partitions_of_hstore_values(both):
     for db in both:
         db.execute("""

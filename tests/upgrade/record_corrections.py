@@ -109,22 +109,22 @@ CREATE INDEX stale_elsewhere ON "A b".words ({HEAD});
 """
 
 
-def main(python: str) -> None:
-    if FOLDER.exists():
-        sys.exit(f"{FOLDER} exists: a recorded release is never changed")
+def main(python: str, script: str = SCRIPT, folder: Path = FOLDER) -> None:
+    if folder.exists():
+        sys.exit(f"{folder} exists: a recorded release is never changed")
     program = python, "-P", "-m", "phantomdb"
     with TemporaryDirectory() as top:
         backups = Path(top) / "backups"
         with running_cluster(Path(top), command=(*program, "start")) as cluster:
-            psql(cluster.nodes[0], SCRIPT)
+            psql(cluster.nodes[0], script)
             create = "backup", "create", backups, "--address", str(cluster.nodes[0].admin)
             subprocess.run([*program, *create], check=True, timeout=300)
             for node in cluster.nodes:
                 wait_caught_up(cluster, node)
-        FOLDER.mkdir()
+        folder.mkdir()
         directories = [node.directory for node in cluster.nodes]
         for name, paths in ("backup", [backups]), ("nodes", directories):
-            with tarfile.open(FOLDER / f"{name}.tar.xz", "w:xz") as tar:
+            with tarfile.open(folder / f"{name}.tar.xz", "w:xz") as tar:
                 for path in paths:
                     tar.add(path, path.name)
 

@@ -89,8 +89,9 @@ impl<'a> StepContext<'a> {
     /// # Errors
     /// `40001` if it does not.
     pub fn check_seen(&self, table: &Table, key: &[u8], version: Timestamp) -> Result<()> {
-        let has_snapshot = self.storage.newest().is_some();
-        if has_snapshot && self.current().get(table, key)?.is_none_or(|row| row.version != version)
+        // Only the transaction's own buffered rows have the greatest version.
+        let may_be_newer = self.storage.newest().is_some() && version != Timestamp::MAX;
+        if may_be_newer && self.current().get(table, key)?.is_none_or(|row| row.version != version)
         {
             return Err(concurrent_update());
         }

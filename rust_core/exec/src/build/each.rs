@@ -43,15 +43,19 @@ impl Builder<'_> {
         (conditions, keeps_unmatched): (&[&Expr], bool),
     ) -> Result<Built> {
         let (mut input, mut shape) = self.with_subqueries(read_by(derived), built)?;
-        let has_call = self.inputs.session.is_some()
+        let needs_single_rows = self.inputs.session.is_some()
             && match &derived.rows {
                 Rows::Calls { of, .. } => {
                     of.iter().any(|call| call.procedure >= FIRST_SESSION_CALL)
                 }
-                Rows::Query(nested) => nested.query.has_call(),
+                Rows::Query(nested) => {
+                    nested.query.has_call()
+                        || nested.query.has_locks()
+                            && self.inputs.statement.cursor_locks().is_some()
+                }
                 _ => false,
             };
-        if has_call {
+        if needs_single_rows {
             input = Box::new(RowByRow::new(input));
         }
         let left_types = shape.types().to_vec();

@@ -22,7 +22,9 @@ impl Builder<'_> {
         let exprs: Vec<&Expr> = exprs.into_iter().filter(|it| it.has_subquery()).collect();
         if let Some(session) = &self.inputs.session
             && exprs.iter().any(|it| {
-                if session.may_stop_early { it.has_call() } else { it.has_volatile_call() }
+                // A cursor must know which of its rows depend on each locked row.
+                session.calls.cursor.is_some() && it.has_locking_subquery()
+                    || if session.may_stop_early { it.has_call() } else { it.has_volatile_call() }
             })
         {
             built.0 = Box::new(RowByRow::new(built.0));

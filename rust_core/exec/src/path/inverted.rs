@@ -4,6 +4,7 @@
 //! value with too many items has one *overflow* entry instead, whose item is NULL.
 
 use phantom_query::bound::{Expr, ExprKind};
+use phantom_types::codec::comparison::KeySupport;
 use phantom_types::inverted::{Class, Search, Test};
 use phantom_types::{Datum, ValueRef, codec};
 
@@ -129,6 +130,7 @@ impl Matcher<'_> {
         operand: &Expr,
         is_list: bool,
     ) -> Option<Search> {
+        (self.scope.with.compiler.key_support(value.ty) >= KeySupport::Equality).then_some(())?;
         let (position, test) = self.keys.iter().enumerate().find_map(|(at, (key, class))| {
             Some((
                 at,

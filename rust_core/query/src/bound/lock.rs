@@ -2,7 +2,7 @@
 
 use std::fmt::{self, Display, Formatter};
 
-use super::{ExprKind, JoinTree, Query, Rows};
+use super::{Expr, ExprKind, JoinTree, Query, Rows};
 
 /// A lock on those rows of one relation that a query returns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -67,6 +67,15 @@ impl Rows {
     }
 }
 
+impl Expr {
+    /// Whether one of its subqueries locks rows.
+    pub fn has_locking_subquery(&self) -> bool {
+        self.any(
+            &mut |it| matches!(&it.kind, ExprKind::Subquery(it) if it.nested.query.has_locks()),
+        )
+    }
+}
+
 impl Query {
     /// Whether it or a query inside it locks the rows of a UNION ALL of partitions.
     pub fn locks_partitions(&self) -> bool {
@@ -113,11 +122,7 @@ impl Query {
         let search =
             Self { filter: self.filter.clone(), ..Self::select(self.from.clone(), Vec::new()) };
         let mut has_other_locks = false;
-        self.for_each_expr(&mut |expr| {
-            has_other_locks |= expr.any(
-                &mut |it| matches!(&it.kind, ExprKind::Subquery(it) if it.nested.query.has_locks()),
-            );
-        });
+        self.for_each_expr(&mut |expr| has_other_locks |= expr.has_locking_subquery());
         match self.from.as_slice() {
             _ if self.is_write() || !self.with.is_empty() || has_other_locks => false,
             _ if !self.locks.is_empty() => {

@@ -75,6 +75,13 @@ pub struct Caller {
     pub lock_timeout_ms: u32,
 }
 
+impl Caller {
+    /// Whether its session holds any lock.
+    fn has_locks(&self) -> bool {
+        self.held.is_some() || self.transaction.as_ref().is_some_and(|it| !it.groups.is_empty())
+    }
+}
+
 /// A query to run over several groups.
 pub struct Query {
     /// Its session.

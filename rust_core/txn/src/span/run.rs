@@ -80,6 +80,12 @@ impl Run {
         if writes.iter().any(is_newer) { Err(concurrent_update()) } else { Ok(()) }
     }
 
+    /// Adds the writes and locks that leaders have accepted.
+    pub fn keep(&mut self, kept: Vec<(GroupId, UncommittedResult)>) {
+        self.has_intents |= kept.iter().any(|(_, kept)| !kept.intents.is_empty());
+        self.kept.extend(kept);
+    }
+
     /// Takes the request of a pause that has tried its locks in vain, and writes that outcome into it. At a
     /// transaction's snapshot, a changed row is an error instead.
     pub fn take_failed_attempt(&mut self, query: &Query, verdict: Verdict) -> Option<CallRequest> {

@@ -385,10 +385,8 @@ impl Statement {
 
     /// Whether the statement can end a deadlock by releasing its locks, because its session has no others.
     fn can_yield(&self, flows: &Flows<'_, '_>) -> bool {
-        let caller = &self.query.caller;
-        let has_other_locks = caller.held.is_some()
-            || caller.transaction.as_ref().is_some_and(|it| !it.groups.is_empty());
-        !has_other_locks && !self.has_tables && !flows.is_waiting() && self.yields < YIELDS_MAX
+        let has_other_locks = self.query.caller.has_locks() || self.has_tables;
+        !has_other_locks && !flows.is_waiting() && self.yields < YIELDS_MAX
     }
 
     /// Handles the result of a worker's step.
@@ -602,8 +600,7 @@ impl Statement {
         else {
             unreachable!("the caller matched the stage")
         };
-        self.run.has_intents |= kept.iter().any(|(_, kept)| !kept.intents.is_empty());
-        self.run.kept.extend(kept);
+        self.run.keep(kept);
         if let Some(request) = self.run.take_failed_attempt(&self.query, verdict) {
             self.report_pause(request, flows);
             return Ok(());

@@ -15,6 +15,9 @@ use crate::operator::{Operator, Progress, RowState, StepContext};
 use crate::pause::{CallQueue, PendingCalls};
 use crate::storage::LockedRow;
 
+/// A buffered batch of fewer rows takes in the next one.
+const JOINED_ROWS_MAX: usize = 64;
+
 /// The configuration of a `FetchRows`.
 pub(crate) struct FetchParts {
     pub input: Box<dyn Operator>,
@@ -38,8 +41,11 @@ pub(crate) struct FetchParts {
 /// Pauses the query until its session fetches rows, and then returns that many.
 pub(crate) struct FetchRows {
     parts: FetchParts,
-    /// Each batch with the rows that locking subqueries have returned for it.
-    batches: VecDeque<(Batch, Vec<LockedRow>)>,
+    batches: VecDeque<Batch>,
+    /// The rows of locking subqueries, each with the number of the first result row that may depend on it.
+    watched: VecDeque<(u64, LockedRow)>,
+    /// The number of rows that fetches have returned or skipped.
+    rows_passed: u64,
     bytes: usize,
     held: Reservation,
     is_read: bool,
@@ -59,6 +65,8 @@ impl FetchRows {
         Self {
             parts,
             batches: VecDeque::new(),
+            watched: VecDeque::new(),
+            rows_passed: 0,
             bytes: 0,
             held: Reservation::new("Row buffer"),
             is_read: false,
@@ -90,15 +98,32 @@ impl FetchRows {
         !self.batches.is_empty() || is_replaceable || self.lacks_rows()
     }
 
+    /// Adds a batch to the buffer. Watched rows arrive singly, and are joined into batches again.
+    fn buffer(&mut self, mut batch: Batch) {
+        let first = self.rows_read;
+        self.watched.extend(self.parts.locked.take_watched().into_iter().map(|it| (first, it)));
+        self.rows_read += batch.rows() as u64;
+
+        if self.batches.back().is_some_and(|it| it.rows() < JOINED_ROWS_MAX)
+            && let Some(last) = self.batches.pop_back()
+        {
+            self.bytes -= last.size_bytes();
+            let rows = last.rows() + batch.rows();
+            let mut columns = last.into_columns();
+            columns.iter_mut().zip(batch.columns()).for_each(|(column, more)| column.append(more));
+            batch = Batch::new(columns, rows);
+        }
+        self.bytes += batch.size_bytes();
+        self.batches.push_back(batch);
+    }
+
     /// Buffers rows of the input. Returns false if that must yield first.
     fn fill(&mut self, cx: &mut StepContext<'_>) -> Result<bool> {
         let held = cx.eval.meter.held();
         while self.needs_input() {
             match self.parts.input.step(cx)? {
                 Progress::Batch(batch) => {
-                    self.rows_read += batch.rows() as u64;
-                    self.bytes += batch.size_bytes();
-                    self.batches.push_back((batch, self.parts.locked.take_watched()));
+                    self.buffer(batch);
                     if self.parts.skips_locked
                         && self.parts.limit.is_some_and(|it| self.rows_read > it)
                     {
@@ -125,6 +150,7 @@ impl FetchRows {
             self.batches.clear();
             self.bytes = 0;
             self.rows_skipped += 1;
+            self.rows_passed += 1;
         }
         is_locked
     }
@@ -162,7 +188,7 @@ impl FetchRows {
 }
 
 /// Refuses a result that comes from changed rows of locking subqueries.
-fn check_unchanged(watched: &[LockedRow], cx: &StepContext<'_>) -> Result<()> {
+fn check_unchanged(watched: impl Iterator<Item = LockedRow>, cx: &StepContext<'_>) -> Result<()> {
     for row in watched {
         if !matches!(
             cx.row_state(&row.table, &row.key, row.version.unwrap_or_default())?,
@@ -189,18 +215,18 @@ impl Operator for FetchRows {
         if self.wanted == 0 || self.needs_input() {
             return Ok(Progress::Yield);
         }
-        let Some((batch, watched)) = self.batches.front() else {
+        let Some(batch) = self.batches.front() else {
             return Err(Error::unsupported(
                 "changing rows that a cursor with LIMIT and a locking clause has yet to fetch",
             ));
         };
-        if self.row == 0 {
-            check_unchanged(watched, cx)?;
-        }
 
         // Take the next rows, without those that have changed.
         let count = cx.take(self.wanted.min(self.parts.batch_rows).min(batch.rows() - self.row));
         let rows = self.row..self.row + count;
+        self.rows_passed += count as u64;
+        let due = self.watched.partition_point(|(first, _)| *first < self.rows_passed);
+        check_unchanged(self.watched.drain(..due).map(|(_, row)| row), cx)?;
         let mut kept = Vec::with_capacity(count);
         for (at, row) in (0..).zip(rows.clone()) {
             if self.is_unchanged(batch, row, cx)? {

@@ -7,7 +7,7 @@ use phantom_types::CatalogView;
 use phantom_types::codec::comparison::KeySupport;
 
 /// Checks the descriptors that a change would write. A table that has such a key from an earlier release can still
-/// be altered.
+/// be altered, and gain partitions.
 ///
 /// # Errors
 /// `0A000` for a key over `tsquery`, and for range partitions over `hstore`.
@@ -17,7 +17,12 @@ pub(super) fn check(
     types: &CatalogView,
 ) -> Result<()> {
     let mut new = objects.iter().filter_map(|(_, it)| it.as_ref()?.table());
-    let mut old = objects.iter().filter_map(|(oid, _)| catalog.table_by_oid(*oid));
+    let parents = new.clone().filter_map(|it| Some(it.partition.as_ref()?.parent));
+    let mut old = objects
+        .iter()
+        .map(|(oid, _)| *oid)
+        .chain(parents)
+        .filter_map(|oid| catalog.table_by_oid(oid));
     match new.find_map(|it| unsupported_key(it, types)) {
         Some(key) if old.all(|it| unsupported_key(it, types).is_none()) => {
             Err(Error::unsupported(key).with_hint("Use the value's text as the key."))

@@ -8,6 +8,7 @@ use phantom_base::{Map, Set};
 use phantom_query::catalog::system::numbers::constraint_of;
 use phantom_query::catalog::{ForeignKey, Referential, Table};
 use phantom_types::always_quoted;
+use phantom_types::codec::comparison::KeySupport;
 
 use super::triggers::{Change, add_change};
 use crate::bind::Context;
@@ -40,7 +41,7 @@ pub(super) fn add_cascades(changes: &mut Vec<Change>, context: Context<'_>) -> V
                     let inherited = table
                         .declared_keys()
                         .filter(|it| origin(table, it, context).oid == key.oid);
-                    actions.extend(inherited.map(|own| key_action(table, own, root, key)));
+                    actions.extend(inherited.map(|own| key_action(table, own, root, key, context)));
                 }
             }
 
@@ -104,6 +105,7 @@ fn key_action(
     key: &ForeignKey,
     root: &Table,
     root_key: &ForeignKey,
+    context: Context<'_>,
 ) -> KeyAction {
     let names: Vec<String> = key
         .columns
@@ -123,6 +125,13 @@ fn key_action(
         always_quoted(&root.name)
     );
     let filter = each(|it| format!("\"{REFERENCING}\".{it} = old.{it}"), " AND ");
+    // A key of an earlier release tells apart `tsquery` values that `=` does not.
+    let columns = key.columns.iter().filter_map(|it| table.column(*it)).zip(&names);
+    let inexact = columns
+        .filter(|(it, _)| KeySupport::of(it.ty, &context.eval.format.names) == KeySupport::Nothing);
+    let filter = inexact.fold(filter, |filter, (_, it)| {
+        format!("{filter} AND \"{REFERENCING}\".{it}::pg_catalog.text = old.{it}::pg_catalog.text")
+    });
     let assignments = each(|it| format!("{it} = new.{it}"), ", ");
 
     KeyAction {

@@ -93,7 +93,7 @@ impl Portals {
             && !rest.batches.is_empty()
             && statement.takes_locks()
             && !statement.is_write()
-            && (next.is_write() || next.has_parts())
+            && may_change_rows(next, statement)
         {
             let error = Error::unsupported(
                 "writing between the fetches of an unnamed portal with a locking clause",
@@ -315,6 +315,15 @@ impl PgSession {
         portal.rest = Some(UnsentRows::default());
         self.ask(request, Activity::Executing(fetch));
     }
+}
+
+/// Whether a statement may write a table that a query reads.
+fn may_change_rows(statement: &Prepared, query: &Prepared) -> bool {
+    let Some((write, read)) = statement.query().zip(query.main_query()) else {
+        return statement.is_write() || statement.has_parts();
+    };
+    statement.is_write()
+        && write.tables.iter().any(|it| read.tables.iter().any(|other| other.oid == it.oid))
 }
 
 fn no_cursor(name: &str) -> Error {

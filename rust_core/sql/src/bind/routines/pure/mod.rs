@@ -272,6 +272,15 @@ impl<'b, 'a, 'l> Lowering<'b, 'a, 'l> {
             Some(_) if !rows.contains(&Some(slot)) => Err(not_pure()),
             _ => Ok(None),
         };
+        // Only the interpreter knows the domains of a trigger's fields.
+        if rows[1].is_some()
+            && loaded
+                .callee
+                .routine()
+                .is_some_and(|it| crate::bind::expr::domains::may_ask_for_type(&it.source))
+        {
+            return Err(not_pure());
+        }
         // The arguments fill the first slots.
         if loaded.has_domains() || loaded.inputs.iter().enumerate().any(|(at, slot)| at != *slot) {
             return Err(not_pure());

@@ -1,0 +1,32 @@
+"""The `hstore` and `tsquery` keys of release 50ec0068 outlive the change of their comparisons."""
+
+from kit.backups import restored
+from kit.cluster import running_cluster, session
+from upgrade.archives import unpack
+from upgrade.record_comparisons import FOLDER
+
+TRIGGER = """
+    CREATE FUNCTION look() RETURNS trigger LANGUAGE plpgsql
+        AS 'BEGIN PERFORM FROM pairs; RETURN OLD; END';
+    CREATE TRIGGER look BEFORE DELETE ON hits FOR EACH ROW EXECUTE FUNCTION look()"""
+
+
+def check_keys(node):
+    with session(node) as db:
+        assert db.execute("SELECT k FROM pairs ORDER BY h LIMIT 1").fetchall() == [(1,)]
+        assert db.execute("SELECT k FROM pairs WHERE h = 'z=>1'").fetchall() == [(2,)]
+        db.execute("CREATE TABLE part PARTITION OF parted DEFAULT; ALTER TABLE searches ADD n int")
+        db.execute(f"{TRIGGER}; DELETE FROM searches WHERE k = 1")
+        assert db.execute("TABLE hits").fetchall() == [("'a':*", 2)]
+
+
+def test_the_keys_of_a_backup_work(tmp_path):
+    unpack(FOLDER / "backup.tar.xz", tmp_path)
+    with restored(tmp_path / "backups", tmp_path / "new") as cluster:
+        check_keys(cluster.nodes[0])
+
+
+def test_the_keys_of_a_cluster_work(tmp_path):
+    unpack(FOLDER / "nodes.tar.xz", tmp_path)
+    with running_cluster(tmp_path) as cluster:
+        check_keys(cluster.nodes[0])
