@@ -4,6 +4,7 @@ from contextlib import ExitStack
 
 import psycopg
 import pytest
+from kit.cluster import session
 from kit.databases import fresh_database
 
 SCHEMA = """
@@ -53,6 +54,9 @@ READS = {
     ],
     "SELECT sum(notes.n) FROM items JOIN notes USING (id) WHERE tenant = 11": [
         "UPDATE notes SET n = n + 1 WHERE id = 1110"
+    ],
+    "SELECT sum(notes.n) FROM items JOIN notes ON notes.id = items.id + 0 WHERE items.id < 9000": [
+        "UPDATE notes SET n = n + 1 WHERE id = 8990"
     ],
     "SELECT noted(id) FROM items WHERE tenant = 12": ["DELETE FROM items WHERE id = 1120"],
     "DECLARE c CURSOR FOR SELECT noted(id) FROM items WHERE id > 1300 ORDER BY id LIMIT 9;"
@@ -108,6 +112,27 @@ def test_only_a_write_that_changes_the_result_conflicts(sessions, read):
     for write in READS[read]:
         assert not commits(sessions, read, write), write
     assert commits(sessions, read, ELSEWHERE)
+
+
+@pytest.mark.parametrize(
+    "read",
+    [
+        "DO 'BEGIN PERFORM 1 / (n - n) FROM documents; EXCEPTION WHEN division_by_zero THEN END'",
+        "SAVEPOINT s; ALTER TABLE documents ALTER n TYPE bigint; TABLE documents; ROLLBACK TO s",
+    ],
+)
+def test_a_read_that_was_rolled_back_still_conflicts(sessions, read):
+    assert not commits(sessions, read, "UPDATE documents SET n = n + 1 WHERE id = 1")
+
+
+def test_a_failed_first_statement_takes_the_snapshot(quiet_node):
+    with session(quiet_node) as db, session(quiet_node) as other:
+        db.execute("CREATE TABLE t (k int)")
+        db.execute("BEGIN ISOLATION LEVEL REPEATABLE READ")
+        with pytest.raises(psycopg.errors.DivisionByZero), db.transaction():
+            db.execute("SELECT 1 / count(*) FROM t")
+        other.execute("INSERT INTO t VALUES (1)")
+        assert db.execute("TABLE t").fetchall() == []
 
 
 def test_a_large_commit_in_another_table_does_not_conflict(sessions):

@@ -11,6 +11,8 @@ use crate::key::RelationId;
 
 /// The size up to which a set is exact.
 const BYTES_MAX: usize = 1 << 20;
+/// Longer bounds are rounded outwards. A search value can be far longer than any key.
+const BOUND_BYTES_MAX: usize = 1 << 10;
 /// The memory overhead of a span.
 const SPAN_BYTES: usize = 64;
 
@@ -25,6 +27,18 @@ pub struct KeySpans {
 
 fn size_of_span(start: &[u8], end: &[u8]) -> usize {
     start.len() + end.len() + SPAN_BYTES
+}
+
+fn rounded_down(start: Vec<u8>) -> Vec<u8> {
+    start.get(..BOUND_BYTES_MAX).map(<[u8]>::to_vec).unwrap_or(start)
+}
+
+fn rounded_up(end: Vec<u8>) -> Vec<u8> {
+    let prefix = end.get(..BOUND_BYTES_MAX).filter(|it| it.len() < end.len());
+    match prefix.and_then(|it| it.iter().rposition(|byte| *byte < u8::MAX)) {
+        Some(at) => [&end[..at], &[end[at] + 1]].concat(),
+        None => end,
+    }
 }
 
 fn relation_of(key: &[u8]) -> Option<RelationId> {
@@ -42,7 +56,7 @@ impl KeySpans {
     /// Adds a span, which may be empty.
     pub fn add(&mut self, start: Vec<u8>, end: Vec<u8>) {
         if start < end {
-            self.insert(start, end);
+            self.insert(rounded_down(start), rounded_up(end));
         }
         if self.bytes > BYTES_MAX.max(2 * self.reduced_bytes) {
             self.reduce();
@@ -184,6 +198,17 @@ mod tests {
                 assert_eq!(spans.has(&[key]), pair[0], "seed {seed}");
                 assert_eq!(spans.has_any(&[key], &[key + 2]), pair.contains(&true), "seed {seed}");
             }
+        }
+    }
+
+    #[test]
+    fn a_very_long_key_takes_little_space() {
+        for byte in [7, u8::MAX] {
+            let key = RelationId { set: 1, number: 100 }.key(&vec![byte; 2 * BYTES_MAX]);
+            let mut spans = KeySpans::default();
+            spans.add_key(&key);
+            assert!(spans.has(&key));
+            assert!(spans.bytes <= 2 * BOUND_BYTES_MAX + SPAN_BYTES);
         }
     }
 

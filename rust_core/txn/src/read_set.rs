@@ -9,6 +9,7 @@ use phantom_base::{Map, Result};
 use phantom_exec::{RowSource, ScannedRow};
 use phantom_mvcc::KeySpans;
 use phantom_mvcc::key::RelationId;
+use phantom_query::catalog::Table;
 
 type Span = (Vec<u8>, Vec<u8>);
 
@@ -61,6 +62,12 @@ impl ReadSet {
 
     pub(crate) fn add(&self, spans: impl IntoIterator<Item = Span>) {
         self.0.lock().new.extend(spans);
+    }
+
+    /// Adds all rows of a table.
+    pub fn add_table(&self, table: &Table) {
+        let relations = table.sets().map(|set| RelationId { set, number: table.storage_id });
+        self.add(relations.map(|it| (it.prefix().to_vec(), it.end().to_vec())));
     }
 
     /// Makes a scan over `span` record its progress.

@@ -159,7 +159,10 @@ impl HashJoin {
     /// Adds a batch of the right side to the hash table.
     fn build(&mut self, batch: &Batch, cx: &mut StepContext<'_>) -> Result<()> {
         let keys = run_all(&mut self.parts.right_keys, batch, cx)?;
-        self.fed.retain_mut(|(feed, fed)| feed.add(fed, &keys, batch.rows()));
+        self.fed.retain_mut(|(feed, fed)| {
+            fed.avoids_scan = cx.storage.records_reads();
+            feed.add(fed, &keys, batch.rows())
+        });
         let mut key = Vec::with_capacity(64);
         for row in 0..batch.rows() {
             let number = u32::try_from(self.next.len()).expect("the memory limit bounds the count");

@@ -37,6 +37,9 @@ pub(crate) struct KeyFeed {
     pub keys: JobMutex<Option<FedKeys>>,
 }
 
+/// The most keys that `FedKeys::avoids_scan` adds look-ups for. Far more would not fit an exact read set.
+const RECORDED_KEYS_MAX: f64 = 4096.0;
+
 /// The keys of a built side.
 #[derive(Debug, Default)]
 pub(crate) struct FedKeys {
@@ -44,6 +47,8 @@ pub(crate) struct FedKeys {
     /// Encoded key prefixes for the look-up, unless they are too many.
     pub prefixes: Option<Vec<Vec<u8>>>,
     pub prefix_bytes: usize,
+    /// Whether look-ups are used even if a scan is cheaper, because its other rows would cause serialization failures.
+    pub avoids_scan: bool,
     /// The OIDs of the partitions that may have the keys.
     reached: Set<u32>,
 }
@@ -74,6 +79,11 @@ impl KeyFeed {
         self.lookup.as_ref().map_or(0.0, |it| (self.scan_cost / it.key_cost).min(KEYS_MAX))
     }
 
+    /// The most of these keys that are looked up.
+    fn lookups_max(&self, keys: &FedKeys) -> f64 {
+        if keys.avoids_scan { self.keys_max().max(RECORDED_KEYS_MAX) } else { self.keys_max() }
+    }
+
     /// The estimated cost of look-ups, if they are expected to be cheaper than a scan.
     pub fn expected_cost(&self) -> Option<f64> {
         let keys = self.expected_keys.filter(|keys| *keys <= self.keys_max())?;
@@ -100,6 +110,7 @@ impl KeyFeed {
         if let Some(pruning) = &self.pruning {
             return pruning.add(&mut to.reached, &fed, rows);
         }
+        let lookups_max = self.lookups_max(to);
         to.hashes.extend(hash_rows(fed.iter().copied(), rows));
         if let (Some(prefixes), Some(lookup)) = (&mut to.prefixes, &self.lookup) {
             for row in (0..rows).filter(|row| !fed.iter().any(|column| column.is_null(*row))) {
@@ -110,10 +121,10 @@ impl KeyFeed {
                     prefixes.push(prefix);
                 }
             }
-            if prefixes.len() as f64 > 2.0 * self.keys_max() {
+            if prefixes.len() as f64 > 2.0 * lookups_max {
                 prefixes.sort_unstable();
                 prefixes.dedup();
-                if prefixes.len() as f64 > self.keys_max() {
+                if prefixes.len() as f64 > lookups_max {
                     (to.prefixes, to.prefix_bytes) = (None, 0);
                 }
             }
@@ -130,7 +141,8 @@ impl KeyFeed {
             prefixes.sort_unstable();
             prefixes.dedup();
         }
-        keys.prefixes.take_if(|prefixes| prefixes.len() as f64 > self.keys_max());
+        let lookups_max = self.lookups_max(&keys);
+        keys.prefixes.take_if(|prefixes| prefixes.len() as f64 > lookups_max);
         let count = keys.prefixes.as_ref().map(Vec::len);
         *self.keys.lock() = Some(keys);
         count

@@ -371,6 +371,7 @@ impl Sessions {
     ) {
         let catalog = self.snapshot();
         let session = &mut self.live[id];
+        placing::note_rewritten_reads(session, services, &self.catalog);
         if session.lacks_snapshot(services, &self.catalog, group, &work) {
             let running = session.running.as_mut().expect("a statement is running");
             running.group = group;

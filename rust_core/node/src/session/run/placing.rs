@@ -202,9 +202,41 @@ impl Session {
             _ => false,
         };
         let Work::Query(query) = work else { return has_shards && self.wants_snapshot(services) };
-        // Without shards a leader chooses the snapshot, but a spanning query meets none.
+        // Without shards a leader chooses the snapshot, but a spanning query meets none. And the gateway
+        // learns that choice only on success, while a savepoint lets the transaction outlive a failure.
         self.wants_snapshot(services)
-            && (has_shards || self.place(services, catalog, group, query).is_none())
+            && (has_shards
+                || self.transaction(services).has_savepoint()
+                || self.place(services, catalog, group, query).is_none())
+    }
+}
+
+/// Records a serializable query's reads of tables that its transaction has rewritten. A rollback to a savepoint would
+/// bring their former storage back, in which others then write.
+pub(super) fn note_rewritten_reads(
+    session: &Session,
+    services: &TxnServices<'_>,
+    applied: &Catalog,
+) {
+    let Some(transaction) =
+        session.transaction.as_ref().filter(|it| it.changes_catalog && it.has_savepoint())
+    else {
+        return;
+    };
+    let can_send = ReleaseLevel::of(services.leaders.common_features()) >= ReleaseLevel::CURRENT;
+    let planned = session.running.as_ref().and_then(|it| it.query());
+    let Some(planned) =
+        planned.filter(|_| can_send && transaction.state().level == Level::Serializable)
+    else {
+        return;
+    };
+    let applied = applied.snapshot();
+    for table in &planned.tables {
+        if let Some(former) =
+            applied.table_by_oid(table.oid).filter(|it| it.storage_id != table.storage_id)
+        {
+            transaction.state().reads.add_table(former);
+        }
     }
 }
 

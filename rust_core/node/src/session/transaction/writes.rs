@@ -133,6 +133,11 @@ impl Transaction {
         &self.state
     }
 
+    /// Whether it may outlive the failure of a statement.
+    pub fn has_savepoint(&self) -> bool {
+        !self.savepoints.is_empty()
+    }
+
     /// Sets the snapshot that the transaction reads from now on.
     pub fn set_snapshot(&mut self, snapshot: Snapshot) {
         self.state.read_ts = Some(snapshot.reading.at());

@@ -14,6 +14,7 @@ use super::inline::{Symbolic, either, is_repeatable};
 use super::pure::pure_trigger;
 use super::rows::RowValue;
 use super::variables::{VariableValue, Variables};
+use crate::bind::expr::domains::may_ask_for_type;
 use crate::bind::expr::fold::fold_query;
 use crate::bind::stored::constants::bind_stored;
 use crate::bind::stored::generation;
@@ -306,7 +307,10 @@ impl Binder<'_> {
         // Run each trigger symbolically, on the NEW that the previous one returned.
         let (given, mut new) = (row(NEW), row(NEW));
         for firing in watched.before_rows() {
-            firing.callee.routine().filter(|it| it.settings.is_empty())?;
+            firing
+                .callee
+                .routine()
+                .filter(|it| it.settings.is_empty() && !may_ask_for_type(&it.source))?;
             let values = self.try_inlining(&firing.callee, |binder, loaded| {
                 let mut body = Symbolic::new(loaded);
                 for (slot, variable) in loaded.program.variables.iter().enumerate() {

@@ -182,6 +182,13 @@ impl Transactions {
             let new = || Transaction::new(&scope, origin.gateway, visit);
             let transaction = self.open.entry(scope.txn).or_insert_with(new);
             transaction.is_serializable |= scope.level == Level::Serializable;
+            // Gateways take some snapshots themselves, before a leader could begin its history.
+            if transaction.is_serializable
+                && transaction.marks.is_empty()
+                && scope.read_ts.is_some()
+            {
+                recent.keep_always();
+            }
             // At READ COMMITTED, a timestamp belongs to one statement's view.
             transaction.read_ts =
                 transaction.read_ts.or(scope.read_ts.filter(|_| scope.has_snapshot()));

@@ -11,6 +11,7 @@ use phantom_base::{Map, Timestamp};
 use phantom_mvcc::KeySpans;
 use phantom_mvcc::key::RelationId;
 
+use super::schema::is_schema_key;
 use crate::leader::shared::Shared;
 
 /// The limit on remembered keys.
@@ -33,9 +34,9 @@ pub struct RecentWrites {
     is_always_kept: bool,
 }
 
-/// For each relation, a span over some written keys, and the newest of their commits.
+/// For each relation, a span over some written keys, and the newest of their commits. Each schema key has its own.
 #[derive(Default)]
-struct Summaries(Map<Option<RelationId>, Summary>);
+struct Summaries(Map<(Option<RelationId>, Vec<u8>), Summary>);
 
 struct Summary {
     newest: Timestamp,
@@ -47,7 +48,8 @@ impl Summaries {
     /// Adds the keys from `first` to `last`, both included.
     fn add(&mut self, commit: Timestamp, first: &[u8], last: &[u8]) {
         let relation = RelationId::parse(first).map(|(relation, _)| relation);
-        let summary = self.0.entry(relation).or_insert_with(|| Summary {
+        let table = if is_schema_key(first) { first.to_vec() } else { Vec::new() };
+        let summary = self.0.entry((relation, table)).or_insert_with(|| Summary {
             newest: commit,
             start: first.to_vec(),
             end: Vec::new(),

@@ -440,12 +440,11 @@ impl Gather {
     fn on_stepped(&mut self, number: u64, stepped: Stepped, flows: &mut Flows<'_, '_>) {
         let Some(task) = self.tasks.get_mut(&number) else { return };
         flows.report_rows_read(stepped.rows_read());
-        if let (Owner::Peer(peer, id), Some(reads)) = (flows.job.owner, &self.shards.reads) {
-            self.outbox.post((
-                peer,
-                Section::Replies,
-                Reply::Reads(reads.take_new(&[])).encode(id),
-            ));
+        if let (Owner::Peer(peer, id), Some(reads)) = (flows.job.owner, &self.shards.reads)
+            && let spans = reads.take_new(&[])
+            && !spans.is_empty()
+        {
+            self.outbox.post((peer, Section::Replies, Reply::Reads(spans).encode(id)));
         }
         match stepped.result {
             Ok(Progress::Rows(all)) => {
