@@ -45,7 +45,7 @@ use sizes::Measurement;
 /// The memory of a table without its two keys: this record, its properties, its node in a run and
 /// its entry in the manifest's state.
 const RECORD_BYTES: usize = 512;
-/// One seek of a scan costs about as much as the compaction of this many bytes, as LevelDB estimates.
+/// One seek of a scan costs about as much as the compaction of this many bytes.
 const SEEK_BYTES: u64 = 16 << 10;
 
 /// How a read uses the disk and the caches.

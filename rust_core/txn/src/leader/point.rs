@@ -87,6 +87,32 @@ fn written_bytes(evaluated: &Result<Evaluated>) -> usize {
 }
 
 impl PointJob {
+    fn new(
+        planned: Arc<Planned>,
+        parameters: Arc<[Datum]>,
+        eval: EvalContext,
+        hidden_keys: Vec<[u8; 12]>,
+        (is_local, defers): (bool, bool),
+    ) -> Self {
+        let eval = EvalContext { meter: Meter::brief(), ..eval };
+        Self {
+            planned,
+            parameters,
+            eval,
+            hidden_keys,
+            touched: TouchedKeys::default(),
+            is_local,
+            defers,
+            effort: Effort::Little,
+            expects_rows: false,
+            meets_newer_row: false,
+            missing_parents: Vec::new(),
+            violation: None,
+            large_row_bytes: 0,
+            first_draws: None,
+        }
+    }
+
     fn plan(&self) -> &PointPlan {
         self.planned.point.as_ref().expect("a point job has a point plan")
     }
@@ -360,23 +386,7 @@ pub(super) fn query_job(
     if planned.point.is_none() {
         return Err(Error::internal("query has no point plan"));
     }
-    let eval = EvalContext { meter: Meter::brief(), ..eval };
-    let mut job = PointJob {
-        planned,
-        parameters,
-        eval,
-        hidden_keys,
-        touched: TouchedKeys::default(),
-        is_local,
-        defers,
-        effort: Effort::Little,
-        expects_rows: false,
-        meets_newer_row: false,
-        missing_parents: Vec::new(),
-        violation: None,
-        large_row_bytes: 0,
-        first_draws: None,
-    };
+    let mut job = PointJob::new(planned, parameters, eval, hidden_keys, (is_local, defers));
     job.try_keys()?;
     Ok(Some(Job::Point(job)))
 }

@@ -573,14 +573,14 @@ mod tests {
             applier.add(gid, Mark::default());
             applier.submit(Committed { gid, first: LogIndex(1), last: LogIndex(1) });
         }
-        let applied = || -> Vec<u64> {
+        let positions = || -> Vec<u64> {
             while applier.step() {}
             applier.state.lock().queues.values().map(|queue| queue.mark.index.0).collect()
         };
 
         let throttled_ns = engine.stats().throttled_ns;
-        assert_eq!((applied(), engine.stats().throttled_ns), (vec![0, 1], throttled_ns));
+        assert_eq!((positions(), engine.stats().throttled_ns), (vec![0, 1], throttled_ns));
         engine.run_jobs().unwrap();
-        assert_eq!(applied(), [1, 1]);
+        assert_eq!(positions(), [1, 1]);
     }
 }
