@@ -80,16 +80,24 @@ class History:
 
     def _compare(self, table: Table, old: Window, new: Window) -> None:
         """Note the rows that differ between two windows that have all rows."""
-        has_lost = has_gained = False
+        has_lost = has_gained = has_untouched = False
         with closing(Spool()) as both:
-            both.add((name, key, row, None, 0) for name, key, _, row, _ in _entries(table, old))
-            both.add((name, key, None, row, 1) for name, key, _, row, _ in _entries(table, new))
-            for name, (key, before, after, _) in both.net_changes(1):
+            both.add((table.name, key, it, None, 0) for key, it in _stamped_rows(table, old))
+            both.add((table.name, key, None, it, 1) for key, it in _stamped_rows(table, new))
+            for name, (key, first, last, _) in both.net_changes(1):
+                has_untouched |= first == last
+                before, after = (it and it.partition(" ")[2] for it in (first, last))
                 has_lost, has_gained = has_lost or after is None, has_gained or before is None
                 if not (before and after and _is_same(before, after)):
                     self.rewrites.add([(name, key, None, after, new.upto)])
-        if has_lost and has_gained:
+        # A rewrite renews all timestamps. If one has stayed, only partitions have come and gone.
+        if has_lost and has_gained and not has_untouched:
             raise _Broken  # The rewrite may have given the rows other keys.
+
+
+def _stamped_rows(table: Table, window: Window) -> Iterator[tuple[str, str]]:
+    """Yield each key with a text of its timestamp and its row."""
+    return ((key, f"{ts} {row}") for _, key, _, row, ts in _entries(table, window))
 
 
 def _is_same(before: str, after: str) -> bool:

@@ -43,6 +43,22 @@ def test_rows_converge_while_partitions_come_and_go(pair, tmp_path):
             assert "belongs to link days" in refusal(second)
 
 
+def test_exchanging_partitions_in_one_commit_brings_no_deleted_row_back(pair, tmp_path):
+    query = "SELECT k FROM weeks ORDER BY k"
+    create(pair, "weeks")
+    run_sql(pair, "CREATE TABLE loaded (k int PRIMARY KEY, v int); INSERT INTO loaded VALUES (21)")
+    run_sql(pair[:1], "INSERT INTO weeks VALUES (1), (11), (12)")
+    with linked("weeks", pair, "weeks", tmp_path) as link:
+        link.start()
+        wait_equal(link, pair, query)
+        link.stop()
+        attach = "ALTER TABLE weeks ATTACH PARTITION loaded FOR VALUES FROM (20) TO (30)"
+        run_sql(pair, f"BEGIN; DROP TABLE weeks_0; {attach}; COMMIT")
+        run_sql(pair[:1], "DELETE FROM weeks WHERE k = 12")
+        link.start("--recopy")
+        assert wait_equal(link, pair, query) == [(11,), (21,)]
+
+
 def test_an_orphan_in_a_partition_is_repaired(pair, tmp_path):
     run_sql(pair, "CREATE TABLE owners (id int PRIMARY KEY); INSERT INTO owners VALUES (1), (2)")
     create(pair, "pets", "REFERENCES owners")
