@@ -35,6 +35,8 @@ CREATE TABLE {ODD} (day int PRIMARY KEY) PARTITION BY RANGE (day);
 CREATE TABLE early PARTITION OF {ODD} FOR VALUES FROM (0) TO (10);
 CREATE TABLE late PARTITION OF {ODD} DEFAULT;
 INSERT INTO {ODD} VALUES (1), (11);
+CREATE TABLE wages (id serial, amount int);
+GRANT INSERT ON wages TO clerk;
 CREATE VIEW notes AS SELECT note FROM orders;
 """
 MISTAKES = """
@@ -122,6 +124,27 @@ def test_partitions_come_back_with_their_table_or_detached(site, restore):
     assert "not attached" in restore("--database=shop", "--table=early", "--as=early_before")[0]
     found = [column(site.shop, f"TABLE {it}") for it in (longest, "early_before", ODD)]
     assert found == [[1, 11], [1], [1, 11]]
+
+
+def test_default_privileges_do_not_open_a_restored_table(site, restore):
+    defaults = "ALTER DEFAULT PRIVILEGES IN SCHEMA open GRANT"
+    site.shop.execute(f"""
+        CREATE SCHEMA open; {defaults} SELECT ON TABLES TO PUBLIC;
+        {defaults} ALL ON TABLES TO clerk WITH GRANT OPTION; {defaults} ALL ON SEQUENCES TO clerk
+    """)
+    assert restore("--database=shop", "--table=wages", "--as=open.pay") == []
+    grants = """
+        SELECT a::text FROM pg_class, unnest(relacl) a
+        WHERE oid IN ('open.pay'::regclass, 'open.pay_id_seq'::regclass) AND a::text !~ '^postgres'
+    """
+    assert column(site.shop, grants) == ["clerk=a/postgres"]
+
+
+def test_a_database_without_its_grants_is_closed_to_other_roles(site, restore):
+    warnings = restore("--database=shop", "--as=ownerless", "--no-owner")
+    may_connect = "SELECT has_database_privilege('clerk', 'ownerless', 'CONNECT')"
+    assert column(site.first, may_connect) == [False]
+    assert "CONNECT" in warnings[0]
 
 
 def test_a_copy_leaves_the_keys_of_redis_to_the_live_table(site, restore):

@@ -55,7 +55,13 @@ class DatabaseRestore:
             db.execute(f"ALTER DATABASE {quote_identifier(self.old)} RENAME TO {self.staging}")
         transfer.dump(self.staging)
         transfer.load(self.target, "--create")
-        return []
+        if transfer.keeps_owners:
+            return []
+
+        # All roles may now execute its functions, some with the rights of the restoring role.
+        with self.target.session() as db:
+            db.execute(f"REVOKE ALL ON DATABASE {self.staging} FROM PUBLIC")
+        return ["only the copy's owner has CONNECT, since its grants were left out"]
 
     def _discard(self) -> None:
         drop = f"DROP DATABASE IF EXISTS {self.staging} WITH (FORCE)"

@@ -13,6 +13,7 @@ from typing import NamedTuple, Self
 
 from phantomdb.base.errors import PhantomError, UsageError
 from phantomdb.base.quoting import quote_identifier
+from phantomdb.tools.extraction import grants
 from phantomdb.tools.extraction.transfer import (
     NAME_BYTES_MAX,
     Connection,
@@ -121,9 +122,12 @@ class TableRestore:
             for drop, _ in ties:
                 db.execute(drop)
             creates = [create for _, create in ties] + remove_prefixes(db, oids)
+            granted = _grants(db, oids)
 
         transfer.dump(database, ["--strict-names", *(f"--table={it}" for it in names)])
         transfer.load(self.target, "--single-transaction")
+        if transfer.keeps_owners:
+            grants.revoke_others(self.target, granted)
         return warnings + [it for create in creates if (it := self._add_tie(create))]
 
     def _detach(self, db: Connection, oid: int) -> list[str]:
@@ -178,6 +182,12 @@ class TableRestore:
         except PhantomError as error:
             return f"not restored: {create}: {error.message}"
         return ""
+
+
+def _grants(db: Connection, oids: Sequence[int]) -> dict[tuple[str, str], grants.Grants]:
+    relations = db.execute(_RELATIONS, [oids]).fetchall()
+    names = [(kind, str(Name(schema, name))) for _, schema, name, kind in relations]
+    return {(kind, name): grants.read(db, name) for kind, name in names if kind != "INDEX"}
 
 
 def _names(db: Connection, schema: str) -> set[str]:
