@@ -85,11 +85,24 @@ impl Error {
         match self {
             Self::Corruption { .. } => sqlstate::DATA_CORRUPTED,
             Self::UnknownOutcome { .. } => sqlstate::STATEMENT_COMPLETION_UNKNOWN,
-            Self::Io { kind: io::ErrorKind::StorageFull, .. } => sqlstate::DISK_FULL,
+            Self::Io {
+                kind: io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded, ..
+            } => sqlstate::DISK_FULL,
             Self::Poisoned { .. } | Self::Io { .. } => sqlstate::IO_ERROR,
             Self::TooLarge { .. } => sqlstate::PROGRAM_LIMIT_EXCEEDED,
             Self::Unsupported { .. } => sqlstate::FEATURE_NOT_SUPPORTED,
             Self::NotHeld { .. } => sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE,
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_exceeded_quota_is_a_full_disk() {
+        let error = Error::io("write", &io::ErrorKind::QuotaExceeded.into());
+        assert_eq!(error.sqlstate(), sqlstate::DISK_FULL);
     }
 }

@@ -98,7 +98,11 @@ impl Error {
 
     /// Whether the only problem was a lack of free space: nothing changed, and a retry is safe.
     pub fn is_disk_full(&self) -> bool {
-        matches!(self, Self::DiskFull { .. } | Self::Io { kind: io::ErrorKind::StorageFull, .. })
+        matches!(
+            self,
+            Self::DiskFull { .. }
+                | Self::Io { kind: io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded, .. }
+        )
     }
 
     /// The SQLSTATE that clients receive for this error.
@@ -115,5 +119,16 @@ impl Error {
             Self::NoSuchKeyspace { .. } => sqlstate::UNDEFINED_OBJECT,
             Self::Unsupported { .. } => sqlstate::FEATURE_NOT_SUPPORTED,
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_exceeded_quota_is_a_full_disk() {
+        let error = Error::io("write", &io::ErrorKind::QuotaExceeded.into());
+        assert_eq!(error.sqlstate(), sqlstate::DISK_FULL);
     }
 }

@@ -31,7 +31,7 @@ fn file_layer(directory: &str) -> Arc<dyn Vfs> {
 fn io(what: &str, error: &std::io::Error) -> PyErr {
     let code = match error.kind() {
         std::io::ErrorKind::InvalidData => sqlstate::DATA_CORRUPTED,
-        std::io::ErrorKind::StorageFull => sqlstate::DISK_FULL,
+        std::io::ErrorKind::StorageFull | std::io::ErrorKind::QuotaExceeded => sqlstate::DISK_FULL,
         std::io::ErrorKind::NotADirectory => sqlstate::INVALID_PARAMETER_VALUE,
         std::io::ErrorKind::PermissionDenied => sqlstate::INSUFFICIENT_PRIVILEGE,
         std::io::ErrorKind::DirectoryNotEmpty => sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE,
