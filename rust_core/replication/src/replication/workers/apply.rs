@@ -461,13 +461,15 @@ impl Applier {
         let small_bytes = self.engine.large_write_bytes() as usize;
         let (at, range) = state.turns.iter().enumerate().find_map(|(at, gid)| {
             let range = *state.queues.get(gid)?.ranges.front()?;
-            let is_small = || {
+            let is_small = |it: &Committed| {
                 self.engine
                     .log()
-                    .recent(Stream(gid.0), range.first.0, range.last.0, small_bytes)
+                    .recent(Stream(gid.0), it.first.0, it.last.0, small_bytes)
                     .is_some()
             };
-            (!only_small || is_small()).then_some((at, range))
+            let may_pass = |it: &Committed| !only_small || *gid == GroupId::SYSTEM || is_small(it);
+            let first_entry = Committed { last: range.first, ..range };
+            Some((at, [range, first_entry].into_iter().find(may_pass)?))
         })?;
         state.turns.remove(at);
         state.turns.push_front(range.gid);
