@@ -136,7 +136,10 @@ impl References {
         let new = cx.storage.get(&rows.table, &key)?;
         let old = if new.is_some() { cx.storage.before(&rows.table, &key)? } else { None };
         let values = |row: Option<StoredRow>| row.map(|it| rows.values(&it.bytes)).transpose();
-        Ok(ChangedRow { table, key, old: values(old)?, new: values(new)?, moved: None })
+        let bytes: usize = old.iter().chain(&new).map(|it| it.bytes.len()).sum();
+        let changed = ChangedRow { table, key, old: values(old)?, new: values(new)?, moved: None };
+        self.batch_bytes += bytes;
+        Ok(changed)
     }
 
     /// Queues a check for each write of the transaction that concerns a foreign key.
@@ -202,6 +205,7 @@ impl References {
         };
         let old = Some(self.rows(parent.oid)?.values(&row.bytes)?);
         self.written_bytes += key.len();
+        self.batch_bytes += row.bytes.len();
         self.gone.insert((place.relation.oid, Arc::clone(&key)), Arc::clone(&place.relation));
         let changed = Arc::new(ChangedRow { table: parent.oid, key, old, new: None, moved: None });
         self.searches.push_back((changed, of, at));
@@ -214,6 +218,7 @@ impl References {
         let Some(mut all) = self.all.take() else { return Ok(()) };
         let Some(row) = all.source.next()? else { return Ok(()) };
         let of = all.table;
+        self.batch_bytes += row.bytes.len();
         let Some(foreign_key) = all.foreign_key else {
             if cx.storage.is_own(row.version) {
                 let new = Some(self.rows(of)?.values(row.bytes)?);

@@ -110,6 +110,8 @@ pub(crate) struct References {
     announced_searches: Announced,
     announced_parents: Announced,
     announced_values: Announced,
+    /// The size of the rows that the current batch of deferred checks has decoded.
+    batch_bytes: usize,
     unique_checks: VecDeque<UniqueCheck>,
     /// The pending deferred checks.
     due: VecDeque<PendingCheck>,
@@ -187,6 +189,7 @@ impl References {
             announced_searches: Announced::default(),
             announced_parents: Announced::default(),
             announced_values: Announced::default(),
+            batch_bytes: 0,
             unique_checks: VecDeque::new(),
             due: VecDeque::new(),
             is_late: false,
@@ -504,10 +507,7 @@ impl References {
             self.prefetch_duplicates(cx)?;
             self.check_unique(&unique_check, cx)?;
         } else if self.all.is_some() {
-            // A scan for unique keys only queues its checks.
-            let queues = self.all.as_ref().is_some_and(|all| all.foreign_key.is_none());
-            let rows = if queues && cx.storage.is_disk_bound() { prefetch::CHECKS } else { 1 };
-            (0..rows).try_for_each(|_| self.check_next_row(cx))?;
+            self.check_next_rows(cx)?;
         } else if let Some(due) = self.due.pop_front() {
             self.expand_due(due, cx)?;
         } else {

@@ -14,7 +14,9 @@ use crate::path::{Place, Span};
 use crate::storage::Storage;
 
 /// The number of checks that are announced at a time.
-pub(super) const CHECKS: usize = 256;
+const CHECKS: usize = 256;
+/// The size of the rows after which a batch of checks ends early.
+const BATCH_BYTES: usize = 1 << 20;
 
 /// How many checks at the head of a queue were announced.
 #[derive(Default)]
@@ -75,8 +77,29 @@ impl References {
         let most = if is_of_one_row && cx.storage.is_disk_bound() { CHECKS } else { 0 };
         let is_alike = |other: &&PendingCheck| discriminant(*other) == discriminant(&due);
         let count = self.due.iter().take(most).take_while(is_alike).count();
-        let others: Vec<_> = self.due.drain(..count).collect();
-        [due].into_iter().chain(others).try_for_each(|due| self.look_back(due, cx))
+        self.batch_bytes = 0;
+        self.look_back(due, cx)?;
+        for _ in 0..count {
+            if self.batch_bytes < BATCH_BYTES
+                && let Some(due) = self.due.pop_front()
+            {
+                self.look_back(due, cx)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Continues the scan of a whole table. One for unique keys only queues its checks, so it can take a batch of rows.
+    pub(super) fn check_next_rows(&mut self, cx: &StepContext<'_>) -> Result<()> {
+        let queues = self.all.as_ref().is_some_and(|all| all.foreign_key.is_none());
+        let rows = if queues && cx.storage.is_disk_bound() { CHECKS } else { 1 };
+        self.batch_bytes = 0;
+        for _ in 0..rows {
+            if self.batch_bytes < BATCH_BYTES {
+                self.check_next_row(cx)?;
+            }
+        }
+        Ok(())
     }
 
     /// Announces the parents of the rows that a scan of a whole table reads from `start` on, if that is due.
@@ -93,8 +116,10 @@ impl References {
         }
         let mut ahead = cx.storage.scan(&self.rows(table)?.table, Some(start), None)?;
         let mut places = Vec::new();
+        let mut bytes = 0;
         for _ in 0..count {
-            let Some(row) = ahead.next()? else { break };
+            let Some(row) = ahead.next()?.filter(|_| bytes < BATCH_BYTES) else { break };
+            bytes += row.bytes.len();
             let row = self.rows(table)?.values(row.bytes)?;
             places.extend(self.parent_of(table, foreign_key, &row, cx));
         }
