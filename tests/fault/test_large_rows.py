@@ -4,6 +4,7 @@ import hashlib
 import random
 from concurrent.futures import ThreadPoolExecutor, wait
 
+import psycopg
 import pytest
 from kit.backups import back_up, restored
 from kit.cluster import ROWS_GROUP, leader_of, running_cluster, session, wait_ready, wait_until
@@ -242,3 +243,15 @@ def test_a_feed_shows_a_large_row_of_escaped_characters(alone):
         db.execute("UPDATE texts SET n = 1")
         [change] = source.window(["texts"], start, None).changes()
     assert [it["v"] == text for it in (change.before, change.after)] == [True, True]
+
+
+def test_large_rows_have_versions_and_can_be_missed_as_parents(alone):
+    with connect(alone.nodes[0]) as db, connect(alone.nodes[0]) as other:
+        db.execute("CREATE TABLE child (k int PRIMARY KEY, parent int REFERENCES t)")
+        for key in 1, 2:
+            db.execute(INSERT, [key, bytes(4 * MIB)])
+        db.execute("BEGIN ISOLATION LEVEL REPEATABLE READ")
+        assert db.execute("SELECT phantom.row_version() FROM t WHERE k IN (1, 2)").rowcount == 2
+        other.execute("DELETE FROM t WHERE k = 1")
+        with pytest.raises(psycopg.errors.SerializationFailure):
+            db.execute("INSERT INTO child VALUES (1, 1), (2, 1)")

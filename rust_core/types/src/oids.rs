@@ -20,6 +20,8 @@ pub const ROW_NULL_TEST: u32 = 9153;
 pub const DOMAIN_CAST: u32 = 9154;
 /// Checks a column's value against a domain's constraints, and returns true.
 pub const DOMAIN_TEST: u32 = 9155;
+/// `phantom.row_version()`
+pub const ROW_VERSION: u32 = 9303;
 /// `phantom.lock_token()`
 pub const LOCK_TOKEN: u32 = 9304;
 /// `doc['key'][0]`: the `jsonb`, then the subscripts.

@@ -5,7 +5,7 @@ use phantom_query::bound::{Command, Expr, ExprKind, JoinTree, Query, WaitPolicy}
 use phantom_query::catalog::{ForeignKey, Table, layout_of};
 use phantom_query::equality::is_equality;
 use phantom_types::TypeId;
-use phantom_types::catalog::LOCK_TOKEN;
+use phantom_types::catalog::{LOCK_TOKEN, ROW_VERSION};
 use phantom_types::codec::row::RowLayout;
 
 use super::{KEYS_MAX, Parent, PointPlan, ROWS_MAX};
@@ -57,6 +57,7 @@ pub fn classify(query: &Arc<Query>, tables: &[Arc<Table>]) -> Option<PointPlan> 
         keys,
         is_key_list: false,
         watches_locks: table.is_some() && watches_locks(query),
+        is_required: calls(query, LOCK_TOKEN) || calls(query, ROW_VERSION),
         indexes: table.map_or_else(Indexes::default, |table| written(query, table)),
         layout: table.map_or_else(|| RowLayout::new(&[]), |table| layout_of(table)),
     };
@@ -106,11 +107,13 @@ pub fn classify(query: &Arc<Query>, tables: &[Arc<Table>]) -> Option<PointPlan> 
 
 /// See `PointPlan::watches_locks`.
 fn watches_locks(query: &Query) -> bool {
-    let mut is_call = |it: &Expr| matches!(it.kind, ExprKind::Call(LOCK_TOKEN, _));
+    matches!(query.command, Command::Select) && query.locks.is_empty() && calls(query, LOCK_TOKEN)
+}
+
+fn calls(query: &Query, procedure: u32) -> bool {
+    let mut is_call = |it: &Expr| matches!(it.kind, ExprKind::Call(oid, _) if oid == procedure);
     let mut is_found = false;
-    if matches!(query.command, Command::Select) && query.locks.is_empty() {
-        query.for_each_expr(&mut |expr| is_found = is_found || expr.any(&mut is_call));
-    }
+    query.for_each_expr(&mut |expr| is_found = is_found || expr.any(&mut is_call));
     is_found
 }
 

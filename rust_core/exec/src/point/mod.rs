@@ -54,6 +54,8 @@ pub struct PointPlan {
     pub is_key_list: bool,
     /// Whether it is a SELECT without a locking clause that calls `phantom.lock_token()`.
     pub watches_locks: bool,
+    /// Whether it calls a function that the general executor cannot evaluate.
+    pub is_required: bool,
     /// The indexes whose entries it may write.
     pub(crate) indexes: Indexes,
     /// Of INSERT: where the parents of its rows must be, one for each foreign key.

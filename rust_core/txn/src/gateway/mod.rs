@@ -224,8 +224,8 @@ impl Gateway {
                 intents,
                 finish,
                 overlay,
-                grant,
                 reads,
+                grant,
                 visit,
                 ..fragment
             };

@@ -488,7 +488,7 @@ impl GroupLeader {
             bytes_max: context.shared.memory.bytes,
         };
         let wanted = match &self.active[request].job {
-            Job::Point(job) => rows(job.restarts_from_bytes()),
+            Job::Point(job) => rows(job.lookup_restarts_from_bytes()),
             Job::WriteRows(_) | Job::Reservation(_) => rows(usize::MAX),
             _ => LookupData::Versions,
         };

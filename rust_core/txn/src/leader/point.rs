@@ -289,9 +289,19 @@ impl PointJob {
         let restarts = match self.keys().len() {
             0 => false,
             1 => self.planned.query.is_write() && self.large_row_bytes == 0,
-            _ => !self.watches_locks(),
+            _ => !self.plan().is_required,
         };
         if restarts { POINT_BYTES_MAX } else { usize::MAX }
+    }
+
+    /// Like `restarts_from_bytes`, for the rows that it looks up. Those of one key count only if they are rewritten.
+    pub fn lookup_restarts_from_bytes(&self) -> usize {
+        let rewrites = match &self.planned.query.command {
+            Command::Insert(insert) => insert.update.is_some(),
+            command => matches!(command, Command::Update { .. }),
+        };
+        let may_restart = self.violation.is_none() && (rewrites || self.keys().len() > 1);
+        if may_restart { self.restarts_from_bytes() } else { usize::MAX }
     }
 
     /// The same statement for the executor.

@@ -71,6 +71,6 @@ pub(crate) const FUNCTIONS: &[Function] = &[
     function("phantom.kv_id(bytea) -> bytea", KV_ID).oid(9300),
     function("phantom.kv_add(bytea, int8) -> bytea", KV_ADD).oid(9301),
     function("phantom.clock() -> int8 stable", CLOCK).oid(9302),
-    function("phantom.row_version() -> int8 stable", ROW_VERSION).oid(9303),
+    function("phantom.row_version() -> int8 stable", ROW_VERSION).oid(oids::ROW_VERSION),
     function("phantom.lock_token() -> int8 stable", LOCK_TOKEN).oid(oids::LOCK_TOKEN).since(Addition::RowKeys),
 ];

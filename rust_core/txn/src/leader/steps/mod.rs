@@ -353,11 +353,9 @@ impl GroupLeader {
         let settles = matches!(planned.query.command, Command::Settle(_));
         let earlier = settles.then(|| self.transactions.snapshot_view(context, active)).flatten();
         let reads = self.transactions.read_set(&active.scope).cloned();
-        let storage = Arc::new(
-            GroupStorage::over(self.set(), (view, newest), taken, intents, (has_snapshot, earlier))
-                .searching(&context.shared.indexes)
-                .recording(reads),
-        );
+        let storage =
+            GroupStorage::over(self.set(), (view, newest), taken, intents, (has_snapshot, earlier));
+        let storage = Arc::new(storage.searching(&context.shared.indexes).recording(reads));
         let active = &mut self.active[request];
         active.steps_job().storage = Some(Arc::clone(&storage));
         let rows = match active.confine(context, &storage, &mut input.tables) {
