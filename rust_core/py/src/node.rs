@@ -10,7 +10,7 @@ use phantom_node::control;
 use phantom_node::core;
 use phantom_replication::{claim, form_with_peers};
 use phantom_runtime::Runtime;
-use phantom_runtime::real::{RealClock, RealSpawner, choose_page_size, share_arenas, trim};
+use phantom_runtime::real::{RealClock, RealSpawner, fit_allocator, share_arenas, trim};
 use phantom_vfs::{RealFs, Vfs};
 use pyo3::prelude::*;
 
@@ -88,7 +88,7 @@ impl NodeCore {
         claim::guard(&fs, Path::new(directory)).map_err(|error| io(directory, &error))?;
         let clock: Arc<dyn Clock> = Arc::new(RealClock::new());
         share_arenas();
-        choose_page_size(settings.memory_bytes);
+        fit_allocator(settings.memory_bytes);
         let runtime = Runtime::threads(Arc::new(RealSpawner), settings.cores);
         let runtime = Arc::new(runtime.map_err(|error| io("the workers", &error))?);
         let random = Box::new(SecureRandom::new(seed));

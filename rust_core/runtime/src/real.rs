@@ -63,10 +63,18 @@ pub fn share_arenas() {
 /// time, but their unused parts take 60 to 80 MiB.
 const HUGE_PAGES_FROM_BYTES: usize = 128 << 20;
 
-/// Turns huge pages off for a process with a small budget. Call before starting threads.
-#[allow(unsafe_code, reason = "a call of the C library; see the SAFETY comment")]
-pub fn choose_page_size(memory_bytes: usize) {
+/// The number of `mi_option_purge_delay`, which the bindings do not name.
+const PURGE_DELAY: libmimalloc_sys::mi_option_t = 15;
+/// How long a smaller node keeps free pages. The default is a second.
+const SHORT_PURGE_DELAY_MS: libc::c_long = 10;
+
+/// Makes a process with a small budget avoid huge pages, and return free pages soon. Call before
+/// starting threads.
+#[allow(unsafe_code, reason = "calls of C libraries; see the SAFETY comments")]
+pub fn fit_allocator(memory_bytes: usize) {
     if memory_bytes < HUGE_PAGES_FROM_BYTES {
+        // SAFETY: the call takes only numbers, and no other thread sets options.
+        unsafe { libmimalloc_sys::mi_option_set(PURGE_DELAY, SHORT_PURGE_DELAY_MS) };
         // A sandbox may refuse the call, which costs only memory.
         // SAFETY: the call takes only numbers, and changes no content of memory.
         let _ =
