@@ -93,3 +93,11 @@ CREATE FUNCTION stores_type() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN NEW.v
 CREATE TRIGGER stores_type BEFORE INSERT ON typed_values FOR EACH ROW EXECUTE FUNCTION stores_type()
 
 INSERT INTO typed_values VALUES (2, 2) RETURNING v
+
+DROP VIEW typed_view
+
+DROP TABLE typed_values
+
+DROP FUNCTION types_of, stores_type
+
+DROP DOMAIN named_int

@@ -237,3 +237,7 @@ INSERT INTO drawn_thrice (a) VALUES (nextval('shared_by_columns')) RETURNING *
 INSERT INTO drawn_thrice (b, id) VALUES (DEFAULT, DEFAULT), (DEFAULT, DEFAULT) RETURNING *
 
 INSERT INTO drawn_thrice (a) VALUES (currval('shared_by_columns')), (currval('shared_by_columns')) RETURNING *
+
+DROP TABLE drawn_thrice
+
+DROP SEQUENCE shared_by_columns

@@ -1,6 +1,7 @@
 //! Properties of keys, rows and formats, over values of every type.
 
-use phantom_types::codec::{key, row::RowLayout};
+use phantom_types::codec::comparison::KeySupport;
+use phantom_types::codec::{comparison, key, row::RowLayout};
 use phantom_types::format::{read_binary, read_text, write_binary, write_text};
 use phantom_types::{
     Array, Column, Datum, Dimension, Interval, NO_TYPMOD, Numeric, Selection, TypeId,
@@ -171,12 +172,21 @@ fn row() -> impl Strategy<Value = (Vec<TypeId>, Vec<Datum>)> {
     })
 }
 
+fn key_support(value: &Datum) -> KeySupport {
+    let ty = match value {
+        Datum::Packed(ty, _) => *ty,
+        Datum::Array(array) => array.ty(),
+        _ => return KeySupport::Order,
+    };
+    KeySupport::of(ty, &phantom_types::CatalogView::default())
+}
+
 proptest! {
     #[test]
     fn keys_sort_as_their_tuples_and_equal_values_share_one((a, b) in two_tuples()) {
         let bytes = |tuple: &[Datum]| {
             let mut out = Vec::new();
-            key::encode(tuple, &mut out).unwrap();
+            for value in tuple { comparison::encode_column(value, &mut out); }
             out
         };
         let order = a
@@ -189,7 +199,13 @@ proptest! {
         prop_assert_eq!(key_a.cmp(&key_b), order);
         prop_assert!(order.is_eq() || !key_a.starts_with(&key_b) && !key_b.starts_with(&key_a));
         for (a, b) in a.iter().zip(&b) {
-            prop_assert_eq!(a.compare(b).is_eq(), a.hash() == b.hash());
+            let support = key_support(a).min(key_support(b));
+            if support >= KeySupport::Equality {
+                prop_assert_eq!(a.compare(b).is_eq(), a.hash() == b.hash());
+            }
+            for value in [a, b].into_iter().filter(|_| support == KeySupport::Order) {
+                prop_assert_eq!(key::lookup([value]), Some(bytes(std::slice::from_ref(value))));
+            }
         }
     }
 
