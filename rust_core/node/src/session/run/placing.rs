@@ -214,22 +214,16 @@ impl Session {
 /// Records a serializable query's reads of tables that its transaction has rewritten. A rollback to a savepoint would
 /// bring their former storage back, in which others then write.
 pub(super) fn note_rewritten_reads(
-    session: &Session,
-    services: &TxnServices<'_>,
+    session: &mut Session,
+    services: &mut TxnServices<'_>,
     applied: &Catalog,
 ) {
-    let Some(transaction) =
-        session.transaction.as_ref().filter(|it| it.changes_catalog && it.has_savepoint())
-    else {
-        return;
-    };
-    let can_send = ReleaseLevel::of(services.leaders.common_features()) >= ReleaseLevel::CURRENT;
-    let planned = session.running.as_ref().and_then(|it| it.query());
-    let Some(planned) =
-        planned.filter(|_| can_send && transaction.state().level == Level::Serializable)
-    else {
-        return;
-    };
+    let is_needed =
+        session.transaction.as_ref().is_some_and(|it| it.changes_catalog && it.has_savepoint())
+            && ReleaseLevel::of(services.leaders.common_features()) >= ReleaseLevel::CURRENT
+            && session.isolation(services).0 == Level::Serializable;
+    let planned = session.running.as_ref().and_then(|it| it.query()).filter(|_| is_needed);
+    let Some((planned, transaction)) = planned.zip(session.transaction.as_ref()) else { return };
     let applied = applied.snapshot();
     for table in &planned.tables {
         if let Some(former) =
