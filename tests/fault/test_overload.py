@@ -7,6 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 from kit.cluster import running_cluster, session, wait_until
 from kit.gauges import MIB, metric
+from kit.runbooks import quoted_in
 from kit.shims.slow_reads import slow_disk
 
 from phantomdb.tools.processes import COMMAND
@@ -73,6 +74,9 @@ def test_writes_of_every_kind_are_delayed_and_none_fails(tmp_path):
         writers = [threads.submit(keep_writing, *client, stop) for client in clients]
         try:
             wait_until(cluster.nodes[0], "writes are delayed", has_delayed_many, seconds=240)
+            for name in "write_throttled", "compaction_debt", "compactions":
+                symptom = quoted_in("Writes are throttled", f"phantomdb_{name}_")
+                assert any(metric(it, symptom) > 0 for it in cluster.nodes), symptom
         finally:
             stop.set()
             disk.read_us = 0
