@@ -125,6 +125,14 @@ def test_a_read_that_was_rolled_back_still_conflicts(sessions, read):
     assert not commits(sessions, read, "UPDATE documents SET n = n + 1 WHERE id = 1")
 
 
+def test_an_insert_into_an_emptied_table_does_not_read_it(sessions):
+    reader, writer = sessions
+    reader.execute("BEGIN ISOLATION LEVEL SERIALIZABLE; SELECT FROM notes WHERE id = 10")
+    writer.execute("INSERT INTO log VALUES (1)")
+    reader.execute("SAVEPOINT s; TRUNCATE log; INSERT INTO log VALUES (2); COMMIT")
+    assert writer.execute("SELECT id FROM log").fetchall() == [(2,)]
+
+
 def test_a_failed_first_statement_takes_the_snapshot(quiet_node):
     with session(quiet_node) as db, session(quiet_node) as other:
         db.execute("CREATE TABLE t (k int)")

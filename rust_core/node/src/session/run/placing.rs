@@ -225,7 +225,9 @@ pub(super) fn note_rewritten_reads(
     let planned = session.running.as_ref().and_then(|it| it.query()).filter(|_| is_needed);
     let Some((planned, transaction)) = planned.zip(session.transaction.as_ref()) else { return };
     let applied = applied.snapshot();
-    for table in &planned.tables {
+    let is_plain_insert = matches!(&planned.query.command, phantom_query::bound::Command::Insert(it) if !it.skip_conflicts && it.update.is_none());
+    let is_read = |(at, _): &(u16, _)| !is_plain_insert || *at != planned.query.target;
+    for (_, table) in (0..).zip(&planned.tables).filter(is_read) {
         if let Some(former) =
             applied.table_by_oid(table.oid).filter(|it| it.storage_id != table.storage_id)
         {
