@@ -2,8 +2,10 @@
 //!
 //! Recording starts with the first statement of such a transaction, because its snapshot may be taken long
 //! before the leader learns the timestamp. The history is bounded: of older and of very large commits, only
-//! one span for each relation remains. In a cluster with shards a snapshot may predate the transaction's first statement in this
-//! group, so the last few seconds are always kept.
+//! one span for each relation remains.
+//!
+//! A snapshot that a gateway takes may predate the transaction's first statement in this group. So the last few
+//! seconds are always kept in a cluster with shards, and in any group that has received such a snapshot.
 
 use std::collections::VecDeque;
 
