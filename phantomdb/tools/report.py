@@ -1,16 +1,19 @@
 """Collects the files of a bug report from the admin API.
 
 Free text can quote a row, a statement or a secret. So a route that has any is reduced to a list of
-fields, and a field that is added to it later stays out.
+fields, and a field that is added to it later stays out. `/cluster` and `/metrics` keep all their
+numbers, but only the texts under listed names.
 """
 
 import json
+import re
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace
 from importlib.metadata import version
 from typing import Any
 from urllib.parse import quote
 
+from phantomdb.base.conditions import CONDITIONS
 from phantomdb.base.errors import PhantomError
 from phantomdb.client import view
 from phantomdb.client.admin import Admin
@@ -18,10 +21,48 @@ from phantomdb.client.admin import Admin
 Json = Mapping[str, Any]
 #: The errors of a login, which no other route would be spared.
 _REFUSED_LOGIN = ("28P01", "42501")
+#: The fields of `/cluster` that have fixed words, or describe nodes.
+_CLUSTER_TEXTS = frozenset(
+    {"name", "role", "state", "host", "api_url", "version", "tags", "labels", "membership", "lag"}
+    | {"leader", "node", "via", "nodes", "scope", "answered_by", "network", "cluster"}
+    | {"at", "from", "to"}
+)
+#: The same for the labels of metrics.
+_PLAIN_LABELS = frozenset(
+    {"cause", "group", "kind", "le", "level", "name", "outcome", "path", "peer", "scope", "state"}
+    | {"version", "why"}
+)
+#: RAISE can put any five characters into a SQLSTATE.
+_PLAIN_SQLSTATES = frozenset(f'sqlstate="{it}"' for codes in CONDITIONS.values() for it in codes)
+_LABEL = re.compile(r'(\w+)="((?:[^"\\]|\\.)*)"')
 
 
 def _only(fields: Json, *names: str) -> dict[str, Any]:
     return {name: fields.get(name) for name in names}
+
+
+def _cluster(value: object) -> object:
+    if isinstance(value, dict):
+        return {name: it if name in _CLUSTER_TEXTS else _cluster(it) for name, it in value.items()}
+    if isinstance(value, list):
+        return [_cluster(it) for it in value]
+    return "?" if isinstance(value, str) else value
+
+
+def _metrics(text: str) -> str:
+    """Number the values of the other labels, so that their series stay distinct."""
+    numbers: dict[str, int] = {}
+
+    def hide(label: re.Match[str]) -> str:
+        if label[1] in _PLAIN_LABELS or label[0] in _PLAIN_SQLSTATES:
+            return label[0]
+        return f'{label[1]}="?{numbers.setdefault(label[2], len(numbers) + 1)}"'
+
+    return _LABEL.sub(hide, text)
+
+
+def _json(reduce: Callable[[Any], object]) -> Callable[[str], str]:
+    return lambda text: json.dumps(reduce(json.loads(text)), indent=1)
 
 
 def _events(entries: list[Json]) -> object:
@@ -46,18 +87,18 @@ def _settings(config: Json) -> object:
     return sorted(config.get("postgresql", {}).get("parameters", {}))
 
 
-#: Each file's route, and the function that reduces its JSON, if it needs one.
-_Routes = Mapping[str, tuple[str, Callable[[Any], object] | None]]
+#: Each file's route, and the function that reduces its text, if it needs one.
+_Routes = Mapping[str, tuple[str, Callable[[str], str] | None]]
 _OF_NODE: _Routes = {
-    "cluster.json": ("/cluster", None),
-    "metrics.txt": ("/metrics", None),
+    "cluster.json": ("/cluster", _json(_cluster)),
+    "metrics.txt": ("/metrics", _metrics),
     "diagnostics.json": ("/v1/diagnostics", None),
 }
 _OF_CLUSTER: _Routes = {
-    "events.json": ("/v1/decisions?limit=1000", _events),
-    "moves.json": ("/v1/rebalance", _moves),
-    "regions.json": ("/v1/regions", _regions),
-    "settings.json": ("/config", _settings),
+    "events.json": ("/v1/decisions?limit=1000", _json(_events)),
+    "moves.json": ("/v1/rebalance", _json(_moves)),
+    "regions.json": ("/v1/regions", _json(_regions)),
+    "settings.json": ("/config", _json(_settings)),
     "day.json": ("/v1/trends?span=day", None),
     "week.json": ("/v1/trends?span=week", None),
 }
@@ -82,8 +123,7 @@ class Report:
                         raise
                     failure = error.message
                 else:
-                    reduced = json.dumps(reduce(json.loads(text)), indent=1) if reduce else text
-                    self.files[f"{folder}/{name}"] = reduced
+                    self.files[f"{folder}/{name}"] = reduce(text) if reduce else text
                     continue
             self.missing[f"{folder}/{name}"] = failure
 

@@ -1,14 +1,20 @@
 """`phantomdb report`: what its archive has and lacks, also in a troubled cluster."""
 
 import json
+import re
 from zipfile import ZipFile
 
+import psycopg
 import pytest
+import redis
 from kit.backups import attempt, run
 from kit.cluster import running_cluster, session, wait_until
 from kit.console import MARKUP, operations
+from kit.resp import client
+from kit.search import send
 
 from phantomdb.client.admin import Admin
+from phantomdb.tools.report import collect
 
 pytestmark = pytest.mark.slow
 
@@ -49,3 +55,58 @@ def test_a_report_has_every_reachable_node_and_none_of_the_users_values(tmp_path
         files, missing = report(first, tmp_path / "alone.zip")
         assert {"node-n1/metrics.txt", "node-n1/diagnostics.json"} <= files.keys()
         assert {"node-n2/metrics.txt", "node-n3/metrics.txt"} <= missing.keys()
+
+
+def plant_secret(node):
+    """Pass the secret through each kind of client, as a name, as a value and in an error."""
+    with session(node) as db:
+        db.execute(f"CREATE DATABASE {SECRET}")
+        db.execute(f"CREATE ROLE {SECRET} PASSWORD '{SECRET}'; SET application_name = {SECRET}")
+        db.execute(f"CREATE TABLE {SECRET} ({SECRET} text PRIMARY KEY)")
+        db.execute(f"SELECT create_distributed_table('{SECRET}', '{SECRET}', shard_count => 2)")
+        db.execute(f"INSERT INTO {SECRET} VALUES ('{SECRET}')")
+        with pytest.raises(psycopg.errors.UniqueViolation):
+            db.execute(f"INSERT INTO {SECRET} VALUES ('{SECRET}')")
+        with pytest.raises(psycopg.Error):
+            db.execute("DO $$ BEGIN RAISE USING ERRCODE = 'ZEBRA'; END $$")
+    with client(node) as cache:
+        cache.set(SECRET, SECRET)
+        with pytest.raises(redis.ResponseError):
+            cache.execute_command(SECRET)
+    assert send(node.search, "PUT", f"/{SECRET}/_doc/{SECRET}", {SECRET: SECRET})[0] == 201
+    assert send(node.search, "GET", f"/{SECRET}/_search?q={SECRET}")[0] == 200
+    admin = Admin(node.admin)
+    admin.ask("PUT", "/v1/holds", {"name": SECRET, "detail": SECRET})
+    link = dict.fromkeys(("name", "database", "other", "reason"), SECRET)
+    admin.ask("PUT", "/v1/regions/links", link | {"tables": [SECRET], "state": "paused"})
+
+
+def test_metrics_and_the_view_of_the_cluster_keep_their_figures_and_lose_users_words(tmp_path):
+    with running_cluster(tmp_path, nodes=1, serves_resp=True, serves_search=True) as cluster:
+        [node] = cluster.nodes
+        plant_secret(node)
+        admin = Admin(node.admin)
+        wait_until(node, "a metric names the link", lambda: SECRET in admin.ask("GET", "/metrics"))
+        files, _ = report(node, tmp_path / "report.zip")
+    forms = "zebra", SECRET.encode().hex()
+    assert not [name for name in files for it in forms if it in files[name].lower()]
+    metrics = files["node-n1/metrics.txt"]
+    assert re.search(r'link_state{database="\?\d",link="\?\d",state="paused"} 1', metrics)
+    assert 'phantomdb_errors_total{sqlstate="23505"} 1' in metrics
+    assert set(re.findall(r'(\w+)="\?', metrics)) == {"database", "link", "sqlstate"}
+    assert '"?"' not in files["node-n1/cluster.json"]
+
+
+def test_a_text_that_a_newer_node_adds_stays_out(node, monkeypatch):
+    ask = Admin.ask
+
+    def ask_newer(admin, method, path):
+        text = ask(admin, method, path)
+        if path == "/cluster":
+            return json.dumps(json.loads(text) | {"faults": [{"key": SECRET, "count": 3}]})
+        return text + f'faults{{key="\\",name=\\"{SECRET}"}} 3\n' if path == "/metrics" else text
+
+    monkeypatch.setattr(Admin, "ask", ask_newer)
+    files = collect(Admin(node.admin)).files
+    assert json.loads(files["node-n1/cluster.json"])["faults"] == [{"key": "?", "count": 3}]
+    assert re.search(r'\nfaults{key="\?\d+"} 3\n', files["node-n1/metrics.txt"])

@@ -5,7 +5,7 @@ PostgreSQL finds a few mistakes only when their statement runs. Those compile to
 
 import re
 
-from phantomdb.control.routines.conditions import CONDITIONS
+from phantomdb.base.conditions import CONDITIONS
 from phantomdb.control.routines.errors import SYNTAX, UNDEFINED
 from phantomdb.control.routines.program import Json, Place, Program
 from phantomdb.control.routines.targets import check_scalar, read_target
