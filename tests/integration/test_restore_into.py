@@ -1,18 +1,22 @@
 """One table or database of a backup comes back into a running cluster."""
 
 import json
+from contextlib import ExitStack
 from datetime import UTC, datetime
 from types import SimpleNamespace
 
 import psycopg
 import pytest
-from kit.backups import attempt, back_up
+from kit.backups import attempt, back_up, run
 from kit.cluster import running_cluster, session
 from kit.resp import client
 from kit.search import send
 
+from phantomdb.base.errors import PhantomError
+from phantomdb.cli.backups.extract import Extraction
 from phantomdb.server.node.world import RealWorld
 from phantomdb.tools.extraction.scratch import serving
+from phantomdb.tools.extraction.transfer import Transfer
 
 pytestmark = pytest.mark.slow
 
@@ -37,6 +41,14 @@ CREATE TABLE late PARTITION OF {ODD} DEFAULT;
 INSERT INTO {ODD} VALUES (1), (11);
 CREATE TABLE wages (id serial, amount int);
 GRANT INSERT ON wages TO clerk;
+CREATE SEQUENCE tickets START 50;
+CREATE TABLE calls (id serial, ticket int DEFAULT nextval('tickets'), day int)
+    PARTITION BY LIST (day);
+CREATE SCHEMA days;
+CREATE TABLE days.monday PARTITION OF calls FOR VALUES IN (1);
+CREATE TABLE days.tuesday PARTITION OF calls FOR VALUES IN (2);
+ALTER TABLE days.monday OWNER TO clerk;
+INSERT INTO calls (day) VALUES (1), (2);
 CREATE VIEW notes AS SELECT note FROM orders;
 """
 MISTAKES = """
@@ -53,7 +65,7 @@ def site(tmp_path_factory):
         session(cluster.nodes[0]) as first,
     ):
         [node], folder = cluster.nodes, home / "backups"
-        first.execute("CREATE ROLE clerk; CREATE ROLE gone")
+        first.execute("CREATE ROLE clerk LOGIN; CREATE ROLE gone")
         first.execute("CREATE TABLE owned AS SELECT 7 AS k; GRANT SELECT ON owned TO gone")
         first.execute("CREATE TABLE cached (k int PRIMARY KEY) WITH (phantom.key_prefix = 'c:')")
         first.execute("INSERT INTO cached VALUES (1)")
@@ -63,6 +75,14 @@ def site(tmp_path_factory):
         first.execute("CREATE DATABASE shop OWNER clerk")
         first.execute("REVOKE CONNECT ON DATABASE shop FROM PUBLIC")
         first.execute("ALTER DATABASE shop SET lock_timeout = '77s'")
+        first.execute(f"ALTER ROLE clerk IN DATABASE shop SET search_path = {ODD}, 'a,b', public")
+        first.execute("ALTER ROLE clerk IN DATABASE shop SET app.motto = 'it''s, \\ so'")
+        first.execute("COMMENT ON DATABASE shop IS 'Ann''s'")
+        first.execute(
+            "CREATE ROLE guest; GRANT CONNECT ON DATABASE shop TO guest WITH GRANT OPTION"
+        )
+        first.execute("CREATE ROLE deputy LOGIN CREATEDB IN ROLE clerk")
+        first.execute("CREATE DATABASE plain OWNER clerk")
         with psycopg.connect(first.info.dsn, dbname="shop", autocommit=True) as shop:
             shop.execute(SHOP)
             back_up(node, folder)
@@ -78,13 +98,32 @@ def site(tmp_path_factory):
 def restore(site, tmp_path):
     """Give a function that returns the command's warnings, or its errors if it must fail."""
 
-    def run(*words, code=0):
+    def command(*words, code=0):
         words = site.folder, "--into", site.node.pg, "--at", site.at, "--json", *words
         done = attempt("restore", *words, cwd=tmp_path)
         assert (done.returncode, list(tmp_path.iterdir())) == (code, []), done.stderr
         return done.stderr if code else json.loads(done.stdout)["warnings"]
 
-    return run
+    return command
+
+
+@pytest.fixture
+def restore_watching(site, tmp_path, monkeypatch):
+    """Give a function that restores from `shop`, and calls `watch` once `pg_restore` has ended."""
+    load = Transfer.load
+
+    def write(data):
+        return run("restore", site.folder, "--at", site.at, "--data", data)[0]
+
+    def command(watch, table, name, into=str(site.node.pg)):
+        def load_and_watch(*arguments):
+            load(*arguments)
+            watch()
+
+        monkeypatch.setattr(Transfer, "load", load_and_watch)
+        Extraction(into, "shop", table, name, tmp_path, no_owner=False).run(write)
+
+    return command
 
 
 def column(db, query):
@@ -140,6 +179,49 @@ def test_default_privileges_do_not_open_a_restored_table(site, restore):
     assert column(site.shop, grants) == ["clerk=a/postgres"]
 
 
+def test_default_privileges_open_a_table_at_no_time(site, restore_watching, request):
+    db = site.shop
+    for kind in ("TABLES", "SEQUENCES", "SCHEMAS"):
+        db.execute(f"ALTER DEFAULT PRIVILEGES GRANT ALL ON {kind} TO guest")
+        revoke = f"ALTER DEFAULT PRIVILEGES REVOKE ALL ON {kind} FROM guest"
+        request.addfinalizer(lambda revoke=revoke: db.execute(revoke))
+    schemas = column(db, "SELECT nspname FROM pg_namespace")
+
+    def check_closed():
+        is_open = """
+            SELECT has_table_privilege('guest', oid, 'SELECT')
+                AND has_schema_privilege('guest', relnamespace, 'USAGE')
+            FROM pg_class WHERE relname ~ '^private'"""
+        assert column(db, is_open) == [False] * 5  # Three tables and two sequences.
+
+    restore_watching(check_closed, "calls", "private")
+    check_closed()
+    assert column(db, "SELECT day FROM private") == [1, 2]
+    with pytest.raises(PhantomError, match="already exists"):
+        restore_watching(lambda: db.execute("CREATE TABLE raced ()"), "wages", "raced")
+    assert column(db, "SELECT nspname FROM pg_namespace") == schemas
+
+
+def test_a_copy_of_a_partition_has_sequences_of_its_own(site, restore):
+    db = site.shop
+    db.execute("SELECT setval('calls_id_seq', 5000), setval('tickets', 6000)")
+    assert len(restore("--database=shop", "--table=days.monday", "--as=saved.monday")) == 1
+    insert = "INSERT INTO {} (day) VALUES (2) RETURNING id, ticket".format
+    [(number, ticket)] = db.execute(insert("saved.monday"))
+    assert 2 < number < 5000
+    assert 51 < ticket < 6000
+    assert db.execute(insert("calls")).fetchall() == [(5001, 6001)]
+
+    # Under its old name, it is meant to be attached again.
+    db.execute("DROP TABLE days.tuesday")
+    assert "live sequence" in restore("--database=shop", "--table=days.tuesday")[-1]
+    assert db.execute(insert("days.tuesday")).fetchall() == [(5002, 6002)]
+
+    db.execute("DROP TABLE days.tuesday, calls; DROP SEQUENCE tickets")
+    restore("--database=shop", "--table=days.tuesday")
+    assert db.execute(insert("days.tuesday")).fetchall() == [(number, ticket)]
+
+
 def test_a_database_without_its_grants_is_closed_to_other_roles(site, restore):
     warnings = restore("--database=shop", "--as=ownerless", "--no-owner")
     may_connect = "SELECT has_database_privilege('clerk', 'ownerless', 'CONNECT')"
@@ -163,6 +245,32 @@ def test_a_database_comes_back_with_its_owner_grants_and_settings(site, restore)
     with psycopg.connect(site.first.info.dsn, dbname=name) as db:
         assert column(db, "TABLE notes") + column(db, "SHOW lock_timeout") == ["one", "two", "77s"]
         assert db.execute(access).fetchall() == site.shop.execute(access).fetchall()
+        settings = """
+            SELECT setrole, setconfig, shobj_description(setdatabase, 'pg_database')
+            FROM pg_db_role_setting JOIN pg_database d ON d.oid = setdatabase
+            WHERE datname = current_database() ORDER BY 1"""
+        assert db.execute(settings).fetchall() == site.shop.execute(settings).fetchall()
+
+
+def test_a_member_of_the_owner_restores_a_database_that_was_open_to_all(site, restore):
+    into = f"--into=host={site.node.pg.host} port={site.node.pg.port} user=deputy"
+    assert restore(into, "--database=plain", "--as=plain_before") == []
+    access = "SELECT unnest(datacl)::text FROM pg_database WHERE datname = 'plain_before'"
+    assert column(site.first, access) == ["=Tc/clerk", "clerk=CTc/clerk"]
+
+
+def test_a_database_takes_no_clients_until_it_has_its_name(site, restore_watching):
+    def connect():
+        [name] = column(site.first, "SELECT datname FROM pg_database WHERE datname ~ '^restoring'")
+        with pytest.raises(psycopg.OperationalError, match="permission denied"):
+            psycopg.connect(site.first.info.dsn, dbname=name, user="clerk")
+        # A superuser's monitoring may connect to every database.
+        sessions.callback(psycopg.connect(site.first.info.dsn, dbname=name).close)
+
+    with ExitStack() as sessions:
+        restore_watching(connect, None, "watched")
+    with psycopg.connect(site.first.info.dsn, dbname="watched", user="clerk") as db:
+        assert column(db, "SELECT note FROM orders") == ["one", "two"]
 
 
 def test_a_restore_that_fails_at_its_end_leaves_nothing(site, restore):

@@ -48,12 +48,14 @@ class Extraction:
 
     def _job(self) -> DatabaseRestore | TableRestore:
         target = Server.at(self.into)
+        staging = f"restoring_{secrets.token_hex(8)}"
         if self.table is None:
             assert self.database is not None, "the command requires a database or a table"
             new = self.database if self.new_name is None else self.new_name
             # The DSN may name the very database that was dropped.
             first = target.database("postgres")
-            return DatabaseRestore(first, self.database, new, f"restoring_{secrets.token_hex(8)}")
+            return DatabaseRestore(first, self.database, new, staging)
         old = Name.parse(self.table, "public")
         name = old if self.new_name is None else Name.parse(self.new_name, old.schema)
-        return TableRestore(target.database(self.database) if self.database else target, old, name)
+        target = target.database(self.database) if self.database else target
+        return TableRestore(target, old, name, staging)

@@ -8,6 +8,7 @@ scratch    the temporary node
 transfer   connections, and the runs of PostgreSQL's programs
 databases  a database, which gets its name once it is whole
 tables     a table, which arrives in one transaction
-grants     the rights on such a table
+staging    the private schemas that keep default privileges off such a table
+grants     the rights on an object
 ```
 """

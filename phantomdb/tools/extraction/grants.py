@@ -1,17 +1,13 @@
-"""Revokes the rights that default privileges have added to restored tables and sequences.
-
-A dump only grants, so it would leave a private table open to the readers of all new tables.
-"""
+"""Reads the rights on tables, sequences and databases, as GRANT and REVOKE spell them."""
 
 import re
-from collections.abc import Mapping
+from collections.abc import Iterable
 
-from phantomdb.base.errors import PhantomError
 from phantomdb.base.quoting import quote_identifier
-from phantomdb.tools.extraction.transfer import Connection, Server
+from phantomdb.tools.extraction.transfer import Connection
 
-#: Each is a grantee and a privilege, as REVOKE spells them.
-Grants = set[tuple[str, str]]
+#: Each is a grantee, a privilege, and whether it stands for that privilege's grant option.
+Grants = set[tuple[str, str, bool]]
 
 _ITEMS = """
     SELECT item::text, pg_get_userbyid(relowner)::text
@@ -26,37 +22,48 @@ _PRIVILEGES = {
     "x": "REFERENCES",
     "t": "TRIGGER",
     "U": "USAGE",
+    "C": "CREATE",
+    "T": "TEMPORARY",
+    "c": "CONNECT",
 }
+
+
+def parse(items: Iterable[str]) -> Grants:
+    """Return the rights in the texts of `aclitem` values."""
+    grants = set()
+    for item in items:
+        found = _ITEM.match(item)
+        assert found, f"{item!r} is not an aclitem"
+        role = found[1].replace('""', '"') if found[1] else found[2]
+        grantee = quote_identifier(role) if role else "PUBLIC"
+        for letter, star in re.findall(r"(\w)(\*?)", found[3]):
+            grants.add((grantee, _PRIVILEGES[letter], False))
+            if star:
+                grants.add((grantee, _PRIVILEGES[letter], True))
+    return grants
+
+
+def of_others(rows: Iterable[tuple[str, ...]]) -> Grants:
+    """Return the rights in rows of an `aclitem` and the object's owner, except for the owner's."""
+    return {it for item, owner in rows for it in parse([item]) if it[0] != quote_identifier(owner)}
 
 
 def read(db: Connection, relation: str) -> Grants:
     """Return the rights on a table or sequence, except for those of its owner."""
-    grants = set()
-    for item, owner in db.execute(_ITEMS, [relation]):
-        found = _ITEM.match(item)
-        assert found, f"{item!r} is not an aclitem"
-        role = found[1].replace('""', '"') if found[1] else found[2]
-        if role == owner:
-            continue
-        grantee = quote_identifier(role) if role else "PUBLIC"
-        for letter, star in re.findall(r"(\w)(\*?)", found[3]):
-            grants.add((grantee, _PRIVILEGES[letter]))
-            if star:
-                grants.add((grantee, f"GRANT OPTION FOR {_PRIVILEGES[letter]}"))
-    return grants
+    return of_others(db.execute(_ITEMS, [relation]))
 
 
-def revoke_others(target: Server, kept: Mapping[tuple[str, str], Grants]) -> None:
-    """Leave only the `kept` rights, which are by kind and name. Raises `PhantomError`."""
-    try:
-        with target.session() as db:
-            revokes = [
-                f"REVOKE {privilege} ON {kind} {name} FROM {grantee}"
-                for (kind, name), grants in kept.items()
-                for grantee, privilege in sorted(read(db, name) - grants)
-            ]
-            if revokes:
-                db.execute("; ".join(revokes))
-    except PhantomError as error:
-        message = f"the table is restored, but may have more grants than before: {error.message}"
-        raise PhantomError(message, hint="Drop it, and restore it again.") from error
+def granting(grants: Grants, on: str) -> list[str]:
+    """Return the statements that grant rights. `on` is an object's kind and name."""
+    return [
+        f"GRANT {privilege} ON {on} TO {grantee}{' WITH GRANT OPTION' if is_option else ''}"
+        for grantee, privilege, is_option in sorted(grants)
+    ]
+
+
+def revoking(grants: Grants, on: str) -> list[str]:
+    """Return the statements that revoke rights. `on` is an object's kind and name."""
+    return [
+        f"REVOKE {'GRANT OPTION FOR ' if is_option else ''}{privilege} ON {on} FROM {grantee}"
+        for grantee, privilege, is_option in sorted(grants)
+    ]

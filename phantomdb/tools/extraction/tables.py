@@ -2,7 +2,8 @@
 
 Foreign keys and triggers tie a table to others, which have moved on since the backup. A copy under
 a new name gets none, so that it neither blocks nor changes live tables. Under its old name, a
-table gets each one that still applies. All others are reported with their SQL.
+table gets each one that still applies. All others are reported with their SQL. In the same way, a
+copy gets its own copy of each sequence that it has shared with other tables.
 """
 
 import re
@@ -13,7 +14,7 @@ from typing import NamedTuple, Self
 
 from phantomdb.base.errors import PhantomError, UsageError
 from phantomdb.base.quoting import quote_identifier
-from phantomdb.tools.extraction import grants
+from phantomdb.tools.extraction.staging import Relation, Staging, has_default_privileges
 from phantomdb.tools.extraction.transfer import (
     NAME_BYTES_MAX,
     Connection,
@@ -45,6 +46,23 @@ _RELATIONS = f"""
         OR relkind = 'S' AND c.oid IN (
             SELECT objid FROM pg_depend WHERE refobjid = ANY($1::oid[]) AND deptype IN ('a', 'i'))
     ORDER BY 1"""
+#: The sequences that the defaults of some tables use, each with its owning table if it has one.
+_SEQUENCES = f"""
+    SELECT c.oid, nspname::text, relname::text, o.refobjid, o.deptype = 'i'
+    FROM {_CLASSES} LEFT JOIN pg_depend o ON o.objid = c.oid AND o.deptype IN ('a', 'i')
+        AND o.classid = 'pg_class'::regclass
+    WHERE relkind = 'S' AND c.oid IN (
+        SELECT refobjid FROM pg_attrdef a JOIN pg_depend d ON d.objid = a.oid
+        WHERE d.classid = 'pg_attrdef'::regclass AND adrelid = ANY($1::oid[]))
+    ORDER BY 1"""
+#: The first column of some tables whose default uses a sequence, and its table's owner.
+_USER = f"""
+    SELECT nspname::text, relname::text, attname::text, pg_get_userbyid(relowner)::text
+    FROM {_CLASSES} JOIN pg_attrdef a ON adrelid = c.oid
+        JOIN pg_attribute ON attrelid = adrelid AND attnum = adnum
+        JOIN pg_depend d ON d.objid = a.oid AND d.classid = 'pg_attrdef'::regclass
+    WHERE c.oid = ANY($1::oid[]) AND refobjid = $2::oid
+    ORDER BY array_position($1::oid[], c.oid), attnum LIMIT 1"""
 #: The statements that drop and create each foreign key and trigger.
 _TIES = """
     SELECT format('ALTER TABLE %s DROP CONSTRAINT %I', conrelid::regclass::text, conname),
@@ -96,6 +114,8 @@ class TableRestore:
     target: Server
     old: Name
     new: Name
+    #: A random name that needs no quotes.
+    staging: str
 
     def check(self) -> None:
         """Refuse a name that is in use, or whose schema is missing."""
@@ -111,23 +131,29 @@ class TableRestore:
         """Restore the table, and return warnings."""
         database = self.target.parameters["dbname"]
         transfer.require_database(database)
+        needs_staging = transfer.keeps_owners and has_default_privileges(self.target)
+        staging = Staging(self.target, self.staging) if needs_staging else None
         with transfer.source.database(database).session() as db:
             found = db.execute(_TABLE, [str(self.old)]).fetchone()
             if found is None:
                 raise absent(f"table {self.old}")
             warnings = self._detach(db, found[0])
             oids = [found[0], *(oid for (oid,) in db.execute(_PARTITIONS, found))]
-            names = self._rename(db, oids)
+            warnings += self._adopt_sequences(db, oids)
+            self._rename(db, oids)
             ties = db.execute(_TIES, [oids]).fetchall()
             for drop, _ in ties:
                 db.execute(drop)
             creates = [create for _, create in ties] + remove_prefixes(db, oids)
-            granted = _grants(db, oids)
+            if staging:
+                staging.prepare(db, _relations(db, oids))
+            names = [Name(it.schema, it.name) for it in _relations(db, oids) if it.kind == "TABLE"]
 
         transfer.dump(database, ["--strict-names", *(f"--table={it}" for it in names)])
-        transfer.load(self.target, "--single-transaction")
-        if transfer.keeps_owners:
-            grants.revoke_others(self.target, granted)
+        if staging:
+            staging.load(transfer)
+        else:
+            transfer.load(self.target, "--single-transaction")
         return warnings + [it for create in creates if (it := self._add_tie(create))]
 
     def _detach(self, db: Connection, oid: int) -> list[str]:
@@ -139,9 +165,39 @@ class TableRestore:
             warnings.append(f"{self.new} is not attached to {parent}")
         return warnings
 
-    def _rename(self, db: Connection, oids: Sequence[int]) -> list[Name]:
-        """Give the tables and their parts names that are free in `target`. Returns the tables'."""
-        relations = db.execute(_RELATIONS, [oids]).fetchall()
+    def _adopt_sequences(self, db: Connection, oids: Sequence[int]) -> list[str]:
+        """Make the tables own the sequences of their defaults, so that those are dumped too.
+
+        Under its old name, a table keeps sharing a live sequence, so that a partition can be
+        attached again without repeating its table's values. Returns warnings.
+        """
+        warnings = []
+        for oid, schema, name, owning, is_identity in db.execute(_SEQUENCES, [oids]).fetchall():
+            if owning in oids:
+                continue
+            sequence = Name(schema, name)
+            with self.target.session() as live:
+                is_live = name in _names(live, schema)
+            # The sequence of an identity column cannot change its owner.
+            if is_identity or (is_live and self.new == self.old):
+                warnings.append(f"{self.new} draws from the live sequence {sequence}")
+                continue
+
+            # A sequence must have the schema and the owner of its table.
+            [(home, table, column, role)] = db.execute(_USER, [oids, oid])
+            db.execute(f"ALTER SEQUENCE {sequence} OWNED BY NONE")
+            db.execute(f"ALTER SEQUENCE {sequence} OWNER TO {quote_identifier(role)}")
+            free = _claim(f"{table}_{column}_seq", _names(db, schema) | _names(db, home))
+            sequence = _renamed(db, "SEQUENCE", sequence, free)
+            if schema != home:
+                db.execute(f"ALTER SEQUENCE {sequence} SET SCHEMA {quote_identifier(home)}")
+            owner = quote_identifier(home, table, column)
+            db.execute(f"ALTER SEQUENCE {Name(home, free)} OWNED BY {owner}")
+        return warnings
+
+    def _rename(self, db: Connection, oids: Sequence[int]) -> None:
+        """Give the tables and their parts names that are free in `target`."""
+        relations = _relations(db, oids)
         schemas = {self.new.schema, *(schema for _, schema, _, _ in relations)}
         with self.target.session() as live:
             in_target = {Name(it, name) for it in schemas for name in _names(live, it)}
@@ -158,7 +214,7 @@ class TableRestore:
             if kind == "TABLE":
                 tables[oid] = own
         if self.new == self.old:
-            return list(tables.values())
+            return
 
         # The new name is free in the target, but the backup may have it.
         schema = quote_identifier(self.new.schema)
@@ -169,8 +225,7 @@ class TableRestore:
             if own.schema != self.new.schema:
                 db.execute(f"ALTER TABLE {own} SET SCHEMA {schema}")
                 tables[oid] = Name(self.new.schema, own.name)
-        tables[oids[0]] = _renamed(db, "TABLE", tables[oids[0]], self.new.name)
-        return list(tables.values())
+        _renamed(db, "TABLE", tables[oids[0]], self.new.name)
 
     def _add_tie(self, create: str) -> str:
         """Create a foreign key, trigger or key prefix if it applies, or else return a warning."""
@@ -184,10 +239,8 @@ class TableRestore:
         return ""
 
 
-def _grants(db: Connection, oids: Sequence[int]) -> dict[tuple[str, str], grants.Grants]:
-    relations = db.execute(_RELATIONS, [oids]).fetchall()
-    names = [(kind, str(Name(schema, name))) for _, schema, name, kind in relations]
-    return {(kind, name): grants.read(db, name) for kind, name in names if kind != "INDEX"}
+def _relations(db: Connection, oids: Sequence[int]) -> list[Relation]:
+    return [Relation(*it) for it in db.execute(_RELATIONS, [oids])]
 
 
 def _names(db: Connection, schema: str) -> set[str]:

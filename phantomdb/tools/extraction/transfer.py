@@ -12,8 +12,9 @@ from typing import Self
 import psycopg
 from psycopg.conninfo import conninfo_to_dict, make_conninfo
 from psycopg.rows import TupleRow
+from psycopg.sql import quote
 
-from phantomdb.base.errors import Refused, UsageError, by_sqlstate
+from phantomdb.base.errors import PhantomError, Refused, UsageError, by_sqlstate
 from phantomdb.client.dsn import conninfo, parse
 
 Connection = psycopg.Connection[TupleRow]
@@ -21,6 +22,7 @@ NAME_BYTES_MAX = 63
 #: These override the defaults of roles and databases.
 _OPTIONS = "-c statement_timeout=0 -c default_transaction_read_only=off -c search_path=pg_catalog"
 _ERROR_CHARACTERS_MAX = 1_000
+_MISSING = "Create the missing object first. For a role, --no-owner helps too."
 _PREFIXES = """
     SELECT oid, format('ALTER TABLE %s RESET (%s)', oid::regclass::text, split_part(o, '=', 1)),
         format('ALTER TABLE %s SET (%s = %L)',
@@ -59,6 +61,8 @@ class Server:
         try:
             with psycopg.connect(dsn, autocommit=True, cursor_factory=psycopg.RawCursor) as db:
                 yield db
+        except psycopg.errors.UndefinedObject as error:
+            raise Refused(str(error).strip(), hint=_MISSING) from None
         except psycopg.Error as error:
             raise by_sqlstate(error.sqlstate or "08006", str(error).strip()) from None
 
@@ -83,10 +87,9 @@ class Server:
         )
         if done.returncode:
             message = done.stderr.strip()[:_ERROR_CHARACTERS_MAX]
-            hint = "Create the missing object first. For a role, --no-owner helps too."
             raise Refused(
                 message or f"{program} ended with exit code {done.returncode}",
-                hint=hint if "does not exist" in message else "",
+                hint=_MISSING if "does not exist" in message else "",
             )
 
 
@@ -112,6 +115,26 @@ class Transfer:
         """Restore the file, up to the first error."""
         owners = () if self.keeps_owners else ("--no-owner", "--no-privileges")
         target.run("pg_restore", "--exit-on-error", *owners, *options, str(self.file))
+
+
+@contextmanager
+def discarded_on_failure(target: Server, drop: str) -> Iterator[None]:
+    """Run the statement `drop` if the block fails or is interrupted."""
+    try:
+        yield
+    except BaseException:
+        try:
+            with target.session() as db:
+                db.execute(drop)
+        except PhantomError as error:
+            message = f"the restore failed, and its partial copy was not removed: {error.message}"
+            raise PhantomError(message, hint=f"Run: {drop}") from error
+        raise
+
+
+def literal(text: str) -> str:
+    """Quote a value for a statement that takes no parameters."""
+    return quote(text)
 
 
 def remove_prefixes(db: Connection, oids: Sequence[int] | None = None) -> list[str]:
