@@ -166,6 +166,7 @@ class Kubelet:
         self.pg, _, self.admin, self.resp, self.search = first
         #: What ends each running pod, by its uid.
         self._pods: dict[str, ExitStack] = {}
+        self._starts: dict[str, Iterator[None]] = {}
         self._synced_at = 0.0
 
     def watch(self, seconds: float) -> None:
@@ -179,16 +180,28 @@ class Kubelet:
         for uid in self._pods.keys() - pods.keys():
             self._pods.pop(uid).close()
         for uid in pods.keys() - self._pods.keys():
-            pod, self._pods[uid] = pods[uid], ExitStack()
-            for container in pod["spec"]["initContainers"]:
-                command = self.command(pod, container)
-                variables = self.environment(pod, container)
-                subprocess.run(command, check=True, env=variables, timeout=START_S)
-            [container] = pod["spec"]["containers"]
-            log = self.directory / f"{pod['metadata']['name']}.log"
-            process = _process(self.command(pod, container), log, self._plane.environment)
-            self._pods[uid].enter_context(process)
+            self._pods[uid] = ExitStack()
+            self._starts[uid] = self._start(pods[uid], self._pods[uid])
+        for uid in self._pods:
+            next(self._starts[uid], None)
         self._synced_at = time.monotonic()
+
+    def _start(self, pod, stack: ExitStack) -> Iterator[None]:
+        """Start a pod. Yields while an init container runs, since it may wait for other pods."""
+        log = self.directory / f"{pod['metadata']['name']}.log"
+        for container in pod["spec"]["initContainers"]:
+            command, variables = self.command(pod, container), self.environment(pod, container)
+            process = stack.enter_context(_process(command, log, variables))
+            while process.poll() is None:
+                yield
+            assert process.returncode == 0, f"{container['name']} has failed"
+        [container] = pod["spec"]["containers"]
+        stack.enter_context(_process(self.command(pod, container), log, self._plane.environment))
+
+    def stop_pods(self) -> None:
+        """Kill all containers. The next `watch` starts them again."""
+        while self._pods:
+            self._pods.popitem()[1].close()
 
     def __enter__(self) -> Self:
         return self

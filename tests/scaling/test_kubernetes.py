@@ -436,4 +436,13 @@ def test_the_chart_restores_a_backup_once_and_serves_redis_and_search(plane, tmp
         container = pod["spec"]["initContainers"][-1]
         command, variables = node.command(pod, container), node.environment(pod, container)
         subprocess.run(command, env=variables, check=True, timeout=300)
-        assert list((tmp_path / f"{pod['metadata']['uid']}-data").iterdir()) == []
+        volume = tmp_path / f"{pod['metadata']['uid']}-data"
+        assert list(volume.iterdir()) == []
+
+        # Nor does it while that cluster is down, or starting.
+        node.stop_pods()
+        limited = ["timeout", "300", *command]
+        with subprocess.Popen(limited, env=variables, stdout=subprocess.PIPE, text=True) as init:
+            assert init.stdout.readline().startswith("waiting for")
+            wait_until(node, "it finds them", lambda: init.poll() is not None, seconds=SCALE_S)
+        assert (init.returncode, list(volume.iterdir())) == (0, [])

@@ -1,7 +1,8 @@
 {{/*
 The init container that restores the first pod, from a list of the root and the founders' names.
-The other founders then join that pod. If it loses its volume later, it finds their cluster and
-does not restore a rival.
+The other founders then join that pod. It restores only once both report that they wait for it to
+form a cluster. A founder that is silent or still starting may have a cluster, whose rival a restore
+would found.
 */}}
 {{- define "phantomdb.restoreContainer" -}}
 {{- $root := first . }}
@@ -19,8 +20,19 @@ does not restore a rival.
     - |
       cd /var/lib/phantomdb
       if [ $(POD) != {{ first $founders }} ] || [ -e data ]; then exit; fi
-      for peer in {{ join ".$(DOMAIN):8008 " (rest $founders) }}.$(DOMAIN):8008; do
-        if phantomdb status --json --address "$peer" | grep -q '"replicas"'; then exit; fi
+      readiness='import http.client, sys
+      peer = http.client.HTTPConnection(sys.argv[1], timeout=5)
+      peer.request("GET", "/readiness")
+      print(peer.getresponse().read().decode())'
+      while true; do
+        unknown=
+        for peer in {{ join ".$(DOMAIN):8008 " (rest $founders) }}.$(DOMAIN):8008; do
+          if phantomdb status --json --address "$peer" 2>&1 | grep -q '"replicas"'; then exit; fi
+          python3 -I -c "$readiness" "$peer" 2>&1 | grep -qF ' $(POD).$(DOMAIN):7400 (' || unknown=$peer
+        done
+        if [ -z "$unknown" ]; then break; fi
+        echo "waiting for $unknown to report whether it belongs to a cluster"
+        sleep 2
       done
       rm -rf restoring
       phantomdb restore --data=restoring "$@"
