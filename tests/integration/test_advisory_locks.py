@@ -10,6 +10,7 @@ import asyncpg
 import psycopg
 import pytest
 from kit.cluster import session
+from kit.databases import fresh_database
 from kit.frontend import Frontend
 
 from phantomdb.tools.processes import Cluster, NodeProcess
@@ -34,6 +35,27 @@ def value(db: Connection, sql: str) -> object:
 def is_free(db: Connection, key: str) -> bool:
     """Tell whether nobody else has a lock."""
     return value(db, f"SELECT pg_try_advisory_xact_lock({key})") is True
+
+
+@pytest.mark.parametrize(
+    ("take", "release"),
+    [
+        ("SELECT pg_advisory_lock(99)", "SELECT pg_advisory_unlock(99)"),
+        ("SELECT pg_advisory_lock_shared(99)", "SELECT pg_advisory_unlock_all()"),
+        ("BEGIN; SAVEPOINT s; SELECT pg_advisory_xact_lock(99)", "ROLLBACK TO s"),
+    ],
+)
+def test_each_database_has_its_own_locks(node, both, take, release):
+    one, other = both
+    place = "SELECT datname FROM pg_locks JOIN pg_database d ON d.oid = database WHERE objid = 99"
+    with fresh_database(node.pg.port) as database, database.connect() as elsewhere:
+        one.execute(take)
+        assert value(one, place) == one.info.dbname
+        assert not is_free(other, "99")
+        assert value(elsewhere, "SELECT pg_try_advisory_lock(99)") is True
+        one.execute(release)
+        assert value(one, place) == database.name
+        assert is_free(other, "99")
 
 
 def test_a_lock_keeps_others_out_until_it_is_let_go_as_often_as_taken(

@@ -207,10 +207,12 @@ fn shown_lock(catalog: &CatalogSnapshot, (key, number): &(Vec<u8>, u64)) -> Opti
     let (relation, columns) = RelationId::parse(key)?;
     let (on, modes) = if relation == RelationId::ADVISORY {
         let (class, rest) = columns.split_first_chunk()?;
-        let (object, kind) = rest.split_first_chunk()?;
+        let (object, rest) = rest.split_first_chunk()?;
+        let (kind, database) = rest.split_first_chunk()?;
         let (class, object) = (u32::from_be_bytes(*class), u32::from_be_bytes(*object));
-        let kind = u16::from_be_bytes(kind.try_into().ok()?);
-        (LockedBy::Advisory(AdvisoryKey { class, object, kind }), ADVISORY_MODES)
+        let kind = u16::from_be_bytes(*kind);
+        let database = database.try_into().ok().map(u32::from_be_bytes);
+        (LockedBy::Advisory(AdvisoryKey { class, object, kind }, database), ADVISORY_MODES)
     } else if relation == RelationId::schema(relation.set) {
         let table = catalog.tables().find(|table| number_key(table.oid) == columns)?;
         (LockedBy::Relation(table.oid), RELATION_MODES)

@@ -4,9 +4,11 @@
 //!   owner holds a lock; only the session counts repeated acquisitions.
 //! - Transaction-level locks are released when the transaction ends, or rolls back to an earlier savepoint.
 
+use phantom_base::release::ReleaseLevel;
 use phantom_base::{Error, GroupId, Map};
 use phantom_mvcc::Mode;
 use phantom_mvcc::key::RelationId;
+use phantom_query::catalog::FIRST_DATABASE;
 use phantom_replication::entry::TxnId;
 use phantom_sql::statement::internal_requests::{AdvisoryKey, InternalRequest};
 use phantom_txn::catalog::Catalog;
@@ -77,8 +79,8 @@ impl Locks {
     }
 }
 
-/// The key that an advisory lock has at its leader.
-fn whole_key(key: AdvisoryKey) -> Vec<u8> {
+/// The key of an advisory lock without its database, which suffices to release it.
+fn short_key(key: AdvisoryKey) -> Vec<u8> {
     let AdvisoryKey { class, object, kind } = key;
     let parts = [&class.to_be_bytes()[..], &object.to_be_bytes(), &kind.to_be_bytes()];
     RelationId::ADVISORY.key(&parts.concat())
@@ -112,7 +114,7 @@ impl OwnLocks {
     /// held.
     pub fn go_back(&mut self, savepoint: usize) -> Vec<(Vec<u8>, Option<Mode>)> {
         let gone = self.0.split_off(savepoint.min(self.0.len()));
-        gone.into_iter().map(|(key, _)| (whole_key(key), self.mode(key))).collect()
+        gone.into_iter().map(|(key, _)| (short_key(key), self.mode(key))).collect()
     }
 }
 
@@ -130,14 +132,20 @@ impl Session {
         catalog: &Catalog,
         internal_request: InternalRequest,
     ) -> Option<Datum> {
+        let database = self.pg.settings().other_database().unwrap_or(FIRST_DATABASE).to_be_bytes();
+        let has_databases = ReleaseLevel::of(services.leaders.common_features()) >= ReleaseLevel(1);
+        let suffix: &[u8] = if has_databases { &database } else { &[] };
+        let key_in_database = |key| [&short_key(key), suffix].concat();
+
         let ask = match internal_request {
             InternalRequest::Lock { key, is_shared, waits, .. } => {
-                AdvisoryAsk::Take { key: whole_key(key), mode: mode_of(is_shared), waits }
+                let key = key_in_database(key);
+                AdvisoryAsk::Take { key, mode: mode_of(is_shared), waits }
             }
             InternalRequest::Unlock { key, is_shared } => {
                 let locks = self.locks.as_mut();
                 match locks.map_or(Unlock::Missing, |locks| locks.unlock(key, is_shared)) {
-                    Unlock::Lowered(mode) => AdvisoryAsk::Leave(vec![(whole_key(key), mode)]),
+                    Unlock::Lowered(mode) => AdvisoryAsk::Leave(vec![(key_in_database(key), mode)]),
                     Unlock::Unchanged => return Some(internal_request.value(true)),
                     Unlock::Missing => {
                         let mode = if is_shared { "ShareLock" } else { "ExclusiveLock" };
@@ -151,7 +159,7 @@ impl Session {
                 let locks = self.locks.as_mut();
                 let Some(locks) = locks else { return Some(internal_request.value(true)) };
                 let all = std::mem::take(&mut locks.taken).into_keys();
-                AdvisoryAsk::Leave(all.map(|key| (whole_key(key), None)).collect())
+                AdvisoryAsk::Leave(all.map(|key| (short_key(key), None)).collect())
             }
         };
         let is_transactions =

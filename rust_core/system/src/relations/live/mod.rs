@@ -32,8 +32,8 @@ pub struct ShownLock {
 
 /// A lockable object.
 pub enum LockedBy {
-    /// An advisory lock's key.
-    Advisory(AdvisoryKey),
+    /// An advisory lock's key, and its database unless it holds in all.
+    Advisory(AdvisoryKey, Option<u32>),
     /// A table.
     Relation(u32),
     /// A row of a table.
@@ -53,7 +53,8 @@ pub fn locks(locks: &[ShownLock]) -> Result<EncodedRows> {
             ("granted", lock.is_held.into()),
         ];
         match lock.on {
-            LockedBy::Advisory(AdvisoryKey { class, object, kind }) => row.extend([
+            LockedBy::Advisory(AdvisoryKey { class, object, kind }, database) => row.extend([
+                ("database", database.into()),
                 ("locktype", "advisory".into()),
                 ("classid", class.into()),
                 ("objid", object.into()),

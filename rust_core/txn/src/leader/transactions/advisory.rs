@@ -6,6 +6,8 @@
 //!   may then take them. Every statement of such a session therefore names its locks (`Held`) and is refused
 //!   if they are gone. Entries proposed in the lock's term precede everything that the next holder sees.
 //! - A lock is reported as granted only after a barrier, so a deposed leader grants none.
+//! - A key ends with its database. Below release level 1 it does not, and locks its number in all databases. The
+//!   two forms of one number are never in use together.
 
 use phantom_base::{Error, Map, Severity, Term, sqlstate};
 use phantom_mvcc::key::RelationId;
@@ -21,6 +23,47 @@ use crate::leader::{Context, GroupLeader, RequestId};
 
 /// The limit on the number of locks in one listing.
 const SHOWN_MAX: usize = 10_000;
+
+/// The length of a lock's number within its key.
+const NUMBER_BYTES: usize = 10;
+
+/// A lock's key without its database; `None` for the key of a table lock.
+fn in_all_databases(key: &[u8]) -> Option<&[u8]> {
+    let (_, columns) = RelationId::parse(key).filter(|(it, _)| *it == RelationId::ADVISORY)?;
+    Some(&key[..key.len() - columns.len().saturating_sub(NUMBER_BYTES)])
+}
+
+/// Gives the key of a request the form in which its number is already locked.
+///
+/// # Errors
+/// `40001` if that form needs the database, which a gateway omits until it has learnt the cluster's level.
+fn match_form(key: &mut Vec<u8>, admissions: &Admissions) -> Result<(), Error> {
+    let Some(short) = in_all_databases(key) else { return Ok(()) };
+    let (first, end) = ([short, &[0]].concat(), [short, &[u8::MAX; 5]].concat());
+    if !admissions.is_free(short, &first) {
+        key.truncate(short.len());
+    } else if short.len() == key.len() && !admissions.is_free(&first, &end) {
+        let message = "could not take an advisory lock because the cluster is being upgraded";
+        return Err(Error::new(sqlstate::SERIALIZATION_FAILURE, message));
+    }
+    Ok(())
+}
+
+/// Gives the keys of some locks the form in which their owner holds them.
+fn as_held(
+    locks: &[(Vec<u8>, Option<Mode>)],
+    owner: u64,
+    admissions: &Admissions,
+) -> Vec<(Vec<u8>, Option<Mode>)> {
+    if locks.iter().all(|(key, _)| admissions.holds(owner, key, Mode::Share)) {
+        return locks.to_vec();
+    }
+    let held = admissions.held_by(owner);
+    let forms: Map<_, _> =
+        held.iter().filter_map(|(key, _)| Some((in_all_databases(key)?, key))).collect();
+    let form_of = |key| in_all_databases(key).and_then(|it| forms.get(it).copied());
+    locks.iter().map(|(key, left)| (form_of(key).unwrap_or(key).clone(), *left)).collect()
+}
 
 impl Transactions {
     /// Whether this leader still has the advisory locks that a session claims to hold.
@@ -85,9 +128,15 @@ impl GroupLeader {
         let active = &mut self.active[request];
         active.latched_in = term;
         let owner = active.scope.owner;
-        let Job::Advisory(Advisory { ask, .. }) = &active.job else {
+        let Job::Advisory(Advisory { ask, .. }) = &mut active.job else {
             unreachable!("the caller matched the job")
         };
+        if let AdvisoryAsk::Take { key, .. } = ask
+            && let Err(error) = match_form(key, &self.admissions)
+        {
+            return self.fail(context, request, error);
+        }
+
         match ask.clone() {
             AdvisoryAsk::Take { key, mode, waits: false }
                 if self.admissions.is_taken(owner, &key, mode) =>
@@ -142,6 +191,7 @@ impl GroupLeader {
     }
 
     fn lower(&mut self, owner: u64, locks: &[(Vec<u8>, Option<Mode>)]) {
+        let locks = as_held(locks, owner, &self.admissions);
         for (key, left) in locks.iter().filter(|(_, left)| left.is_some()) {
             self.freed.extend(self.admissions.lower(owner, key, *left));
         }
