@@ -94,6 +94,16 @@ CREATE TRIGGER stores_type BEFORE INSERT ON typed_values FOR EACH ROW EXECUTE FU
 
 INSERT INTO typed_values VALUES (2, 2) RETURNING v
 
+CREATE FUNCTION type_of_any(anyelement) RETURNS text LANGUAGE plpgsql AS $$ BEGIN RETURN pg_typeof($1); END $$
+
+CREATE FUNCTION passes_any(anyelement) RETURNS text LANGUAGE sql AS 'SELECT type_of_any($1)'
+
+SELECT type_of_any(v), type_of_any(k), type_of_any(v::int), passes_any(v), passes_any(k) FROM (TABLE typed_values) s
+
+SELECT pg_typeof(ARRAY[v::int])::text, pg_typeof(lag(k) OVER ())::text FROM typed_values
+
+DROP FUNCTION passes_any, type_of_any
+
 DROP VIEW typed_view
 
 DROP TABLE typed_values

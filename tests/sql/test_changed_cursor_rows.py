@@ -110,12 +110,37 @@ def test_a_replacement_passes_the_rows_that_other_workers_have_taken(databases, 
     for database in databases:
         with database.connect() as db, database.connect() as other:
             db.execute(f"BEGIN; DECLARE c CURSOR FOR {take}; DELETE FROM {table} WHERE k = 1")
-            other.execute(f"UPDATE {table} SET v = 0 WHERE k = 3")
-            other.execute(f"BEGIN; SELECT FROM {table} WHERE k = 4 FOR UPDATE")
+            other.execute(f"BEGIN; UPDATE {table} SET v = 0 WHERE k = 3")
+            other.execute(f"SELECT FROM {table} WHERE k = 4 FOR UPDATE")
             assert db.execute("FETCH ALL c").fetchall() == [(2,), (5,)]
             assert other.execute(take).fetchall() == [(4,), (6,)]
             db.execute("ROLLBACK")
             other.execute(f"UPDATE {table} SET v = 3 WHERE k = 3; COMMIT")
+
+
+@pytest.mark.parametrize("table", ["t", "parted", "sharded"])
+def test_a_replacement_does_not_pass_a_free_row_that_another_has_changed(databases, table):
+    take = f"SELECT k FROM {table} ORDER BY k LIMIT 2 FOR UPDATE SKIP LOCKED"
+    _, ours = databases
+    with Frontend.connect(ours.port, database=ours.name) as db, ours.connect() as other:
+        db.query(f"BEGIN; DECLARE c CURSOR FOR {take}; DELETE FROM {table} WHERE k = 1")
+        other.execute(f"UPDATE {table} SET v = v WHERE k = 3")
+        assert db.query("FETCH ALL c").sqlstate == "40001"
+        db.query("ROLLBACK")
+
+
+def test_a_sort_reads_its_locking_subqueries_at_the_first_fetch(databases):
+    """PostgreSQL's rows depend on its plan, so it must take the one with a sort on top."""
+    query = "SELECT k, (SELECT v FROM t b WHERE b.k = a.k FOR UPDATE) FROM t a ORDER BY k"
+    sorts_last = "SET enable_indexscan = off; SET cursor_tuple_fraction = 1"
+    results = []
+    for database, settings in zip(databases, (sorts_last, ""), strict=True):
+        with Frontend.connect(database.port, database=database.name) as db:
+            db.query(f"BEGIN; {settings}")
+            results.append(declared(db, query, CHANGES.format("t"))[-1].values())
+            db.query("ROLLBACK")
+    assert results[1] == results[0]
+    assert len(results[0]) == 76
 
 
 @pytest.mark.parametrize("read", [declared, with_fetch_size, in_routine])

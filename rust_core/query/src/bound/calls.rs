@@ -17,7 +17,7 @@ pub const FIRST_VOLATILE_CALL: u32 = 3 << 30;
 pub const EVALUATE_ONCE: u32 = u32::MAX;
 /// The number of a call that waits for a cursor's next fetch. It returns the number of rows wanted, or NULL for all.
 pub const NEXT_FETCH: u32 = u32::MAX - 1;
-/// The number of a call that takes the locks of its pause, unless a row is locked or has changed. Its argument and its
+/// The number of a call that takes the locks of its pause, unless a row is locked. Its argument and its
 /// result tell whether it has.
 pub const TRY_LOCKS: u32 = u32::MAX - 2;
 

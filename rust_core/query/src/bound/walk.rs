@@ -230,6 +230,11 @@ impl Expr {
 impl Expr {
     /// Whether its value depends only on the row, and not on the time or the session.
     pub fn is_immutable(&self) -> bool {
+        !self.any(&mut Self::is_mutable_node)
+    }
+
+    /// Whether it depends on more than its operands and the row.
+    pub fn is_mutable_node(&self) -> bool {
         let is_settled = |oid: &u32| {
             let procedure = catalog::procedure(*oid);
             procedure.is_some_and(|procedure| procedure.volatility == Volatility::Immutable)
@@ -242,19 +247,19 @@ impl Expr {
                 || ty.is_row()
                 || ty.is_array() && !ty.is_vector()
         };
-        !self.any(&mut |expr| match &expr.kind {
+        match &self.kind {
             ExprKind::Call(oid, _)
             | ExprKind::Distinct(oid, ..)
             | ExprKind::NullIf(oid, ..)
             | ExprKind::In { equal: oid, .. }
             | ExprKind::AnyOf { procedure: oid, .. } => !is_settled(oid),
             ExprKind::CastByText(of) => {
-                !of.ty.is_styleless() && is_of_session(of.ty) || is_of_session(expr.ty)
+                !of.ty.is_styleless() && is_of_session(of.ty) || is_of_session(self.ty)
             }
             ExprKind::Pure(pure, _) => pure.volatility != Volatility::Immutable,
             ExprKind::Param(_) | ExprKind::Subquery(_) => true,
             _ => false,
-        })
+        }
     }
 }
 

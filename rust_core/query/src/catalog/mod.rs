@@ -43,7 +43,7 @@ pub use policy::{Policy, PolicyCondition, RowSecurity};
 pub use roles::access::{Access, Grant, PUBLIC_ROLE, rights_to};
 pub use roles::database::{Database, DefaultAccess, FIRST_DATABASE, PLACE_MARK, schema_shown};
 pub use roles::{Attribute, Membership, POSTGRES, Role};
-pub use routine::{Declared, Language, Mode, Parameter, Routine, RoutineHints};
+pub use routine::{Declared, Language, Mode, Parameter, Routine, RoutineHints, may_ask_for_type};
 pub use rules::{
     Check, Comment, DeferrableKey, Deferral, DisabledSides, ForeignKey, Formula, Index, IndexKey,
     KeyExpression, Referential,

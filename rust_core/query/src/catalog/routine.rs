@@ -262,7 +262,22 @@ fn qualified(schema: &str, name: &str) -> String {
     if schema == "public" { quoted(name) } else { format!("{}.{}", quoted(schema), quoted(name)) }
 }
 
+/// Whether a text may call `pg_typeof`.
+pub fn may_ask_for_type(text: &str) -> bool {
+    let after = |(at, _): (usize, &str)| text.get(at + 1..at + "_typeof".len());
+    text.match_indices('_')
+        .filter(|(at, _)| text[..*at].ends_with(['g', 'G']))
+        .filter_map(after)
+        .any(|it| it.eq_ignore_ascii_case("typeof"))
+}
+
 impl Routine {
+    /// Whether its body may ask for the type of a polymorphic parameter.
+    pub fn asks_for_type(&self) -> bool {
+        self.parameters.iter().any(|it| matches!(it.declared, Declared::Polymorphic(_)))
+            && may_ask_for_type(&self.source)
+    }
+
     /// Precedes a standard body with a changed name, so that a restore does not bind it to another object.
     pub const OUTDATED: &str = "/* Outdated: correct the names, and remove this comment. */ ";
 

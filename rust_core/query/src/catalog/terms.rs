@@ -34,6 +34,8 @@ pub enum Term {
     KeyPrefixes,
     /// The table has a vector index.
     VectorIndex,
+    /// The routine may call `pg_typeof` on a polymorphic parameter.
+    AsksForType,
 }
 
 impl Term {
@@ -95,6 +97,9 @@ fn terms_of(object: &Object) -> Vec<Term> {
     let mut terms = vec![Term::Schema(schema.to_owned()), Term::Owner(owner)];
     terms.extend(names.into_iter().map(|name| Term::name(schema, name)));
     terms.extend(dependencies.into_iter().map(Term::DependsOn));
+    if matches!(object, Object::Routine(routine) if routine.asks_for_type()) {
+        terms.push(Term::AsksForType);
+    }
     if let Some(table) = object.table() {
         terms.push(Term::DefaultsFrom(default_of(table.oid, 0)));
         terms.extend((table.distribution != Distribution::Local).then_some(Term::NotLocal));

@@ -532,15 +532,8 @@ impl Body {
                 .into());
             }
             (Op::Open { .. }, _, name) => {
-                self.cursors.insert(
-                    *slot,
-                    Cursor {
-                        answer: rows_of(&mut self.operands.answer)?,
-                        position: 0,
-                        is_fetching: false,
-                        depth: self.blocks.len(),
-                    },
-                );
+                let answer = rows_of(&mut self.operands.answer)?;
+                self.cursors.insert(*slot, Cursor::new(answer, self.blocks.len(), cx));
                 let name =
                     name.unwrap_or_else(|| format!("<unnamed portal {}>", self.cursors.len()));
                 self.variables.set(*slot, Datum::text(&name));
@@ -566,6 +559,8 @@ impl Body {
                 let count = count
                     .as_i64()
                     .ok_or_else(|| Error::new(sqlstate::NULL_VALUE_NOT_ALLOWED, message))?;
+                cursor.settings_read.iter().try_for_each(|it| it.check(cx.host.settings()))?;
+                cursor.settings_read = None;
                 cursor.fill(&name, direction, count, reply)?;
                 let (position, count) = cursor.moved(direction, count);
                 self.variables.assign_row(

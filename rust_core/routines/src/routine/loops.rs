@@ -3,6 +3,7 @@
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
 use phantom_statements::routine::program::{Over, Target};
+use phantom_statements::statement::SettingsRead;
 use phantom_types::{Array, Datum, TypeId};
 
 use super::operands::Answer;
@@ -208,9 +209,16 @@ pub(super) struct Cursor {
     pub is_fetching: bool,
     /// The number of running exception blocks whose rollback closes it.
     pub depth: usize,
+    /// Set until its first fetch.
+    pub settings_read: Option<SettingsRead>,
 }
 
 impl Cursor {
+    pub fn new(answer: Answer, depth: usize, cx: &Context<'_>) -> Self {
+        let settings_read = Some(SettingsRead::of(&answer.plan.statement, cx.host.settings()));
+        Self { answer, position: 0, is_fetching: false, depth, settings_read }
+    }
+
     /// Fetches the rows up to the one that a FETCH or MOVE reaches.
     pub fn fill(&mut self, name: &str, direction: &str, count: i64, reply: Reply) -> Step {
         if std::mem::replace(&mut self.is_fetching, true) && !matches!(reply, Reply::Rows(..)) {

@@ -44,6 +44,23 @@ pub const POSTGRES_VERSION: &str = "15.14";
 /// PhantomDB's own version.
 pub const VERSION: &str = env!("CARGO_PKG_VERSION");
 
+/// The settings that change how values are read, compared and shown.
+pub const FORMATS: [&str; 13] = [
+    "datestyle",
+    "timezone",
+    "extra_float_digits",
+    "intervalstyle",
+    "bytea_output",
+    "quote_all_identifiers",
+    "lc_numeric",
+    "lc_time",
+    "lc_monetary",
+    known::TEXT_CONFIG,
+    known::THRESHOLDS[0],
+    known::THRESHOLDS[1],
+    known::THRESHOLDS[2],
+];
+
 /// The value of `server_version`.
 pub fn server_version() -> String {
     format!("{POSTGRES_VERSION} (PhantomDB {VERSION})")
@@ -171,6 +188,11 @@ impl Settings {
         }
         let known = find(&lower).ok_or_else(|| unknown(name))?;
         Ok(printed(known, known.default))
+    }
+
+    /// The names of the settings that the application has defined.
+    pub fn custom_names(&self) -> impl Iterator<Item = &str> {
+        self.values.keys().map(String::as_str).filter(|name| find(name).is_none())
     }
 
     /// A setting's value in its base unit, as `pg_settings` shows it.
@@ -521,22 +543,7 @@ impl Settings {
 
     /// The settings for reading literals, as text.
     fn read_format_key(&self) -> Arc<str> {
-        let parts = [
-            "datestyle",
-            "timezone",
-            "extra_float_digits",
-            "intervalstyle",
-            "bytea_output",
-            "quote_all_identifiers",
-            "lc_numeric",
-            "lc_time",
-            "lc_monetary",
-            known::TEXT_CONFIG,
-            known::THRESHOLDS[0],
-            known::THRESHOLDS[1],
-            known::THRESHOLDS[2],
-        ];
-        let values = parts.map(|name| self.values.get(name).map_or("", String::as_str));
+        let values = FORMATS.map(|name| self.values.get(name).map_or("", String::as_str));
         // No value can contain NUL, so different settings give different keys.
         values.join("\0").into()
     }

@@ -33,6 +33,7 @@ impl Dependencies {
     /// Adds them to a statement that was bound in `catalog`.
     pub fn record_in(self, mut prepared: Prepared, catalog: &CatalogSnapshot) -> Prepared {
         prepared.is_single_use |= self.is_single_use;
+        prepared.asks_session |= self.asks_session;
         prepared.looked_for.extend(self.looked_for.into_inner());
         prepared.named.extend(self.named);
         prepared.view_dependencies.extend(self.relations);

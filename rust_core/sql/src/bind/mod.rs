@@ -239,6 +239,8 @@ struct Binder<'a> {
     keeps_keywords: bool,
     /// Whether result columns record their domains, which few statements need.
     tracks_domains: bool,
+    /// The base types of the domains that have entered an array or a polymorphic function.
+    lost_domains: Vec<TypeId>,
     /// Whether EXPLAIN shows the plan, which must then have its partitions.
     shows_plan: bool,
     routines: routines::Routines,
@@ -286,7 +288,8 @@ impl<'a> Binder<'a> {
             partition_steps: None,
             exemptions: None,
             keeps_keywords: false,
-            tracks_domains: expr::domains::may_ask_for_type(text),
+            tracks_domains: expr::domains::is_type_observed(text, context.catalog),
+            lost_domains: Vec::new(),
             shows_plan: false,
             routines: routines::Routines::default(),
         })

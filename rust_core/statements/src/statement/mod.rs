@@ -5,6 +5,7 @@ pub mod internal_requests;
 pub mod partition_choice;
 pub mod routine;
 mod session_calls;
+mod settings_read;
 mod shared_plan;
 mod utility;
 
@@ -35,6 +36,7 @@ use routine::NestedUse;
 use routine::staged::{Staged, Verb};
 pub use session_calls::{Fact, SessionRequest};
 pub use session_calls::{RAW, SessionUse, is_asked};
+pub use settings_read::SettingsRead;
 pub use shared_plan::SharedPlan;
 pub use utility::{Discard, FetchRows, TransactionVerb, Utility};
 
@@ -56,6 +58,8 @@ pub struct Prepared {
     pub columns: Vec<ResultColumn>,
     /// True if it must not be cached, for example because it has a literal such as `'now'`.
     pub is_single_use: bool,
+    /// Whether the current role or schema is bound into it as a constant.
+    pub asks_session: bool,
     /// True for EXPLAIN, whose rows describe another statement's plan.
     pub explains: bool,
     /// The search path and session identity with which its names were resolved.
@@ -466,6 +470,7 @@ impl Prepared {
             parameters,
             columns,
             is_single_use,
+            asks_session: false,
             explains,
             search_path,
             looked_for,

@@ -86,11 +86,10 @@ impl Run {
         self.kept.extend(kept);
     }
 
-    /// Takes the request of a pause that has tried its locks in vain, and writes that outcome into it. At a
-    /// transaction's snapshot, a changed row is an error instead.
-    pub fn take_failed_attempt(&mut self, query: &Query, verdict: Verdict) -> Option<CallRequest> {
-        let has_failed = verdict == Verdict::Skipped
-            || verdict == Verdict::Changed && query.has_view_timestamp();
+    /// Takes the request of a pause that has tried its locks in vain, and writes that outcome into it. A changed
+    /// row is an error instead, since its new version may or may not belong to the result.
+    pub fn take_failed_attempt(&mut self, verdict: Verdict) -> Option<CallRequest> {
+        let has_failed = verdict == Verdict::Skipped;
         let request = self.request.take_if(|it| has_failed && it.number == TRY_LOCKS)?;
         Some(CallRequest { arguments: vec![vec![Datum::Bool(false)]], ..request })
     }

@@ -601,7 +601,7 @@ impl Statement {
             unreachable!("the caller matched the stage")
         };
         self.run.keep(kept);
-        if let Some(request) = self.run.take_failed_attempt(&self.query, verdict) {
+        if let Some(request) = self.run.take_failed_attempt(verdict) {
             self.report_pause(request, flows);
             return Ok(());
         }

@@ -268,7 +268,7 @@ impl PgSession {
                             &mut self.requests,
                             self.transaction.depth(),
                             &cursor.name,
-                            Portal::filled(&cursor, rows),
+                            Portal::filled(&cursor, rows, &self.settings),
                         )
                         .map_or_else(Input::Failed, |()| Input::Ran(Rows::default(), Vec::new())),
                     None => Input::Ran(rows, std::mem::take(&mut self.calls.events)),

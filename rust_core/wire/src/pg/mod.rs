@@ -39,6 +39,7 @@ mod utility;
 pub use codec::{MESSAGE_BYTES_MAX, STARTUP_BYTES_MAX};
 pub use message::{LoadEnd, Login, Outcome, Piece, Progress, Request};
 pub use phantom_routines::PausedQuery;
+pub use portals::unfetched_cursor_with_calls;
 pub use refusal::Refusal;
 pub use session::{Identity, PgSession};
 pub use startup::Admission;

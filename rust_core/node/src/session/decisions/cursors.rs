@@ -7,7 +7,9 @@ use phantom_base::{Error, Result, sqlstate};
 use phantom_query::catalog::{CatalogSnapshot, ForeignKey, Object, Table};
 use phantom_sql::schema::{Action, SchemaChange};
 use phantom_txn::catalog::OwnObjects;
-use phantom_wire::pg::{PgSession, has_deferred_check, tables_of_deferred_triggers};
+use phantom_wire::pg::{
+    PgSession, has_deferred_check, tables_of_deferred_triggers, unfetched_cursor_with_calls,
+};
 
 /// Checks the descriptors that a change would write over the catalog.
 ///
@@ -33,9 +35,28 @@ pub(super) fn check_unused(
             return Err(Error::new(sqlstate::OBJECT_IN_USE, message).with_hint(hint));
         }
     }
+    check_routines_unused(pg, catalog, objects)?;
     check_detachable(pg, change, catalog)?;
     check_rewritable(pg, change, catalog, objects)?;
     check_no_pending_triggers(pg, change, catalog, objects)
+}
+
+/// A cursor binds its routines when it is opened, and PostgreSQL at its first fetch.
+fn check_routines_unused(
+    pg: &PgSession,
+    catalog: &CatalogSnapshot,
+    objects: &OwnObjects,
+) -> Result<()> {
+    let Some(cursor) = unfetched_cursor_with_calls(pg) else { return Ok(()) };
+    let Some(routine) = objects.iter().find_map(|(oid, _)| catalog.routine(*oid)) else {
+        return Ok(());
+    };
+    let message = format!(
+        "cannot change {} {} before the first fetch of cursor \"{cursor}\"",
+        routine.kind(),
+        routine.name
+    );
+    Err(Error::new(sqlstate::OBJECT_IN_USE, message).with_hint("Close the cursor first."))
 }
 
 /// A deferred check would miss the rows that were deleted from a partition which has left.

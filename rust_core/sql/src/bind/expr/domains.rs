@@ -4,22 +4,78 @@
 //! A bound value has its base type. It keeps its domain as long as it is only selected or chosen among values
 //! of the same domain.
 
-use phantom_query::bound::{Command, Expr, ExprKind, Query, SubqueryKind};
-use phantom_query::catalog::{CatalogSnapshot, Declared, Table};
-use phantom_types::Datum;
-use phantom_types::catalog::{DOMAIN_CAST, DOMAIN_TEST};
+use phantom_base::{Error, Map, Result};
+use phantom_query::bound::{Command, DERIVED, Expr, ExprKind, Query, SubqueryKind};
+use phantom_query::catalog::{
+    CatalogSnapshot, Declared, Mode, Routine, Table, Term, may_ask_for_type,
+};
+use phantom_types::catalog::{DOMAIN_CAST, DOMAIN_TEST, is_polymorphic};
+use phantom_types::{Datum, TypeId};
 
 use crate::bind::Binder;
 use crate::routine::{Callee, Environment, Shape, Source};
 use crate::schema::StepKind;
 
-/// Whether a text may call `pg_typeof`. Its subqueries are bound before that call, and must track domains already.
-pub(in crate::bind) fn may_ask_for_type(text: &str) -> bool {
-    let after = |(at, _): (usize, &str)| text.get(at + 1..at + "_typeof".len());
-    text.match_indices('_')
-        .filter(|(at, _)| text[..*at].ends_with(['g', 'G']))
-        .filter_map(after)
-        .any(|it| it.eq_ignore_ascii_case("typeof"))
+/// Whether a statement may reach `pg_typeof`, itself or through a polymorphic routine. Its subqueries are bound before
+/// that call, and must track domains already.
+pub(in crate::bind) fn is_type_observed(text: &str, catalog: &CatalogSnapshot) -> bool {
+    may_ask_for_type(text) || catalog.find(Term::AsksForType).next().is_some()
+}
+
+/// Whether a parameter takes the type of its argument even if that is a domain.
+pub(in crate::bind) fn takes_domain(declared: TypeId) -> bool {
+    matches!(declared, TypeId::ANYELEMENT | TypeId::ANYNONARRAY | TypeId::ANYCOMPATIBLE)
+}
+
+/// Records that PostgreSQL would carry a value's domain into a result that has only the base type here.
+pub(in crate::bind) fn lose_domain(binder: &mut Binder<'_>, value: &Expr) {
+    if domain_of(binder, value).is_some() {
+        binder.lost_domains.push(value.ty);
+    }
+}
+
+/// Refuses to reveal the type of a value that may have lost a domain.
+pub(in crate::bind) fn check_type_is_known(binder: &Binder<'_>, value: &Expr) -> Result<()> {
+    let is_stored = matches!(value.kind, ExprKind::Column { relation, .. } if relation < DERIVED);
+    let is_lost = |ty: &TypeId| *ty == value.ty || Some(*ty) == value.ty.element();
+    if is_stored || domain_of(binder, value).is_some() || !binder.lost_domains.iter().any(is_lost) {
+        return Ok(());
+    }
+    let error = Error::unsupported("pg_typeof of an array or a polymorphic result over a domain");
+    Err(error.with_hint("Cast the domain's value to its base type first."))
+}
+
+/// The domain of each polymorphic parameter, by its position, if some routine may ask for it. `given` has the
+/// position, the declared type and the value of each argument.
+pub(in crate::bind) fn parameter_domains(
+    binder: &mut Binder<'_>,
+    routine: &Routine,
+    given: &[(usize, TypeId, &Expr)],
+) -> Result<Map<usize, u32>> {
+    let mut domains = Map::new();
+    if !binder.tracks_domains {
+        return Ok(domains);
+    }
+    let is_observed = binder.context.catalog.find(Term::AsksForType).next().is_some();
+    let mut results = routine.outputs().map(|it| it.declared).chain([routine.result]);
+    let returns_type = results.any(|it| matches!(it, Declared::Polymorphic(_)));
+    for &(place, declared, value) in given.iter().filter(|it| is_polymorphic(it.1)) {
+        if routine.asks_for_type() {
+            check_type_is_known(binder, value)?;
+        }
+        let family = given.iter().filter(|it| it.1 == declared && it.2.ty != TypeId::UNKNOWN);
+        let domain = common_domain(binder, family.map(|it| it.2))
+            .filter(|_| is_observed && takes_domain(declared));
+        if routine.parameters[place].mode != Mode::Variadic {
+            domains.extend(domain.map(|it| (place, it)));
+        } else if domain.is_some() && routine.asks_for_type() {
+            return Err(Error::unsupported("pg_typeof of a variadic array over a domain"));
+        }
+    }
+    for (_, _, value) in given.iter().filter(|it| returns_type && takes_domain(it.1)) {
+        lose_domain(binder, value);
+    }
+    Ok(domains)
 }
 
 /// Records the domains of the parameters that stand for a routine's variables.

@@ -96,12 +96,16 @@ impl Binder<'_> {
         };
         // A body in SQL has no variables for its outputs.
         let all = routine.into_iter().flat_map(|it| &it.parameters).zip(&callee.parameters);
-        let parameters: Vec<_> = all.filter(|(it, _)| !is_sql || it.mode.is_input()).collect();
+        let (places, parameters): (Vec<_>, Vec<_>) =
+            all.enumerate().filter(|(_, (it, _))| !is_sql || it.mode.is_input()).unzip();
+        let types = places.iter().zip(&parameters).map(|(place, (it, _))| {
+            callee.domains.get(place).copied().map_or(it.declared, Declared::Domain)
+        });
         let slots = |is: fn(Mode) -> bool| -> Vec<usize> {
             (0..parameters.len()).filter(|at| is(parameters[*at].0.mode)).collect()
         };
         let mut declared: Vec<Option<Shape>> = Vec::with_capacity(program.variables.len());
-        let mut domains = self.domain_casts(parameters.iter().map(|(it, _)| it.declared))?;
+        let mut domains = self.domain_casts(types)?;
         for (slot, variable) in program.variables.iter().enumerate() {
             let domain = self.declared_domain(variable, &domains)?;
             domains.extend(domain.map(|cast| (slot, cast)));

@@ -15,7 +15,7 @@ use crate::bind::calls::{CallSite, builtin, no_overload, value_of};
 use crate::bind::expr::coerce::Context;
 use crate::bind::expr::domains::result_domain;
 use crate::bind::expr::operator::{Unresolved, choose};
-use crate::bind::expr::{location_of, polymorphic};
+use crate::bind::expr::{domains, location_of, polymorphic};
 use crate::bind::names::qualified;
 use crate::bind::query::rows::{column, set_named};
 use crate::bind::scope::RangeColumn;
@@ -477,6 +477,12 @@ impl Binder<'_> {
             given.push((place, ty, Argument { value, location }));
         }
 
+        let scalars = given.iter().filter_map(|(place, ty, it)| match &it.value {
+            ArgumentValue::Value(value) => Some((*place, *ty, value)),
+            ArgumentValue::Row(_) => None,
+        });
+        let domains = domains::parameter_domains(self, routine, &scalars.collect::<Vec<_>>())?;
+
         // Resolve polymorphic types, and coerce the values in declared order.
         let (wanted, types): (Vec<TypeId>, Vec<TypeId>) =
             given.iter().map(|(_, ty, it)| (*ty, it.ty())).unzip();
@@ -496,7 +502,7 @@ impl Binder<'_> {
                 if routine.result == Declared::Trigger { it } else { self.located(location, it) }
             })?;
         let callee = Callee::new(Code::Routine(Arc::clone(routine)), parameters, columns, is_row);
-        Ok((Arc::new(callee), values))
+        Ok((Arc::new(callee.with_domains(domains)), values))
     }
 
     /// The type of a parameter, and the values that a call passes for it. With `is_spread`, the arguments are

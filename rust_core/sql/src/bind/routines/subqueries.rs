@@ -167,6 +167,7 @@ fn inlined(
     // Privileges were checked just now, so any change of the catalog must bind the statement again.
     binder.dependencies.follows_catalog = true;
     binder.dependencies.is_single_use |= inner.dependencies.is_single_use;
+    binder.dependencies.asks_session |= inner.dependencies.asks_session;
     binder.dependencies.additions |= inner.dependencies.additions;
     for relation in (first..binder.relations.len()).map(|at| at as u16) {
         let reader = inner.seen.owners.get(&relation).copied().or(definer);

@@ -6,7 +6,9 @@
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Result, Set};
 use phantom_query::bound::{Command, Expr, ExprKind, Insert, Query};
-use phantom_query::catalog::{CatalogSnapshot, Firing as Enabled, Formula, Table, Timing, Trigger};
+use phantom_query::catalog::{
+    CatalogSnapshot, Firing as Enabled, Formula, Table, Timing, Trigger, may_ask_for_type,
+};
 use phantom_types::TypeId;
 
 use super::cascades::{add_cascades, late_checks};
@@ -14,7 +16,6 @@ use super::inline::{Symbolic, either, is_repeatable};
 use super::pure::pure_trigger;
 use super::rows::RowValue;
 use super::variables::{VariableValue, Variables};
-use crate::bind::expr::domains::may_ask_for_type;
 use crate::bind::expr::fold::fold_query;
 use crate::bind::stored::constants::bind_stored;
 use crate::bind::stored::generation;

@@ -88,6 +88,8 @@ pub struct Callee {
     /// Whether its result distinguishes NULL from a row of NULLs. A set then has an extra last column, which
     /// is true, unlike the NULLs that pad it beside a longer set. Other routines return no row for NULL.
     pub marks_null: bool,
+    /// The domains that the call gives to polymorphic parameters, by position.
+    pub domains: Map<usize, u32>,
     /// Identifies all of the above within one version of the catalog.
     pub key: u128,
 }
@@ -105,7 +107,17 @@ impl Callee {
         };
         let described = format!("{parameters:?} {columns:?} {identity}");
         let key = xxhash_rust::xxh3::xxh3_128(described.as_bytes());
-        Self { code, parameters, columns, is_row, marks_null: false, key }
+        Self { code, parameters, columns, is_row, marks_null: false, domains: Map::new(), key }
+    }
+
+    /// The same callee with `domains`.
+    #[must_use]
+    pub fn with_domains(self, domains: Map<usize, u32>) -> Self {
+        if domains.is_empty() {
+            return self;
+        }
+        let key = xxhash_rust::xxh3::xxh3_128(format!("{} {domains:?}", self.key).as_bytes());
+        Self { domains, key, ..self }
     }
 
     /// The same callee with `marks_null`.

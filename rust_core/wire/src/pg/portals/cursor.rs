@@ -8,7 +8,10 @@ use phantom_base::{Error, Result, sqlstate};
 use phantom_query::bound::{CursorLocks, Expr, ExprKind};
 use phantom_routines::Rows;
 use phantom_sql::needs;
-use phantom_sql::statement::{Body, Declare, FetchRows, Prepared, TransactionVerb, Utility};
+use phantom_sql::settings::Settings;
+use phantom_sql::statement::{
+    Body, Declare, FetchRows, Prepared, SettingsRead, TransactionVerb, Utility,
+};
 use phantom_types::Datum;
 
 use super::{Candidates, Fetch, FetchCommand, Lifetime, Portal, Portals, UnsentRows};
@@ -34,7 +37,7 @@ pub(in crate::pg) enum SuspendedWork {
 
 impl Portal {
     /// The portal of a cursor that a routine has declared, with its rows so far.
-    pub(in crate::pg) fn filled(declare: &Declare, mut rows: Rows) -> Self {
+    pub(in crate::pg) fn filled(declare: &Declare, mut rows: Rows, settings: &Settings) -> Self {
         let types: Vec<_> = declare.query.columns.iter().map(|column| column.ty).collect();
         let mut rest = UnsentRows {
             end: Some(Ok(rows.count)),
@@ -44,15 +47,24 @@ impl Portal {
         while let Some(batch) = rows.pop_batch(&types) {
             rest.put_last(batch);
         }
-        Self { rest: Some(rest), ..Self::of_cursor(declare) }
+        Self { rest: Some(rest), ..Self::of_cursor(declare, settings) }
     }
 
-    fn of_cursor(Declare { is_binary, outlives, query, .. }: &Declare) -> Self {
+    fn of_cursor(
+        Declare { is_binary, outlives, query, .. }: &Declare,
+        settings: &Settings,
+    ) -> Self {
         let formats = if *is_binary { vec![1] } else { Vec::new() };
         let life = if *outlives { Lifetime::SessionOnceCommitted } else { Lifetime::Transaction };
         let is_locking_cursor =
             life == Lifetime::Transaction && query.main_query().is_some_and(|it| it.takes_locks());
-        Self { life, is_locking_cursor, ..Self::new(query.clone(), Vec::new(), formats) }
+        let settings_read = Some(SettingsRead::of(query, settings));
+        Self {
+            life,
+            is_locking_cursor,
+            settings_read,
+            ..Self::new(query.clone(), Vec::new(), formats)
+        }
     }
 }
 
@@ -255,7 +267,7 @@ impl PgSession {
         let candidates =
             locking.clone().map(|it| Box::new(Candidates::new(it, parameters.clone())));
         let rest = Some(UnsentRows { candidates, ..UnsentRows::default() });
-        let portal = Portal { rest, ..Portal::of_cursor(declare) };
+        let portal = Portal { rest, ..Portal::of_cursor(declare, &self.settings) };
         let life = portal.life;
         if let Err(error) =
             self.portals.add(&mut self.requests, self.transaction.depth(), name, portal)

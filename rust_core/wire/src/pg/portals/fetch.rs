@@ -86,7 +86,12 @@ impl PgSession {
 
     /// Sends buffered rows, and requests more from the driver until the fetch is satisfied.
     pub(in crate::pg) fn go_on_fetching(&mut self, mut fetch: Fetch) {
-        let statement = self.portals.portal(&fetch.portal).statement.clone();
+        let portal = self.portals.get_mut(&fetch.portal).expect("the portal exists");
+        if let Some(Err(error)) = portal.settings_read.as_ref().map(|it| it.check(&self.settings)) {
+            return self.fail_fetch(&error, &fetch.by);
+        }
+        portal.settings_read = None;
+        let statement = portal.statement.clone();
 
         // Send buffered rows, up to the requested count.
         let rest = self.portals.rest_of(&fetch.portal);

@@ -25,7 +25,7 @@ use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
 use phantom_routines::{Continuation, failed_portal};
 use phantom_sql::settings::Settings;
-use phantom_sql::statement::{Body, Prepared};
+use phantom_sql::statement::{Body, Prepared, SettingsRead};
 use phantom_types::{Batch, Datum};
 
 use super::message::Request;
@@ -78,6 +78,8 @@ pub(super) struct Portal {
     pub life: Lifetime,
     /// Whether it is a cursor whose query has a locking clause.
     pub is_locking_cursor: bool,
+    /// Set until the first fetch of a cursor.
+    settings_read: Option<SettingsRead>,
 }
 
 /// A portal's lifetime.
@@ -148,7 +150,16 @@ impl Portal {
     /// Creates a portal that has not run, and that lasts until its transaction ends.
     pub fn new(statement: Arc<Prepared>, parameters: Vec<Datum>, result_formats: Vec<i16>) -> Self {
         let (rest, depth, life) = (None, 0, Lifetime::Transaction);
-        Self { statement, parameters, result_formats, rest, depth, life, is_locking_cursor: false }
+        Self {
+            statement,
+            parameters,
+            result_formats,
+            rest,
+            depth,
+            life,
+            is_locking_cursor: false,
+            settings_read: None,
+        }
     }
 
     /// Whether it holds a utility statement rather than a query.
@@ -234,12 +245,25 @@ impl Portals {
         self.retain(|portal| is_kept(portal));
     }
 
+    /// Checks the settings of the WITH HOLD cursors for which the commit is the first fetch.
+    pub(super) fn check_held(&mut self, settings: &Settings) -> Result<()> {
+        let held = self.values_mut().filter(|it| it.life == Lifetime::SessionOnceCommitted);
+        held.filter_map(|it| it.settings_read.take()).try_for_each(|it| it.check(settings))
+    }
+
     /// Makes WITH HOLD cursors last for the session, once their transaction has committed.
     pub(super) fn keep_cursors(&mut self) {
         for portal in self.values_mut().filter(|it| it.life == Lifetime::SessionOnceCommitted) {
             (portal.life, portal.depth) = (Lifetime::Session, 0);
+            portal.settings_read = None;
         }
     }
+}
+
+/// A cursor that may have called routines before its first fetch.
+pub fn unfetched_cursor_with_calls(session: &PgSession) -> Option<&str> {
+    let mut unfetched = session.portals.iter().filter(|(_, it)| it.settings_read.is_some());
+    unfetched.find(|(_, it)| it.statement.catalog_version.is_some()).map(|(name, _)| name)
 }
 
 impl PgSession {

@@ -109,6 +109,9 @@ impl PgSession {
             return self.run_steps(&[due_triggers(&triggers)], Activity::PreCommit { tag, after });
         }
 
+        if let Err(error) = self.portals.check_held(&self.settings) {
+            return self.pre_commit_outcome(tag, after, Outcome::Failed(error));
+        }
         if let Some((portal, statement)) = self.portals.next_to_hold(&mut self.requests) {
             let then = SuspendedWork::Commit(tag, after);
             return match statement {

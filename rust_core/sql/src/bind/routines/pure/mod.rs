@@ -277,7 +277,7 @@ impl<'b, 'a, 'l> Lowering<'b, 'a, 'l> {
             && loaded
                 .callee
                 .routine()
-                .is_some_and(|it| crate::bind::expr::domains::may_ask_for_type(&it.source))
+                .is_some_and(|it| phantom_query::catalog::may_ask_for_type(&it.source))
         {
             return Err(not_pure());
         }

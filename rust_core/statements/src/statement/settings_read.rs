@@ -1,0 +1,110 @@
+//! The settings that a cursor's query has read before its first fetch.
+//!
+//! A cursor starts its query when it is opened. PostgreSQL does so at the first fetch, with the settings of that time.
+
+use phantom_base::{Error, Map, Result};
+use phantom_query::bound::{Expr, ExprKind, Query};
+use phantom_types::{Datum, TypeId};
+
+use super::session_calls::CURRENT_SETTING;
+use super::{Body, Prepared};
+use crate::settings::{FORMATS, Settings};
+
+/// The settings on which a query's rows may depend.
+#[derive(Debug, Default)]
+struct Dependencies {
+    /// Those that it reads by a constant name.
+    names: Vec<String>,
+    /// Whether it may depend on formats, such as the time zone.
+    has_formats: bool,
+    /// Whether it may read any: it has a computed name, or a routine that runs before the first fetch.
+    is_opaque: bool,
+    /// Whether it may depend on the current role or the search path.
+    has_role: bool,
+}
+
+impl Dependencies {
+    fn add_statement(&mut self, statement: &Prepared) {
+        self.has_role |= statement.asks_session;
+        if let Body::Staged(staged) = &statement.body {
+            self.has_role |= staged.main.as_ref().is_some_and(|it| it.statement.asks_session);
+            self.is_opaque |= staged.has_stable_routine()
+                || staged.only_call.is_some()
+                || !staged.inputs.is_empty();
+        }
+        if let Some(planned) = statement.main_query() {
+            self.add_query(&planned.query);
+        }
+    }
+
+    fn add_query(&mut self, query: &Query) {
+        query.for_each_expr(&mut |expr| self.add_expr(expr));
+        query.for_each_query(&mut |inside| self.add_query(inside));
+    }
+
+    fn add_expr(&mut self, expr: &Expr) {
+        match &expr.kind {
+            ExprKind::Call(oid, arguments) if CURRENT_SETTING.contains(oid) => {
+                match &arguments[0].kind {
+                    ExprKind::Const(Datum::Text(name)) => self.names.push(name.to_string()),
+                    _ => self.is_opaque = true,
+                }
+            }
+            ExprKind::Param(_) | ExprKind::Subquery(_) => {}
+            ExprKind::CastByText(of)
+                if matches!(of.ty, TypeId::FLOAT4 | TypeId::FLOAT8 | TypeId::BYTEA) =>
+            {
+                self.has_formats = true
+            }
+            _ => self.has_formats |= expr.is_mutable_node(),
+        }
+        expr.for_each_operand(&mut |operand| self.add_expr(operand));
+    }
+
+    fn values(&self, settings: &Settings) -> Map<String, String> {
+        let mut names: Vec<&str> = self.names.iter().map(String::as_str).collect();
+        if self.has_formats || self.is_opaque {
+            names.extend(FORMATS);
+        }
+        if self.is_opaque {
+            names.extend(settings.custom_names());
+        }
+        names.extend((self.has_role || self.is_opaque).then_some("search_path"));
+        let shown =
+            names.into_iter().filter_map(|it| Some((it.to_owned(), settings.show(it).ok()?)));
+        let role = (self.has_role || self.is_opaque)
+            .then(|| ("role".to_owned(), settings.role().to_owned()));
+        shown.chain(role).collect()
+    }
+}
+
+/// The values of the settings on which a query's rows may depend.
+#[derive(Debug)]
+pub struct SettingsRead {
+    dependencies: Dependencies,
+    values: Map<String, String>,
+}
+
+impl SettingsRead {
+    /// Records the present values for a query.
+    pub fn of(statement: &Prepared, settings: &Settings) -> Self {
+        let mut dependencies = Dependencies::default();
+        dependencies.add_statement(statement);
+        Self { values: dependencies.values(settings), dependencies }
+    }
+
+    /// Compares them with the values at the first fetch.
+    ///
+    /// # Errors
+    /// `0A000` if one has changed.
+    pub fn check(&self, settings: &Settings) -> Result<()> {
+        let now = self.dependencies.values(settings);
+        let changed =
+            now.keys().chain(self.values.keys()).find(|it| now.get(*it) != self.values.get(*it));
+        let Some(name) = changed else { return Ok(()) };
+        let error = Error::unsupported(format!(
+            "changing \"{name}\" between opening a cursor and its first fetch"
+        ));
+        Err(error.with_hint("Change the setting before the cursor is opened."))
+    }
+}

@@ -1,0 +1,69 @@
+"""Statements whose result would differ from PostgreSQL's are refused, and their neighbours run."""
+
+import pytest
+from kit.databases import fresh_database
+from psycopg.errors import FeatureNotSupported, ObjectInUse
+
+SCHEMA = """
+CREATE DOMAIN small AS int CHECK (VALUE < 10);
+CREATE TABLE t (k int PRIMARY KEY, v small, at timestamptz);
+INSERT INTO t VALUES (1, 1, '2020-01-01 00:00Z');
+CREATE FUNCTION tenant() RETURNS text STABLE LANGUAGE plpgsql
+    AS $$ DECLARE r text; BEGIN EXECUTE 'SHOW app.tenant' INTO r; RETURN r; END $$;
+CREATE FUNCTION same(anyelement) RETURNS anyelement LANGUAGE plpgsql
+    AS 'BEGIN PERFORM FROM t; RETURN $1; END'
+"""
+CURSORS = {
+    "declared": "BEGIN; DECLARE c CURSOR FOR {query}; {change}; FETCH c; COMMIT",
+    "held": "BEGIN; DECLARE c CURSOR WITH HOLD FOR {query}; {change}; COMMIT; FETCH c; CLOSE c",
+    "in_routine": "DO $$ DECLARE c CURSOR FOR {query}; r record;"
+    " BEGIN OPEN c; {change}; FETCH c INTO r; END $$",
+}
+
+
+@pytest.fixture(scope="module")
+def database(shared_node):
+    with fresh_database(shared_node.pg.port) as made:
+        with made.connect() as db:
+            db.execute(SCHEMA)
+        yield made
+
+
+@pytest.mark.parametrize("cursor", CURSORS.values(), ids=CURSORS)
+@pytest.mark.parametrize(
+    ("query", "setting", "value"),
+    [
+        ("SELECT k FROM t WHERE k = current_setting('app.tenant')::int", "app.tenant", "2"),
+        ("SELECT tenant() FROM t", "app.tenant", "2"),
+        ("SELECT at::date FROM t", "timezone", "America/Lima"),
+        ("SELECT current_user", "role", "pg_read_all_data"),
+    ],
+)
+def test_a_setting_that_changes_before_the_first_fetch(database, cursor, query, setting, value):
+    change = f"SET {setting} = '{value}'"
+    with database.connect() as db:
+        db.execute(cursor.format(query="TABLE t", change=change))
+    with database.connect() as db:
+        db.execute("SET app.tenant = '1'")
+        db.execute(cursor.format(query=query, change="SET lock_timeout = '1h'"))
+        with pytest.raises(FeatureNotSupported, match=f'changing "{setting}" between'):
+            db.execute(cursor.format(query=query, change=change))
+
+
+def test_a_routine_that_changes_before_the_first_fetch(database):
+    change = "ALTER FUNCTION same STRICT"
+    with database.connect() as db:
+        db.execute(CURSORS["declared"].format(query="TABLE t", change=change))
+        with pytest.raises(ObjectInUse, match="before the first fetch"):
+            db.execute(CURSORS["declared"].format(query="SELECT same(k) FROM t", change=change))
+
+
+@pytest.mark.parametrize(
+    "value", ["ARRAY[{}]", "ARRAY(SELECT {})", "array_agg({})", "lag({}) OVER ()", "same({})"]
+)
+def test_the_type_of_a_value_that_has_lost_its_domain(database, value):
+    query = f"SELECT pg_typeof(x)::text FROM (SELECT {value} AS x FROM t) s"
+    with database.connect() as db:
+        assert db.execute(query.format("v::int")).fetchone()[0].startswith("integer")
+        with pytest.raises(FeatureNotSupported, match="pg_typeof"):
+            db.execute(query.format("v"))
