@@ -1,6 +1,7 @@
 """Values of 64 MiB on every path: statements, COPY, shards, snapshots, feeds and backups."""
 
 import hashlib
+import json
 import random
 from concurrent.futures import ThreadPoolExecutor, wait
 
@@ -8,6 +9,7 @@ import psycopg
 import pytest
 from kit.backups import back_up, restored
 from kit.cluster import ROWS_GROUP, leader_of, running_cluster, session, wait_ready, wait_until
+from kit.frontend import Frontend, query
 from kit.gauges import MIB, metric, series
 from kit.waiting import blocked
 from psycopg import errors
@@ -110,8 +112,8 @@ def test_a_large_document_in_a_statement_is_stored_and_rewritten(alone):
         db.execute("CREATE TABLE documents (body jsonb, n int)")
         db.execute(f"""INSERT INTO documents VALUES ('{{"text": "{"x" * size}"}}', 1)""")
         db.execute("ALTER TABLE documents ALTER n TYPE bigint")
-        query = "SELECT octet_length(body ->> 'text'), n FROM documents"
-        assert db.execute(query).fetchall() == [(size, 1)]
+        lengths = "SELECT octet_length(body ->> 'text'), n FROM documents"
+        assert db.execute(lengths).fetchall() == [(size, 1)]
 
 
 def test_a_backup_and_its_changes_restore_large_rows(alone, value, tmp_path):
@@ -255,3 +257,30 @@ def test_large_rows_have_versions_and_can_be_missed_as_parents(alone):
         other.execute("DELETE FROM t WHERE k = 1")
         with pytest.raises(psycopg.errors.SerializationFailure):
             db.execute("INSERT INTO child VALUES (1, 1), (2, 1)")
+
+
+def test_a_timeout_does_not_fail_a_committed_write_whose_rows_are_being_sent(alone):
+    [node] = alone.nodes
+    with Frontend.connect(node.pg.port) as slow, connect(node) as db:
+        slow.query("SET statement_timeout = '5s'")
+        slow.send(query("INSERT INTO t VALUES (1, 16 << 20) RETURNING repeat('x', n)"))
+        wait_until(node, "the commit", lambda: db.execute("TABLE t").rowcount == 1)
+        db.execute("SELECT pg_sleep(5)")
+        assert slow.answer().tags == ["INSERT 0 1"]
+
+
+def test_large_documents_pass_a_follower_in_order_with_small_ones(tmp_path):
+    documents = [{"text": "x" * size} for size in (1, 5 * MIB, 2, 6 * MIB, 3)]
+    with running_cluster(tmp_path) as cluster:
+        leader = leader_of(cluster, ROWS_GROUP)
+        with connect(next(it for it in cluster.nodes if it is not leader)) as db:
+            db.execute("CREATE TABLE d (k serial PRIMARY KEY, body jsonb)")
+            insert = "INSERT INTO d (body) VALUES ($1) RETURNING *"
+            with db.pipeline():
+                results = [db.execute(insert, [json.dumps(it)]) for it in documents]
+            wanted = list(enumerate(documents, 1))
+            assert [it.fetchone() for it in results] == wanted
+            with pytest.raises(errors.InvalidTextRepresentation):
+                db.execute(insert, [json.dumps(documents[1])[:-1]])
+            db.execute("BEGIN; DECLARE c CURSOR FOR TABLE d ORDER BY k")
+            assert [db.execute("FETCH c").fetchone() for _ in documents] == wanted

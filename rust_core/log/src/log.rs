@@ -431,6 +431,17 @@ impl Log {
         self.state.lock().index.streams.keys().copied().collect()
     }
 
+    /// Whether the log has the entries `first..=last`, and they have at most `bytes_max` in all. Reads no file.
+    pub fn fits(&self, stream: Stream, first: u64, last: u64, bytes_max: usize) -> bool {
+        let state = self.state.lock();
+        let entries = state.index.streams.get(&stream);
+        (first..=last)
+            .try_fold(bytes_max, |left, index| {
+                left.checked_sub(entries?.entry(index)?.len as usize)
+            })
+            .is_some()
+    }
+
     /// Reads entries from `from` on, up to `bytes_max` but at least one; none if `from` is past the
     /// last. Recent entries come from memory, older ones from segments.
     pub fn read(&self, stream: Stream, from: u64, bytes_max: usize) -> Result<Entries> {

@@ -157,9 +157,7 @@ impl WriteQueue {
         if self.waiting() == 0 {
             self.polled_at = now;
         }
-        let alive = Arc::new(());
-        let write = Write { group, token, bytes, ticket: Arc::downgrade(&alive) };
-        let ticket = WriteTicket { _alive: alive, is_large: bytes >= self.large.large_bytes };
+        let (write, ticket) = self.new_write(group, token, bytes);
 
         let lane = self.lane(ticket.is_large);
         if lane.waiting.is_empty() {
@@ -172,6 +170,22 @@ impl WriteQueue {
         lane.waiting.push_back(write);
         self.waits.delayed += 1;
         Admission::Queued(ticket)
+    }
+
+    /// Counts a write in the window again, after it has left it to wait for a lock. It cannot queue, since others may
+    /// now wait for its locks.
+    pub fn readmit(&mut self, group: GroupId, token: Token, bytes: u64, now: Nanos) -> WriteTicket {
+        let (write, ticket) = self.new_write(group, token, bytes);
+        let lane = self.lane(ticket.is_large);
+        lane.forget_ended();
+        lane.admit(write, now);
+        ticket
+    }
+
+    fn new_write(&self, group: GroupId, token: Token, bytes: u64) -> (Write, WriteTicket) {
+        let alive = Arc::new(());
+        let write = Write { group, token, bytes, ticket: Arc::downgrade(&alive) };
+        (write, WriteTicket { _alive: alive, is_large: bytes >= self.large.large_bytes })
     }
 
     /// Counts the real size of an admitted write against the minimum rate, if it was taken for small.
@@ -248,6 +262,16 @@ mod tests {
         assert_eq!(queue.poll(16 * SLOWEST_WRITE_NS, |_| AllWait), []);
         assert_eq!(queue.poll(17 * SLOWEST_WRITE_NS, |_| AllWait), [(ROWS, 3)]);
         assert_eq!((queue.waits().delayed, queue.waits().throttled_ns), (3, 17 * SLOWEST_WRITE_NS));
+    }
+
+    #[test]
+    fn a_write_that_has_waited_for_a_lock_fills_the_window_again() {
+        let mut queue = WriteQueue::new(64 << 10);
+        let waiter = queue.readmit(ROWS, 0, 8 << 20, 0);
+        let _later = queue.request(ROWS, 1, 8 << 20, Free, 0);
+        assert_eq!(queue.poll(POLL_EVERY_NS, |_| Free), []);
+        drop(waiter);
+        assert_eq!(queue.poll(2 * POLL_EVERY_NS, |_| Free), [(ROWS, 1)]);
     }
 
     #[test]

@@ -3,6 +3,7 @@
 
 use phantom_base::{GroupId, LogIndex, Nanos, NodeId, Set, Term, Timestamp};
 use phantom_lsm::WritePressure;
+use phantom_replication::frame::Section;
 use phantom_replication::{Refused, Replication, Routes};
 
 use crate::cluster::Cluster;
@@ -169,4 +170,18 @@ fn no_space(replication: &mut Replication, group: GroupId) -> NoSpace {
     });
     let full = full.into_iter().map(|node| replication.name_of(node).to_owned()).collect();
     NoSpace { is_leaving, own, full }
+}
+
+impl crate::gateway::Links for Replication {
+    fn send(&mut self, peer: NodeId, section: Section, part: Vec<u8>, is_lazy: bool) -> bool {
+        self.send_part(peer, section, part, is_lazy).is_ok()
+    }
+
+    fn queued_bytes(&self, peer: NodeId) -> usize {
+        self.queued_part_bytes(peer)
+    }
+
+    fn features(&self, peer: NodeId) -> u64 {
+        self.announced(peer)
+    }
 }

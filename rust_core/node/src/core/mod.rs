@@ -375,7 +375,9 @@ impl NodeCore {
 
         // Flush, and find the earliest deadline.
         let parts_wait = self.flush();
-        let retry = (parts_wait || self.barriers.has_waiting()).then_some(now + ASK_AGAIN_NS);
+        // A link drains its share of a large message quickly.
+        let pause = if self.parts.has_large() { ASK_AGAIN_NS / 20 } else { ASK_AGAIN_NS };
+        let retry = (parts_wait || self.barriers.has_waiting()).then_some(now + pause);
         let wake = [
             self.front.next_deadline(),
             self.leaders.next_deadline(),

@@ -7,9 +7,9 @@
 
 use phantom_base::{Error, Nanos, Severity, sqlstate};
 use phantom_txn::gateway::{Input, Owner};
-use phantom_wire::pg::Identity;
+use phantom_wire::pg::{Identity, Outcome};
 
-use super::state::Running;
+use super::state::{Running, Stage};
 use super::{SessionId, Sessions, TxnServices};
 
 /// How long a cancelled write waits for its leader to report the outcome.
@@ -38,6 +38,11 @@ impl Sessions {
                 }
                 self.deadlines.insert((until, id));
             }
+            return;
+        }
+        if error.severity != Severity::Fatal
+            && session.running.as_ref().is_some_and(|it| it.has_committed())
+        {
             return;
         }
         // A schema change that has committed is reported as committed.
@@ -155,6 +160,13 @@ impl Sessions {
 }
 
 impl Running {
+    /// Whether it has committed by itself, and only its rows and its outcome are still to be sent.
+    fn has_committed(&self) -> bool {
+        !self.is_part
+            && self.statement.as_ref().is_some_and(|it| it.is_write())
+            && matches!(self.stage, Stage::Ended(Outcome::Done { .. }))
+    }
+
     /// The error to report for a failure. If a cancellation took effect, its reason replaces the generic
     /// error.
     pub(super) fn failure(&mut self, error: Error) -> Error {

@@ -71,7 +71,7 @@ use phantom_txn::front::FrontId;
 use phantom_txn::gateway::{self, Gateway, Leaders, Owner};
 use phantom_txn::span::Spans;
 use phantom_types::Sizes;
-use phantom_wire::pg::{Identity, Outcome, Progress, Request};
+use phantom_wire::pg::{Identity, Job, Outcome, Progress, Request};
 
 use crate::health::Profile;
 use catalogs::SessionCatalogs;
@@ -156,6 +156,8 @@ pub struct Sessions {
     runtime: Arc<Runtime>,
     prepared: Mailbox<plans::Prepared>,
     local: Mailbox<run::LocalRun>,
+    /// The sessions whose conversions have ended.
+    converted: Mailbox<SessionId>,
     /// The queue of heavy statements; without it, all run at once.
     pub(crate) heavy: Option<Arc<phantom_txn::heavy::HeavyQueue>>,
     /// The reads for which this node keeps old versions.
@@ -223,6 +225,7 @@ impl Sessions {
             sizes: Arc::new(catalog.clone()),
             catalogs: SessionCatalogs::new(catalog.clone(), front),
             catalog,
+            converted: runtime.mailbox(),
             runtime,
             prepared,
             local,
@@ -294,6 +297,7 @@ impl Sessions {
             moved = true;
             self.on_local_run(services, local);
         }
+        self.ready.extend(self.converted.take());
         self.pass_deadlines(services);
         // One round: a session that is ready again has its next turn after the others.
         for id in std::mem::take(&mut self.ready) {
@@ -423,6 +427,7 @@ impl Sessions {
             Request::WrongPassword(role) => {
                 self.logins.record_wrong_password(&session.from, role, services.now);
             }
+            Request::Convert(job) => convert(&self.runtime, job, id, self.converted.clone()),
             Request::Stop => self.stop(services, id),
             Request::Cancel { pid, secret } => {
                 self.signals.cancel_anywhere(Identity { pid, secret });
@@ -478,4 +483,14 @@ impl Sessions {
     fn snapshot(&self) -> Arc<CatalogSnapshot> {
         self.catalog.snapshot()
     }
+}
+
+/// Runs a session's conversion beside long texts, where it delays no short statement.
+fn convert(runtime: &Runtime, job: Job<()>, id: SessionId, converted: Mailbox<SessionId>) {
+    let only_step = move || {
+        job.run();
+        converted.post(id);
+        false
+    };
+    runtime.submit_steps(Box::new(only_step), true);
 }

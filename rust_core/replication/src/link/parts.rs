@@ -67,6 +67,14 @@ impl Link {
         self.parts.next_out = Some(0);
     }
 
+    /// The size of the parts that wait on stream 1.
+    pub fn queued_part_bytes(&self) -> usize {
+        let [_, bulk] = &self.out;
+        let parts =
+            bulk.waiting.iter().filter(|(it, _)| *it == Section::Part || KINDS.contains(it));
+        parts.map(|(_, bytes)| bytes.len()).sum()
+    }
+
     /// Queues a part of a request or reply, which may wait for another message until `due_at`.
     pub fn send_part(
         &mut self,

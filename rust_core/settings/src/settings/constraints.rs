@@ -26,6 +26,11 @@ pub struct Constraints {
 }
 
 impl Constraints {
+    /// The foreign keys that the running statement skips.
+    pub fn untouched(&self) -> &[u32] {
+        &self.untouched
+    }
+
     fn is_untouched(&self, key: &ForeignKey) -> bool {
         self.checks_none || self.untouched.contains(&key.oid) || self.is_copy && key.is_not_valid
     }

@@ -6,6 +6,7 @@ use phantom_replication::features::{INVERTED, TERMS};
 use phantom_replication::frame::Section;
 use phantom_types::{Batch, Share, TypeId};
 
+use super::parts::LARGE_BYTES;
 use super::parts::message_bytes_max;
 use super::{
     Context, Effect, FlowEvent, Gateway, Holder, LEADER_WAIT_NS, LOOK_AGAIN_NS, Owner, no_leader,
@@ -31,6 +32,26 @@ pub struct Delivery {
     pub credit: usize,
     /// The memory reserved for the rows.
     pub memory: Share,
+    /// Large rows for a session, which has them decoded on a worker. `batch` is then empty.
+    pub encoded: Option<Box<EncodedBatch>>,
+}
+
+/// Rows as a peer has sent them.
+#[derive(Debug)]
+pub struct EncodedBatch {
+    types: Vec<TypeId>,
+    count: u64,
+    bytes: Vec<u8>,
+}
+
+impl EncodedBatch {
+    /// Decodes them.
+    ///
+    /// # Errors
+    /// `XX000` if the bytes are not such rows.
+    pub fn decode(&self) -> Result<Batch> {
+        contain("input of values", || columns::decode(&self.types, self.count, &self.bytes))
+    }
 }
 
 /// A request in progress, with its retry state.
@@ -129,20 +150,27 @@ impl Flow {
     fn deliver(&mut self, rows: Rows, mut memory: Share) -> Result<Delivery> {
         self.has_rows = true;
         let credit = rows.size_bytes();
+        let mut encoded = None;
         let batch = match rows {
             Rows::Local(batch) => batch,
             Rows::Remote { count, bytes } => {
                 let work = &self.fragment.work;
                 let types = self.types.get_or_insert_with(|| types_of(work));
-                contain("input of values", || columns::decode(types, count, &bytes))?
+                if credit >= LARGE_BYTES && matches!(self.owner, Owner::Session(..)) {
+                    encoded = Some(Box::new(EncodedBatch { types: types.clone(), count, bytes }));
+                    Batch::default()
+                } else {
+                    contain("input of values", || columns::decode(types, count, &bytes))?
+                }
             }
         };
+        let bytes = if encoded.is_some() { credit } else { batch.size_bytes() };
         if self.is_write {
-            memory.count(batch.size_bytes());
+            memory.count(bytes);
         } else {
-            memory.resize(batch.size_bytes())?;
+            memory.resize(bytes)?;
         }
-        Ok(Delivery { batch, credit, memory })
+        Ok(Delivery { batch, credit, memory, encoded })
     }
 }
 

@@ -48,7 +48,7 @@ pub use self::inputs::{
     Transaction, Written,
 };
 pub use self::leaving::SILENCE_NS;
-pub use self::parts::{Parts, message_bytes_max};
+pub use self::parts::{LARGE_BYTES, Links, Parts, message_bytes_max};
 pub(crate) use self::rounds::RoundPart;
 pub use self::rounds::{Loaded, Round};
 

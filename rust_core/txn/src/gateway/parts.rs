@@ -1,24 +1,28 @@
 //! Splits messages between gateways and leaders into parts that fit a frame, and reassembles them.
 //!
 //! ```text
-//! part   flags u8 (1 first, 2 last) | bytes
+//! part   flags u8 (1 first, 2 last, 4 overtakes) | bytes
 //! ```
 //!
 //! Links preserve order, so parts arrive in sequence; a first part discards any incomplete message
 //! before it. When a link's queue is full, the remaining parts wait here, bounded by the flows' credit.
 //! Waiting and partly received messages count against the node's memory but are never refused, because a
 //! missing part would close the link.
+//!
+//! A large message enters the link's queue only as that drains. Meanwhile, messages of one part *overtake* it, unless
+//! they share a `Subject` with one that waits. No request overtakes the end of a transaction, whose locks it may need.
 
 use std::borrow::Cow;
 use std::collections::VecDeque;
 
 use phantom_base::release::ReleaseLevel;
-use phantom_base::{Map, NodeId, Timestamp};
+use phantom_base::{Map, NodeId, Set, Timestamp};
 use phantom_replication::frame::Section;
 use phantom_types::Share;
 
 use super::flows::too_large;
 use super::wire;
+use super::wire::subject::{Subject, subjects};
 use crate::leader::work::{FlowId, Reply};
 
 /// The largest payload of a part, in bytes.
@@ -28,13 +32,26 @@ const MESSAGE_BYTES_MAX: usize = 160 << 20;
 /// The limit of the releases below level 1.
 const FORMER_MESSAGE_BYTES_MAX: usize = 64 << 20;
 
-/// An arriving message gets its final buffer from this size on.
-const LARGE_BYTES: usize = 8 << 20;
+/// The size from which a message is large.
+pub const LARGE_BYTES: usize = 4 << 20;
+/// A large message waits while its link has queued this much.
+const QUEUED_BYTES_MAX: usize = 2 << 20;
 /// An upper bound on the bytes that precede the rows of a reply.
 const REPLY_HEAD_BYTES: usize = 64;
 
 const FIRST: u8 = 1;
 const LAST: u8 = 2;
+const OVERTAKES: u8 = 4;
+
+/// The links to all peers.
+pub trait Links {
+    /// Queues a part. Returns false if there is no space.
+    fn send(&mut self, peer: NodeId, section: Section, part: Vec<u8>, is_lazy: bool) -> bool;
+    /// The bytes that wait in a link's queue.
+    fn queued_bytes(&self, peer: NodeId) -> usize;
+    /// The features that a peer has announced.
+    fn features(&self, peer: NodeId) -> u64;
+}
 
 /// The size limit of a message to a node with these features.
 pub fn message_bytes_max(features: u64) -> usize {
@@ -56,6 +73,10 @@ struct Outgoing {
 }
 
 impl Outgoing {
+    fn is_large(&self) -> bool {
+        self.bytes.len() >= LARGE_BYTES
+    }
+
     /// The next part, and the bytes of the message that are sent with it.
     fn next_part(&self) -> (Vec<u8>, usize) {
         let stamp = self.stamp.filter(|_| self.sent_bytes == 0);
@@ -71,6 +92,29 @@ impl Outgoing {
         part.extend_from_slice(chunk);
         (part, end)
     }
+}
+
+/// Sends the messages of a queue that may overtake the others. Returns their size.
+fn overtake(peer: NodeId, queue: &mut VecDeque<Outgoing>, links: &mut impl Links) -> usize {
+    let (mut waiting, mut has_waiting_end, mut bytes) = (Set::new(), false, 0);
+    queue.retain(|message| {
+        let own = subjects(message.section, &message.bytes);
+        let must_wait = message.bytes.len() + wire::envelope::HEAD_BYTES > PART_BYTES
+            || own.iter().any(|it| waiting.contains(it))
+            || has_waiting_end && message.section == Section::Requests;
+        if !must_wait {
+            let (mut part, _) = message.next_part();
+            *part.first_mut().expect("a part has flags") |= OVERTAKES;
+            if links.send(peer, message.section, part, message.is_lazy) {
+                bytes += message.bytes.len();
+                return false;
+            }
+        }
+        has_waiting_end |= matches!(own[..], [Subject::Transaction(_)]);
+        waiting.extend(own);
+        true
+    });
+    bytes
 }
 
 /// Outgoing parts that wait for space in the links' queues, and partly received messages.
@@ -138,15 +182,20 @@ impl Parts {
         }
     }
 
-    /// Passes each peer's parts to `send`, with whether they are lazy, until it refuses one. Returns whether
-    /// any parts still wait.
-    pub fn flush(&mut self, mut send: impl FnMut(NodeId, Section, Vec<u8>, bool) -> bool) -> bool {
+    /// Passes each peer's parts to its link, until that is full. Returns whether any parts still wait.
+    pub fn flush(&mut self, links: &mut impl Links) -> bool {
         let mut bytes = 0;
         for (peer, queue) in &mut self.waiting {
             while let Some(message) = queue.front_mut() {
+                if message.is_large() && links.queued_bytes(*peer) >= QUEUED_BYTES_MAX {
+                    if ReleaseLevel::of(links.features(*peer)) >= ReleaseLevel(1) {
+                        bytes += overtake(*peer, queue, links);
+                    }
+                    break;
+                }
                 let (part, end) = message.next_part();
                 let is_last = end == message.bytes.len();
-                if !send(*peer, message.section, part, message.is_lazy && is_last) {
+                if !links.send(*peer, message.section, part, message.is_lazy && is_last) {
                     break;
                 }
                 message.sent_bytes = end;
@@ -159,6 +208,11 @@ impl Parts {
         self.memory.count(self.memory.held() - bytes);
         self.waiting.retain(|_, queue| !queue.is_empty());
         !self.waiting.is_empty()
+    }
+
+    /// Whether a large message waits for its link to drain.
+    pub fn has_large(&self) -> bool {
+        self.waiting.values().filter_map(VecDeque::front).any(Outgoing::is_large)
     }
 
     /// Accepts a part from a peer. Returns the whole message if this part completes it.
@@ -175,7 +229,9 @@ impl Parts {
         let key = (peer, section);
 
         // A message in one part needs no copy.
-        if *flags == FIRST | LAST && !self.arriving.contains_key(&key) {
+        if *flags == FIRST | LAST | OVERTAKES
+            || *flags == FIRST | LAST && !self.arriving.contains_key(&key)
+        {
             return Ok(Some(Cow::Borrowed(bytes)));
         }
 
@@ -219,18 +275,89 @@ impl Parts {
 
 #[cfg(test)]
 mod tests {
+    use phantom_base::GroupId;
     use phantom_types::Account;
 
     use super::*;
-    use crate::leader::work::Rows;
+    use crate::leader::work::{Fragment, Rows, ToLeader, Work};
 
     fn sent(sender: &mut Parts) -> Vec<Vec<u8>> {
         let mut parts = Vec::new();
-        sender.flush(|_, _, part, _| {
-            parts.push(part);
+        loop {
+            let mut link = Link(Vec::new(), ReleaseLevel::CURRENT);
+            let has_more = sender.flush(&mut link);
+            parts.extend(link.0);
+            if !has_more {
+                return parts;
+            }
+        }
+    }
+
+    struct Link(Vec<Vec<u8>>, ReleaseLevel);
+
+    impl Links for Link {
+        fn send(&mut self, _: NodeId, _: Section, part: Vec<u8>, _: bool) -> bool {
+            self.0.push(part);
             true
-        });
-        parts
+        }
+        fn queued_bytes(&self, _: NodeId) -> usize {
+            self.0.iter().map(Vec::len).sum()
+        }
+        fn features(&self, _: NodeId) -> u64 {
+            self.1.bits()
+        }
+    }
+
+    /// The order in which a large request of flow and transaction 1, and some later ones, arrive.
+    fn arrivals(later: &[ToLeader], level: ReleaseLevel) -> Vec<usize> {
+        let mut messages: Vec<_> =
+            [run(1)].iter().chain(later).map(|it| wire::encode_to_leader(it, false)).collect();
+        messages[0].resize(LARGE_BYTES, 0);
+        let (mut sender, mut receiver) = (Parts::default(), Parts::default());
+        for message in &messages {
+            sender.push(NodeId(2), Section::Requests, None, message.clone());
+        }
+        let mut order = Vec::new();
+        while order.len() < messages.len() {
+            let mut link = Link(Vec::new(), level);
+            sender.flush(&mut link);
+            assert!((1..QUEUED_BYTES_MAX + PART_BYTES).contains(&link.queued_bytes(NodeId(2))));
+            for part in link.0 {
+                let whole = receiver.receive(NodeId(1), Section::Requests, &part).unwrap();
+                order.extend(
+                    whole.map(|whole| messages.iter().position(|it| *it == *whole).unwrap()),
+                );
+            }
+        }
+        order
+    }
+
+    fn run(number: u8) -> ToLeader {
+        let fragment = Fragment::autocommit(GroupId::ROWS, [number; 16], 0, Work::Locks);
+        ToLeader::Run(Fragment { flow: number.into(), ..fragment })
+    }
+
+    #[test]
+    fn only_the_requests_of_other_transactions_overtake_a_large_one() {
+        let end = |number| ToLeader::End(GroupId::ROWS, [number; 16]);
+        let later = [ToLeader::Cancel(1), run(2), end(2), end(1), run(3)];
+        assert_eq!(arrivals(&later, ReleaseLevel(1)), [2, 3, 0, 1, 4, 5]);
+        assert_eq!(arrivals(&later, ReleaseLevel(0)), [0, 1, 2, 3, 4, 5]);
+    }
+
+    #[test]
+    fn the_replies_of_a_flow_stay_behind_its_large_rows() {
+        let (mut leader, mut gateway) = (Parts::default(), Parts::default());
+        for (flow, count) in [(1, LARGE_BYTES), (1, 1), (2, 2)] {
+            let rows = Rows::Remote { count: 1, bytes: vec![0; count] };
+            leader.push_reply(NodeId(2), flow, None, &Reply::Rows(rows), usize::MAX);
+        }
+        let parts = sent(&mut leader);
+        let whole =
+            parts.iter().filter_map(|it| gateway.receive(NodeId(1), Section::Replies, it).unwrap());
+        let order: Vec<_> =
+            whole.map(|it| (wire::decode_reply(&it).unwrap().0, it.len() > LARGE_BYTES)).collect();
+        assert_eq!(order, [(2, false), (1, true), (1, false)]);
     }
 
     #[test]

@@ -76,6 +76,8 @@ pub struct Active {
     pub raised: Option<Raised>,
     /// The place of its next write in the node's queue, if there was pressure.
     pub write_ticket: Option<WriteTicket>,
+    /// Whether it has given up that ticket to wait for a lock.
+    pub has_left_window: bool,
 }
 
 impl Active {
@@ -113,6 +115,7 @@ impl Active {
             held: memory.share(),
             raised: None,
             write_ticket: None,
+            has_left_window: false,
         }
     }
 

@@ -451,6 +451,7 @@ impl GroupLeader {
         let active = &mut self.active[request];
         active.latched_in = term;
         active.waits_until = None;
+        active.readmit(context, self.group, request);
 
         // The session's advisory locks may have been lost during the wait.
         let held = active.scope.held;

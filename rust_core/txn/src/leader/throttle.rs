@@ -39,6 +39,20 @@ impl Active {
         }
     }
 
+    /// Counts a write as in flight again once it has the locks that it has waited for.
+    pub(super) fn readmit(
+        &mut self,
+        context: &mut Context<'_>,
+        group: GroupId,
+        request: RequestId,
+    ) {
+        if std::mem::take(&mut self.has_left_window) && self.write_ticket.is_none() {
+            let bytes = self.logged_bytes(context.shared.intents_from_bytes) as u64;
+            self.write_ticket =
+                Some(context.shared.writes.readmit(group, request, bytes, context.replica.now()));
+        }
+    }
+
     /// Queues a write if it is oversized or its group is under pressure. Returns whether it waits.
     pub(super) fn throttle(
         &mut self,

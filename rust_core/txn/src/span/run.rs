@@ -232,7 +232,7 @@ pub(super) fn delivery_of(rows: Rows, flows: &Flows<'_, '_>) -> Result<Delivery>
     let credit = batch.size_bytes();
     let mut memory = flows.context.node.memory.share();
     memory.resize(credit)?;
-    Ok(Delivery { batch, credit, memory })
+    Ok(Delivery { batch, credit, memory, encoded: None })
 }
 
 /// Whether a statement may give a row a primary or unique key that another row has.

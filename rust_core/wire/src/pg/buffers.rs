@@ -1,9 +1,12 @@
 //! A session's buffers: the bytes from its client, and those for it. `rows` encodes results into the latter.
 
+use std::collections::VecDeque;
+
 use phantom_sql::settings::Encoding;
 
 use super::activity::Phase;
 use super::codec::{self, Frontend};
+use super::conversion::LARGE_BYTES;
 
 /// Input that is held before `feed` refuses more, beyond one whole message, in bytes.
 const INPUT_SLACK_BYTES: usize = 64 << 10;
@@ -16,6 +19,8 @@ pub(super) struct InputBuffer {
     consumed: usize,
     /// Whether the client has signalled the end of its input.
     pub has_ended: bool,
+    /// The size of the message that a worker is converting.
+    pub lent_bytes: usize,
 }
 
 impl InputBuffer {
@@ -43,7 +48,9 @@ impl InputBuffer {
 
     /// See `PgSession::arriving_bytes`.
     pub fn arriving_bytes(&self) -> usize {
-        Some(self.unread().len()).filter(|bytes| *bytes > INPUT_SLACK_BYTES).unwrap_or(0)
+        Some(self.unread().len() + self.lent_bytes)
+            .filter(|bytes| *bytes > INPUT_SLACK_BYTES)
+            .unwrap_or(0)
     }
 
     /// The declared length of the message at the front of the input.
@@ -70,9 +77,17 @@ impl InputBuffer {
         }
     }
 
-    /// Takes the next message if it has data of a COPY.
+    /// Takes the next message without a copy, if it is large and whole.
+    pub fn take_large_message(&mut self) -> Option<Self> {
+        let length = Some(self.next_message_bytes(Phase::Ready)).filter(|it| *it >= LARGE_BYTES)?;
+        let bytes = self.unread().get(length..)?.to_vec();
+        let rest = Self { bytes, consumed: 0, has_ended: self.has_ended, lent_bytes: length };
+        Some(std::mem::replace(self, rest))
+    }
+
+    /// Takes the next message if it has data of a COPY, and is not large.
     pub fn next_copy_data(&mut self) -> Option<Vec<u8>> {
-        self.unread().first().filter(|kind| **kind == b'd')?;
+        self.unread().first().filter(|kind| **kind == b'd' && self.unread().len() < LARGE_BYTES)?;
         match codec::read_message(self.unread(), Encoding::Utf8).ok().flatten()? {
             (Frontend::CopyData(bytes), length) => {
                 self.consume(length);
@@ -91,9 +106,21 @@ pub(super) struct Output {
     sendable: usize,
     /// The length of the prefix already taken, which is dropped periodically.
     taken: usize,
+    /// Buffers that are sent before this one. Each has bytes left, and all of those may be sent.
+    earlier: VecDeque<Self>,
 }
 
 impl Output {
+    /// Appends a large buffer without a copy, and flushes.
+    pub fn append(&mut self, large: Self) {
+        let mut earlier = std::mem::take(&mut self.earlier);
+        for mut buffer in [std::mem::take(self), large] {
+            buffer.flush();
+            earlier.extend(Some(buffer).filter(Self::has_sendable));
+        }
+        self.earlier = earlier;
+    }
+
     /// Allows all bytes so far to be sent.
     pub fn flush(&mut self) {
         self.sendable = self.bytes.len();
@@ -101,11 +128,11 @@ impl Output {
 
     /// The number of bytes that are not taken yet.
     pub fn pending_bytes(&self) -> usize {
-        self.bytes.len() - self.taken
+        self.bytes.len() - self.taken + self.earlier.iter().map(Self::pending_bytes).sum::<usize>()
     }
 
     pub fn has_sendable(&self) -> bool {
-        self.sendable > self.taken
+        self.sendable > self.taken || !self.earlier.is_empty()
     }
 
     /// Removes `message` from the end. Returns false if it is not there, or may have been sent.
@@ -120,6 +147,13 @@ impl Output {
 
     /// Takes up to `bytes_max` bytes of output that may be sent.
     pub fn take(&mut self, bytes_max: usize) -> Option<Vec<u8>> {
+        if let Some(first) = self.earlier.front_mut() {
+            let bytes = first.take(bytes_max);
+            if !first.has_sendable() {
+                self.earlier.pop_front();
+            }
+            return bytes;
+        }
         if self.taken == 0 && self.sendable == self.bytes.len() && self.sendable <= bytes_max {
             // Everything is taken, so move the buffer instead of copying it.
             self.sendable = 0;
@@ -130,7 +164,7 @@ impl Output {
         self.taken = end;
         // Compacting moves no more bytes than were sent since the last time, so its cost is
         // amortized.
-        if self.taken >= self.bytes.len() / 2 {
+        if self.taken >= self.bytes.len() / 2 && self.pending_bytes() < LARGE_BYTES {
             self.bytes.drain(..self.taken);
             self.sendable -= self.taken;
             self.taken = 0;

@@ -6,6 +6,7 @@
 
 use phantom_base::bytes::{Reader, Truncated};
 use phantom_base::panics::contain;
+use phantom_base::sync::Arc;
 use phantom_base::{Error, Severity, sqlstate};
 use phantom_sql::settings::Encoding;
 use phantom_types::format::validate_utf8;
@@ -62,13 +63,13 @@ pub enum Startup {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Frontend {
     /// Simple query: a text of any number of statements.
-    Query(String),
+    Query(Arc<str>),
     /// Names and parses one statement.
     Parse {
         /// The statement's name; empty is the unnamed one.
         name: String,
         /// The statement.
-        text: String,
+        text: Arc<str>,
         /// Type OIDs of the first parameters; 0 is "infer".
         parameter_types: Vec<u32>,
     },
@@ -259,10 +260,10 @@ fn is_known(kind: u8) -> bool {
 fn read_body(kind: u8, body: &[u8], encoding: Encoding) -> Result<Frontend, Error> {
     let reader = &mut Reader::new(body);
     let message = match kind {
-        b'Q' => Frontend::Query(read_text(reader, encoding)?),
+        b'Q' => Frontend::Query(read_text(reader, encoding)?.into()),
         b'P' => Frontend::Parse {
             name: read_text(reader, encoding)?,
-            text: read_text(reader, encoding)?,
+            text: read_text(reader, encoding)?.into(),
             parameter_types: read_counted(reader, |r| Ok(r.u32_be().map_err(Malformed::from)?))?,
         },
         b'B' => Frontend::Bind(Bind {

@@ -5,11 +5,13 @@ use std::collections::VecDeque;
 use phantom_base::panics::contain;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
+use phantom_sql::settings::Encoding;
 use phantom_sql::statement::{Body, Prepared, Utility};
 use phantom_types::{Datum, EvalContext, NO_TYPMOD, TypeId, format};
 
 use super::activity::{Activity, After, DeferredWrite};
 use super::codec::{self, Bind, Frontend, Target};
+use super::conversion::convert;
 use super::encoding::decode_value;
 use super::message::{Outcome, Request};
 use super::portals::{
@@ -53,8 +55,61 @@ impl Statements {
     }
 }
 
+/// Decodes the values of a Bind.
+fn parameters(
+    bind: &Bind,
+    statement: &Prepared,
+    encoding: Encoding,
+    eval: &EvalContext,
+) -> Result<Vec<Datum>> {
+    let mut parameters = Vec::with_capacity(bind.values.len());
+    for (at, (ty, value)) in statement.parameters.iter().zip(&bind.values).enumerate() {
+        let is_binary = format_of(&bind.formats, at) == 1;
+        let decode = |bytes| decode_value(encoding, is_binary.then_some(*ty), bytes);
+        let value = value.as_deref().map(decode).transpose()?;
+        parameters.push(parameter(*ty, value.as_deref(), is_binary, at, eval)?);
+    }
+    Ok(parameters)
+}
+
+/// Completes a Bind, unless its statement must be revalidated first.
+fn add_portal(session: &mut PgSession, bind: Bind, bound: Result<Portal>) {
+    session.is_execute = session
+        .statements
+        .prepared(&bind.statement)
+        .is_ok_and(|it| matches!(it.body, Body::Utility(Utility::Execute { .. })));
+    if bound.is_ok()
+        && let Some(name) =
+            session.statements.outdated(&session.settings, session.catalog_version, &bind.statement)
+    {
+        return session.renew(name, SuspendedWork::Message(Frontend::Bind(bind)));
+    }
+    session.statements.get_mut(&bind.statement).into_iter().for_each(Statement::mark_used);
+    let planned = bound.and_then(|bound| match &bound.statement.plan_error {
+        Some(error) => Err(error.clone()),
+        None => Ok(bound),
+    });
+    match planned {
+        Ok(bound) => match session.portals.add(
+            &mut session.requests,
+            session.transaction.depth(),
+            &bind.portal,
+            bound,
+        ) {
+            Ok(()) => codec::write_message(&mut session.out.bytes, b'2', |_| {}),
+            Err(error) => session.fail_extended(&error),
+        },
+        Err(error) => session.fail_extended(&error),
+    }
+}
+
 impl PgSession {
-    pub(super) fn parse_message(&mut self, name: String, text: String, parameter_types: Vec<u32>) {
+    pub(super) fn parse_message(
+        &mut self,
+        name: String,
+        text: Arc<str>,
+        parameter_types: Vec<u32>,
+    ) {
         if let Err(error) = self.statements.check_new(&name) {
             self.fail_extended(&error);
             return;
@@ -62,7 +117,7 @@ impl PgSession {
         if name.is_empty() {
             self.statements.remove("");
         }
-        let request = Request::Prepare { text: Arc::from(text), parameter_types };
+        let request = Request::Prepare { text, parameter_types };
         self.ask(request, Activity::Parsing { name });
     }
 
@@ -85,37 +140,29 @@ impl PgSession {
     }
 
     pub(super) fn bind_message(&mut self, bind: Bind) {
-        let bound = self.bound_portal(&bind);
-        self.is_execute = self
-            .statements
-            .prepared(&bind.statement)
-            .is_ok_and(|it| matches!(it.body, Body::Utility(Utility::Execute { .. })));
-        if bound.is_ok()
-            && let Some(name) =
-                self.statements.outdated(&self.settings, self.catalog_version, &bind.statement)
-        {
-            return self.renew(name, SuspendedWork::Message(Frontend::Bind(bind)));
-        }
-        self.statements.get_mut(&bind.statement).into_iter().for_each(Statement::mark_used);
-        let planned = bound.and_then(|bound| match &bound.statement.plan_error {
-            Some(error) => Err(error.clone()),
-            None => Ok(bound),
+        let statement = match self.bound_statement(&bind) {
+            Ok(statement) => statement,
+            Err(error) => return add_portal(self, bind, Err(error)),
+        };
+        let (eval, encoding) = (self.eval(), self.settings.client_encoding());
+        let bytes = bind.values.iter().flatten().map(Vec::len).sum();
+        let read = move || (parameters(&bind, &statement, encoding, &eval), bind, statement);
+        convert(self, bytes, read, |session, (parameters, bind, statement), status| {
+            let portal = status.and(parameters).and_then(|parameters| {
+                // The portal of an EXECUTE runs the prepared statement that it names.
+                let (statement, of_execute) =
+                    session.statements.executed(&session.settings, session.times, &statement)?;
+                Ok(Portal::new(
+                    statement,
+                    of_execute.unwrap_or(parameters),
+                    bind.result_formats.clone(),
+                ))
+            });
+            add_portal(session, bind, portal);
         });
-        match planned {
-            Ok(bound) => match self.portals.add(
-                &mut self.requests,
-                self.transaction.depth(),
-                &bind.portal,
-                bound,
-            ) {
-                Ok(()) => codec::write_message(&mut self.out.bytes, b'2', |_| {}),
-                Err(error) => self.fail_extended(&error),
-            },
-            Err(error) => self.fail_extended(&error),
-        }
     }
 
-    fn bound_portal(&self, bind: &Bind) -> Result<Portal> {
+    fn bound_statement(&self, bind: &Bind) -> Result<Arc<Prepared>> {
         let Bind { portal: _, statement: name, formats, values, result_formats } = bind;
         let statement = self.statements.prepared(name)?.clone();
         if let Some(error) = self.transaction.refusal_of_failed(Some(&statement)) {
@@ -146,22 +193,7 @@ impl PgSession {
             );
             return Err(Error::new(sqlstate::PROTOCOL_VIOLATION, message));
         }
-        // Once for all values: it owns copies of the session's formats and names.
-        let eval = self.eval();
-        let encoding = self.settings.client_encoding();
-        let mut parameters = Vec::with_capacity(wanted);
-        for (at, (ty, value)) in statement.parameters.iter().zip(values).enumerate() {
-            let is_binary = format_of(formats, at) == 1;
-            let decode = |bytes| decode_value(encoding, is_binary.then_some(*ty), bytes);
-            let value = value.as_deref().map(decode).transpose()?;
-            parameters.push(parameter(*ty, value.as_deref(), is_binary, at, &eval)?);
-        }
-
-        // The portal of an EXECUTE runs the prepared statement that it names.
-        let (statement, of_execute) =
-            self.statements.executed(&self.settings, self.times, &statement)?;
-        let parameters = of_execute.unwrap_or(parameters);
-        Ok(Portal::new(statement, parameters, result_formats.clone()))
+        Ok(statement)
     }
 
     pub(super) fn describe(&mut self, target: Target, name: &str) {

@@ -10,7 +10,7 @@ use phantom_sql::schema::Exemptions;
 use phantom_sql::statement::Prepared;
 use phantom_types::{Batch, Datum};
 
-use super::Notified;
+use super::{Job, Notified};
 use crate::scram::{NONCE_BYTES, Verifier};
 
 /// Work that a session delegates to its driver. At most one request awaits an outcome; the variants
@@ -72,6 +72,8 @@ pub enum Request {
     },
     /// Abort the running statement.
     Stop,
+    /// Run a job on a worker, and step the session afterwards.
+    Convert(Job<()>),
     /// Abort the paused query with this number.
     Abandon(u64),
     /// Keep a cursor's paused query while other statements run.
@@ -138,6 +140,8 @@ pub enum Outcome {
     Login(Box<Login>),
     /// Rows of the statement that runs; there may be more.
     Rows(Batch),
+    /// Like `Rows`, for large rows that are still to be decoded.
+    EncodedRows(Job<Result<Batch, Error>>),
     /// The query waits for calls. The session may run other statements until it resumes or abandons this one.
     Paused(PausedQuery),
     /// The statement succeeded.

@@ -19,6 +19,7 @@ mod activity;
 mod buffers;
 mod calls;
 mod codec;
+mod conversion;
 mod copy;
 mod encoding;
 mod extended;
@@ -37,6 +38,7 @@ mod transaction;
 mod utility;
 
 pub use codec::{MESSAGE_BYTES_MAX, STARTUP_BYTES_MAX};
+pub use conversion::Job;
 pub use message::{LoadEnd, Login, Outcome, Piece, Progress, Request};
 pub use phantom_routines::PausedQuery;
 pub use portals::unfetched_cursor_with_calls;

@@ -12,6 +12,7 @@ use super::activity::{Activity, DeferredWrite, Phase};
 use super::buffers::{InputBuffer, Output};
 use super::calls::Calls;
 use super::codec::{self, Frontend};
+use super::conversion::{self, Conversion, LARGE_BYTES};
 use super::copy::Incoming;
 use super::message::{Outcome, Progress, Request};
 use super::portals::{ByName, Portals, Statements, cursor_bound};
@@ -83,6 +84,7 @@ pub struct PgSession {
     /// The ON COMMIT actions of temporary tables.
     pub(super) on_commit: OnCommitActions,
     pub(super) requests: Requests,
+    pub(super) conversion: Option<Conversion>,
     awaiting: bool,
     outcome: Option<Outcome>,
     pub(super) skipping: bool,
@@ -131,6 +133,7 @@ impl PgSession {
             calls: Calls::default(),
             on_commit: OnCommitActions::default(),
             requests: Requests::default(),
+            conversion: None,
             awaiting: false,
             outcome: None,
             skipping: false,
@@ -249,6 +252,12 @@ impl PgSession {
                 self.out.flush();
                 return Progress::Closing;
             }
+            if self.conversion.is_some() {
+                if conversion::finish(self) {
+                    continue;
+                }
+                return Progress::Waiting;
+            }
             // This precedes pending rows too, so a client that does not read gets no more.
             if self.out.pending_bytes() > OUT_BYTES_MAX {
                 self.out.flush();
@@ -313,6 +322,9 @@ impl PgSession {
             self.message(message);
             return Ok(true);
         }
+        if conversion::read_large_message(self) {
+            return Ok(true);
+        }
         let read = codec::read_message(self.input.unread(), self.settings.client_encoding())?;
         let Some((message, length)) = read else { return Ok(false) };
         self.input.consume(length);
@@ -320,7 +332,7 @@ impl PgSession {
         Ok(true)
     }
 
-    fn message(&mut self, message: Frontend) {
+    pub(super) fn message(&mut self, message: Frontend) {
         let is_work = matches!(
             message,
             Frontend::Query(_)
@@ -371,6 +383,18 @@ impl PgSession {
             Some(error) => Outcome::Failed(error),
             None => outcome,
         };
+        if let Outcome::EncodedRows(job) = outcome {
+            return conversion::convert(
+                self,
+                LARGE_BYTES,
+                move || job.run(),
+                |session, batch, status| {
+                    let batch =
+                        status.and(batch).inspect_err(|_| session.requests.send(Request::Stop));
+                    session.outcome(batch.map_or_else(Outcome::Failed, Outcome::Rows));
+                },
+            );
+        }
         let activity = std::mem::replace(&mut self.activity, Activity::None);
         if let Outcome::Staged(statement, parameters) = outcome {
             return self.begin_call(statement, parameters, activity);
@@ -444,7 +468,7 @@ impl PgSession {
     /// Whether no statement runs and none has been begun.
     pub fn is_idle(&self) -> bool {
         let is_waiting = self.awaiting || self.deferred.is_some() || self.incoming.is_some();
-        matches!(self.activity, Activity::None) && !is_waiting
+        matches!(self.activity, Activity::None) && !is_waiting && self.conversion.is_none()
     }
 
     /// Whether the session is ready and idle outside any transaction.
@@ -457,6 +481,8 @@ impl PgSession {
     pub fn cancel(&mut self, error: Error) {
         if error.severity == Severity::Fatal {
             self.end(&error);
+        } else if let Some(conversion) = &mut self.conversion {
+            conversion.cancelled.get_or_insert(error);
         } else if self.awaiting {
             self.requests.send(Request::Stop);
             self.outcome = Some(Outcome::Failed(error.clone()));
@@ -485,7 +511,7 @@ impl PgSession {
                 | Activity::CopyingOut(_)
                 | Activity::Committing { .. }
         );
-        if runs {
+        if self.conversion.take().is_some() || runs {
             self.requests.send(Request::Stop);
         }
         self.awaiting = false;

@@ -8,14 +8,14 @@ use phantom_sql::statement::{Body, Prepared, Utility};
 use phantom_types::Datum;
 
 use super::activity::{Activity, After};
-use super::codec;
 use super::message::{Outcome, Piece, Request};
 use super::portals::SuspendedWork;
 use super::session::PgSession;
 use super::transaction::Block;
+use super::{codec, conversion};
 
 impl PgSession {
-    pub(super) fn simple_query(&mut self, text: String) {
+    pub(super) fn simple_query(&mut self, text: Arc<str>) {
         self.statements.remove("");
         if self.is_in_block() {
             self.portals.close(&mut self.requests, "");
@@ -23,7 +23,7 @@ impl PgSession {
             self.portals.close_with_transaction(&mut self.requests); // They would end with this query's transaction, and none can be used.
         }
         self.piece_offset = 0;
-        self.ask(Request::Split(Arc::from(text)), Activity::Splitting);
+        self.ask(Request::Split(text), Activity::Splitting);
     }
 
     pub(super) fn simple_outcome(&mut self, activity: Activity, outcome: Outcome) {
@@ -37,13 +37,21 @@ impl PgSession {
                 self.run_piece(&statement, Vec::new(), rest);
             }
             (Activity::Running { statement, rest }, Outcome::Rows(batch)) => {
-                if let Err(error) =
-                    self.out.data_rows(&self.settings, &batch, 0..batch.len(), &[], &statement)
-                {
-                    self.requests.send(Request::Stop);
-                    return self.fail_simple(&error, 0);
-                }
-                self.ask(Request::More, Activity::Running { statement, rest });
+                conversion::write_rows(
+                    self,
+                    batch,
+                    statement,
+                    |statement, out, settings, batch| {
+                        out.data_rows(settings, batch, 0..batch.len(), &[], statement)
+                    },
+                    |session, statement, written| {
+                        if let Err(error) = written {
+                            session.requests.send(Request::Stop);
+                            return session.fail_simple(&error, 0);
+                        }
+                        session.ask(Request::More, Activity::Running { statement, rest });
+                    },
+                );
             }
             (Activity::Running { statement, rest }, Outcome::Done { rows, notices }) => {
                 self.notices(&notices);

@@ -115,10 +115,7 @@ impl NodeCore {
 
     /// Passes as many queued parts to the links as they accept; returns whether any remain.
     pub(super) fn flush(&mut self) -> bool {
-        let replication = &mut self.replication;
-        self.parts.flush(|peer, section, part, is_lazy| {
-            replication.send_part(peer, section, part, is_lazy).is_ok()
-        })
+        self.parts.flush(&mut self.replication)
     }
 
     fn reply(&mut self, now: Nanos, from: NodeId, flow: FlowId, reply: Reply) {

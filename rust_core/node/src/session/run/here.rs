@@ -65,7 +65,7 @@ impl LocalQuery {
             Step::Batch(batch) => {
                 let mut memory = self.memory.share();
                 memory.resize(batch.size_bytes())?;
-                self.batches.push(Delivery { batch, credit: 0, memory });
+                self.batches.push(Delivery { batch, credit: 0, memory, encoded: None });
             }
             Step::Yield => {}
             Step::Paused(pause) => {

@@ -261,7 +261,7 @@ impl Sessions {
             Ok(effect) => {
                 running.sets = side_effects.set;
                 if !effect.rows.is_empty() {
-                    let rows = Delivery { batch: effect.rows, credit: 0, memory };
+                    let rows = Delivery { batch: effect.rows, credit: 0, memory, encoded: None };
                     running.output.batches.push_back(rows);
                 }
                 running.stage = Stage::Ended(Outcome::Done { rows: effect.count, notices: vec![] });

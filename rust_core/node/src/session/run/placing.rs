@@ -13,6 +13,7 @@ use phantom_query::catalog::{NO_COLOCATION, Table};
 use phantom_replication::features::{PINNED, SHARDS};
 use phantom_sql::statement::Planned;
 use phantom_txn::catalog::Catalog;
+use phantom_txn::gateway::LARGE_BYTES;
 use phantom_txn::gateway::{Owner, Transaction, Written};
 use phantom_txn::leader::work::{Call, Level, Query, Work};
 use phantom_txn::span::{self, Caller, Plan, Pushdown, Request, locks_proxied_rows};
@@ -45,6 +46,14 @@ impl Session {
         if planned.query.pauses()
             || running.hides_writes()
             || running.view.is_some() && planned.takes_locks()
+        {
+            return None;
+        }
+        // Large values would be encoded here and decoded at the leader, both on event loops. Rows are only copied.
+        if query.call.size_bytes() >= LARGE_BYTES
+            && services.leaders.leader(group) != services.gateway.node()
+            && !planned.point.as_ref().is_some_and(|it| it.is_required)
+            && ReleaseLevel::of(services.leaders.common_features()) >= ReleaseLevel(1)
         {
             return None;
         }

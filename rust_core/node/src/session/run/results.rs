@@ -161,13 +161,20 @@ impl Sessions {
         else {
             return;
         };
-        if let Some(Delivery { batch, credit, memory }) = running.output.batches.pop_front() {
+        if let Some(Delivery { batch, credit, memory, encoded }) =
+            running.output.batches.pop_front()
+        {
             running.output.is_wanted = false;
             running.output.memory = memory;
             if running.stage.has_request() {
                 services.send(Input::Taken(Owner::Session(id, running.number), credit));
             }
-            session.pg.resume(Outcome::Rows(batch));
+            session.pg.resume(match encoded {
+                Some(rows) => {
+                    Outcome::EncodedRows(phantom_wire::pg::Job::new(move || rows.decode()))
+                }
+                None => Outcome::Rows(batch),
+            });
         } else if matches!(running.stage, Stage::Paused(..))
             && let Stage::Paused(request, local) = running.stage.take()
         {

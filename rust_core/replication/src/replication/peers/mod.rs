@@ -210,6 +210,11 @@ impl Replication {
         Ok(())
     }
 
+    /// See `Link::queued_part_bytes`.
+    pub fn queued_part_bytes(&self, peer: NodeId) -> usize {
+        self.links.get(&peer).map_or(0, Link::queued_part_bytes)
+    }
+
     /// Counts of this node's output.
     pub fn traffic(&self) -> Traffic {
         self.traffic

@@ -462,10 +462,7 @@ impl Applier {
         let (at, range) = state.turns.iter().enumerate().find_map(|(at, gid)| {
             let range = *state.queues.get(gid)?.ranges.front()?;
             let is_small = |it: &Committed| {
-                self.engine
-                    .log()
-                    .recent(Stream(gid.0), it.first.0, it.last.0, small_bytes)
-                    .is_some()
+                self.engine.log().fits(Stream(gid.0), it.first.0, it.last.0, small_bytes)
             };
             let may_pass = |it: &Committed| !only_small || *gid == GroupId::SYSTEM || is_small(it);
             let first_entry = Committed { last: range.first, ..range };

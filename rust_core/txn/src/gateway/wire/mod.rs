@@ -57,6 +57,7 @@ pub mod envelope;
 mod events;
 mod part;
 mod shards;
+pub mod subject;
 #[cfg(test)]
 mod tests;
 mod values;
@@ -73,7 +74,9 @@ use crate::cbor::{
     write_notifications,
 };
 use crate::leader::work::Visit;
-use crate::leader::work::{ANY_TERM, FlowId, Fragment, Reply, Rows, ToLeader, UncommittedResult};
+use crate::leader::work::{
+    ANY_TERM, FlowId, Fragment, Reply, Rows, ShardWork, ToLeader, UncommittedResult, Work,
+};
 use part::{
     read_grant, read_locks, read_part, read_rows, read_stamps, write_grant, write_locks,
     write_part, write_rows, write_stamps,
@@ -134,7 +137,10 @@ pub struct RequestParts {
 /// Encodes a request under the given flow id.
 pub fn encode_work(fragment: &Fragment, flow: FlowId, along: RequestParts) -> Vec<u8> {
     // Growth would copy large parameters again.
-    let size = fragment.work.size_bytes();
+    let size = match &fragment.work {
+        Work::Shard(ShardWork::Apply(apply, _)) => apply.size_bytes(),
+        work => work.size_bytes(),
+    };
     let mut bytes = Vec::with_capacity(size + size / 8);
     encode_run(fragment, flow, along, &mut Encoder::new(&mut bytes)).expect(WRITES);
     bytes

@@ -147,7 +147,7 @@ impl GroupLeader {
         self.shards.alarms.watch(context, request);
         let active = &mut self.active[request];
         // A waiter must not fill the window of writes, which the lock's holder may need.
-        active.write_ticket = None;
+        active.has_left_window |= active.write_ticket.take().is_some();
         if active.lock_timeout_ms > 0 {
             let timeout_ns = Nanos::from(active.lock_timeout_ms) * 1_000_000;
             let until = context.replica.now() + timeout_ns;

@@ -151,6 +151,11 @@ impl Incoming {
         self.reader.feed(bytes);
     }
 
+    /// A bound on the size of a row that the next step may copy or convert.
+    pub(super) fn largest_input_bytes(&self) -> usize {
+        self.reader.unread_bytes().max(self.load.largest_chunk_bytes())
+    }
+
     /// Counts inserted rows. WHERE or a trigger has excluded the other submitted ones.
     fn count(&mut self, rows: u64) {
         self.copied += rows;

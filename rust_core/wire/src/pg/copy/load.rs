@@ -56,6 +56,8 @@ pub struct Load {
     /// The size of the other chunks, including the open one.
     unsent_bytes: usize,
     round_bytes: usize,
+    /// The size of the largest of `chunks`.
+    largest_chunk_bytes: usize,
     /// The number of chunks at the front among which one has failed.
     suspects: usize,
     /// Whether no row follows, but the end of the data or an error.
@@ -78,6 +80,7 @@ impl Load {
             open: None,
             unsent_bytes: 0,
             round_bytes: FIRST_ROUND_BYTES,
+            largest_chunk_bytes: 0,
             suspects: 0,
             is_at_end: false,
         }
@@ -96,6 +99,10 @@ impl Load {
     /// Whether the load is paused, and the rows after this line are for it.
     pub fn resumes_after(&self, line: u64) -> bool {
         self.paused_until.is_some_and(|until| line >= until)
+    }
+
+    pub fn largest_chunk_bytes(&self) -> usize {
+        self.largest_chunk_bytes
     }
 
     pub fn resume(&mut self) {
@@ -122,6 +129,8 @@ impl Load {
     }
 
     fn close(&mut self) {
+        let bytes = self.open.as_ref().map_or(0, Chunk::size_bytes);
+        self.largest_chunk_bytes = self.largest_chunk_bytes.max(bytes);
         self.chunks.extend(self.open.take().map(Arc::new));
     }
 
@@ -202,5 +211,6 @@ impl Load {
     fn count_unsent(&mut self) {
         let unsent = self.chunks.iter().skip(self.parsed + self.sent).map(|chunk| &**chunk);
         self.unsent_bytes = unsent.chain(&self.open).map(Chunk::size_bytes).sum();
+        self.largest_chunk_bytes = self.chunks.iter().map(|it| it.size_bytes()).max().unwrap_or(0);
     }
 }

@@ -24,8 +24,9 @@ use phantom_sql::settings::{Encoding, Settings};
 
 use super::activity::{Activity, After};
 use super::codec::{self, Frontend};
+use super::conversion::{LARGE_BYTES, convert, write_rows};
 use super::message::{Outcome, Request};
-use super::session::PgSession;
+use super::session::{PgSession, Times};
 use incoming::CopyAction;
 pub(super) use incoming::Incoming;
 pub(super) use outgoing::Outgoing;
@@ -55,15 +56,18 @@ impl PgSession {
 
     /// Whether a COPY FROM STDIN is in progress.
     pub fn is_copying_in(&self) -> bool {
-        self.incoming.is_some()
+        self.incoming.is_some() || self.conversion.as_ref().is_some_and(|it| it.has_copy)
     }
 
     /// Handles a message during COPY FROM STDIN.
     pub(super) fn copy_message(&mut self, message: Frontend) {
         let incoming = self.incoming.as_mut().expect("COPY FROM is active");
-        match message {
-            Frontend::CopyData(bytes) => incoming.feed(&bytes),
-            Frontend::CopyDone => incoming.end_data(),
+        let data = match message {
+            Frontend::CopyData(bytes) => bytes,
+            Frontend::CopyDone => {
+                incoming.end_data();
+                Vec::new()
+            }
             Frontend::Flush | Frontend::Sync => return,
             Frontend::CopyFail(why) => {
                 let message = format!("COPY from stdin failed: {why}");
@@ -75,9 +79,11 @@ impl PgSession {
                 self.fail_copy(&Error::new(sqlstate::PROTOCOL_VIOLATION, message));
                 return;
             }
-        }
-        let action = incoming.advance(&mut self.settings, self.times);
-        self.run_copy_action(action);
+        };
+        step_copy(self, data.len(), move |incoming, settings, times| {
+            incoming.feed(&data);
+            incoming.advance(settings, times)
+        });
     }
 
     /// Aborts the COPY and the rest of its query string.
@@ -119,7 +125,9 @@ impl PgSession {
         let (Activity::CopyingIn, Some(incoming)) = (&self.activity, &mut self.incoming) else {
             return false;
         };
-        if !incoming.read_ahead(&self.settings, self.times) {
+        if incoming.largest_input_bytes() >= LARGE_BYTES
+            || !incoming.read_ahead(&self.settings, self.times)
+        {
             return false;
         }
         let Some(bytes) = self.input.next_copy_data() else { return false };
@@ -131,9 +139,9 @@ impl PgSession {
     pub(super) fn copying_in_outcome(&mut self, outcome: Outcome) {
         self.settings.leave_untouched(Vec::new());
         self.calls.copy = None;
-        let Some(incoming) = self.incoming.as_mut() else { return };
-        let action = incoming.on_outcome(outcome, &mut self.settings, self.times);
-        self.run_copy_action(action);
+        step_copy(self, 0, |incoming, settings, times| {
+            incoming.on_outcome(outcome, settings, times)
+        });
     }
 
     /// Handles an outcome of the query of a COPY TO.
@@ -151,13 +159,21 @@ impl PgSession {
                 self.ask(request, Activity::CopyingOut(outgoing));
             }
             Outcome::Rows(batch) => {
-                if let Err(error) =
-                    outgoing.write_batch(&mut self.out.bytes, &self.settings, &batch)
-                {
-                    self.requests.send(Request::Stop);
-                    return self.fail(&error, &outgoing.after);
-                }
-                self.ask(Request::More, Activity::CopyingOut(outgoing));
+                write_rows(
+                    self,
+                    batch,
+                    outgoing,
+                    |outgoing, out, settings, batch| {
+                        outgoing.write_batch(&mut out.bytes, settings, batch)
+                    },
+                    |session, outgoing, written| {
+                        if let Err(error) = written {
+                            session.requests.send(Request::Stop);
+                            return session.fail(&error, &outgoing.after);
+                        }
+                        session.ask(Request::More, Activity::CopyingOut(outgoing));
+                    },
+                );
             }
             Outcome::Done { rows, notices } => {
                 self.notices(&notices);
@@ -168,6 +184,32 @@ impl PgSession {
             outcome => panic!("the query of a COPY was answered with {outcome:?}"),
         }
     }
+}
+
+/// Runs a step of a COPY FROM that adds `new_bytes` of data, and then the action that it chooses.
+fn step_copy(
+    session: &mut PgSession,
+    new_bytes: usize,
+    step: impl FnOnce(&mut Incoming, &mut Settings, Times) -> Result<CopyAction> + Send + 'static,
+) {
+    let Some(incoming) = &mut session.incoming else { return };
+    if incoming.largest_input_bytes() + new_bytes < LARGE_BYTES {
+        let action = step(incoming, &mut session.settings, session.times);
+        return session.run_copy_action(action);
+    }
+
+    let mut incoming = session.incoming.take().expect("COPY FROM is active");
+    let (mut settings, times) = (session.settings.clone(), session.times);
+    let work = move || (step(&mut incoming, &mut settings, times), incoming, settings);
+    convert(session, LARGE_BYTES, work, |session, (action, incoming, settings), status| {
+        session.incoming = Some(incoming);
+        let action = status.and(action);
+        if action.is_ok() {
+            session.settings.leave_untouched(settings.constraints().untouched().to_vec());
+        }
+        session.run_copy_action(action);
+    });
+    session.conversion.iter_mut().for_each(|it| it.has_copy = true);
 }
 
 /// Writes the body of `CopyInResponse` and `CopyOutResponse`.

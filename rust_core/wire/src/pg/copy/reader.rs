@@ -95,6 +95,11 @@ impl Reader {
         self.lines
     }
 
+    /// The size of the input that is not read yet.
+    pub fn unread_bytes(&self) -> usize {
+        self.buffer.len() - self.start
+    }
+
     /// Buffers more input.
     pub fn feed(&mut self, bytes: &[u8]) {
         self.buffer.drain(..self.start);

@@ -4,9 +4,9 @@ use phantom_base::Error;
 
 use super::{Portal, Portals, SuspendedWork, UnsentRows};
 use crate::pg::activity::{Activity, After};
-use crate::pg::codec;
 use crate::pg::message::{Outcome, Request};
 use crate::pg::session::PgSession;
+use crate::pg::{codec, conversion};
 
 /// A request for rows from a portal.
 #[derive(Debug)]
@@ -105,60 +105,19 @@ impl PgSession {
                 rest.sent = to;
                 rest.put_first(batch.clone());
             }
-            if !matches!(fetch.by, FetchCommand::Move(_))
-                && let Err(error) =
-                    self.out.data_rows(&self.settings, &batch, from..to, &fetch.formats, &statement)
-            {
-                if self.portals.portal(&fetch.portal).is_running() {
-                    self.requests.send(Request::Stop);
-                }
-                *self.portals.rest_of(&fetch.portal) = UnsentRows::ended();
-                return self.fail_fetch(&error, &fetch.by);
+            if !matches!(fetch.by, FetchCommand::Move(_)) {
+                return conversion::write_rows(
+                    self,
+                    batch,
+                    fetch,
+                    move |fetch, out, settings, batch| {
+                        out.data_rows(settings, batch, from..to, &fetch.formats, &statement)
+                    },
+                    after_rows,
+                );
             }
         }
-
-        if fetch.wanted == Some(fetch.got) {
-            self.fetched(fetch, None);
-            return;
-        }
-        let rest = self.portals.rest_of(&fetch.portal);
-        if let Some(batch) = rest.pop() {
-            // Treat it as newly arrived: like all rows, it waits while the client does not read.
-            self.answer_later(Outcome::Rows(batch), Activity::Executing(fetch));
-            return;
-        }
-
-        // A locking cursor locks only as many candidates as the client requests.
-        let wanted = fetch.wanted.map_or(u64::MAX, |wanted| wanted - fetch.got);
-        if let (Some(Ok(_)), Some(candidates)) = (&rest.end, &mut rest.candidates)
-            && let Some((locking, parameters)) = candidates.take(wanted)
-        {
-            rest.end = None;
-            let request = self.run_request(locking, parameters, false);
-            return self.ask(request, Activity::Executing(fetch));
-        }
-
-        if matches!(rest.end, Some(Ok(_))) && rest.continuation.is_some() {
-            rest.end = None;
-            let statement = rest.candidates.as_mut().map_or(statement, |it| it.resume_listing());
-            return self.begin_call(statement, Vec::new(), Activity::Executing(fetch));
-        }
-
-        // Request more rows, or report the end.
-        match rest.end.clone() {
-            None => self.ask(Request::More, Activity::Executing(fetch)),
-            Some(end) => {
-                *rest = if end.is_ok() {
-                    UnsentRows::ended()
-                } else {
-                    UnsentRows::failed(&fetch.portal)
-                };
-                match end {
-                    Ok(rows) => self.fetched(fetch, Some(rows)),
-                    Err(error) => self.fail_fetch(&error, &fetch.by),
-                }
-            }
-        }
+        after_rows(self, fetch, Ok(()));
     }
 
     /// Completes a fetch. `all` is the total row count if the portal is exhausted.
@@ -184,6 +143,57 @@ impl PgSession {
         match by {
             FetchCommand::Execute => self.fail_extended(error),
             FetchCommand::Fetch(after) | FetchCommand::Move(after) => self.fail(error, after),
+        }
+    }
+}
+
+/// Continues a fetch after it has written the rows of a batch, if there was one.
+fn after_rows(session: &mut PgSession, fetch: Fetch, written: Result<(), Error>) {
+    if let Err(error) = written {
+        if session.portals.portal(&fetch.portal).is_running() {
+            session.requests.send(Request::Stop);
+        }
+        *session.portals.rest_of(&fetch.portal) = UnsentRows::ended();
+        return session.fail_fetch(&error, &fetch.by);
+    }
+    if fetch.wanted == Some(fetch.got) {
+        session.fetched(fetch, None);
+        return;
+    }
+    let statement = session.portals.portal(&fetch.portal).statement.clone();
+    let rest = session.portals.rest_of(&fetch.portal);
+    if let Some(batch) = rest.pop() {
+        // Treat it as newly arrived: like all rows, it waits while the client does not read.
+        session.answer_later(Outcome::Rows(batch), Activity::Executing(fetch));
+        return;
+    }
+
+    // A locking cursor locks only as many candidates as the client requests.
+    let wanted = fetch.wanted.map_or(u64::MAX, |wanted| wanted - fetch.got);
+    if let (Some(Ok(_)), Some(candidates)) = (&rest.end, &mut rest.candidates)
+        && let Some((locking, parameters)) = candidates.take(wanted)
+    {
+        rest.end = None;
+        let request = session.run_request(locking, parameters, false);
+        return session.ask(request, Activity::Executing(fetch));
+    }
+
+    if matches!(rest.end, Some(Ok(_))) && rest.continuation.is_some() {
+        rest.end = None;
+        let statement = rest.candidates.as_mut().map_or(statement, |it| it.resume_listing());
+        return session.begin_call(statement, Vec::new(), Activity::Executing(fetch));
+    }
+
+    // Request more rows, or report the end.
+    match rest.end.clone() {
+        None => session.ask(Request::More, Activity::Executing(fetch)),
+        Some(end) => {
+            *rest =
+                if end.is_ok() { UnsentRows::ended() } else { UnsentRows::failed(&fetch.portal) };
+            match end {
+                Ok(rows) => session.fetched(fetch, Some(rows)),
+                Err(error) => session.fail_fetch(&error, &fetch.by),
+            }
         }
     }
 }

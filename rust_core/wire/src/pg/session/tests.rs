@@ -214,3 +214,48 @@ fn a_client_that_does_not_read_is_sent_no_more_rows() {
     assert!(matches!(session.next_request(), Some(Request::More)));
     assert!(session.out.bytes.len() > 300_000);
 }
+
+/// Steps a session, which must leave its next work to a worker and wait for that.
+fn next_conversion(session: &mut PgSession) -> conversion::Job<()> {
+    assert_eq!([session.step(0), session.step(0)], [Progress::Waiting; 2]);
+    assert!(!session.is_idle());
+    let Some(Request::Convert(job)) = session.next_request() else {
+        panic!("it has converted inline")
+    };
+    job
+}
+
+#[test]
+fn a_large_message_is_decoded_on_a_worker_and_stays_counted() {
+    let mut session = started();
+    let mut message = Vec::new();
+    codec::write_message(&mut message, b'Q', |out| {
+        codec::write_text(out, &" ".repeat(LARGE_BYTES))
+    });
+    let taken = session.feed(&message);
+    session.feed(&message[taken..]);
+    let job = next_conversion(&mut session);
+    assert_eq!(session.arriving_bytes(), message.len());
+    job.run();
+    assert_eq!((session.step(0), session.arriving_bytes()), (Progress::Waiting, 0));
+    assert!(
+        matches!(session.next_request(), Some(Request::Split(text)) if text.len() == LARGE_BYTES)
+    );
+}
+
+#[test]
+fn large_rows_are_encoded_on_a_worker_and_can_be_cancelled_meanwhile() {
+    let mut session = selecting();
+    let mut batch = Batch::with_types(&[TypeId::TEXT]);
+    batch.push_row(&[Datum::text(&"x".repeat(LARGE_BYTES))]);
+    session.resume(Outcome::EncodedRows(conversion::Job::new(|| Ok(batch))));
+    next_conversion(&mut session).run();
+    let encoding = next_conversion(&mut session);
+    session.cancel(Error::new(sqlstate::QUERY_CANCELED, "canceling statement"));
+    encoding.run();
+    assert_eq!(session.step(0), Progress::Flooded);
+    assert!(matches!(session.next_request(), Some(Request::Stop)));
+    let parts: Vec<_> = std::iter::from_fn(|| session.take_out(usize::MAX)).collect();
+    assert_eq!(parts.iter().map(|it| it[0]).collect::<Vec<_>>(), b"RDE");
+    assert_eq!(session.step(0), Progress::Idle);
+}
