@@ -21,6 +21,7 @@
 
 mod barriers;
 mod cancels;
+mod close;
 mod collection;
 mod commands;
 mod counts;
@@ -39,7 +40,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use phantom_base::{Clock, Error, GroupId, Nanos, Random, SecureRandom, SeededRandom, sqlstate};
+use phantom_base::{Clock, Error, GroupId, Nanos, Random, SecureRandom, SeededRandom};
 use phantom_mvcc::Horizon;
 use phantom_replication::{Both, Observer, Replication};
 use phantom_runtime::real::trim;
@@ -448,7 +449,7 @@ impl NodeCore {
     }
 
     /// Steps down in all groups, syncs the log and stops the workers. Waits at most `patience` for
-    /// the disk; a hung call then ends with the process.
+    /// both; a hung call or a long job then ends with the process.
     ///
     /// # Errors
     /// `40003` if the last sync fails, `58030` if it times out. Acknowledged writes are durable
@@ -456,16 +457,8 @@ impl NodeCore {
     pub fn close(mut self, patience: Duration) -> Result<(), Error> {
         self.replication.stop().map_err(|error| answer(&error))?;
         let Self { replication, runtime, .. } = self;
-        let workers = Arc::clone(&runtime);
-        let close = move || {
-            let closed = replication.close().map_err(|error| answer(&error));
-            workers.close();
-            closed
-        };
-        runtime.run_apart("close", patience, close).unwrap_or_else(|| {
-            let waited = patience.as_secs_f64();
-            let message = format!("the disk has not answered for {waited:.1} s");
-            Err(Error::new(sqlstate::IO_ERROR, message))
+        close::within(patience, &runtime, move || {
+            replication.close().map_err(|error| answer(&error))
         })
     }
 }
