@@ -6,6 +6,7 @@
 
 mod preallocate;
 mod reader;
+mod verify;
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -37,8 +38,8 @@ pub const RECORD_BYTES_MAX: usize = 96 << 20;
 /// How many freed files are kept for recycling: enough for the next two segments.
 const FREED_MAX: usize = 2;
 
-/// The log. Threads share it by reference. Only `commit`, `read`, `reclaim` and `prepare_segment`
-/// block on the disk.
+/// The log. Threads share it by reference. Only `commit`, `read`, `reclaim`, `prepare_segment`
+/// and `verify_segment` block on the disk.
 pub struct Log {
     pub(crate) fs: Arc<dyn Vfs>,
     pub(crate) dir: PathBuf,

@@ -28,6 +28,7 @@ mod batch;
 mod compact;
 mod engine;
 mod error;
+mod incidents;
 mod iter;
 mod key;
 mod manifest;
@@ -44,9 +45,11 @@ pub use batch::{
 };
 pub use compact::unwanted::KeySpan;
 pub use engine::{
-    Cached, Durability, Engine, Job, PlannedRead, Purge, Seq, Slice, Snapshot, WritePressure,
+    Cached, Durability, Engine, Integrity, Job, PlannedRead, Purge, Seq, Slice, Snapshot,
+    StoredTable, WritePressure,
 };
 pub use error::{Error, Result};
+pub use incidents::{Incident, IncidentCounts, Incidents};
 pub use iter::{History, Iter, Version, VersionIter, Writes};
 pub use key::OpKind;
 pub use options::{EngineOptions, FilterPrefix, Keyspace, KeyspaceOptions, Source, disk_reserve};

@@ -17,6 +17,7 @@
 
 mod admission;
 pub mod changes;
+pub mod damage;
 mod horizon;
 pub mod intents;
 pub mod key;

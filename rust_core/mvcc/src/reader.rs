@@ -7,6 +7,7 @@ use phantom_lsm::{
     Visibility,
 };
 
+use crate::damage::read_error;
 use crate::horizon::Reading;
 use crate::key::{DATA, row_of};
 
@@ -24,6 +25,12 @@ struct Pinned {
     snapshot: Snapshot,
     /// `None` for a reader of the newest versions, which are never collected.
     reading: Option<Reading>,
+}
+
+impl Pinned {
+    fn answer(&self, error: &phantom_lsm::Error) -> phantom_base::Error {
+        read_error(self.snapshot.integrity(), error)
+    }
 }
 
 /// A stored row, pinned in place without a copy, and its version.
@@ -79,14 +86,14 @@ impl Reader {
     /// Reads the row of a key, blocking on the disk if necessary.
     pub fn get(&self, key: &[u8]) -> Result<Option<Row>, phantom_base::Error> {
         let found = self.engine.get_at(&self.pinned.snapshot, Keyspace(DATA), key, &self.sight);
-        found.map_err(|error| answer(&error))?.map(checked).transpose()
+        found.map_err(|error| self.pinned.answer(&error))?.map(checked).transpose()
     }
 
     /// Reads the row of a key from memory only; never blocks on the disk.
     pub fn get_cached(&self, key: &[u8]) -> Result<Cached<Option<Row>>, phantom_base::Error> {
         let found =
             self.engine.get_at_cached(&self.pinned.snapshot, Keyspace(DATA), key, &self.sight);
-        Ok(match found.map_err(|error| answer(&error))? {
+        Ok(match found.map_err(|error| self.pinned.answer(&error))? {
             Cached::Miss => Cached::Miss,
             Cached::Hit(found) => Cached::Hit(found.map(checked).transpose()?),
         })
@@ -111,7 +118,7 @@ impl Reader {
     ) -> Result<Option<Timestamp>, phantom_base::Error> {
         for key in keys {
             let newest = self.engine.newest(&self.pinned.snapshot, Keyspace(DATA), key);
-            let newest = newest.map_err(|error| answer(&error))?.map(Timestamp);
+            let newest = newest.map_err(|error| self.pinned.answer(&error))?.map(Timestamp);
             if let Some(newest) = newest.filter(|newest| others.binary_search(newest).is_ok()) {
                 return Ok(Some(newest));
             }
@@ -122,7 +129,7 @@ impl Reader {
     /// Estimates the bytes in `start..end`, including versions that this reader does not see.
     pub fn bytes_between(&self, start: &[u8], end: &[u8]) -> Result<u64, phantom_base::Error> {
         let bytes = self.engine.bytes_between(Keyspace(DATA), start, end);
-        bytes.map_err(|error| answer(&error))
+        bytes.map_err(|error| self.pinned.answer(&error))
     }
 
     /// Returns fewer than `pieces` sorted keys that split a span into parts of about equal size.
@@ -132,7 +139,7 @@ impl Reader {
         pieces: usize,
     ) -> Result<Vec<Vec<u8>>, phantom_base::Error> {
         let keys = self.engine.keys_between(Keyspace(DATA), span, pieces);
-        keys.map_err(|error| answer(&error))
+        keys.map_err(|error| self.pinned.answer(&error))
     }
 
     /// Scans the keys in `start..end` that have any version: also deleted, pending and aborted ones.
@@ -145,8 +152,8 @@ impl Reader {
         let (snapshot, all) = (&self.pinned.snapshot, Visibility::up_to(u64::MAX));
         let iter =
             self.engine.scan_at(snapshot, Keyspace(DATA), span, all, Some(0), Direction::Forward);
-        let iter = iter.map_err(|error| answer(&error))?;
-        Ok(WrittenKeys { iter, _pinned: Arc::clone(&self.pinned) })
+        let iter = iter.map_err(|error| self.pinned.answer(&error))?;
+        Ok(WrittenKeys { iter, pinned: Arc::clone(&self.pinned) })
     }
 
     /// Scans the rows in `start..end` in key order.
@@ -164,12 +171,12 @@ impl Reader {
         let span = Span { start: Some(start), end: Some(end) };
         let (snapshot, sight) = (&self.pinned.snapshot, self.sight.clone());
         let iter = self.engine.scan_at(snapshot, Keyspace(DATA), span, sight, None, direction);
-        let mut iter = iter.map_err(|error| answer(&error))?;
+        let mut iter = iter.map_err(|error| self.pinned.answer(&error))?;
         // Other readers may see the tombstones of undecided intents.
         if self.pinned.reading.is_some() {
             iter.record_deleted_runs();
         }
-        Ok(RowIter { iter, _pinned: Arc::clone(&self.pinned) })
+        Ok(RowIter { iter, pinned: Arc::clone(&self.pinned) })
     }
 }
 
@@ -187,7 +194,7 @@ pub struct Entry<'a> {
 /// A forward or backward scan of rows.
 pub struct RowIter {
     iter: VersionIter,
-    _pinned: Arc<Pinned>,
+    pinned: Arc<Pinned>,
 }
 
 impl RowIter {
@@ -201,7 +208,7 @@ impl RowIter {
     #[expect(clippy::inline_always, reason = "unless inlined, it returns each row through memory")]
     #[expect(clippy::should_implement_trait, reason = "the result borrows from the iterator")]
     pub fn next(&mut self) -> Result<Option<Entry<'_>>, phantom_base::Error> {
-        let Some(version) = self.iter.next().map_err(|error| answer(&error))? else {
+        let Some(version) = self.iter.next().map_err(|error| self.pinned.answer(&error))? else {
             return Ok(None);
         };
         let value = version.value.expect("a scan without `since` shows no tombstones");
@@ -213,14 +220,14 @@ impl RowIter {
 /// A forward scan of the keys that have versions.
 pub struct WrittenKeys {
     iter: VersionIter,
-    _pinned: Arc<Pinned>,
+    pinned: Arc<Pinned>,
 }
 
 impl WrittenKeys {
     /// The next whole key.
     #[expect(clippy::should_implement_trait, reason = "the result borrows from the iterator")]
     pub fn next(&mut self) -> Result<Option<&[u8]>, phantom_base::Error> {
-        Ok(self.iter.next().map_err(|error| answer(&error))?.map(|version| version.key))
+        Ok(self.iter.next().map_err(|error| self.pinned.answer(&error))?.map(|version| version.key))
     }
 }
 
@@ -233,8 +240,4 @@ fn checked((version, value): (u64, Slice)) -> Result<Row, phantom_base::Error> {
 
 fn unknown_flags() -> phantom_base::Error {
     phantom_base::Error::new(sqlstate::DATA_CORRUPTED, "a stored value has unknown flags")
-}
-
-fn answer(error: &phantom_lsm::Error) -> phantom_base::Error {
-    phantom_base::Error::new(error.sqlstate(), error.to_string())
 }

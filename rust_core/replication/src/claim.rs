@@ -16,6 +16,8 @@ use phantom_vfs::{FileClass, OpenMode, Vfs};
 
 const MAGIC: &[u8; 8] = b"phanname";
 const FILE: &str = "candidate";
+/// The file in which the control plane records damage, repairs and scrubs.
+pub const RECORD: &str = "integrity";
 const BYTES: usize = 28;
 
 /// The name of a node.
@@ -62,7 +64,8 @@ pub fn guard(fs: &Arc<dyn Vfs>, dir: &Path) -> io::Result<bool> {
 
 /// Whether a file may be left from an interrupted formation, or belongs to the file system.
 fn may_be_there(name: &str) -> bool {
-    const NAMES: [&str; 6] = [FILE, "LOCK", "CURRENT", "log", "tables", "lost+found"];
+    const NAMES: [&str; 8] =
+        [FILE, RECORD, "damaged", "LOCK", "CURRENT", "log", "tables", "lost+found"];
     NAMES.contains(&name)
         || name.starts_with("manifest-")
         || Path::new(name).extension().is_some_and(|extension| extension == "tmp")
@@ -88,8 +91,15 @@ fn write(fs: &Arc<dyn Vfs>, dir: &Path, name: &Name) -> io::Result<()> {
     let mut bytes = MAGIC.to_vec();
     bytes.extend_from_slice(name);
     bytes.extend_from_slice(&crc32c::crc32c(&bytes).to_le_bytes());
-    // Write a temporary file and rename it, so that a crash leaves the whole file or none.
-    let aside = dir.join("candidate.tmp");
+    replace_file(&**fs, dir, FILE, &bytes)
+}
+
+/// Durably writes a small file, so that a crash leaves either all of it or the former one.
+///
+/// # Errors
+/// Any file layer error.
+pub fn replace_file(fs: &dyn Vfs, dir: &Path, name: &str, bytes: &[u8]) -> io::Result<()> {
+    let aside = dir.join(format!("{name}.tmp"));
     match fs.remove(&aside) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
         _ => {}
@@ -100,7 +110,7 @@ fn write(fs: &Arc<dyn Vfs>, dir: &Path, name: &Name) -> io::Result<()> {
         at += file.write_at(rest, at as u64)?;
     }
     file.sync_data()?;
-    fs.rename(&aside, &dir.join(FILE))?;
+    fs.rename(&aside, &dir.join(name))?;
     fs.sync_dir(dir)
 }
 

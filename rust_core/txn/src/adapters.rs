@@ -67,7 +67,7 @@ impl gateway::Leaders for Replication {
     }
 
     fn is_readable(&self, group: GroupId) -> bool {
-        Self::is_readable(self, group)
+        self.is_served(group)
     }
 
     fn term(&self, group: GroupId) -> Term {

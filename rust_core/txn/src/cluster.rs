@@ -165,7 +165,7 @@ impl Leaders for ClusterView {
     }
 
     fn is_readable(&self, group: GroupId) -> bool {
-        self.mark(group).is_some_and(SharedMark::is_readable)
+        self.mark(group).is_some_and(SharedMark::is_served)
     }
 
     fn has_shards(&self) -> bool {

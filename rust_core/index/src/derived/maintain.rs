@@ -157,9 +157,10 @@ impl<F: Format> Maintenance<F> {
             let live = (0..part.segment.row_count()).filter(|row| part.is_live(*row));
             self.origins.extend(live.map(|row| (from as u32, row as u32)));
         }
-        // The stable sort merges the sorted runs.
-        self.origins
-            .sort_by_key(|(from, row)| self.parts[*from as usize].segment.key(*row as usize));
+        // Reading a key verifies it, so each is read once.
+        self.origins.sort_by_cached_key(|(from, row)| {
+            self.parts[*from as usize].segment.key(*row as usize)
+        });
         let bytes = self.parts.iter().map(live_bytes).sum();
         self.builder = Some(SegmentBuilder::new(self.format.builder(bytes)?));
         Ok(())

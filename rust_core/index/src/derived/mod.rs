@@ -11,8 +11,10 @@
 //! ```text
 //! notes    keys written since the last refresh     refresh   makes the next generation
 //! segment  segments, their files and bitmaps       maintain  merges and saves segments
+//! checksums  verifies mapped files as they are read
 //! ```
 
+mod checksums;
 mod maintain;
 mod notes;
 mod refresh;
@@ -21,10 +23,11 @@ mod segment;
 mod tests;
 
 use phantom_base::sync::Arc;
-use phantom_base::{Nanos, Result, Timestamp};
+use phantom_base::{Error, Nanos, Result, Timestamp, sqlstate};
 use phantom_lsm::Visibility;
 use phantom_mvcc::Reader;
 
+pub use self::checksums::Checksums;
 pub(crate) use self::maintain::fitting;
 pub use self::maintain::{Maintenance, Replacement};
 pub use self::notes::Notes;
@@ -68,7 +71,8 @@ pub trait Format: Send + Sync + 'static {
     /// The bytes of a finished body.
     fn finish(&self, builder: Self::Builder) -> Result<Vec<u8>>;
     /// Opens a body whose checksum has passed. Fails for a body that this format cannot use.
-    fn open(&self, bytes: Bytes) -> Result<Self::Body>;
+    /// The body must verify the bytes that it reads later.
+    fn open(&self, bytes: Bytes, checksums: &Arc<Checksums>) -> Result<Self::Body>;
 }
 
 /// The state of an index at one timestamp.
@@ -77,6 +81,27 @@ pub struct Generation<B> {
     pub at: Timestamp,
     /// Its segments, each with at least one live row.
     pub parts: Vec<Part<B>>,
+}
+
+impl<B> Generation<B> {
+    /// The checksums of its segments.
+    pub fn checksums(&self) -> impl Iterator<Item = &Arc<Checksums>> {
+        self.parts.iter().map(|part| &part.segment.checksums)
+    }
+
+    /// The damage that a read has found in it. Results that were computed from it are invalid.
+    pub fn damage(&self) -> Option<&Error> {
+        self.checksums().find_map(|it| it.damage())
+    }
+
+    /// Checks the result of a read. Unverified links of a graph can cause an internal error, so all
+    /// segments are verified after one.
+    pub fn verified<T>(&self, result: Result<T>) -> Result<T> {
+        if result.as_ref().is_err_and(|it| it.sqlstate == sqlstate::INTERNAL_ERROR) {
+            self.checksums().for_each(|it| _ = it.verify_all());
+        }
+        self.damage().map_or(result, |damage| Err(damage.clone()))
+    }
 }
 
 /// One index. Its owner runs the jobs that it hands out, one refresh and one maintenance at a time.
@@ -112,6 +137,10 @@ impl<B: Send + Sync> Index<B> {
         self.generation.as_ref()
     }
 
+    fn whole_generation(&self) -> Option<&Arc<Generation<B>>> {
+        self.generation.as_ref().filter(|it| it.damage().is_none())
+    }
+
     /// Its notes.
     pub fn notes(&self) -> &Notes {
         &self.notes
@@ -119,7 +148,7 @@ impl<B: Send + Sync> Index<B> {
 
     /// The generation, if a reader with this sight sees the same rows. The sight must have been taken before the call.
     pub fn current(&self, sight: &Visibility) -> Option<&Arc<Generation<B>>> {
-        self.generation.as_ref().filter(|_| !self.is_refreshing && !self.notes.has_changes(sight))
+        self.whole_generation().filter(|_| !self.is_refreshing && !self.notes.has_changes(sight))
     }
 
     /// Whether a refresh could start, and has a reason to.
@@ -129,7 +158,7 @@ impl<B: Send + Sync> Index<B> {
 
     /// Whether a refresh should not wait for its usual time.
     pub fn is_refresh_urgent(&self) -> bool {
-        self.generation.is_none() || self.replacement.is_some() || self.notes.has_many()
+        self.whole_generation().is_none() || self.replacement.is_some() || self.notes.has_many()
     }
 
     /// Starts a refresh to the rows of `reader`. `aborted` lists the intents that will never commit, sorted.
@@ -140,7 +169,8 @@ impl<B: Send + Sync> Index<B> {
         aborted: &[u64],
     ) -> Refresh<F> {
         assert!(!std::mem::replace(&mut self.is_refreshing, true), "a refresh is already running");
-        let keys = self.notes.take(reader.sight(), aborted).filter(|_| self.generation.is_some());
+        let keys =
+            self.notes.take(reader.sight(), aborted).filter(|_| self.whole_generation().is_some());
         let parts = self.generation.as_ref().map(|generation| generation.parts.clone());
         let replacement = self.replacement.take();
         Refresh::new(format, Arc::clone(&self.files), reader, (parts, replacement), keys)
@@ -166,7 +196,7 @@ impl<B: Send + Sync> Index<B> {
             return None;
         }
         let unsaved_ns = self.unsaved_since.map_or(0, |since| now - since);
-        let parts = maintain::choose(&**format, &self.generation.as_ref()?.parts, unsaved_ns)?;
+        let parts = maintain::choose(&**format, &self.whole_generation()?.parts, unsaved_ns)?;
         self.is_maintaining = true;
         Some(Maintenance::new(Arc::clone(format), Arc::clone(&self.files), reader.clone(), parts))
     }

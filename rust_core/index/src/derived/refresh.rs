@@ -60,7 +60,10 @@ impl<F: Format> NewSegments<F> {
         let mut segment = builder.finish(&self.format)?;
         if segment.size_bytes() >= SAVED_BYTES {
             // On a full disk it stays in memory.
-            segment = files.save(&*self.format, &segment).unwrap_or(segment);
+            segment = files
+                .incidents
+                .ok("save of an index", files.save(&*self.format, &segment))
+                .unwrap_or(segment);
         }
         self.parts.push(Part::new(Arc::new(segment), true));
         Ok(())
@@ -114,6 +117,8 @@ impl<F: Format> Refresh<F> {
             self.obsolete = replacement.install(&mut self.parts);
         }
         if let Source::Scan(rows, next) = &mut self.source {
+            let damaged = self.parts.extract_if(.., |part| part.segment.is_damaged());
+            self.obsolete.extend(damaged.filter_map(|part| part.segment.file));
             let relation = self.files.relation;
             *rows = Some(Box::new(self.reader.scan(&relation.prefix(), &relation.end())?));
             *next = vec![0; self.parts.len()];
@@ -163,7 +168,9 @@ impl<F: Format> Refresh<F> {
     fn end(&mut self) -> Result<Generation<F::Body>> {
         self.added.end_segment(&self.files)?;
         let all = self.parts.drain(..).chain(self.added.parts.drain(..));
-        let (parts, dead): (Vec<_>, Vec<_>) = all.partition(|part| part.live_count() > 0);
+        // A segment that has failed a check meanwhile stays, so that the next refresh compares all rows.
+        let (parts, dead): (Vec<_>, Vec<_>) =
+            all.partition(|part| part.live_count() > 0 || part.segment.is_damaged());
         let dead = dead.iter().filter_map(|part| part.segment.file);
         dead.chain(self.obsolete.drain(..)).for_each(|number| self.files.remove(number));
         Ok(Generation { at: Timestamp(self.reader.sight().at), parts })

@@ -11,11 +11,12 @@ use std::path::{Path, PathBuf};
 
 use phantom_base::sync::{Arc, AtomicU64, Ordering};
 use phantom_base::{Error, Result, Set, Timestamp, sqlstate};
+use phantom_lsm::Incidents;
 use phantom_mvcc::key::RelationId;
 use phantom_vfs::{FileClass, Mapped, OpenMode, Vfs, write_all_at};
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::Format;
+use super::{Checksums, Format};
 /// Shared bytes, in memory or in a mapped file.
 pub use tantivy::directory::OwnedBytes as Bytes;
 
@@ -34,6 +35,7 @@ pub struct Segment<B> {
     pub(super) row_bytes: usize,
     /// The number of its file, once it has one.
     pub(super) file: Option<u64>,
+    pub(super) checksums: Arc<Checksums>,
     body: B,
 }
 
@@ -42,8 +44,16 @@ fn word(bytes: &[u8], at: usize) -> Option<u64> {
 }
 
 impl<B> Segment<B> {
-    fn open<F: Format<Body = B>>(format: &F, bytes: Bytes, file: Option<u64>) -> Result<Self> {
-        let damaged = || Error::new(sqlstate::INDEX_CORRUPTED, "a segment of an index is damaged");
+    fn open<F: Format<Body = B>>(
+        format: &F,
+        bytes: Bytes,
+        file: Option<u64>,
+        checksums: Arc<Checksums>,
+    ) -> Result<Self> {
+        let damaged = || {
+            checksums.mark_damaged(0);
+            Error::new(sqlstate::INDEX_CORRUPTED, "a segment of an index is damaged")
+        };
         let (content, sum) = bytes.split_last_chunk::<8>().ok_or_else(damaged)?;
         if !content.starts_with(MAGIC) || xxh3_64(content) != u64::from_le_bytes(*sum) {
             return Err(damaged());
@@ -52,8 +62,8 @@ impl<B> Segment<B> {
         let (row_count, key_bytes, row_bytes) = (field(8)?, field(16)?, field(24)?);
         let body = HEADER_BYTES + row_count * ENTRY_BYTES + key_bytes..content.len();
         content.get(body.clone()).ok_or_else(damaged)?;
-        let body = format.open(bytes.slice(body))?;
-        Ok(Self { bytes, row_count, row_bytes, file, body })
+        let body = format.open(bytes.slice(body), &checksums)?;
+        Ok(Self { bytes, row_count, row_bytes, file, checksums, body })
     }
 
     /// The number of its rows, live or not.
@@ -71,6 +81,10 @@ impl<B> Segment<B> {
         self.file.is_some()
     }
 
+    pub(super) fn is_damaged(&self) -> bool {
+        self.checksums.damage().is_some()
+    }
+
     /// Its body.
     pub fn body(&self) -> &B {
         &self.body
@@ -81,32 +95,59 @@ impl<B> Segment<B> {
             .expect("the segment was validated when it was opened")
     }
 
+    fn verify_entries(&self, first: usize, last: usize) {
+        self.checksums
+            .verify(&self.bytes[HEADER_BYTES..][first * ENTRY_BYTES..(last + 1) * ENTRY_BYTES]);
+    }
+
     /// The version of a row.
     pub fn version(&self, row: usize) -> Timestamp {
+        self.verify_entries(row, row);
         Timestamp(self.entry(row, 0))
     }
 
     /// The key of a row, without its relation.
     pub fn key(&self, row: usize) -> &[u8] {
+        let key = self.unverified_key(row);
+        self.verify_entries(row.saturating_sub(1), row);
+        self.checksums.verify(key);
+        key
+    }
+
+    fn unverified_key(&self, row: usize) -> &[u8] {
         let keys = HEADER_BYTES + self.row_count * ENTRY_BYTES;
         let start = row.checked_sub(1).map_or(0, |before| self.entry(before, 8));
-        &self.bytes[keys + start as usize..keys + self.entry(row, 8) as usize]
+        self.bytes[keys..].get(start as usize..self.entry(row, 8) as usize).unwrap_or_default()
+    }
+
+    /// Verifies the keys at which a bisection has ended. If those are whole, its result is right.
+    fn verified(
+        &self,
+        found: std::result::Result<usize, usize>,
+    ) -> std::result::Result<usize, usize> {
+        let rows = match found {
+            Ok(row) => row..row + 1,
+            Err(next) => next.saturating_sub(1)..self.row_count.min(next + 1),
+        };
+        rows.for_each(|row| _ = self.key(row));
+        found
     }
 
     /// The row with a key, or else the number of rows with smaller keys.
     pub fn find(&self, key: &[u8]) -> std::result::Result<usize, usize> {
-        binary_search(self.row_count, |row| self.key(row).cmp(key))
+        self.verified(binary_search(self.row_count, |row| self.unverified_key(row).cmp(key)))
     }
 
     /// Like `find`, for a key that is probably not far behind the row `from`, and certainly not before it.
     pub fn find_from(&self, from: usize, key: &[u8]) -> std::result::Result<usize, usize> {
         let (mut low, mut width) = (from, 32);
-        while low + width < self.row_count && self.key(low + width) <= key {
+        while low + width < self.row_count && self.unverified_key(low + width) <= key {
             (low, width) = (low + width, width * 2);
         }
-        let found =
-            binary_search(width.min(self.row_count - low), |at| self.key(low + at).cmp(key));
-        found.map(|at| low + at).map_err(|at| low + at)
+        let found = binary_search(width.min(self.row_count - low), |at| {
+            self.unverified_key(low + at).cmp(key)
+        });
+        self.verified(found.map(|at| low + at).map_err(|at| low + at))
     }
 }
 
@@ -162,7 +203,7 @@ impl<F: Format> SegmentBuilder<F> {
             [MAGIC, header.as_flattened(), &self.entries, &self.keys, &body, &[0; 8]].concat();
         let (content, sum) = bytes.split_last_chunk_mut::<8>().expect("the checksum was appended");
         *sum = xxh3_64(content).to_le_bytes();
-        Segment::open(format, Bytes::new(bytes), None)
+        Segment::open(format, Bytes::new(bytes), None, Arc::default())
     }
 }
 
@@ -215,6 +256,7 @@ pub struct Files {
     pub(super) relation: RelationId,
     name: RelationId,
     next: AtomicU64,
+    pub(super) incidents: Arc<Incidents>,
 }
 
 fn parse_name(name: &std::ffi::OsStr) -> Option<(RelationId, u64)> {
@@ -225,18 +267,35 @@ fn parse_name(name: &std::ffi::OsStr) -> Option<(RelationId, u64)> {
 }
 
 /// Removes the segment files of all relations but these. Whatever fails is left for the next call.
-pub fn remove_files_except(fs: &dyn Vfs, dir: &Path, kept: &Set<RelationId>) {
+pub fn remove_files_except(
+    fs: &dyn Vfs,
+    dir: &Path,
+    kept: &Set<RelationId>,
+    incidents: &Incidents,
+) {
     for name in fs.list(dir).unwrap_or_default() {
         if parse_name(&name).is_some_and(|(relation, _)| !kept.contains(&relation)) {
-            let _ = fs.remove(&dir.join(name));
+            remove_file(fs, &dir.join(name), incidents);
         }
     }
 }
 
 impl Files {
     /// The files of a relation's index. The directory is created with the first of them.
-    pub fn new(fs: Arc<dyn Vfs>, dir: &Path, relation: RelationId) -> Self {
-        Self { fs, dir: dir.to_owned(), relation, name: relation, next: AtomicU64::new(1) }
+    pub fn new(
+        fs: Arc<dyn Vfs>,
+        dir: &Path,
+        relation: RelationId,
+        incidents: Arc<Incidents>,
+    ) -> Self {
+        Self {
+            fs,
+            dir: dir.to_owned(),
+            relation,
+            name: relation,
+            next: AtomicU64::new(1),
+            incidents,
+        }
     }
 
     /// Names the files after another relation number, so that a relation can have several indexes.
@@ -255,7 +314,9 @@ impl Files {
             Mapped::Real(map) => Bytes::new(map),
             Mapped::Copied(bytes) => Bytes::new(bytes),
         };
-        Segment::open(format, bytes, Some(number))
+        let checksums =
+            Checksums::of_file(self.path(number), bytes.clone(), Arc::clone(&self.incidents));
+        Segment::open(format, bytes, Some(number), Arc::new(checksums))
     }
 
     /// Opens all files, the largest first, and removes those that are damaged or of another format.
@@ -268,7 +329,12 @@ impl Files {
             self.next.fetch_max(number.saturating_add(1), Ordering::Relaxed);
             match self.open(format, number) {
                 Ok(segment) => segments.push(segment),
-                Err(_) => self.remove(number),
+                Err(error) => {
+                    if error.sqlstate == sqlstate::IO_ERROR {
+                        self.incidents.report_failure("load of an index", &error);
+                    }
+                    self.remove(number);
+                }
             }
         }
         segments.sort_by_key(|segment| std::cmp::Reverse(segment.row_count()));
@@ -293,10 +359,19 @@ impl Files {
     /// Removes a file. A file that remains is removed at the next start, since none of its rows is
     /// needed.
     pub(super) fn remove(&self, number: u64) {
-        let _ = self.fs.remove(&self.path(number));
+        remove_file(&*self.fs, &self.path(number), &self.incidents);
     }
 }
 
 fn io_error(error: &io::Error) -> Error {
     Error::new(sqlstate::IO_ERROR, format!("cannot use a segment of an index: {error}"))
+}
+
+fn remove_file(fs: &dyn Vfs, path: &Path, incidents: &Incidents) {
+    if let Err(error) = fs.remove(path)
+        && error.kind() != io::ErrorKind::NotFound
+    {
+        incidents
+            .report_failure("removal of an index file", &format!("{}: {error}", path.display()));
+    }
 }

@@ -45,7 +45,7 @@ impl Format for Copies {
     fn finish(&self, builder: Vec<u8>) -> Result<Vec<u8>> {
         Ok(builder)
     }
-    fn open(&self, bytes: Bytes) -> Result<Bytes> {
+    fn open(&self, bytes: Bytes, _: &Arc<Checksums>) -> Result<Bytes> {
         Ok(bytes)
     }
 }
@@ -67,7 +67,7 @@ struct Replica {
 }
 
 fn new_index(fs: &SimFs, missed: Timestamp) -> Index<Bytes> {
-    let files = Files::new(Arc::new(fs.clone()), Path::new(DIR), RELATION);
+    let files = Files::new(Arc::new(fs.clone()), Path::new(DIR), RELATION, Arc::default());
     Index::new(files, Arc::new(Notes::after(missed)))
 }
 

@@ -25,7 +25,7 @@ use phantom_types::{TypeId, vector_elements};
 pub use self::build::Build;
 use self::graph::Shape;
 pub use self::search::Query;
-use crate::derived::{Bytes, Format, Part, fitting};
+use crate::derived::{Bytes, Checksums, Format, Part, fitting};
 
 /// Fewer vectors than this are searched exactly.
 pub const GRAPH_VECTORS_MIN: usize = 2_048;
@@ -67,6 +67,7 @@ pub struct VectorBody {
     rows: Bytes,
     /// `None` for a flat segment.
     shape: Option<Shape>,
+    checksums: Arc<Checksums>,
 }
 
 impl VectorBody {
@@ -197,7 +198,7 @@ impl Format for Vectors {
         Ok(body)
     }
 
-    fn open(&self, bytes: Bytes) -> Result<VectorBody> {
+    fn open(&self, bytes: Bytes, checksums: &Arc<Checksums>) -> Result<VectorBody> {
         let unfit =
             || Error::new(sqlstate::INDEX_CORRUPTED, "a segment does not match its vector index");
         let header = bytes.as_chunks().0.first_chunk().ok_or_else(unfit)?;
@@ -218,6 +219,7 @@ impl Format for Vectors {
         }
         let [values, links, rows] = [values_at..links_at, links_at..rows_at, rows_at..bytes.len()]
             .map(|it| bytes.slice(it));
-        Ok(VectorBody { count, values, links, rows, shape })
+        let rows = checksums.detach(rows).ok_or_else(unfit)?;
+        Ok(VectorBody { count, values, links, rows, shape, checksums: Arc::clone(checksums) })
     }
 }

@@ -22,6 +22,19 @@ impl VectorBody {
         self.rows.as_chunks::<4>().0[node as usize].get() as usize
     }
 
+    /// Verifies the vectors whose measures a search returns.
+    fn verified(&self, found: Vec<Near>) -> Vec<Near> {
+        if found.len() * 2 > self.count {
+            self.checksums.verify(&self.values);
+        } else {
+            let size = self.values.len() / self.count.max(1);
+            for near in &found {
+                self.checksums.verify(&self.values[near.node() as usize * size..][..size]);
+            }
+        }
+        found
+    }
+
     /// The node of a row, if it has a vector.
     fn node(&self, row: usize, row_count: usize) -> Option<u32> {
         if self.count == row_count {
@@ -101,12 +114,12 @@ impl Query {
             let links = body.links.as_chunks::<4>().0;
             let graph = Graph { metric: self.metric, dimensions, shape, values, links };
             let start = (graph.descend(&self.vector, 0), 0);
-            return graph.search(&self.vector, start, count, is_wanted);
+            // Damage along the way can only make the search miss a row, as it may anyway.
+            return body.verified(graph.search(&self.vector, start, count, is_wanted));
         }
         let wanted = values.chunks_exact(dimensions).zip(0..).filter(|(_, node)| is_wanted(*node));
-        wanted
-            .map(|(vector, node)| Near::new(measure(self.metric, &self.vector, vector), node))
-            .collect()
+        let near = |(vector, node)| Near::new(measure(self.metric, &self.vector, vector), node);
+        body.verified(wanted.map(near).collect())
     }
 
     fn rank(&self, part: &Part<VectorBody>, keys: &[Vec<u8>]) -> Vec<Near> {
@@ -129,6 +142,6 @@ impl Query {
                     .map(|it| Near::new(measure(self.metric, &self.vector, vector(it)), *it)),
             );
         }
-        ranked
+        body.verified(ranked)
     }
 }

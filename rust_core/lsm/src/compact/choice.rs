@@ -113,6 +113,11 @@ impl Claims {
         self.running.remove(&choice.upper[0].file);
     }
 
+    /// Undoes `refuse`.
+    pub fn admit(&mut self, file: u64) {
+        self.refused.remove(&file);
+    }
+
     pub fn refuse(&mut self, table: &Table) {
         self.refused.insert(table.file);
     }

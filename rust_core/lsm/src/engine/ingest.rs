@@ -22,7 +22,7 @@ use crate::iter::Merge;
 use crate::manifest::Manifest;
 use crate::table::Table;
 use crate::version::{LEVELS, Levels};
-use crate::{Batch, Direction, Keyspace, Op, OpKind, Ops, Result, Source, key};
+use crate::{Batch, Direction, Error, Keyspace, Op, OpKind, Ops, Result, Source, key};
 
 /// A larger value is left to a flush, because all other writes would wait for its file.
 const INGESTED_VALUE_BYTES_MAX: usize = 4 << 20;
@@ -62,8 +62,8 @@ impl Engine {
             inner.log.commit(needs, Level::Durable)?;
         }
         let mut made = Vec::new();
-        let Ok(tables) = inner.write_ingested(keyspace, &ingested, &mut made) else {
-            // A flush reports the error if it persists.
+        let written = inner.write_ingested(keyspace, &ingested, &mut made);
+        let Some(tables) = self.incidents().ok("ingestion", written) else {
             mark!("ingestion_fell_back_to_the_memtable");
             inner.undo(&made);
             return self.apply(batches, positions, needs);
@@ -107,7 +107,11 @@ impl Engine {
         let (first, last) = (key::split(first.0).0, key::split(last.0).0);
         let sources = self.uncached_sources(&self.snapshot(), keyspace, (first, last), None);
         let mut stored = Merge::new(sources, Direction::Forward);
-        stored.seek(Some((first, u64::MAX)))?;
+        match stored.seek(Some((first, u64::MAX))) {
+            // The table is marked as damaged. Committed entries must be applied regardless.
+            Err(Error::Corruption { .. }) => return Ok(false),
+            other => other?,
+        }
         Ok(stored.entry().is_none_or(|(key, ..)| key::split(key).0 > last))
     }
 }

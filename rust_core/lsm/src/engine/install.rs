@@ -85,6 +85,11 @@ impl Inner {
         if !manifest.is_long() {
             return Ok(());
         }
+        self.renew_manifest(manifest)
+    }
+
+    /// Replaces the manifest by one that holds only the current state.
+    pub(super) fn renew_manifest(&self, manifest: &mut Manifest) -> Result<()> {
         let state = self.tree.lock().state.clone();
         self.roll(manifest, &state).map_err(|e| self.poison("begin a new manifest", &e))
     }
@@ -93,6 +98,9 @@ impl Inner {
         let old = self.dir.join(format!("manifest-{:010}", manifest.number));
         let number = manifest.number + 1;
         *manifest = Manifest::begin(&*self.fs, &self.dir, self.database, number, state)?;
-        self.fs.remove(&old)
+        match self.fs.remove(&old) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+            other => other,
+        }
     }
 }

@@ -39,6 +39,11 @@ enum Kind {
 }
 
 impl Job {
+    /// The job of a compaction whose inputs the caller has claimed.
+    pub(super) fn of_claimed(inner: &Arc<Inner>, choice: Arc<Choice>) -> Self {
+        Self { inner: Arc::clone(inner), kind: Kind::Compact(choice) }
+    }
+
     /// Runs the job. On an error it is undone and `next_job` offers it again; the caller chooses
     /// the back-off. Corrupt inputs are never read by a job again.
     pub fn run(self) -> Result<()> {

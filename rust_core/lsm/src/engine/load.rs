@@ -7,7 +7,7 @@ use phantom_base::{Map, Set};
 use crate::manifest::{State, TableLocation};
 use crate::table::{Table, TableStore};
 use crate::version::{LAST_LEVEL, LEVELS, LevelEdit, Levels};
-use crate::{EngineOptions, Result};
+use crate::{EngineOptions, Error, Result};
 
 /// The most tables whose filters and indexes are read at an open.
 const PRELOADED_MAX: usize = 128;
@@ -75,5 +75,12 @@ fn preload(store: &TableStore, levels: &[Levels]) -> Result<()> {
     let mut runs: Vec<_> = levels.iter().flat_map(Levels::runs).map(|(_, run)| run).collect();
     runs.sort_by_key(|run| run.len());
     let tables = runs.iter().flat_map(|run| run.iter()).take(PRELOADED_MAX);
-    tables.take_while(|_| store.has_room_for_metadata()).try_for_each(|table| table.preload())
+    for table in tables.take_while(|_| store.has_room_for_metadata()) {
+        match table.preload() {
+            // The table is marked as damaged, and only an open node can repair it.
+            Ok(()) | Err(Error::Corruption { .. }) => {}
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(())
 }

@@ -18,12 +18,14 @@
 //! - `sizes.rs`: estimates of the size of a span
 //! - `jobs.rs`, `output.rs`: flushes and compactions
 //! - `install.rs`: manifest edits
+//! - `integrity.rs`: the verification of files, and damaged tables
 //! - `purge.rs`: the removal of whole spans
 //! - `snapshot.rs`: the sequence numbers that reads use
 
 mod deferred;
 mod ingest;
 mod install;
+mod integrity;
 mod jobs;
 mod load;
 mod open;
@@ -42,7 +44,7 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use phantom_base::sync::{AtomicBool, AtomicU64, Condvar, Mutex, Ordering};
-use phantom_base::{Map, mutant};
+use phantom_base::{Map, Set, mutant};
 use phantom_log::{Level, Log, Reclaimed, Record, Stream};
 use phantom_vfs::{Lock, Vfs};
 
@@ -58,6 +60,7 @@ use crate::table::TableStore;
 use crate::version::{LEVELS, Levels, Totals, View};
 use crate::{EngineOptions, Error, Keyspace, KeyspaceOptions, Result, Span};
 
+pub use integrity::{Integrity, StoredTable};
 pub use jobs::Job;
 pub use prefetch::PlannedRead;
 pub use purge::Purge;
@@ -125,6 +128,8 @@ struct Tree {
     is_ingesting: bool,
     garbage: Map<usize, Garbage>,
     poisoned: Option<String>,
+    /// See `Integrity::set_last_copies`.
+    last_copies: Option<Set<u64>>,
 }
 
 struct SpaceCheck {

@@ -29,7 +29,7 @@ pub struct Snapshot {
     seq: u64,
     /// Whether it includes the deferred keyspaces.
     pub(super) is_complete: bool,
-    inner: Arc<Inner>,
+    pub(super) inner: Arc<Inner>,
 }
 
 impl Snapshot {

@@ -9,8 +9,9 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use phantom_base::Map;
 use phantom_base::sync::{AtomicBool, AtomicU64, Mutex, Ordering};
-use phantom_vfs::{File, FileClass, OpenMode, Vfs};
+use phantom_vfs::{Advice, File, FileClass, OpenMode, Vfs};
 
 use super::Block;
 use super::cache::{Cache, Weight};
@@ -19,7 +20,7 @@ use super::prefetch::DiskMisses;
 use super::read_ahead::BufferBudget;
 use super::shortcuts::{SHORTCUT_BYTES, Shortcuts};
 use crate::stats::Stats;
-use crate::{Error, Result};
+use crate::{Error, Incidents, Result};
 
 /// The usual sizes of cached values; used only to size hash tables.
 const BLOCK_BYTES: u64 = 4 << 10;
@@ -28,6 +29,10 @@ const METADATA_BYTES: u64 = 16 << 10;
 /// earlier releases wrote one large partition for each table.
 const METADATA_SHARD_BYTES: u64 = 32 << 20;
 const SHARDS: u64 = 8;
+/// The read-ahead of a verification.
+const UNCACHED_READ_BYTES: u64 = 256 << 10;
+/// The error number of a sector that the disk cannot read.
+const EIO: i32 = 5;
 /// The memory of a cached directory or partition beyond its content.
 const METADATA_OVERHEAD_BYTES: u64 = 368;
 /// A generation of the metadata cache ends once this part of the budget has been inserted. A value's
@@ -116,6 +121,9 @@ pub(crate) struct TableStore {
     pub(super) record_bytes: AtomicU64,
     /// Files that neither the manifest nor any reader needs.
     pub(super) obsolete: Mutex<Vec<u64>>,
+    /// The first error of each damaged table.
+    pub damaged: Mutex<Map<u64, Error>>,
+    pub incidents: Arc<Incidents>,
     pub(super) counters: ReadCounters,
     pub misses: DiskMisses,
     pub(super) buffers: Arc<BufferBudget>,
@@ -153,6 +161,8 @@ impl TableStore {
             files: Cache::new(open_max as u64, 1, 1),
             record_bytes: AtomicU64::new(0),
             obsolete: Mutex::default(),
+            damaged: Mutex::default(),
+            incidents: Arc::default(),
             counters: ReadCounters::default(),
             misses: DiskMisses::default(),
             buffers: BufferBudget::new(read_ahead_bytes),
@@ -175,9 +185,47 @@ impl TableStore {
         (name == name_of(file)).then_some(file)
     }
 
-    /// The error for a failed check of a table's file.
+    /// Marks a table as damaged, and returns the error for the failed check.
     pub fn corrupt(&self, file: u64, offset: u64, what: &'static str) -> Error {
-        Error::Corruption { file: self.path(file), offset, what }
+        let error = Error::Corruption { file: self.path(file), offset, what };
+        self.mark_damaged(file, &error);
+        error
+    }
+
+    /// The error for a failed read. A bad sector marks the table as damaged.
+    pub(super) fn unreadable(&self, file: u64, cause: &io::Error) -> Error {
+        let error = Error::io(format!("read {}", self.path(file).display()), cause);
+        if cause.raw_os_error() == Some(EIO) {
+            self.mark_damaged(file, &error);
+        }
+        error
+    }
+
+    /// Records and reports a table's first error.
+    pub fn mark_damaged(&self, file: u64, error: &Error) {
+        self.damaged.lock().entry(file).or_insert_with(|| {
+            self.incidents.report_damage(error);
+            error.clone()
+        });
+    }
+
+    /// Clears a table's mark, and returns whether it had one. Its file may have been replaced by a
+    /// copy, so it is opened again.
+    pub fn forget_damage(&self, file: u64) -> bool {
+        self.files.remove(&file);
+        self.damaged.lock().remove(&file).is_some()
+    }
+
+    /// A store of the same files that shares nothing with this one.
+    pub fn uncached(&self) -> Arc<Self> {
+        Self::new(Arc::clone(&self.fs), self.dir.clone(), 0, UNCACHED_READ_BYTES, 1)
+    }
+
+    /// Drops a file from the page cache. If it cannot be opened, the next read reports that.
+    pub fn evict_pages(&self, file: u64, size: u64) {
+        if let Ok(handle) = self.open(file, size) {
+            handle.advise(Advice::DontNeed, 0, size);
+        }
     }
 
     /// Returns a table's file, opening it if necessary.
@@ -226,14 +274,20 @@ impl TableStore {
 
     /// Closes and removes a file.
     pub fn remove(&self, file: u64) {
-        self.files.remove(&file);
+        self.forget_damage(file);
         // Without the directory only the first partition is known. Others age out as blocks do.
         let directory = self.metadata.remove(&(file, Part::Directory));
         for at in 0..directory.map_or(1, |entry| entry.directory().places.len()) {
             self.metadata.remove(&(file, Part::Partition(at)));
         }
         // A file that cannot be removed now is an orphan, and the next open removes it.
-        let _ = self.fs.remove(&self.path(file));
+        let path = self.path(file);
+        if let Err(error) = self.fs.remove(&path)
+            && error.kind() != io::ErrorKind::NotFound
+        {
+            self.incidents
+                .report_failure("removal of a table", &format!("{}: {error}", path.display()));
+        }
     }
 
     pub fn has_obsolete(&self) -> bool {

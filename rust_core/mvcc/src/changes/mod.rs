@@ -74,6 +74,11 @@ impl ChangeScan {
         Self { snapshot: engine.snapshot(), engine, read, upper, _lower: lower, commits }
     }
 
+    /// The client's error for a failure of `run`.
+    pub fn client_error(&self, error: &phantom_lsm::Error) -> phantom_base::Error {
+        crate::damage::read_error(self.engine.integrity(), error)
+    }
+
     /// Reads the page, blocking on the disk if necessary.
     pub fn run(&self) -> Result<ChangePage> {
         let ChangeRead { range: (start, end), from, resume, bytes, .. } = &self.read;

@@ -200,11 +200,11 @@ impl NodeCore {
             let (catalog, newest) = (reader(catalog_sight), reader(Visibility::up_to(u64::MAX)));
             let found = due.into_iter().filter_map(|(set, at, sight)| {
                 let spans = if group_of_set(set) == catalog_group {
-                    Catalog::unnamed(set, &catalog, &newest).ok()?
+                    Catalog::unnamed(set, &catalog, &newest).map(Some)
                 } else {
-                    Catalog::unnamed_in_shard(set, &reader(sight), &catalog).ok()??
+                    Catalog::unnamed_in_shard(set, &reader(sight), &catalog)
                 };
-                Some((set, (spans, at)))
+                Some((set, (engine.incidents().ok("search for dropped rows", spans)??, at)))
             });
             results.set(found.collect()).expect("only this worker sets the results");
         };

@@ -68,7 +68,10 @@ impl NodeCore {
             self.replication.barriers().by_lease + *fronts.get_mut("session_thread_reads");
         let (disk, elections) = (self.replication.disk(), self.replication.elections());
         let (prepared, outcomes) = self.front.commits.records().counts();
+        let incidents = self.replication.engine().incidents().counts();
         let numbers = [
+            ("damaged_files_found", incidents.damaged_files),
+            ("background_errors", incidents.failed_jobs),
             ("replayed_bytes", engine.replayed_bytes + self.replication.replayed_bytes()),
             ("disk_free_bytes", disk.free),
             ("disk_total_bytes", disk.total),

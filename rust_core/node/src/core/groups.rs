@@ -10,6 +10,7 @@
 //!   read_snapshot, name                                          [chunk, is last]
 //!   close_snapshot, name                                         true
 //!   install_chunk, group, chunk                                  whether the snapshot is installed
+//!   integrity, ..                                                see `integrity`
 //! members   [index, additions, [voter's replica id..], [learner's replica id..]]
 //! request   [replica id, term, commit index, its term]
 //! ```
@@ -41,6 +42,11 @@ enum Command<'a> {
 impl NodeCore {
     /// Runs a command for a replica; the result arrives in `Effects::rows`.
     pub fn command_replica(&mut self, token: u64, command: &[u8]) {
+        let mut input = Decoder::new(command);
+        if matches!(input.array().and_then(|_| input.str()), Ok("integrity")) {
+            return super::integrity::command(self, token, &mut input);
+        }
+
         // The command may change members, or queue a step-down for peers before the next turn reports it.
         if self.threads.len() > 0 && !phantom_base::mutant!("gate_open_over_a_change_of_members") {
             self.leaders.close_read_gates();
@@ -176,7 +182,7 @@ pub(super) fn placement(replication: &phantom_replication::Replication) -> Place
 }
 
 /// Every refusal has one SQLSTATE, since the caller treats them alike: it looks again later.
-fn refusal(refused: &Refused) -> Error {
+pub(super) fn refusal(refused: &Refused) -> Error {
     Error::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, refused.to_string())
 }
 

@@ -6,6 +6,7 @@
 //!
 //! - `commands`: input between two turns
 //! - `groups`: commands that change replicas, and snapshots
+//! - `integrity`: commands that find and repair damage
 //! - `effects`: executes the effects of the gateway and the leaders
 //! - `fronts`: messages to and from the fronts
 //! - `threads`: the mailboxes of the session threads
@@ -29,6 +30,7 @@ mod departures;
 mod effects;
 mod fronts;
 mod groups;
+mod integrity;
 mod pacing;
 mod replicas;
 mod role_status;
@@ -36,7 +38,7 @@ mod spill;
 mod status;
 mod threads;
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -95,6 +97,7 @@ pub struct NodeCore {
     references: ReferenceReads,
     indexes: Indexes,
     vectors: VectorIndexes,
+    index_files: integrity::IndexFiles,
     announcements: effects::Announcements,
     relay: effects::Relay,
     parts: Parts,
@@ -119,6 +122,7 @@ pub struct NodeCore {
 
 /// The data directory's disk.
 struct Disk {
+    dir: PathBuf,
     /// The file system of the log and the tables, and its calls that have not returned.
     watched: Arc<dyn Vfs>,
     pending: Arc<Pending>,
@@ -134,7 +138,14 @@ impl Disk {
         let watched = WatchedFs::new(Arc::clone(&fs), Arc::clone(clock));
         let (pending, unwatched) = (watched.pending(), pacer.wrap(fs));
         let spills = spill::SpillDirectory::new(Arc::clone(&unwatched), dir);
-        Self { watched: pacer.wrap(Arc::new(watched)), pending, unwatched, spills, pacer }
+        Self {
+            dir: dir.to_owned(),
+            watched: pacer.wrap(Arc::new(watched)),
+            pending,
+            unwatched,
+            spills,
+            pacer,
+        }
     }
 }
 
@@ -236,6 +247,7 @@ impl NodeCore {
             references: ReferenceReads::default(),
             indexes,
             vectors,
+            index_files: integrity::IndexFiles::new(),
             announcements: effects::Announcements::new(&runtime),
             relay: effects::Relay::default(),
             rendered: runtime.mailbox(),

@@ -45,6 +45,11 @@ impl Machine {
         self.with(now, gid, Group::begin_install)
     }
 
+    /// Like `begin_install`, for a follower whose applied state is damaged.
+    pub fn begin_repair(&mut self, now: Nanos, gid: GroupId) -> Result<(), Refused> {
+        self.with(now, gid, Group::begin_repair)
+    }
+
     /// Succeeds if this replica's applied state may be sent as a snapshot to a replica with this
     /// term and last committed entry. Even a refusal adopts both, so that a later call may succeed.
     pub fn offer_snapshot(

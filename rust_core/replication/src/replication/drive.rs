@@ -288,8 +288,9 @@ impl Replication {
             // Reclaim for the previous check's releases: the new ones are not durable yet.
             self.reclaim_at = None;
             let engine = self.engine.clone();
-            // A failure here poisons the log, and the next use of the log reports it.
-            self.runtime.submit(Pool::Background, Box::new(move || drop(reclaim(&engine))));
+            let job =
+                move || _ = engine.incidents().ok("removal of log segments", reclaim(&engine));
+            self.runtime.submit(Pool::Background, Box::new(job));
         }
         // Keep the entries after a snapshot, or a large one would be outdated once it is installed.
         let is_held = self.has_running_snapshot(now) && !self.disk().is_short();

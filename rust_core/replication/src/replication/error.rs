@@ -93,6 +93,9 @@ pub enum Refused {
         /// Its estimated size.
         bytes: u64,
     },
+    /// A damaged table holds data that a replica still needs.
+    #[error("table {0} is still in use")]
+    TableInUse(u64),
     /// This node is not a member of the group.
     #[error("this node is not one of its members")]
     NoMember,
@@ -120,6 +123,7 @@ impl Refused {
             | Self::Purging(_)
             | Self::BadMembers(_)
             | Self::BadChunk(_)
+            | Self::TableInUse(_)
             | Self::NoMember => sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE,
         }
     }

@@ -14,7 +14,7 @@ use std::io;
 use std::sync::Arc;
 
 use phantom_base::{GroupId, Lsn, Map, Nanos, mark};
-use phantom_lsm::disk_reserve;
+use phantom_lsm::{Incidents, disk_reserve};
 use phantom_raft::FreeSpace;
 use phantom_runtime::{Mailbox, Pool, Runtime};
 use phantom_vfs::{Space, Vfs};
@@ -132,7 +132,7 @@ impl SpaceWatch {
 
     /// Takes a measurement's result and starts the next if it is due; returns whether it did
     /// either.
-    fn look(&mut self, now: Nanos, runtime: &Runtime) -> bool {
+    fn look(&mut self, now: Nanos, runtime: &Runtime, incidents: &Incidents) -> bool {
         let mut moved = false;
         for space in self.looks.take() {
             moved = true;
@@ -140,7 +140,10 @@ impl SpaceWatch {
             match space {
                 Ok(space) => self.report = self.report.after(space, self.said),
                 // Keep the last report: a disk that fails here will soon fail in other ways.
-                Err(_) => mark!("disk_did_not_tell_its_space"),
+                Err(error) => {
+                    mark!("disk_did_not_tell_its_space");
+                    incidents.report_failure("check of free space", &error);
+                }
             }
         }
         let grown = self.log_end.0.saturating_sub(self.looked_at.0);
@@ -178,7 +181,7 @@ impl Replication {
     /// Measures free space if due and acts on it; returns whether there was any work.
     pub(super) fn watch_space(&mut self, now: Nanos) -> bool {
         let before = self.disk().free_space;
-        let moved = self.watch.look(now, &self.runtime);
+        let moved = self.watch.look(now, &self.runtime, self.engine.incidents());
         if self.disk().free_space != before {
             self.space_changed();
         }

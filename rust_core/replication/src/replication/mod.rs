@@ -22,7 +22,7 @@
 //! - Delay new writes according to `write_pressure`, so that applying them need not wait.
 //! - On a full disk (`free_space`), proposals are refused and leadership is transferred.
 //! - Replicas are made, changed and dropped by the commands in `groups`, and brought up to date by
-//!   those in `snapshots`.
+//!   those in `snapshots`. Those in `repair` replace damaged ones.
 //! - `tick_hlc` issues timestamps. `None` means that the clock's bound is not durable yet: retry
 //!   after `poll`.
 //!
@@ -48,6 +48,7 @@ mod lazy;
 mod log_view;
 mod peers;
 mod pressure;
+mod repair;
 mod restore;
 mod routes;
 mod shared;
@@ -76,6 +77,7 @@ pub use free_space::DiskReport;
 pub use groups::stored::records_span;
 pub use lazy::LAZY_NS;
 pub use peers::{Peer, Peers, Received, Traffic, require_features};
+pub use repair::{Repair, groups_in, is_replaceable};
 pub use restore::{RestoredRow, Restorer};
 pub use routes::{Route, Routes};
 pub use shared::SharedMark;
@@ -240,6 +242,8 @@ pub struct Replication {
     floors: Map<GroupId, Timestamp>,
     /// The groups for `take_replaced`.
     replaced: Set<GroupId>,
+    /// See `Repair::quarantine`.
+    quarantined: Set<GroupId>,
     dropped: Dropped,
     snapshots: Snapshots,
     routes: Routes,
@@ -327,6 +331,7 @@ impl Replication {
             shared_marks: Map::new(),
             floors,
             replaced: Set::new(),
+            quarantined: Set::new(),
             dropped,
             snapshots,
             routes: Routes::default(),
@@ -423,7 +428,9 @@ fn open_engine(
         options.writers_work = false;
         options.open_tables_max = settings.open_tables_max;
     }
-    Ok(Arc::new(Engine::open(fs, dir, options)?))
+    let engine = Engine::open(fs, dir, options)?;
+    repair::verify_irreplaceable(&engine)?;
+    Ok(Arc::new(engine))
 }
 
 /// How many read barriers were asked for.

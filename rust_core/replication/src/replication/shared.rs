@@ -20,6 +20,7 @@ pub struct SharedMark {
     bytes: AtomicU64,
     newest: AtomicU64,
     is_readable: AtomicBool,
+    is_quarantined: AtomicBool,
 }
 
 impl SharedMark {
@@ -37,9 +38,13 @@ impl SharedMark {
         LogIndex(self.index.load(Ordering::Acquire))
     }
 
-    /// See `Replication::is_readable`.
-    pub fn is_readable(&self) -> bool {
-        self.is_readable.load(Ordering::Acquire)
+    pub(super) fn set_quarantined(&self, is_quarantined: bool) {
+        self.is_quarantined.store(is_quarantined, Ordering::Relaxed);
+    }
+
+    /// See `Replication::is_served`.
+    pub fn is_served(&self) -> bool {
+        self.is_readable.load(Ordering::Acquire) && !self.is_quarantined.load(Ordering::Relaxed)
     }
 
     /// This replica's share of `Replication::position`.
@@ -60,6 +65,7 @@ impl Replication {
         let new = || {
             let shared = SharedMark::default();
             shared.set(Some(mark));
+            shared.set_quarantined(self.quarantined.contains(&gid));
             Arc::new(shared)
         };
         Some(Arc::clone(self.shared_marks.entry(gid).or_insert_with(new)))

@@ -10,6 +10,7 @@
 //! dropped.
 
 mod churn;
+pub mod damage;
 mod former;
 mod holds;
 mod own;

@@ -2,6 +2,7 @@
 
 use phantom_base::panics::contain;
 use phantom_base::{Error, Nanos, NodeId, Result, Set, Term, Timestamp, sqlstate};
+use phantom_mvcc::damage::is_damaged_copy;
 use phantom_replication::features::{INVERTED, TERMS};
 use phantom_replication::frame::Section;
 use phantom_types::{Batch, Share, TypeId};
@@ -20,6 +21,8 @@ use crate::leader::work::{
 
 /// The limit on redirects to another leader for one statement.
 const NOT_LEADER_MAX: u32 = 8;
+/// The pause of a statement while a leader with a damaged copy transfers its leadership.
+const DAMAGED_AGAIN_NS: Nanos = 100_000_000;
 /// The limit on plans remembered as sent, for each peer.
 const SENT_PLANS_MAX: usize = 4_096;
 
@@ -134,6 +137,14 @@ impl Flow {
         let is_bound =
             self.sent.is_some_and(|sent| sent.term.is_some()) || self.in_doubt_term.is_some();
         self.is_write && is_bound && !self.has_rows
+    }
+
+    /// Whether a failure of the flow has left nothing behind, here or at its leader.
+    fn can_start_again(&self) -> bool {
+        let is_own_transaction = self.fragment.is_autocommit()
+            && (!self.is_write
+                || matches!(self.fragment.work, Work::Query(_) | Work::WriteRows(_)));
+        is_own_transaction && !self.has_rows
     }
 
     /// Marks the flow's outcome as unknown until the next leader reports it.
@@ -313,6 +324,20 @@ impl Gateway {
         });
     }
 
+    /// Ends a flow that has failed, unless the next leader can decide or run it.
+    fn on_failure(&mut self, context: Context<'_>, id: FlowId, error: Error) {
+        let flow = self.live.get_mut(&id).expect("the flow is live");
+        if error.sqlstate == sqlstate::STATEMENT_COMPLETION_UNKNOWN && flow.can_be_asked_for() {
+            flow.mark_in_doubt(context.now);
+            self.wait(id, context.now);
+        } else if is_damaged_copy(&error) && flow.can_start_again() && context.now < flow.give_up {
+            flow.fragment.staleness = None;
+            self.wait(id, context.now + DAMAGED_AGAIN_NS);
+        } else {
+            self.finish(id, FlowEvent::Failed(error));
+        }
+    }
+
     /// Handles a leader's reply.
     pub(super) fn reply(&mut self, context: Context<'_>, from: NodeId, id: FlowId, reply: Reply) {
         // Ignore replies to flows that were cancelled or retried.
@@ -359,14 +384,7 @@ impl Gateway {
                     holder.receipt = Some(receipt);
                 }
             }
-            Reply::Failed(error)
-                if error.sqlstate == sqlstate::STATEMENT_COMPLETION_UNKNOWN
-                    && flow.can_be_asked_for() =>
-            {
-                flow.mark_in_doubt(context.now);
-                self.wait(id, context.now);
-            }
-            Reply::Failed(error) => self.finish(id, FlowEvent::Failed(error)),
+            Reply::Failed(error) => self.on_failure(context, id, error),
             Reply::NeedPlan => {
                 self.sent_plans.entry(from).or_default().clear();
                 self.send(context, id);

@@ -17,8 +17,10 @@ use std::path::{Path, PathBuf};
 use phantom_base::panics::contain;
 use phantom_base::sync::Arc;
 use phantom_base::{Clock, Map, Nanos, Result, Set};
+pub use phantom_index::derived::Checksums;
 use phantom_index::derived::{Files, Generation, Index, Replacement, remove_files_except};
 use phantom_index::search::{Documents, TextBody};
+use phantom_lsm::Incidents;
 use phantom_mvcc::key::{RelationId, group_of_set};
 use phantom_mvcc::{Horizon, Overlay, Reader};
 use phantom_query::catalog::{Table, Term, layout_of};
@@ -26,7 +28,7 @@ use phantom_replication::Replication;
 use phantom_runtime::{Mailbox, Pool, Runtime};
 use phantom_vfs::Vfs;
 
-use self::searches::Searches;
+use self::searches::{Searches, Waiting};
 pub use self::vectors::VectorIndexes;
 pub use self::watcher::Watcher;
 use crate::answers;
@@ -46,6 +48,8 @@ enum Done {
     Refresh(Arc<RelationId>, Reader, Result<Generation<TextBody>>),
     Maintenance(Arc<RelationId>, Result<Replacement<TextBody>>),
     Search(u64, Result<Vec<u8>>),
+    /// A search has met a damaged segment, and waits for the next generation.
+    SearchAgain(u64, Box<Waiting>),
 }
 
 /// A table, and the format of its indexes.
@@ -78,6 +82,25 @@ pub struct IndexResources {
     pub clock: Arc<dyn Clock>,
     /// The observer that was given to replication.
     pub watcher: Watcher,
+    /// Receives damaged files and failed jobs.
+    pub incidents: Arc<Incidents>,
+}
+
+impl IndexResources {
+    fn files(&self, dir: &Path, relation: RelationId) -> Files {
+        Files::new(Arc::clone(&self.fs), dir, relation, Arc::clone(&self.incidents))
+    }
+
+    /// Has a worker remove the files of all indexes but these.
+    fn sweep(&self, dir: &Path, kept: Set<RelationId>) {
+        let fs = Arc::clone(&self.fs);
+        let incidents = Arc::clone(&self.incidents);
+        let dir = dir.to_owned();
+        self.runtime.submit(
+            Pool::Index,
+            Box::new(move || remove_files_except(&*fs, &dir, &kept, &incidents)),
+        );
+    }
 }
 
 /// All indexes of a node.
@@ -173,7 +196,7 @@ impl Indexes {
                 self.open.entry(relation).or_insert_with(|| {
                     let applied = self.node.horizon.newest_applied(group_of_set(set));
                     let notes = watcher.watch(relation, applied.unwrap_or_default());
-                    let files = Files::new(Arc::clone(&self.node.fs), &self.dir, relation);
+                    let files = self.node.files(&self.dir, relation);
                     let (table, format, index) =
                         (table.clone(), format.clone(), Index::new(files, notes));
                     Open {
@@ -191,11 +214,7 @@ impl Indexes {
 
         // Delete the files of closed indexes in the background.
         if std::mem::take(&mut self.needs_sweep) {
-            let (fs, dir) = (Arc::clone(&self.node.fs), self.dir.clone());
-            let kept: Set<RelationId> = self.open.keys().copied().collect();
-            self.node
-                .runtime
-                .submit(Pool::Index, Box::new(move || remove_files_except(&*fs, &dir, &kept)));
+            self.node.sweep(&self.dir, self.open.keys().copied().collect());
         }
     }
 
@@ -278,8 +297,17 @@ impl Indexes {
         open.filter(|_| self.node.watcher.is_watched(**job))
     }
 
+    /// The checksums of all segments.
+    pub fn checksums(&self) -> impl Iterator<Item = &Arc<Checksums>> {
+        self.open.values().filter_map(|open| open.index.generation()).flat_map(|it| it.checksums())
+    }
+
     fn on_done(&mut self, done: Done, replication: &Replication, now: Nanos) {
+        if let Done::Refresh(.., Err(error)) | Done::Maintenance(_, Err(error)) = &done {
+            self.node.incidents.report_failure("build of a search index", error);
+        }
         match done {
+            Done::SearchAgain(token, waiting) => self.searches.wait(token, *waiting),
             Done::Search(token, result) => self.searches.end(token, result),
             Done::Refresh(relation, reader, result) => {
                 let Some(open) = self.index_of(&relation) else { return };

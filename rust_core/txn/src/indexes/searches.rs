@@ -30,11 +30,13 @@ enum Stage {
     Generation(Timestamp),
 }
 
-struct Waiting {
+pub(super) struct Waiting {
     relation: RelationId,
     /// The table's OID and the version that the request was compiled for.
     table: (u32, u32),
     request: Request,
+    /// The text of the request, from which it can be run again.
+    json: Vec<u8>,
     deadline: Nanos,
     stage: Stage,
 }
@@ -55,6 +57,10 @@ pub struct Searches {
 }
 
 impl Searches {
+    pub(super) fn wait(&mut self, token: u64, waiting: Waiting) {
+        self.waiting.insert(token, waiting);
+    }
+
     pub fn end(&mut self, token: u64, result: Result<Vec<u8>>) {
         self.waiting.remove(&token);
         let outcome =
@@ -104,6 +110,7 @@ impl Indexes {
                 table,
                 deadline: after(now, request.timeout_ms),
                 request,
+                json: json.to_vec(),
                 stage,
             })
         });
@@ -119,7 +126,7 @@ impl Indexes {
         let Some(pin) = waiting.request.pin.as_ref().filter(|pin| pin.action != PinAction::Open)
         else {
             let needs_barrier = matches!(waiting.stage, Stage::Barrier);
-            self.searches.waiting.insert(token, waiting);
+            self.searches.wait(token, waiting);
             return needs_barrier;
         };
 
@@ -156,7 +163,8 @@ impl Indexes {
         if !self.tables.1.contains_key(&oid) {
             return Err(format_of(table).and_then(Result::err).unwrap_or_else(changed));
         }
-        self.open.contains_key(&relation).then_some(relation).ok_or_else(|| no_replica(group))
+        let is_served = self.open.contains_key(&relation) && replication.is_served(group);
+        is_served.then_some(relation).ok_or_else(|| no_replica(group))
     }
 
     /// Takes the outcome of a search's barrier.
@@ -260,7 +268,8 @@ impl Indexes {
         generation: Arc<Generation<TextBody>>,
         reader: Reader,
     ) {
-        let Waiting { relation, request, deadline, .. } = waiting;
+        let Waiting { relation, table, request, mut json, deadline, .. } = waiting;
+        let searched = Arc::clone(&generation);
         let format = Arc::clone(&self.open.get(&relation).expect("the index is open").format);
         let (clock, done) = (Arc::clone(&self.node.clock), self.done.clone());
         let (mut input, mut search) = (Some((format, generation, reader, request)), None);
@@ -272,7 +281,20 @@ impl Indexes {
                 search.as_mut().expect("the search has begun").step(&*clock, deadline)
             };
             let Some(result) = contain("search", step).transpose() else { return true };
-            done.post(Done::Search(token, result));
+            let result = searched.verified(result);
+
+            // A point in time cannot move to the generation that replaces a damaged one.
+            let again = searched.damage().and_then(|_| Request::parse(&json).ok());
+            let is_new =
+                |it: &Request| it.pin.as_ref().is_none_or(|pin| pin.action == PinAction::Open);
+            if let Some(request) = again.filter(is_new) {
+                let json = std::mem::take(&mut json);
+                let stage = Stage::Generation(searched.at);
+                let waiting = Waiting { relation, table, request, json, deadline, stage };
+                done.post(Done::SearchAgain(token, Box::new(waiting)));
+            } else {
+                done.post(Done::Search(token, result));
+            }
             false
         }));
     }

@@ -7,11 +7,9 @@ use std::path::{Path, PathBuf};
 
 use phantom_base::panics::contain;
 use phantom_base::sync::Arc;
-use phantom_base::{Map, Nanos, Result, Set};
+use phantom_base::{Map, Nanos, Result};
 use phantom_exec::{Neighbours, VectorSearch};
-use phantom_index::derived::{
-    Files, Format, Generation, Index, Notes, Part, Replacement, remove_files_except,
-};
+use phantom_index::derived::{Checksums, Format, Generation, Index, Notes, Part, Replacement};
 use phantom_index::vectors::{Build, Options, Query, VectorBody, Vectors};
 use phantom_lsm::Visibility;
 use phantom_mvcc::key::{RelationId, group_of_set};
@@ -52,7 +50,9 @@ impl Published {
         changed.extend(written.filter_map(|key| Some(RelationId::parse(key)?.1.to_vec())));
         changed.sort_unstable();
         changed.dedup();
-        let mut ranked = query.nearest(&self.generation, search.count, search.among);
+        let nearest = || Ok(query.nearest(&self.generation, search.count, search.among));
+        // The statement reads the table while a damaged segment is built again.
+        let mut ranked = self.generation.verified(contain("search", nearest)).ok()?;
         let has_more = ranked.len() == search.count;
         ranked.retain(|(_, key)| changed.binary_search(key).is_err());
         let rows = self.generation.parts.iter().map(Part::live_count).sum();
@@ -159,7 +159,7 @@ impl VectorIndexes {
 
     /// Opens and closes indexes to match the catalog and the local replicas.
     fn follow_catalog(&mut self, replication: &Replication) {
-        let IndexResources { catalog, watcher, runtime, .. } = &self.node;
+        let IndexResources { catalog, watcher, .. } = &self.node;
         if self.tables.0 != catalog.version() {
             let catalog = catalog.snapshot();
             self.tables =
@@ -194,17 +194,15 @@ impl VectorIndexes {
             watcher.unwatch_vectors(*id);
         }
         if std::mem::take(&mut self.needs_sweep) || !before.is_empty() {
-            let (fs, dir) = (Arc::clone(&self.node.fs), self.dir.clone());
             let named = |(table, number): &Id| RelationId { set: table.set, number: *number };
-            let kept: Set<RelationId> = self.open.keys().map(named).collect();
-            runtime.submit(Pool::Index, Box::new(move || remove_files_except(&*fs, &dir, &kept)));
+            self.node.sweep(&self.dir, self.open.keys().map(named).collect());
         }
     }
 
     fn opened(&self, id: Id, table: &Arc<Table>, format: Arc<Vectors>) -> Open {
         let applied = self.node.horizon.newest_applied(group_of_set(id.0.set));
         let notes = self.node.watcher.watch_vectors(id, applied.unwrap_or_default());
-        let files = Files::new(Arc::clone(&self.node.fs), &self.dir, id.0).numbered(id.1);
+        let files = self.node.files(&self.dir, id.0).numbered(id.1);
         Open {
             id: Arc::new(id),
             table: Arc::clone(table),
@@ -290,7 +288,15 @@ impl VectorIndexes {
         open.filter(|_| self.node.watcher.watches_vectors(**job))
     }
 
+    /// The checksums of all segments.
+    pub fn checksums(&self) -> impl Iterator<Item = &Arc<Checksums>> {
+        self.open.values().filter_map(|open| open.index.generation()).flat_map(|it| it.checksums())
+    }
+
     fn on_done(&mut self, done: Done, replication: &Replication, now: Nanos) {
+        if let Done::Refresh(.., Err(error)) | Done::Maintenance(_, Err(error)) = &done {
+            self.node.incidents.report_failure("build of a vector index", error);
+        }
         match done {
             Done::Refresh(id, reader, result) => {
                 let Some(open) = self.index_of(&id) else { return };

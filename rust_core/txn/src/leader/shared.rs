@@ -140,6 +140,7 @@ impl Shared {
             runtime: Arc::clone(runtime),
             clock: Arc::clone(clock),
             watcher: self.indexes.clone(),
+            incidents: Arc::clone(self.engine.incidents()),
         }
     }
 

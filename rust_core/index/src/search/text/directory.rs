@@ -1,6 +1,8 @@
 //! A directory for tantivy in memory. It collects the files of a new segment, or serves those of a packed one.
 
+use std::collections::btree_map::Entry;
 use std::io::{self, BufWriter, Write};
+use std::ops::Range;
 use std::path::Path;
 
 use phantom_base::Map;
@@ -11,11 +13,14 @@ use tantivy::directory::{
     WatchHandle, WritePtr,
 };
 
-use super::Bytes;
+use crate::derived::{Bytes, Checksums};
 
 /// Files by name.
 #[derive(Clone, Default)]
-pub struct InMemory(Arc<Mutex<Map<String, Bytes>>>);
+pub struct InMemory {
+    by_name: Arc<Mutex<Map<String, Bytes>>>,
+    checksums: Arc<Checksums>,
+}
 
 impl std::fmt::Debug for InMemory {
     fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
@@ -29,24 +34,74 @@ fn name_of(path: &Path) -> String {
 
 impl InMemory {
     /// The files that lie one after the other in `bytes`; `None` if those are too few.
-    pub fn split(bytes: &Bytes, lengths: Vec<(String, usize)>) -> Option<Self> {
+    pub fn split(
+        bytes: &Bytes,
+        lengths: Vec<(String, usize)>,
+        checksums: &Arc<Checksums>,
+    ) -> Option<Self> {
         let (mut files, mut start) = (Map::new(), 0_usize);
         for (name, length) in lengths {
             let end = start.checked_add(length).filter(|end| *end <= bytes.len())?;
             files.insert(name, bytes.slice(start..end));
             start = end;
         }
-        Some(Self(Arc::new(Mutex::new(files))))
+        Some(Self { by_name: Arc::new(Mutex::new(files)), checksums: Arc::clone(checksums) })
     }
 
     /// Takes all files.
     pub fn take(&self) -> Map<String, Bytes> {
-        std::mem::take(&mut self.0.lock())
+        std::mem::take(&mut self.by_name.lock())
     }
 
     fn read(&self, path: &Path) -> Result<Bytes, OpenReadError> {
-        let bytes = self.0.lock().get(&name_of(path)).cloned();
+        let bytes = self.by_name.lock().get(&name_of(path)).cloned();
         bytes.ok_or_else(|| OpenReadError::FileDoesNotExist(path.to_owned()))
+    }
+}
+
+/// How tantivy uses the bytes that it reads from a file.
+enum Reads {
+    /// Postings and positions serve one search, and are verified in place.
+    Brief,
+    /// Dictionaries and columns are kept as long as their segment, so they are copied.
+    Kept,
+    /// Each search reads the lengths of a whole field, so their copies are cached by range.
+    Repeated(Mutex<Map<(usize, usize), Bytes>>),
+}
+
+/// A file that gives tantivy only verified bytes.
+struct VerifiedFile {
+    bytes: Bytes,
+    checksums: Arc<Checksums>,
+    reads: Reads,
+}
+
+impl std::fmt::Debug for VerifiedFile {
+    fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        out.write_str("a file of a segment")
+    }
+}
+
+impl tantivy::HasLen for VerifiedFile {
+    fn len(&self) -> usize {
+        self.bytes.len()
+    }
+}
+
+impl FileHandle for VerifiedFile {
+    fn read_bytes(&self, range: Range<usize>) -> io::Result<Bytes> {
+        let part = self.bytes.slice(range.clone());
+        let damaged = || io::Error::from(io::ErrorKind::InvalidData);
+        match &self.reads {
+            Reads::Brief => self.checksums.verify(&part).then_some(part).ok_or_else(damaged),
+            Reads::Kept => self.checksums.detach(part).ok_or_else(damaged),
+            Reads::Repeated(copies) => match copies.lock().entry((range.start, range.end)) {
+                Entry::Occupied(copy) => Ok(copy.get().clone()),
+                Entry::Vacant(place) => {
+                    Ok(place.insert(self.checksums.detach(part).ok_or_else(damaged)?).clone())
+                }
+            },
+        }
     }
 }
 
@@ -69,18 +124,30 @@ impl Write for Writer {
 
 impl TerminatingWrite for Writer {
     fn terminate_ref(&mut self, _: AntiCallToken) -> io::Result<()> {
-        self.files.0.lock().insert(self.name.clone(), Bytes::new(std::mem::take(&mut self.bytes)));
+        self.files
+            .by_name
+            .lock()
+            .insert(self.name.clone(), Bytes::new(std::mem::take(&mut self.bytes)));
         Ok(())
     }
 }
 
 impl Directory for InMemory {
     fn get_file_handle(&self, path: &Path) -> Result<Arc<dyn FileHandle>, OpenReadError> {
-        Ok(Arc::new(self.read(path)?))
+        let reads = match path.extension().and_then(|it| it.to_str()) {
+            Some("idx" | "pos") => Reads::Brief,
+            Some("fieldnorm") => Reads::Repeated(Mutex::default()),
+            _ => Reads::Kept,
+        };
+        Ok(Arc::new(VerifiedFile {
+            bytes: self.read(path)?,
+            checksums: Arc::clone(&self.checksums),
+            reads,
+        }))
     }
 
     fn delete(&self, path: &Path) -> Result<(), DeleteError> {
-        let removed = self.0.lock().remove(&name_of(path));
+        let removed = self.by_name.lock().remove(&name_of(path));
         removed.map(drop).ok_or_else(|| DeleteError::FileDoesNotExist(path.to_owned()))
     }
 
@@ -98,7 +165,7 @@ impl Directory for InMemory {
     }
 
     fn atomic_write(&self, path: &Path, data: &[u8]) -> io::Result<()> {
-        self.0.lock().insert(name_of(path), Bytes::new(data.to_vec()));
+        self.by_name.lock().insert(name_of(path), Bytes::new(data.to_vec()));
         Ok(())
     }
 

@@ -2,7 +2,7 @@
 //!
 //! It is built in memory without tantivy's `IndexWriter`, which has threads and files of its own.
 
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 
 use phantom_base::{Error, Result};
 use serde::{Deserialize, Serialize};
@@ -16,7 +16,7 @@ use tantivy::{
 
 use super::directory::InMemory;
 use super::{Column, failed, field_name};
-use crate::derived::{Bytes, binary_search};
+use crate::derived::{Bytes, Checksums, binary_search};
 
 /// The sizes of a level's parts in a body.
 #[derive(Serialize, Deserialize)]
@@ -94,10 +94,15 @@ pub(super) fn take(rest: &mut Bytes, length: usize) -> Result<Bytes> {
 
 impl Level {
     /// Opens the level at the start of `rest`, and removes its bytes.
-    pub(super) fn open(rest: &mut Bytes, layout: Layout, field_count: usize) -> Result<Self> {
+    pub(super) fn open(
+        rest: &mut Bytes,
+        layout: Layout,
+        field_count: usize,
+        checksums: &Arc<Checksums>,
+    ) -> Result<Self> {
         let bytes = take(rest, layout.files.iter().map(|it| it.1).sum())?;
-        let files =
-            InMemory::split(&bytes, layout.files).expect("the slice has the requested length");
+        let files = InMemory::split(&bytes, layout.files, checksums)
+            .expect("the slice has the requested length");
         let reader = Index::open(files)
             .map_err(failed)?
             .reader_builder()
@@ -106,7 +111,9 @@ impl Level {
         Ok(Self {
             searcher: reader.try_into().map_err(failed)?.searcher(),
             columns: (0..field_count).map(|_| OnceLock::new()).collect(),
-            parents: take(rest, layout.parents_bytes)?,
+            parents: checksums
+                .detach(take(rest, layout.parents_bytes)?)
+                .ok_or_else(|| failed("it is damaged"))?,
         })
     }
 

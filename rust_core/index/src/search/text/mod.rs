@@ -29,6 +29,7 @@ mod sets;
 mod terms;
 mod words;
 
+use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Result, sqlstate};
 use phantom_types::codec::row::RowLayout;
 use phantom_types::{Datum, TypeId};
@@ -51,7 +52,7 @@ pub use self::query::{Compiler, key_of};
 pub use self::sets::RowSet;
 use super::bad_request;
 use super::mapping::{Event, FieldType, Mapping, Scalar};
-use crate::derived::{Bytes, Format, Part};
+use crate::derived::{Bytes, Checksums, Format, Part};
 use crate::vectors::{self, VectorBody, Vectors};
 
 /// Counts the changes to what a segment holds for a document. Segments of another version are built again from
@@ -337,19 +338,20 @@ impl Format for Documents {
         Ok([&(head.len() as u32).to_le_bytes()[..], &head, &rest].concat())
     }
 
-    fn open(&self, mut rest: Bytes) -> Result<TextBody> {
+    fn open(&self, mut rest: Bytes, checksums: &Arc<Checksums>) -> Result<TextBody> {
         let length = u32::from_le_bytes(take(&mut rest, 4)?.as_chunks().0[0]) as usize;
         let Head { field_count, hash, bad_documents, levels, vectors } =
             serde_json::from_slice(&take(&mut rest, length)?).map_err(failed)?;
         if self.hashes.get(field_count) != Some(&hash) {
             return Err(failed("it was built for another mapping"));
         }
-        let levels =
-            levels.into_iter().map(|it| it.map(|it| Level::open(&mut rest, it, field_count)));
+        let levels = levels
+            .into_iter()
+            .map(|it| it.map(|it| Level::open(&mut rest, it, field_count, checksums)));
         let levels = levels.map(Option::transpose).collect::<Result<_>>()?;
         let vectors = vectors.into_iter().map(|(at, length)| {
             let format = self.vectors.get(&at).ok_or_else(|| failed("it has unknown vectors"))?;
-            Ok((at, format.open(take(&mut rest, length)?)?))
+            Ok((at, format.open(take(&mut rest, length)?, checksums)?))
         });
         Ok(TextBody { levels, vectors: vectors.collect::<Result<_>>()?, bad_documents })
     }

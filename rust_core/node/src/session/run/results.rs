@@ -1,7 +1,8 @@
 //! Delivery of a running statement's rows and outcome to its session.
 
-use phantom_base::{Error, Severity};
+use phantom_base::{Error, Severity, sqlstate};
 use phantom_mvcc::Reading;
+use phantom_txn::catalog::damage::with_lost_tables;
 use phantom_txn::gateway::{Delivery, FlowEvent, Input, Owner, SpanResult};
 use phantom_wire::pg::Outcome;
 
@@ -201,6 +202,9 @@ impl Sessions {
             };
             session.timing.end(services.now, how);
             let end = match end {
+                Outcome::Failed(error) if error.sqlstate == sqlstate::DATA_CORRUPTED => {
+                    Outcome::Failed(with_lost_tables(error, &self.catalogs.of(session)))
+                }
                 Outcome::Failed(error) => {
                     Outcome::Failed(session.without_hidden_values(&mut self.catalogs, error))
                 }

@@ -74,6 +74,21 @@ impl Group {
         if self.is_installing || self.lacks.is_none_or(|entry| entry.term == Term(0)) {
             return Err(Refused::NeedsNoSnapshot);
         }
+        self.enter_install(cx);
+        Ok(())
+    }
+
+    /// Begins an installation in a replica whose applied state is damaged. It must follow a leader,
+    /// so the last copy of a group is never discarded.
+    pub fn begin_repair(&mut self, cx: &mut Context<'_>) -> Result<(), Refused> {
+        if self.is_installing || self.is_leader() || self.leader.is_none() {
+            return Err(Refused::NoSnapshot);
+        }
+        self.enter_install(cx);
+        Ok(())
+    }
+
+    fn enter_install(&mut self, cx: &mut Context<'_>) {
         mark!("install_begun");
         if !matches!(self.role, Role::Follower) {
             self.become_follower(self.term, None, StepDownCause::Asked, cx);
@@ -83,7 +98,6 @@ impl Group {
         self.stop_barriers(cx);
         cx.out.record(LogRecord::Installing { gid: self.gid });
         self.needs = cx.out.batch;
-        Ok(())
     }
 
     /// Prepares to send a snapshot to a replica in `term` that has committed up to `committed`.

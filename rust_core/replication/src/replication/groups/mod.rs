@@ -207,6 +207,11 @@ impl Replication {
         self.marks.contains_key(&gid)
     }
 
+    /// Whether the replica is readable, and not in quarantine.
+    pub fn is_served(&self, gid: GroupId) -> bool {
+        self.is_readable(gid) && !self.quarantined.contains(&gid)
+    }
+
     /// The oldest timestamp at which the replica may be read; `MAX` unless it is readable.
     pub fn floor(&self, gid: GroupId) -> Timestamp {
         self.floors.get(&gid).copied().unwrap_or(Timestamp::MAX)

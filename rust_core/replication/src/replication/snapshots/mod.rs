@@ -20,7 +20,7 @@ use std::sync::Arc;
 use phantom_base::{GroupId, LogIndex, Map, Nanos, NodeId, ReplicaId, Term, mark};
 use phantom_log::{Record, Stream};
 use phantom_mvcc::Reading;
-use phantom_raft::{Member, Position, Token};
+use phantom_raft::{Machine, Member, Position, Token};
 
 use super::Replication;
 use super::error::{Error, Refused, Result};
@@ -118,6 +118,12 @@ impl Snapshots {
         self.incoming.get(&gid).is_some_and(|it| matches!(it.stage, Stage::Clearing(_)))
     }
 
+    /// Whether the engine may hold rows of a snapshot that is arriving.
+    pub fn is_receiving(&self, gid: GroupId) -> bool {
+        let stage = self.incoming.get(&gid).map(|it| &it.stage);
+        matches!(stage, Some(Stage::Receiving { .. } | Stage::Closed))
+    }
+
     /// The progress of the group's installation here, and of the snapshots sent to other nodes.
     pub fn progress(&self, gid: GroupId) -> (Progress, Vec<(NodeId, Progress)>) {
         let installed = self.incoming.get(&gid).map(|it| it.progress).unwrap_or_default();
@@ -143,12 +149,22 @@ impl Replication {
     /// # Errors
     /// The outer error is fatal; the inner one is a refusal.
     pub fn prepare_install(&mut self, gid: GroupId, token: Token) -> Answer<()> {
+        let begun = self.begin_install(gid, Machine::begin_install)?;
+        Ok(begun.map(|()| self.clear(gid, Some(token))))
+    }
+
+    /// Logs an installation if `begin` allows it, unless one is running.
+    pub(super) fn begin_install(
+        &mut self,
+        gid: GroupId,
+        begin: fn(&mut Machine, Nanos, GroupId) -> std::result::Result<(), phantom_raft::Refused>,
+    ) -> Answer<()> {
         let now = self.clock.monotonic_ns();
         if !self.is_installing(gid) {
             let begun = self
                 .refuse_while_starting()
                 .and_then(|()| require_features(MEMBERS, self.common_features()))
-                .and_then(|()| Ok(self.machine.begin_install(now, gid)?));
+                .and_then(|()| Ok(begin(&mut self.machine, now, gid)?));
             if begun.is_err() {
                 return Ok(begun);
             }
@@ -156,7 +172,6 @@ impl Replication {
             self.set_readable(gid, None);
             self.take_ready(now)?;
         }
-        self.clear(gid, Some(token));
         Ok(Ok(()))
     }
 

@@ -84,7 +84,8 @@ impl Service for EngineWorker {
         let Some(job) = self.engine.next_job() else { return false };
         // A failed job is undone and offered again after a wait. An error that poisons the engine
         // is reported where entries are applied.
-        let done = job.run().is_ok();
+        let name = if job.is_flush() { "flush" } else { "compaction" };
+        let done = self.engine.incidents().ok(name, job.run()).is_some();
         if done {
             // The result may have made several jobs due.
             self.ring();

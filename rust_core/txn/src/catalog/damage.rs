@@ -1,0 +1,53 @@
+//! Names the tables that have rows or index entries in a range of relations, for reports of damage.
+
+use std::ops::RangeInclusive;
+
+use phantom_base::{Error, Set};
+use phantom_mvcc::damage::lost_relations;
+use phantom_mvcc::key::RelationId;
+use phantom_query::catalog::{CatalogSnapshot, NO_COLOCATION};
+
+use super::Catalog;
+
+/// The most tables that an error names.
+const NAMED_MAX: usize = 20;
+
+/// The number of each named relation in a range, with the name of its table.
+fn tables_in(catalog: &CatalogSnapshot, range: &RangeInclusive<RelationId>) -> Vec<(u32, String)> {
+    let mut found = Vec::new();
+    for table in catalog.tables().filter(|table| table.colocation != NO_COLOCATION) {
+        for number in table.indexes.iter().map(|it| it.storage_id).chain([table.storage_id]) {
+            if table.sets().any(|set| range.contains(&RelationId { set, number })) {
+                found.push((number, format!("{}.{}", table.schema, table.name)));
+            }
+        }
+    }
+    found
+}
+
+/// The number of each named relation in a range, with the names of its database and its table.
+pub fn tables_by_database(
+    catalog: &Catalog,
+    range: &RangeInclusive<RelationId>,
+) -> Vec<(u32, String, String)> {
+    let mut found = Vec::new();
+    for database in catalog.snapshot().databases() {
+        let tables = tables_in(&catalog.of_database(Some(database.oid)), range).into_iter();
+        found.extend(tables.map(|(number, table)| (number, database.name.clone(), table)));
+    }
+    found
+}
+
+/// Replaces the relations in the error of a damaged file by the tables of one database.
+pub fn with_lost_tables(error: Error, catalog: &CatalogSnapshot) -> Error {
+    let Some(range) = lost_relations(&error) else { return error };
+    let names: Set<String> = tables_in(catalog, &range).into_iter().map(|it| it.1).collect();
+    let shown = names.iter().take(NAMED_MAX).map(String::as_str).collect::<Vec<_>>().join(", ");
+    match names.len() {
+        0 => error,
+        1..=NAMED_MAX => error.with_detail(format!("The file may hold rows of {shown}.")),
+        count => {
+            error.with_detail(format!("The file may hold rows of {count} tables, such as {shown}."))
+        }
+    }
+}
