@@ -46,7 +46,7 @@ mod system_rows;
 #[cfg(test)]
 mod testing;
 
-pub use backfill::{CatchUp, Copied, Fill, RowCopy};
+pub use backfill::{CatchUp, Copied, ExpectedEntries, Fill, RowCopy};
 pub use earlier::ChangedRow;
 pub use errors::{concurrent_update, duplicate_key};
 pub use explain::PlainExplain;

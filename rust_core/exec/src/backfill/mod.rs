@@ -6,11 +6,13 @@
 //! ```text
 //! sorter   sorts keys, and spills them if necessary     entries   sorted index entries as runs
 //! copy     a snapshot's rows as runs                    catch_up  later changes as writes
+//! expected the entries that stored rows should have
 //! ```
 
 mod catch_up;
 mod copy;
 mod entries;
+mod expected;
 mod sorter;
 
 use std::borrow::Cow;
@@ -27,6 +29,7 @@ pub use catch_up::CatchUp;
 pub use copy::{Copied, RowCopy};
 use entries::duplicated;
 pub(crate) use entries::{DrainStep, SortedEntries};
+pub use expected::ExpectedEntries;
 
 use crate::entries::Indexes;
 use crate::run::SortedRun;

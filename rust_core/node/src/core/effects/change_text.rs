@@ -117,6 +117,6 @@ fn write_string(text: &str, out: &mut String) {
     out.push('"');
 }
 
-fn damaged() -> Error {
+pub fn damaged() -> Error {
     Error::new(sqlstate::DATA_CORRUPTED, "a page of changes does not decode")
 }

@@ -8,6 +8,7 @@
 //!   size, group, timestamp                               an estimate of its stored bytes
 //!   split, group, timestamp, pieces                      keys that split it evenly
 //!   text, database | null, descriptor, versions          JSON (see `change_text.rs`)
+//!   entries, database, descriptor, [index..], versions   {storage id: hashes} (see `entry_hashes.rs`)
 //! ```
 
 use minicbor::Decoder;
@@ -25,10 +26,11 @@ use phantom_txn::cbor::Read;
 use phantom_txn::gateway::{Owner, wire};
 use phantom_txn::leader::work::{ReadKind, ShardRead, ShardWork, Work};
 use phantom_txn::span::Request;
+use phantom_types::QueryMemory;
 
-use super::change_text;
+use super::{change_text, entry_hashes};
 use crate::control::{encode_bytes, encode_failed, encode_ok};
-use crate::core::NodeCore;
+use crate::core::{NodeCore, QUERY_VALUES_BYTES};
 
 impl NodeCore {
     /// Runs one of the commands; the result arrives in `Effects::rows` or `Effects::pages`.
@@ -56,6 +58,7 @@ impl NodeCore {
                 return Ok(());
             }
             "text" => return self.start_text(token, input),
+            "entries" => return self.start_entries(token, input),
             "read" => (self.read_group(input)?, wire::read_changes(input)?),
             "row" => row_at(input.u64()?, input.u32()?, Timestamp(input.u64()?)),
             "size" => survey(self.read_group(input)?, input.u64()?, ReadKind::Size),
@@ -85,6 +88,23 @@ impl NodeCore {
             results.post((token, outcome));
         };
         self.runtime.submit(Pool::Sql, Box::new(render));
+        Ok(())
+    }
+
+    fn start_entries(&mut self, token: u64, input: &mut Decoder<'_>) -> Read<()> {
+        let catalog = self.catalog.of_database(input.decode()?);
+        let descriptor = input.bytes()?.to_vec();
+        let indexes: Vec<u32> = input.decode()?;
+        let ops = input.bytes()?.to_vec();
+        let memory = QueryMemory::new(QUERY_VALUES_BYTES, Arc::clone(&self.memory));
+        let results = self.rendered.clone();
+        let hash = move || {
+            let outcome = contain("executor", || {
+                entry_hashes::of_page(Table::decode(&descriptor)?, indexes, catalog, &memory, &ops)
+            });
+            results.post((token, outcome.unwrap_or_else(|it| encode_failed(&it))));
+        };
+        self.runtime.submit(Pool::Sql, Box::new(hash));
         Ok(())
     }
 

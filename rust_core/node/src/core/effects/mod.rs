@@ -6,6 +6,7 @@
 mod announcements;
 mod change_text;
 mod changes;
+mod entry_hashes;
 mod notifications;
 mod shards;
 
