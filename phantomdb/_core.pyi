@@ -74,6 +74,9 @@ class Restorer:
     def create(directory: str, name: bytes, kept: list[int]) -> Restorer:
         """Begin a database with a random `name`. Of set 0, only `kept` relations are written."""
 
+    def set_part(self, node: int, nodes: int, founders: int) -> None:
+        """Restore only groups 1 and 2, and the shards whose set modulo `nodes` is `node - 1`."""
+
     def write(self, page: bytes, after: int, upto: int) -> None:
         """Write the versions of a compressed page that were committed in `(after, upto]`."""
 

@@ -27,6 +27,11 @@ impl Restorer {
         restorer.map(|it| Self(Some(it))).map_err(|error| replication_error(&error))
     }
 
+    fn set_part(&mut self, node: u32, nodes: u32, founders: u32) -> PyResult<()> {
+        let restorer = self.0.as_mut().ok_or_else(closed)?;
+        restorer.set_part(node, nodes, founders).map_err(|error| replication_error(&error))
+    }
+
     fn write(&self, py: Python<'_>, page: &[u8], after: u64, upto: u64) -> PyResult<()> {
         let restorer = self.0.as_ref().ok_or_else(closed)?;
         py.detach(|| restorer.write(page, Timestamp(after), Timestamp(upto)))

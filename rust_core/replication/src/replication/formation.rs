@@ -27,7 +27,6 @@ use phantom_vfs::Vfs;
 use super::clock::Bound;
 use super::error::{Error, Result};
 use super::peers::Peers;
-use super::restore::FOUNDER;
 
 /// `node` slots of the log.
 pub mod node_slot {
@@ -228,8 +227,10 @@ pub fn form_with_peers(
         return if same { Ok(()) } else { Err(Error::AlreadyFormed { cluster: formed.cluster }) };
     }
     let is_restored = engine.position(GroupId::ROWS.0) > 0;
-    if is_restored && (formation.members.len(), formation.node, peers) != (1, FOUNDER, None) {
-        return Err(Error::BadFormation("of a restored directory must have no other node"));
+    if is_restored && !fits_restored_groups(log, formation) {
+        return Err(Error::BadFormation(
+            "of a restored directory must have the nodes of its restore",
+        ));
     }
 
     // Log the founding records, and sync them.
@@ -242,7 +243,7 @@ pub fn form_with_peers(
     });
     let mut records: Vec<Record<'_>> = FIRST_GROUPS
         .iter()
-        .filter(|_| formation.is_founder())
+        .filter(|_| formation.is_founder() && !is_restored)
         .map(|gid| Record::State {
             stream: Stream(gid.0),
             slot: group_slot::CONFIGURATION,
@@ -256,6 +257,23 @@ pub fn form_with_peers(
     let end = log.push(&records)?;
     log.commit(end, Level::Durable)?;
     Ok(())
+}
+
+/// Whether each restored group has this node as a member, and the first groups have the founders as voters.
+fn fits_restored_groups(log: &Log, formation: &Formation) -> bool {
+    for stream in log.streams() {
+        let slot = log.state(stream, group_slot::CONFIGURATION);
+        let Some(members) = slot.and_then(|bytes| Members::decode(&bytes).ok()) else {
+            return false;
+        };
+        let is_first = FIRST_GROUPS.contains(&GroupId(stream.0));
+        if members.on(formation.node).is_none()
+            || (is_first && members.voters != formation.founders().voters)
+        {
+            return false;
+        }
+    }
+    true
 }
 
 /// The formation of a log; `NotFormed` without one.

@@ -3,6 +3,9 @@
 //! The result has a replica of every group, with node 1 as its only voter, but no formation: its
 //! first start founds a cluster of one. Each log begins above index 1, so that a later replica gets
 //! a snapshot instead of an empty log.
+//!
+//! The directory can instead be one part of a restore to several nodes. It then has groups 1 and 2,
+//! which must be equal in all parts, and the only replica of some shards.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -13,7 +16,7 @@ use phantom_lsm::{
     Batch, Engine, EngineOptions, Keyspace, OpKind, Ops, Visibility, decompress_ops,
 };
 use phantom_mvcc::Reader;
-use phantom_mvcc::key::{RelationId, SYSTEM_SET, value_of};
+use phantom_mvcc::key::{FIRST_SET, RelationId, SYSTEM_SET, set_of_group, value_of};
 use phantom_raft::{HardState, Members};
 use phantom_vfs::Vfs;
 
@@ -23,8 +26,6 @@ use super::formation::{NoClock, encode_bound, encode_hard_state, group_slot, nod
 use super::groups::stored::floor_key;
 use super::workers::apply::{Mark, mark_key};
 
-/// The only member of a restored cluster.
-pub(super) const FOUNDER: NodeId = NodeId(1);
 /// The entry that the restored rows stand for.
 const INDEX: LogIndex = LogIndex(1);
 const TERM: Term = Term(1);
@@ -34,6 +35,30 @@ pub struct Restorer {
     engine: Arc<Engine>,
     /// The relations of the system's set that are restored.
     kept: Vec<u32>,
+    part: Part,
+}
+
+/// The share of one node, among nodes that are numbered from 1.
+struct Part {
+    node: u32,
+    nodes: u32,
+    /// The number of nodes that vote in groups 1 and 2. The later ones are learners.
+    founders: u32,
+}
+
+impl Part {
+    fn has_set(&self, set: u32) -> bool {
+        set <= FIRST_SET || set % self.nodes + 1 == self.node
+    }
+
+    fn members(&self, gid: GroupId) -> Members {
+        if set_of_group(gid) > FIRST_SET {
+            return Members::founding(&[NodeId(self.node)], &[]);
+        }
+        let nodes: Vec<NodeId> = (1..=self.nodes).map(NodeId).collect();
+        let (voters, learners) = nodes.split_at(self.founders as usize);
+        Members::founding(voters, learners)
+    }
 }
 
 /// A system row that a restore writes last, over the rows of the backup.
@@ -57,7 +82,17 @@ impl Restorer {
         if engine.log().node_state(node_slot::FORMATION).is_some() {
             return Err(Error::BadFormation("already exists in the directory to restore into"));
         }
-        Ok(Self { engine: Arc::new(engine), kept })
+        Ok(Self { engine: Arc::new(engine), kept, part: Part { node: 1, nodes: 1, founders: 1 } })
+    }
+
+    /// Restores only the share of `node`: the shards whose set modulo `nodes` is one less than it.
+    /// The first `founders` nodes vote in groups 1 and 2. Call it before any write.
+    pub fn set_part(&mut self, node: u32, nodes: u32, founders: u32) -> Result<()> {
+        if !(1..=nodes).contains(&node) || !(1..=nodes).contains(&founders) {
+            return Err(Error::BadFormation("must include this node and its founders"));
+        }
+        self.part = Part { node, nodes, founders };
+        Ok(())
     }
 
     /// Writes the versions of a compressed page that were committed in `after..=upto`, excluding
@@ -70,7 +105,11 @@ impl Restorer {
             let Some((relation, _)) = logical.and_then(|(key, _)| RelationId::parse(key)) else {
                 return Err(Error::Damaged("a page has an operation that is not a row".into()));
             };
-            let is_kept = relation.set != SYSTEM_SET || self.kept.contains(&relation.number);
+            let is_kept = if relation.set == SYSTEM_SET {
+                self.kept.contains(&relation.number)
+            } else {
+                self.part.has_set(relation.set)
+            };
             if is_kept && after.0 < op.timestamp() && op.timestamp() <= upto.0 {
                 match op.kind {
                     OpKind::Put => ops.put(op.keyspace, op.key, op.value),
@@ -93,8 +132,8 @@ impl Restorer {
         Ok(rows)
     }
 
-    /// Writes `puts`, and makes groups 1 to `groups` durable as of `at`. The node's clock will start
-    /// above both `at` and `now`.
+    /// Writes `puts`, and makes groups 1 to `groups` durable as of `at`. The node's clock and its
+    /// history will start above both `at` and `now`.
     pub fn finish(
         self,
         groups: u64,
@@ -111,19 +150,20 @@ impl Restorer {
             };
         }
 
-        // Give each group a single member, and a log that begins after the restored state.
+        // Give each group its members, and a log that begins after the restored state.
         let mark = Mark { index: INDEX, newest: at, ..Mark::default() }.encode();
-        let members = Members::founding(&[FOUNDER], &[]).encode();
+        let own = (1..=groups).map(GroupId).filter(|gid| self.part.has_set(set_of_group(*gid)));
+        let groups: Vec<_> = own.map(|gid| (gid, self.part.members(gid).encode())).collect();
         let hard =
             encode_hard_state(&HardState { term: TERM, commit: INDEX, ..HardState::default() });
         let bound = encode_bound(Bound { at: at.max(now), slack_ms: 0 });
         let mut records = vec![Record::Node { slot: node_slot::HLC_BOUND, bytes: &bound }];
-        for gid in (1..=groups).map(GroupId) {
-            ops.put(Keyspace::APPLIED, &mark_key(gid), &mark);
-            ops.put(Keyspace::APPLIED, &floor_key(gid), &at.0.to_le_bytes());
+        for (gid, members) in &groups {
+            ops.put(Keyspace::APPLIED, &mark_key(*gid), &mark);
+            ops.put(Keyspace::APPLIED, &floor_key(*gid), &at.max(now).0.to_le_bytes());
             let stream = Stream(gid.0);
             records.extend([
-                Record::State { stream, slot: group_slot::CONFIGURATION, bytes: &members },
+                Record::State { stream, slot: group_slot::CONFIGURATION, bytes: members },
                 Record::State { stream, slot: group_slot::HARD_STATE, bytes: &hard },
                 Record::Release { stream, index: INDEX.0, term: TERM.0 },
             ]);
@@ -133,7 +173,7 @@ impl Restorer {
         let log = self.engine.log();
         let end = log.push(&records)?;
         log.commit(end, Level::Durable)?;
-        let positions: Vec<_> = (1..=groups).map(|group| (group, INDEX.0)).collect();
+        let positions: Vec<_> = groups.iter().map(|(gid, _)| (gid.0, INDEX.0)).collect();
         self.engine.apply(&[ops.bytes()], &positions, end)?;
         Ok(self.engine.flush()?)
     }
