@@ -139,6 +139,26 @@ groups:
         annotations:
           summary: "A statement at {{ $labels.instance }} found corrupt data"
           runbook: runbooks.md#data-is-corrupt
+      - alert: PhantomDBDamageFound
+        expr: increase(phantomdb_damaged_files_found_total[1h]) > 0 or phantomdb_recent_repairs > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} has found corrupt data; check its disk"
+          runbook: runbooks.md#data-is-corrupt
+      - alert: PhantomDBDamageUnrepaired
+        expr: phantomdb_unrepaired_damage > 0
+        for: 15m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} has corrupt data that is not repaired"
+          runbook: runbooks.md#data-is-corrupt
+      - alert: PhantomDBBackgroundErrors
+        expr: increase(phantomdb_background_errors_total[5m]) > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "Background jobs of {{ $labels.instance }} keep failing; its log has the errors"
+          runbook: runbooks.md#data-is-corrupt
       - alert: PhantomDBCommitsUnresolved
         # A busy node always has some, but their number keeps changing.
         expr: phantomdb_prepared_parts > 0 and changes(phantomdb_prepared_parts[5m]) == 0

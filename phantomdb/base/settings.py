@@ -16,6 +16,8 @@ MEMORY_BYTES_MIN = 16 << 20
 #: The default of `--log-retention`, and its minimum: two segments of the log.
 LOG_BYTES_DEFAULT = 1 << 30
 LOG_BYTES_MIN = 8 << 20
+#: The default of `--scrub-interval-s`: a week.
+SCRUB_INTERVAL_S_DEFAULT = 7 * 86_400
 #: The default of `--snapshot-rate`, and its minimum, at which no transfer times out.
 SNAPSHOT_BYTES_PER_S_DEFAULT = 128 << 20
 SNAPSHOT_BYTES_PER_S_MIN = 1 << 20
@@ -210,6 +212,8 @@ class NodeSettings:
     labels: tuple[tuple[str, str], ...] | None = None
     #: Whether a new node takes the place of the unreachable node with its name.
     replaces: bool = False
+    #: The time from the end of a scrub to the next; 0 turns them off.
+    scrub_interval_s: int = SCRUB_INTERVAL_S_DEFAULT
     #: How many different statements are counted for `pg_stat_statements`; 0 counts none.
     tracked_statements: int = TRACKED_STATEMENTS_DEFAULT
     #: The threads that serve SQL and Redis clients; `None` chooses by the number of cores.

@@ -13,6 +13,7 @@ _COMMANDS = {
     for name in ("stop", "ha", "node", "shard", "rebalance", "proxy", "decision", "token", "audit")
 }
 _COMMANDS |= {name: f"backups.{name}" for name in ("backup", "restore", "recover", "feed", "hold")}
+_COMMANDS["verify"] = "operate.verify"
 _COMMANDS["report"] = "operate.report"
 _COMMANDS["completion"] = "completion"
 
@@ -65,6 +66,7 @@ phantomdb stop --address H:P        drain and stop a node
 phantomdb decision list             show cluster events and their causes
 phantomdb token create ROLE         create a token for the admin API
 phantomdb audit                     show the audit log of the admin API
+phantomdb verify                    check files and replicas for damage
 phantomdb report                    write an archive for a bug report
 phantomdb completion bash           print a shell's completion script
 """

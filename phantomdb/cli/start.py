@@ -15,6 +15,7 @@ from phantomdb.base.settings import (
     LABELS_MAX,
     LOG_BYTES_MIN,
     MEMORY_BYTES_MIN,
+    SCRUB_INTERVAL_S_DEFAULT,
     SESSION_THREADS_MAX,
     SLOW_STATEMENT_MS_DEFAULT,
     SNAPSHOT_BYTES_PER_S_MIN,
@@ -282,6 +283,13 @@ def _join_entry(text: str) -> Address | Source:
     help="How many different statements this node counts for pg_stat_statements; 0 counts none.",
 )
 @click.option(
+    "--scrub-interval-s",
+    type=click.IntRange(0, 366 * 86_400),
+    default=SCRUB_INTERVAL_S_DEFAULT,
+    show_default=True,
+    help="Seconds between scrubs, which read all files and compare replicas; 0 turns them off.",
+)
+@click.option(
     "--auto-analyze-s",
     type=click.FloatRange(0, 86_400),
     default=AUTO_ANALYZE_S_DEFAULT,
@@ -442,6 +450,7 @@ def start(
     slow_statement_ms: int,
     tracked_statements: int,
     auto_analyze_s: float,
+    scrub_interval_s: int,
     join: tuple[Address | Source, ...],
     replace: bool,
     labels: tuple[tuple[str, str], ...] | None,
@@ -510,6 +519,7 @@ def start(
         slow_statement_ms=slow_statement_ms,
         tracked_statements=tracked_statements,
         auto_analyze_s=auto_analyze_s,
+        scrub_interval_s=scrub_interval_s,
         session_threads=session_threads,
         log_bytes=log_retention,
         snapshot_bytes_per_s=snapshot_rate,
@@ -538,6 +548,8 @@ def _run(settings: NodeSettings, world: RealWorld, ready_fd: int) -> None:
     if error is not None:
         hint = f"\n{error.hint}" if error.hint else ""
         click.echo(f"phantomdb: {error.message}{hint}", err=True)
+        if launcher.restarts_after(error):
+            RealWorld.start_anew()
         sys.exit(exit_code(error))
     if launcher.restarts:
         RealWorld.start_anew()

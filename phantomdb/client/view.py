@@ -51,6 +51,8 @@ class Member:
     is_voter: bool = True
     #: Its `cpu` and `disk` in percent, `connections`, and `statements` per second, if reported.
     usage: dict[str, float] | None = None
+    #: Descriptions of its damaged files and replicas.
+    damage: tuple[str, ...] = ()
 
     @property
     def admin(self) -> Address:
@@ -59,6 +61,8 @@ class Member:
 
     def trouble(self) -> str:
         """Return a sentence that describes the member's problem, or "" if it is healthy."""
+        if self.damage and self.state in ("running", "streaming", "damaged"):
+            return f"{self.name} has corrupt data: {'; '.join(self.damage)}"
         if self.state in ("running", "streaming"):
             return ""
         if self.state == "degraded" and self.disk_free is not None:
@@ -234,6 +238,7 @@ def _view(body: bytes) -> ClusterView:
             membership=str(m.get("membership", "up")),
             is_voter=bool(m.get("is_voter", True)),
             usage=_usage(m.get("usage")),
+            damage=tuple(map(str, m.get("damage", ()))),
         )
         for m in answer["members"]
     )

@@ -13,7 +13,7 @@ import pytest
 import redis
 from kit.applications import dsn_of
 from kit.backups import attempt, back_up, run
-from kit.cluster import ROWS_GROUP, SYSTEM_GROUP, leader_of, running_cluster, session, wait_until
+from kit.cluster import ROWS_GROUP, leader_of, running_cluster, session, wait_until
 from kit.members import wait_state, wait_voters
 from kit.regions import linked, rows, run_sql, wait_equal
 from kit.regions import wait_state as wait_link
@@ -76,21 +76,10 @@ def test_a_node_is_down(three):
     assert rows(down, "SELECT v FROM t") == [(8,)]
 
 
-def test_a_node_with_corrupt_data_is_set_aside_and_its_disk_is_replaced(three):
-    title = "Data is corrupt"
-    sick = leader_of(three, ROWS_GROUP)
-    other, last = (it for it in three.nodes if it is not sick)
-    # The leader of the rows need not be the primary, so it could be chosen if no node were named.
-    healthy = last if leader_of(three, SYSTEM_GROUP) is other else other
-    step(title, "ha switchover", "--yes", NAME=healthy.name, address=other.admin)
-    wait_until(other, "another leads", lambda: leader_of(three, ROWS_GROUP) is not sick)
-    sick.stop()
-    sick.start(*quoted_in(title, "--tags").split())
-    sick.wait_ready()
-    assert rows(sick, "SELECT v FROM t") == [(7,)]
-    sick.stop()
-
+def test_a_disk_is_lost(three):
     title = "A disk is lost"
+    sick, other, last = three.nodes
+    sick.stop()
     shutil.rmtree(sick.directory)
     wait_state([other, last], sick, "stopped")
     new = three.add(quoted_in(title, "--replace"), name=sick.name)

@@ -12,6 +12,7 @@ from collections.abc import Iterator
 import pytest
 from kit.applications import SagaWorker, eventually
 from kit.bank import Books, Tellers, audit, open_bank
+from kit.damage import verify
 from kit.soak import orders
 from kit.soak.faults import faulty_cluster
 from kit.soak.growth import SAMPLES_MIN, Growth
@@ -33,6 +34,7 @@ def run_round(cluster, worker, fault, books, loads, draw) -> None:
     nodes = cluster.nodes
     with Tellers(cluster, books, pause_s=0.1), running_loads(loads.values(), nodes, draw):
         books.wait_for(3, through=nodes)
+        assert verify(nodes[0]) == (0, [])
         if draw.random() < 0.5:
             eventually(lambda: loads["changes"].is_changing, PATIENCE_S)
         if fault == "kill_worker":

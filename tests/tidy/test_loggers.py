@@ -42,6 +42,7 @@ NAMES = {
     "phantomdb.node.serving.child",
     "phantomdb.node.serving.supervisor",
     "phantomdb.node.stopping",
+    "phantomdb.repair",
     "phantomdb.sagas",
     "phantomdb.search.indexes.catalog",
     "phantomdb.search.rest.service",

@@ -11,6 +11,7 @@ from pathlib import Path
 
 import cbor2
 import pytest
+from kit.table_files import crc32c, indexed, take, unpacked
 
 RELEASES = sorted(path for path in Path(__file__).parent.iterdir() if (path / "stopped").exists())
 DIRECTORIES = [release / kind for release in RELEASES for kind in ("stopped", "killed")]
@@ -19,33 +20,6 @@ PAGE = 32 << 10
 APPEND, STATE, NODE, RELEASE, IDLE, TRAILER = 2, 4, 5, 6, 8, 9
 PUT, DELETE = 1, 2
 WHOLE, FIRST, MIDDLE, LAST = 1, 2, 3, 4
-
-
-def _crc_table() -> list[int]:
-    table = []
-    for byte in range(256):
-        crc = byte
-        for _ in range(8):
-            crc = crc >> 1 ^ (0x82F63B78 if crc & 1 else 0)
-        table.append(crc)
-    return table
-
-
-_TABLE = _crc_table()
-
-
-def crc32c(data: bytes, seed: int = 0) -> int:
-    """Return the CRC-32C of `data`, going on from `seed`."""
-    crc = ~seed & 0xFFFFFFFF
-    for byte in data:
-        crc = _TABLE[(crc ^ byte) & 0xFF] ^ crc >> 8
-    return ~crc & 0xFFFFFFFF
-
-
-def take(data: bytes, form: str) -> tuple[tuple[int, ...], bytes]:
-    """Return little-endian numbers from the beginning, and the rest."""
-    size = struct.calcsize(f"<{form}")
-    return struct.unpack_from(f"<{form}", data), data[size:]
 
 
 def varint(data: bytes, at: int) -> tuple[int, int]:
@@ -178,44 +152,6 @@ def edits(data: bytes) -> dict[int, int]:
     return {file: size for (_, file), size in tables.items()}
 
 
-def unpacked(data: bytes, offset: int, length: int, file: int) -> bytes:
-    """Return the content of a part of a table."""
-    stored = data[offset : offset + length]
-    (codec, raw, checksum), _ = take(stored[-9:], "BII")
-    assert checksum == crc32c(stored[:-4], crc32c(struct.pack("<QQ", file, offset)))
-    content = stored[:-9] if codec == 0 else lz4(stored[:-9])
-    assert codec in (0, 1)
-    assert len(content) == raw
-    return content
-
-
-def lz4(packed: bytes) -> bytes:
-    """Unpack a block of LZ4: literals, then a copy of what was before, again and again."""
-    out, at = bytearray(), 0
-    while at < len(packed):
-        token, at = packed[at], at + 1
-        literals, at = _more(packed, at, token >> 4)
-        out += packed[at : at + literals]
-        at += literals
-        if at == len(packed):
-            break
-        back, at = int.from_bytes(packed[at : at + 2], "little"), at + 2
-        copied, at = _more(packed, at, token & 15)
-        for _ in range(copied + 4):
-            out.append(out[-back])
-    return bytes(out)
-
-
-def _more(packed: bytes, at: int, length: int) -> tuple[int, int]:
-    if length == 15:
-        while True:
-            byte, at = packed[at], at + 1
-            length += byte
-            if byte < 255:
-                break
-    return length, at
-
-
 def entries(block: bytes) -> list[tuple[bytes, int]]:
     """Read a data block; return its keys and tags, after checking its restarts."""
     restarts = int.from_bytes(block[-4:], "little")
@@ -233,15 +169,6 @@ def entries(block: bytes) -> list[tuple[bytes, int]]:
         found.append((key, tag))
     assert list(offsets) == starts[::8]
     return found
-
-
-def indexed(index: bytes) -> Iterator[tuple[bytes, int, int, int]]:
-    """Yield the key, tag, offset and length of each entry of an index."""
-    while index:
-        (length,), index = take(index, "I")
-        key, index = index[:length], index[length:]
-        (tag, offset, size), index = take(index, "QQI")
-        yield key, tag, offset, size
 
 
 def table(data: bytes, file: int) -> None:

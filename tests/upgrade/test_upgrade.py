@@ -19,6 +19,7 @@ from upgrade.control_messages import MESSAGES
 
 from phantomdb.core import messages
 from phantomdb.core.messages import activity, cache, catalog, detours, membership, search
+from phantomdb.core.messages.repair import RepairMessage
 from phantomdb.core.messages.snapshots import SnapshotMessage
 from phantomdb.tools.processes import NodeProcess
 
@@ -32,7 +33,7 @@ NEWER = {messages.DiskReport, messages.NodeReport, messages.HandOver}
 NEWER |= {membership.Join, membership.Welcome, membership.NodeListUpdate, membership.Beacon}
 NEWER |= {cache.CacheRequest, cache.CacheAnswer, search.SearchPart}
 NEWER |= {*get_args(SnapshotMessage), *get_args(catalog.CatalogMessage)}
-NEWER |= {*get_args(activity.ActivityMessage)}
+NEWER |= {*get_args(activity.ActivityMessage), *get_args(RepairMessage)}
 NEWER |= {detours.LinkReport, detours.LinkProbe, detours.Splice, detours.Spliced}
 #: The tag of cancellations, which the core reads (`rust_core/node/src/core/cancels.rs`).
 CANCELLATION = 7

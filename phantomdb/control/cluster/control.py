@@ -20,6 +20,7 @@ from phantomdb.core.messages.cache import CacheAnswer, CacheRequest
 from phantomdb.core.messages.catalog import CatalogApplied, CatalogMessage, CatalogWanted
 from phantomdb.core.messages.detours import LinkReport
 from phantomdb.core.messages.membership import NodeListUpdate
+from phantomdb.core.messages.repair import RepairAnswer, RepairMessage, RepairRequest
 from phantomdb.core.messages.search import SearchPart
 from phantomdb.core.messages.snapshots import SnapshotMessage
 
@@ -49,6 +50,7 @@ class Control:
         self._decoded: dict[int, tuple[bytes, GroupReport]] = {}
         self.on_catalog_message: Callable[[int, CatalogMessage], None] = lambda *_: None
         self.on_activity_message: Callable[[int, ActivityMessage], None] = lambda *_: None
+        self.on_repair_message: Callable[[int, RepairMessage], None] = lambda *_: None
         self.on_link_report: Callable[[int, LinkReport], None] = lambda *_: None
         self.on_search_message: Callable[[int, SearchPart], None] = lambda *_: None
 
@@ -75,6 +77,14 @@ class Control:
                 self._disks.heard(peer, report)
             case NodeListUpdate() as update:
                 self._membership.on_update(update)
+            case other:
+                self._take_call(peer, other)
+
+    def _take_call(self, peer: int, message: messages.Message) -> None:
+        """Pass on a request of a service, or its answer."""
+        match message:
+            case RepairRequest() | RepairAnswer():
+                self.on_repair_message(peer, message)
             case SearchPart() as part:
                 self.on_search_message(peer, part)
             case CatalogWanted() | CatalogApplied() as barrier:

@@ -21,6 +21,7 @@ from phantomdb.core.events import HttpRequest, Payload
 from phantomdb.core.rows import RowWrite
 from phantomdb.server.admin.login import Caller, Power
 from phantomdb.server.admin.readers import Readers
+from phantomdb.server.admin.verification import Verifier
 
 _T = TypeVar("_T")
 #: The most objects and arrays in a body. The deepest valid body has three.
@@ -57,6 +58,7 @@ class Services:
     scaling: ScalingOperations
     sessions: Sessions
     trends: Trends
+    verifier: Verifier
     readers: Readers = field(default_factory=Readers)
 
 

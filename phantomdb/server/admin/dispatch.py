@@ -37,6 +37,7 @@ from phantomdb.server.admin import (
     scaling,
     sessions,
     shards,
+    verify,
 )
 from phantomdb.server.admin.calls import Call, Process, Response, Routes, Services
 from phantomdb.server.admin.changes import routes as changes
@@ -64,6 +65,7 @@ ROUTES: Routes = (
     | regions.ROUTES
     | scaling.ROUTES
     | sessions.ROUTES
+    | verify.ROUTES
 )
 ROUTES |= changes.ROUTES
 #: The time limit of a request: enough to find a leader and switch over on a slow network.

@@ -1,4 +1,4 @@
-"""The metrics of the storage engine's levels, its backlog, and its caches of files."""
+"""The metrics of the storage engine's levels, its backlog, its caches of files, and its damage."""
 
 from collections.abc import Iterator, Mapping
 
@@ -6,6 +6,9 @@ from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metri
 
 LEVELS = 7
 _GAUGES = {
+    "unrepaired_damage": "Damaged files and differing replicas that this node has now.",
+    "recent_repairs": "Repairs and rejoins that began within a day, also before a restart.",
+    "scrub_age_seconds": "Time since the last scrub has ended, or else since the first start.",
     "compaction_debt_bytes": "Estimated bytes that compactions must write to catch up.",
     "level0_sublevels": "Depth of overlapping files in level 0. Writes slow down above 8.",
     "read_amplification": "The most table files that a lookup may consult.",
@@ -14,6 +17,10 @@ _GAUGES = {
     "table_metadata_bytes": "Bytes in the records of table files, and cached filters and indexes.",
 }
 _COUNTERS = {
+    "damaged_files_found": "Files in which this node has found damage.",
+    "repairs": "Repairs in which snapshots have replaced damaged replicas of this node.",
+    "background_errors": "Flushes, compactions and other background jobs that have failed.",
+    "verified_bytes": "Bytes of files that scrubs, repairs and `phantomdb verify` have read.",
     "flushed_bytes": "Bytes of tables that flushes have written.",
     "writes_delayed": "Writes that had to wait at this node's leaders for compactions.",
     "prefetched_blocks": "Blocks that were requested from the disk ahead of their reads.",

@@ -55,6 +55,8 @@ class MemberHealth:
     #: Whether it votes in the system group.
     is_voter: bool = False
     usage: Usage | None = None
+    #: Descriptions of its damaged files and replicas.
+    damage: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)

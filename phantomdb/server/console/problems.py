@@ -72,6 +72,7 @@ class Advisor:
             yield self._of_unled(unled, [it for it in members if it["state"] in AWAY])
         for member in members:
             yield from self._of_member(member, has_quorum=not unled or unled[0] > ROWS_GROUP)
+        yield from (self._of_damage(it) for it in members if it.get("damage"))
         yield from map(self._of_link, self._cluster.get("impaired_links", ()))
         if len(versions := sorted({it["version"] for it in members} - {""})) > 1:
             detail = "New features stay off until all nodes have been upgraded."
@@ -81,6 +82,15 @@ class Advisor:
             detail = "Repairs, rebalancing and scheduled actions do not start."
             steps = [("When you are done", self._command("ha", "resume"))]
             yield Problem("notice", "Maintenance mode is on", detail, steps)
+
+    def _of_damage(self, member: Json) -> Problem:
+        detail = ". ".join([*member["damage"], 'See "Data is corrupt" in the runbooks.'])
+        steps = [
+            ("Watch the repair", self._command("status", "--watch")),
+            (f"Check the device on {member['host']}", "dmesg --level err"),
+            ("Then check all data", self._command("verify")),
+        ]
+        return Problem("critical", f"{member['name']} has corrupt data", detail, steps)
 
     def _of_link(self, link: Json) -> Problem:
         title = f"The link between {' and '.join(link['nodes'])} is {link['state']}"

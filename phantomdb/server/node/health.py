@@ -111,6 +111,8 @@ class NodeHealth:
         self.cache_stats: Callable[[], dict[str, int]] = dict
         #: Returns the counts of the serving process.
         self.serving_stats: Callable[[], dict[str, int]] = dict
+        #: Returns the counts of damage, repairs and scrubs.
+        self.repair_stats: Callable[[], dict[str, int]] = dict
         self.search_metrics = SearchMetrics()
         #: Returns the number of scaling policies that are paused.
         self.paused_policies: Callable[[], int] = int
@@ -194,7 +196,7 @@ class NodeHealth:
     def metrics(self, accept: str = "") -> tuple[bytes, str]:
         """Return the metrics in the format that an Accept header asks for, and its content type."""
         node = self._node
-        stats = node.stats() | self.cache_stats() | self.serving_stats()
+        stats = node.stats() | self.cache_stats() | self.serving_stats() | self.repair_stats()
         stats["paused_policies"] = self.paused_policies()
         return exposition(
             stats,
@@ -251,6 +253,7 @@ class NodeHealth:
             tags=_tags(seen),
             is_voter=seen.is_voter,
             usage=seen.usage,
+            damage=seen.damage,
             labels=dict(entry.labels) if entry else {},
             membership=str(entry.state if entry else NodeState.REMOVED),
         )

@@ -16,6 +16,7 @@ from functools import partial
 
 import trio
 
+from phantomdb.base.errors import Corrupted, PhantomError
 from phantomdb.base.settings import NodeSettings, Slots
 from phantomdb.base.world import Address, Request, World
 from phantomdb.control.cluster.dialling import Dialler
@@ -37,6 +38,7 @@ from phantomdb.server.node.listeners.addresses import advertised, check_reachabl
 from phantomdb.server.node.listeners.certificates import Certificates
 from phantomdb.server.node.listeners.listening import Listeners, check_descriptors
 from phantomdb.server.node.parts import Parts
+from phantomdb.server.node.replacement import Replacement
 from phantomdb.server.node.serving.supervisor import Listening
 from phantomdb.server.node.stopping import Stopping
 
@@ -68,6 +70,7 @@ class Launcher:
         self._stopping = Stopping(settings.limits)
         self._console = Console()
         self._joining: Joining | None = None
+        self._replacement = Replacement(settings, world)
         self._node: Node | None = None
         self._parts: Parts | None = None
         self._backlog: list[Event] = []
@@ -86,6 +89,11 @@ class Launcher:
         """Begin a graceful shutdown. A restart never overrides a request to stop for good."""
         self.restarts = restarts and (self.restarts or not self._stopping.begun.is_set())
         self._stopping.begin(grace_s)
+
+    def restarts_after(self, error: PhantomError) -> bool:
+        """Whether to execute the process again after `run` has failed, so that it can rejoin."""
+        is_wanted = self._node is not None and (self.restarts or not self._stopping.begun.is_set())
+        return isinstance(error, Corrupted) and is_wanted and self._replacement.allows_restart()
 
     def reload(self) -> None:
         """Reload the certificates, which are all that can change while the node runs."""
@@ -140,7 +148,11 @@ class Launcher:
             settings, world.random, lambda: self._open_core(reactor), dialler.ask, discovery
         )
         self._health = Starting(
-            own.name, own.pg, own.admin, settings.network, missing=lambda: joining.missing
+            own.name,
+            own.pg,
+            own.admin,
+            settings.network,
+            missing=lambda: joining.missing | self._replacement.missing,
         )
         greetings = Greetings(reactor, joining.answer)
         admin = AdminApi(reactor, nursery, lambda: self._health, self)
@@ -150,8 +162,7 @@ class Launcher:
         nursery.start_soon(reactor.run)
         nursery.start_soon(self._keep_publishing_state)
 
-        node = await joining.join(own)
-        self._node = node
+        node = self._node = await self._join(joining, own, dialler)
         node.resp.has_shortcut = settings.resp_shortcut
         read_port = listeners.readers[0].address.port if listeners.readers else 0
         parts = self._parts = Parts(
@@ -161,15 +172,12 @@ class Launcher:
             settings,
             own=own,
             read_port=read_port,
-            listening=Listening(
-                settings.name,
-                listeners.resp[0].address.port if listeners.resp else 0,
-                _reachable(listeners.resp[0].address, own.pg).host if listeners.resp else "",
-                str(_reachable(listeners.search[0].address, own.pg)) if listeners.search else "",
-            ),
+            listening=self._serving(listeners, own),
+            record=self._replacement.record,
             stopping=self._stopping,
         )
         self._health = parts.health
+        parts.repairs.healer.restart = partial(self.stop, restarts=True)
         parts.health.certificate_left_s = lambda: self._certificates.security.left_s
         self._certificates.check_member(parts.membership.own.name)
         parts.membership.check_not_removed()
@@ -191,6 +199,23 @@ class Launcher:
         self._publish_state()
         self._say(parts.membership.own, listeners, say_ready)
 
+    async def _join(self, joining: Joining, own: Self, dialler: Dialler) -> Node:
+        """Open the data directory. If it is damaged, rejoin the cluster with an empty one."""
+        try:
+            self._replacement.check_current()
+            return await joining.join(own)
+        except Corrupted as damage:
+            await self._replacement.rejoin(damage, own, dialler.ask)
+        return await joining.join(own)
+
+    def _serving(self, listeners: Listeners, own: Self) -> Listening:
+        return Listening(
+            self._settings.name,
+            listeners.resp[0].address.port if listeners.resp else 0,
+            _reachable(listeners.resp[0].address, own.pg).host if listeners.resp else "",
+            str(_reachable(listeners.search[0].address, own.pg)) if listeners.search else "",
+        )
+
     def _open_admin(self, admin: AdminApi, parts: Parts, nursery: trio.Nursery) -> None:
         """Give the admin API and the console the services of the open node."""
         services = admin.services = Services(
@@ -203,6 +228,7 @@ class Launcher:
             parts.scaling,
             parts.sessions,
             parts.trends,
+            parts.repairs.verifier,
         )
         serving = parts.serving
         admin.refresh_metrics = serving.refresh_stats

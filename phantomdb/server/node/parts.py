@@ -32,6 +32,7 @@ from phantomdb.control.consensus.snapshots import Snapshots
 from phantomdb.control.corrections.migration import Migration
 from phantomdb.control.planning.session.decisions import Decisions
 from phantomdb.control.planning.session.prefixes import PrefixBarrier
+from phantomdb.control.repair.record import Record
 from phantomdb.control.scaling.monitor import Monitor
 from phantomdb.control.scaling.operations import Operations as ScalingOperations
 from phantomdb.control.sharding.rebalancing.functions import ClusterFunctions
@@ -49,6 +50,7 @@ from phantomdb.server.node.events import Events, ListenerEvents
 from phantomdb.server.node.health import NodeHealth
 from phantomdb.server.node.housekeeping import Housekeeper
 from phantomdb.server.node.logs.disks import DiskLog
+from phantomdb.server.node.repairs import RepairServices
 from phantomdb.server.node.serving.layouts import Layouts
 from phantomdb.server.node.serving.supervisor import Listening, Supervisor
 from phantomdb.server.node.sharding import ShardServices
@@ -84,6 +86,7 @@ class Parts:
         read_port: int,
         listening: Listening,
         stopping: Stopping,
+        record: Record,
     ) -> None:
         software = version("phantomdb")
         self.node = node
@@ -119,13 +122,14 @@ class Parts:
         self.shards = ShardServices(survey, roster, self._publish)
         self._primary_region = PrimaryRegion(survey, self.switcher)
         stopping.transfer_targets = self._transfer_targets
-        self._elections = ElectionController(
-            world,
-            node.id,
-            lambda: {group.id: group.voters for group in node.status()},
-            node.campaign,
-            lambda: disks.is_fit() and not (stopping.begun.is_set() or roster.own.is_nofailover),
-            network=settings.network,
+        self._elections = self._make_elections(world, settings, stopping)
+        self.repairs = RepairServices(
+            survey,
+            roster,
+            self.links,
+            world.random,
+            record=record,
+            scrub_interval_s=settings.scrub_interval_s,
         )
 
         # Services for clients and operators.
@@ -138,6 +142,7 @@ class Parts:
             configured=self.configured,
             network=lambda: self._elections.network,
         )
+        self.health.repair_stats = self.repairs.stats
         self.health.impaired_links = self._detours.impaired
         #: Serves other nodes' searches while this node has no serving process.
         self._search_peers = Peers(node, partial(self.links.reading, SEARCH), world.random)
@@ -163,6 +168,23 @@ class Parts:
         detours = Detours(self.node, links, dialler, lambda: self._elections.network)
         return links, detours, Relay(self.node, links, detours, dialler)
 
+    def _make_elections(
+        self, world: World, settings: NodeSettings, stopping: Stopping
+    ) -> ElectionController:
+        def is_fit() -> bool:
+            own = self.roster.own
+            is_unwilling = stopping.begun.is_set() or own.is_nofailover or own.damaged_groups
+            return self._disks.is_fit() and not is_unwilling
+
+        return ElectionController(
+            world,
+            self.node.id,
+            lambda: {group.id: group.voters for group in self.node.status()},
+            self.node.campaign,
+            is_fit,
+            network=settings.network,
+        )
+
     def _make_scaling(self, survey: Survey, world: World) -> ScalingOperations:
         monitor = Monitor(survey, self.roster, world.processors)
         monitor.other_clients = lambda: self.health.cache_stats().get("resp_clients", 0)
@@ -187,6 +209,7 @@ class Parts:
         if isinstance(event, LinkUp) or event.peer not in self.links.connected:
             self._search_peers.on_link_changed(event.peer)
             self.serving.on_link_changed(event.peer)
+            self.repairs.peers.on_link_changed(event.peer)
 
     def events(self, listeners: ListenerEvents, nursery: trio.Nursery) -> Events:
         """Return the dispatcher that passes each event to its service."""
@@ -204,6 +227,7 @@ class Parts:
             Statements(self._activity),
             CitusActivity(self._activity),
         )
+        control.on_repair_message = partial(self.repairs.peers.on_message, nursery)
         control.on_link_report = self._detours.on_report
         control.on_activity_message = partial(self._activity.on_message, nursery)
         control.on_search_message = partial(self._search_peers.on_message, nursery)
@@ -245,6 +269,7 @@ class Parts:
         nursery.start_soon(self.scaling.monitor.run)
         self.shards.start_replicas(nursery)
         house = Housekeeper(self.membership, self._orphaned_schemas)
+        self.repairs.start_healing(nursery, house)
         arrival = Arrival(self.node, self.membership, self.roster, self.health)
         await arrival.run(nursery, house, self._labels)
         nursery.start_soon(house.run)
@@ -266,6 +291,7 @@ class Parts:
         nursery.start_soon(house.keep, "decide on scaling", self.scaling.controller.step)
         nursery.start_soon(house.keep, "save the history of figures", self.trends.save, SAVE_S)
         nursery.start_soon(self._migration.run)
+        self.repairs.start_scrubbing(nursery, house)
         await self.serving.open()
 
     def _publish(self) -> None:

@@ -350,6 +350,11 @@ class RealWorld:
             _notify(f"EXTEND_TIMEOUT_USEC={round(seconds * 1e6)}\nSTATUS={line}")
 
     @staticmethod
+    def unix_s() -> int:
+        """Return the wall clock, for a node whose core is not open."""
+        return int(time.time())
+
+    @staticmethod
     def start_anew() -> NoReturn:
         """Execute the original command line again, with whichever release is now installed."""
         os.execv(sys.executable, [sys.executable, *sys.orig_argv[1:]])  # noqa: S606 - our own

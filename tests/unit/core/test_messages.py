@@ -25,6 +25,7 @@ from phantomdb.core.messages import (  # noqa: F401 - registers
     detours,
     encode,
     membership,
+    repair,
     search,
     snapshots,
 )
@@ -88,6 +89,8 @@ def test_message_tags_are_stable() -> None:
         "SearchPart": 60,
         "ActivityWanted": 80,
         "ActivityPart": 81,
+        "RepairRequest": 90,
+        "RepairAnswer": 91,
     }
 
 

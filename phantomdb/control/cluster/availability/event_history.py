@@ -34,6 +34,7 @@ _BECAUSE = {
     "silent": "it sends no reports: it is paused, or cut off",
     "stalled": "its disk is not responding",
     "degraded": "its disk is full",
+    "damaged": "it has found corrupt data",
 }
 
 

@@ -3,8 +3,9 @@
 Each node measures itself and reports to the others, so their values are up to half a second old.
 """
 
+import struct
 from collections import defaultdict
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass, replace
 
 import trio
@@ -31,7 +32,7 @@ class MemberView:
     """A member with its latest `report`.
 
     `state` is `running`, `starting`, `stopping`, `degraded` (full disk), `stalled` (unresponsive
-    disk), or one of `AWAY`.
+    disk), `damaged` (corrupt data), or one of `AWAY`.
     """
 
     node: int
@@ -54,6 +55,17 @@ class MemberView:
         if self.report is None or self.state in AWAY:
             return None
         return Usage.from_wire(self.report.usage)
+
+    @property
+    def damage(self) -> tuple[str, ...]:
+        """Descriptions of the damage that the member reports."""
+        return tuple(self.report.damage.splitlines()) if self.report else ()
+
+    @property
+    def damaged_groups(self) -> frozenset[int]:
+        """The groups of which it has no whole copy."""
+        packed = self.report.damaged_groups if self.report else b""
+        return frozenset(group for (group,) in struct.iter_unpack(">I", packed))
 
     @property
     def is_nofailover(self) -> bool:
@@ -90,6 +102,12 @@ class Roster:
     def set_usage(self, usage: Usage) -> None:
         """Set the usage that this node reports from now on."""
         self._own = replace(self._own, usage=usage.to_wire())
+
+    def set_damage(self, lines: Sequence[str], groups: Collection[int]) -> None:
+        """Set the damage that this node reports from now on."""
+        if lines or self._own.damage:
+            packed = struct.pack(f">{len(groups)}I", *sorted(groups))
+            self._own = replace(self._own, damage="\n".join(lines), damaged_groups=packed)
 
     def on_group_reports(self, groups: Sequence[Reported]) -> None:
         """Record a leader's commit indexes, unless they are from another term."""
@@ -174,6 +192,8 @@ class Roster:
             state = phase
         elif is_stalled(disk):
             state = "stalled"
+        elif report and report.damaged_groups and not disk.is_short:
+            state = "damaged"
         else:
             state = "degraded" if disk.is_short else "running"
         name, _ = self._node.members.get(number, (f"node {number}", ""))

@@ -83,7 +83,7 @@ class Switcher:
 
     def transfer_target(self) -> int:
         """Return the member that should get this node's groups, or 0 if any will do."""
-        is_open = not any(member.is_nofailover for member in self._roster.members())
+        is_open = not any(it.is_nofailover or it.damaged_groups for it in self._roster.members())
         chosen = None if is_open else self._choose(self._node.id, "").chosen
         return chosen.node if chosen else 0
 

@@ -26,13 +26,18 @@ from phantomdb.control.cluster.formation import (
     cluster_of,
 )
 from phantomdb.control.cluster.joining.discovery import Discovery
-from phantomdb.control.cluster.joining.joiner import Joiner, has_cluster, probe_all
+from phantomdb.control.cluster.joining.joiner import (
+    Joiner,
+    has_cluster,
+    join_request,
+    probe_all,
+    store_welcome,
+)
 from phantomdb.control.cluster.membership import stored_list
 from phantomdb.control.cluster.nodes import NodeList, NodeState
-from phantomdb.core import FEATURES, Node, claim, messages
+from phantomdb.core import Node, claim, messages
 from phantomdb.core.changes.restorer import RESTORED
 from phantomdb.core.messages import Form, MalformedMessage, Message, Probe, Refusal
-from phantomdb.core.messages.membership import Join
 
 logger = logging.getLogger("phantomdb.cluster.joining.directory")
 
@@ -133,29 +138,13 @@ class Joining:
 
     async def _join(self, own: Self) -> None:
         settings = self._settings
-        request = Join(
-            own.uuid,
-            own.name,
-            str(own.peer),
-            dict(settings.labels or ()),
-            FEATURES,
-            messages.PROTOCOL_MIN,
-            messages.PROTOCOL_MAX,
-            settings.replaces,
-        )
+        request = join_request(own, dict(settings.labels or ()), replaces=settings.replaces)
         if len(settings.join) > 1 and own.peer not in settings.join:
             logger.info("--join does not name this node, %s, so it forms no cluster", own.peer)
         self._search = Joiner(request, self._discovery, self._ask)
         welcome, nodes = await self._search.run()
         cluster = int.from_bytes(welcome.cluster, "big")
-        Node.form(
-            settings.directory,
-            cluster,
-            welcome.node,
-            welcome.founders,
-            bootstrap_record=welcome.bootstrap_record,
-            peers=nodes.for_core(),
-        )
+        store_welcome(settings.directory, welcome, nodes)
         logger.info("joined cluster %016x as node %d", cluster, welcome.node)
 
     async def _check_cluster(self, node: Node, own: Self) -> None:

@@ -10,11 +10,11 @@ import trio
 
 from phantomdb.base.errors import Refused, UsageError
 from phantomdb.base.world import Address
-from phantomdb.control.cluster.formation import ROUND_S, Ask, Waiting, cluster_of, try_asking
+from phantomdb.control.cluster.formation import ROUND_S, Ask, Self, Waiting, cluster_of, try_asking
 from phantomdb.control.cluster.joining.admission import ADMIT_S
 from phantomdb.control.cluster.joining.discovery import Discovery
 from phantomdb.control.cluster.nodes import NodeList
-from phantomdb.core import messages
+from phantomdb.core import FEATURES, Node, messages
 from phantomdb.core.messages import Form, MalformedMessage, Probe, Refusal
 from phantomdb.core.messages.membership import Join, Welcome
 
@@ -54,10 +54,30 @@ async def has_cluster(discovery: Discovery, ask: Ask, own: Address) -> bool:
     return any(isinstance(it, int) for it in (await probe_all(ask, others)).values())
 
 
+def join_request(own: Self, labels: dict[str, str], *, replaces: bool) -> Join:
+    """Return this node's request to join."""
+    protocols = messages.PROTOCOL_MIN, messages.PROTOCOL_MAX
+    return Join(own.uuid, own.name, str(own.peer), labels, FEATURES, *protocols, replaces)
+
+
+def store_welcome(directory: str, welcome: Welcome, nodes: NodeList) -> None:
+    """Durably make an empty directory that of the node which a member has admitted."""
+    Node.form(
+        directory,
+        int.from_bytes(welcome.cluster, "big"),
+        welcome.node,
+        welcome.founders,
+        bootstrap_record=welcome.bootstrap_record,
+        peers=nodes.for_core(),
+    )
+
+
 class Joiner:
     """Joins one empty node to an existing cluster."""
 
-    def __init__(self, join: Join, discovery: Discovery, ask: Ask) -> None:
+    def __init__(self, join: Join, discovery: Discovery, ask: Ask, *, rejoins: int = 0) -> None:
+        """A node that `rejoins` a cluster asks no other, and waits while that one needs it."""
+        self._rejoins = rejoins
         self._join = join
         self._discovery = discovery
         self._ask = ask
@@ -76,6 +96,9 @@ class Joiner:
         found = await self._discovery.find()
         others = [it for it in found.addresses if str(it) != self._join.address]
         answers = await probe_all(self._ask, others)
+        for at, cluster in answers.items():
+            if isinstance(cluster, int) and self._rejoins not in (0, cluster):
+                answers[at] = "belongs to another cluster"
         members = {at: cluster for at, cluster in answers.items() if isinstance(cluster, int)}
         # Anyone can send a beacon, so those prove nothing about the operator's intent.
         named = {cluster: at for at, cluster in members.items() if not found.addresses[at]}
@@ -103,7 +126,8 @@ class Joiner:
         answer = await try_asking(self._ask, address, join, timeout_s=ADMIT_S + 1)
         if isinstance(answer, str):
             return "does not answer requests to join; it may run an older release"
-        if isinstance(answer, Refusal) and answer.code == "NOT_READY":
+        passing = ("NOT_READY", "NEEDED") if self._rejoins else ("NOT_READY",)
+        if isinstance(answer, Refusal) and answer.code in passing:
             return answer.detail
         if isinstance(answer, Refusal):
             raise Refused(

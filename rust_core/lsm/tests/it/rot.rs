@@ -48,6 +48,9 @@ fn a_flipped_bit_is_reported_or_harmless_but_never_returned() {
             let answer = open(&damaged, tiny()).and_then(|engine| {
                 reapply(&engine)?;
                 let seen = observe(&engine)?;
+                if let Some((_, error)) = engine.integrity().damaged().pop() {
+                    return Err(error);
+                }
                 Ok((seen, engine.log().state(Stream(GROUP), 0)))
             });
             match answer {
@@ -132,5 +135,62 @@ fn every_byte_of_a_partitioned_table_is_verified_at_its_first_use() {
         let read = |row| engine.get_at(&engine.snapshot(), DATA, &key(1, row), &everything());
         let error = (0..3).find_map(|row| read(row).err());
         assert_eq!(error.as_ref().and_then(named), Some(table.as_path()), "byte {offset}");
+    }
+}
+
+/// Verifies all files of an open engine, and returns the first damage.
+fn verify_all(engine: &phantom_lsm::Engine) -> Result<(), Error> {
+    for table in engine.integrity().tables() {
+        engine.integrity().verify_table(table.file)?;
+    }
+    for (number, _) in engine.log().segment_sizes() {
+        engine.log().verify_segment(number)?;
+    }
+    engine.integrity().verify_manifest()?.map_or(Ok(()), Err)
+}
+
+#[test]
+fn an_open_engine_finds_flipped_bits_in_its_tables_and_its_log_despite_its_caches() {
+    let fs = SimFs::new(5);
+    let engine = open(&fs, tiny()).unwrap();
+    Run::new().script(&engine, 5, 50).unwrap();
+    engine.flush().unwrap();
+    engine.sync().unwrap();
+    observe(&engine).unwrap();
+    let tables = engine
+        .integrity()
+        .tables()
+        .into_iter()
+        .map(|it| (format!("tables/{:010}.tbl", it.file), it.size_bytes));
+    let segments = engine
+        .log()
+        .segment_sizes()
+        .into_iter()
+        .map(|(number, size)| (format!("log/{number:010}.log"), size));
+    for (name, size_bytes) in tables.chain(segments) {
+        let file = Path::new(DIR).join(name);
+        for offset in (0..size_bytes).rev().step_by(7) {
+            fs.flip(&file, offset, 1).unwrap();
+            assert_eq!(named(&verify_all(&engine).unwrap_err()), Some(&*file), "byte {offset}");
+            fs.flip(&file, offset, 1).unwrap();
+        }
+    }
+    assert_eq!(verify_all(&engine), Ok(()));
+    assert!(engine.integrity().damaged().is_empty(), "a table that passes loses its mark");
+    assert!(engine.incidents().counts().damaged_files > 0);
+}
+
+#[test]
+fn an_open_engine_writes_a_damaged_manifest_again() {
+    for name in ["CURRENT", "manifest-0000000001"] {
+        let fs = SimFs::new(5);
+        let engine = open(&fs, tiny()).unwrap();
+        Run::new().script(&engine, 5, 50).unwrap();
+        engine.sync().unwrap();
+        fs.flip(&Path::new(DIR).join(name), 40, 1).unwrap();
+        assert!(verify_all(&engine).is_err());
+        assert_eq!(engine.incidents().take().len(), 1);
+        let reopened = open(&fs.crash(0, Crash::LoseAll), tiny()).unwrap();
+        assert_eq!(observe(&reopened).unwrap().plain, observe(&engine).unwrap().plain);
     }
 }

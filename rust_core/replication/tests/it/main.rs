@@ -5,6 +5,7 @@
 //! cluster     the adapter of replication to `phantom_sim`
 //! world       its process and workload, for the tests in `chaos`, `free_space` and `rules`
 //! moves       members that change, and snapshots, under the faults of `chaos`
+//! repair      damaged tables, under the faults of `moves`
 //! trace       a seed gives the same run in every process
 //! threads     the same objects with real threads
 //! networks    nodes that were started with different networks
@@ -24,6 +25,7 @@ mod late;
 mod moves;
 mod networks;
 mod overload;
+mod repair;
 mod rules;
 mod starts;
 mod threads;

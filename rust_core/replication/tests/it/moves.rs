@@ -22,7 +22,7 @@ use crate::world::key_of;
 
 const NODES: usize = 5;
 const SHARD: GroupId = GroupId(3);
-const GROUPS: [GroupId; 3] = [GroupId::SYSTEM, GroupId::ROWS, SHARD];
+pub const GROUPS: [GroupId; 3] = [GroupId::SYSTEM, GroupId::ROWS, SHARD];
 /// A transfer is abandoned after this long without a reply.
 const PATIENCE: Nanos = 3_000 * MS;
 /// How many rows each group has at most.
@@ -37,13 +37,14 @@ struct Transfer {
     name: u64,
 }
 
-struct Run {
-    world: World,
+pub struct Run {
+    pub world: World,
     /// The newest committed list of each group that any node has known.
     lists: Map<GroupId, Members>,
     /// By receiver and group.
     transfers: Map<(usize, GroupId), Transfer>,
-    is_calm: bool,
+    pub is_calm: bool,
+    pub changes_members: bool,
     /// Snapshots installed, crashes inside snapshots, and replicas dropped.
     counts: [u64; 3],
 }
@@ -53,21 +54,38 @@ fn rows_span(gid: GroupId) -> ([u8; 4], [u8; 4]) {
 }
 
 impl Run {
-    fn replication(&mut self, n: usize) -> Option<&mut Replication> {
+    pub fn new(seed: u64, founders: u32) -> Self {
+        let founding = Members::founding(&(1..=founders).map(NodeId).collect::<Vec<_>>(), &[]);
+        Self {
+            world: World::with_joiners(seed, founders, NODES as u32),
+            lists: GROUPS.into_iter().map(|gid| (gid, founding.clone())).collect(),
+            transfers: Map::new(),
+            is_calm: false,
+            changes_members: true,
+            counts: [0; 3],
+        }
+    }
+
+    pub fn start(&mut self) {
+        (0..NODES).for_each(|n| self.world.start(n));
+        self.world.dial();
+    }
+
+    pub fn replication(&mut self, n: usize) -> Option<&mut Replication> {
         Some(&mut self.world.nodes[n].up.as_mut()?.replication)
     }
 
-    fn status(&mut self, n: usize, gid: GroupId) -> Option<Status> {
+    pub fn status(&mut self, n: usize, gid: GroupId) -> Option<Status> {
         self.replication(n)?.status(gid)
     }
 
-    fn leader(&mut self, gid: GroupId) -> Option<(usize, Status)> {
+    pub fn leader(&mut self, gid: GroupId) -> Option<(usize, Status)> {
         let all = (0..NODES).filter_map(|n| Some((n, self.status(n, gid)?)));
         all.filter(|(_, it)| it.group.role == RoleName::Leader).max_by_key(|(_, it)| it.group.term)
     }
 
     /// Writes a lasting record, and puts or deletes one row and one other record.
-    fn write(&mut self, gid: GroupId) {
+    pub fn write(&mut self, gid: GroupId) {
         let Some((n, _)) = self.leader(gid) else { return };
         let (row, deletes) = (self.world.random.below(ROWS), self.world.random.one_in(3));
         self.world.propose_entry(n, gid, |token, stamp| {
@@ -181,7 +199,7 @@ impl Run {
         }
     }
 
-    fn work(&mut self) {
+    pub fn work(&mut self) {
         for n in 0..NODES {
             for gid in GROUPS {
                 self.control(n, gid);
@@ -194,7 +212,7 @@ impl Run {
         self.write(gid);
         let n = trouble::any(&mut self.world);
         match self.world.random.below(200) {
-            0..=11 => self.change(gid),
+            0..=11 if self.changes_members => self.change(gid),
             12 => self.crash_a_transfer(),
             13..=50 => self.world.barrier(n, gid),
             _ => {}
@@ -237,8 +255,8 @@ impl Run {
         found
     }
 
-    /// Ends the faults. All members must come to hold the same rows, with every acknowledged write.
-    fn heal(&mut self) {
+    /// Ends the faults. All members must come to apply all entries.
+    pub fn heal_logs(&mut self) {
         trouble::end(&mut self.world);
         self.is_calm = true;
         let end = self.world.now() + 90_000 * MS;
@@ -251,6 +269,11 @@ impl Run {
                 self.world.calm_step(5 * MS);
             }
         }
+    }
+
+    /// Ends the faults. All members must come to hold the same rows, with every acknowledged write.
+    pub fn heal(&mut self) {
+        self.heal_logs();
         for gid in GROUPS {
             let (leader, led) = self.leader(gid).unwrap();
             let expected = self.contents(leader, gid);
@@ -267,14 +290,10 @@ impl Run {
 
 fn run(seed: u64) -> [u64; 5] {
     let founders = if seed.is_multiple_of(4) { 1 } else { 3 };
-    let mut world = World::with_joiners(seed, founders, NODES as u32);
-    world.common.log_bytes_max = 128 << 10;
-    let trouble = Trouble::draw(&mut world, 6);
-    (0..NODES).for_each(|n| world.start(n));
-    world.dial();
-    let founding = Members::founding(&(1..=founders).map(NodeId).collect::<Vec<_>>(), &[]);
-    let lists = GROUPS.into_iter().map(|gid| (gid, founding.clone())).collect();
-    let mut run = Run { world, lists, transfers: Map::new(), is_calm: false, counts: [0; 3] };
+    let mut run = Run::new(seed, founders);
+    run.world.common.log_bytes_max = 128 << 10;
+    let trouble = Trouble::draw(&mut run.world, 6);
+    run.start();
     for _ in 0..3_000 {
         trouble.strike(&mut run.world);
         run.work();

@@ -71,7 +71,15 @@ fn ask_all(fs: SimFs) -> Result<Vec<Answer>, Error> {
                 answers.push(answer);
                 match asked.next() {
                     Some(question) => client.query(&question),
-                    None => return Ok(answers),
+                    None if answers.iter().any(|it| it.error.is_some()) => return Ok(answers),
+                    None => {
+                        // The start has marked a table that no question needs.
+                        let marked =
+                            cluster.core(0).replication().engine().integrity().damaged().pop();
+                        return marked.map_or(Ok(answers), |(_, it)| {
+                            Err(Error::new(it.sqlstate(), it.to_string()))
+                        });
+                    }
                 }
             }
             Progress::Waiting => {

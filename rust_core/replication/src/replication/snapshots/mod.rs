@@ -98,6 +98,8 @@ struct Outgoing {
     receiver: Member,
     progress: Progress,
     used_at: Nanos,
+    /// Whether the last chunk has been read.
+    is_sent: bool,
 }
 
 /// The snapshots that this node sends and installs, and the purges of its dropped replicas.
@@ -253,7 +255,8 @@ impl Replication {
         snapshots.count += 1;
         let unique = [life.0, life.1, snapshots.count].map(u32::to_le_bytes).concat();
         let name = xxhash_rust::xxh3::xxh3_64(&unique);
-        let outgoing = Outgoing { gid, receiver, progress: Progress::default(), used_at: now };
+        let outgoing =
+            Outgoing { gid, receiver, progress: Progress::default(), used_at: now, is_sent: false };
         snapshots.outgoing.insert(name, outgoing);
         snapshots.worker.submit(Task::Open { name, token, at, header, history });
         Ok(())
@@ -349,6 +352,7 @@ impl Replication {
             Report::Read { name, token, outcome } => {
                 if let (Some(it), Ok(read)) = (self.snapshots.outgoing.get_mut(&name), &outcome) {
                     it.progress.add(read.0.len());
+                    it.is_sent = read.1;
                     it.used_at = now;
                 }
                 (token, outcome.map(|(bytes, is_last)| SnapshotReply::Chunk(bytes, is_last)))
@@ -392,7 +396,8 @@ impl Replication {
     /// Whether a snapshot is being sent, or its receiver still reads the entries after it. Forgets
     /// the snapshots of which neither is true.
     pub(super) fn has_running_snapshot(&mut self, now: Nanos) -> bool {
-        for it in self.snapshots.outgoing.values_mut() {
+        // A replica under repair has kept its log, so it seems to have caught up from the start.
+        for it in self.snapshots.outgoing.values_mut().filter(|it| it.is_sent) {
             let mut members = self.machine.status(it.gid).into_iter().flat_map(|it| it.members);
             match members.find(|member| member.replica == it.receiver.replica) {
                 Some(member) if member.is_caught_up => it.used_at = 0,

@@ -1,0 +1,177 @@
+"""Compares the replicas of a group by digests of their rows, one key range at a time.
+
+Each range gets a timestamp of its own, which the replicas hold while they read. So a long
+comparison keeps no old versions. The first replica ends the range, and the others read the same.
+"""
+
+from collections.abc import Awaitable, Callable, Sequence
+from dataclasses import dataclass, replace
+
+import trio
+
+from phantomdb.base.errors import PhantomError, Refused
+from phantomdb.base.groups import ROWS_GROUP
+from phantomdb.control.repair.peers import Peers
+from phantomdb.control.repair.plan import outvoted
+from phantomdb.core import Node
+from phantomdb.core.changes import Changes, KeyRange
+from phantomdb.core.integrity import Integrity
+
+#: The size of a range, in bytes of rows.
+RANGE_BYTES = 16 << 20
+#: How often a range is tried before a failing replica is left out, and the pause in between.
+ATTEMPTS = 4
+AGAIN_S = 0.5
+#: How long a replica waits for the prepared parts below the timestamp, and how often it looks.
+SETTLE_S = 2.0
+SETTLE_AGAIN_S = 0.02
+#: The most tables that a message names.
+NAMED_MAX = 20
+#: Relations with lower numbers belong to the system, and have no descriptors.
+_FIRST_USER_RELATION = 16_384
+
+
+@dataclass(frozen=True, slots=True)
+class Digest:
+    """A replica's rows in one range."""
+
+    #: The first key behind the range; `None` at the requested end.
+    rest: bytes | None
+    read_bytes: int
+    #: The count of rows and their hash, by the relation's number.
+    relations: dict[int, list[int]]
+
+
+def listed(tables: set[str]) -> str:
+    """Return the names of some tables, for a message."""
+    more = f" and {len(tables) - NAMED_MAX} more" if len(tables) > NAMED_MAX else ""
+    return ", ".join(sorted(tables)[:NAMED_MAX]) + more
+
+
+async def local_digest(
+    node: Node, span: tuple[int, bytes, bytes], at: int, bytes_max: int
+) -> list[object]:
+    """Return the fields of this node's `Digest` of a range that is fenced at `at`."""
+    keys = KeyRange(*span)
+    deadline = trio.current_time() + SETTLE_S
+    await node.barrier(keys.group)
+    while True:
+        try:
+            return await Integrity(node.reactor).digest(keys, at, bytes_max)
+        except Refused as error:
+            if error.sqlstate != Refused.sqlstate or trio.current_time() >= deadline:
+                raise
+        await trio.sleep(SETTLE_AGAIN_S)
+
+
+class Comparison:
+    """One comparison of one group."""
+
+    def __init__(self, peers: Peers, group: int, members: Callable[[], Sequence[int]]) -> None:
+        """`members` returns the nodes that have a replica now."""
+        self._peers = peers
+        self._group = group
+        self._members = members
+        self._nodes = list(members())
+        self._copies = len(self._nodes)
+        self._outvoted: set[int] = set()
+        self._is_disputed = False
+        self._tables: set[str] = set()
+        #: Why some replicas were not compared to the end.
+        self.failures: list[str] = []
+
+    async def run(self, on_range: Callable[[int], Awaitable[None]]) -> str:
+        """Compare all rows, send the verdict to the replicas, and return it if they differ.
+
+        `on_range` receives the bytes of each range.
+        """
+        keys = KeyRange.of_group(self._group)
+        try:
+            while first := await self._compare(keys):
+                await on_range(first.read_bytes)
+                if first.rest is None:
+                    break
+                keys = replace(keys, start=first.rest)
+        except PhantomError as error:
+            self.failures.append(error.message)
+
+        finding = self._finding()
+        if finding or (len(self._nodes) > 1 and not self.failures):
+            losers = [] if self._is_disputed else sorted(self._outvoted)
+            verdict = self._group, finding, losers
+            _, errors = await self._peers.call_all(self._nodes, "verdict", *verdict)
+            self.failures += [it.message for it in errors.values()]
+        return finding
+
+    def _finding(self) -> str:
+        if not self._tables:
+            return ""
+        rows = f"rows of {listed(self._tables)} in group {self._group}"
+        if self._is_disputed:
+            return f"the replicas differ in {rows}, and no majority agrees"
+        names = " and ".join(map(self._peers.name_of, sorted(self._outvoted)))
+        return f"{rows} on {names} differ from those of the majority"
+
+    async def _compare(self, keys: KeyRange) -> Digest | None:
+        """Compare the first range of `keys`; `None` if fewer than two replicas are left."""
+        attempts = 0
+        while len(self._nodes) > 1:
+            attempts += 1
+            try:
+                digests, errors = await self._digests(keys)
+            except PhantomError:
+                if attempts >= ATTEMPTS:
+                    raise
+            else:
+                if not errors:
+                    await self._judge(digests)
+                    return digests[self._nodes[0]]
+                if self._leave_out(errors, is_final=attempts >= ATTEMPTS):
+                    continue
+            await trio.sleep(AGAIN_S)
+        return None
+
+    def _leave_out(self, errors: dict[int, PhantomError], *, is_final: bool) -> bool:
+        """Stop comparing the replicas that have moved or keep failing; return whether any did."""
+        count = len(self._nodes)
+        for node, error in errors.items():
+            if node not in self._members():
+                self._nodes.remove(node)
+            elif is_final or not self._peers.reaches(node):
+                self._nodes.remove(node)
+                self.failures.append(error.message)
+        return len(self._nodes) < count
+
+    async def _digests(self, keys: KeyRange) -> tuple[dict[int, Digest], dict[int, PhantomError]]:
+        # The leader answers a read once nothing more can commit at or below its timestamp.
+        changes = Changes(self._peers.node.reactor)
+        at, _ = await changes.now()
+        await changes.read(keys, None, at, 1, for_text=False)
+
+        first, *others = self._nodes
+        span = [keys.group, keys.start, keys.end]
+        results, errors = await self._peers.call_all([first], "digest", span, at, RANGE_BYTES)
+        if not errors:
+            span = [keys.group, keys.start, Digest(*results[first]).rest or keys.end]
+            of_others, errors = await self._peers.call_all(others, "digest", span, at, 0)
+            results |= of_others
+        return {node: Digest(*fields) for node, fields in results.items()}, errors
+
+    async def _judge(self, digests: dict[int, Digest]) -> None:
+        differing = {}
+        for number in {number for it in digests.values() for number in it.relations}:
+            votes = {node: tuple(it.relations.get(number, ())) for node, it in digests.items()}
+            if (losers := outvoted(votes, self._copies)) != set():
+                differing[number] = losers
+        if not differing:
+            return
+
+        # Each replica collects the rows of dropped relations at its own pace.
+        node, base = self._peers.node, (self._group - 1) << 32
+        await node.barrier(ROWS_GROUP)
+        names = await Integrity(node.reactor).tables(base + min(differing), base + max(differing))
+        for number, losers in differing.items():
+            if number in names or number < _FIRST_USER_RELATION:
+                self._tables.add(names.get(number, "the catalog"))
+                self._outvoted |= losers or set()
+                self._is_disputed |= losers is None

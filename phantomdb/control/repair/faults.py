@@ -1,0 +1,110 @@
+"""Collects and logs a node's damage: from its core, its checks of files, and comparisons."""
+
+import logging
+from contextlib import suppress
+
+import trio
+
+from phantomdb.base.errors import PhantomError
+from phantomdb.control.repair.compare import listed
+from phantomdb.control.repair.files import Files, log_damage
+from phantomdb.control.repair.plan import Fault
+from phantomdb.control.repair.record import RecordFile
+from phantomdb.core import Node
+from phantomdb.core.integrity import DamagedTable, File, Integrity
+
+logger = logging.getLogger("phantomdb.repair")
+
+#: A job that keeps failing is logged this often.
+FAILURE_AGAIN_S = 60.0
+
+
+class Faults:
+    """The damage of one node."""
+
+    def __init__(self, node: Node, files: Files, stored: RecordFile) -> None:
+        self._node = node
+        self._core = Integrity(node.reactor)
+        self._files = files
+        self._stored = stored
+        self._record = stored.record
+        #: The tables that were damaged before the start, until they have been verified again.
+        self._inherited = list(stored.record.tables)
+        #: The damaged tables by number, each with a message that names its SQL tables.
+        self._tables: dict[int, tuple[DamagedTable, str]] = {}
+        self._incident_count = 0
+        self._failure_logged_at: dict[str, float] = {}
+
+    def current(self) -> list[Fault]:
+        """Return the faults as of the last refresh."""
+        faults = [Fault(it, is_of_node=True) for it in self._files.damaged_segments.values()]
+        for number, (table, message) in self._tables.items():
+            if table.is_replaceable:
+                groups = frozenset(it.id for it in self._node.status() if table.file.holds(it.id))
+                faults.append(Fault(message, groups, number))
+            else:
+                faults.append(Fault(message, is_of_node=True))
+        for group, message in self._record.diverged.items():
+            if self._node.find_group(int(group)):
+                faults.append(Fault(message, frozenset([int(group)])))
+        return faults
+
+    async def refresh(self) -> None:
+        """Log the core's new incidents, and update the record."""
+        while self._inherited:
+            await self._files.verify(File("table", self._inherited.pop()))
+        stats = self._node.stats()
+        count = stats.get("damaged_files_found", 0) + stats.get("background_errors", 0)
+        if count != self._incident_count or self._record.tables:
+            self._incident_count = count
+            await self.read_core()
+        for findings in (self._record.diverged, self._record.disputed):
+            for group in [it for it in findings if not self._node.find_group(int(it))]:
+                del findings[group]
+
+    async def verify_again(self) -> None:
+        """Read the damaged files again. The error may have been transient, or the file restored."""
+        files = [table.file for table, _ in self._tables.values()]
+        for file in files + [File("log", number) for number in self._files.damaged_segments]:
+            # A bad sector fails the check itself, and stays marked.
+            with suppress(PhantomError):
+                await self._files.verify(file)
+        await self.read_core()
+
+    async def read_core(self) -> None:
+        """Take the core's incidents and its damaged tables."""
+        for job, message in await self._core.take_incidents():
+            if job is None:
+                log_damage(message)
+            else:
+                self._log_failure(job, message)
+        self._tables = {
+            it.file.number: self._tables.get(it.file.number) or (it, await self._describe(it))
+            for it in await self._core.damaged()
+        }
+        self._record.tables = sorted(self._tables)
+
+    async def _describe(self, table: DamagedTable) -> str:
+        names = await self._core.tables(*table.relations) if table.relations else {}
+        return table.message + (f" (rows of {listed(set(names.values()))})" if names else "")
+
+    def _log_failure(self, job: str, message: str) -> None:
+        now = trio.current_time()
+        if now >= self._failure_logged_at.get(job, float("-inf")) + FAILURE_AGAIN_S:
+            self._failure_logged_at[job] = now
+            fields = {"fields": {"event": "background_error"}}
+            logger.warning("a background job has failed: %s: %s", job, message, extra=fields)
+
+    async def on_verdict(self, group: int, finding: str, outvoted: list[int]) -> list[object]:
+        """Record the result of a comparison. A finding that outvotes no node has no majority."""
+        record, key = self._record, str(int(group))
+        known = record.disputed.pop(key, None) or record.diverged.get(key)
+        if not finding:
+            record.diverged.pop(key, None)
+        elif self._node.id in outvoted or not outvoted:
+            findings = record.diverged if outvoted else record.disputed
+            findings[key] = str(finding)
+            if finding != known:
+                log_damage(finding)
+        await self._stored.save()
+        return []

@@ -1,0 +1,233 @@
+"""Carries out `plan`: keeps reads and leaders away from damage, and replaces damaged replicas.
+
+`look` is quick, and runs often. `repair` may take as long as a leader needs to read its files. Once
+a replica is emptied, `consensus.snapshots` fills it like any other that is too far behind.
+"""
+
+import logging
+from collections.abc import Callable, Collection, Mapping
+from contextlib import suppress
+from functools import partial
+
+import trio
+
+from phantomdb.base.errors import Refused
+from phantomdb.base.world import Random
+from phantomdb.control.cluster.availability.roster import AWAY, Roster
+from phantomdb.control.cluster.availability.switchover import PAUSE_S
+from phantomdb.control.repair.claims import Claims
+from phantomdb.control.repair.faults import Faults
+from phantomdb.control.repair.files import read_files
+from phantomdb.control.repair.peers import Peers
+from phantomdb.control.repair.plan import (
+    BAD_DISK,
+    REPAIRS_MAX,
+    Fault,
+    Peer,
+    Plan,
+    Replica,
+    Situation,
+    blames_disk,
+    plan,
+)
+from phantomdb.control.repair.record import RecordFile
+from phantomdb.core.integrity import Integrity
+
+logger = logging.getLogger("phantomdb.repair")
+_EVENT = {"fields": {"event": "repair"}}
+
+#: The interval of `look`.
+LOOK_S = 0.25
+#: How often damaged files are read again, and for how long a leader's verification counts.
+VERIFY_AGAIN_S = 30.0
+VERIFIED_S = 600.0
+#: The most faults that a node describes to the others.
+REPORTED_MAX = 5
+#: Stands for the node's own files among its damaged groups.
+_OWN_FILES = 0
+
+
+class Healer:
+    """Repairs one node."""
+
+    def __init__(
+        self, peers: Peers, roster: Roster, faults: Faults, stored: RecordFile, random: Random
+    ) -> None:
+        self._node = peers.node
+        self._core = Integrity(peers.node.reactor)
+        self._peers = peers
+        self._roster = roster
+        self._faults = faults
+        self._stored = stored
+        self._random = random
+        self._claims = Claims()
+        #: Returns why the cluster allows no repair now, if it does not.
+        self.hindrance: Callable[[], str] = str
+        #: Restarts the process, which then finds its files damaged, and rejoins.
+        self.restart: Callable[[], None] = lambda: None
+        #: The repairs that have ended since the start.
+        self.repair_count = 0
+        #: The groups that were emptied, until their snapshots are installed.
+        self._emptied: set[int] = set()
+        self._damaged_since: float | None = None
+        self._verify_again_at = float("-inf")
+        #: The leaders that have verified their copies, and until when that counts.
+        self._verified: tuple[Mapping[int, int], float] = ({}, 0.0)
+        self._quarantine: tuple[set[int], set[int] | None] = (set(), None)
+        self._obstacles: set[str] = set()
+
+    def _plan(self) -> Plan:
+        faults, now = self._faults.current(), trio.current_time()
+        if not faults:
+            self._damaged_since = None
+            return Plan()
+        if self._damaged_since is None:
+            self._damaged_since = self._verify_again_at = now
+        node = self._node
+        replicas = {it.id: Replica(it.leader, it.voters, it.is_installing) for it in node.status()}
+        peers = {
+            it.node: Peer(it.damaged_groups, it.state == "running" and not it.is_nofailover)
+            for it in self._roster.members()
+            if it.node != node.id and it.state not in (*AWAY, "stopping")
+        }
+        is_blamed = blames_disk(self._stored.record.repairs, node.now().timestamp())
+        hindrance = BAD_DISK if is_blamed else self.hindrance()
+        return plan(
+            Situation(node.id, faults, replicas, peers, hindrance, now - self._damaged_since)
+        )
+
+    async def look(self) -> None:
+        """Report the damage, and take the steps that need no other node's consent."""
+        await self._faults.refresh()
+        steps = self._plan()
+        self._report(self._faults.current(), steps)
+        quarantine = steps.quarantine, steps.last_copies if len(self._node.members) > 1 else None
+        if quarantine != self._quarantine:
+            await self._core.quarantine(*quarantine)
+            self._quarantine = quarantine
+        async with trio.open_nursery() as nursery:
+            for group, target in steps.transfers.items():
+                nursery.start_soon(partial(self._node.leave, group, target, pause_s=PAUSE_S))
+        for table in steps.discards:
+            # A snapshot that is still arriving in one of its groups must end first.
+            with suppress(Refused):
+                await self._core.discard(table)
+
+    def _report(self, faults: list[Fault], steps: Plan) -> None:
+        lines, groups = [], set(self._emptied)
+        for fault in faults:
+            why = steps.obstacles.get(fault)
+            lines.append(f"{fault.message}; " + (f"not repaired: {why}" if why else "under repair"))
+            groups |= fault.groups or {_OWN_FILES}
+        if self._emptied and not faults:
+            lines.append("snapshots are replacing its damaged replicas")
+        lines += self._stored.record.disputed.values()
+        self._roster.set_damage(lines[:REPORTED_MAX], groups)
+
+        for why in sorted(set(steps.obstacles.values()) - self._obstacles):
+            logger.error(
+                'cannot repair: %s. See "Data is corrupt" in the runbooks', why, extra=_EVENT
+            )
+        self._obstacles = set(steps.obstacles.values())
+
+    async def repair(self) -> None:
+        """Replace the replicas that the plan names. Raises `PhantomError` if a peer objects."""
+        if self._emptied:
+            await self._follow_installs()
+        if self._faults.current():
+            await self._stored.save()
+            self._plan()
+            if trio.current_time() >= self._verify_again_at:
+                await self._faults.verify_again()
+                self._verify_again_at = trio.current_time() + VERIFY_AGAIN_S
+        sources = self._plan().sources
+        if not sources or self._emptied & sources.keys():
+            return
+
+        await self._verify_sources(sources)
+        await self._claim(sources)
+        steps = self._plan()
+        if steps.sources != sources:
+            await self._renew_claim()
+        elif steps.rejoins:
+            logger.warning("this node restarts, to rejoin as its own replacement", extra=_EVENT)
+            self._emptied = set(sources)
+            self.restart()
+            while True:
+                await self._renew_claim()
+                await trio.sleep(LOOK_S)
+        else:
+            await self._empty(sorted(sources))
+
+    async def _verify_sources(self, sources: Mapping[int, int]) -> None:
+        """Have each leader read its files of the groups. A damaged one then gives way."""
+        verified, until = self._verified
+        if verified == sources and trio.current_time() < until:
+            return
+        for leader in sorted(set(sources.values())):
+            groups = [group for group, source in sources.items() if source == leader]
+            step = await read_files(self._peers, leader, [], groups)
+            while step.position and not step.damage:
+                step = await read_files(self._peers, leader, step.position, groups)
+            if step.damage:
+                raise Refused(f"the copy on {self._peers.name_of(leader)} is damaged too")
+        self._verified = sources, trio.current_time() + VERIFIED_S
+
+    async def _claim(self, sources: Mapping[int, int]) -> None:
+        nodes = {*filter(self._peers.reaches, self._node.members), *sources.values()}
+        claim = self._node.id, sorted(self._emptied), dict(sources)
+        _, errors = await self._peers.call_all(nodes, "claim", *claim)
+        if errors:
+            await self._renew_claim()
+            # Two nodes that have refused each other must not try again together.
+            await trio.sleep(self._random.random())
+            raise errors[min(errors)]
+
+    async def _renew_claim(self) -> None:
+        """Claim just the emptied groups. A refusal changes nothing, since they are empty anyway."""
+        nodes = filter(self._peers.reaches, self._node.members)
+        await self._peers.call_all(nodes, "claim", self._node.id, sorted(self._emptied), {})
+
+    async def on_claim(
+        self, node: int, emptied: list[int], sources: dict[int, int]
+    ) -> list[object]:
+        """Let a node empty its replicas of the groups in `sources`, or raise `Refused`."""
+        if sources and node != self._node.id:
+            await self._faults.read_core()
+            damaged = {group for fault in self._faults.current() for group in fault.groups}
+            for group, source in dict(sources).items():
+                if self._is_installing(group):
+                    raise Refused(f"it is installing a snapshot of group {group}")
+                if source == self._node.id and group in damaged:
+                    raise Refused(f"its copy of group {group} is damaged too")
+        if not self._claims.grant(node, {*emptied, *sources}, trio.current_time()):
+            raise Refused("another node is repairing one of the groups")
+        return []
+
+    def _is_installing(self, group: int) -> bool:
+        status = self._node.find_group(group)
+        return status is not None and status.is_installing
+
+    async def _empty(self, groups: Collection[int]) -> None:
+        record = self._stored.record
+        self._verified = {}, 0.0
+        for group in groups:
+            await self._core.empty(group)
+            if not self._emptied:
+                logger.warning("the repair of groups %s begins", groups, extra=_EVENT)
+                record.repairs = [*record.repairs, int(self._node.now().timestamp())][-REPAIRS_MAX:]
+            self._emptied.add(group)
+        await self._node.look()
+        await self._stored.save()
+
+    async def _follow_installs(self) -> None:
+        await self._node.look()
+        installed = {group for group in self._emptied if not self._is_installing(group)}
+        for group in installed:
+            self._stored.record.diverged.pop(str(group), None)
+        self._emptied -= installed
+        if not self._emptied:
+            self.repair_count += 1
+            logger.info("the repair has ended", extra=_EVENT)
+        await self._faults.read_core()
+        await self._renew_claim()

@@ -1,0 +1,184 @@
+"""Decides how a node responds to its damage, and which replicas a comparison outvotes. Pure."""
+
+from collections import Counter
+from collections.abc import Hashable, Iterable, Mapping, Sequence
+from dataclasses import dataclass, field
+
+from phantomdb.base.groups import ROWS_GROUP
+
+#: A node that has been repaired this often within the window has a bad disk.
+REPAIRS_MAX = 5
+REPAIRS_WINDOW_S = 7 * 86_400
+#: How long a repair that would stop a group's writes waits for an absent voter.
+ABSENCE_WAIT_S = 600.0
+
+BAD_DISK = f"the node was repaired {REPAIRS_MAX} times within a week, so its disk is failing"
+
+
+@dataclass(frozen=True, slots=True)
+class Fault:
+    """A damaged file, or a replica that differs from the majority."""
+
+    message: str
+    #: The local replicas whose rows it affects.
+    groups: frozenset[int] = frozenset()
+    #: The number of the table file that snapshots must replace, if there is one.
+    table: int | None = None
+    #: Whether votes or member lists are affected, so that the node must rejoin under a new id.
+    is_of_node: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class Replica:
+    """A local replica."""
+
+    leader: int
+    voters: tuple[int, ...]
+    is_installing: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class Peer:
+    """Another node that is reachable, and not stopping."""
+
+    #: The groups of which it reports a damaged copy.
+    damaged: frozenset[int] = frozenset()
+    #: Whether it is healthy, and willing to lead.
+    is_eligible: bool = True
+
+
+@dataclass(frozen=True, slots=True)
+class Situation:
+    """A node's view of its damage and its cluster."""
+
+    node: int
+    faults: Sequence[Fault]
+    replicas: Mapping[int, Replica]
+    peers: Mapping[int, Peer]
+    #: Why no new repair may begin; empty if one may.
+    hindrance: str = ""
+    #: For how long the node has had a fault.
+    damaged_s: float = 0.0
+
+    def whole_voters(self, group: int) -> list[int]:
+        """Return the other voters that may have a whole copy of a group."""
+        voters = self.replicas[group].voters
+        return [it for it in voters if it in self.peers and group not in self.peers[it].damaged]
+
+    def can_spare(self, group: int) -> bool:
+        """Whether a group has a majority without this node."""
+        voters = self.replicas[group].voters
+        return 2 * sum(it in self.peers for it in voters) > len(voters)
+
+
+@dataclass(slots=True)
+class Plan:
+    """The node's next steps."""
+
+    #: The groups whose reads go to other nodes.
+    quarantine: set[int] = field(default_factory=set)
+    #: The damaged tables with rows that no other node can serve.
+    last_copies: set[int] = field(default_factory=set)
+    #: The leaderships to give up, with their targets.
+    transfers: dict[int, int] = field(default_factory=dict)
+    #: The replicas to replace, each with the leader that must verify its own copy first.
+    sources: dict[int, int] = field(default_factory=dict)
+    #: Whether they are replaced by a rejoin of the whole node, instead of being emptied.
+    rejoins: bool = False
+    #: The damaged tables whose replicas have all been emptied.
+    discards: list[int] = field(default_factory=list)
+    #: Why faults cannot be repaired now.
+    obstacles: dict[Fault, str] = field(default_factory=dict)
+
+
+def blames_disk(repairs: Iterable[int], now_s: float) -> bool:
+    """Whether a node with repairs at these times is repaired no more."""
+    return sum(now_s - at < REPAIRS_WINDOW_S for at in repairs) >= REPAIRS_MAX
+
+
+def plan(seen: Situation) -> Plan:
+    """Return the next steps of a node."""
+    steps = Plan(obstacles=_obstacles(seen))
+
+    # Leave the affected groups to whole copies, whether or not a repair is possible.
+    for fault in seen.faults:
+        served = {group for group in fault.groups if seen.whole_voters(group)}
+        if fault.table is None:
+            steps.quarantine |= fault.groups
+            continue
+        # Queries across groups can read local tables only here, and checksums keep them right.
+        steps.quarantine |= served - {ROWS_GROUP}
+        if served != fault.groups:
+            steps.last_copies.add(fault.table)
+        if all(seen.replicas[group].is_installing for group in fault.groups):
+            steps.discards.append(fault.table)
+    steps.quarantine -= {group for group, it in seen.replicas.items() if it.leader == seen.node}
+    steps.transfers = _transfers(seen)
+
+    # Replace the replicas once whole copies lead them all.
+    repairable = [fault for fault in seen.faults if fault not in steps.obstacles]
+    groups = {group for fault in repairable for group in _to_replace(seen, fault)}
+    leaders = {group: seen.replicas[group].leader for group in groups}
+    if all(leader in seen.whole_voters(group) for group, leader in leaders.items()):
+        steps.sources = leaders
+        steps.rejoins = any(fault.is_of_node for fault in repairable)
+    return steps
+
+
+def _to_replace(seen: Situation, fault: Fault) -> list[int]:
+    if fault.is_of_node:
+        return sorted(seen.replicas)
+    return sorted(group for group in fault.groups if not seen.replicas[group].is_installing)
+
+
+def _transfers(seen: Situation) -> dict[int, int]:
+    """Choose leaders for the affected groups. The catalog and the node's own files affect all."""
+    affected = {group for fault in seen.faults for group in fault.groups}
+    leaves_all = any(it.is_of_node for it in seen.faults) or any(g <= ROWS_GROUP for g in affected)
+    transfers = {}
+    for group, replica in seen.replicas.items():
+        if replica.leader == seen.node and (leaves_all or group in affected):
+            whole = seen.whole_voters(group)
+            eligible = [it for it in whole if seen.peers[it].is_eligible]
+            # Two damaged nodes must not pass an unaffected group back and forth.
+            if targets := eligible or (whole if group in affected else []):
+                transfers[group] = targets[max(group, ROWS_GROUP) % len(targets)]
+    return transfers
+
+
+def _obstacles(seen: Situation) -> dict[Fault, str]:
+    found = {fault: why for fault in seen.faults if (why := _obstacle(seen, fault))}
+    # A replica cannot be purged while one of its damaged files must stay.
+    pending = list(found)
+    while pending:
+        stuck = pending.pop()
+        for fault in seen.faults:
+            if fault not in found and fault.groups & stuck.groups:
+                found[fault] = found[stuck]
+                pending.append(fault)
+    return found
+
+
+def _obstacle(seen: Situation, fault: Fault) -> str:
+    groups = _to_replace(seen, fault)
+    if lost := [group for group in groups if not seen.whole_voters(group)]:
+        return f"no other node has a whole copy of group {lost[-1]}"
+    if len(groups) < len(fault.groups):
+        return ""  # An emptied replica is waiting for the end of this repair.
+    for group in groups:
+        voters = seen.replicas[group].voters
+        has_absent = any(it != seen.node and it not in seen.peers for it in voters)
+        waits = fault.is_of_node or (has_absent and seen.damaged_s < ABSENCE_WAIT_S)
+        if waits and not seen.can_spare(group):
+            return f"group {group} would have no majority without this node"
+    return seen.hindrance
+
+
+def outvoted(digests: Mapping[int, Hashable], copies: int) -> set[int] | None:
+    """Return the nodes whose digests differ from those of a majority of all `copies`.
+
+    Returns `None` if the digests differ and there is no such majority.
+    """
+    [(common, count)] = Counter(digests.values()).most_common(1)
+    others = {node for node, digest in digests.items() if digest != common}
+    return others if 2 * count > copies or not others else None

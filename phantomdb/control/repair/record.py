@@ -1,0 +1,82 @@
+"""The file `integrity`: a node's known damage, its recent repairs, and the progress of its scrub.
+
+It lies outside the log, because a node whose log is damaged needs it to find its cluster.
+"""
+
+import json
+import logging
+import zlib
+from dataclasses import asdict, dataclass, field, fields
+from typing import Self
+
+import trio
+
+from phantomdb.base.errors import PhantomError
+from phantomdb.core.integrity import Integrity
+
+logger = logging.getLogger("phantomdb.repair")
+
+#: The pause after a failed write.
+SAVE_AGAIN_S = 10.0
+
+
+@dataclass(slots=True)
+class Record:
+    """The file's content. Times are Unix seconds."""
+
+    cluster: int = 0
+    name: str = ""
+    labels: dict[str, str] = field(default_factory=dict)
+    #: The addresses of the other nodes; empty unless they have a majority without this one.
+    peers: list[str] = field(default_factory=list)
+    #: The numbers of the damaged table files.
+    tables: list[int] = field(default_factory=list)
+    #: The findings of comparisons, by group: this replica is outvoted, or there is no majority.
+    diverged: dict[str, str] = field(default_factory=dict)
+    disputed: dict[str, str] = field(default_factory=dict)
+    #: When the latest repairs began.
+    repairs: list[int] = field(default_factory=list)
+    #: When the last scrub ended, or else when the node first started.
+    scrubbed_at: int = 0
+    #: The last file that a running scrub has read, and then the next group that it compares.
+    scrub_file: list[str | int] = field(default_factory=list)
+    scrub_group: int = 0
+
+    def encode(self) -> bytes:
+        """Return a line with a checksum, and a line of JSON."""
+        text = json.dumps(asdict(self)).encode() + b"\n"
+        return b"%08x\n%s" % (zlib.crc32(text), text)
+
+    @classmethod
+    def decode(cls, stored: bytes) -> Self | None:
+        """Return `None` for damaged bytes. The keys of a newer release are ignored."""
+        checksum, _, text = stored.partition(b"\n")
+        if checksum != b"%08x" % zlib.crc32(text) or not text:
+            return None
+        found = json.loads(text)
+        return cls(**{it.name: found[it.name] for it in fields(cls) if it.name in found})
+
+
+class RecordFile:
+    """Writes a record when it has changed."""
+
+    def __init__(self, core: Integrity, record: Record) -> None:
+        self._core = core
+        self.record = record
+        self._stored = record.encode()
+        self._turn = trio.Lock()
+        self._paused_until = float("-inf")
+
+    async def save(self) -> None:
+        """Make the record durable. A failure is only logged: it must not prevent a repair."""
+        async with self._turn:
+            encoded = self.record.encode()
+            if encoded == self._stored or trio.current_time() < self._paused_until:
+                return
+            try:
+                await self._core.save(encoded)
+            except PhantomError as error:
+                logger.warning("cannot record the state of repairs: %s", error.message)
+                self._paused_until = trio.current_time() + SAVE_AGAIN_S
+            else:
+                self._stored = encoded

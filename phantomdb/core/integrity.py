@@ -1,0 +1,102 @@
+"""The core's commands that find and repair damage.
+
+The encoding is in `rust_core/node/src/core/integrity/mod.rs`.
+"""
+
+from collections.abc import Collection
+from dataclasses import dataclass
+from typing import Any
+
+import cbor2
+
+from phantomdb.core.changes import KeyRange
+from phantomdb.core.reactor import Reactor
+
+
+@dataclass(frozen=True, slots=True)
+class File:
+    """A file of the kind `index`, `log`, `manifest` or `table`. Only a table names groups."""
+
+    kind: str
+    number: int
+    size_bytes: int = 0
+    first_group: int = 0
+    last_group: int = 0
+
+    def holds(self, group: int) -> bool:
+        """Whether a group lies within the file's key bounds."""
+        return self.first_group <= group <= self.last_group
+
+
+@dataclass(frozen=True, slots=True)
+class DamagedTable:
+    """A table file of which a read has failed."""
+
+    file: File
+    message: str
+    #: Whether snapshots can replace it. Otherwise it holds the replicas' own state.
+    is_replaceable: bool
+    #: Its first and last relation, if it holds rows.
+    relations: list[int] | None
+
+
+class Integrity:
+    """The commands of one node's core."""
+
+    def __init__(self, reactor: Reactor) -> None:
+        self._reactor = reactor
+
+    async def take_incidents(self) -> list[tuple[str | None, str]]:
+        """Return the errors since the last call, each with its job; `None` is a damaged file."""
+        return [(job, message) for job, message in await self._ask("incidents")]
+
+    async def damaged(self) -> list[DamagedTable]:
+        """Return the tables that are marked as damaged."""
+        return [DamagedTable(File(*file), *rest) for file, *rest in await self._ask("damaged")]
+
+    async def files(self) -> list[File]:
+        """Return all files."""
+        return [File(*it) for it in await self._ask("files")]
+
+    async def verify(self, file: File) -> str:
+        """Read a file from the disk, and return its damage. A file that is gone has none.
+
+        The core marks a damaged table, and itself replaces a manifest or the file of an index.
+        """
+        return str(await self._ask("verify", file.kind, file.number) or "")
+
+    async def tables(self, first: int, last: int) -> dict[int, str]:
+        """Return the table of each named relation in a range, by the relation's number."""
+        found = await self._ask("tables", [first, last])
+        return {number: f"{database}.{table}" for number, database, table in found}
+
+    async def digest(self, keys: KeyRange, at: int, bytes_max: int) -> list[Any]:
+        """Return the fields of a `Digest` of the local replica. A `bytes_max` of 0 is no limit."""
+        return list(await self._ask("digest", keys.group, at, keys.start, keys.end, bytes_max))
+
+    async def quarantine(
+        self, groups: Collection[int], last_copies: Collection[int] | None
+    ) -> None:
+        """Send the reads of some groups to other nodes.
+
+        A read of a damaged table fails with XX001 if it is one of `last_copies`, or if that is
+        `None`. Otherwise the read is repeated elsewhere, or fails with 40001.
+        """
+        files = None if last_copies is None else sorted(last_copies)
+        await self._ask("quarantine", sorted(groups), files)
+
+    async def empty(self, group: int) -> None:
+        """Make a replica install a snapshot. Raises `Refused` unless it follows a leader."""
+        await self._ask("empty", group)
+
+    async def discard(self, table: int) -> None:
+        """Start to delete a damaged table. Raises `Refused` until all its replicas are emptied."""
+        await self._ask("discard", table)
+
+    async def save(self, record: bytes) -> None:
+        """Durably replace the file `integrity` in the data directory."""
+        await self._ask("save", record)
+
+    async def _ask(self, *command: object) -> Any:
+        encoded = cbor2.dumps(["integrity", *command])
+        return await self._reactor.ask(lambda token: self._reactor.core.replica(token, encoded))

@@ -1,0 +1,152 @@
+"""Runs `phantomdb verify` on one node: all files of all nodes, and then the replicas of each group.
+
+A run is not paced, and is kept only in memory. The nodes repair the damage that it finds.
+"""
+
+import logging
+from dataclasses import dataclass, field
+from functools import partial
+
+import trio
+
+from phantomdb.base.errors import PhantomError
+from phantomdb.base.groups import ROWS_GROUP, SYSTEM_GROUP
+from phantomdb.control.repair.compare import Comparison
+from phantomdb.control.repair.files import read_files
+from phantomdb.control.repair.peers import Peers
+from phantomdb.control.sharding.rebalancing.survey import Survey
+
+logger = logging.getLogger("phantomdb.repair")
+
+#: The checks, in the order in which they run.
+CHECKS = ("files", "replicas")
+#: The most findings of each kind that a run keeps.
+FINDINGS_MAX = 1_000
+
+
+@dataclass(slots=True)
+class Check:
+    """The progress and the findings of one check."""
+
+    name: str
+    #: The unit of `done` and `total`.
+    unit: str = ""
+    done: int = 0
+    total: int = 0
+    read_bytes: int = 0
+    #: The damage that it has found.
+    problems: list[str] = field(default_factory=list)
+    #: Why some things could not be checked.
+    failures: list[str] = field(default_factory=list)
+
+    def add(self, problems: list[str], failures: list[str]) -> None:
+        """Keep some findings."""
+        self.problems = (self.problems + problems)[:FINDINGS_MAX]
+        self.failures = (self.failures + failures)[:FINDINGS_MAX]
+
+
+@dataclass(slots=True)
+class Run:
+    """One verification. `state` is `running`, `ended` or `cancelled`."""
+
+    id: str
+    wanted: list[str]
+    state: str = "running"
+    #: The checks that have begun.
+    checks: list[Check] = field(default_factory=list)
+
+
+class Verifier:
+    """Runs one verification at a time."""
+
+    def __init__(self, peers: Peers, survey: Survey) -> None:
+        self._peers = peers
+        self._survey = survey
+        self.latest: Run | None = None
+        self._count = 0
+        self._scope = trio.CancelScope()
+        self._is_due = trio.Event()
+
+    def start(self, wanted: list[str]) -> Run:
+        """Start a run of some `CHECKS`, or return the one that is running."""
+        if self.latest is None or self.latest.state != "running":
+            node = self._peers.node
+            self._count += 1
+            self.latest = Run(f"{node.id}.{node.incarnation}.{self._count}", wanted)
+            self._scope = trio.CancelScope()
+            self._is_due.set()
+        return self.latest
+
+    def cancel(self) -> None:
+        """Cancel the running verification, if there is one."""
+        self._scope.cancel()
+
+    async def run(self) -> None:
+        """Carry out the runs until cancelled."""
+        runners = {"files": self._check_files, "replicas": self._check_replicas}
+        while True:
+            await self._is_due.wait()
+            self._is_due = trio.Event()
+            run = self.latest
+            assert run is not None, "a run was started"
+            with self._scope:
+                for name in run.wanted:
+                    run.checks.append(check := Check(name))
+                    try:
+                        await runners[name](check)
+                    except PhantomError as error:
+                        check.add([], [error.message])
+                    except Exception:
+                        # A bug in a check must not end the node.
+                        logger.exception("the check of %s has failed", name)
+                        check.add([], ["internal error; the node's log has the cause"])
+            run.state = "cancelled" if self._scope.cancelled_caught else "ended"
+
+    async def _check_files(self, check: Check) -> None:
+        check.unit = "MiB"
+        left_bytes: dict[int, int] = {}
+
+        async def check_node(node: int) -> None:
+            name, position = self._peers.name_of(node), None
+            while position != []:
+                try:
+                    step = await read_files(self._peers, node, position or [])
+                except PhantomError as error:
+                    check.add([], [f"the files of {name}: {error.message}"])
+                    return
+                position = step.position
+                left_bytes[node] = step.left_bytes
+                check.read_bytes += step.read_bytes
+                check.done = -(-check.read_bytes >> 20)
+                check.total = check.done + (sum(left_bytes.values()) >> 20)
+                check.add([f"{name}: {it}" for it in step.damage], [])
+
+        async with trio.open_nursery() as nursery:
+            for node in self._peers.node.members:
+                nursery.start_soon(check_node, node)
+
+    async def _check_replicas(self, check: Check) -> None:
+        await self._survey.store.refresh()
+        groups = sorted({SYSTEM_GROUP, ROWS_GROUP, *self._survey.store.placements})
+        check.unit, check.total = "groups", len(groups)
+
+        async def count(read_bytes: int) -> None:
+            check.read_bytes += read_bytes
+            await trio.lowlevel.checkpoint()
+
+        for group in groups:
+            comparison = Comparison(self._peers, group, partial(self._members, group))
+            finding = await comparison.run(count)
+            failures = [f"group {group}: {it}" for it in comparison.failures]
+            check.add([finding] if finding else [], failures)
+            check.done += 1
+
+    def _members(self, group: int) -> tuple[int, ...]:
+        """Return the nodes with a replica. The learner of a shard is arriving or leaving."""
+        if group <= ROWS_GROUP:
+            local = self._peers.node.find_group(group)
+            return local.committed.nodes if local else ()
+        reported = self._survey.reports.groups.get(group)
+        if reported and reported.members:
+            return reported.members.voters
+        return tuple(self._survey.store.placements[group].voters)

@@ -1,0 +1,44 @@
+"""The routes that start, show and cancel a verification."""
+
+from dataclasses import asdict
+
+from phantomdb.base.errors import Refused, UsageError
+from phantomdb.control.scaling.operations import NotFound
+from phantomdb.server.admin.calls import Call, Response, Routes, taken
+from phantomdb.server.admin.login import Power
+from phantomdb.server.admin.verification import CHECKS
+
+
+async def _start(call: Call) -> Response:
+    named = taken(call.body("checks"), "checks", list(CHECKS))
+    if not named or any(it not in CHECKS for it in named):
+        raise UsageError(f'"checks" must list some of {", ".join(CHECKS)}')
+    wanted = [it for it in CHECKS if it in named]
+    await call.audit({"checks": wanted})
+    run = call.services.verifier.start(wanted)
+    if run.wanted != wanted:
+        hint = "Wait for its end, or stop it with `phantomdb verify --cancel`."
+        raise Refused(f"a verification of {', '.join(run.wanted)} is running", hint=hint)
+    return Response.of(asdict(run), 202)
+
+
+async def _show(call: Call) -> Response:
+    if (run := call.services.verifier.latest) is None:
+        raise NotFound("this node has run no verification since its start")
+    return Response.of(asdict(run))
+
+
+async def _cancel(call: Call) -> Response:
+    run = call.services.verifier.latest
+    if run is None or run.state != "running":
+        raise NotFound("this node is running no verification")
+    await call.audit({"id": run.id})
+    call.services.verifier.cancel()
+    return Response.of({"id": run.id})
+
+
+ROUTES: Routes = {
+    ("POST", "/v1/verify"): (Power.OPERATOR, _start),
+    ("GET", "/v1/verify"): (Power.MONITOR, _show),
+    ("DELETE", "/v1/verify"): (Power.OPERATOR, _cancel),
+}

@@ -1,0 +1,105 @@
+"""A node's tasks that find and repair damage."""
+
+from functools import partial
+
+import trio
+
+from phantomdb.base.groups import SYSTEM_GROUP
+from phantomdb.base.world import Random
+from phantomdb.control.cluster.availability.roster import AWAY, Roster
+from phantomdb.control.cluster.links import Links
+from phantomdb.control.repair.compare import local_digest
+from phantomdb.control.repair.faults import Faults
+from phantomdb.control.repair.files import Files
+from phantomdb.control.repair.healer import LOOK_S, Healer
+from phantomdb.control.repair.peers import Peers
+from phantomdb.control.repair.record import Record, RecordFile
+from phantomdb.control.repair.scrub import Scrub
+from phantomdb.control.sharding.rebalancing.survey import Survey
+from phantomdb.core.integrity import Integrity
+from phantomdb.core.messages import LEVEL_1
+from phantomdb.server.admin.verification import Verifier
+from phantomdb.server.node.housekeeping import Housekeeper
+
+#: The interval at which a changed record is written.
+RECORD_S = 2.0
+
+
+class RepairServices:
+    """Runs those tasks."""
+
+    def __init__(
+        self,
+        survey: Survey,
+        roster: Roster,
+        links: Links,
+        random: Random,
+        *,
+        record: Record,
+        scrub_interval_s: float,
+    ) -> None:
+        node = self._node = survey.node
+        self._survey = survey
+        self._roster = roster
+        self._links = links
+        core = Integrity(node.reactor)
+        self._stored = RecordFile(core, record)
+        self._files = Files(core)
+        self._faults = Faults(node, self._files, self._stored)
+        self.peers = Peers(node, self._responsive)
+        self.healer = Healer(self.peers, roster, self._faults, self._stored, random)
+        self.healer.hindrance = self._hindrance
+        self._scrub = Scrub(self.peers, record, scrub_interval_s)
+        self.verifier = Verifier(self.peers, survey)
+        self.peers.procedures = {
+            "files": self._files.step,
+            "digest": partial(local_digest, node),
+            "verdict": self._faults.on_verdict,
+            "claim": self.healer.on_claim,
+        }
+
+    def start_healing(self, nursery: trio.Nursery, house: Housekeeper) -> None:
+        """Start the tasks that a node may need before it can serve."""
+        nursery.start_soon(house.keep, "watch for damage", self.healer.look, LOOK_S)
+        nursery.start_soon(house.keep, "repair this node", self.healer.repair)
+        nursery.start_soon(house.keep, "record the peers", self._update_record, RECORD_S)
+        nursery.start_soon(self.verifier.run)
+
+    def start_scrubbing(self, nursery: trio.Nursery, house: Housekeeper) -> None:
+        """Start the scrub."""
+        nursery.start_soon(house.keep, "end the scrub", self._scrub.step, self._scrub.look_s)
+
+    def stats(self) -> dict[str, int]:
+        """Return the counts for `/metrics`."""
+        day_ago_s = self._node.now().timestamp() - 86_400
+        found = self._node.stats().get("damaged_files_found", 0) + self._files.segments_found
+        return {
+            "unrepaired_damage": len(self._faults.current()) + len(self._stored.record.disputed),
+            "damaged_files_found": found,
+            "repairs": self.healer.repair_count,
+            "recent_repairs": sum(at > day_ago_s for at in self._stored.record.repairs),
+            "verified_bytes": self._files.read_bytes,
+            "scrub_age_seconds": self._scrub.age_s(),
+        }
+
+    def _responsive(self) -> list[int]:
+        linked = self._links.reading(LEVEL_1)
+        return [it for it in linked if self._roster.member(it).state not in AWAY]
+
+    def _hindrance(self) -> str:
+        if not self._survey.membership.has_feature(LEVEL_1):
+            return "some members run an older release"
+        return "maintenance mode is on" if self._survey.configured.known.is_paused else ""
+
+    async def _update_record(self) -> None:
+        """Record all that this node needs in order to rejoin without its log."""
+        node, membership, record = self._node, self._survey.membership, self._stored.record
+        system, own = node.find_group(SYSTEM_GROUP), membership.nodes.live.get(node.id)
+        is_needed = system and 2 * len(set(system.voters) - {node.id}) <= len(system.voters)
+        others = [membership.peer_address(it) for it in membership.nodes.live if it != node.id]
+        record.cluster = node.cluster
+        record.name = membership.own.name
+        record.labels = dict(own.labels) if own else {}
+        record.peers = [str(it) for it in others if it] if own and not is_needed else []
+        self._scrub.age_s()
+        await self._stored.save()

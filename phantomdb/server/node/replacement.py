@@ -1,0 +1,170 @@
+"""Lets a node whose directory does not open rejoin its cluster as its own replacement.
+
+A damaged log or manifest may have lost votes, so the old id must never vote again. A member removes
+that id, and only while the others have a majority in all its groups. Until then no file is touched.
+The files then move to `damaged/`. After a crash at any point, the node is replaced once more.
+
+No core is open meanwhile, so this module may block on the disk.
+"""
+
+import fcntl
+import logging
+import os
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import replace
+from pathlib import Path
+
+import trio
+
+from phantomdb.base.errors import Corrupted, DiskFailed, InUse, Refused
+from phantomdb.base.settings import NodeSettings
+from phantomdb.base.world import Address, World
+from phantomdb.control.cluster.formation import Ask, Self
+from phantomdb.control.cluster.joining.discovery import Discovery
+from phantomdb.control.cluster.joining.joiner import Joiner, join_request, store_welcome
+from phantomdb.control.cluster.nodes import NodeList
+from phantomdb.control.repair.files import log_damage
+from phantomdb.control.repair.plan import BAD_DISK, REPAIRS_MAX, blames_disk
+from phantomdb.control.repair.record import Record
+from phantomdb.core import claim
+from phantomdb.core.messages.membership import Welcome
+from phantomdb.server.node.world import RealWorld
+
+logger = logging.getLogger("phantomdb.repair")
+
+RECORD = "integrity"
+KEPT = "damaged"
+#: How often a member's refusal is tried again, a second apart. It may not have noticed the restart.
+REFUSALS_MAX = 15
+#: All that a node stores. Without the first, the rest cannot be opened.
+_DATA = ("CURRENT", "candidate", "manifest-*", "log", "tables", "indexes", "vectors")
+_RUNBOOK = 'See "Data is corrupt" in the runbooks.'
+
+
+class Replacement:
+    """The record of a data directory, and the rejoin that it makes possible."""
+
+    def __init__(self, settings: NodeSettings, world: World) -> None:
+        self._settings = settings
+        self._world = world
+        self._directory = Path(settings.directory)
+        self._joiner: Joiner | None = None
+        self.record = self._read()
+
+    @property
+    def missing(self) -> dict[str, str]:
+        """Addresses that keep this node from rejoining, and why."""
+        return self._joiner.missing if self._joiner else {}
+
+    def check_current(self) -> None:
+        """Raise `Corrupted` for a member's directory that would be taken for a new one."""
+        if self.record.peers and not (self._directory / "CURRENT").exists():
+            raise Corrupted(f"{self._directory / 'CURRENT'} is missing")
+
+    def allows_restart(self) -> bool:
+        """Whether a node that damage has stopped may start again. That counts as a repair."""
+        if not self.record.peers or blames_disk(self.record.repairs, RealWorld.unix_s()):
+            return False
+        try:
+            self._count_repair()
+        except OSError:
+            logger.exception("cannot record the restart")
+            return False
+        return True
+
+    async def rejoin(self, damage: Corrupted, own: Self, ask: Ask) -> None:
+        """Make the directory that of a new member. Raises `Corrupted` if that is not allowed."""
+        record = self.record
+        log_damage(damage.message)
+        if not record.peers:
+            raise Corrupted(damage.message, hint=_RUNBOOK)
+        if blames_disk(record.repairs, RealWorld.unix_s()):
+            raise Corrupted(damage.message, hint=f"It is not repaired: {BAD_DISK}. {_RUNBOOK}")
+
+        own = replace(own, uuid=self._world.random.randbytes(16), name=record.name)
+        with self._locked():
+            welcome, nodes = await self._ask_to_join(damage, own, ask)
+            kept = self._set_aside()
+            self.record = Record(record.cluster, record.name, record.labels, record.peers)
+            self.record.repairs = record.repairs
+            self._count_repair()
+        claim(self._settings.directory, own.uuid)
+        store_welcome(self._settings.directory, welcome, nodes)
+        logger.warning(
+            "rejoined as node %d; the former files are in %s",
+            *(welcome.node, kept),
+            extra={"fields": {"event": "repair"}},
+        )
+
+    async def _ask_to_join(
+        self, damage: Corrupted, own: Self, ask: Ask
+    ) -> tuple[Welcome, NodeList]:
+        settings, record = self._settings, self.record
+        known = tuple(dict.fromkeys([*map(Address.parse, record.peers), *settings.join]))
+        discovery = Discovery(self._world.network, known, settings.discovery, own.peer)
+        request = join_request(own, record.labels, replaces=True)
+        self._joiner = Joiner(request, discovery, ask, rejoins=record.cluster)
+        refusal = ""
+        for _ in range(REFUSALS_MAX):
+            try:
+                return await self._joiner.run()
+            except Refused as error:
+                refusal = error.message
+            await trio.sleep(1)
+        raise Corrupted(damage.message, hint=f"It is not repaired: {refusal}. {_RUNBOOK}")
+
+    @contextmanager
+    def _locked(self) -> Iterator[None]:
+        """Keep other processes out, as an open core does."""
+        try:
+            with (self._directory / "LOCK").open("ab") as lock:
+                fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+                yield
+        except BlockingIOError as error:
+            raise InUse(f"{self._directory} is in use") from error
+        except OSError as error:
+            raise DiskFailed(f"cannot set the damaged files aside: {error}") from error
+
+    def _set_aside(self) -> Path:
+        parent = self._directory / KEPT
+        parent.mkdir(mode=0o700, exist_ok=True)
+        numbers = [int(it.name) for it in parent.iterdir() if it.name.isdecimal()]
+        kept = parent / str(max(numbers, default=0) + 1)
+        kept.mkdir(mode=0o700)
+        _sync(parent)
+        for pattern in _DATA:
+            for path in sorted(self._directory.glob(pattern)):
+                path.rename(kept / path.name)
+            _sync(kept)
+            _sync(self._directory)
+        return kept
+
+    def _read(self) -> Record:
+        path = self._directory / RECORD
+        try:
+            record = Record.decode(path.read_bytes())
+        except (FileNotFoundError, NotADirectoryError, PermissionError):
+            return Record()  # The directory is new, or its opening reports the error.
+        except OSError:
+            record = None
+        if record is None:
+            log_damage(f"{path} is damaged, and is written anew")
+        return record or Record()
+
+    def _count_repair(self) -> None:
+        self.record.repairs = [*self.record.repairs, RealWorld.unix_s()][-REPAIRS_MAX:]
+        aside = self._directory / f"{RECORD}.tmp"
+        aside.touch(mode=0o600)
+        aside.write_bytes(self.record.encode())
+        _sync(aside)
+        aside.rename(self._directory / RECORD)
+        _sync(self._directory)
+
+
+def _sync(path: Path) -> None:
+    descriptor = os.open(path, os.O_RDONLY)
+    try:
+        os.fsync(descriptor)
+    finally:
+        os.close(descriptor)

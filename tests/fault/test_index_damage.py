@@ -1,0 +1,95 @@
+"""Search and vector files that change under a running node are never served, and are rebuilt."""
+
+import json
+import random
+import re
+
+import pytest
+from kit.cluster import running_cluster, session, wait_until
+from kit.damage import flip, verify
+from kit.gauges import metric
+from kit.members import wait_said
+from kit.search import ok
+
+pytestmark = pytest.mark.timeout(600)
+
+
+@pytest.fixture
+def alone(tmp_path):
+    with running_cluster(tmp_path, nodes=1, serves_search=True) as cluster:
+        yield cluster.nodes[0]
+
+
+def next_file(node, folder, former=None):
+    """Wait for the one file of an index, which is large enough to be saved at once."""
+
+    def files():
+        return [it for it in node.directory.glob(f"{folder}/*") if it != former]
+
+    wait_until(
+        node, "the index has a new file", lambda: files() and not (former and former.exists())
+    )
+    return files()[0]
+
+
+def scramble(path, part, parts):
+    """Flip bytes all over one part of a file."""
+    size = path.stat().st_size
+    for offset in range(size * part // parts, size * (part + 1) // parts, 97):
+        flip(path, offset)
+
+
+def test_searches_stay_right_whichever_part_of_their_file_is_damaged(alone):
+    draw = random.Random(1)
+    fields = {"k": {"type": "keyword"}, "pad": {"type": "keyword"}, "text": {"type": "text"}}
+    ok(
+        alone,
+        "PUT",
+        "/d",
+        {"settings": {"number_of_shards": 1}, "mappings": {"properties": fields}},
+    )
+    pads = [draw.randbytes(100).hex() for _ in range(3_000)]
+    ok(alone, "PUT", "/d/_doc/the-key", {"k": "zebra", "pad": pads, "text": "a quick zebra"})
+    request = {
+        "query": {"match_phrase": {"text": "quick zebra"}},
+        "aggs": {name: {"terms": {"field": name, "size": 3_000}} for name in ("k", "pad")},
+    }
+
+    def search():
+        found = ok(alone, "POST", "/d/_search", request)
+        return found["hits"], found["aggregations"]
+
+    right = search()
+    path = next_file(alone, "indexes")
+    for part in range(4):
+        scramble(path, part, 4)
+        assert search() == right
+        verify(alone, "--only", "files")
+        ok(alone, "GET", "/d/_count")
+        path = next_file(alone, "indexes", path)
+
+    # These are read for the first time, so the search itself finds the damage.
+    for word in (b"zebra", b"the-key"):
+        for found in re.finditer(word, path.read_bytes()):
+            flip(path, found.start())
+        assert search() == right
+        path = next_file(alone, "indexes", path)
+    assert metric(alone, "phantomdb_damaged_files_found_total") == 6
+
+
+def test_a_damaged_vector_file_gives_no_wrong_neighbours(alone):
+    draw = random.Random(1)
+    vectors = [json.dumps([draw.randrange(99) for _ in range(512)]) for _ in range(600)]
+    with session(alone) as db:
+        db.execute("CREATE EXTENSION IF NOT EXISTS vector")
+        db.execute("CREATE TABLE points (k int PRIMARY KEY, v vector(512))")
+        db.cursor().executemany("INSERT INTO points VALUES ($1, $2)", enumerate(vectors))
+        nearest = f"SELECT k FROM points ORDER BY v <-> '{vectors[0]}' LIMIT 20"
+        right = db.execute(nearest).fetchall()
+        db.execute("CREATE INDEX ON points USING hnsw (v vector_l2_ops)")
+        path = next_file(alone, "vectors")
+        scramble(path, 0, 2)
+        assert db.execute(nearest).fetchall() == right
+        next_file(alone, "vectors", path)
+        assert db.execute(nearest).fetchall() == right
+    wait_said(alone, f"{path.name} is damaged")

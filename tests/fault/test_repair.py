@@ -1,0 +1,327 @@
+"""Real nodes find damaged files and wrong rows, and repair them without an operator."""
+
+import time
+from concurrent.futures import ThreadPoolExecutor
+
+import psycopg
+import pytest
+from kit import damage
+from kit.backups import attempt
+from kit.bank import Books, Tellers, audit, open_bank
+from kit.cluster import ROWS_GROUP, leader_of, running_cluster, session, wait_until
+from kit.console import fetch
+from kit.damage import (
+    RIGHT,
+    SUM,
+    events,
+    fill,
+    flip,
+    needle_of,
+    verify,
+    wait_healthy,
+    wait_metric,
+    wait_problem,
+)
+from kit.gauges import metric
+from kit.members import own_rows, wait_said, wait_state
+from kit.runbooks import command_of, quoted_in
+from kit.search import ok
+from kit.steady import settled
+
+from phantomdb.control.repair.plan import REPAIRS_MAX
+from phantomdb.control.repair.record import Record
+from phantomdb.tools.processes import COMMAND, NodeFailed
+
+pytestmark = pytest.mark.timeout(900)
+PATIENT = (*COMMAND, "--network", "shared", "--auto-analyze-s", "0")
+TITLE = "Data is corrupt"
+NEEDLE_ROW = "SELECT substr(v, 1, 10) FROM cold WHERE k = 700"
+CLEAN = (0, [])
+
+
+def running(folder, *options, **more):
+    command = (*PATIENT, *options)
+    return running_cluster(folder, command=command, memory_bytes=damage.MEMORY_BYTES, **more)
+
+
+@pytest.fixture
+def three(tmp_path):
+    """Three nodes with the table `cold`, its leader first."""
+    with running(tmp_path) as cluster:
+        fill(cluster.nodes)
+        leader = leader_of(cluster, ROWS_GROUP)
+        yield sorted(cluster.nodes, key=lambda it: it is not leader)
+
+
+def rows(node, query):
+    with session(node) as db:
+        return settled(lambda: db.execute(query).fetchall())
+
+
+def restart(node):
+    node.kill()
+    node.start()
+    node.wait_ready()
+
+
+def log_segment(node):
+    """Return the newest segment with records, which no flush can remove."""
+    segments = sorted(node.directory.glob("log/*.log"), reverse=True)
+    for path in segments:
+        head = path.read_bytes()[:80]
+        if int.from_bytes(head[72:], "little") == int.from_bytes(head[40:48], "little") + 64:
+            return path
+    raise AssertionError(segments)
+
+
+def test_a_statement_that_meets_damage_is_answered_from_a_whole_copy(three):
+    leader, follower, _ = three
+    path, offset = needle_of(leader)
+    flip(path, offset)
+    with session(follower) as db:
+        assert db.execute(NEEDLE_ROW).fetchall() == [(damage.NEEDLE,)]
+    wait_metric(leader, "repairs_total", 1)
+    assert path.name in events(leader, "damage")[0]["message"]
+    assert metric(leader, "phantomdb_damaged_files_found_total") == 1
+    wait_healthy(three)
+    assert attempt(*command_of(TITLE, "verify", address=leader.admin)).returncode == 0
+    assert own_rows(leader, SUM) == RIGHT
+    wait_until(leader, "the file is removed", lambda: not path.exists())
+
+
+def test_damage_outlasts_a_restart_and_is_shown_while_maintenance_delays_its_repair(three):
+    leader, follower, _ = three
+    assert attempt("ha", "pause", "--address", str(leader.admin)).returncode == 0
+    flip(*needle_of(leader))
+    assert verify(follower, "--only", "files")[0] == 1
+    wait_problem(follower, quoted_in(TITLE, "maintenance mode"))
+    wait_until(leader, "it is recorded", lambda: record_of(leader).tables)
+    restart(leader)
+    wait_state([follower], leader, "damaged")
+    wait_problem(follower, "maintenance mode")
+
+    status = attempt(*command_of(TITLE, "status", address=follower.admin))
+    assert status.returncode == 1
+    assert "postgres.public.cold" in status.stdout
+    assert f"{leader.name} has corrupt data" in fetch(follower, "/ui")[1]
+    assert metric(leader, "phantomdb_unrepaired_damage") == 1
+    assert own_rows(leader, NEEDLE_ROW) == [(damage.NEEDLE,)]
+
+    assert attempt(*command_of(TITLE, "ha resume", address=follower.admin)).returncode == 0
+    wait_metric(leader, "repairs_total", 1)
+
+
+def record_of(node):
+    return Record.decode((node.directory / "integrity").read_bytes())
+
+
+def test_two_damaged_copies_are_replaced_one_after_the_other(three):
+    *damaged, whole = three
+    for node in damaged:
+        flip(*needle_of(node))
+    assert len(verify(whole, "--only", "files")[1]) == 2
+    for node in damaged:
+        wait_metric(node, "repairs_total", 1)
+    first, second = sorted([it["time"] for it in events(node, "repair")] for node in damaged)
+    assert first[-1] <= second[0]
+    wait_healthy(three)
+    assert verify(whole) == CLEAN
+
+
+def test_no_copy_is_purged_while_the_others_have_undiscovered_damage(three, tmp_path):
+    places = [needle_of(node) for node in three]
+    for node, (path, offset) in zip(three, places, strict=True):
+        # Only the leader's damage is in the row that is read.
+        flip(path, offset if node is three[0] else offset + 20_000)
+    assert rows(three[0], NEEDLE_ROW) == [(damage.NEEDLE,)]
+    reason = quoted_in(TITLE, "no other node has a whole copy")
+    for node in three:
+        wait_said(node, reason)
+        assert "begins" not in str(events(node, "repair"))
+
+    with pytest.raises(psycopg.errors.DataCorrupted) as raised:
+        rows(three[0], SUM)
+    assert "public.cold" in raised.value.diag.message_detail
+    assert TITLE in raised.value.diag.message_hint
+    backup = attempt("backup", "create", str(tmp_path / "backup"), "--address", str(three[0].admin))
+    assert backup.returncode
+    assert "is damaged at byte" in backup.stderr
+
+    # With one file restored, the others follow.
+    flip(*places[0])
+    verify(three[0], "--only", "files")
+    wait_healthy(three)
+    assert rows(three[1], SUM) == RIGHT
+
+
+def test_a_single_node_names_the_tables_and_serves_its_other_rows(tmp_path):
+    with running(tmp_path, nodes=1) as cluster:
+        [node] = cluster.nodes
+        fill([node])
+        flip(*needle_of(node))
+        with pytest.raises(psycopg.errors.DataCorrupted, match=rf"(?s)public\.cold.*{TITLE}"):
+            rows(node, NEEDLE_ROW)
+        assert rows(node, "SELECT length(v) FROM cold WHERE k = 7") == [(1_000,)]
+        wait_problem(node, "no other node has a whole copy")
+
+        # Compactions of the file fail, and say so.
+        with session(node) as db:
+            for _ in range(100):
+                db.execute("UPDATE cold SET v = v WHERE k < 600 OR k BETWEEN 800 AND 1000")
+                if events(node, "background_error"):
+                    break
+        assert "compaction" in events(node, "background_error")[0]["message"]
+        assert metric(node, "phantomdb_background_errors_total")
+
+
+@pytest.mark.parametrize("victim", [0, 1], ids=["leader", "follower"])
+def test_a_planted_wrong_row_is_found_and_outvoted(three, victim):
+    node = three[victim]
+    damage.plant(node, b"THE")
+    assert own_rows(node, NEEDLE_ROW) == [(b"THE needle",)]
+    code, [finding] = verify(three[2], "--only", "files", "--only", "replicas")
+    assert code == 1
+    assert f"rows of postgres.public.cold in group 2 on {node.name} differ" in finding
+    wait_metric(node, "repairs_total", 1)
+    wait_healthy(three)
+    assert own_rows(node, NEEDLE_ROW) == [(damage.NEEDLE,)]
+    assert verify(node) == CLEAN
+
+
+def test_replicas_without_a_majority_are_reported_and_left_alone(three):
+    for node, text in zip(three, [b"one", b"two"], strict=False):
+        damage.plant(node, text)
+    words = quoted_in(TITLE, "no majority agrees")
+    for _ in range(2):
+        assert words in verify(three[0], "--only", "replicas")[1][0]
+        wait_problem(three[2], words)
+    assert [own_rows(it, NEEDLE_ROW)[0][0][:3] for it in three] == [b"one", b"two", b"the"]
+    assert not any(events(it, "repair") for it in three)
+
+    with session(three[0]) as db:
+        db.execute("UPDATE cold SET v = 'right' WHERE k = 700")
+    assert verify(three[0]) == CLEAN
+    wait_healthy(three)
+
+
+@pytest.mark.parametrize("pattern", ["log/*.log", "manifest-*"])
+def test_a_node_that_cannot_open_rejoins_only_while_the_others_have_a_majority(three, pattern):
+    other, absent, node = three
+    wait_until(node, "it knows its peers", lambda: record_of(node).peers)
+    node.kill()
+    absent.kill()
+    path = min(node.directory.glob(pattern))
+    flip(path, 100)
+    stored = path.read_bytes()
+    node.start()
+    wait_said(node, "cannot add a node yet")
+    assert path.read_bytes() == stored
+
+    absent.start()
+    node.wait_ready(120)
+    assert "rejoined as node 4" in node.log.read_text()
+    kept = node.directory / quoted_in(TITLE, "damaged/") / "1" / path.relative_to(node.directory)
+    assert kept.read_bytes() == stored
+    wait_healthy(three)
+    other.kill()
+    assert rows(node, SUM) == RIGHT
+
+
+def test_after_repeated_repairs_the_disk_is_blamed(three):
+    other, _, node = three
+    node.stop()
+    record = record_of(node)
+    record.repairs = [int(time.time())] * (REPAIRS_MAX - 1)
+    (node.directory / "integrity").write_bytes(record.encode())
+    restart(node)
+    for _ in range(2):
+        wait_healthy(three)
+        flip(*needle_of(node))
+        assert verify(other, "--only", "files")[0] == 1
+        wait_metric(node, "repairs_total", 1)
+    words = quoted_in(TITLE, "its disk is failing")
+    wait_problem(other, words)
+    assert metric(node, "phantomdb_repairs_total") == 1
+
+    flip(node.directory / "CURRENT")
+    with pytest.raises(NodeFailed, match="exit code 6"):
+        restart(node)
+    node.stop()
+    assert words in node.log.read_text().splitlines()[-1]
+
+
+def test_verify_reports_nothing_while_rows_and_tables_change(tmp_path):
+    with running(tmp_path) as cluster, session(cluster.nodes[0]) as db:
+        open_bank(cluster, shards=3)
+        books = Books()
+        with Tellers(cluster, books, pause_s=0.05), ThreadPoolExecutor() as pool:
+            for node in cluster.nodes * 3:
+                verifying = pool.submit(verify, node)
+                while not verifying.done():
+                    db.execute(
+                        "CREATE TABLE t AS SELECT repeat('w', 9999) v FROM generate_series(1, 300)"
+                    )
+                    db.execute("DROP TABLE t")
+                    books.wait_for(3)
+                assert verifying.result() == CLEAN
+        cluster.nodes[2].kill()
+        wait_state(cluster.nodes[:1], cluster.nodes[2], "unreachable")
+        assert verify(cluster.nodes[0], "--only", "files")[0] == 3
+
+
+def add_indexes(nodes):
+    """Make a search index and a vector index, each with a file on all nodes."""
+    ok(nodes[0], "PUT", "/d", {"settings": {"number_of_shards": 1, "number_of_replicas": 2}})
+    ok(nodes[0], "PUT", "/d/_doc/1", {"k": "zebra"})
+    with session(nodes[0]) as db:
+        db.execute("CREATE EXTENSION IF NOT EXISTS vector")
+        db.execute("CREATE TABLE points (k int PRIMARY KEY, v vector(2))")
+        db.execute("INSERT INTO points VALUES (1, '[1,2]')")
+        db.execute("CREATE INDEX ON points USING hnsw (v vector_l2_ops)")
+
+
+def file_of(node, pattern):
+    wait_until(node, pattern, lambda: any(node.directory.glob(pattern)), seconds=90)
+    return max(node.directory.glob(pattern))
+
+
+#: Where a byte is flipped in each kind of file, and the log line that ends its repair.
+KINDS = [
+    (lambda it: (file_of(it, "indexes/*"), 40), "damage found"),
+    (lambda it: (file_of(it, "vectors/*"), 40), "damage found"),
+    (lambda it: (file_of(it, "manifest-*"), 100), "damage found"),
+    (lambda it: (it.directory / "CURRENT", 20), "damage found"),
+    (needle_of, "the repair has ended"),
+    (lambda it: (log_segment(it), 70), "rejoined as node"),
+    (lambda it: (damage.table_of(it, damage.APPLIED), 5), "rejoined as node"),
+]
+
+
+@pytest.mark.parametrize("leads", [True, False], ids=["leader", "follower"])
+def test_transfers_go_on_while_the_scrub_finds_each_kind_of_file_damaged(tmp_path, leads):
+    with running(tmp_path, "--scrub-interval-s", "3", serves_search=True) as cluster:
+        nodes, books = cluster.nodes, Books()
+        add_indexes(nodes)
+        open_bank(cluster, shards=3)
+        fill(
+            nodes,
+            setup=["SELECT create_distributed_table('cold', 'k', colocate_with => 'accounts')"],
+        )
+        with Tellers(cluster, books, pause_s=0.2):
+            for place, words in KINDS:
+                books.wait_for(3, through=nodes)
+                leader = leader_of(cluster, ROWS_GROUP)
+                node = next(it for it in nodes if (it is leader) == leads)
+                before = node.log.read_text().count(words)
+                flip(*place(node))
+
+                def is_repaired(node=node, words=words, before=before):
+                    return node.log.read_text().count(words) > before
+
+                wait_until(node, words, is_repaired, seconds=120)
+                wait_healthy(nodes)
+                assert rows(node, SUM) == RIGHT
+            books.wait_for(3, through=nodes)
+            assert verify(nodes[0]) == CLEAN
+        audit(nodes, books)
+        assert all(ok(it, "GET", "/d/_count?q=k:zebra")["count"] == 1 for it in nodes)
