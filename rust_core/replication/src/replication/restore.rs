@@ -151,7 +151,8 @@ impl Restorer {
         }
 
         // Give each group its members, and a log that begins after the restored state.
-        let mark = Mark { index: INDEX, newest: at, ..Mark::default() }.encode();
+        // A replica cannot be read while its newest timestamp is below its floor.
+        let mark = Mark { index: INDEX, newest: at.max(now), ..Mark::default() }.encode();
         let own = (1..=groups).map(GroupId).filter(|gid| self.part.has_set(set_of_group(*gid)));
         let groups: Vec<_> = own.map(|gid| (gid, self.part.members(gid).encode())).collect();
         let hard =
