@@ -25,6 +25,9 @@ class _Check(TypedDict):
     total: int
     problems: list[str]
     failures: list[str]
+    skipped: list[str]
+    read_bytes: int
+    counts: dict[str, int]
 
 
 class _Run(TypedDict):
@@ -37,17 +40,17 @@ class _Run(TypedDict):
 @click.command(epilog="Example: phantomdb verify --address 127.0.0.1:5434")
 @click.option(
     "--only",
-    type=click.Choice(["files", "replicas"]),
+    type=click.Choice(["files", "replicas", "tables"]),
     multiple=True,
     help="Run just this check; may be repeated.",
 )
 @click.option("--cancel", "cancels", is_flag=True, help="Stop the verification that the node runs.")
 @remote
 def verify(there: Remote, *, only: tuple[str, ...], cancels: bool) -> None:
-    """Read all files of all nodes, and compare the replicas of each group.
+    """Check all files, the replicas of each group, and the indexes and foreign keys of tables.
 
-    The cluster keeps serving, and repairs the damage that is found. Unlike the weekly scrub, this
-    reads at full speed. Ctrl-C stops it.
+    The cluster keeps serving, and repairs damaged files and replicas. Unlike the weekly scrub,
+    this reads at full speed. Ctrl-C stops it.
 
     Exit codes: 0 clean; 1 damage was found; 2 usage; 3 some data could not be checked.
     """
@@ -81,7 +84,10 @@ def _follow(there: Remote, run: _Run) -> list[_Check]:
         with there.output.gauge(run["checks"][at]["unit"]) as show:
             while run["state"] == "running" and len(run["checks"]) == at + 1:
                 check = run["checks"][at]
-                show(check["done"], check["total"], f"checking {check['name']}")
+                doing = f"checking {check['name']}"
+                if check["unit"] != "MiB":  # One group or table may take long.
+                    doing += f", {check['read_bytes'] >> 20:,} MiB read"
+                show(check["done"], check["total"], doing)
                 run = _look_again(there, run["id"])
         if not there.as_json:
             _print(there, run["checks"][at])
@@ -99,8 +105,12 @@ def _look_again(there: Remote, run_id: str) -> _Run:
 
 def _print(there: Remote, check: _Check) -> None:
     holds = not check["problems"] and not check["failures"]
-    there.output.verdict(check["name"], holds=holds, detail=f"{check['done']:,} {check['unit']}")
+    counts = {check["unit"]: check["done"], **check["counts"]}
+    detail = ", ".join(f"{count:,} {unit.replace('_', ' ')}" for unit, count in counts.items())
+    there.output.verdict(check["name"], holds=holds, detail=detail)
     for problem in check["problems"]:
         there.output.say(f"  {problem}")
     for failure in check["failures"]:
         there.output.say(f"  not checked: {failure}")
+    for skipped in check["skipped"]:
+        there.output.say(f"  skipped: {skipped}")

@@ -66,8 +66,8 @@ SERIAL, BY_DEFAULT, ALWAYS = 0, 1, 2
 #: Match quoted strings and names in a stored expression, and its column references.
 _QUOTED, _COLUMN = re.compile("'[^']*'" + '|"[^"]*"'), re.compile(r"\$(\d+)")
 
-#: Masks for a foreign key's flags: the deferral mode, and NOT VALID.
-DEFERRAL, NOT_VALID = 3, 8
+#: Masks for a foreign key's flags: the deferral mode, MATCH FULL, and NOT VALID.
+DEFERRAL, MATCH_FULL, NOT_VALID = 3, 4, 8
 #: The flags that DISABLE TRIGGER ALL sets, of the referencing and of the referenced table.
 CHILD_DISABLED, PARENT_DISABLED = 16, 32
 

@@ -6,6 +6,7 @@ The encoding is in `rust_core/node/src/core/effects/changes.rs`.
 """
 
 import struct
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from typing import Any, Self
 
@@ -46,6 +47,16 @@ class Page:
     versions: Payload
     rest: KeyRange | None
 
+    def rows(self) -> Iterator[bytes]:
+        """Yield the rows of an uncompressed page that was read at one timestamp."""
+        versions = bytes(self.versions)
+        end = 0
+        while end < len(versions):
+            *_, key_bytes, value_bytes = _HEAD.unpack_from(versions, end)
+            start = end + _HEAD.size + key_bytes
+            end = start + value_bytes
+            yield versions[start + 1 : end]  # A value begins with a byte of flags.
+
 
 class Changes:
     """The commands of one node's core."""
@@ -76,6 +87,18 @@ class Changes:
         """Return a table's page as JSON, or nothing if it is empty. `database` is an OID."""
         versions = bytes(page.versions)
         return versions and bytes(await self._ask("text", database, descriptor, versions))
+
+    async def entry_hashes(
+        self, database: int | None, descriptor: bytes, indexes: Sequence[int], versions: bytes
+    ) -> dict[int, Sequence[int]]:
+        """Hash the index entries in an uncompressed page, by the storage id of their index.
+
+        A row of the table stands for the entries that it should have in `indexes`, which are OIDs.
+        """
+        if not versions:
+            return {}
+        found = await self._ask("entries", database, descriptor, indexes, versions)
+        return {storage_id: memoryview(packed).cast("Q") for storage_id, packed in found.items()}
 
     async def row_at(self, relation: int, number: int, at: int) -> bytes | None:
         """Return the system row whose key is `number`, as of a timestamp."""

@@ -12,6 +12,7 @@ shards    /v1/shards
 rebalancing  /v1/rebalance, and draining and removing nodes
 scaling   /v1/scale
 changes   the routes of the feed and of backups
+consistency  the comparison of indexes and constraints with their tables
 diagnostics  /v1/trends and /v1/diagnostics
 metrics   /metrics
 reported  the reports of backups and links, for /metrics

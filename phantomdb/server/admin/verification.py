@@ -1,9 +1,10 @@
-"""Runs `phantomdb verify` on one node: all files of all nodes, and then the replicas of each group.
+"""Runs `phantomdb verify` on one node: all files, the replicas of each group, and then the tables.
 
-A run is not paced, and is kept only in memory. The nodes repair the damage that it finds.
+A run is not paced, and is kept only in memory. The nodes repair damaged files and replicas.
 """
 
 import logging
+from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
 from functools import partial
 
@@ -15,34 +16,13 @@ from phantomdb.control.repair.compare import Comparison
 from phantomdb.control.repair.files import read_files
 from phantomdb.control.repair.peers import Peers
 from phantomdb.control.sharding.rebalancing.survey import Survey
+from phantomdb.server.admin.check import Check
+from phantomdb.server.admin.consistency import check_tables
 
 logger = logging.getLogger("phantomdb.repair")
 
 #: The checks, in the order in which they run.
-CHECKS = ("files", "replicas")
-#: The most findings of each kind that a run keeps.
-FINDINGS_MAX = 1_000
-
-
-@dataclass(slots=True)
-class Check:
-    """The progress and the findings of one check."""
-
-    name: str
-    #: The unit of `done` and `total`.
-    unit: str = ""
-    done: int = 0
-    total: int = 0
-    read_bytes: int = 0
-    #: The damage that it has found.
-    problems: list[str] = field(default_factory=list)
-    #: Why some things could not be checked.
-    failures: list[str] = field(default_factory=list)
-
-    def add(self, problems: list[str], failures: list[str]) -> None:
-        """Keep some findings."""
-        self.problems = (self.problems + problems)[:FINDINGS_MAX]
-        self.failures = (self.failures + failures)[:FINDINGS_MAX]
+CHECKS = ("files", "replicas", "tables")
 
 
 @dataclass(slots=True)
@@ -83,7 +63,11 @@ class Verifier:
 
     async def run(self) -> None:
         """Carry out the runs until cancelled."""
-        runners = {"files": self._check_files, "replicas": self._check_replicas}
+        runners: dict[str, Callable[[Check], Awaitable[None]]] = {
+            "files": self._check_files,
+            "replicas": self._check_replicas,
+            "tables": partial(check_tables, self._peers.node),
+        }
         while True:
             await self._is_due.wait()
             self._is_due = trio.Event()

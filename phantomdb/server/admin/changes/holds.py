@@ -6,19 +6,17 @@ the versions were gone already.
 """
 
 import json
-import struct
 from typing import Any
 
 from phantomdb.base.errors import LimitExceeded, UsageError
 from phantomdb.base.groups import ROWS_GROUP
+from phantomdb.control.catalog.holds import HEAD, encode_hold
 from phantomdb.control.catalog.keys import HOLDS
 from phantomdb.core import Node
 from phantomdb.core.rows import Row, RowSpan, RowWrite
 from phantomdb.server.admin.calls import Call, Response, taken
 from phantomdb.server.admin.changes.timestamps import COUNTER_BITS, now_from, seconds, timestamp
 
-#: A row begins with the held timestamp and the expiry. JSON follows.
-_HEAD = struct.Struct(">QQ")
 _KINDS = ("backup", "feed", "region")
 #: The default and the longest time from a hold's last advance to its expiry.
 _TTL_S, _TTL_S_MAX = 86_400, 30 * 86_400
@@ -28,8 +26,8 @@ _NAME_CHARACTERS_MAX, _DETAIL_CHARACTERS_MAX = 128, 512
 
 
 def _shown(row: Row, now: int) -> dict[str, Any]:
-    at, expiry = _HEAD.unpack_from(row.value)
-    return dict(json.loads(row.value[_HEAD.size :])) | {
+    at, expiry = HEAD.unpack_from(row.value)
+    return dict(json.loads(row.value[HEAD.size :])) | {
         "ts": str(at),
         "age_s": max(0.0, seconds(now, at)),
         "updated_s": max(0.0, seconds(now, row.version)),
@@ -85,8 +83,8 @@ async def take(call: Call) -> Response:
             hint = "See `phantomdb hold list`."
             raise LimitExceeded(f"the limit of {_HOLDS_MAX} holds is reached", hint=hint)
         await call.audit({"name": name, "kind": kind, "ts": str(at)})
-    text = json.dumps({"name": name, "kind": kind, "detail": detail, "role": call.caller.role})
-    value = _HEAD.pack(at, now + (ttl_s * 1_000 << COUNTER_BITS)) + text.encode()
+    fields = {"name": name, "kind": kind, "detail": detail, "role": call.caller.role}
+    value = encode_hold(fields, at, now + (ttl_s * 1_000 << COUNTER_BITS))
     writes = [it for it in writes if it.key != [name]]
     await node.write_rows(ROWS_GROUP, [*writes, RowWrite(HOLDS, [name], value, None)])
     return Response.of({"name": name, "ts": str(at)})

@@ -1,0 +1,133 @@
+"""Builds the queries that count the violations of a table's constraints.
+
+Each is one statement, so it reads one snapshot, and spills like any other join or aggregate.
+"""
+
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+
+from phantomdb.base.errors import Corrupted
+from phantomdb.base.quoting import quote_identifier
+from phantomdb.control.catalog.descriptors import MATCH_FULL, NOT_VALID, ForeignKey, Index, Table
+from phantomdb.server.admin.consistency.snapshot import Snapshot
+
+_FLOAT8 = 701
+_TIMESTAMPTZ = 1184
+#: A foreign key converts values to these referenced types, where `=` might convert the other side.
+_CASTS = {19: "name", 25: "text", 700: "float4", 1042: "bpchar", 1043: "text"}
+_UNCHECKED = "Writes skip this check if triggers are disabled, or under session_replication_role."
+
+
+@dataclass(frozen=True, slots=True)
+class Constraint:
+    """A constraint's query. Two are equal if they test the same, whatever else has changed."""
+
+    oid: int
+    is_foreign_key: bool
+    object: str
+    query: str
+    #: The words for the violations that the query counts.
+    counted: str
+    hint: str
+    #: The versions of the descriptors from which the query was built.
+    versions: tuple[int, ...] = field(compare=False)
+    #: Why the query cannot be used, if so.
+    obstacle: str = ""
+
+
+def schema_of(table: Table) -> tuple[str, int | None]:
+    """Return the name of a table's schema, and the OID of its database unless that is the first."""
+    schema, _, database = table.schema.partition("\1")
+    return schema, int(database) if database else None
+
+
+async def constraints_of(
+    snapshot: Snapshot, table: Table, only: int | None = None
+) -> list[Constraint]:
+    """Return the valid foreign keys and the deferrable unique keys. `only` selects one OID."""
+    deferrable = (it for it in table.indexes if it.deferrable and not table.partitioning)
+    found = [_unique_key(table, it) for it in deferrable if only in (None, it.oid)]
+
+    # One join at the partitioned table covers all partitions, and reads the referenced table once.
+    keys = [it for it in _valid_keys(table) if only in (None, it.oid)]
+    if keys and table.partition and (above := await snapshot.table(table.partition[0])):
+        covered = [_meaning(above, it) for it in _valid_keys(above)]
+        keys = [it for it in keys if _meaning(table, it) not in covered]
+
+    for key in keys:
+        parent = await snapshot.table(key.parent)
+        if parent is None:
+            raise Corrupted(f'foreign key "{key.name}" references a table that does not exist')
+        found.append(_foreign_key(table, key, parent))
+    return found
+
+
+def _valid_keys(table: Table) -> list[ForeignKey]:
+    # A branch references one partition, while most rows have their parents in the others.
+    return [it for it in table.foreign_keys if not (it.branch or it.flags & NOT_VALID)]
+
+
+def _meaning(table: Table, key: ForeignKey) -> object:
+    return _columns("c", table, key.columns), key.parent, key.parent_columns, key.flags & MATCH_FULL
+
+
+def _name(table: Table) -> str:
+    return quote_identifier(schema_of(table)[0], table.name)
+
+
+def _source(table: Table) -> str:
+    """A constraint covers a table's partitions, but not its children by INHERITS."""
+    return _name(table) if table.partitioning else f"ONLY {_name(table)}"
+
+
+def _columns(alias: str, table: Table, numbers: Sequence[int]) -> list[str]:
+    return [f"{alias}.{quote_identifier(table.columns[it - 1].name)}" for it in numbers]
+
+
+def _foreign_key(child: Table, key: ForeignKey, parent: Table) -> Constraint:
+    matches = []
+    obstacle = ""
+    for number, parent_number in zip(key.columns, key.parent_columns, strict=True):
+        own = child.columns[number - 1]
+        referenced = parent.columns[parent_number - 1]
+        if (own.type_oid == _TIMESTAMPTZ) != (referenced.type_oid == _TIMESTAMPTZ):
+            obstacle = "its matches depend on the time zone of each writer"
+        match = f"p.{quote_identifier(referenced.name)} = c.{quote_identifier(own.name)}"
+        if own.type_oid not in (referenced.type_oid, _FLOAT8) and referenced.type_oid in _CASTS:
+            match += f"::{_CASTS[referenced.type_oid]}"
+        # Two collations would conflict, though all agree on equality.
+        matches.append(match if own.collation == referenced.collation else f'{match} COLLATE "C"')
+
+    # MATCH SIMPLE exempts a row with any NULL, and MATCH FULL one with only NULLs.
+    nulls_max = len(key.columns) - 1 if key.flags & MATCH_FULL else 0
+    columns = ", ".join(_columns("c", child, key.columns))
+    orphans = (
+        f"FROM {_source(child)} c WHERE num_nulls({columns}) <= {nulls_max}"
+        f" AND NOT EXISTS (SELECT FROM {_source(parent)} p WHERE {' AND '.join(matches)})"
+    )
+    return Constraint(
+        key.oid,
+        is_foreign_key=True,
+        object=f"foreign key {key.name}",
+        query=f"SELECT count(*) {orphans}",
+        counted=f"rows without a parent in {parent.name}",
+        hint=f"{_UNCHECKED} List the rows with: SELECT * {orphans}",
+        versions=(child.version, parent.version),
+        obstacle=obstacle,
+    )
+
+
+def _unique_key(table: Table, index: Index) -> Constraint:
+    """The index of a deferrable key has room for duplicates, so its entries do not show them."""
+    columns = ", ".join(_columns("c", table, [number for number, _ in index.keys]))
+    where = "" if index.nulls_are_equal else f" WHERE num_nulls({columns}) = 0"
+    repeated = f"FROM {_source(table)} c{where} GROUP BY {columns} HAVING count(*) > 1"
+    return Constraint(
+        index.oid,
+        is_foreign_key=False,
+        object=f"constraint {index.name}",
+        query=f"SELECT count(*) FROM (SELECT 1 {repeated}) repeated",  # noqa: S608 - quoted names
+        counted="duplicate keys",
+        hint=f"List the keys with: SELECT {columns} {repeated}",
+        versions=(table.version,),
+    )
