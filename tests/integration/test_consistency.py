@@ -8,6 +8,7 @@ import pytest
 from kit import tampering, typed_tables
 from kit.backups import attempt
 from kit.cluster import running_cluster, session
+from kit.damage import verify
 from kit.tampering import check, copy, remove
 
 from phantomdb.client.admin import Admin
@@ -303,3 +304,16 @@ def test_the_table_and_each_index_are_read_once_under_a_hold(node, db):
     assert 2_000 * 1_000 < report["read_bytes"] < 2_000 * 1_300
     assert report["held"] == [["verify"]] * 5  # The catalog, the table and its indexes.
     assert json.loads(Admin(node.admin).ask("GET", "/v1/holds")) == []
+
+
+def test_tables_larger_than_the_memory_of_statements_are_checked(tmp_path):
+    with running_cluster(tmp_path, nodes=1, sql_memory_bytes=32 << 20) as cluster:
+        with session(cluster.nodes[0]) as db:
+            db.execute("CREATE TABLE p (k text PRIMARY KEY); CREATE TABLE c (k text REFERENCES p)")
+            db.execute("CREATE INDEX ON c (k); SET session_replication_role = replica")
+            for start in range(0, 20_000, 500):
+                keys = f"SELECT rpad(k::text, 2000) FROM generate_series({start}, {start + 499}) k"
+                db.execute(f"INSERT INTO p {keys} WHERE k <> 7")
+                db.execute(f"INSERT INTO c {keys}")
+        code, [finding] = verify(cluster.nodes[0], "--only", "tables")
+    assert (code, "without a parent in p: 1." in finding) == (1, True)
