@@ -1,6 +1,7 @@
 """`phantomdb restore`: makes a new node from a backup folder, or brings back a part of it."""
 
 import json
+import re
 import shlex
 from functools import partial
 from importlib.util import find_spec
@@ -10,6 +11,7 @@ from typing import Any
 import click
 
 from phantomdb.base.errors import Refused, UsageError
+from phantomdb.base.settings import NODES_MAX
 from phantomdb.cli.backups.local import FOLDER, KEY_FILE, key_in, local, on_sigterm, progress, warn
 from phantomdb.cli.output import TerminalOutput
 from phantomdb.tools.backup import restore as restoring
@@ -28,6 +30,11 @@ _TERMINATED = 143
     type=click.Path(path_type=Path, file_okay=False),
     metavar="NEW",
     help="The data directory to make. It must be absent or empty.",
+)
+@click.option(
+    "--part",
+    metavar="K/N",
+    help="Write only the share of node K of N to --data. Run it on each, with the same --at.",
 )
 @click.option(
     "--at",
@@ -54,27 +61,32 @@ def restore(
     path: str,
     key_file: Path | None,
     data: Path | None,
+    part: str | None,
     at: str | None,
     as_json: bool,
-    **part: Any,
+    **extraction: Any,
 ) -> None:
-    """Restore the backups in DIR: all into a new directory, or a part into a running cluster.
+    """Restore the backups in DIR: all into new directories, or one object into a running cluster.
 
     DIR is a directory, or s3://BUCKET/PREFIX. A node that starts in NEW is a new cluster of one,
-    which others can join. --into brings back one table or database, and replaces nothing.
+    which others can join. With --part, N nodes form the new cluster together.
+    --into brings back one table or database, and replaces nothing.
     """
     on_sigterm(_TERMINATED)
+    if part is not None and data is None:
+        raise UsageError("--part needs --data")
+    number, count = (1, 1) if part is None else _parse_part(part)
     folder, target = Folder(path, key_in(key_file)), None if at is None else parse_target(at)
-    write = partial(_write_directory, output, folder, target)
-    if data is not None and all(it in (None, False) for it in part.values()):
+    write = partial(_write_directory, output, folder, target, (number, count))
+    if data is not None and all(it in (None, False) for it in extraction.values()):
         result = {"data": str(data)} | write(data)
-    elif data is None and part["into"] and (part["database"] or part["table"]):
+    elif data is None and extraction["into"] and (extraction["database"] or extraction["table"]):
         if not find_spec("psycopg"):
             hint = "In a clone of PhantomDB, run: pip install '.[client]'"
             raise Refused("--into needs psycopg, from the extra phantomdb[client]", hint=hint)
         from phantomdb.cli.backups.extract import Extraction
 
-        result = Extraction(**part).run(write)
+        result = Extraction(**extraction).run(write)
     else:
         raise UsageError("give either --data, or --into with --table or --database")
 
@@ -83,11 +95,27 @@ def restore(
         return
     output.say(f"restored {data or result['name']} as of {result['time']}, from {result['backup']}")
     if data:
-        output.say(f"Start it with: phantomdb start --data {shlex.quote(str(data))}")
+        start = f"phantomdb start --data {shlex.quote(str(data))}"
+        if count > 1:
+            output.say(f"This is part {part}. Restore the others with: --at {result['ts']}")
+            start += " --join " + ",".join(f"NODE{it + 1}:PORT" for it in range(count))
+        output.say(f"Start it with: {start}")
+
+
+def _parse_part(text: str) -> tuple[int, int]:
+    found = re.fullmatch(r"([0-9]{1,4})/([0-9]{1,4})", text)
+    if not (found and 1 <= int(found[1]) <= int(found[2]) <= NODES_MAX):
+        hint = f"The second of five nodes is 2/5. A cluster has at most {NODES_MAX}."
+        raise UsageError(f"--part must be K/N, with K from 1 to N, not {text!r}", hint=hint)
+    return int(found[1]), int(found[2])
 
 
 def _write_directory(
-    output: TerminalOutput, folder: Folder, target: Target | None, data: Path
+    output: TerminalOutput,
+    folder: Folder,
+    target: Target | None,
+    share: tuple[int, int],
+    data: Path,
 ) -> dict[str, object]:
     restoring.check_empty(data)
     folder.require_key()
@@ -95,5 +123,6 @@ def _write_directory(
     with progress(output, "verifying") as advance:
         chain, moment = restoring.first_whole(folder, choices, advance, warn)
     with progress(output, "restoring") as advance:
-        restoring.restore(folder, chain, moment, data, advance)
+        part = restoring.part_of(folder, moment, *share)
+        restoring.restore(folder, chain, moment, data, advance, part=part)
     return {"backup": chain.full.name, "time": shown(moment), "ts": str(moment.ts)}

@@ -9,6 +9,7 @@
 4. Otherwise the node waits, and logs the missing addresses.
 
 One list cannot form two clusters, because each needs a majority and a node accepts only one.
+Nodes are numbered in the order of their addresses, or of their parts of a restore (`restored.py`).
 """
 
 import hashlib
@@ -22,6 +23,7 @@ import trio
 from phantomdb.base.errors import PhantomError, UsageError
 from phantomdb.base.settings import NODES_MAX
 from phantomdb.base.world import Address, Random
+from phantomdb.control.cluster import restored
 from phantomdb.core import HandshakeFailed, messages
 from phantomdb.core.messages import (
     Candidate,
@@ -181,13 +183,21 @@ class Formation:
             return False
         # One number and one name for each address of the list, and nothing else.
         numbered = [(m.node, m.peer) for m in listed]
-        wanted = [(n, str(address)) for n, address in enumerate(self._members, start=1)]
+        uuids = {m.peer: m.uuid for m in listed}
+        wanted = [(n, str(address)) for n, address in self._numbered(uuids)]
         if numbered != wanted or len({m.uuid for m in listed}) < len(wanted):
+            return False
+        if restored.misfits(self._own.uuid, uuids):
             return False
         self._accept(form)
         self._form = form
         self._formed.set()
         return True
+
+    def _numbered(self, uuids: Mapping[str, bytes]) -> list[tuple[int, Address]]:
+        """Number the addresses of the list. `uuids` has the directory at each."""
+        parts = {it: restored.number_of(uuids.get(str(it), b"")) for it in self._members}
+        return list(enumerate(sorted(parts, key=lambda it: (parts[it], it)), start=1))
 
     async def run(self) -> None:
         """Return once this node is formed."""
@@ -248,14 +258,16 @@ class Formation:
             return
 
         # All have answered. If they are distinct, the lowest address leads the formation.
-        uuids = {candidate.uuid for candidate in candidates.values()}
-        if len(uuids) < len(candidates):
+        uuids = {address: candidate.uuid for address, candidate in candidates.items()}
+        if len(set(uuids.values())) < len(candidates):
             raise UsageError(
                 "two addresses of --join are one node, or two nodes share a directory",
                 hint="Give each node a directory and an address of its own.",
             )
         names = [candidate.name for candidate in candidates.values()]
-        if len(set(names)) < len(names) and len(names) not in _OLDER_SIZES:
+        if misfits := restored.misfits(self._own.uuid, uuids):
+            self._heard |= misfits
+        elif len(set(names)) < len(names) and len(names) not in _OLDER_SIZES:
             for address, candidate in candidates.items():
                 if names.count(candidate.name) > 1:
                     self._heard[address] = f"is not the only {candidate.name}; set --name"
@@ -264,10 +276,12 @@ class Formation:
 
     async def _lead(self, candidates: dict[Address, Candidate]) -> None:
         """Propose the formation to all; this node accepts it first, so that it is not lost."""
-        members = [
-            [number, c.uuid, c.name, str(address), c.pg_address, c.admin_address]
-            for number, (address, c) in enumerate(sorted(candidates.items()), start=1)
-        ]
+        members = []
+        for number, address in self._numbered({str(at): it.uuid for at, it in candidates.items()}):
+            it = candidates[address]
+            members.append(
+                [number, it.uuid, it.name, str(address), it.pg_address, it.admin_address]
+            )
         form = Form(self._random.randbytes(16), self._hash, members)
         assert self._take(form), "the lowest node is in its own member list"
         async with trio.open_nursery() as nursery:

@@ -29,6 +29,11 @@ _FEATURES_MIN = 2 * MEMBERS - 1
 _FOUNDERS = 3
 
 
+def founder_count(nodes: int) -> int:
+    """Return how many nodes of a new cluster are the first voters of groups 1 and 2."""
+    return _FOUNDERS if nodes >= _FOUNDERS else 1
+
+
 class NodeState(enum.StrEnum):
     """A node's place in the cluster, whether or not it is running."""
 
@@ -66,7 +71,7 @@ class NodeList:
     def founding(cls, form: Form) -> Self:
         """Return the first list of a cluster. Nodes that are not founders join like any other."""
         listed = form.listed()
-        founders = _FOUNDERS if len(listed) >= _FOUNDERS else 1
+        founders = founder_count(len(listed))
         # Older releases form only clusters in which every node is a founder.
         features = _FEATURES_MIN if len(listed) > founders else 0
         entries = []

@@ -20,12 +20,26 @@ class Restorer:
         """`name` is 16 random bytes. Of the system group, only the relations `kept` are written."""
         with answers():
             self._core = _core.Restorer.create(directory, name, list(kept))
+        self._nodes = 1
 
     def __enter__(self) -> Self:
         return self
 
     def __exit__(self, *_: object) -> None:
         self._core.close()
+
+    def set_part(self, node: int, nodes: int, founders: int) -> None:
+        """Before any write: keep only groups 1 and 2, and the shards of one of several nodes.
+
+        The first `founders` nodes vote in groups 1 and 2, and the others are learners there.
+        """
+        with answers():
+            self._core.set_part(node, nodes, founders)
+        self._nodes = nodes
+
+    def node_of(self, group: int) -> int:
+        """Return the id of the node that gets a shard."""
+        return (group - 1) % self._nodes + 1
 
     def write(self, page: bytes, after: int, upto: int) -> None:
         """Write a page's versions that were committed in `(after, upto]`."""
@@ -40,7 +54,7 @@ class Restorer:
     def finish(self, groups: int, writes: Sequence[RowWrite], at: int, now: int) -> None:
         """Add system rows, and make groups 1 to `groups` durable as of `at`.
 
-        The node's clock will start above both `at` and `now`.
+        The node's clock and its history will start above both `at` and `now`.
         """
         encoded = cbor2.dumps([[it.relation, it.key, it.value, None] for it in writes])
         with answers():

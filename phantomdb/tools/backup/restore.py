@@ -4,8 +4,12 @@ The result is a cluster of one with a new id, which has a copy of every group. I
 the rows, the counters, the tokens, the audit log and the settings of sessions. It forgets the old
 cluster's nodes, jobs, rules and holds. A marker file keeps nodes from starting in the directory
 until it is whole.
+
+The directory can instead be one part of a larger cluster (`control/cluster/restored.py`). The parts
+are written independently, so their rows in groups 1 and 2 depend only on the backup and the time.
 """
 
+import hashlib
 import json
 import secrets
 import shutil
@@ -13,6 +17,7 @@ import time
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import replace
+from importlib.metadata import version
 from pathlib import Path
 
 import cbor2
@@ -20,6 +25,8 @@ import cbor2
 from phantomdb.base.errors import Corrupted, UsageError
 from phantomdb.base.groups import ROWS_GROUP
 from phantomdb.control.catalog import keys
+from phantomdb.control.cluster.nodes import founder_count
+from phantomdb.control.cluster.restored import SOURCE_BYTES, Part
 from phantomdb.control.sharding.placement import Placement
 from phantomdb.core import claim
 from phantomdb.core.changes.restorer import RESTORED, Restorer
@@ -42,8 +49,6 @@ _KEPT = (
     keys.CONFIGURATION,
 )
 _KEPT_SETTINGS = ("parameters", "lag_bytes_max")
-#: The restored node's id.
-_FOUNDER = 1
 _MARKER = "restore-is-incomplete"
 _MOUNT_POINT_FILES = {"lost+found"}
 
@@ -87,10 +92,25 @@ def first_whole(
     raise Corrupted(next(iter(damage.values())).message, hint=hint)
 
 
-def restore(folder: Folder, chain: Chain, at: Moment, directory: Path, progress: Progress) -> None:
+def part_of(folder: Folder, at: Moment, number: int, count: int) -> Part | None:
+    """Return one part of the restore of a moment, or `None` if it is the only one."""
+    source = f"{folder.index().cluster} {at.ts} {version('phantomdb')}"
+    digest = hashlib.sha256(source.encode()).digest()
+    return Part(number, count, digest[:SOURCE_BYTES]) if count > 1 else None
+
+
+def restore(
+    folder: Folder,
+    chain: Chain,
+    at: Moment,
+    directory: Path,
+    progress: Progress,
+    *,
+    part: Part | None = None,
+) -> None:
     """Write the state at a moment of a chain. After a `PhantomError` the directory is empty."""
     done, total = 0, sum(piece.size_bytes for piece in chain.pieces)
-    with new_cluster(directory) as new:
+    with new_cluster(directory, part) as new:
         after = 0
         for piece in chain.pieces:
             for file in piece.files:
@@ -99,22 +119,34 @@ def restore(folder: Folder, chain: Chain, at: Moment, directory: Path, progress:
                     done += len(page)
                     progress(done, total)
             after = piece.end.ts
-        finish(new, after)
+        finish(new, after, written_at=at.ts + 1 if part else None)
 
 
 @contextmanager
-def new_cluster(directory: Path) -> Iterator[Restorer]:
+def new_cluster(directory: Path, part: Part | None = None) -> Iterator[Restorer]:
     """Yield the writer of an empty directory. The block writes pages, and then calls `finish`."""
-    with _new_directory(directory), Restorer(str(directory), secrets.token_bytes(16), _KEPT) as new:
+    prefix = part.name_prefix if part else RESTORED
+    with (
+        _new_directory(directory, prefix),
+        Restorer(str(directory), secrets.token_bytes(16), _KEPT) as new,
+    ):
+        if part:
+            new.set_part(part.number, part.count, founder_count(part.count))
         yield new
 
 
 def finish(
-    new: Restorer, newest: int, writes: Sequence[RowWrite] = (), *, to_repair: Collection[int] = ()
+    new: Restorer,
+    newest: int,
+    writes: Sequence[RowWrite] = (),
+    *,
+    to_repair: Collection[int] = (),
+    written_at: int | None = None,
 ) -> None:
-    """Add `writes`, and make the directory a cluster of one that repairs the groups `to_repair`.
+    """Add `writes`, and finish the directory of a cluster that repairs the groups `to_repair`.
 
-    The old cluster has issued no timestamp above `newest`.
+    The old cluster has issued no timestamp above `newest`. The added rows get the timestamp
+    `written_at`, by default the present.
     """
     added = [it.value for it in writes if it.relation == keys.SHARD_RANGES and it.value]
     families = {
@@ -126,22 +158,25 @@ def finish(
     # History begins after all that the old cluster has issued. Otherwise a feed could resume
     # from one of its marks, and keep rows that this cluster does not have.
     begin = max(now, newest + 1)
-    placed = _system_rows(new, {group: families[group] for group in to_repair})
-    new.finish(max(families, default=ROWS_GROUP), [*writes, *placed], begin, begin)
+    placed = _system_rows(new, families, to_repair)
+    new.finish(max(families, default=ROWS_GROUP), [*writes, *placed], written_at or begin, begin)
 
 
-def _system_rows(new: Restorer, to_repair: Mapping[int, int]) -> list[RowWrite]:
-    """Return the rows that put every group on the one node, and end maintenance and schedules.
+def _system_rows(
+    new: Restorer, families: Mapping[int, int], to_repair: Collection[int]
+) -> list[RowWrite]:
+    """Return the rows that put every shard on its one node, and end maintenance and schedules.
 
-    `to_repair` has the family of each of those groups, since not every group has a row.
+    `families` has the family of each shard, since not every group has a row.
     """
     writes = []
     stored = {
         it.group: it for it in map(Placement.from_wire, map(cbor2.loads, new.rows(keys.PLACEMENTS)))
     }
-    for group in stored.keys() | to_repair.keys():
-        old = stored.get(group) or Placement.founded(group, [_FOUNDER], to_repair[group])
-        placed = Placement.founded(group, [_FOUNDER], old.family, old.copies)
+    for group in stored.keys() | families.keys():
+        nodes = [new.node_of(group)]
+        old = stored.get(group) or Placement.founded(group, nodes, families[group])
+        placed = Placement.founded(group, nodes, old.family, old.copies)
         placed = replace(placed, needs_repair=old.needs_repair or group in to_repair)
         value = cbor2.dumps(placed.to_wire()) if old.is_shard else None
         writes.append(RowWrite(keys.PLACEMENTS, [group], value, None))
@@ -152,13 +187,13 @@ def _system_rows(new: Restorer, to_repair: Mapping[int, int]) -> list[RowWrite]:
 
 
 @contextmanager
-def _new_directory(directory: Path) -> Iterator[None]:
+def _new_directory(directory: Path, name_prefix: bytes) -> Iterator[None]:
     """Claim an empty directory, and mark it as incomplete until the block has succeeded."""
     check_empty(directory)
     marker, was_there = directory / _MARKER, directory.exists()
     with file_errors(directory):
         directory.mkdir(0o700, parents=True, exist_ok=True)
-    name = RESTORED + secrets.token_bytes(16 - len(RESTORED))
+    name = name_prefix + secrets.token_bytes(16 - len(name_prefix))
     if claim(str(directory), name) != name:
         raise UsageError(f"{directory} is not empty: another process has begun to use it")
     try:

@@ -17,6 +17,7 @@ from phantomdb.control.cluster.formation import (
     cluster_of,
     hash_of_list,
 )
+from phantomdb.control.cluster.restored import Part
 from phantomdb.core import HandshakeFailed
 from phantomdb.core.messages import Form, Formed, Hello, MalformedMessage, Message, Probe
 
@@ -277,3 +278,41 @@ def test_an_invalid_list_is_refused(join: list[Address], wrong: str) -> None:
 def test_the_order_of_a_list_means_nothing() -> None:
     assert check_list(list(reversed(MEMBERS))) == tuple(MEMBERS)
     assert hash_of_list(list(reversed(MEMBERS))) == hash_of_list(MEMBERS)
+
+
+def part(number: int, count: int = 3, source: bytes = b"noon", end: bytes = b"1234") -> bytes:
+    return Part(number, count, source).name_prefix + end
+
+
+async def test_the_parts_of_a_restore_get_their_own_numbers(autojump_clock: MockClock) -> None:
+    network = Neighbourhood()
+    nodes = [Starting(network, at, uuid=part(number)) for at, number in enumerate((3, 1, 2))]
+    await form(*nodes)
+    assert [(it.node, it.name) for it in the_form(*nodes).listed()] == [
+        (1, "n1"),
+        (2, "n2"),
+        (3, "n0"),
+    ]
+
+
+@pytest.mark.parametrize("odd_at", [0, 2])
+@pytest.mark.parametrize(
+    ("odd", "why"),
+    [
+        (bytes(16), "has no part"),
+        (part(3, source=b"dusk"), "of another restore"),
+        (part(3, count=4), "of another restore"),
+        (part(2, end=b"5678"), "is not the only node with part 2/3"),
+    ],
+)
+async def test_a_restore_forms_no_cluster_without_each_of_its_parts(
+    autojump_clock: MockClock, odd_at: int, odd: bytes, why: str
+) -> None:
+    network = Neighbourhood()
+    uuids = [part(1), part(2)]
+    uuids.insert(odd_at, odd)
+    nodes = [Starting(network, at, uuid=uuid) for at, uuid in enumerate(uuids)]
+    with trio.move_on_after(10):
+        await form(*nodes)
+    assert not any(it.accepted for it in nodes)
+    assert why in nodes[1].formation.missing[str(MEMBERS[odd_at])]

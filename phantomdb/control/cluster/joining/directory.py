@@ -2,8 +2,9 @@
 
 A new directory forms a cluster if the `--join` list names the node itself, or if there is no
 `--join`. Otherwise, or if that list's cluster already exists, it joins. A restored directory
-always forms a cluster of one. The result is durable before any other node relies on it. Formation
-messages from other nodes are answered throughout, and after every restart.
+always forms a cluster: alone, or with the other parts of its restore. The result is durable before
+any other node relies on it. Formation messages from other nodes are answered throughout, and after
+every restart.
 """
 
 import logging
@@ -13,7 +14,7 @@ from dataclasses import replace
 
 import trio
 
-from phantomdb.base.errors import IdentityTaken, NotFormed, Refused
+from phantomdb.base.errors import IdentityTaken, NotFormed, Refused, UsageError
 from phantomdb.base.settings import NodeSettings
 from phantomdb.base.world import Address, Random
 from phantomdb.control.cluster.formation import (
@@ -35,6 +36,7 @@ from phantomdb.control.cluster.joining.joiner import (
 )
 from phantomdb.control.cluster.membership import stored_list
 from phantomdb.control.cluster.nodes import NodeList, NodeState
+from phantomdb.control.cluster.restored import Part
 from phantomdb.core import Node, claim, messages
 from phantomdb.core.changes.restorer import RESTORED
 from phantomdb.core.messages import Form, MalformedMessage, Message, Probe, Refusal
@@ -78,6 +80,9 @@ class Joining:
             if uuid.startswith(RESTORED):
                 await self._form(replace(own, uuid=uuid), (own.peer,))
                 return await self.join(own)
+            if part := Part.of_directory(uuid):
+                await self._form_with_parts(replace(own, uuid=uuid), part)
+                return await self.join(own)
             async with trio.open_nursery() as nursery:
                 nursery.start_soon(self._discovery.listen)
                 await self._find_cluster(replace(own, uuid=uuid))
@@ -116,6 +121,18 @@ class Joining:
             return False
         # A first node that has lost its disk must not found a rival of the cluster that it began.
         return len(settings.join) > 1 or not await has_cluster(self._discovery, self._ask, own.peer)
+
+    async def _form_with_parts(self, own: Self, part: Part) -> None:
+        addresses = self._settings.join
+        what = f"{self._settings.directory} is {part} of a restore"
+        if len(addresses) != part.count or own.peer not in addresses:
+            hint = f"Start all parts with the same list. This node's address is {own.peer}."
+            raise UsageError(f"{what}, so --join must name its {part.count} nodes", hint=hint)
+        try:
+            await self._form(own, addresses)
+        except NotAMember as error:
+            hint = "To add this machine there, start it with an empty data directory."
+            raise Refused(f"{what}, but {error.message}", hint=hint) from error
 
     async def _form(self, own: Self, addresses: Sequence[Address]) -> None:
         def accept(form: Form) -> None:

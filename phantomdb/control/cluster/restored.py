@@ -1,0 +1,70 @@
+"""The parts of a restore to several nodes, and the rule by which they form one cluster. Pure.
+
+Each part has groups 1 and 2, and the only copy of some shards. Its groups name it as the node with
+the part's number. The name of its directory says which part of which restore it is, so a formation
+learns that from the usual probes:
+
+    "shares" | number u8 | count u8 | 4 bytes of a hash of the backup and the time | 4 random bytes
+"""
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import Self, TypeVar
+
+_Key = TypeVar("_Key")
+
+_PREFIX = b"shares"
+#: The size of a part's `source`, and of the random end of its name.
+SOURCE_BYTES = RANDOM_BYTES = 4
+
+
+@dataclass(frozen=True, slots=True)
+class Part:
+    """Part `number` of `count`, from 1. The parts of one restore have the same `source`."""
+
+    number: int
+    count: int
+    source: bytes
+
+    @classmethod
+    def of_directory(cls, uuid: bytes) -> Self | None:
+        """Return the part that a directory's name stands for, if any."""
+        fields = uuid.removeprefix(_PREFIX)
+        if fields == uuid or len(fields) != 2 + SOURCE_BYTES + RANDOM_BYTES:
+            return None
+        return cls(fields[0], fields[1], fields[2 : 2 + SOURCE_BYTES])
+
+    @property
+    def name_prefix(self) -> bytes:
+        """The name of its directory, without the random end."""
+        return _PREFIX + bytes([self.number, self.count]) + self.source
+
+    def __str__(self) -> str:
+        return f"part {self.number}/{self.count}"
+
+
+def number_of(uuid: bytes) -> int:
+    """Return the node id that a directory must get, or 0 if it can have any."""
+    part = Part.of_directory(uuid)
+    return part.number if part else 0
+
+
+def misfits(own: bytes, uuids: Mapping[_Key, bytes]) -> dict[_Key, str]:
+    """Return why some directories cannot form a cluster with `own`, which is among them."""
+    wanted = Part.of_directory(own)
+    parts = {key: Part.of_directory(uuid) for key, uuid in uuids.items()}
+    if wanted is None:
+        why = "of a restore, and this node has none"
+        return {key: f"has {part} {why}" for key, part in parts.items() if part}
+
+    found = {}
+    for key, part in parts.items():
+        if part is None:
+            found[key] = "has no part of the restore"
+        elif (part.count, part.source) != (wanted.count, wanted.source):
+            found[key] = (
+                f"has {part} of another restore; all need the same backup, --at and release"
+            )
+        elif list(parts.values()).count(part) > 1:
+            found[key] = f"is not the only node with {part}"
+    return found
