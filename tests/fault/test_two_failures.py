@@ -38,6 +38,10 @@ def check_sql(node, turn):
             settled(lambda statement=statement: db.execute(statement))
         counts = "SELECT (SELECT count(*) FROM turns), count(DISTINCT number) FROM spread"
         assert settled(lambda: db.execute(counts)).fetchone() == (turn, 10 * turn)
+        db.execute("SET default_transaction_isolation = serializable")
+        assert (
+            settled(lambda: db.execute("UPDATE spread SET number = number")).rowcount == 10 * turn
+        )
 
 
 def create_tables(db):

@@ -207,6 +207,8 @@ pub enum Procedure {
     IdempotencyKey(Box<PendingStatement>),
     /// The flush of a write buffer: the statement that begins after it, and the rows that stay buffered.
     Flush(Box<PendingStatement>, Arc<phantom_mvcc::Overlay>),
+    /// The clock round before a statement (`run::order`).
+    ClockRound(Box<PendingStatement>),
     /// The request for a view's timestamp: the statement that begins after it, and the catalog from before it.
     ViewSnapshot(Box<PendingStatement>, Arc<CatalogSnapshot>),
     /// A LOCK TABLE, and the locks that it still needs.
@@ -457,6 +459,8 @@ pub struct PendingStatement {
     pub resumes: Option<(u64, CallResults)>,
     /// The plan for the partitions that it has selected.
     pub chosen: Option<Arc<Prepared>>,
+    /// Whether it has had its clock round (`run::order`).
+    pub is_ordered: bool,
 }
 
 impl PendingStatement {
@@ -470,6 +474,7 @@ impl PendingStatement {
             has_effects: false,
             resumes: None,
             chosen: None,
+            is_ordered: false,
         }
     }
 }

@@ -6,6 +6,7 @@ use phantom_base::{Map, Timestamp};
 pub(super) const FOLLOWER_READS: &str = "phantom.follower_reads";
 pub(super) const READ_STALENESS: &str = "phantom.read_staleness";
 pub(super) const SESSION_TOKEN: &str = "phantom.session_token";
+pub(super) const STRICT_ORDER: &str = "phantom.strict_order";
 /// In milliseconds.
 pub(super) const READ_STALENESS_DEFAULT: &str = "5000";
 
@@ -27,6 +28,8 @@ pub(super) struct Reads {
     pub freshness: Freshness,
     /// The newest commit that reads must see, wherever the session learned of it.
     pub token: Timestamp,
+    /// Whether transactions keep real-time order across shards; `None` if only serializable ones do.
+    pub strict_order: Option<bool>,
 }
 
 impl Reads {
@@ -41,6 +44,8 @@ impl Reads {
             Some("nearest") => Freshness::Any,
             _ => Freshness::Newest,
         };
-        Self { freshness, token: Timestamp(number(SESSION_TOKEN, "0")) }
+        let strict_order =
+            values.get(STRICT_ORDER).filter(|it| *it != "serializable").map(|it| it == "on");
+        Self { freshness, strict_order, token: Timestamp(number(SESSION_TOKEN, "0")) }
     }
 }

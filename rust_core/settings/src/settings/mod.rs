@@ -471,6 +471,11 @@ impl Settings {
         self.idempotency_key.as_ref()
     }
 
+    /// Whether the transaction must follow all commits that were acknowledged before it, in any shard.
+    pub fn has_strict_order(&self) -> bool {
+        self.reads.strict_order.unwrap_or_else(|| self.isolation() == Isolation::Serializable)
+    }
+
     /// How stale the session's reads may be (`phantom.follower_reads`).
     pub fn freshness(&self) -> Freshness {
         self.reads.freshness

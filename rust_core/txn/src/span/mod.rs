@@ -24,6 +24,7 @@ mod snapshot;
 mod statement;
 mod storage;
 mod tables;
+mod timestamp;
 mod writes;
 
 use std::collections::VecDeque;
@@ -53,6 +54,7 @@ pub use self::remote::RemoteReads;
 use self::statement::Statement;
 use self::storage::ShardedStorage;
 pub use self::tables::TableLocking;
+use self::timestamp::SnapshotJob;
 pub use self::writes::tables_in;
 use crate::catalog::Catalog;
 use crate::cluster::Cluster;
@@ -169,7 +171,10 @@ pub enum Request {
     /// Runs a query. Ends as `SpanResult`, or as `Finished` without a transaction.
     Query(Box<Query>),
     /// Takes a transaction's snapshot. Ends as `Snapshot`.
-    Snapshot,
+    Snapshot {
+        /// Whether it must cover every acknowledged commit, even if that makes it fail.
+        is_strict: bool,
+    },
     /// Sends a request to each of several groups at once, and joins their answers.
     Each(Caller, Vec<(GroupId, Work)>),
     /// Locks tables in all their groups. Ends as `SpanResult`.
@@ -391,7 +396,7 @@ impl Flows<'_, '_> {
 
 enum Kind {
     Statement(Box<Statement>),
-    Snapshot,
+    Snapshot(SnapshotJob),
     /// Holds the unsent requests, and the answers joined so far.
     Each(Vec<(GroupId, Work)>, Option<FlowEvent>),
     Tables(TableLocking),
@@ -431,15 +436,7 @@ impl Kind {
             }
             (Self::Statement(it), Event::Credit(bytes)) => it.add_credit(bytes, flows),
             (Self::Statement(it), Event::Task(event)) => return it.on_task(event, flows),
-            (Self::Snapshot, Event::Start) => flows.await_clock_round(),
-            (Self::Snapshot, Event::Resume) => {
-                let at = flows.context.cluster.clock_now();
-                match flows.context.node.horizon.read(GroupId::ROWS, at, &Arc::default()) {
-                    Some(reading) => flows.end(FlowEvent::Snapshot(reading)),
-                    // This thread was paused, and the core's has collected beyond that time.
-                    None => flows.await_clock_round(),
-                }
-            }
+            (Self::Snapshot(it), event) => return it.step(event, flows),
             (Self::Each(requests, _), Event::Start) => {
                 for (group, work) in std::mem::take(requests) {
                     flows.send_part(group, work);
@@ -461,14 +458,7 @@ impl Kind {
                 return it.answered(of, result, flows);
             }
             (Self::Backfill(it), Event::Backfilled(worked)) => return it.worked(worked, flows),
-            (
-                Self::Statement(_)
-                | Self::Snapshot
-                | Self::Each(..)
-                | Self::Tables(_)
-                | Self::Backfill(_),
-                _,
-            ) => {}
+            (Self::Statement(_) | Self::Each(..) | Self::Tables(_) | Self::Backfill(_), _) => {}
         }
         Ok(())
     }
@@ -544,7 +534,9 @@ impl Spans {
                 let caller = query.caller.clone();
                 (caller, Kind::Statement(Box::new(Statement::new(*query, gateway.next_flow()))))
             }
-            Request::Snapshot => (Caller::default(), Kind::Snapshot),
+            Request::Snapshot { is_strict } => {
+                (Caller::default(), Kind::Snapshot(SnapshotJob::new(is_strict)))
+            }
             Request::Tables(caller, locking) => (caller, Kind::Tables(locking)),
             Request::Load(load) => (load.caller().clone(), Kind::Load(load)),
             Request::Backfill(caller, backfill) => (caller, Kind::Backfill(backfill)),
@@ -707,7 +699,7 @@ impl Spans {
         let first_flow = match kind {
             Kind::Statement(it) => Some(it.first_flow()),
             Kind::Backfill(it) => Some(it.first_flow()),
-            Kind::Snapshot | Kind::Each(..) | Kind::Tables(_) | Kind::Load(_) => None,
+            Kind::Snapshot(_) | Kind::Each(..) | Kind::Tables(_) | Kind::Load(_) => None,
         };
         let context = gateway::Context { leaders: cluster, now };
         // First, so that the session finds its overlays unshared.

@@ -202,6 +202,8 @@ impl PgSession {
         self.begin_as(role);
         let set = self.settings.set_at_startup("statement_timeout", timeout);
         set.expect("internal sessions have a valid timeout");
+        // Redis and search must work while the shards of other tables are lost.
+        self.settings.set_at_startup("phantom.strict_order", "off").expect("the value is valid");
         self.phase = Phase::Ready;
     }
 

@@ -52,7 +52,7 @@ impl NodeCore {
             "now" => {
                 self.front.spans.submit(
                     Owner::Control(token),
-                    Request::Snapshot,
+                    Request::Snapshot { is_strict: false },
                     &self.front.gateway,
                 );
                 return Ok(());

@@ -117,6 +117,7 @@ impl Sessions {
         if !plans::is_current(statement, &self.catalogs.of(session))
             || session.check_needs(&mut self.catalogs, &statement.needs).is_err()
             || session.lacks_key(&begun)
+            || super::order::lacks_round(session, services, &begun)
         {
             return Err(LoadEnd::Postponed);
         }

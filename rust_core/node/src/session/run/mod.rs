@@ -13,6 +13,7 @@
 mod draws;
 mod here;
 mod loads;
+mod order;
 mod own_rows;
 mod partitions;
 pub(super) mod pauses;
@@ -68,6 +69,9 @@ impl Sessions {
         let Some(begun) = views::enter(self, services, id, begun) else { return };
         let session = &mut self.live[id];
 
+        if order::lacks_round(session, services, &begun) {
+            return order::await_round(self, services, id, begun);
+        }
         if session.lacks_key(&begun) {
             return self.take_key(services, id, begun);
         }
@@ -376,7 +380,8 @@ impl Sessions {
             let running = session.running.as_mut().expect("a statement is running");
             running.group = group;
             let stage = Stage::AwaitingSnapshot(Box::new((work, catalog)));
-            return session.submit_job(services, Request::Snapshot, stage);
+            let is_strict = session.pg.settings().has_strict_order();
+            return session.submit_job(services, Request::Snapshot { is_strict }, stage);
         }
         let (group, work) = match work {
             Work::Query(query) if session.lacks_values(services, &query) => {

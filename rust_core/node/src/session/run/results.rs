@@ -117,6 +117,9 @@ impl Sessions {
             {
                 return views::on_snapshot(self, services, id, reading);
             }
+            FlowEvent::Snapshot(_) if matches!(running.procedure, Procedure::ClockRound(_)) => {
+                return super::order::on_round(self, services, id);
+            }
             FlowEvent::Snapshot(reading) => return self.on_snapshot(services, id, reading),
             FlowEvent::Failed(error) => {
                 if self.bind_again_for(services, id, &error)

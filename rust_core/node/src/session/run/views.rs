@@ -41,7 +41,8 @@ pub(super) fn enter(
         id,
         Running { procedure, ..Running::new(None, Arc::from([]), true) },
     );
-    sessions.live[id].submit_job(services, Request::Snapshot, Stage::Submitted);
+    let is_strict = sessions.live[id].pg.settings().has_strict_order();
+    sessions.live[id].submit_job(services, Request::Snapshot { is_strict }, Stage::Submitted);
     None
 }
 

@@ -27,6 +27,8 @@ pub struct Transaction {
     pub(super) state: gateway::Transaction,
     /// Whether a leader has run a statement of it, which fixes its isolation level.
     pub(super) has_begun: bool,
+    /// Whether it has had its clock round (`run::order`).
+    pub is_ordered: bool,
     /// The snapshot, if this node chose it rather than a leader.
     pub(in crate::session) snapshot: Option<Snapshot>,
     /// Keeps this node's versions at a snapshot that a leader has chosen.
@@ -109,6 +111,7 @@ impl Transaction {
                 reads: ReadSet::default(),
             },
             has_begun: false,
+            is_ordered: false,
             snapshot: None,
             kept_versions: None,
             exported: None,
