@@ -112,7 +112,7 @@ def test_a_million_rows_are_distributed_split_and_indexed_and_no_write_waits_a_s
 
 
 @pytest.mark.timeout(900)
-def test_a_change_that_a_kill_interrupts_leaves_no_trace_and_can_be_repeated(tmp_path):
+def test_a_change_survives_a_leader_and_leaves_no_trace_if_its_own_node_dies(tmp_path):
     rows = 300_000
     with running_cluster(tmp_path) as cluster, ThreadPoolExecutor(1) as pool:
         open_accounts(cluster, rows)
@@ -121,8 +121,7 @@ def test_a_change_that_a_kill_interrupts_leaves_no_trace_and_can_be_repeated(tmp
             # The first victim only holds and leads shards. The second also runs the change.
             for change, victim in zip(CHANGES, [*victims, victims[0]], strict=True):
                 with session(victims[1]) as db, session(survivor) as writer:
-                    # A change rightly survives the loss of a leader that it has not written to
-                    # yet, or a kill during its commit. This writer holds it in between.
+                    # This writer holds the change between its intents and its commit.
                     writer.execute("BEGIN; INSERT INTO accounts VALUES (-1, 0)")
                     running = pool.submit(db.execute, change)
                     wait_for_switch(victims[1])
@@ -133,7 +132,9 @@ def test_a_change_that_a_kill_interrupts_leaves_no_trace_and_can_be_repeated(tmp
                 victim.start()
                 victim.wait_ready()
                 wait_spread(cluster)
-                assert error is not None, "the change has committed without its intents"
+                if victim is victims[0]:
+                    assert error is None
+                    continue
                 assert error.sqlstate in TRANSIENT | REFUSALS
                 with session(victim) as db:
                     assert settled(lambda db=db: db.execute(TOTALS).fetchone())[0] == rows

@@ -27,6 +27,7 @@ mod message;
 mod portals;
 mod refusal;
 mod requests;
+mod restart;
 mod routine_host;
 mod rows;
 mod savepoints;

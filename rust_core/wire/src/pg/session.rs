@@ -17,6 +17,7 @@ use super::copy::Incoming;
 use super::message::{Outcome, Progress, Request};
 use super::portals::{ByName, Portals, Statements, cursor_bound};
 use super::requests::Requests;
+use super::restart::unless_restarted;
 use super::startup::{Admission, Authentication};
 use super::steps::{OnCommitActions, Steps};
 use super::transaction::{Standby, Transaction};
@@ -402,6 +403,7 @@ impl PgSession {
             return self.begin_call(statement, parameters, activity);
         }
         let Some((activity, outcome)) = self.after_steps(activity, outcome) else { return };
+        let Some(activity) = unless_restarted(self, activity, &outcome) else { return };
 
         // Continue the activity that made the request.
         match activity {

@@ -24,6 +24,7 @@ use super::activity::After;
 use super::buffers::Output;
 use super::codec;
 use super::message::{Outcome, Request};
+use super::restart::{self, LoneChange};
 use super::savepoints::{Savepoint, Savepoints};
 use super::session::PgSession;
 
@@ -57,6 +58,7 @@ pub(super) struct Transaction {
     pub deferred_triggers: DeferredTriggers,
     /// Whether its commit is firing deferred triggers, which may defer further work.
     pub is_firing: bool,
+    pub lone_change: Option<LoneChange>,
     /// The settings at the start of the transaction; `None` until it changes one.
     settings_before: Option<Box<Settings>>,
     /// The settings last reported to the client, if they may have changed since.
@@ -235,6 +237,8 @@ impl PgSession {
         parameters: Vec<Datum>,
         is_last: bool,
     ) -> Request {
+        restart::note_statement(self, &statement, &parameters, is_last);
+
         // Note the work that must follow the statement.
         let goes_on = self.note_steps(&statement, &parameters);
         let is_cleared = self.on_commit.note_statement(&self.settings, &statement);
