@@ -259,13 +259,14 @@ def test_large_rows_have_versions_and_can_be_missed_as_parents(alone):
             db.execute("INSERT INTO child VALUES (1, 1), (2, 1)")
 
 
-def test_a_timeout_does_not_fail_a_committed_write_whose_rows_are_being_sent(alone):
+def test_a_cancel_does_not_fail_a_committed_write_whose_rows_are_being_sent(alone):
     [node] = alone.nodes
     with Frontend.connect(node.pg.port) as slow, connect(node) as db:
-        slow.query("SET statement_timeout = '5s'")
+        [(pid,)] = slow.query("SELECT pg_backend_pid()").values()
         slow.send(query("INSERT INTO t VALUES (1, 16 << 20) RETURNING repeat('x', n)"))
         wait_until(node, "the commit", lambda: db.execute("TABLE t").rowcount == 1)
-        db.execute("SELECT pg_sleep(5)")
+        for _ in range(20):
+            db.execute(f"SELECT pg_cancel_backend({pid}), pg_sleep(0.05)")
         assert slow.answer().tags == ["INSERT 0 1"]
 
 
@@ -284,3 +285,25 @@ def test_large_documents_pass_a_follower_in_order_with_small_ones(tmp_path):
                 db.execute(insert, [json.dumps(documents[1])[:-1]])
             db.execute("BEGIN; DECLARE c CURSOR FOR TABLE d ORDER BY k")
             assert [db.execute("FETCH c").fetchone() for _ in documents] == wanted
+
+
+@pytest.mark.parametrize("when", ["BEFORE", "AFTER"])
+def test_a_copied_row_may_reference_a_later_one_but_that_of_its_trigger_may_not(alone, when):
+    def copy(last):
+        with db.cursor().copy("COPY r FROM STDIN (FORMAT csv)") as stream:
+            stream.write(f"1,2,{'x' * 5 * MIB}\n{last}\n")
+
+    with connect(alone.nodes[0]) as db:
+        db.execute(f"""
+            CREATE TABLE r (k int PRIMARY KEY, parent int REFERENCES r, v text);
+            CREATE FUNCTION adds_orphan() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
+                INSERT INTO r VALUES (0, 9);
+                RETURN NEW;
+            EXCEPTION WHEN foreign_key_violation THEN RETURN NEW; END $$;
+            CREATE TRIGGER adds {when} INSERT ON r FOR EACH ROW WHEN (NEW.k > 0)
+                EXECUTE FUNCTION adds_orphan()
+        """)
+        with pytest.raises(errors.ForeignKeyViolation):
+            copy("3,1,")
+        copy("2,1,")
+        assert db.execute("SELECT k, parent FROM r ORDER BY k").fetchall() == [(1, 2), (2, 1)]

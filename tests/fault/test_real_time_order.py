@@ -23,7 +23,11 @@ ORDERED = [SERIALIZABLE, STRICT, f"{STRICT}; SET default_transaction_isolation =
 
 
 def key_on(db, node):
-    return db.execute(KEY_ON_NODE, [node.pg.port]).fetchone()[0]
+    def key():
+        return db.execute(KEY_ON_NODE, [node.pg.port]).fetchone()[0]
+
+    wait_until(node, "it has a shard", key)
+    return key()
 
 
 def commit_time(db, sql):
@@ -58,7 +62,7 @@ def test_the_order_is_refused_while_a_shard_cannot_be_asked(tmp_path):
     ):
         db.execute(SCHEMA)
         insert = INSERT.format(key_on(db, cluster.nodes[0]))
-        assert key_on(db, cluster.nodes[2])
+        key_on(db, cluster.nodes[2])
         cluster.nodes[2].kill()
         for setting in ORDERED[:2]:
             db.execute(f"RESET ALL; {setting}")

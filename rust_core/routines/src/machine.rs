@@ -106,6 +106,11 @@ impl Machine {
         self.wanted = Some(wanted);
     }
 
+    /// Whether a routine is running, and not only the statement itself.
+    pub fn is_in_routine(&self) -> bool {
+        self.frames.iter().any(|it| matches!(it, Frame::Routine(_)))
+    }
+
     /// The number of trigger functions that are running.
     pub fn trigger_depth(&self) -> usize {
         self.frames.iter().filter(|it| matches!(it, Frame::Routine(it) if it.is_trigger())).count()

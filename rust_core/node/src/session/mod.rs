@@ -62,7 +62,7 @@ use phantom_base::sync::{Arc, Ordering};
 use phantom_base::{Clock, Map, Nanos, SecureRandom, SeededRandom, Set};
 use phantom_mvcc::Horizon;
 use phantom_query::catalog::CatalogSnapshot;
-use phantom_runtime::{Mailbox, Runtime};
+use phantom_runtime::{Mailbox, Pool, Runtime};
 use phantom_sql::settings::REPAIR_AFTER;
 use phantom_system::Usage;
 use phantom_txn::catalog::Catalog;
@@ -485,12 +485,11 @@ impl Sessions {
     }
 }
 
-/// Runs a session's conversion beside long texts, where it delays no short statement.
+/// Runs a session's conversion on a worker.
 fn convert(runtime: &Runtime, job: Job<()>, id: SessionId, converted: Mailbox<SessionId>) {
-    let only_step = move || {
+    let run = move || {
         job.run();
         converted.post(id);
-        false
     };
-    runtime.submit_steps(Box::new(only_step), true);
+    runtime.submit(Pool::Sql, Box::new(run));
 }

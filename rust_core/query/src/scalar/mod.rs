@@ -244,6 +244,8 @@ impl Scope<'_> {
         if datum.is_null() {
             return Ok(Datum::Null);
         }
+        // An event loop must give a large value up before it has converted it.
+        self.eval.meter.afford(datum.heap_bytes())?;
         let mut text = String::new();
         format::write_text(&datum, &self.eval.format, &mut text);
         self.eval.meter.spend(text.len())?;

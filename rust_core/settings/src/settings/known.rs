@@ -296,7 +296,7 @@ pub(super) static SETTINGS: &[Setting] = &[
     hidden(setting(THRESHOLDS[0], Kind::Real(0.0, 1.0), "0.3")),
     hidden(setting(THRESHOLDS[1], Kind::Real(0.0, 1.0), "0.6")),
     hidden(setting(THRESHOLDS[2], Kind::Real(0.0, 1.0), "0.5")),
-hidden(setting(STRICT_ORDER, Kind::Word(&["serializable", "on", "off"]), "serializable")),
+    hidden(setting(STRICT_ORDER, Kind::Word(&["serializable", "on", "off"]), "serializable")),
     hidden(setting(FOLLOWER_READS, Kind::Word(&["off", "bounded", "nearest"]), "off")),
     hidden(setting(IDEMPOTENCY_KEY, Kind::Short(64), "")),
     hidden(setting(LOGIN_FROM, Kind::Networks, "")),

@@ -35,16 +35,17 @@ pub struct Delivery {
     pub credit: usize,
     /// The memory reserved for the rows.
     pub memory: Share,
-    /// Large rows for a session, which has them decoded on a worker. `batch` is then empty.
+    /// Rows for a peer, or large ones for a session, which has them decoded on a worker. `batch` is then empty.
     pub encoded: Option<Box<EncodedBatch>>,
 }
 
-/// Rows as a peer has sent them.
+/// Rows as they travel between nodes.
 #[derive(Debug)]
 pub struct EncodedBatch {
-    types: Vec<TypeId>,
-    count: u64,
-    bytes: Vec<u8>,
+    /// Empty if the rows are for a peer.
+    pub(crate) types: Vec<TypeId>,
+    pub(crate) count: u64,
+    pub(crate) bytes: Vec<u8>,
 }
 
 impl EncodedBatch {

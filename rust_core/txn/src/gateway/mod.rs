@@ -40,8 +40,8 @@ use phantom_base::{Error, GroupId, Map, Nanos, NodeId, NumberIndex, Set, Timesta
 use phantom_replication::entry::TxnId;
 use phantom_types::QueryMemory;
 
-pub use self::flows::Delivery;
 use self::flows::Flow;
+pub use self::flows::{Delivery, EncodedBatch};
 use self::holders::Holder;
 pub use self::inputs::{
     Context, Effect, FillPhase, FlowEvent, Input, Leaders, Owner, Part, SpanResult, Start, TaskId,

@@ -8,8 +8,7 @@ use phantom_exec::{
 use phantom_mvcc::key::group_of_set;
 use phantom_query::bound::{Command, TRY_LOCKS};
 use phantom_query::catalog::Index;
-use phantom_types::Datum;
-use phantom_types::{EvalContext, Meter, SequenceValues, Share, VolatileState};
+use phantom_types::{Batch, Datum, EvalContext, Meter, SequenceValues, Share, VolatileState};
 
 use super::fragments::Gather;
 use super::parents::lock_proxies;
@@ -17,7 +16,7 @@ use super::snapshot::{Fences, groups_of};
 use super::storage::ShardedStorage;
 use super::writes::{empty, split};
 use super::{Flows, Query};
-use crate::gateway::{Delivery, FlowEvent};
+use crate::gateway::{Delivery, EncodedBatch, FlowEvent};
 use crate::leader::work::{Apply, ApplyAction, Level, Rows, UncommittedResult, Verdict};
 use crate::leader::{Running, changed_reads, too_much_returned};
 
@@ -228,11 +227,16 @@ pub(super) fn table_locks(query: &Query) -> Map<GroupId, Apply> {
 
 /// Result rows with their memory reserved.
 pub(super) fn delivery_of(rows: Rows, flows: &Flows<'_, '_>) -> Result<Delivery> {
-    let Rows::Local(batch) = rows else { unreachable!("the statement runs on this node") };
-    let credit = batch.size_bytes();
+    let credit = rows.size_bytes();
+    let (batch, encoded) = match rows {
+        Rows::Local(batch) => (batch, None),
+        Rows::Remote { count, bytes } => {
+            (Batch::default(), Some(Box::new(EncodedBatch { types: Vec::new(), count, bytes })))
+        }
+    };
     let mut memory = flows.context.node.memory.share();
     memory.resize(credit)?;
-    Ok(Delivery { batch, credit, memory, encoded: None })
+    Ok(Delivery { batch, credit, memory, encoded })
 }
 
 /// Whether a statement may give a row a primary or unique key that another row has.

@@ -249,6 +249,7 @@ impl Statement {
         }
         let mut running =
             Running::spanning(input, rows, check, part_bytes, cancelled, flows.ticket());
+        running.is_local = !matches!(flows.job.owner, crate::gateway::Owner::Peer(..));
         running.unchecked = self.unchecked.as_ref().map(|it| Arc::clone(&it.changes));
         flows.work(running, &storage);
         Ok(())

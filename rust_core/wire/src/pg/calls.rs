@@ -76,6 +76,8 @@ struct Call {
     types: Vec<TypeId>,
     /// Whether its statement is a COPY that goes on after it.
     is_batch: bool,
+    /// The foreign keys that such a batch leaves to the end of its COPY. Its triggers must still check them.
+    untouched: Vec<u32>,
     caller: Activity,
     steps: Option<Box<Steps>>,
     /// The rows of the nested statement so far, and the number that suffices.
@@ -218,6 +220,7 @@ impl PgSession {
             machine,
             types,
             is_batch: matches!(course, StatementShare::Batch { .. }),
+            untouched: self.settings.constraints().untouched().to_vec(),
             caller,
             steps,
             rows: Rows::default(),
@@ -321,6 +324,11 @@ impl PgSession {
             Action::Run { view, .. } | Action::Resume { view, .. } => view,
             _ => ViewUse::Independent,
         };
+        if call.is_batch {
+            let keys =
+                if call.machine.is_in_routine() { Vec::new() } else { call.untouched.clone() };
+            self.settings.leave_untouched(keys);
+        }
 
         // Perform the action at which it stopped.
         match action {

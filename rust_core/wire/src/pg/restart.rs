@@ -59,7 +59,11 @@ pub(super) fn unless_restarted(
     let Some(change) = change else { return Some(activity) };
 
     let activity = match activity {
-        Activity::Committing { tag, after } => Activity::PreCommit { tag, after },
+        Activity::Committing { tag, after } | Activity::PreCommit { tag, after } => {
+            // The commit then starts with its own steps again.
+            session.transaction.is_firing = true;
+            Activity::PreCommit { tag, after }
+        }
         running => running,
     };
     if std::mem::take(&mut session.transaction.is_known) {

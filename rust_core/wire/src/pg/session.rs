@@ -487,6 +487,8 @@ impl PgSession {
             self.end(&error);
         } else if let Some(conversion) = &mut self.conversion {
             conversion.cancelled.get_or_insert(error);
+        } else if has_committed(self) {
+            // Only the reply is left.
         } else if self.awaiting {
             self.requests.send(Request::Stop);
             self.outcome = Some(Outcome::Failed(error.clone()));
@@ -523,6 +525,18 @@ impl PgSession {
         self.phase = Phase::Closing;
         self.out.flush();
     }
+}
+
+/// Whether a session has yet to report a commit, because its client is still reading rows.
+fn has_committed(session: &PgSession) -> bool {
+    let is_commit = match session.activity {
+        Activity::Running { .. } | Activity::Executing(_) | Activity::CopyingOut(_) => {
+            !session.transaction.is_known
+        }
+        Activity::Committing { .. } => !session.calls.is_running(),
+        _ => false,
+    };
+    is_commit && session.steps.is_none() && matches!(session.outcome, Some(Outcome::Done { .. }))
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 use phantom_base::{Error, Result, sqlstate};
 use phantom_query::bound::{Expr, ExprKind};
 use phantom_query::window_functions;
-use phantom_types::catalog::{self, Signature, Volatility, is_polymorphic};
+use phantom_types::catalog::{self, Signature, Volatility};
 use phantom_types::{Datum, NO_TYPMOD, TypeId};
 
 use super::matching::Matching;
@@ -12,7 +12,7 @@ use crate::bind::expr::array::of_elements;
 use crate::bind::expr::coerce::{Context, casts_without_function};
 use crate::bind::expr::operator::{Unresolved, choose};
 use crate::bind::expr::percentile::is_percentile;
-use crate::bind::expr::{domains, polymorphic};
+use crate::bind::expr::polymorphic;
 use crate::bind::{Binder, unsupported};
 
 /// An overload that has a parameter for each argument of a call.
@@ -111,12 +111,6 @@ impl Overload {
     ) -> Result<Vec<Expr>> {
         let Signature { args, parameters, ret, .. } = *self.signature;
         let (wanted, _) = polymorphic::resolve((&self.wanted, ret), &self.given)?;
-
-        for (value, declared) in arguments.iter().zip(&self.wanted) {
-            if is_polymorphic(ret) && domains::takes_domain(*declared) {
-                domains::lose_domain(binder, value);
-            }
-        }
 
         let mut placed = Vec::with_capacity(arguments.len());
         for ((value, ty), place) in arguments.into_iter().zip(wanted).zip(&self.matching.places) {

@@ -56,7 +56,6 @@ impl Binder<'_> {
                 ));
             }
             None => {
-                super::domains::lose_domain(self, &elements[0]);
                 let shapes: Vec<(&Expr, i32)> =
                     elements.iter().zip(locations.iter().copied()).collect();
                 let common = self.common_type(&shapes, "ARRAY")?;

@@ -58,7 +58,7 @@ pub struct Running {
     pub(super) part_bytes: usize,
     /// Whether it hands index entries over as runs.
     pub(super) is_build: bool,
-    pub(super) is_local: bool,
+    pub is_local: bool,
     /// Whether it runs in a shard, where no leader compares its parents in reference tables.
     pub(super) is_pinned: bool,
     pub(super) is_cancelled: Arc<AtomicBool>,

@@ -16,8 +16,7 @@ use super::wire::{Order, Reply, Request};
 use super::{Outgoing, Pushdown, Served, TaskEvent};
 use crate::catalog::Catalog;
 use crate::cbor::Read;
-use crate::columns;
-use crate::gateway::{self, Delivery, FlowEvent, Gateway, Owner, TaskId};
+use crate::gateway::{self, Delivery, EncodedBatch, FlowEvent, Gateway, Owner, TaskId};
 use crate::leader::work::Work;
 use crate::leader::{read_parameters, stale_schema, use_local_names};
 use crate::span::{self, Caller, Event, Query, Spans};
@@ -74,15 +73,14 @@ impl Spans {
     /// Sends a gateway the rows or the end of its task. All members have `features`.
     pub fn reply_to_peer(&mut self, peer: NodeId, id: TaskId, result: FlowEvent, features: u64) {
         let reply = match result {
-            FlowEvent::Rows(Delivery { batch, credit, .. }) => {
-                let (rows, mut bytes): (Vec<usize>, _) =
-                    (batch.selection().iter().collect(), vec![]);
-                columns::encode(&batch, &rows, &mut bytes);
+            FlowEvent::Rows(Delivery { encoded, credit, .. }) => {
+                let EncodedBatch { count, bytes, .. } =
+                    *encoded.expect("a worker has encoded the rows");
                 if bytes.len() > gateway::message_bytes_max(features) / 2 {
                     let message = "a row is too large to be sent between nodes";
                     Reply::Failed(Error::new(sqlstate::CANNOT_CONNECT_NOW, message))
                 } else {
-                    Reply::Rows { count: rows.len() as u64, credit, bytes }
+                    Reply::Rows { count, credit, bytes }
                 }
             }
             FlowEvent::Failed(error) => Reply::Failed(error),

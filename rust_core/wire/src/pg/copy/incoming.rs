@@ -17,6 +17,7 @@ use super::load::{Load, Next};
 use super::reader::Reader;
 use super::{encoding_of, progress};
 use crate::pg::activity::After;
+use crate::pg::conversion::LARGE_BYTES;
 use crate::pg::message::{Outcome, Request};
 use crate::pg::session::Times;
 
@@ -97,6 +98,8 @@ pub(in crate::pg) struct Incoming {
     pub after: After,
     reader: Reader,
     load: Load,
+    /// Data behind the start of a large row, which the reader does not have yet.
+    postponed: Vec<u8>,
     /// The values of the buffered rows.
     values: Vec<Datum>,
     bytes: usize,
@@ -128,6 +131,7 @@ impl Incoming {
             load: Load::new(input.clone()),
             input,
             after,
+            postponed: Vec::new(),
             values: Vec::new(),
             bytes: 0,
             insert: None,
@@ -146,8 +150,19 @@ impl Incoming {
         self.stage = Stage::Draining;
     }
 
+    /// Collects the short messages of a large row, so that not each of them visits a worker. Returns whether it has.
+    pub(super) fn postpones(&mut self, bytes: &[u8]) -> bool {
+        let postpones = self.largest_input_bytes() >= LARGE_BYTES
+            && self.postponed.len() + bytes.len() < BYTES_MAX;
+        if postpones {
+            self.postponed.extend_from_slice(bytes);
+        }
+        postpones
+    }
+
     pub(super) fn feed(&mut self, bytes: &[u8]) {
-        self.progress.bytes_done += bytes.len() as u64;
+        self.progress.bytes_done += (self.postponed.len() + bytes.len()) as u64;
+        self.reader.feed(&std::mem::take(&mut self.postponed));
         self.reader.feed(bytes);
     }
 
@@ -373,7 +388,7 @@ impl Incoming {
 /// wait for the commit anyway. The late check may read the whole table, whose old rows can violate a key that
 /// is NOT VALID, so such a key is checked with each INSERT.
 fn self_references(insert: &Prepared, constraints: &Constraints) -> Vec<u32> {
-    let Some(planned) = insert.query() else { return Vec::new() };
+    let Some(planned) = insert.main_query() else { return Vec::new() };
     let keys = planned
         .tables
         .iter()

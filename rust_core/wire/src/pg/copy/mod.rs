@@ -63,6 +63,7 @@ impl PgSession {
     pub(super) fn copy_message(&mut self, message: Frontend) {
         let incoming = self.incoming.as_mut().expect("COPY FROM is active");
         let data = match message {
+            Frontend::CopyData(bytes) if incoming.postpones(&bytes) => return,
             Frontend::CopyData(bytes) => bytes,
             Frontend::CopyDone => {
                 incoming.end_data();

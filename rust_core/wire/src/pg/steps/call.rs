@@ -25,6 +25,8 @@ impl PgSession {
             Activity::Executing(fetch) => self.portals.rest_of(&fetch.portal).put_first(row),
             Activity::Keeping { portal, .. } => self.portals.rest_of(portal).put_first(row),
             Activity::Calling => self.calls.add_row(&row),
+            // The call has started again after its row was sent.
+            Activity::PreCommit { .. } => {}
             other => unreachable!("{other:?} runs no call"),
         }
     }
