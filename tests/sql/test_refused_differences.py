@@ -36,13 +36,15 @@ def database(shared_node):
         ("SELECT k FROM t WHERE k = current_setting('app.tenant')::int", "app.tenant", "2"),
         ("SELECT tenant() FROM t", "app.tenant", "2"),
         ("SELECT at::date FROM t", "timezone", "America/Lima"),
+        ("SELECT json_agg(at) FROM t", "timezone", "America/Lima"),
+        ("SELECT has_table_privilege('t', 'insert')", "role", "pg_read_all_data"),
         ("SELECT current_user", "role", "pg_read_all_data"),
     ],
 )
 def test_a_setting_that_changes_before_the_first_fetch(database, cursor, query, setting, value):
     change = f"SET {setting} = '{value}'"
     with database.connect() as db:
-        db.execute(cursor.format(query="TABLE t", change=change))
+        db.execute(cursor.format(query="SELECT * FROM t WHERE at < now()", change=change))
     with database.connect() as db:
         db.execute("SET app.tenant = '1'")
         db.execute(cursor.format(query=query, change="SET lock_timeout = '1h'"))
@@ -51,9 +53,12 @@ def test_a_setting_that_changes_before_the_first_fetch(database, cursor, query, 
 
 
 def test_a_routine_that_changes_before_the_first_fetch(database):
-    change = "ALTER FUNCTION same STRICT"
+    change = "ALTER FUNCTION same {}"
     with database.connect() as db:
-        db.execute(CURSORS["declared"].format(query="TABLE t", change=change))
+        db.execute(CURSORS["declared"].format(query="TABLE t", change=change.format("STRICT")))
+        change = change.format("CALLED ON NULL INPUT")
+        grant = "GRANT ALL ON FUNCTION same TO pg_read_all_data"
+        db.execute(CURSORS["declared"].format(query="SELECT same(k) FROM t", change=grant))
         with pytest.raises(ObjectInUse, match="before the first fetch"):
             db.execute(CURSORS["declared"].format(query="SELECT same(k) FROM t", change=change))
 
@@ -67,3 +72,31 @@ def test_the_type_of_a_value_that_has_lost_its_domain(database, value):
         assert db.execute(query.format("v::int")).fetchone()[0].startswith("integer")
         with pytest.raises(FeatureNotSupported, match="pg_typeof"):
             db.execute(query.format("v"))
+
+
+def test_a_routine_that_asks_for_types_changes_no_other(database):
+    with database.connect() as db:
+        db.execute("""
+            BEGIN;
+            CREATE DOMAIN given AS int NOT NULL;
+            CREATE FUNCTION shown(anyelement) RETURNS text IMMUTABLE LANGUAGE sql
+                AS 'SELECT $1::text';
+            CREATE TABLE checked (n given CHECK (shown(n) <> ''));
+            CREATE FUNCTION type_of(anyelement) RETURNS text LANGUAGE sql
+                AS 'SELECT pg_typeof($1)::text';
+            INSERT INTO checked VALUES (1)
+        """)
+        padded = "SELECT same(n), type_of(n) FROM t LEFT JOIN checked ON false"
+        assert db.execute(padded).fetchall() == [(None, "given")]
+        beside = "SELECT array_agg(v), type_of(min(k)), type_of(ARRAY[v, 1]) FROM t GROUP BY v"
+        assert db.execute(beside).fetchall() == [([1], "integer", "integer[]")]
+        db.execute("CREATE TABLE copied AS SELECT ARRAY[v], lag(v) OVER () FROM t; ROLLBACK")
+
+
+def test_a_correlation_stays_within_its_range(database):
+    query = """
+        SELECT max(abs((SELECT corr(x, y) FROM (VALUES (0.1, 0.3), (n / 10.0, 0.9)) v (x, y))))
+        FROM generate_series(2, 200) n
+    """
+    with database.connect() as db:
+        assert db.execute(query).fetchone() == (1,)

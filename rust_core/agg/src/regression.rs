@@ -86,7 +86,7 @@ impl Pairs {
                     Regression::Determination if syy == 0.0 => 1.0,
                     Regression::Determination => sxy * sxy / (sxx * syy),
                     _ if syy == 0.0 => return Ok(Datum::Null),
-                    _ => sxy / (sxx * syy).sqrt(),
+                    _ => (sxy / (sxx * syy).sqrt()).clamp(-1.0, 1.0),
                 }
             }
         }))

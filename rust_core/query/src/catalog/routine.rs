@@ -274,8 +274,12 @@ pub fn may_ask_for_type(text: &str) -> bool {
 impl Routine {
     /// Whether its body may ask for the type of a polymorphic parameter.
     pub fn asks_for_type(&self) -> bool {
+        self.is_polymorphic() && may_ask_for_type(&self.source)
+    }
+
+    /// Whether it has a polymorphic parameter.
+    pub fn is_polymorphic(&self) -> bool {
         self.parameters.iter().any(|it| matches!(it.declared, Declared::Polymorphic(_)))
-            && may_ask_for_type(&self.source)
     }
 
     /// Precedes a standard body with a changed name, so that a restore does not bind it to another object.

@@ -156,7 +156,7 @@ impl Operands {
                 let environment = Environment {
                     names,
                     shapes,
-                    domains: loaded.domains.clone(),
+                    domains: loaded.shown_domains.clone(),
                     positional: loaded.positional,
                     conflict,
                     tables: Vec::new(),

@@ -239,8 +239,8 @@ struct Binder<'a> {
     keeps_keywords: bool,
     /// Whether result columns record their domains, which few statements need.
     tracks_domains: bool,
-    /// The base types of the domains that have entered an array or a polymorphic function.
-    lost_domains: Vec<TypeId>,
+    /// The aggregates whose results have lost a domain.
+    lost_domains: Vec<Expr>,
     /// Whether EXPLAIN shows the plan, which must then have its partitions.
     shows_plan: bool,
     routines: routines::Routines,

@@ -307,3 +307,10 @@ fn only(columns: &[Visible], name: &str) -> Result<Option<Expr>> {
     }
     Ok(Some(first.value.clone()))
 }
+
+impl RangeColumn {
+    /// Its domain, unless that is `LOST`.
+    pub fn known_domain(&self) -> Option<u32> {
+        self.domain.filter(|it| *it != super::expr::domains::LOST)
+    }
+}

@@ -3,12 +3,15 @@
 //! A cursor starts its query when it is opened. PostgreSQL does so at the first fetch, with the settings of that time.
 
 use phantom_base::{Error, Map, Result};
-use phantom_query::bound::{Expr, ExprKind, Query};
+use phantom_query::bound::{DERIVED, Expr, ExprKind, Query};
 use phantom_types::{Datum, TypeId};
 
 use super::session_calls::CURRENT_SETTING;
 use super::{Body, Prepared};
 use crate::settings::{FORMATS, Settings};
+
+/// The OID of `now()`, which is stable but reads no setting.
+const NOW: u32 = 1299;
 
 /// The settings on which a query's rows may depend.
 #[derive(Debug, Default)]
@@ -33,6 +36,7 @@ impl Dependencies {
                 || !staged.inputs.is_empty();
         }
         if let Some(planned) = statement.main_query() {
+            self.has_role |= planned.asks.catalog;
             self.add_query(&planned.query);
         }
     }
@@ -50,7 +54,10 @@ impl Dependencies {
                     _ => self.is_opaque = true,
                 }
             }
-            ExprKind::Param(_) | ExprKind::Subquery(_) => {}
+            ExprKind::Call(NOW, _) | ExprKind::Param(_) | ExprKind::Subquery(_) => {}
+            ExprKind::AggregateRef(_) | ExprKind::Column { relation: DERIVED.., .. } => {
+                self.has_formats |= matches!(expr.ty, TypeId::JSON | TypeId::JSONB)
+            }
             ExprKind::CastByText(of)
                 if matches!(of.ty, TypeId::FLOAT4 | TypeId::FLOAT8 | TypeId::BYTEA) =>
             {

@@ -48,7 +48,14 @@ fn check_routines_unused(
     objects: &OwnObjects,
 ) -> Result<()> {
     let Some(cursor) = unfetched_cursor_with_calls(pg) else { return Ok(()) };
-    let Some(routine) = objects.iter().find_map(|(oid, _)| catalog.routine(*oid)) else {
+    let changed = objects.iter().find_map(|(oid, new)| {
+        let Some(Object::Routine(new)) = new else { return None };
+        catalog.routine(*oid).filter(|old| {
+            (&old.source, old.is_strict, &old.settings)
+                != (&new.source, new.is_strict, &new.settings)
+        })
+    });
+    let Some(routine) = changed else {
         return Ok(());
     };
     let message = format!(

@@ -125,6 +125,14 @@ impl Session {
         grant.map(|grant| Held { txn: *txn, grant })
     }
 
+    /// The end of the keys of its advisory locks.
+    pub(in crate::session) fn key_suffix(&self, services: &TxnServices<'_>) -> Vec<u8> {
+        if ReleaseLevel::of(services.leaders.common_features()) < ReleaseLevel(1) {
+            return Vec::new();
+        }
+        self.pg.settings().other_database().unwrap_or(FIRST_DATABASE).to_be_bytes().to_vec()
+    }
+
     /// Starts an internal request. Returns its result if no leader is needed.
     pub(super) fn run_internal_request(
         &mut self,
@@ -132,10 +140,8 @@ impl Session {
         catalog: &Catalog,
         internal_request: InternalRequest,
     ) -> Option<Datum> {
-        let database = self.pg.settings().other_database().unwrap_or(FIRST_DATABASE).to_be_bytes();
-        let has_databases = ReleaseLevel::of(services.leaders.common_features()) >= ReleaseLevel(1);
-        let suffix: &[u8] = if has_databases { &database } else { &[] };
-        let key_in_database = |key| [&short_key(key), suffix].concat();
+        let suffix = self.key_suffix(services);
+        let key_in_database = |key| [&short_key(key)[..], &suffix].concat();
 
         let ask = match internal_request {
             InternalRequest::Lock { key, is_shared, waits, .. } => {

@@ -169,10 +169,14 @@ impl Session {
 
     pub(super) fn roll_back_to(&mut self, services: &mut TxnServices<'_>, savepoint: usize) {
         let transaction = self.transaction.as_mut().expect("a transaction is open");
-        let Some((left, from)) = transaction.roll_back_to(savepoint) else { return };
+        let Some((mut left, from)) = transaction.roll_back_to(savepoint) else { return };
         services.send(Input::Undo(transaction.id(), from));
         if !left.is_empty() {
-            services.send(Input::Leave(GroupId::ROWS, transaction.id(), left));
+            let (txn, suffix) = (transaction.id(), self.key_suffix(services));
+            for (key, _) in &mut left {
+                key.extend(&suffix);
+            }
+            services.send(Input::Leave(GroupId::ROWS, txn, left));
         }
     }
 

@@ -88,7 +88,8 @@ fn table_of_query(
             let message = format!("column \"{name}\" has pseudo-type void");
             return Err(Error::new(sqlstate::INVALID_TABLE_DEFINITION, message));
         }
-        let RangeColumn { mut typmod, collation, domain, .. } = *column;
+        let RangeColumn { mut typmod, collation, .. } = *column;
+        let domain = column.known_domain();
         if let Some(domain) = domain.and_then(|it| binder.context.catalog.user_type_by_oid(it)) {
             typmod = domain.base().map_or(typmod, |base| base.typmod);
             binder.rest_on(domain.ty());

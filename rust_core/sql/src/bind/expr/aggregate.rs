@@ -94,6 +94,9 @@ impl Binder<'_> {
         aggregate: Aggregate,
         location: i32,
     ) -> Result<Expr> {
+        let loses_domain = super::domains::of_aggregate(self, "array_agg", &aggregate.arguments)
+            .is_some()
+            && aggregates("array_agg").any(|it| it.oid == aggregate.procedure);
         let ty = aggregate.ty;
         let mut operands =
             aggregate.arguments.iter().chain(&aggregate.keys).chain(&aggregate.filter);
@@ -106,7 +109,9 @@ impl Binder<'_> {
         let at = u16::try_from(at).map_err(|_| {
             self.error(sqlstate::PROGRAM_LIMIT_EXCEEDED, location, "too many aggregates")
         })?;
-        Ok(Expr { kind: ExprKind::AggregateRef(at), ty, typmod: NO_TYPMOD })
+        let value = Expr { kind: ExprKind::AggregateRef(at), ty, typmod: NO_TYPMOD };
+        self.lost_domains.extend(loses_domain.then(|| value.clone()));
+        Ok(value)
     }
 
     /// Binds an operand of an aggregate, in which other aggregates are not allowed.

@@ -4,12 +4,12 @@
 //! A bound value has its base type. It keeps its domain as long as it is only selected or chosen among values
 //! of the same domain.
 
-use phantom_base::{Error, Map, Result};
-use phantom_query::bound::{Command, DERIVED, Expr, ExprKind, Query, SubqueryKind};
+use phantom_base::{Error, Map, Result, Set};
+use phantom_query::bound::{Command, Expr, ExprKind, Query, SubqueryKind};
 use phantom_query::catalog::{
     CatalogSnapshot, Declared, Mode, Routine, Table, Term, may_ask_for_type,
 };
-use phantom_types::catalog::{DOMAIN_CAST, DOMAIN_TEST, is_polymorphic};
+use phantom_types::catalog::{DOMAIN_CAST, DOMAIN_TEST, is_polymorphic, signature};
 use phantom_types::{Datum, TypeId};
 
 use crate::bind::Binder;
@@ -23,57 +23,95 @@ pub(in crate::bind) fn is_type_observed(text: &str, catalog: &CatalogSnapshot) -
 }
 
 /// Whether a parameter takes the type of its argument even if that is a domain.
-pub(in crate::bind) fn takes_domain(declared: TypeId) -> bool {
+fn takes_domain(declared: TypeId) -> bool {
     matches!(declared, TypeId::ANYELEMENT | TypeId::ANYNONARRAY | TypeId::ANYCOMPATIBLE)
 }
 
-/// Records that PostgreSQL would carry a value's domain into a result that has only the base type here.
-pub(in crate::bind) fn lose_domain(binder: &mut Binder<'_>, value: &Expr) {
-    if domain_of(binder, value).is_some() {
-        binder.lost_domains.push(value.ty);
-    }
+/// Stands for a domain, or an array of one, that PostgreSQL would give a value which has only the base type here.
+pub(in crate::bind) const LOST: u32 = 0;
+
+/// Whether PostgreSQL would carry the domain of an argument into a polymorphic result.
+fn loses_domain(
+    binder: &Binder<'_>,
+    declared: impl Iterator<Item = TypeId>,
+    arguments: &[Expr],
+) -> bool {
+    let mut polymorphic = declared.zip(arguments).filter(|(ty, _)| is_polymorphic(*ty));
+    polymorphic
+        .any(|(ty, it)| domain_of(binder, it).is_some_and(|it| it == LOST || takes_domain(ty)))
 }
 
-/// Refuses to reveal the type of a value that may have lost a domain.
+/// `LOST` if that holds for a call of a routine.
+fn lost_by_routine(binder: &Binder<'_>, routine: &Routine, arguments: &[Expr]) -> Option<u32> {
+    let inputs = routine.parameters.iter().filter(|it| it.mode.is_input());
+    let is_lost = matches!(routine.result, Declared::Polymorphic(_))
+        && loses_domain(binder, inputs.map(|it| TypeId(it.declared.oid())), arguments);
+    is_lost.then_some(LOST)
+}
+
+/// The domain of the result of an aggregate or a window function. Only those that return their arguments have one.
+pub(in crate::bind) fn of_aggregate(
+    binder: &Binder<'_>,
+    name: &str,
+    arguments: &[Expr],
+) -> Option<u32> {
+    domain_of(binder, arguments.first()?)?;
+    matches!(name, "array_agg" | "lag" | "lead" | "first_value" | "last_value" | "nth_value")
+        .then_some(LOST)
+}
+
+/// Refuses to reveal the type of a value that has lost a domain.
 pub(in crate::bind) fn check_type_is_known(binder: &Binder<'_>, value: &Expr) -> Result<()> {
-    let is_stored = matches!(value.kind, ExprKind::Column { relation, .. } if relation < DERIVED);
-    let is_lost = |ty: &TypeId| *ty == value.ty || Some(*ty) == value.ty.element();
-    if is_stored || domain_of(binder, value).is_some() || !binder.lost_domains.iter().any(is_lost) {
+    if domain_of(binder, value) != Some(LOST) {
         return Ok(());
     }
     let error = Error::unsupported("pg_typeof of an array or a polymorphic result over a domain");
-    Err(error.with_hint("Cast the domain's value to its base type first."))
+    Err(error.with_hint("Cast the value to its base type first."))
 }
 
-/// The domain of each polymorphic parameter, by its position, if some routine may ask for it. `given` has the
+/// Whether a routine may ask for the type of a polymorphic parameter, itself or through those that it names.
+fn reaches_type(catalog: &CatalogSnapshot, routine: &Routine) -> bool {
+    let (mut pending, mut seen) = (vec![routine], Set::from([routine.oid]));
+    while let Some(routine) = pending.pop() {
+        if routine.asks_for_type() {
+            return true;
+        }
+        let words = routine.source.split(|it: char| !it.is_alphanumeric() && it != '_');
+        let names: Set<String> =
+            words.flat_map(|it| [it.to_owned(), it.to_ascii_lowercase()]).collect();
+        let named = names
+            .iter()
+            .flat_map(|name| catalog.find_name(name))
+            .filter_map(|oid| catalog.routine(oid));
+        pending
+            .extend(named.filter(|it| it.is_polymorphic() && seen.insert(it.oid)).map(|it| &**it));
+    }
+    false
+}
+
+/// The domain of each polymorphic parameter, by its position, if the routine may ask for it. `given` has the
 /// position, the declared type and the value of each argument.
 pub(in crate::bind) fn parameter_domains(
-    binder: &mut Binder<'_>,
+    binder: &Binder<'_>,
     routine: &Routine,
     given: &[(usize, TypeId, &Expr)],
 ) -> Result<Map<usize, u32>> {
     let mut domains = Map::new();
-    if !binder.tracks_domains {
+    let polymorphic = given.iter().filter(|it| is_polymorphic(it.1));
+    if polymorphic.clone().all(|it| domain_of(binder, it.2).is_none())
+        || !reaches_type(binder.context.catalog, routine)
+    {
         return Ok(domains);
     }
-    let is_observed = binder.context.catalog.find(Term::AsksForType).next().is_some();
-    let mut results = routine.outputs().map(|it| it.declared).chain([routine.result]);
-    let returns_type = results.any(|it| matches!(it, Declared::Polymorphic(_)));
-    for &(place, declared, value) in given.iter().filter(|it| is_polymorphic(it.1)) {
-        if routine.asks_for_type() {
-            check_type_is_known(binder, value)?;
-        }
+    for &(place, declared, value) in polymorphic {
+        check_type_is_known(binder, value)?;
         let family = given.iter().filter(|it| it.1 == declared && it.2.ty != TypeId::UNKNOWN);
-        let domain = common_domain(binder, family.map(|it| it.2))
-            .filter(|_| is_observed && takes_domain(declared));
-        if routine.parameters[place].mode != Mode::Variadic {
-            domains.extend(domain.map(|it| (place, it)));
-        } else if domain.is_some() && routine.asks_for_type() {
+        let domain =
+            common_domain(binder, family.map(|it| it.2)).filter(|_| takes_domain(declared));
+        if domain.is_some() && routine.parameters[place].mode == Mode::Variadic {
             return Err(Error::unsupported("pg_typeof of a variadic array over a domain"));
         }
-    }
-    for (_, _, value) in given.iter().filter(|it| returns_type && takes_domain(it.1)) {
-        lose_domain(binder, value);
+        domains.extend(domain.map(|it| (place, it)));
     }
     Ok(domains)
 }
@@ -112,9 +150,21 @@ pub(in crate::bind) fn domain_of(binder: &Binder<'_>, value: &Expr) -> Option<u3
             ExprKind::Const(Datum::Oid(oid)) => Some(oid),
             _ => None,
         },
-        ExprKind::Call(number, _) => {
-            result_domain(binder.context.catalog, binder.routines.callee(*number)?, 0)
+        ExprKind::Call(super::array::OF_ELEMENTS, of) => {
+            common_domain(binder, of.iter()).map(|_| LOST)
         }
+        ExprKind::Call(number, arguments) => {
+            if let Some(callee) = binder.routines.callee(*number) {
+                return result_domain(binder.context.catalog, callee, 0)
+                    .or_else(|| lost_by_routine(binder, callee.routine()?, arguments));
+            }
+            let declared = signature(*number).filter(|it| is_polymorphic(it.ret))?.args;
+            loses_domain(binder, declared.iter().copied(), arguments).then_some(LOST)
+        }
+        ExprKind::Pure(pure, arguments) => {
+            lost_by_routine(binder, binder.context.catalog.routine(pure.routine)?, arguments)
+        }
+        ExprKind::AggregateRef(_) => binder.lost_domains.contains(value).then_some(LOST),
         ExprKind::Param(at) => *binder.routines.parameter_domains.get(usize::from(*at))?,
         ExprKind::Collate(_, of) => domain_of(binder, of),
         ExprKind::Coalesce(of) | ExprKind::Extreme { of, .. } => common_domain(binder, of.iter()),
@@ -142,7 +192,7 @@ pub(in crate::bind) fn common_domain<'e>(
     mut values: impl Iterator<Item = &'e Expr>,
 ) -> Option<u32> {
     let first = domain_of(binder, values.next()?)?;
-    values.all(|value| domain_of(binder, value) == Some(first)).then_some(first)
+    (first == LOST || values.all(|value| domain_of(binder, value) == Some(first))).then_some(first)
 }
 
 /// The domain of a routine's result column, by its position.

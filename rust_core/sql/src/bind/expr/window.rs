@@ -141,6 +141,7 @@ impl Binder<'_> {
         });
 
         // Each distinct call is one of its columns.
+        let domain = super::domains::of_aggregate(self, name, &call.arguments);
         let window = self.level.windows.get_mut(at)?;
         let known = window.calls.iter().position(|known| *known == call);
         if known.is_none() {
@@ -150,7 +151,7 @@ impl Binder<'_> {
                 typmod: NO_TYPMOD,
                 collation: Collation::Default,
                 origin: (0, 0),
-                domain: None,
+                domain,
             });
             window.calls.push(call);
         }

@@ -101,11 +101,12 @@ impl Binder<'_> {
         let types = places.iter().zip(&parameters).map(|(place, (it, _))| {
             callee.domains.get(place).copied().map_or(it.declared, Declared::Domain)
         });
+        let mut shown_domains = self.domain_casts(types)?;
         let slots = |is: fn(Mode) -> bool| -> Vec<usize> {
             (0..parameters.len()).filter(|at| is(parameters[*at].0.mode)).collect()
         };
         let mut declared: Vec<Option<Shape>> = Vec::with_capacity(program.variables.len());
-        let mut domains = self.domain_casts(types)?;
+        let mut domains = self.domain_casts(parameters.iter().map(|(it, _)| it.declared))?;
         for (slot, variable) in program.variables.iter().enumerate() {
             let domain = self.declared_domain(variable, &domains)?;
             domains.extend(domain.map(|cast| (slot, cast)));
@@ -125,7 +126,9 @@ impl Binder<'_> {
         let mut results: Vec<Declared> =
             routine.into_iter().flat_map(|it| it.outputs()).map(|it| it.declared).collect();
         results.extend(routine.filter(|_| results.is_empty()).map(|it| it.result));
+        shown_domains.extend(domains.clone());
         Ok(Loaded {
+            shown_domains,
             domains,
             result_domains: self.domain_casts(results.into_iter())?,
             callee: Arc::clone(callee),

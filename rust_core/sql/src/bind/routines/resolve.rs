@@ -326,6 +326,10 @@ impl Binder<'_> {
             // The caller refuses it, in the words of its clause.
             return Ok(None);
         }
+        // Only the interpreter knows the domains of polymorphic parameters.
+        if !callee.domains.is_empty() && clause.is_none() && !self.is_default() {
+            return Ok(None);
+        }
         // The session reports better errors, so it runs the calls that a statement makes only once.
         let is_repeated = clause.is_some()
             || self.is_default()

@@ -165,7 +165,9 @@ pub struct Loaded {
     pub declared: Vec<Option<Shape>>,
     /// For the variables of a domain, by slot: the cast of the first parameter to that domain.
     pub domains: Map<usize, Expr>,
-    /// The same for the columns of its result, by position.
+    /// Like `domains`, with those of `Callee::domains`. Only `pg_typeof` uses these.
+    pub shown_domains: Map<usize, Expr>,
+    /// Like `domains`, for the columns of its result by position.
     pub result_domains: Map<usize, Expr>,
     /// The slots of the input parameters, in the order of a call's arguments.
     pub inputs: Vec<usize>,

@@ -69,7 +69,7 @@ fn new_view(binder: &mut Binder<'_>, create: &protobuf::ViewStmt) -> Result<Crea
             return Err(Error::new(sqlstate::DUPLICATE_COLUMN, message));
         }
         let ty = if column.ty == TypeId::UNKNOWN { TypeId::TEXT } else { column.ty };
-        let (typmod, collation, domain) = (column.typmod, column.collation, column.domain);
+        let (typmod, collation, domain) = (column.typmod, column.collation, column.known_domain());
         made.push(Column { typmod, collation, domain, ..Column::new(name, ty) });
     }
 
