@@ -4,11 +4,11 @@ The model has no ledger: each command is carried out, so each must be safe by it
 that is reported lost may still arrive at any later time.
 """
 
-from collections import defaultdict
 from functools import cache
 from typing import NamedTuple
 
 import pytest
+from kit.model_checking import reachable_ends, replaced
 
 from phantomdb.base.groups import ROWS_GROUP
 from phantomdb.control.transactions.coordinator import Action, Origin, Reply, begin, step
@@ -33,10 +33,6 @@ class World(NamedTuple):
     replies: frozenset
     #: How many more messages may be lost, or coordinators die.
     faults: int
-
-
-def replaced(values, index, value):
-    return (*values[:index], value, *values[index + 1 :])
 
 
 def serve(part, request):
@@ -95,6 +91,7 @@ def stepped(world, slot, state, group=None, reply=None):
 
 def progress(world):
     """Yield the worlds that follow without a fault."""
+    assert ABORTED not in world.parts or max(world.parts) < COMMITTED, "a torn transaction"
     for message in world.requests:
         slot, group, request = message
         part, reply = serve(world.parts[GROUPS.index(group)], request)
@@ -118,6 +115,8 @@ def progress(world):
 
 def faults(world):
     """Yield the worlds that follow from a lost message or a dead coordinator."""
+    if not world.faults:
+        return
     world = world._replace(faults=world.faults - 1)
     for slot, state in enumerate(world.machines):
         if state is not None:
@@ -126,28 +125,14 @@ def faults(world):
                 yield stepped(abandoned(world, slot, [group]), slot, state, group, Reply.LOST)
 
 
+def is_end(world):
+    has_records = PREPARED in world.parts or COMMITTED in world.parts
+    return not (has_records or world.requests or world.replies or any(world.machines))
+
+
 def explore(starts):
     """Check every reachable world, and return those in which nothing is left to do."""
-    seen, pending, before = set(starts), list(starts), defaultdict(list)
-    while pending:
-        world = pending.pop()
-        assert ABORTED not in world.parts or max(world.parts) < COMMITTED, "a torn transaction"
-        following = list(progress(world))
-        for after in following:
-            before[after].append(world)
-        for after in [*following, *(faults(world) if world.faults else ())]:
-            if after not in seen:
-                seen.add(after)
-                pending.append(after)
-    ends = {it for it in seen if not (it.requests or it.replies or any(it.machines))}
-    ends = {it for it in ends if PREPARED not in it.parts and COMMITTED not in it.parts}
-    can_end, pending = set(ends), list(ends)
-    while pending:
-        earlier = set(before[pending.pop()]) - can_end
-        can_end |= earlier
-        pending += earlier
-    assert can_end == seen, "a record or a coordinator stays for ever"
-    return {world.parts for world in ends}
+    return {world.parts for world in reachable_ends(starts, progress, faults, is_end)}
 
 
 def start(parts, client, *, recoveries, faults):
