@@ -1,6 +1,9 @@
 """A serializable transaction conflicts with writes to the keys that it has read, and no others."""
 
-from contextlib import ExitStack
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+from threading import Barrier
+from typing import NamedTuple
 
 import psycopg
 import pytest
@@ -9,6 +12,7 @@ from kit.databases import fresh_database
 
 SCHEMA = """
 CREATE EXTENSION vector;
+CREATE EXTENSION pg_trgm;
 CREATE TABLE items (id int PRIMARY KEY, tenant int, name text UNIQUE, n int DEFAULT 0);
 CREATE INDEX ON items (tenant);
 CREATE TABLE notes (id int PRIMARY KEY, n int DEFAULT 0);
@@ -79,32 +83,41 @@ READS = {
     scope="module",
     params=["local", "distributed", pytest.param("three_nodes", marks=pytest.mark.slow)],
 )
-def sessions(request):
+def database(request):
     if request.param == "three_nodes":
         node = request.getfixturevalue("shared_cluster").nodes[-1]
     else:
         node = request.getfixturevalue("shared_node")
-    with fresh_database(node.pg.port) as database, ExitStack() as stack:
-        reader, writer = (stack.enter_context(database.connect()) for _ in range(2))
+    with fresh_database(node.pg.port) as database, database.connect() as writer:
         writer.execute(SCHEMA)
         if request.param != "local":
             writer.execute("SET citus.shard_count = 3; SET citus.shard_replication_factor = 1")
             for table in "items", "notes", "documents", "log":
                 writer.execute("SELECT create_distributed_table(%s, 'id')", [table])
         writer.execute(ROWS)
+        yield database
+
+
+@pytest.fixture(scope="module")
+def sessions(database):
+    with database.connect() as reader, database.connect() as writer:
         yield reader, writer
+
+
+def succeeds(db, sql):
+    try:
+        db.execute(sql)
+    except psycopg.errors.SerializationFailure:
+        db.execute("ROLLBACK")
+        return False
+    return True
 
 
 def commits(sessions, read, write):
     reader, writer = sessions
     reader.execute(f"BEGIN ISOLATION LEVEL SERIALIZABLE; {read}")
     writer.execute(write)
-    try:
-        reader.execute("UPDATE notes SET n = n + 1 WHERE id = 15000; COMMIT")
-    except psycopg.errors.SerializationFailure:
-        reader.execute("ROLLBACK")
-        return False
-    return True
+    return succeeds(reader, "UPDATE notes SET n = n + 1 WHERE id = 15000; COMMIT")
 
 
 @pytest.mark.parametrize("read", READS)
@@ -163,3 +176,145 @@ def test_a_duplicate_of_a_key_that_was_found_free_is_a_serialization_failure(ses
     with pytest.raises(psycopg.errors.SerializationFailure):
         reader.execute("INSERT INTO notes VALUES (45)")
     reader.execute("ROLLBACK")
+
+
+#: Queries of one tenant's tasks. The keys of neighbouring tenants are adjacent.
+TENANT_READS = {
+    "index": "SELECT sum(n) FROM tasks WHERE tenant = {tenant}",
+    "unique": "SELECT n FROM tasks WHERE name = 'task {key}'",
+    "range": "SELECT sum(n) FROM tasks WHERE id BETWEEN {tenant}00 AND {tenant}99",
+    "join": "SELECT sum(h.n) FROM tasks JOIN hours h USING (id) WHERE tenant = {tenant}",
+}
+TENANT_WRITES = """
+UPDATE tasks SET n = n + 1 WHERE id = {key}; UPDATE hours SET n = n + 1 WHERE id = {key};
+DELETE FROM tasks WHERE id = {tenant}99;
+INSERT INTO tasks VALUES ({tenant}99, {tenant}, 'last after {key}', 0)
+"""
+
+
+@contextmanager
+def tables_like_items(db, **definitions):
+    """Create tables, which are distributed if `items` is."""
+    is_distributed = db.execute("SELECT FROM pg_dist_partition").rowcount > 0
+    for name, columns in definitions.items():
+        db.execute(f"CREATE TABLE {name} (id int PRIMARY KEY, {columns})")
+        if is_distributed:
+            db.execute(f"SELECT create_distributed_table('{name}', 'id', colocate_with => 'items')")
+    try:
+        yield
+    finally:
+        db.execute(f"DROP TABLE {', '.join(definitions)}")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("path", TENANT_READS)
+def test_at_most_one_in_a_hundred_transactions_of_separate_tenants_fails(database, sessions, path):
+    tenants, rounds = range(1, 9), 25
+    all_have_read = Barrier(len(tenants), timeout=60)
+
+    def count_commits(tenant):
+        count = 0
+        with database.connect() as db:
+            for turn in range(rounds):
+                values = {"tenant": tenant, "key": tenant * 100 + turn % 10}
+                db.execute("BEGIN ISOLATION LEVEL SERIALIZABLE")
+                db.execute(TENANT_READS[path].format(**values))
+                all_have_read.wait()
+                count += succeeds(db, f"{TENANT_WRITES.format(**values)}; COMMIT")
+        return count
+
+    db = sessions[0]
+    with tables_like_items(db, tasks="tenant int, name text UNIQUE, n int", hours="n int"):
+        db.execute("""
+            CREATE INDEX ON tasks (tenant);
+            INSERT INTO tasks SELECT k, k / 100, 'task ' || k, 0
+                FROM generate_series(0, 29999) k WHERE k % 100 < 10;
+            INSERT INTO hours SELECT id, 0 FROM tasks;
+            ANALYZE tasks, hours""")
+        with ThreadPoolExecutor(len(tenants)) as pool:
+            committed = sum(pool.map(count_commits, tenants))
+        stored = db.execute("SELECT sum(n) FROM tasks").fetchone()[0]
+    assert stored == committed >= 0.99 * len(tenants) * rounds
+
+
+class AccessPath(NamedTuple):
+    """A column `v` with an index, and a search that finds the rows whose number is over 9000."""
+
+    type: str
+    #: The column's value for the number `k`.
+    value: str
+    index: str
+    search: str
+
+
+PATHS = {
+    "equality": AccessPath("int", "least(k, 9000)", "(v)", "WHERE v = 9000"),
+    "list": AccessPath("int", "k", "(v)", "WHERE v IN (9001, 9002)"),
+    "range": AccessPath("int", "k", "(v)", "WHERE v > 9000"),
+    "backward": AccessPath("int", "k", "(v)", "ORDER BY v DESC LIMIT 2"),
+    "unique": AccessPath("int CONSTRAINT path UNIQUE", "k", "", "WHERE v IN (9001, 9002)"),
+    "null": AccessPath("int", "nullif(least(k, 9000), 9000)", "(v)", "WHERE v IS NULL"),
+    "partial": AccessPath("int", "k", "(v) WHERE v > 9000", "WHERE v > 9000"),
+    "expression": AccessPath("int", "k", "((v / 10))", "WHERE v / 10 = 900"),
+    "join": AccessPath("int", "k", "(v)", "JOIN (VALUES (9001), (9002)) wanted (v) USING (v)"),
+    "gin_array": AccessPath("int[]", "ARRAY[k / 10]", "USING gin (v)", "WHERE v @> '{900}'"),
+    "gin_json": AccessPath(
+        "jsonb", "jsonb_build_array(k / 10)", "USING gin (v)", "WHERE v @> '[900]'"
+    ),
+    "gin_words": AccessPath(
+        "tsvector", "('w' || k)::tsvector", "USING gin (v)", "WHERE v @@ 'w900:*'::tsquery"
+    ),
+    "gin_trigrams": AccessPath(
+        "text", "'w' || k", "USING gin (v gin_trgm_ops)", "WHERE v LIKE '%w900%'"
+    ),
+    "hnsw": AccessPath(
+        "vector(2)",
+        "ARRAY[k, 0]",
+        "USING hnsw (v vector_l2_ops)",
+        "ORDER BY v <-> '[9000,0]' LIMIT 2",
+    ),
+}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("path", PATHS.values(), ids=PATHS)
+def test_write_skew_is_refused_through_every_access_path(sessions, path):
+    db = sessions[0]
+    search = f"SELECT id FROM shifts {path.search}"
+    insert = f"INSERT INTO shifts SELECT k, {path.value} FROM generate_series({{0}}, {{1}}) k"
+    update = (
+        f"UPDATE shifts SET v = (SELECT {path.value} FROM (SELECT {{1}} k) it) WHERE id = {{0}}"
+    )
+    # Each session's row enters the result, leaves it, enters it again, and is deleted.
+    steps = [
+        (
+            insert.format(key, key),
+            update.format(key, 9000 - key),
+            update.format(key, key),
+            f"DELETE FROM shifts WHERE id = {key}",
+        )
+        for key in (9001, 9002)
+    ]
+
+    def race(level, writes):
+        found = []
+        for racer, write in zip(sessions, writes, strict=True):
+            racer.execute(f"BEGIN ISOLATION LEVEL {level}")
+            found.append(sum(key > 9000 for (key,) in racer.execute(search)))
+            racer.execute(write)
+        return found, [succeeds(racer, "COMMIT") for racer in sessions]
+
+    with tables_like_items(db, shifts=f"v {path.type}"):
+        db.execute(insert.format(1, 800))
+        if path.index:
+            db.execute(f"CREATE INDEX path ON shifts {path.index}")
+        db.execute("ANALYZE shifts")
+        plan = str(db.execute(f"EXPLAIN {search}").fetchall())
+        assert " path" in plan, plan
+
+        # The lower level shows that nothing but the reads is in conflict.
+        for level, allows_skew in ("REPEATABLE READ", True), ("SERIALIZABLE", False):
+            for count, *writes in zip([0, 2, 0, 2], *steps, strict=True):
+                assert race(level, writes) == ([count, count], [True, allows_skew]), writes
+                if not allows_skew:
+                    db.execute(writes[1])
