@@ -7,15 +7,20 @@ import http.client
 import json
 import random
 import threading
+import time
+import urllib.request
 from pathlib import Path
 from typing import Self
 
+import psycopg
 import pytest
-from kit.cluster import ROWS_GROUP, leader_of, running_cluster, session, wait_until
+from kit.cluster import ROWS_GROUP, SYSTEM_GROUP, leader_of, running_cluster, session, wait_until
 from kit.frontend import Frontend, query
 from kit.gauges import MIB, metric
 from kit.shims.troubled import Trouble
+from kit.spread import start_shard_groups
 
+from phantomdb.server.node.handover import HAND_OVER_S
 from phantomdb.tools.processes import Cluster, NodeProcess
 
 #: Rows of 1 KiB. Their cross join far exceeds socket buffers, so it runs until it is read.
@@ -180,3 +185,61 @@ def test_a_stop_does_not_wait_for_flushes_and_compactions(tmp_path):
         node.wait_ready()
         with session(node) as db:
             assert db.execute("SELECT sum(length(v)) FROM blobs").fetchone() == (rows * MIB // 2,)
+
+
+def stop_within(node, grace_s):
+    body = json.dumps({"grace_s": grace_s}).encode()
+    headers = {"Content-Type": "application/json"}
+    request = urllib.request.Request(f"http://{node.admin}/sigterm", body, headers)
+    urllib.request.urlopen(request, timeout=LOOK_S).close()
+
+
+@pytest.mark.parametrize("is_distributed", [False, True])
+def test_open_transactions_commit_while_their_leader_stops(tmp_path, is_distributed):
+    with running_cluster(tmp_path) as cluster:
+        fill(cluster)
+        if is_distributed:
+            start_shard_groups(cluster, 6)
+            with session(cluster.nodes[0]) as db:
+                db.execute("SELECT create_distributed_table('wide', 'k', shard_count => 6)")
+        leader = leader_of(cluster, ROWS_GROUP)
+        others = [node for node in cluster.nodes if node is not leader]
+        with session(others[0]) as theirs, session(leader) as own, Writers(others) as writers:
+            # Locks on unwritten rows do not survive a change of leader.
+            for db in theirs, own:
+                db.execute("BEGIN; SELECT FROM wide FOR KEY SHARE")
+            stop_within(leader, 3600)
+            leader_of(cluster, SYSTEM_GROUP, without=[leader])
+            for key, db in enumerate([own, theirs]):
+                time.sleep(1.5 * HAND_OVER_S)
+                writers.wait_for(20)
+                db.execute(f"UPDATE wide SET v = 'new' WHERE k = {key}; COMMIT")
+            assert leader.wait_stopped() == 0
+            assert theirs.execute("SELECT FROM wide WHERE v = 'new'").rowcount == 2
+
+
+def test_a_transaction_that_outlasts_the_grace_period_does_not_prevent_the_handover(tmp_path):
+    with running_cluster(tmp_path) as cluster:
+        fill(cluster)
+        leader = leader_of(cluster, ROWS_GROUP)
+        with session(next(node for node in cluster.nodes if node is not leader)) as db:
+            db.execute("BEGIN; SELECT FROM wide FOR SHARE; INSERT INTO kept VALUES (1)")
+            stop_within(leader, 2)
+            assert leader.wait_stopped() == 0
+            assert "lost_leadership [2" in leader.log.read_text().split("shutdown requested")[1]
+            with pytest.raises(psycopg.errors.SerializationFailure):
+                db.execute("COMMIT")
+
+
+@pytest.mark.parametrize(("nodes", "grace_s"), [(1, 0), (3, 1)])
+def test_sessions_that_outlast_the_grace_period_end_with_57p01(tmp_path, nodes, grace_s):
+    with running_cluster(tmp_path, nodes=nodes) as cluster:
+        fill(cluster)
+        node = leader_of(cluster, ROWS_GROUP)
+        with Frontend.connect(node.pg.port) as idle, Frontend.connect(node.pg.port) as busy:
+            idle.query("BEGIN; INSERT INTO kept VALUES (1)")
+            busy.query("BEGIN")
+            busy.send(query("SELECT pg_sleep(600)"))
+            stop_within(node, grace_s)
+            assert [it.rest().sqlstate for it in (idle, busy)] == ["57P01", "57P01"]
+        assert node.wait_stopped() == 0

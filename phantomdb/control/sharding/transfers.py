@@ -22,8 +22,13 @@ AGAIN_S = 0.4
 class Transfers:
     """The transfers that wait for open transactions."""
 
-    def __init__(self, node: Node) -> None:
+    def __init__(
+        self, node: Node, patience_s: float = PATIENCE_S, pause_s: float = PAUSE_S
+    ) -> None:
+        """The first attempt pauses for `pause_s`, and a transfer is forced after `patience_s`."""
         self._node = node
+        self._patience_s = patience_s
+        self._pause_s = pause_s
         #: By group: when its first attempt began, and when its last one ended.
         self._waiting: dict[int, tuple[float, float]] = {}
 
@@ -40,8 +45,9 @@ class Transfers:
         since, last = self._waiting.get(group, (now, now - 2 * AGAIN_S))
         if now < last + AGAIN_S:
             return False
-        if (share := (now - since) / PATIENCE_S) < 1:
-            pause_s = PAUSE_S + share * (PAUSE_S_MAX - PAUSE_S)
+        if now - since < self._patience_s:
+            share = (now - since) / self._patience_s
+            pause_s = self._pause_s + share * (PAUSE_S_MAX - self._pause_s)
             if not await self._node.leave_when_idle(group, target, pause_s):
                 self._waiting[group] = since, trio.current_time()
                 return False

@@ -2,7 +2,8 @@
 
 The node first transfers its leaderships, so that the others wait for one vote instead of an
 election timeout. It then finishes the statements that run here, and flushes and closes its links.
-All of this shares the grace period, and a second signal skips the rest of it.
+Open transactions get the grace period, whichever node holds their session. A second signal skips
+the rest of it.
 
 If a load balancer has recently routed clients here, the node fails its health checks first and
 keeps listening for a *notice* period, so that no client is sent to a closed port.
@@ -14,19 +15,16 @@ from collections.abc import Awaitable, Callable
 
 import trio
 
+from phantomdb.base.errors import PhantomError
 from phantomdb.base.settings import Limits
 from phantomdb.control.cluster.links import Links
 from phantomdb.core import Node, Reactor
+from phantomdb.server.node.handover import HAND_OVER_S, LOOK_AGAIN_S, Handover, Targets
 
 logger = logging.getLogger("phantomdb.node.stopping")
 
-#: How long the node tries to transfer its leaderships: one election timeout, which is enough for a
-#: healthy target to catch up.
-HAND_OVER_S = 1.0
-#: How long a group's open transactions may take to end before it is transferred.
-PAUSE_S = 0.25
-#: The polling interval for remaining leaderships and requests.
-LOOK_AGAIN_S = 0.01
+#: How long sessions that have outlasted the grace period may take to receive their error.
+FAREWELL_S = 0.5
 #: How long peers may take to close their links.
 FINISH_S = 0.5
 #: How long a node that has not joined yet keeps its connections open after a stop request.
@@ -36,8 +34,9 @@ CLOSE_S = 1.0
 #: A load balancer counts as present if it has checked this recently.
 WATCHED_S = 10.0
 
-#: Gives each of some groups the member that should lead it next, or 0 for any.
-Targets = Callable[[list[int]], dict[int, int]]
+_TERMINATE_SESSIONS = """
+    SELECT pg_terminate_backend(pid) FROM pg_stat_activity
+    WHERE state <> 'idle' AND pid <> pg_backend_pid()"""
 
 
 class Stopping:
@@ -53,7 +52,7 @@ class Stopping:
         self.begun = trio.Event()
         #: Set once the client listeners are closed and the last session has ended.
         self.clients_gone = trio.Event()
-        #: The deadline of the shutdown; infinite until it begins.
+        #: Infinite until the shutdown begins.
         self._end_of_grace = math.inf
 
     def begin(self, grace_s: float | None) -> None:
@@ -83,20 +82,35 @@ class Stopping:
         """Shut down in order, until the grace period ends or `skip` returns."""
         now = trio.current_time()
         notice_s = self._notice_s if now < self._invited_at + WATCHED_S else 0.0
-        self._end_of_grace = now + notice_s + max(self._grace_s, HAND_OVER_S)
+        self._end_of_grace = now + notice_s + self._grace_s
         async with trio.open_nursery() as nursery:
-            nursery.cancel_scope.deadline = self._end_of_grace
+            nursery.cancel_scope.deadline = self._end_of_grace + HAND_OVER_S
             nursery.start_soon(_cancel_on, skip, nursery.cancel_scope)
-            if node is not None and notice_s:
-                with trio.move_on_after(notice_s):
-                    await _keep_handing_over(node, self.transfer_targets)
-            reactor.drain(self._grace_s)
             if node is not None and links is not None:
-                await _stop_in_order(node, links, self.clients_gone, self.transfer_targets)
+                handover = Handover(node, links, self.transfer_targets, notice_s + self._grace_s)
+                if notice_s:
+                    with trio.move_on_after(notice_s):
+                        await handover.run()
+                reactor.drain(self._grace_s + FAREWELL_S)
+                nursery.start_soon(self._terminate_late_sessions, node)
+                await _stop_in_order(node, links, self.clients_gone, handover)
             else:
+                reactor.drain(self._grace_s)
                 # The reactor may still have to write the reply to the stop request.
                 await trio.sleep(REPLY_S)
             nursery.cancel_scope.cancel()
+
+    async def _terminate_late_sessions(self, node: Node) -> None:
+        """End the sessions that outlast the grace period with 57P01, before their sockets close."""
+        await trio.sleep_until(self._end_of_grace)
+        if self.clients_gone.is_set():
+            return
+        try:
+            with await node.connect() as session:
+                await session.execute("SET search_path = pg_catalog")
+                await session.execute(_TERMINATE_SESSIONS)
+        except PhantomError as error:
+            logger.warning("closing the remaining sessions without an error: %s", error.message)
 
 
 async def _cancel_on(skip: Callable[[], Awaitable[None]], scope: trio.CancelScope) -> None:
@@ -105,14 +119,14 @@ async def _cancel_on(skip: Callable[[], Awaitable[None]], scope: trio.CancelScop
 
 
 async def _stop_in_order(
-    node: Node, links: Links, clients_gone: trio.Event, targets: Targets
+    node: Node, links: Links, clients_gone: trio.Event, handover: Handover
 ) -> None:
     """Transfer leaderships, finish requests and close links. Safe to cancel at any point."""
-    with trio.move_on_after(HAND_OVER_S):
-        await _hand_over(node, targets)
+    if await handover.finish():
+        logger.info("leadership transfer is complete")
     async with trio.open_nursery() as nursery:
         # A leadership may return to this node if no other can hold it.
-        nursery.start_soon(_keep_handing_over, node, targets)
+        nursery.start_soon(handover.run)
         await clients_gone.wait()
         while await _serves(node):
             await trio.sleep(LOOK_AGAIN_S)
@@ -125,31 +139,3 @@ async def _serves(node: Node) -> bool:
     """Whether any gateway's statements are still running on this node."""
     await node.look()
     return node.stats()["requests"] > 0
-
-
-async def _leave_all(node: Node, targets: Targets) -> bool:
-    """Start transferring every group that this node leads. Return whether any had a target."""
-    await node.look()
-    started = []
-
-    async def leave(group: int, target: int) -> None:
-        started.append(await node.leave(group, target, pause_s=PAUSE_S) or await node.leave(group))
-
-    # Concurrently, so that one iteration of the reactor handles all groups.
-    async with trio.open_nursery() as nursery:
-        for group, target in targets(node.led()).items():
-            nursery.start_soon(leave, group, target)
-    return any(started)
-
-
-async def _hand_over(node: Node, targets: Targets) -> None:
-    """Return once this node's leadership transfers are complete."""
-    while await _leave_all(node, targets):
-        await trio.sleep(LOOK_AGAIN_S)
-    logger.info("leadership transfer is complete")
-
-
-async def _keep_handing_over(node: Node, targets: Targets) -> None:
-    while True:
-        await _leave_all(node, targets)
-        await trio.sleep(LOOK_AGAIN_S)
