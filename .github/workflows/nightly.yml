@@ -13,7 +13,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        part: [release, threads, shuffled, slow, fault, timed, seeds, mutants, conformance, upgrades]
+        part: [release, threads, shuffled, slow, fault, timed, seeds, mutants, conformance, isolation, upgrades]
     runs-on: ubuntu-latest
     timeout-minutes: 240
     container:

@@ -6,6 +6,7 @@
 | unit    | tests/unit, and those files                              | ci/check   |
 | timed   | tests marked `timed`, which need the machine alone       | ci/nightly |
 | fault   | tests/fault                                              | ci/nightly |
+| specs   | tests/isolation                                          | ci/nightly |
 | slow    | tests marked `slow` elsewhere                            | ci/nightly |
 | default | all others, and tests marked `smoke` wherever they are   | ci/test    |
 
@@ -25,7 +26,7 @@ from pathlib import Path
 import pytest
 
 ROOT = Path(__file__).parents[2]
-LANES = ("tidy", "unit", "default", "slow", "fault", "timed")
+LANES = ("tidy", "unit", "default", "slow", "fault", "specs", "timed")
 #: A file that matches may load the extension, so it has to wait for the build.
 _USES_PACKAGE = re.compile(r"^(from|import) (phantomdb|kit)\b|phantomdb\._core", re.MULTILINE)
 #: A file of another lane has tests of one of these lanes only if it has the marker's name.
@@ -45,6 +46,8 @@ def _lane_of_file(path: Path) -> str:
         return "unit" if _USES_PACKAGE.search(path.read_text(errors="replace")) else "tidy"
     if path.is_relative_to(ROOT / "tests" / "unit"):
         return "unit"
+    if path.is_relative_to(ROOT / "tests" / "isolation"):
+        return "specs"
     return "fault" if path.is_relative_to(ROOT / "tests" / "fault") else "default"
 
 

@@ -1,0 +1,139 @@
+"""Compares a spec on PhantomDB and PostgreSQL, and gives each difference its kind.
+
+Other results after another order of waiting, or beside a 40001, need a *witness*: an order of the
+surviving transactions' steps in which PostgreSQL returns the same results and stores the same rows.
+"""
+
+import hashlib
+import itertools
+import re
+from collections import Counter
+from contextlib import ExitStack
+
+from kit.isolation.runner import Run, Runner, SetupFailed
+from kit.isolation.specs import Spec, Step
+
+UNSUPPORTED, SERIALIZATION_FAILURE = "0A000", "40001"
+#: A spec ends after this many refused permutations.
+REFUSALS_MAX = 30
+#: Serial orders are tried for up to this many sessions.
+SERIAL_SESSIONS_MAX = 4
+#: The most rows of a result or a table in a report.
+ROWS_SHOWN = 20
+
+
+class Comparison:
+    """The differences of one spec."""
+
+    def __init__(self, spec: Spec) -> None:
+        self._spec = spec
+        self._counts = Counter()
+        self._refusals = set()
+        self._unwitnessed = hashlib.sha256()
+        self._replays = {}
+        #: The differing permutations, for a reader.
+        self.report: list[str] = []
+
+    def run(self, port: int, oracle_port: int) -> dict:
+        """Return the spec's entry for the list of differences, which is empty if there are none."""
+        with ExitStack() as stack:
+            ours = Runner(self._spec, port, stack, is_oracle=False)
+            oracle = Runner(self._spec, oracle_port, stack, is_oracle=True)
+            for permutation in self._spec.permutations:
+                steps = dict(enumerate([*permutation, *self._last_steps()]))
+                try:
+                    found = ours.run(steps)
+                except SetupFailed as error:
+                    sqlstate, message = error.args
+                    if sqlstate != UNSUPPORTED:
+                        raise
+                    self._refusals.add(message)
+                    break
+                self._compare(steps, found, oracle)
+                if self._counts["refused"] == REFUSALS_MAX:
+                    break
+
+        entry = dict(sorted(self._counts.items()))
+        if self._refusals:
+            entry["refusals"] = sorted(self._refusals)
+        if "other" in entry:
+            entry["digest"] = self._unwitnessed.hexdigest()[:12]
+        return entry
+
+    def _last_steps(self):
+        """A spec may stop where PostgreSQL fails a transaction. Its commit must be tried too."""
+        for name, script in self._spec.sessions.items():
+            yield from (Step("teardown", name, sql) for sql in script.teardown)
+            yield Step("end", name, "COMMIT")
+
+    def _compare(self, steps: dict[int, Step], found: Run, oracle: Runner) -> None:
+        wanted = oracle.run(steps)
+        failures = {it.sqlstate for run in (found, wanted) for it in run.results.values()}
+        refusals = {
+            re.sub(r"\d{3,}", "N", message)
+            for at, message in found.errors.items()
+            if found.results[at].sqlstate == UNSUPPORTED != wanted.results[at].sqlstate
+        }
+        if refusals:
+            kind = "refused"
+            self._refusals |= refusals
+        elif (found.results, found.tables) == (wanted.results, wanted.tables):
+            if (found.waits, found.notices) == (wanted.waits, wanted.notices):
+                return
+            kind = "notices" if found.waits == wanted.waits else "waiting"
+        elif SERIALIZATION_FAILURE in failures and self._has_witness(steps, found, oracle):
+            kind = SERIALIZATION_FAILURE
+        elif found.waits != wanted.waits and self._has_witness(steps, found, oracle):
+            kind = "waiting"
+        else:
+            kind = "other"
+            outcome = sorted(found.results.items()), sorted(found.tables.items())
+            self._unwitnessed.update(repr(outcome).encode())
+        self._counts[kind] += 1
+        self.report.append("\n".join(_describe(kind, steps, found, wanted)))
+
+    def _has_witness(self, steps: dict[int, Step], found: Run, oracle: Runner) -> bool:
+        """Try the order in which the steps have ended, and the sessions one after another."""
+        results = found.results
+        failed = {
+            steps[at].session for at in steps if results[at].sqlstate == SERIALIZATION_FAILURE
+        }
+        survivors = [name for name in self._spec.sessions if name not in failed]
+        orders = [[at for at in results if steps[at].session in survivors]]
+        if len(survivors) <= SERIAL_SESSIONS_MAX:
+            orders += [
+                [at for name in names for at in steps if steps[at].session == name]
+                for names in itertools.permutations(survivors)
+            ]
+
+        # Serial orders recur, so their replays are usually known.
+        for order in reversed(orders):
+            replayed = tuple(steps[at] for at in order)
+            if replayed not in self._replays:
+                self._replays[replayed] = oracle.run(dict(enumerate(replayed)))
+            replay = self._replays[replayed]
+            expected = dict(enumerate(results[at] for at in order))
+            if (replay.results, replay.tables) == (expected, found.tables):
+                return True
+        return False
+
+
+def _describe(kind: str, steps: dict[int, Step], found: Run, wanted: Run):
+    def of_step(run, at):
+        sqlstate, tags, rows = run.results[at]
+        wait = at in run.waits and f"after {steps[run.waits[at]].name}:"
+        parts = wait, sqlstate, run.errors.get(at), *tags, rows[:ROWS_SHOWN], run.notices[at]
+        return " ".join(str(part) for part in parts if part)
+
+    yield f"{kind}: {' '.join(step.name for step in steps.values())}"
+    for at, step in steps.items():
+        if of_step(found, at) != of_step(wanted, at):
+            yield f"  {step.name}: {' '.join(step.sql.split())}"
+            yield f"    PhantomDB  {of_step(found, at)}"
+            yield f"    PostgreSQL {of_step(wanted, at)}"
+    for table in sorted(found.tables | wanted.tables):
+        if found.tables.get(table) != wanted.tables.get(table):
+            ours, theirs = (Counter(run.tables.get(table, ())) for run in (found, wanted))
+            yield f"  rows of {table}"
+            yield f"    PhantomDB  {list(ours - theirs)[:ROWS_SHOWN]}"
+            yield f"    PostgreSQL {list(theirs - ours)[:ROWS_SHOWN]}"
