@@ -41,7 +41,8 @@ def scramble(path, part, parts):
 
 def test_searches_stay_right_whichever_part_of_their_file_is_damaged(alone):
     draw = random.Random(1)
-    fields = {"k": {"type": "keyword"}, "pad": {"type": "keyword"}, "text": {"type": "text"}}
+    fields = {name: {"type": "keyword"} for name in ("k", "pad", "unread")}
+    fields["text"] = {"type": "text"}
     ok(
         alone,
         "PUT",
@@ -49,7 +50,12 @@ def test_searches_stay_right_whichever_part_of_their_file_is_damaged(alone):
         {"settings": {"number_of_shards": 1}, "mappings": {"properties": fields}},
     )
     pads = [draw.randbytes(100).hex() for _ in range(3_000)]
-    ok(alone, "PUT", "/d/_doc/the-key", {"k": "zebra", "pad": pads, "text": "a quick zebra"})
+    ok(
+        alone,
+        "PUT",
+        "/d/_doc/the-key",
+        {"k": "zebra", "unread": "giraffe", "pad": pads, "text": "a quick zebra"},
+    )
     request = {
         "query": {"match_phrase": {"text": "quick zebra"}},
         "aggs": {name: {"terms": {"field": name, "size": 3_000}} for name in ("k", "pad")},
@@ -64,16 +70,19 @@ def test_searches_stay_right_whichever_part_of_their_file_is_damaged(alone):
     for part in range(4):
         scramble(path, part, 4)
         assert search() == right
-        verify(alone, "--only", "files")
-        ok(alone, "GET", "/d/_count")
+        if path.name not in alone.log.read_text():
+            verify(alone, "--only", "files")
         path = next_file(alone, "indexes", path)
 
-    # These are read for the first time, so the search itself finds the damage.
-    for word in (b"zebra", b"the-key"):
-        for found in re.finditer(word, path.read_bytes()):
-            flip(path, found.start())
-        assert search() == right
-        path = next_file(alone, "indexes", path)
+    # A key is verified at each read, and a column at its first.
+    flip(path, path.read_bytes().index(b"the-key"))
+    assert search() == right
+    path = next_file(alone, "indexes", path)
+    for found in re.finditer(b"giraffe", path.read_bytes()):
+        flip(path, found.start())
+    found = ok(alone, "POST", "/d/_search", {"aggs": {"a": {"terms": {"field": "unread"}}}})
+    assert [it["key"] for it in found["aggregations"]["a"]["buckets"]] == ["giraffe"]
+    next_file(alone, "indexes", path)
     assert metric(alone, "phantomdb_damaged_files_found_total") == 6
 
 

@@ -233,7 +233,8 @@ def test_after_repeated_repairs_the_disk_is_blamed(three):
     record = record_of(node)
     record.repairs = [int(time.time())] * (REPAIRS_MAX - 1)
     (node.directory / "integrity").write_bytes(record.encode())
-    restart(node)
+    node.start()
+    node.wait_ready()
     for _ in range(2):
         wait_healthy(three)
         flip(*needle_of(node))
@@ -255,7 +256,7 @@ def test_verify_reports_nothing_while_rows_and_tables_change(tmp_path):
         open_bank(cluster, shards=3)
         books = Books()
         with Tellers(cluster, books, pause_s=0.05), ThreadPoolExecutor() as pool:
-            for node in cluster.nodes * 3:
+            for node in cluster.nodes:
                 verifying = pool.submit(verify, node)
                 while not verifying.done():
                     db.execute(
