@@ -363,6 +363,7 @@ class SetRole:
     name: str
     setting: str
     value: str | None
+    notices: tuple[Notice, ...] = ()
 
     def decide(self, numbers: Sequence[int]) -> Decision:
         """Return the new descriptors. Raises `Denied`, `UndefinedObject`."""
@@ -382,7 +383,7 @@ class SetRole:
         else:
             settings.pop(self.setting, None)
         roles.put(replace(role, settings=tuple(settings.items())))
-        return roles.decision()
+        return roles.decision(self.notices)
 
 
 @dataclass(frozen=True, slots=True)

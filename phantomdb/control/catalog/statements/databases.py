@@ -2,13 +2,26 @@
 
 from dataclasses import replace
 
-from phantomdb.base.errors import InUse, NotSupported, PhantomError
-from phantomdb.control.catalog.decisions import Change, Decision, skipped, unsupported, updated
+from phantomdb.base.errors import InUse, Notice, NotSupported, PhantomError
+from phantomdb.control.catalog.decisions import (
+    WARNING,
+    Change,
+    Decision,
+    skipped,
+    unsupported,
+    updated,
+)
 from phantomdb.control.catalog.roles.changes import LOGIN_FROM
 from phantomdb.control.catalog.roles.databases import CreateDatabase, DuplicateDatabase
 from phantomdb.control.catalog.roles.descriptor import Database, Role
 from phantomdb.control.catalog.statements.context import Context
-from phantomdb.control.catalog.statements.syntax import DefElem, RoleSpec, String, VariableSetStmt
+from phantomdb.control.catalog.statements.syntax import (
+    DefElem,
+    RoleSpec,
+    String,
+    VariableSetKind,
+    VariableSetStmt,
+)
 
 #: The database that every cluster has.
 _INITIAL = "postgres"
@@ -117,7 +130,16 @@ def set_in(context: Context, name: str, role: Role | None, clause: VariableSetSt
     kept = (it for it in database.settings if setting or it[0] != role_oid)
     values = {it[:2]: it[2] for it in kept} | {(role_oid, setting): context.setting_value}
     settings = tuple((*key, value) for key, value in values.items() if value is not None)
-    return updated(replace(database, settings=settings))
+    decision = updated(replace(database, settings=settings))
+    return replace(decision, notices=setting_warnings(context, clause))
+
+
+def setting_warnings(context: Context, clause: VariableSetStmt) -> tuple[Notice, ...]:
+    """Warn of a value that the binder has left out, because it configures PostgreSQL's log."""
+    if clause.kind is not VariableSetKind.SET_VALUE or context.setting_value is not None:
+        return ()
+    message = f'parameter "{clause.setting}" is not supported, and was not stored'
+    return (Notice(WARNING, message, hint="Nodes log statements by --slow-statement-ms."),)
 
 
 def drop(context: Context, *, dbname: str, missing_ok: bool) -> Change:

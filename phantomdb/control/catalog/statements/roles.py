@@ -124,7 +124,8 @@ def alter_setting(
     roles = context.roles([name])
     if database:
         return databases.set_in(context, database, roles.named(name), setstmt)
-    return SetRole(roles, name, setstmt.setting, context.setting_value)
+    warnings = databases.setting_warnings(context, setstmt)
+    return SetRole(roles, name, setstmt.setting, context.setting_value, warnings)
 
 
 def rename(context: Context, name: str, new: str) -> Change:

@@ -41,6 +41,15 @@ class DropBehavior(Enum):
     CASCADE = 2
 
 
+class VariableSetKind(Enum):
+    """The forms of SET and RESET that the binder accepts for roles and databases."""
+
+    SET_VALUE = 1
+    SET_DEFAULT = 2
+    RESET = 5
+    RESET_ALL = 6
+
+
 class GrantTargetType(Enum):
     """The way in which a GRANT selects its objects."""
 
@@ -173,6 +182,7 @@ class VariableSetStmt(SyntaxNode):
     """A SET or RESET clause. The binder reads its value."""
 
     name: str
+    kind: VariableSetKind
 
     @property
     def setting(self) -> str:

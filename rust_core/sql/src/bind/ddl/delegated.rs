@@ -155,7 +155,7 @@ fn password(text: &str) -> Result<Password> {
     })
 }
 
-/// The value of a setting that sessions begin with; `None` for RESET.
+/// The value of a setting that sessions begin with; `None` for RESET, and for one that is not stored.
 fn setting_value(
     binder: &Binder<'_>,
     set: Option<&protobuf::VariableSetStmt>,
@@ -168,6 +168,10 @@ fn setting_value(
         VariableSetKind::VarSetValue => Some(setting_words(set, &name)?.join(", ")),
         _ => return Err(Error::unsupported("SET .. FROM CURRENT for a role or a database")),
     };
+    // The settings of PostgreSQL's log change no result, and must not stop the restore of a dump.
+    if name.starts_with("log_") && crate::settings::is_foreign(&name) {
+        return Ok(None);
+    }
     // Report an unknown setting or an invalid value now, not at the next login.
     binder.context.settings.check_for_role(&name, value.as_deref())?;
     Ok(value)
