@@ -1,11 +1,9 @@
 """Collects and logs a node's damage: from its core, its checks of files, and comparisons."""
 
 import logging
-from contextlib import suppress
 
 import trio
 
-from phantomdb.base.errors import PhantomError
 from phantomdb.control.repair.compare import listed
 from phantomdb.control.repair.files import Files, log_damage
 from phantomdb.control.repair.plan import Fault
@@ -66,9 +64,7 @@ class Faults:
         """Read the damaged files again. The error may have been transient, or the file restored."""
         files = [table.file for table, _ in self._tables.values()]
         for file in files + [File("log", number) for number in self._files.damaged_segments]:
-            # A bad sector fails the check itself, and stays marked.
-            with suppress(PhantomError):
-                await self._files.verify(file)
+            await self._files.verify(file)
         await self.read_core()
 
     async def read_core(self) -> None:

@@ -11,6 +11,7 @@ from itertools import accumulate
 
 import trio
 
+from phantomdb.base.errors import PhantomError
 from phantomdb.control.repair.peers import Peers
 from phantomdb.core.integrity import File, Integrity
 
@@ -64,7 +65,14 @@ class Files:
 
     async def verify(self, file: File) -> str:
         """Verify one file, and return its damage. The core reports all but that of the log."""
-        damage = await self._core.verify(file)
+        try:
+            damage = await self._core.verify(file)
+        except PhantomError as error:
+            # A bad sector fails the check itself, and the core marks its table.
+            marked = [it.file.number for it in await self._core.damaged()]
+            if file.kind != "table" or file.number not in marked:
+                raise
+            damage = error.message
         self.read_bytes += file.size_bytes
         if file.kind == "log" and not damage:
             self.damaged_segments.pop(file.number, None)

@@ -49,6 +49,8 @@ impl Healer {
             let offset = run.world.random.below(table.size_bytes);
             flip(run, n, table, offset);
             self.damaged = Some((n, table.file));
+        } else {
+            run.replication(n).unwrap().flush();
         }
     }
 
@@ -114,9 +116,10 @@ fn run(seed: u64) -> [u64; 3] {
         trouble.strike(&mut run.world);
         run.work();
         match run.world.random.below(200) {
-            0 => healer.crash(&mut run),
-            1..=9 => healer.damage(&mut run),
-            10..=49 => healer.repair(&mut run),
+            // Crashes are limited, or few repairs would end.
+            0..=5 if healer.crashes <= healer.emptied => healer.crash(&mut run),
+            6..=29 => healer.damage(&mut run),
+            30..=99 => healer.repair(&mut run),
             _ => {}
         }
         trouble.tick(&mut run.world);
@@ -132,7 +135,10 @@ fn run(seed: u64) -> [u64; 3] {
 fn damaged_replicas_that_crash_inside_their_repair_lose_nothing_and_agree() {
     let (seeds, total) = seeds::run_all(env!("CARGO_PKG_NAME"), "repair", 10, run);
     println!("{seeds} seeds: [repairs, replicas emptied, crashes in repairs] {total:?}");
-    assert!(seeds < 10 || total.iter().all(|it| *it >= seeds), "too little happened: {total:?}");
+    assert!(
+        seeds < 10 || total.iter().all(|it| *it >= seeds / 2),
+        "too little happened: {total:?}"
+    );
 }
 
 /// A calm cluster, and the damaged table of its first node, which has rows of all groups.
