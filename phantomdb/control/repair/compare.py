@@ -159,7 +159,7 @@ class Comparison:
 
     async def _judge(self, digests: dict[int, Digest]) -> None:
         differing = {}
-        for number in {number for it in digests.values() for number in it.relations}:
+        for number in sorted({number for it in digests.values() for number in it.relations}):
             votes = {node: tuple(it.relations.get(number, ())) for node, it in digests.items()}
             if (losers := outvoted(votes, self._copies)) != set():
                 differing[number] = losers

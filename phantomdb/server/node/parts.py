@@ -123,14 +123,6 @@ class Parts:
         self._primary_region = PrimaryRegion(survey, self.switcher)
         stopping.transfer_targets = self._transfer_targets
         self._elections = self._make_elections(world, settings, stopping)
-        self.repairs = RepairServices(
-            survey,
-            roster,
-            self.links,
-            world.random,
-            record=record,
-            scrub_interval_s=settings.scrub_interval_s,
-        )
 
         # Services for clients and operators.
         self.health = NodeHealth(
@@ -142,7 +134,7 @@ class Parts:
             configured=self.configured,
             network=lambda: self._elections.network,
         )
-        self.health.repair_stats = self.repairs.stats
+        self.repairs = self._make_repairs(survey, world, settings, record)
         self.health.impaired_links = self._detours.impaired
         #: Serves other nodes' searches while this node has no serving process.
         self._search_peers = Peers(node, partial(self.links.reading, SEARCH), world.random)
@@ -184,6 +176,20 @@ class Parts:
             is_fit,
             network=settings.network,
         )
+
+    def _make_repairs(
+        self, survey: Survey, world: World, settings: NodeSettings, record: Record
+    ) -> RepairServices:
+        repairs = RepairServices(
+            survey,
+            self.roster,
+            self.links,
+            world.random,
+            record=record,
+            scrub_interval_s=settings.scrub_interval_s,
+        )
+        self.health.repair_stats = repairs.stats
+        return repairs
 
     def _make_scaling(self, survey: Survey, world: World) -> ScalingOperations:
         monitor = Monitor(survey, self.roster, world.processors)

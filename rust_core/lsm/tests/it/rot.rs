@@ -191,6 +191,7 @@ fn an_open_engine_writes_a_damaged_manifest_again() {
         assert!(verify_all(&engine).is_err());
         assert_eq!(engine.incidents().take().len(), 1);
         let reopened = open(&fs.crash(0, Crash::LoseAll), tiny()).unwrap();
+        reapply(&reopened).unwrap();
         assert_eq!(observe(&reopened).unwrap().plain, observe(&engine).unwrap().plain);
     }
 }
