@@ -35,23 +35,21 @@ struct Healer {
 }
 
 impl Healer {
+    /// Gives a node of a calm cluster tables with rows of all groups, and damages any of its tables.
     fn damage(&mut self, run: &mut Run) {
+        for gid in GROUPS.repeat(8) {
+            run.write(gid);
+        }
+        run.heal();
         let n = run.world.random.below(3) as usize;
-        let has_rows =
-            |run: &mut Run, n, gid| run.status(n, gid).is_some_and(|it| !it.group.too_far_behind);
-        if self.damaged.is_some() || !(0..3).all(|n| GROUPS.iter().all(|it| has_rows(run, n, *it)))
-        {
-            return;
-        }
-        let mut tables = run.replication(n).unwrap().engine().integrity().tables();
+        let engine = run.replication(n).unwrap().engine();
+        engine.flush().unwrap();
+        let mut tables = engine.integrity().tables();
         tables.retain(is_replaceable);
-        if let Some(table) = tables.get(run.world.random.below(tables.len() as u64 + 1) as usize) {
-            let offset = run.world.random.below(table.size_bytes);
-            flip(run, n, table, offset);
-            self.damaged = Some((n, table.file));
-        } else {
-            run.replication(n).unwrap().flush();
-        }
+        let table = &tables[run.world.random.below(tables.len() as u64) as usize];
+        let offset = run.world.random.below(table.size_bytes);
+        flip(run, n, table, offset);
+        self.damaged = Some((n, table.file));
     }
 
     /// Empties one replica, and always asks for the deletion, which must be refused until it is safe.
@@ -112,33 +110,33 @@ fn run(seed: u64) -> [u64; 3] {
     let trouble = Trouble::draw(&mut run.world, 6);
     run.start();
     let mut healer = Healer::default();
-    for _ in 0..3_000 {
-        trouble.strike(&mut run.world);
-        run.work();
-        match run.world.random.below(200) {
-            // Crashes are limited, or few repairs would end.
-            0..=5 if healer.crashes <= healer.emptied => healer.crash(&mut run),
-            6..=29 => healer.damage(&mut run),
-            30..=99 => healer.repair(&mut run),
-            _ => {}
+    run.heal();
+    for _ in 0..4 {
+        healer.damage(&mut run);
+        run.is_calm = false;
+        for _ in 0..400 {
+            trouble.strike(&mut run.world);
+            run.work();
+            match run.world.random.below(100) {
+                0..=1 => healer.crash(&mut run),
+                2..=39 => healer.repair(&mut run),
+                _ => {}
+            }
+            trouble.tick(&mut run.world);
         }
-        trouble.tick(&mut run.world);
+        healer.finish(&mut run);
     }
-    healer.finish(&mut run);
     trouble::crash_all(&mut run.world);
     run.heal();
     [healer.repairs, healer.emptied, healer.crashes]
 }
 
 #[test]
-#[ignore = "slow"] // About two seconds a seed.
+#[ignore = "slow"] // Simulates four repairs for each seed.
 fn damaged_replicas_that_crash_inside_their_repair_lose_nothing_and_agree() {
     let (seeds, total) = seeds::run_all(env!("CARGO_PKG_NAME"), "repair", 10, run);
     println!("{seeds} seeds: [repairs, replicas emptied, crashes in repairs] {total:?}");
-    assert!(
-        seeds < 10 || total.iter().all(|it| *it >= seeds / 2),
-        "too little happened: {total:?}"
-    );
+    assert!(seeds < 10 || total.iter().all(|it| *it >= seeds), "too little happened: {total:?}");
 }
 
 /// A calm cluster, and the damaged table of its first node, which has rows of all groups.
