@@ -6,6 +6,9 @@ use phantom_base::{Histogram, Map, SqlState};
 use phantom_system::Usage;
 use phantom_wire::pg::PgSession;
 
+/// RAISE can make up SQLSTATEs. Once a front has counted this many, new ones count as its default, `P0001`.
+const SQLSTATES_MAX: usize = 1_000;
+
 /// Totals over all sessions, open and closed.
 #[derive(Clone, Debug, Default)]
 pub struct Tally {
@@ -15,8 +18,7 @@ pub struct Tally {
     pub commits: u64,
     /// Rolled-back transactions.
     pub rollbacks: u64,
-    /// Errors sent to clients, by SQLSTATE. Clients cannot choose codes, so there are a few
-    /// hundred keys at most.
+    /// Errors sent to clients, by SQLSTATE.
     pub errors: Map<SqlState, u64>,
 }
 
@@ -38,7 +40,28 @@ impl Tally {
         self.rollbacks += usage.rollbacks.abs_diff(counted.rollbacks);
         *counted = usage;
         while let Some(code) = pg.take_error() {
-            *self.errors.entry(code).or_default() += 1;
+            self.count_error(code);
         }
+    }
+
+    fn count_error(&mut self, mut code: SqlState) {
+        if self.errors.len() >= SQLSTATES_MAX && !self.errors.contains_key(&code) {
+            code = SqlState::parse("P0001").expect("the code is valid");
+        }
+        *self.errors.entry(code).or_default() += 1;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn invented_sqlstates_are_counted_in_bounded_space() {
+        let mut tally = Tally::default();
+        for number in 10_000..15_000 {
+            tally.count_error(SqlState::parse(&number.to_string()).unwrap());
+        }
+        assert_eq!((tally.errors.len(), tally.errors.values().sum()), (SQLSTATES_MAX + 1, 5_000));
     }
 }
