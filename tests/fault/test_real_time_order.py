@@ -63,6 +63,7 @@ def test_the_order_is_refused_while_a_shard_cannot_be_asked(tmp_path):
         db.execute(SCHEMA)
         insert = INSERT.format(key_on(db, cluster.nodes[0]))
         key_on(db, cluster.nodes[2])
+        db.execute("CREATE DATABASE other")
         cluster.nodes[2].kill()
         for setting in ORDERED[:2]:
             db.execute(f"RESET ALL; {setting}")
@@ -70,3 +71,6 @@ def test_the_order_is_refused_while_a_shard_cannot_be_asked(tmp_path):
                 db.execute(insert)
             db.execute("SET phantom.strict_order = off")
             assert db.execute(insert).rowcount == 1
+        with psycopg.connect(db.info.dsn, dbname="other", autocommit=True) as other:
+            other.execute(SERIALIZABLE)
+            assert other.execute("CREATE TABLE t AS SELECT 1").rowcount == 1

@@ -2,7 +2,7 @@
 
 import pytest
 from kit.databases import fresh_database
-from psycopg.errors import FeatureNotSupported, ObjectInUse
+from psycopg.errors import CheckViolation, FeatureNotSupported, ObjectInUse
 
 SCHEMA = """
 CREATE DOMAIN small AS int CHECK (VALUE < 10);
@@ -44,7 +44,7 @@ def database(shared_node):
 def test_a_setting_that_changes_before_the_first_fetch(database, cursor, query, setting, value):
     change = f"SET {setting} = '{value}'"
     with database.connect() as db:
-        db.execute(cursor.format(query="SELECT * FROM t WHERE at < now()", change=change))
+        db.execute(cursor.format(query="SELECT json_agg(k) FROM t WHERE at < now()", change=change))
     with database.connect() as db:
         db.execute("SET app.tenant = '1'")
         db.execute(cursor.format(query=query, change="SET lock_timeout = '1h'"))
@@ -100,3 +100,16 @@ def test_a_correlation_stays_within_its_range(database):
     """
     with database.connect() as db:
         assert db.execute(query).fetchone() == (1,)
+
+
+def test_a_polymorphic_variable_is_checked_when_it_is_stored(database):
+    with database.connect() as db:
+        db.execute("""
+            CREATE FUNCTION put(x anyelement) RETURNS text LANGUAGE plpgsql AS $$ BEGIN
+                x := x + 100;
+                INSERT INTO t (k, v) SELECT 2, x FROM t;
+                RETURN pg_typeof(x);
+            END $$
+        """)
+        with pytest.raises(CheckViolation):
+            db.execute("SELECT put(1::small)")

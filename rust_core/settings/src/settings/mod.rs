@@ -8,7 +8,7 @@ use std::sync::LazyLock;
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Result, Severity, Timestamp, sqlstate};
-use phantom_query::catalog::Database;
+use phantom_query::catalog::{Database, FIRST_DATABASE};
 use phantom_types::{BytesOutput, CatalogView, IntervalOutput, Locales, SessionFormat, TimeZone};
 
 mod constraints;
@@ -471,9 +471,11 @@ impl Settings {
         self.idempotency_key.as_ref()
     }
 
-    /// Whether the transaction must follow all commits that were acknowledged before it, in any shard.
-    pub fn has_strict_order(&self) -> bool {
-        self.reads.strict_order.unwrap_or_else(|| self.isolation() == Isolation::Serializable)
+    /// The OID of the database, if the transaction must follow all commits that were acknowledged there before it.
+    pub fn strict_order_in(&self) -> Option<u32> {
+        let is_strict =
+            self.reads.strict_order.unwrap_or_else(|| self.isolation() == Isolation::Serializable);
+        is_strict.then(|| self.other_database().unwrap_or(FIRST_DATABASE))
     }
 
     /// How stale the session's reads may be (`phantom.follower_reads`).

@@ -3,7 +3,7 @@
 //! A cursor starts its query when it is opened. PostgreSQL does so at the first fetch, with the settings of that time.
 
 use phantom_base::{Error, Map, Result};
-use phantom_query::bound::{DERIVED, Expr, ExprKind, Query};
+use phantom_query::bound::{Expr, ExprKind, Query};
 use phantom_types::{Datum, TypeId};
 
 use super::session_calls::CURRENT_SETTING;
@@ -12,6 +12,9 @@ use crate::settings::{FORMATS, Settings};
 
 /// The OID of `now()`, which is stable but reads no setting.
 const NOW: u32 = 1299;
+/// Common types whose JSON no setting changes.
+const PLAIN_TYPES: [TypeId; 5] =
+    [TypeId::INT4, TypeId::INT8, TypeId::TEXT, TypeId::JSON, TypeId::JSONB];
 
 /// The settings on which a query's rows may depend.
 #[derive(Debug, Default)]
@@ -42,6 +45,13 @@ impl Dependencies {
     }
 
     fn add_query(&mut self, query: &Query) {
+        let aggregates =
+            query.grouping.iter().flat_map(|it| &it.aggregates).map(|it| (it.ty, &it.arguments));
+        let calls = query.windows.iter().flat_map(|it| &it.calls).map(|it| (it.ty, &it.arguments));
+        let as_json =
+            aggregates.chain(calls).filter(|(ty, _)| matches!(*ty, TypeId::JSON | TypeId::JSONB));
+        self.has_formats |=
+            as_json.flat_map(|(_, arguments)| arguments).any(|it| !PLAIN_TYPES.contains(&it.ty));
         query.for_each_expr(&mut |expr| self.add_expr(expr));
         query.for_each_query(&mut |inside| self.add_query(inside));
     }
@@ -55,9 +65,7 @@ impl Dependencies {
                 }
             }
             ExprKind::Call(NOW, _) | ExprKind::Param(_) | ExprKind::Subquery(_) => {}
-            ExprKind::AggregateRef(_) | ExprKind::Column { relation: DERIVED.., .. } => {
-                self.has_formats |= matches!(expr.ty, TypeId::JSON | TypeId::JSONB)
-            }
+
             ExprKind::CastByText(of)
                 if matches!(of.ty, TypeId::FLOAT4 | TypeId::FLOAT8 | TypeId::BYTEA) =>
             {

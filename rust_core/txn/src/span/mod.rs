@@ -172,8 +172,8 @@ pub enum Request {
     Query(Box<Query>),
     /// Takes a transaction's snapshot. Ends as `Snapshot`.
     Snapshot {
-        /// Whether it must cover every acknowledged commit, even if that makes it fail.
-        is_strict: bool,
+        /// The database whose acknowledged commits it must all cover, even if that makes it fail.
+        strict_in: Option<u32>,
     },
     /// Sends a request to each of several groups at once, and joins their answers.
     Each(Caller, Vec<(GroupId, Work)>),
@@ -534,8 +534,8 @@ impl Spans {
                 let caller = query.caller.clone();
                 (caller, Kind::Statement(Box::new(Statement::new(*query, gateway.next_flow()))))
             }
-            Request::Snapshot { is_strict } => {
-                (Caller::default(), Kind::Snapshot(SnapshotJob::new(is_strict)))
+            Request::Snapshot { strict_in } => {
+                (Caller::default(), Kind::Snapshot(SnapshotJob::new(strict_in)))
             }
             Request::Tables(caller, locking) => (caller, Kind::Tables(locking)),
             Request::Load(load) => (load.caller().clone(), Kind::Load(load)),

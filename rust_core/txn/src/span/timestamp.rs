@@ -1,7 +1,8 @@
 //! The job that gives a transaction its timestamp in all groups.
 //!
 //! A partial clock round misses the commits of a group whose majority has not answered, and no bound on clocks covers
-//! them. A *strict* job then asks the leader of every group, and fails if one cannot be reached.
+//! them. A *strict* job then asks the leader of every group of its database, and fails if one cannot be reached.
+//! No transaction can observe an order across databases.
 
 use phantom_base::sync::Arc;
 use phantom_base::{GroupId, Result, Set, mark};
@@ -15,13 +16,13 @@ use crate::leader::work::{Fence, ShardWork};
 
 /// The state of a `Request::Snapshot`.
 pub(super) struct SnapshotJob {
-    is_strict: bool,
+    strict_in: Option<u32>,
     bundles: Option<Bundles>,
 }
 
 impl SnapshotJob {
-    pub fn new(is_strict: bool) -> Self {
-        Self { is_strict, bundles: None }
+    pub fn new(strict_in: Option<u32>) -> Self {
+        Self { strict_in, bundles: None }
     }
 
     pub fn step(&mut self, event: Event, flows: &mut Flows<'_, '_>) -> Result<()> {
@@ -30,8 +31,8 @@ impl SnapshotJob {
                 flows.await_clock_round();
                 return Ok(());
             }
-            (Event::Resume, _) if self.is_strict && flows.has_partial_round() => {
-                self.bundles = Some(ask_all_leaders(flows))
+            (Event::Resume, _) if self.strict_in.is_some() && flows.has_partial_round() => {
+                self.bundles = Some(ask_all_leaders(self.strict_in, flows));
             }
             (Event::Answer(_, FlowEvent::Failed(error)), _) => {
                 return Err(error.with_hint("Real-time order needs every shard. Set phantom.strict_order to off to do without it."));
@@ -55,8 +56,8 @@ impl SnapshotJob {
     }
 }
 
-/// Sends every group that has a table a fence that reads nothing. The replies carry their leaders' clocks.
-fn ask_all_leaders(flows: &mut Flows<'_, '_>) -> Bundles {
+/// Sends every group that has a table of a database a fence that reads nothing. The replies carry their leaders' clocks.
+fn ask_all_leaders(database: Option<u32>, flows: &mut Flows<'_, '_>) -> Bundles {
     mark!("a_partial_clock_round_asks_all_leaders");
     let at = flows.context.cluster.clock_now();
     let (reads, skips, conflicts, tables) = Default::default();
@@ -68,7 +69,7 @@ fn ask_all_leaders(flows: &mut Flows<'_, '_>) -> Bundles {
         tables,
         records_reads: false,
     }));
-    let catalog = flows.context.node.catalog.snapshot();
+    let catalog = flows.context.node.catalog.of_database(database);
     let tables = catalog.find(Term::NotLocal).filter_map(|oid| catalog.table_by_oid(oid));
     let groups: Set<_> =
         tables.flat_map(|it| it.sets()).map(group_of_set).chain([GroupId::ROWS]).collect();

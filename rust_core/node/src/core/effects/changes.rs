@@ -52,7 +52,7 @@ impl NodeCore {
             "now" => {
                 self.front.spans.submit(
                     Owner::Control(token),
-                    Request::Snapshot { is_strict: false },
+                    Request::Snapshot { strict_in: None },
                     &self.front.gateway,
                 );
                 return Ok(());

@@ -380,8 +380,8 @@ impl Sessions {
             let running = session.running.as_mut().expect("a statement is running");
             running.group = group;
             let stage = Stage::AwaitingSnapshot(Box::new((work, catalog)));
-            let is_strict = session.pg.settings().has_strict_order();
-            return session.submit_job(services, Request::Snapshot { is_strict }, stage);
+            let strict_in = session.pg.settings().strict_order_in();
+            return session.submit_job(services, Request::Snapshot { strict_in }, stage);
         }
         let (group, work) = match work {
             Work::Query(query) if session.lacks_values(services, &query) => {

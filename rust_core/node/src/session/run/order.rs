@@ -16,7 +16,7 @@ pub(super) fn lacks_round(
     begun: &PendingStatement,
 ) -> bool {
     let settings = session.pg.settings();
-    settings.has_strict_order()
+    settings.strict_order_in().is_some()
         && (settings.isolation().is_read_committed() || !begun.is_part)
         && services.leaders.has_shards()
         && begun.statement.is_write()
@@ -39,7 +39,8 @@ pub(super) fn await_round(
         id,
         Running { procedure: Procedure::ClockRound(Box::new(begun)), ..running },
     );
-    sessions.live[id].submit_job(services, Request::Snapshot { is_strict: true }, Stage::Submitted);
+    let strict_in = sessions.live[id].pg.settings().strict_order_in();
+    sessions.live[id].submit_job(services, Request::Snapshot { strict_in }, Stage::Submitted);
 }
 
 /// Starts the statement that has waited for it.

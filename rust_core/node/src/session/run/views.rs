@@ -41,8 +41,8 @@ pub(super) fn enter(
         id,
         Running { procedure, ..Running::new(None, Arc::from([]), true) },
     );
-    let is_strict = sessions.live[id].pg.settings().has_strict_order();
-    sessions.live[id].submit_job(services, Request::Snapshot { is_strict }, Stage::Submitted);
+    let strict_in = sessions.live[id].pg.settings().strict_order_in();
+    sessions.live[id].submit_job(services, Request::Snapshot { strict_in }, Stage::Submitted);
     None
 }
 

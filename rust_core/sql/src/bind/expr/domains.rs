@@ -230,8 +230,10 @@ pub(in crate::bind) fn trust_domain_values(binder: &Binder<'_>, table: &Table, w
             Command::Update { assignments } => assignments.iter().all(|(at, _)| *at != attnum),
             Command::Insert(insert) if insert.update.is_none() && !write.from.is_empty() => {
                 let values = insert.rows.iter().map(|row| &row[usize::from(attnum) - 1]);
-                // Routines do not check the fields of the rows that they return.
-                !binder.routines.is_used && common_domain(binder, values) == column.domain
+                // Routines do not check the fields of the rows that they return, nor polymorphic variables.
+                !binder.routines.is_used
+                    && binder.routines.parameter_domains.iter().all(Option::is_none)
+                    && common_domain(binder, values) == column.domain
             }
             _ => false,
         }
