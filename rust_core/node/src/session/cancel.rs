@@ -41,7 +41,7 @@ impl Sessions {
             return;
         }
         if error.severity != Severity::Fatal
-            && session.running.as_ref().is_some_and(|it| it.has_committed())
+            && session.running.as_ref().is_some_and(Running::has_committed)
         {
             return;
         }

@@ -69,7 +69,7 @@ impl Dependencies {
             ExprKind::CastByText(of)
                 if matches!(of.ty, TypeId::FLOAT4 | TypeId::FLOAT8 | TypeId::BYTEA) =>
             {
-                self.has_formats = true
+                self.has_formats = true;
             }
             _ => self.has_formats |= expr.is_mutable_node(),
         }

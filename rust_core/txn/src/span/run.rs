@@ -225,6 +225,11 @@ pub(super) fn table_locks(query: &Query) -> Map<GroupId, Apply> {
     groups_of(query).into_iter().map(lock).collect()
 }
 
+/// The size at which a run hands over its writes. An incremental one limits them by pausing instead.
+pub(super) fn part_bytes_of(is_incremental: bool, flows: &Flows<'_, '_>) -> usize {
+    if is_incremental { usize::MAX } else { flows.context.node.intents_from_bytes }
+}
+
 /// Result rows with their memory reserved.
 pub(super) fn delivery_of(rows: Rows, flows: &Flows<'_, '_>) -> Result<Delivery> {
     let credit = rows.size_bytes();

@@ -28,13 +28,13 @@ use phantom_types::{SequenceValues, has_used_up_values};
 
 use super::fragments::{Gather, TaskEvent};
 use super::run::{
-    Run, UncheckedRun, applies_of, delivery_of, input_of, is_plain_insert, schema_locks,
-    table_locks, takes_keys,
+    Run, UncheckedRun, applies_of, delivery_of, input_of, is_plain_insert, part_bytes_of,
+    schema_locks, table_locks, takes_keys,
 };
 use super::snapshot::{Fences, check_schemas};
 use super::writes::{Applying, empty};
 use super::{Flows, Query, Resumption, TableLocking, Wait};
-use crate::gateway::{FlowEvent, SpanResult};
+use crate::gateway::{FlowEvent, Owner, SpanResult};
 use crate::leader::work::{
     Apply, ApplyAction, FlowId, Level, Rows, ShardReply, ShardWork, UncommittedResult, Verdict,
     Work,
@@ -238,9 +238,7 @@ impl Statement {
         let storage = Arc::clone(self.run.storage.insert(Arc::new(storage)));
         let cancelled = Arc::clone(&self.is_cancelled);
 
-        // An incremental run limits its writes by pausing.
-        let part_bytes =
-            if is_incremental { usize::MAX } else { flows.context.node.intents_from_bytes };
+        let part_bytes = part_bytes_of(is_incremental, flows);
         let mut rows: Arc<dyn Storage> = storage.clone();
         if let Some(pushdown) = &self.query.pushdown {
             let (gather, gathered) =
@@ -249,7 +247,7 @@ impl Statement {
         }
         let mut running =
             Running::spanning(input, rows, check, part_bytes, cancelled, flows.ticket());
-        running.is_local = !matches!(flows.job.owner, crate::gateway::Owner::Peer(..));
+        running.is_local = !matches!(flows.job.owner, Owner::Peer(..));
         running.unchecked = self.unchecked.as_ref().map(|it| Arc::clone(&it.changes));
         flows.work(running, &storage);
         Ok(())

@@ -84,8 +84,8 @@ fn start(core: &mut NodeCore, input: &mut Decoder<'_>) -> Read<Result<Outcome>> 
             let ends = input.decode::<[u64; 2]>()?;
             let [first, last] = ends.map(|it| RelationId::of_prefix(&it.to_be_bytes()));
             let catalog = core.catalog.clone();
-            let list = move || Ok(Some(encoded(tables_by_database(&catalog, &(first..=last)))));
-            Ok(Outcome::Work(Box::new(list)))
+            let work = move || Ok(Some(encoded(tables_by_database(&catalog, &(first..=last)))));
+            Ok(Outcome::Work(Box::new(work)))
         }
         "digest" => {
             let group = GroupId(input.u64()?);

@@ -155,18 +155,18 @@ impl Replication {
         Ok(begun.map(|()| self.clear(gid, Some(token))))
     }
 
-    /// Logs an installation if `begin` allows it, unless one is running.
+    /// Logs an installation if `start` allows it, unless one is running.
     pub(super) fn begin_install(
         &mut self,
         gid: GroupId,
-        begin: fn(&mut Machine, Nanos, GroupId) -> std::result::Result<(), phantom_raft::Refused>,
+        start: fn(&mut Machine, Nanos, GroupId) -> std::result::Result<(), phantom_raft::Refused>,
     ) -> Answer<()> {
         let now = self.clock.monotonic_ns();
         if !self.is_installing(gid) {
             let begun = self
                 .refuse_while_starting()
                 .and_then(|()| require_features(MEMBERS, self.common_features()))
-                .and_then(|()| Ok(begin(&mut self.machine, now, gid)?));
+                .and_then(|()| Ok(start(&mut self.machine, now, gid)?));
             if begun.is_err() {
                 return Ok(begun);
             }

@@ -13,7 +13,6 @@ use super::view;
 use crate::bind::access::check_named_tables;
 use crate::bind::ddl::view::materialized;
 use crate::bind::query::nested::Selected;
-use crate::bind::scope::RangeColumn;
 use crate::bind::temporary::on_commit;
 use crate::bind::{Binder, inner, strings_of};
 use crate::schema::{CreateTable, SchemaChange, Step};
@@ -88,13 +87,12 @@ fn table_of_query(
             let message = format!("column \"{name}\" has pseudo-type void");
             return Err(Error::new(sqlstate::INVALID_TABLE_DEFINITION, message));
         }
-        let RangeColumn { mut typmod, collation, .. } = *column;
-        let domain = column.known_domain();
+        let (mut typmod, domain) = (column.typmod, column.known_domain());
         if let Some(domain) = domain.and_then(|it| binder.context.catalog.user_type_by_oid(it)) {
             typmod = domain.base().map_or(typmod, |base| base.typmod);
             binder.rest_on(domain.ty());
         }
-        made.push(Column { typmod, collation, domain, ..Column::new(name, ty) });
+        made.push(Column { typmod, collation: column.collation, domain, ..Column::new(name, ty) });
     }
 
     // A later step fills the table with INSERT.

@@ -79,12 +79,12 @@ fn reaches_type(catalog: &CatalogSnapshot, routine: &Routine) -> bool {
         let words = routine.source.split(|it: char| !it.is_alphanumeric() && it != '_');
         let names: Set<String> =
             words.flat_map(|it| [it.to_owned(), it.to_ascii_lowercase()]).collect();
-        let named = names
+        let found = names
             .iter()
             .flat_map(|name| catalog.find_name(name))
             .filter_map(|oid| catalog.routine(oid));
         pending
-            .extend(named.filter(|it| it.is_polymorphic() && seen.insert(it.oid)).map(|it| &**it));
+            .extend(found.filter(|it| it.is_polymorphic() && seen.insert(it.oid)).map(|it| &**it));
     }
     false
 }

@@ -230,7 +230,7 @@ fn a_large_message_is_decoded_on_a_worker_and_stays_counted() {
     let mut session = started();
     let mut message = Vec::new();
     codec::write_message(&mut message, b'Q', |out| {
-        codec::write_text(out, &" ".repeat(LARGE_BYTES))
+        codec::write_text(out, &" ".repeat(LARGE_BYTES));
     });
     let taken = session.feed(&message);
     session.feed(&message[taken..]);
