@@ -1,5 +1,6 @@
 """Real nodes find damaged files and wrong rows, and repair them without an operator."""
 
+import shutil
 import time
 from concurrent.futures import ThreadPoolExecutor
 
@@ -28,8 +29,11 @@ from kit.runbooks import command_of, quoted_in
 from kit.search import ok
 from kit.steady import settled
 
+from phantomdb.client import view
 from phantomdb.control.repair.plan import REPAIRS_MAX
 from phantomdb.control.repair.record import Record
+from phantomdb.core import claim
+from phantomdb.core.changes.restorer import Restorer
 from phantomdb.tools.processes import COMMAND, NodeFailed
 
 pytestmark = pytest.mark.timeout(900)
@@ -105,6 +109,7 @@ def test_damage_outlasts_a_restart_and_is_shown_while_maintenance_delays_its_rep
     assert "postgres.public.cold" in status.stdout
     assert f"{leader.name} has corrupt data" in fetch(follower, "/ui")[1]
     assert metric(leader, "phantomdb_unrepaired_damage") == 1
+    wait_until(leader, "it is not ready", lambda: not view.is_ready(leader.admin, 5))
     assert own_rows(leader, NEEDLE_ROW) == [(damage.NEEDLE,)]
 
     assert attempt(*command_of(TITLE, "ha resume", address=follower.admin)).returncode == 0
@@ -224,6 +229,101 @@ def test_a_node_that_cannot_open_rejoins_only_while_the_others_have_a_majority(t
     assert kept.read_bytes() == stored
     wait_healthy(three)
     other.kill()
+    assert rows(node, SUM) == RIGHT
+
+
+def test_a_repair_does_not_copy_a_wrong_row_of_the_leader(three):
+    leader, whole, node = three
+    damage.plant(leader, b"BAD")
+    path, offset = needle_of(node)
+    flip(path, offset + 20_000)
+    verify(whole, "--only", "files")
+    wait_said(node, "cannot repair: the replicas of group 2 differ")
+    assert "no majority agrees" in verify(whole, "--only", "replicas")[1][0]
+    assert [own_rows(it, NEEDLE_ROW)[0][0][:3] for it in three] == [b"BAD", b"the", b"the"]
+
+    rows(leader, "UPDATE cold SET v = 'right' WHERE k = 700 RETURNING k")
+    verify(whole, "--only", "replicas")
+    wait_metric(node, "repairs_total", 1)
+    assert own_rows(node, NEEDLE_ROW) == [(b"right",)]
+
+
+def test_a_node_that_has_lost_the_end_of_its_log_does_not_vote_after_a_restart(tmp_path):
+    with running(tmp_path) as cluster:
+        leader = leader_of(cluster, ROWS_GROUP)
+        behind, node = (it for it in cluster.nodes if it is not leader)
+        wait_until(node, "it can rejoin", lambda: record_of(node).node)
+        behind.kill()
+        path = log_segment(node)
+        before = path.read_bytes()
+        with session(leader) as db:
+            settled(lambda: db.execute("CREATE TABLE IF NOT EXISTS t AS SELECT 1"))
+        with path.open("r+b") as file:
+            file.write(before)
+        assert "invalid frame" in str(verify(node, "--only", "files"))
+        node.kill()
+        leader.kill()
+        path.write_bytes(before)
+
+        node.start()
+        behind.start()
+        wait_said(node, "cannot add a node yet")
+        leader.start()
+        node.wait_ready(120)
+        assert "rejoined as node 4" in node.log.read_text()
+        assert rows(node, "TABLE t") == [(1,)]
+
+
+def test_a_rejoin_that_was_cut_short_is_repeated_but_not_by_a_stale_copy(tmp_path):
+    with running(tmp_path, nodes=1) as cluster:
+        [node] = cluster.nodes
+        cluster.add()
+        cluster.add()
+        wait_healthy(cluster.nodes)
+        with session(node) as db:
+            settled(lambda: db.execute("CREATE TABLE IF NOT EXISTS t AS SELECT 1"))
+        wait_until(node, "it knows its peers", lambda: record_of(node).peers)
+        node.kill()
+
+        # A crash leaves the record, and a new engine that has no cluster yet.
+        stale = node.directory.rename(tmp_path / "stale")
+        claim(str(node.directory), b"u" * 16)
+        with Restorer(str(node.directory), b"d" * 16, ()):
+            shutil.copy(stale / "integrity", node.directory)
+        node.start()
+        node.wait_ready(120)
+        assert "a rejoin was cut short" in node.log.read_text()
+        assert rows(node, "TABLE t") == [(1,)]
+
+        node.kill()
+        shutil.rmtree(node.directory)
+        flip(stale.rename(node.directory) / "CURRENT", 20)
+        node.start()
+        with pytest.raises(NodeFailed, match="exit code 6"):
+            node.wait_ready(120)
+        node.stop()
+        assert quoted_in(TITLE, "removed or replaced") in node.log.read_text()
+
+
+def test_a_node_that_cannot_open_keeps_its_id_while_it_has_the_only_whole_rows(three):
+    *others, node = three
+    address = "--address", str(others[0].admin)
+    assert attempt("ha", "pause", *address).returncode == 0
+    wait_until(node, "it can rejoin", lambda: record_of(node).node)
+    node.kill()
+    flip(node.directory / "CURRENT", 20)
+    node.start()
+    wait_said(node, "maintenance mode is on")
+
+    for other in others:
+        flip(*needle_of(other))
+    assert attempt("ha", "resume", *address).returncode == 0
+    wait_said(node, "no other node has a whole copy of group 2")
+    assert not (node.directory / "damaged").exists()
+
+    flip(node.directory / "CURRENT", 20)
+    restart(node)
+    wait_healthy(three)
     assert rows(node, SUM) == RIGHT
 
 

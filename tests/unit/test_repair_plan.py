@@ -1,12 +1,14 @@
 """The decisions of repairs and scrubs."""
 
 from dataclasses import replace
+from unittest.mock import AsyncMock
 
 import pytest
 
+from phantomdb.base.errors import PhantomError
 from phantomdb.control.repair.claims import CLAIM_S, Claims
+from phantomdb.control.repair.files import Files, Step
 from phantomdb.control.repair.plan import (
-    ABSENCE_WAIT_S,
     REPAIRS_MAX,
     REPAIRS_WINDOW_S,
     Fault,
@@ -18,8 +20,9 @@ from phantomdb.control.repair.plan import (
     outvoted,
     plan,
 )
-from phantomdb.control.repair.record import Record
+from phantomdb.control.repair.record import Record, RecordFile
 from phantomdb.control.repair.scrub import pause_s
+from phantomdb.core.integrity import File, Integrity
 
 FILE = Fault("a table", frozenset({3, 4}), 7)
 LOG = Fault("a segment", is_of_node=True)
@@ -67,14 +70,39 @@ def test_a_last_copy_stays_and_so_do_the_files_that_share_its_replicas():
     assert (steps.last_copies, steps.quarantine, steps.sources) == ({7}, {4, 5, 6}, {6: 2})
 
 
-def test_a_repair_that_would_stop_writes_waits_a_while_for_an_absent_voter():
-    assert not planned(FILE, peers={2: Peer()}).sources
-    assert planned(FILE, peers={2: Peer()}, damaged_s=ABSENCE_WAIT_S).sources
+@pytest.mark.parametrize("third", [{}, {3: Peer(can_append=False)}], ids=["absent", "full"])
+def test_a_repair_that_would_stop_writes_waits_for_the_third_voter(third):
+    steps = planned(FILE, peers={2: Peer()} | third)
+    assert not steps.sources
+    assert "no majority without this node" in steps.obstacles[FILE]
+
+
+def test_one_of_two_voters_is_repaired():
+    assert planned(FILE, replicas={3: Replica(2, (1, 2))}).sources
+
+
+@pytest.mark.parametrize("fault", [FILE, LOG])
+def test_no_replica_of_a_disputed_group_is_given_up(fault):
+    steps = planned(fault, disputed={4})
+    assert (steps.sources, steps.rejoins) == ({}, False)
+    assert "no majority agrees" in steps.obstacles[fault]
+
+
+def test_only_a_rejoin_needs_room_for_a_second_copy():
+    assert "no room" in planned(LOG, has_room=False).obstacles[LOG]
+    assert planned(FILE, has_room=False).sources
+
+
+def test_a_whole_learner_is_reported():
+    fault, replicas = Fault("", frozenset({2}), 7), {2: replace(ONLY, learners=(2,))}
+    assert "only a learner" in planned(fault, replicas=replicas).obstacles[fault]
+    starting = {2: Peer(is_eligible=False)}
+    assert "no other node" in planned(fault, replicas=replicas, peers=starting).obstacles[fault]
 
 
 def test_a_node_rejoins_only_while_the_others_have_a_majority_in_all_its_groups():
     assert planned(LOG).rejoins
-    assert not planned(LOG, peers={2: Peer()}, damaged_s=1e9).rejoins
+    assert not planned(LOG, peers={2: Peer()}).rejoins
     assert not planned(LOG, replicas={6: Replica(2, (1, 2))}).rejoins
     assert not planned(LOG, replicas={6: ONLY}).rejoins
 
@@ -126,3 +154,12 @@ def test_any_flipped_byte_of_the_record_is_noticed():
     assert Record.decode(stored) == record
     for at in range(len(stored)):
         assert Record.decode(stored[:at] + bytes([stored[at] ^ 1]) + stored[at + 1 :]) is None
+
+
+async def test_a_check_goes_on_past_an_unreadable_file_and_stores_log_damage_at_once():
+    core = AsyncMock(Integrity)
+    core.files.return_value = [File("log", 1), File("log", 2), File("table", 3)]
+    core.verify.side_effect = [PhantomError("unreadable"), "bad frame", "bad block"]
+    step = Step(*await Files(core, RecordFile(core, Record())).step([], []))
+    assert (step.failures, step.damage) == (["unreadable"], ["bad frame", "bad block"])
+    core.save.assert_awaited_once_with(Record(segments={"2": "bad frame"}).encode())

@@ -90,6 +90,8 @@ class Snapshots:
         """`linked` returns the peers to which a link is up. The rate holds for each direction."""
         self._node = node
         self._linked = linked
+        #: Returns whether the local replica of a group differs from the majority.
+        self.is_outvoted: Callable[[int], bool] = lambda _: False
         self._is_due = trio.Event()
         self._nursery: trio.Nursery | None = None
         #: The groups that a task is bringing up to date.
@@ -217,6 +219,8 @@ class Snapshots:
             earlier.cancel()
         if node_of(wanted.replica) != peer:
             self._refuse(peer, wanted, "the replica is not on the requesting node")
+        elif self.is_outvoted(wanted.group):
+            self._refuse(peer, wanted, "its rows differ from those of the majority")
         elif self._nursery is None or len(self._sending) >= TRANSFERS_MAX:
             self._refuse(peer, wanted, "it is sending other snapshots")
         else:

@@ -2,6 +2,7 @@
 
 Each range gets a timestamp of its own, which the replicas hold while they read. So a long
 comparison keeps no old versions. The first replica ends the range, and the others read the same.
+A replica with a damaged file votes only on the ranges that it can read.
 """
 
 from collections.abc import Awaitable, Callable, Sequence
@@ -51,17 +52,31 @@ def listed(tables: set[str]) -> str:
 async def local_digest(
     node: Node, span: tuple[int, bytes, bytes], at: int, bytes_max: int
 ) -> list[object]:
-    """Return the fields of this node's `Digest` of a range that is fenced at `at`."""
+    """Return the fields of this node's `Digest` of a range that is fenced at `at`.
+
+    Returns no fields if a damaged file prevents the read.
+    """
     keys = KeyRange(*span)
+    core = Integrity(node.reactor)
     deadline = trio.current_time() + SETTLE_S
     await node.barrier(keys.group)
     while True:
         try:
-            return await Integrity(node.reactor).digest(keys, at, bytes_max)
-        except Refused as error:
-            if error.sqlstate != Refused.sqlstate or trio.current_time() >= deadline:
+            return await core.digest(keys, at, bytes_max)
+        except PhantomError as error:
+            if error.sqlstate != Refused.sqlstate:
+                if any(it.file.holds(keys.group) for it in await core.damaged()):
+                    return []
+                raise
+            if trio.current_time() >= deadline:
                 raise
         await trio.sleep(SETTLE_AGAIN_S)
+
+
+async def local_tables(node: Node, first: int, last: int) -> list[object]:
+    """Return the numbers of the relations in a range, each with the name of its table."""
+    await node.barrier(ROWS_GROUP)
+    return list((await Integrity(node.reactor).tables(first, last)).items())
 
 
 class Comparison:
@@ -77,6 +92,10 @@ class Comparison:
         self._outvoted: set[int] = set()
         self._is_disputed = False
         self._tables: set[str] = set()
+        #: The replicas that could not read some range, and the fewest that read any one range.
+        self._damaged: set[int] = set()
+        self._votes_min = self._copies
+        self._has_ended = False
         #: Why some replicas were not compared to the end.
         self.failures: list[str] = []
 
@@ -92,16 +111,32 @@ class Comparison:
                 if first.rest is None:
                     break
                 keys = replace(keys, start=first.rest)
+            self._has_ended = True
         except PhantomError as error:
             self.failures.append(error.message)
 
         finding = self._finding()
-        if finding or (len(self._nodes) > 1 and not self.failures):
+        is_complete = len(self._nodes) > 1 and not self.failures
+        if finding or (is_complete and 2 * self._votes_min > self._copies):
             losers = [] if self._is_disputed else sorted(self._outvoted)
             verdict = self._group, finding, losers
-            _, errors = await self._peers.call_all(self._nodes, "verdict", *verdict)
+            # A dispute also stops the repair of a replica that was left out.
+            told = (
+                filter(self._peers.reaches, self._members()) if self._is_disputed else self._nodes
+            )
+            _, errors = await self._peers.call_all(told, "verdict", *verdict)
             self.failures += [it.message for it in errors.values()]
+        for name in map(self._peers.name_of, sorted(self._damaged)):
+            self.failures.append(f"{name}: some rows are in a damaged file")
         return finding
+
+    def is_suspect(self, node: int) -> bool:
+        """Whether the replicas differ, and no majority agrees with that of a node."""
+        return self._is_disputed or node in self._outvoted
+
+    def has_covered(self, node: int) -> bool:
+        """Whether a node's replica took part in every range that was compared."""
+        return self._has_ended and node in self._nodes and node not in self._damaged
 
     def _finding(self) -> str:
         if not self._tables:
@@ -125,7 +160,9 @@ class Comparison:
             else:
                 if not errors:
                     await self._judge(digests)
-                    return digests[self._nodes[0]]
+                    self._damaged |= set(self._nodes) - digests.keys()
+                    self._votes_min = min(self._votes_min, len(digests))
+                    return next(iter(digests.values()))
                 if self._leave_out(errors, is_final=attempts >= ATTEMPTS):
                     continue
             await trio.sleep(AGAIN_S)
@@ -148,14 +185,18 @@ class Comparison:
         at, _ = await changes.now()
         await changes.read(keys, None, at, 1, for_text=False)
 
-        first, *others = self._nodes
         span = [keys.group, keys.start, keys.end]
-        results, errors = await self._peers.call_all([first], "digest", span, at, RANGE_BYTES)
-        if not errors:
-            span = [keys.group, keys.start, Digest(*results[first]).rest or keys.end]
-            of_others, errors = await self._peers.call_all(others, "digest", span, at, 0)
-            results |= of_others
-        return {node: Digest(*fields) for node, fields in results.items()}, errors
+        for count, first in enumerate(self._nodes, 1):
+            results, errors = await self._peers.call_all([first], "digest", span, at, RANGE_BYTES)
+            if errors:
+                return {}, errors
+            if results[first]:
+                span = [keys.group, keys.start, Digest(*results[first]).rest or keys.end]
+                others = self._nodes[count:]
+                of_others, errors = await self._peers.call_all(others, "digest", span, at, 0)
+                results |= of_others
+                return {node: Digest(*fields) for node, fields in results.items() if fields}, errors
+        raise Refused("all reachable replicas are damaged")
 
     async def _judge(self, digests: dict[int, Digest]) -> None:
         differing = {}
@@ -167,11 +208,17 @@ class Comparison:
             return
 
         # Each replica collects the rows of dropped relations at its own pace.
-        node, base = self._peers.node, (self._group - 1) << 32
-        await node.barrier(ROWS_GROUP)
-        names = await Integrity(node.reactor).tables(base + min(differing), base + max(differing))
+        base = (self._group - 1) << 32
+        names = await self._names(base + min(differing), base + max(differing))
         for number, losers in differing.items():
             if number in names or number < _FIRST_USER_RELATION:
                 self._tables.add(names.get(number, "the catalog"))
                 self._outvoted |= losers or set()
                 self._is_disputed |= losers is None
+
+    async def _names(self, first: int, last: int) -> dict[int, str]:
+        """Ask the catalog's leader, since the local catalog may be damaged or emptied."""
+        node = self._peers.node
+        catalog = node.find_group(ROWS_GROUP)
+        asked = catalog.leader if catalog and self._peers.reaches(catalog.leader) else node.id
+        return dict(await self._peers.call(asked, "tables", first, last))

@@ -35,7 +35,7 @@ class Faults:
 
     def current(self) -> list[Fault]:
         """Return the faults as of the last refresh."""
-        faults = [Fault(it, is_of_node=True) for it in self._files.damaged_segments.values()]
+        faults = [Fault(it, is_of_node=True) for it in self._record.segments.values()]
         for number, (table, message) in self._tables.items():
             if table.is_replaceable:
                 groups = frozenset(it.id for it in self._node.status() if table.file.holds(it.id))
@@ -63,7 +63,7 @@ class Faults:
     async def verify_again(self) -> None:
         """Read the damaged files again. The error may have been transient, or the file restored."""
         files = [table.file for table, _ in self._tables.values()]
-        for file in files + [File("log", number) for number in self._files.damaged_segments]:
+        for file in files + [File("log", int(number)) for number in self._record.segments]:
             await self._files.verify(file)
         await self.read_core()
 
@@ -96,7 +96,9 @@ class Faults:
         record, key = self._record, str(int(group))
         known = record.disputed.pop(key, None) or record.diverged.get(key)
         if not finding:
-            record.diverged.pop(key, None)
+            # The wrong rows may be in a range that this replica could not read.
+            if not any(it.file.holds(group) for it in await self._core.damaged()):
+                record.diverged.pop(key, None)
         elif self._node.id in outvoted or not outvoted:
             findings = record.diverged if outvoted else record.disputed
             findings[key] = str(finding)

@@ -13,6 +13,7 @@ import trio
 
 from phantomdb.base.errors import PhantomError
 from phantomdb.control.repair.peers import Peers
+from phantomdb.control.repair.record import RecordFile
 from phantomdb.core.integrity import File, Integrity
 
 logger = logging.getLogger("phantomdb.repair")
@@ -32,6 +33,8 @@ class Step:
     read_bytes: int = 0
     left_bytes: int = 0
     damage: list[str] = field(default_factory=list)
+    #: Why some files could not be verified.
+    failures: list[str] = field(default_factory=list)
 
 
 async def read_files(
@@ -53,34 +56,40 @@ def _position(file: File) -> list[str | int]:
 class Files:
     """Verifies the files of this node."""
 
-    def __init__(self, core: Integrity) -> None:
+    def __init__(self, core: Integrity, stored: RecordFile) -> None:
+        self._stored = stored
         self._core = core
         #: The files when the latest pass began, in order, and the bytes before each.
         self._listed: list[File] = []
         self._offsets = [0]
-        #: The errors of the damaged log segments, by number, and how many were ever found.
-        self.damaged_segments: dict[int, str] = {}
+        #: How many damaged log segments were found since the start.
         self.segments_found = 0
         self.read_bytes = 0
 
     async def verify(self, file: File) -> str:
         """Verify one file, and return its damage. The core reports all but that of the log."""
+        damage = await self._read(file)
+        self.read_bytes += file.size_bytes
+        if file.kind == "log":
+            segments, key = self._stored.record.segments, str(file.number)
+            if not damage:
+                segments.pop(key, None)
+            elif key not in segments:
+                log_damage(damage)
+                segments[key] = damage
+                self.segments_found += 1
+            await self._stored.save()
+        return damage
+
+    async def _read(self, file: File) -> str:
+        """Return a file's damage. A bad sector fails the check, but the core marks its table."""
         try:
-            damage = await self._core.verify(file)
+            return await self._core.verify(file)
         except PhantomError as error:
-            # A bad sector fails the check itself, and the core marks its table.
             marked = [it.file.number for it in await self._core.damaged()]
             if file.kind != "table" or file.number not in marked:
                 raise
-            damage = error.message
-        self.read_bytes += file.size_bytes
-        if file.kind == "log" and not damage:
-            self.damaged_segments.pop(file.number, None)
-        elif file.kind == "log" and file.number not in self.damaged_segments:
-            log_damage(damage)
-            self.damaged_segments[file.number] = damage
-            self.segments_found += 1
-        return damage
+            return error.message
 
     async def step(self, after: list[str | int], groups: list[int]) -> list[object]:
         """Return the fields of the `Step` after a position."""
@@ -95,8 +104,11 @@ class Files:
             if groups and not any(map(file.holds, groups)):
                 await trio.lowlevel.checkpoint()
                 continue
-            if damage := await self.verify(file):
-                step.damage.append(damage)
+            try:
+                if damage := await self.verify(file):
+                    step.damage.append(damage)
+            except PhantomError as error:
+                step.failures.append(error.message)
             step.files += 1
             step.read_bytes += file.size_bytes
             if step.files >= STEP_FILES or step.read_bytes >= STEP_BYTES:

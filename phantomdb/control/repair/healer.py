@@ -17,7 +17,6 @@ from phantomdb.control.cluster.availability.roster import AWAY, Roster
 from phantomdb.control.cluster.availability.switchover import PAUSE_S
 from phantomdb.control.repair.claims import Claims
 from phantomdb.control.repair.faults import Faults
-from phantomdb.control.repair.files import read_files
 from phantomdb.control.repair.peers import Peers
 from phantomdb.control.repair.plan import (
     BAD_DISK,
@@ -31,6 +30,7 @@ from phantomdb.control.repair.plan import (
     plan,
 )
 from phantomdb.control.repair.record import RecordFile
+from phantomdb.control.repair.sources import Source, verify_sources
 from phantomdb.core.integrity import Integrity
 
 logger = logging.getLogger("phantomdb.repair")
@@ -69,7 +69,6 @@ class Healer:
         self.repair_count = 0
         #: The groups that were emptied, until their snapshots are installed.
         self._emptied: set[int] = set()
-        self._damaged_since: float | None = None
         self._verify_again_at = float("-inf")
         #: The leaders that have verified their copies, and until when that counts.
         self._verified: tuple[Mapping[int, int], float] = ({}, 0.0)
@@ -77,23 +76,32 @@ class Healer:
         self._obstacles: set[str] = set()
 
     def _plan(self) -> Plan:
-        faults, now = self._faults.current(), trio.current_time()
-        if not faults:
-            self._damaged_since = None
-            return Plan()
-        if self._damaged_since is None:
-            self._damaged_since = self._verify_again_at = now
-        node = self._node
-        replicas = {it.id: Replica(it.leader, it.voters, it.is_installing) for it in node.status()}
+        return plan(self._situation()) if self._faults.current() else Plan()
+
+    def _situation(self) -> Situation:
+        node, record, stats = self._node, self._stored.record, self._node.stats()
+        replicas = {
+            it.id: Replica(it.leader, it.voters, it.is_installing, it.committed.learners)
+            for it in node.status()
+        }
         peers = {
-            it.node: Peer(it.damaged_groups, it.state == "running" and not it.is_nofailover)
+            it.node: Peer(
+                it.damaged_groups,
+                is_eligible=it.state == "running" and not it.is_nofailover,
+                can_append=it.state not in ("degraded", "stalled"),
+            )
             for it in self._roster.members()
             if it.node != node.id and it.state not in (*AWAY, "stopping")
         }
-        is_blamed = blames_disk(self._stored.record.repairs, node.now().timestamp())
-        hindrance = BAD_DISK if is_blamed else self.hindrance()
-        return plan(
-            Situation(node.id, faults, replicas, peers, hindrance, now - self._damaged_since)
+        is_blamed = blames_disk(record.repairs, node.now().timestamp())
+        return Situation(
+            node.id,
+            self._faults.current(),
+            replicas,
+            peers,
+            hindrance=BAD_DISK if is_blamed else self.hindrance(),
+            disputed=set(map(int, record.disputed)),
+            has_room=stats["disk_free_bytes"] - stats["disk_reserve_bytes"] > stats["table_bytes"],
         )
 
     async def look(self) -> None:
@@ -136,10 +144,12 @@ class Healer:
             await self._follow_installs()
         if self._faults.current():
             await self._stored.save()
-            self._plan()
             if trio.current_time() >= self._verify_again_at:
                 await self._faults.verify_again()
                 self._verify_again_at = trio.current_time() + VERIFY_AGAIN_S
+        else:
+            self._verify_again_at = float("-inf")
+            self._verified = {}, 0.0
         sources = self._plan().sources
         if not sources or self._emptied & sources.keys():
             return
@@ -160,17 +170,17 @@ class Healer:
             await self._empty(sorted(sources))
 
     async def _verify_sources(self, sources: Mapping[int, int]) -> None:
-        """Have each leader read its files of the groups. A damaged one then gives way."""
+        """Verify the leaders' copies of the groups, unless that was done recently."""
         verified, until = self._verified
         if verified == sources and trio.current_time() < until:
             return
-        for leader in sorted(set(sources.values())):
-            groups = [group for group, source in sources.items() if source == leader]
-            step = await read_files(self._peers, leader, [], groups)
-            while step.position and not step.damage:
-                step = await read_files(self._peers, leader, step.position, groups)
-            if step.damage:
-                raise Refused(f"the copy on {self._peers.name_of(leader)} is damaged too")
+        seen = self._situation()
+        wanted = [
+            Source(it.id, sources[it.id], it.committed.nodes, seen.whole_voters(it.id))
+            for it in self._node.status()
+            if it.id in sources
+        ]
+        await verify_sources(self._peers, wanted)
         self._verified = sources, trio.current_time() + VERIFIED_S
 
     async def _claim(self, sources: Mapping[int, int]) -> None:
@@ -198,6 +208,8 @@ class Healer:
             for group, source in dict(sources).items():
                 if self._is_installing(group):
                     raise Refused(f"it is installing a snapshot of group {group}")
+                if dispute := self._stored.record.disputed.get(str(group)):
+                    raise Refused(dispute)
                 if source == self._node.id and group in damaged:
                     raise Refused(f"its copy of group {group} is damaged too")
         if not self._claims.grant(node, {*emptied, *sources}, trio.current_time()):

@@ -1,7 +1,7 @@
 """Decides how a node responds to its damage, and which replicas a comparison outvotes. Pure."""
 
 from collections import Counter
-from collections.abc import Hashable, Iterable, Mapping, Sequence
+from collections.abc import Collection, Hashable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from phantomdb.base.groups import ROWS_GROUP
@@ -9,8 +9,6 @@ from phantomdb.base.groups import ROWS_GROUP
 #: A node that has been repaired this often within the window has a bad disk.
 REPAIRS_MAX = 5
 REPAIRS_WINDOW_S = 7 * 86_400
-#: How long a repair that would stop a group's writes waits for an absent voter.
-ABSENCE_WAIT_S = 600.0
 
 BAD_DISK = f"the node was repaired {REPAIRS_MAX} times within a week, so its disk is failing"
 
@@ -35,6 +33,7 @@ class Replica:
     leader: int
     voters: tuple[int, ...]
     is_installing: bool = False
+    learners: tuple[int, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,6 +44,8 @@ class Peer:
     damaged: frozenset[int] = frozenset()
     #: Whether it is healthy, and willing to lead.
     is_eligible: bool = True
+    #: Whether its disk is neither full nor stalled.
+    can_append: bool = True
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,18 +58,27 @@ class Situation:
     peers: Mapping[int, Peer]
     #: Why no new repair may begin; empty if one may.
     hindrance: str = ""
-    #: For how long the node has had a fault.
-    damaged_s: float = 0.0
+    #: The groups whose replicas differ without a majority.
+    disputed: Collection[int] = ()
+    #: Whether the disk can hold the node's data twice, as it must after a rejoin.
+    has_room: bool = True
+
+    def is_whole(self, node: int, group: int) -> bool:
+        """Whether another node is reachable, and reports no damage in a group."""
+        return node in self.peers and group not in self.peers[node].damaged
 
     def whole_voters(self, group: int) -> list[int]:
         """Return the other voters that may have a whole copy of a group."""
-        voters = self.replicas[group].voters
-        return [it for it in voters if it in self.peers and group not in self.peers[it].damaged]
+        return [it for it in self.replicas[group].voters if self.is_whole(it, group)]
+
+    def can_append(self, node: int) -> bool:
+        """Whether another node can acknowledge writes."""
+        return node in self.peers and self.peers[node].can_append
 
     def can_spare(self, group: int) -> bool:
         """Whether a group has a majority without this node."""
         voters = self.replicas[group].voters
-        return 2 * sum(it in self.peers for it in voters) > len(voters)
+        return 2 * sum(map(self.can_append, voters)) > len(voters)
 
 
 @dataclass(slots=True)
@@ -162,15 +172,24 @@ def _obstacles(seen: Situation) -> dict[Fault, str]:
 def _obstacle(seen: Situation, fault: Fault) -> str:
     groups = _to_replace(seen, fault)
     if lost := [group for group in groups if not seen.whole_voters(group)]:
-        return f"no other node has a whole copy of group {lost[-1]}"
+        group = lost[-1]
+        # A learner that is still starting may be empty, and so may that of a shard.
+        learners = seen.replicas[group].learners if group <= ROWS_GROUP else ()
+        if any(seen.is_whole(it, group) and seen.peers[it].is_eligible for it in learners):
+            return f"only a learner has a whole copy of group {group}"
+        return f"no other node has a whole copy of group {group}"
+    if disputed := [group for group in groups if group in seen.disputed]:
+        return f"the replicas of group {disputed[0]} differ, and no majority agrees"
     if len(groups) < len(fault.groups):
         return ""  # An emptied replica is waiting for the end of this repair.
     for group in groups:
         voters = seen.replicas[group].voters
-        has_absent = any(it != seen.node and it not in seen.peers for it in voters)
-        waits = fault.is_of_node or (has_absent and seen.damaged_s < ABSENCE_WAIT_S)
-        if waits and not seen.can_spare(group):
+        # A group of two voters can never spare one, so its writes pause during the repair.
+        awaits_voter = any(it != seen.node and not seen.can_append(it) for it in voters)
+        if (fault.is_of_node or awaits_voter) and not seen.can_spare(group):
             return f"group {group} would have no majority without this node"
+    if fault.is_of_node and not seen.has_room:
+        return "the disk has no room for a second copy of the node's data"
     return seen.hindrance
 
 

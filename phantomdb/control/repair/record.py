@@ -29,6 +29,12 @@ class Record:
     labels: dict[str, str] = field(default_factory=dict)
     #: The addresses of the other nodes; empty unless they have a majority without this one.
     peers: list[str] = field(default_factory=list)
+    #: The only id that a rejoin may remove; 0 until all members' releases check that.
+    node: int = 0
+    #: The UUID, in hexadecimal, under which an unfinished rejoin may have been admitted.
+    next_uuid: str = ""
+    #: The errors of the damaged log segments, by number.
+    segments: dict[str, str] = field(default_factory=dict)
     #: The numbers of the damaged table files.
     tables: list[int] = field(default_factory=list)
     #: The findings of comparisons, by group: this replica is outvoted, or there is no majority.
@@ -36,6 +42,8 @@ class Record:
     disputed: dict[str, str] = field(default_factory=dict)
     #: When the latest repairs began.
     repairs: list[int] = field(default_factory=list)
+    #: Whether the last of them is still going on, so that its rejoin does not count again.
+    is_repairing: bool = False
     #: When the last scrub ended, or else when the node first started.
     scrubbed_at: int = 0
     #: The last file that a running scrub has read, and then the next group that it compares.

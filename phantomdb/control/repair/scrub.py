@@ -56,6 +56,8 @@ class Scrub:
             return
         while not record.scrub_group:
             step = await read_files(self._peers, self._node.id, record.scrub_file)
+            for failure in step.failures:
+                logger.error("the scrub cannot verify a file: %s", failure)
             record.scrub_file = step.position
             record.scrub_group = 0 if step.position else 1
             await self._pause(step.read_bytes)

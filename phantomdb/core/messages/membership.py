@@ -18,7 +18,8 @@ class Join(Message):
     """Asks a member to add the sender to the cluster. The response is `Welcome` or `Refusal`.
 
     It may be repeated: the same `uuid` gets the same id. With `replaces`, an unreachable node of
-    that name is removed. `lan` is the cluster name in the beacon that led here, or empty.
+    that name is removed. `lan` is the cluster name in the beacon that led here, or empty. A damaged
+    node that rejoins by itself sets `former_id`, and replaces no node with another id.
     """
 
     uuid: bytes
@@ -30,6 +31,7 @@ class Join(Message):
     protocol_max: int
     replaces: bool = False
     lan: str = ""
+    former_id: int = 0
 
     def __post_init__(self) -> None:
         """Reject values that the list of nodes must not hold."""

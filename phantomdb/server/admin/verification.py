@@ -103,7 +103,8 @@ class Verifier:
                 check.read_bytes += step.read_bytes
                 check.done = -(-check.read_bytes >> 20)
                 check.total = check.done + (sum(left_bytes.values()) >> 20)
-                check.add([f"{name}: {it}" for it in step.damage], [])
+                failures = [f"the files of {name}: {it}" for it in step.failures]
+                check.add([f"{name}: {it}" for it in step.damage], failures)
 
         async with trio.open_nursery() as nursery:
             for node in self._peers.node.members:

@@ -7,7 +7,7 @@ from collections.abc import Callable, Mapping
 from contextlib import suppress
 from datetime import datetime
 
-from phantomdb.base.groups import SYSTEM_GROUP
+from phantomdb.base.groups import ROWS_GROUP, SYSTEM_GROUP
 from phantomdb.base.settings import Network
 from phantomdb.base.world import Address
 from phantomdb.control.cluster.availability.candidates import LAG_MS_MAX
@@ -153,12 +153,16 @@ class NodeHealth:
         live = self._membership.nodes.live.values()
         shardless = [entry.id for entry in live if entry.state != NodeState.UP]
         why = _waiting_for(self.missing)
+
+        # Queries across groups read groups 1 and 2 locally. An unknown lag sends clients elsewhere.
+        is_damaged = not own.damaged_groups.isdisjoint((SYSTEM_GROUP, ROWS_GROUP))
+        gives_way = is_damaged and any(it.state == "running" for it in self._roster.members())
         return Profile(
             phase,
             why,
             described,
             tags,
-            own.lag,
+            None if gives_way else own.lag,
             others,
             settings,
             members,

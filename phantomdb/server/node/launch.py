@@ -16,7 +16,7 @@ from functools import partial
 
 import trio
 
-from phantomdb.base.errors import Corrupted, PhantomError
+from phantomdb.base.errors import Corrupted, NotFormed, PhantomError
 from phantomdb.base.settings import NodeSettings, Slots
 from phantomdb.base.world import Address, Request, World
 from phantomdb.control.cluster.dialling import Dialler
@@ -145,7 +145,7 @@ class Launcher:
         bound = listeners.peers[0].address
         discovery = Discovery(world.network, settings.join, settings.discovery, bound)
         joining = self._joining = Joining(
-            settings, world.random, lambda: self._open_core(reactor), dialler.ask, discovery
+            settings, world.random, lambda: self._open_checked(reactor), dialler.ask, discovery
         )
         self._health = Starting(
             own.name,
@@ -186,6 +186,7 @@ class Launcher:
         for event in self._backlog:
             reactor.on_event(event)
         admission = Admission(node, parts.membership, parts.roster, lan_names(settings.discovery))
+        admission.check_rejoin = parts.repairs.rejoins.check
         greetings.services = MemberServices(
             parts.links, parts.membership, admission, parts.relay, nursery
         )
@@ -202,7 +203,6 @@ class Launcher:
     async def _join(self, joining: Joining, own: Self, dialler: Dialler) -> Node:
         """Open the data directory. If it is damaged, rejoin the cluster with an empty one."""
         try:
-            self._replacement.check_current()
             return await joining.join(own)
         except Corrupted as damage:
             await self._replacement.rejoin(damage, own, dialler.ask)
@@ -256,6 +256,15 @@ class Launcher:
             published(listeners.clients[0].address, settings.advertise_pg),
             published(listeners.admin.address, settings.advertise_admin),
         )
+
+    def _open_checked(self, reactor: Reactor) -> Node:
+        """Open the data directory, unless its record shows that it has lost data."""
+        self._replacement.check_current()
+        try:
+            return self._open_core(reactor)
+        except NotFormed:
+            self._replacement.check_new()
+            raise
 
     def _open_core(self, reactor: Reactor) -> Node:
         """Open the data directory. The core's events wait in the backlog until `Parts` exists."""

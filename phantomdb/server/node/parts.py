@@ -189,6 +189,7 @@ class Parts:
             scrub_interval_s=settings.scrub_interval_s,
         )
         self.health.repair_stats = repairs.stats
+        self._snapshots.is_outvoted = lambda group: str(group) in record.diverged
         return repairs
 
     def _make_scaling(self, survey: Survey, world: World) -> ScalingOperations:

@@ -8,12 +8,13 @@ from phantomdb.base.groups import SYSTEM_GROUP
 from phantomdb.base.world import Random
 from phantomdb.control.cluster.availability.roster import AWAY, Roster
 from phantomdb.control.cluster.links import Links
-from phantomdb.control.repair.compare import local_digest
+from phantomdb.control.repair.compare import local_digest, local_tables
 from phantomdb.control.repair.faults import Faults
 from phantomdb.control.repair.files import Files
 from phantomdb.control.repair.healer import LOOK_S, Healer
 from phantomdb.control.repair.peers import Peers
 from phantomdb.control.repair.record import Record, RecordFile
+from phantomdb.control.repair.rejoins import Rejoins
 from phantomdb.control.repair.scrub import Scrub
 from phantomdb.control.sharding.rebalancing.survey import Survey
 from phantomdb.core.integrity import Integrity
@@ -44,18 +45,21 @@ class RepairServices:
         self._links = links
         core = Integrity(node.reactor)
         self._stored = RecordFile(core, record)
-        self._files = Files(core)
+        self._files = Files(core, self._stored)
         self._faults = Faults(node, self._files, self._stored)
         self.peers = Peers(node, self._responsive)
         self.healer = Healer(self.peers, roster, self._faults, self._stored, random)
         self.healer.hindrance = self._hindrance
+        self.rejoins = Rejoins(self.peers, survey, roster, self._hindrance)
         self._scrub = Scrub(self.peers, record, scrub_interval_s)
         self.verifier = Verifier(self.peers, survey)
         self.peers.procedures = {
             "files": self._files.step,
             "digest": partial(local_digest, node),
+            "tables": partial(local_tables, node),
             "verdict": self._faults.on_verdict,
             "claim": self.healer.on_claim,
+            "rejoin": self.rejoins.on_check,
         }
 
     def start_healing(self, nursery: trio.Nursery, house: Housekeeper) -> None:
@@ -63,6 +67,7 @@ class RepairServices:
         nursery.start_soon(house.keep, "watch for damage", self.healer.look, LOOK_S)
         nursery.start_soon(house.keep, "repair this node", self.healer.repair)
         nursery.start_soon(house.keep, "record the peers", self._update_record, RECORD_S)
+        nursery.start_soon(house.keep, "check a rejoin", self.rejoins.verify_pending)
         nursery.start_soon(self.verifier.run)
 
     def start_scrubbing(self, nursery: trio.Nursery, house: Housekeeper) -> None:
@@ -98,6 +103,9 @@ class RepairServices:
         is_needed = system and 2 * len(set(system.voters) - {node.id}) <= len(system.voters)
         others = [membership.peer_address(it) for it in membership.nodes.live if it != node.id]
         record.cluster = node.cluster
+        if membership.has_feature(LEVEL_1):
+            record.node = node.id
+        record.is_repairing = False
         record.name = membership.own.name
         record.labels = dict(own.labels) if own else {}
         record.peers = [str(it) for it in others if it] if own and not is_needed else []

@@ -1,8 +1,8 @@
 """Lets a node whose directory does not open rejoin its cluster as its own replacement.
 
 A damaged log or manifest may have lost votes, so the old id must never vote again. A member removes
-that id, and only while the others have a majority in all its groups. Until then no file is touched.
-The files then move to `damaged/`. After a crash at any point, the node is replaced once more.
+that id, and only while the others have a majority and a verified copy in all its groups. Until then
+only the record is written. The files then move to `damaged/`. After a crash the rejoin is repeated.
 
 No core is open meanwhile, so this module may block on the disk.
 """
@@ -58,9 +58,19 @@ class Replacement:
         return self._joiner.missing if self._joiner else {}
 
     def check_current(self) -> None:
-        """Raise `Corrupted` for a member's directory that would be taken for a new one."""
+        """Raise `Corrupted` for damage that recovery might not notice."""
         if self.record.peers and not (self._directory / "CURRENT").exists():
             raise Corrupted(f"{self._directory / 'CURRENT'} is missing")
+        # Recovery takes a lost end of the log for a write that was never acknowledged.
+        for number, damage in self.record.segments.items():
+            # A node that cannot rejoin may start if it has released the segment since.
+            if self.record.peers or (self._directory / "log" / f"{number:0>10}.log").exists():
+                raise Corrupted(damage)
+
+    def check_new(self) -> None:
+        """Raise `Corrupted` if a directory without a cluster is that of a member."""
+        if self.record.peers:
+            raise Corrupted(f"{self._directory} has lost its membership, or a rejoin was cut short")
 
     def allows_restart(self) -> bool:
         """Whether a node that damage has stopped may start again. That counts as a repair."""
@@ -68,6 +78,7 @@ class Replacement:
             return False
         try:
             self._count_repair()
+            self._save()
         except OSError:
             logger.exception("cannot record the restart")
             return False
@@ -79,16 +90,25 @@ class Replacement:
         log_damage(damage.message)
         if not record.peers:
             raise Corrupted(damage.message, hint=_RUNBOOK)
-        if blames_disk(record.repairs, RealWorld.unix_s()):
+        if not record.node:
+            why = "some members may run an older release"
+            raise Corrupted(damage.message, hint=f"It is not repaired: {why}. {_RUNBOOK}")
+        if not record.is_repairing and blames_disk(record.repairs, RealWorld.unix_s()):
             raise Corrupted(damage.message, hint=f"It is not repaired: {BAD_DISK}. {_RUNBOOK}")
 
-        own = replace(own, uuid=self._world.random.randbytes(16), name=record.name)
+        # The answer to an admission may be lost, so a repeated request has the same UUID.
+        record.next_uuid = record.next_uuid or self._world.random.randbytes(16).hex()
+        own = replace(own, uuid=bytes.fromhex(record.next_uuid), name=record.name)
         with self._locked():
+            self._save()
             welcome, nodes = await self._ask_to_join(damage, own, ask)
             kept = self._set_aside()
+            if not record.is_repairing:
+                self._count_repair()
             self.record = Record(record.cluster, record.name, record.labels, record.peers)
+            self.record.node = welcome.node
             self.record.repairs = record.repairs
-            self._count_repair()
+            self._save()
         claim(self._settings.directory, own.uuid)
         store_welcome(self._settings.directory, welcome, nodes)
         logger.warning(
@@ -103,7 +123,7 @@ class Replacement:
         settings, record = self._settings, self.record
         known = tuple(dict.fromkeys([*map(Address.parse, record.peers), *settings.join]))
         discovery = Discovery(self._world.network, known, settings.discovery, own.peer)
-        request = join_request(own, record.labels, replaces=True)
+        request = replace(join_request(own, record.labels, replaces=True), former_id=record.node)
         self._joiner = Joiner(request, discovery, ask, rejoins=record.cluster)
         refusal = ""
         for _ in range(REFUSALS_MAX):
@@ -154,6 +174,9 @@ class Replacement:
 
     def _count_repair(self) -> None:
         self.record.repairs = [*self.record.repairs, RealWorld.unix_s()][-REPAIRS_MAX:]
+        self.record.is_repairing = True
+
+    def _save(self) -> None:
         aside = self._directory / f"{RECORD}.tmp"
         aside.touch(mode=0o600)
         aside.write_bytes(self.record.encode())

@@ -131,3 +131,13 @@ def test_a_joiner_proves_its_name_and_has_the_features_in_use() -> None:
     ):
         with pytest.raises(JoinRefused, match=why):
             check_joiner(join, certified, FEATURES)
+
+
+def test_a_rejoin_replaces_only_its_own_former_id() -> None:
+    rejoin = replace(JOIN, name="n3", replaces=True, former_id=3)
+    replaced = decide(founded(3), rejoin)
+    assert list(replaced.live) == [1, 2, 4]
+    assert decide(replaced, rejoin) is replaced
+    for nodes in (replaced, founded(3).with_state(3, NodeState.REMOVED)):
+        with pytest.raises(JoinRefused, match="node 3, which was removed or replaced"):
+            decide(nodes, replace(rejoin, uuid=b"s" * 16))

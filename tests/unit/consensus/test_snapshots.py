@@ -130,6 +130,14 @@ async def test_a_transfer_that_fails_begins_again_and_leaves_no_snapshot_open(au
     assert (receiver.failures, receiver.counts, sender.counts) == (0, {3: CHUNKS}, {})
 
 
+async def test_an_outvoted_replica_sends_no_snapshot(autojump_clock):
+    del autojump_clock
+    async with pair([3, 4]) as (sender, receiver):
+        sender.snapshots.is_outvoted = lambda group: group == 3
+        await trio.sleep(60)
+    assert receiver.counts == {3: 0, 4: CHUNKS}
+
+
 def test_the_leader_is_asked_and_without_one_every_reachable_node_in_turn():
     group = replace(a_group(3, leader=4), membership=Members.founding([1, 3, 4], [2]))
     assert choose_sender(group, 1, {2, 3, 4, 5}, 1) == 4

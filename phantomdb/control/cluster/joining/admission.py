@@ -5,7 +5,7 @@ written by compare and set, so concurrent joins through different members are sa
 """
 
 import logging
-from collections.abc import Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 
 import trio
@@ -62,6 +62,9 @@ def decide(nodes: NodeList, join: Join) -> NodeList:
     if twin and twin.state == NodeState.JOINING:
         return nodes
     former = nodes.named(join.name)
+    if join.former_id and (former is None or former.id != join.former_id):
+        why = f"its directory is that of node {join.former_id}, which was removed or replaced"
+        raise JoinRefused("REMOVED", why)
     if former and not join.replaces:
         raise JoinRefused("NAME_TAKEN", f"the cluster already has a node named {join.name}")
     if join.replaces and all(it.name != join.name for it in nodes.entries):
@@ -90,6 +93,8 @@ class Admission:
         self._roster = roster
         self._lans = lans
         self._turn = trio.Lock()
+        #: Raises `Refused` while the damaged node with this id must keep its copies.
+        self.check_rejoin: Callable[[int], Awaitable[None]] = membership.check_removal
 
     async def answer(self, join: Join, certified: str | None) -> Welcome | Refusal:
         """Admit a node or refuse it. `certified` is the name in its certificate, if TLS is used."""
@@ -103,7 +108,9 @@ class Admission:
                         with suppress(Conflict):
                             return await self._admit(join)
         except JoinRefused as error:
-            if error.refusal.code != "NOT_READY":
+            # A node that rejoins keeps asking while it is needed, and logs the reason itself.
+            passing = ("NOT_READY", "NEEDED") if join.former_id else ("NOT_READY",)
+            if error.refusal.code not in passing:
                 logger.warning("%s at %s may not join: %s", join.name, join.address, error)
             return error.refusal
         except PhantomError as error:
@@ -143,6 +150,8 @@ class Admission:
             raise JoinRefused("NOT_READY", f"has to make sure that the former {join.name} is gone")
         try:
             await self._membership.check_removal(former.id)
+            if join.former_id:
+                await self.check_rejoin(former.id)
         except (Conflict, NoLeader):
             raise
         except Refused as error:
