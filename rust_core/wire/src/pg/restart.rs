@@ -3,8 +3,8 @@
 //! A new leader aborts the intents that such a change has written, so the change or its commit fails with `40001`.
 //! Nothing has happened then. If the change was its whole transaction, the session can simply repeat it.
 
-use phantom_base::sqlstate;
 use phantom_base::sync::Arc;
+use phantom_base::{mark, sqlstate};
 use phantom_sql::schema::SchemaChange;
 use phantom_sql::statement::{Body, Prepared};
 use phantom_types::Datum;
@@ -58,6 +58,7 @@ pub(super) fn unless_restarted(
         session.transaction.lone_change.take_if(|it| is_lost && it.restarts < RESTARTS_MAX);
     let Some(change) = change else { return Some(activity) };
 
+    mark!("a_lone_schema_change_starts_again");
     let activity = match activity {
         Activity::Committing { tag, after } | Activity::PreCommit { tag, after } => {
             // The commit then starts with its own steps again.

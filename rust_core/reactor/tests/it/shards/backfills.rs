@@ -181,20 +181,21 @@ fn an_online_unique_build_fails_for_a_duplicate_that_commits_meanwhile() {
 }
 
 #[test]
-fn an_online_build_fails_if_a_leader_has_lost_its_entries() {
+fn an_online_build_starts_again_if_a_leader_has_lost_its_entries() {
     let mut bank = open();
     bank.session(GATEWAY, &load());
     let write = bank.add(0, 1);
     let (mut builder, mut writer) = build_beside(&mut bank, BUILD, &write);
     bank.move_leader(1, 0);
     assert_eq!(bank.run(&mut writer, "COMMIT"), None);
-    assert_eq!(bank.answer(&mut builder).error.map(|(code, _)| code).as_deref(), Some("40001"));
+    assert_eq!(bank.answer(&mut builder).error, None);
+    assert!(marks::count("a_lone_schema_change_starts_again") > 0);
     let all: Vec<i64> = (1_000..1_000 + ROWS).collect();
     assert_eq!(with_balance(&mut bank, 2, (1_000, 2_000)), all);
 }
 
 #[test]
-fn an_online_build_can_be_retried_if_its_snapshot_is_collected_while_its_gateway_pauses() {
+fn an_online_build_starts_again_if_its_snapshot_is_collected_while_its_gateway_pauses() {
     // The gateway reads the rows of a global index by the read of changes.
     let build = "CREATE UNIQUE INDEX CONCURRENTLY accounts_v ON accounts (v)";
     let mut bank = open();
@@ -203,7 +204,7 @@ fn an_online_build_can_be_retried_if_its_snapshot_is_collected_while_its_gateway
     builder.query(build);
     assert_eq!(small_steps(&mut bank.cluster, &mut builder, 7), None);
     bank.cluster.nodes[GATEWAY].paused_until = bank.cluster.now() + 3_000 * phantom_sim::MS;
-    let (code, message) = bank.answer(&mut builder).error.expect("the build fails");
-    assert!(code == "40001" && message.contains("snapshot"), "{code}: {message}");
-    bank.session(GATEWAY, build);
+    assert_eq!(bank.answer(&mut builder).error, None);
+    assert!(marks::count("a_lone_schema_change_starts_again") > 0);
+    assert_eq!(bank.run(&mut builder, &bank.add(1, 1)).as_deref(), Some("23505"));
 }
