@@ -1,4 +1,4 @@
-"""What a row of 64 MiB costs other clients, beside PostgreSQL.
+"""The delay that a row of 64 MiB causes other clients, beside PostgreSQL.
 
 One client moves the row on each path. Meanwhile a second one reads a small row by its key, and a
 third inserts small rows. The figures are their longest statements, as medians over the rounds.

@@ -19,7 +19,7 @@ const PLAIN_TYPES: [TypeId; 5] =
 /// The settings on which a query's rows may depend.
 #[derive(Debug, Default)]
 struct Dependencies {
-    /// Those that it reads by a constant name.
+    /// The settings that the query reads by a constant name.
     names: Vec<String>,
     /// Whether it may depend on formats, such as the time zone.
     has_formats: bool,
