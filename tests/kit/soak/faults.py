@@ -61,7 +61,10 @@ def _cut(place: FarPlace, others: Sequence[FarPlace], draw: random.Random) -> It
 class FaultyCluster:
     """Three nodes, or four after a join."""
 
-    def __init__(self, directory: Path, places: Sequence[FarPlace], stack: ExitStack) -> None:
+    def __init__(
+        self, directory: Path, places: Sequence[FarPlace], stack: ExitStack, command: Sequence[str]
+    ) -> None:
+        self._command = command
         self._directory, self._stack, self._numbers = directory, stack, count(1)
         self.places = places
         self._place_of: dict[NodeProcess, FarPlace] = {}
@@ -83,7 +86,7 @@ class FaultyCluster:
             **{listener: Address(place.host, port) for listener, port in ports.items()},
             join=join,
             clock=RealWorld.make().clock,
-            command=place.command(*NODE_COMMAND, "--insecure"),
+            command=place.command(*self._command, "--insecure"),
             memory_bytes=_MEMORY_BYTES,
         )
         node.start()
@@ -145,9 +148,11 @@ class FaultyCluster:
 
 
 @contextmanager
-def faulty_cluster(directory: Path) -> Iterator[FaultyCluster]:
+def faulty_cluster(
+    directory: Path, *, command: Sequence[str] = NODE_COMMAND
+) -> Iterator[FaultyCluster]:
     with near_places(4) as places, ExitStack() as stack:
-        cluster = FaultyCluster(directory, places, stack)
+        cluster = FaultyCluster(directory, places, stack, command)
         try:
             yield cluster
         except BaseException as error:
