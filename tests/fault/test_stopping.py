@@ -20,6 +20,8 @@ from kit.gauges import MIB, metric
 from kit.shims.troubled import Trouble
 from kit.spread import start_shard_groups
 
+from phantomdb.control.sharding.leaders import SETTLE_S
+from phantomdb.control.sharding.transfers import PATIENCE_S
 from phantomdb.server.node.handover import HAND_OVER_S
 from phantomdb.tools.processes import Cluster, NodeProcess
 
@@ -243,3 +245,30 @@ def test_sessions_that_outlast_the_grace_period_end_with_57p01(tmp_path, nodes, 
             stop_within(node, grace_s)
             assert [it.rest().sqlstate for it in (idle, busy)] == ["57P01", "57P01"]
         assert node.wait_stopped() == 0
+
+
+def test_balancing_does_not_cut_a_long_grace_period_short(tmp_path):
+    with running_cluster(tmp_path) as cluster:
+        fill(cluster)
+        start_shard_groups(cluster, 3)
+        leader = leader_of(cluster, ROWS_GROUP)
+        with session(next(node for node in cluster.nodes if node is not leader)) as db:
+            db.execute("BEGIN; SELECT FROM wide FOR SHARE; INSERT INTO kept VALUES (1)")
+            stop_within(leader, 3600)
+            time.sleep(PATIENCE_S + 3 * SETTLE_S)
+            assert db.execute("COMMIT").statusmessage == "COMMIT"
+        assert leader.wait_stopped() == 0
+
+
+@pytest.mark.parametrize("graces_s", [(3600, 0), (3, 3600)])
+def test_the_shorter_of_two_grace_periods_holds(tmp_path, graces_s):
+    with running_cluster(tmp_path) as cluster:
+        fill(cluster)
+        leader = leader_of(cluster, ROWS_GROUP)
+        with Frontend.connect(leader.pg.port) as own:
+            own.query("BEGIN; INSERT INTO kept VALUES (1)")
+            for grace_s in graces_s:
+                stop_within(leader, grace_s)
+            assert leader.wait_stopped() == 0
+            assert own.rest().sqlstate == "57P01"
+        assert "lost_leadership [2" in leader.log.read_text().split("shutdown requested")[1]

@@ -94,7 +94,7 @@ class LeaderBalancer:
         members: Callable[[], Sequence[Candidate]],
         is_paused: Callable[[], bool],
     ) -> None:
-        """Nothing moves while `is_paused` reports maintenance mode."""
+        """Nothing moves while `is_paused` reports maintenance mode or a shutdown."""
         self._node = node
         self._store = store
         self._members = members

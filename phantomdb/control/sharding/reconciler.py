@@ -27,10 +27,17 @@ TRANSFER_AGAIN_S = 2.0
 class Reconciler:
     """Takes one step in each led group that differs from its placement."""
 
-    def __init__(self, node: Node, store: PlacementStore, hosts: Callable[[], Hosts]) -> None:
+    def __init__(
+        self,
+        node: Node,
+        store: PlacementStore,
+        hosts: Callable[[], Hosts],
+        is_stopping: Callable[[], bool],
+    ) -> None:
         self._node = node
         self._store = store
         self._hosts = hosts
+        self._is_stopping = is_stopping
         self._transfers = Transfers(node)
         self._transferred_at: dict[int, float] = {}
 
@@ -84,8 +91,8 @@ class Reconciler:
     async def _transfer(self, group: int, target: int) -> None:
         now = trio.current_time()
         is_recent = now < self._transferred_at.get(group, -TRANSFER_AGAIN_S) + TRANSFER_AGAIN_S
-        # A large transaction would have to start over.
-        if is_recent or self._node.stats()["open_intents"]:
+        # A large transaction would have to start over, and a shutdown has its own grace period.
+        if is_recent or self._node.stats()["open_intents"] or self._is_stopping():
             return
         if await self._transfers.attempt(group, target):
             self._transferred_at[group] = now

@@ -64,7 +64,7 @@ class ShardServices:
         self._publish = publish
         self.groups = ShardGroups(node, store, survey)
         self.operations = Operations(survey)
-        self._reconciler = Reconciler(node, store, survey.hosts)
+        self._reconciler = Reconciler(node, store, survey.hosts, roster.is_stopping)
         self._rows, self._founding, self._replicas = _Wakeup(), _Wakeup(), _Wakeup()
         self._steps, self._jobs = _Wakeup(), _Wakeup()
         store.on_change = self._on_placements
@@ -106,7 +106,7 @@ class ShardServices:
             self._node,
             self._store,
             self._candidates,
-            lambda: self._survey.configured.known.is_paused,
+            lambda: self._survey.configured.known.is_paused or self._roster.is_stopping(),
         )
         nursery.start_soon(house.keep, "spread shard leaders", balancer.step)
         nursery.start_soon(house.keep, "repair emptied shards", Repairs(self._survey).step)

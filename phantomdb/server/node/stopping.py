@@ -3,7 +3,7 @@
 The node first transfers its leaderships, so that the others wait for one vote instead of an
 election timeout. It then finishes the statements that run here, and flushes and closes its links.
 Open transactions get the grace period, whichever node holds their session. A second signal skips
-the rest of it.
+the rest of it, and a second request can shorten it.
 
 If a load balancer has recently routed clients here, the node fails its health checks first and
 keeps listening for a *notice* period, so that no client is sent to a closed port.
@@ -54,11 +54,19 @@ class Stopping:
         self.clients_gone = trio.Event()
         #: Infinite until the shutdown begins.
         self._end_of_grace = math.inf
+        #: Cancelled to start the steps again with a shorter grace period.
+        self._attempt = trio.CancelScope()
 
     def begin(self, grace_s: float | None) -> None:
-        """Begin the shutdown, optionally with another grace period. 0 also skips the notice."""
+        """Begin the shutdown, optionally with another grace period. 0 also skips the notice.
+
+        A later call can only shorten the grace period.
+        """
         if grace_s is not None and not self.begun.is_set():
             self._grace_s, self._notice_s = grace_s, min(grace_s, self._notice_s)
+        elif grace_s is not None and grace_s < self._grace_left_s():
+            self._grace_s, self._notice_s = grace_s, 0.0
+            self._attempt.cancel()
         self.begun.set()
 
     def watch(self, node: Node) -> None:
@@ -68,8 +76,10 @@ class Stopping:
 
     def patience_s(self) -> float:
         """Return the time allowed for the final sync: the rest of the grace, or `CLOSE_S`."""
-        left_s = self._end_of_grace - trio.current_time()
-        return max(CLOSE_S, min(self._grace_s, left_s))
+        return max(CLOSE_S, self._grace_left_s())
+
+    def _grace_left_s(self) -> float:
+        return min(self._grace_s, self._end_of_grace - trio.current_time())
 
     async def run(
         self,
@@ -80,12 +90,20 @@ class Stopping:
         skip: Callable[[], Awaitable[None]],
     ) -> None:
         """Shut down in order, until the grace period ends or `skip` returns."""
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(_cancel_on, skip, nursery.cancel_scope)
+            while True:
+                with trio.CancelScope() as self._attempt:
+                    await self._run_steps(reactor, node, links)
+                    break
+            nursery.cancel_scope.cancel()
+
+    async def _run_steps(self, reactor: Reactor, node: Node | None, links: Links | None) -> None:
         now = trio.current_time()
         notice_s = self._notice_s if now < self._invited_at + WATCHED_S else 0.0
         self._end_of_grace = now + notice_s + self._grace_s
         async with trio.open_nursery() as nursery:
             nursery.cancel_scope.deadline = self._end_of_grace + HAND_OVER_S
-            nursery.start_soon(_cancel_on, skip, nursery.cancel_scope)
             if node is not None and links is not None:
                 handover = Handover(node, links, self.transfer_targets, notice_s + self._grace_s)
                 if notice_s:

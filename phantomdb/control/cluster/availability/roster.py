@@ -175,6 +175,10 @@ class Roster:
         """The local node."""
         return self.member(self._node.id)
 
+    def is_stopping(self) -> bool:
+        """Whether the local node is shutting down, and so transfers its groups at its own pace."""
+        return self._own.phase == "stopping"
+
     def members(self) -> list[MemberView]:
         """Return all members, ordered by number."""
         return [self.member(number) for number in sorted(self._node.members)]

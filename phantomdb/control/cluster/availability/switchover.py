@@ -144,7 +144,7 @@ class Switcher:
         """Run a switchover that is due by schedule or by `nofailover`. Raises `PhantomError`."""
         known, own = self._configured.known, self._roster.own
         led = [group for group in self._node.led() if group <= ROWS_GROUP]
-        if known.is_paused:
+        if known.is_paused or self._roster.is_stopping():
             return
         if SYSTEM_GROUP in led and self._is_due(known.scheduled):
             await self._keep_schedule()
