@@ -56,6 +56,10 @@ READS = {
         "UPDATE items SET n = n + 1 WHERE id = 28970",
         "INSERT INTO items VALUES (28999)",
     ],
+    "SELECT n FROM items WHERE name > 'item 1' ORDER BY name LIMIT 1": [
+        "UPDATE items SET n = n + 1 WHERE name = 'item 10'"
+    ],
+    "SELECT min(name) FROM items": ["INSERT INTO items VALUES (9002, 1, 'a')"],
     "SELECT sum(notes.n) FROM items JOIN notes USING (id) WHERE tenant = 11": [
         "UPDATE notes SET n = n + 1 WHERE id = 1110"
     ],

@@ -75,6 +75,8 @@ def _visit(query: Query, given: dict[Column, Values], facts: Facts, scans: Scans
             _note_scan(source, known, facts, scans)
             if item.relation in few:
                 scans.rows[item.relation] = 0
+            if item.relation not in scans.pins and _walks_global_index(query, item, facts):
+                scans.undivided.add(item.relation)
         elif item.rows == Rows.QUERY:
             inner = _handed(outer_values(item), known, facts) | _through_targets(item, known)
             _visit(item.queries[0], inner, facts, scans)
@@ -205,6 +207,19 @@ def _first_columns(query: Query, facts: Facts) -> list[Column | None]:
     if query.limit and query.sort and not query.windows:
         return [input_column(query, query.targets[query.sort[0][0]].expr)]
     return []
+
+
+def _walks_global_index(query: Query, scan: Scan, facts: Facts) -> bool:
+    """Whether a query needs only the first entries of a global index, which tasks cannot read."""
+    first = set(_first_columns(query, facts))
+    indexed = {(scan.relation, it) for it in facts.tables[scan.relation].globally_indexed}
+    if not first or not first <= indexed or len(query.tables()) > 1:
+        return False
+    # Any other condition could reject most entries, and a parallel scan is faster then.
+    return not (query.grouping and query.grouping.keys) and all(
+        any(it.is_bound and it.column in first for it in constraints_of(condition, facts))
+        for condition in conjuncts(query.filter)
+    )
 
 
 def _with_few_rows(sources: list[Source], few: set[int], facts: Facts) -> set[int]:
