@@ -276,6 +276,12 @@ class Reactor:
         Ends with [[group, request, transaction, pid, wants a table, [blocking pid..]]..].
         """
 
+    def commit_held(self, token: int, txn: bytes, participants: list[int]) -> None:
+        """Commit the held parts of a transaction."""
+
+    def discard_held(self, token: int, txn: bytes, group: int) -> None:
+        """Discard a transaction's part in one group, unless it has voted."""
+
     def break_deadlock(self, token: int, group: int, txn: bytes, request: int) -> None:
         """Fail a request with 40P01 if it still waits."""
 

@@ -167,6 +167,12 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} holds the locks of a commit across shards that does not end"
           runbook: runbooks.md#a-shard-has-no-leader
+      - alert: PhantomDBPreparedTransactionOld
+        expr: max by (job, gid) (phantomdb_prepared_transaction_age_seconds) > 600
+        labels: { severity: warning }
+        annotations:
+          summary: "The prepared transaction {{ $labels.gid }} has held its locks for over ten minutes"
+          runbook: runbooks.md#a-prepared-transaction-is-old
       - alert: PhantomDBSearchPartial
         expr: increase(phantomdb_search_partial_results_total[2m]) > 0
         for: 3m

@@ -379,6 +379,22 @@ class Node:
         """Give each of some commits the same actions, each for some participants."""
         self._core.commit(numbers, cbor2.dumps([(str(it), groups) for it, groups in commands]))
 
+    async def commit_held(self, transaction: bytes, participants: list[int]) -> int:
+        """Commit the held parts of a transaction, and return the commit timestamp.
+
+        That is 0 if no part remains and no participant knows of a commit. Raises `UnknownOutcome`
+        if a participant has not voted within 10 s.
+        """
+        at = await self._reactor.ask(
+            lambda it: self._core.commit_held(it, transaction, participants)
+        )
+        return cast("int", at)
+
+    async def discard_held(self, transaction: bytes, group: int) -> None:
+        """Discard a transaction's part for good. Raises `PhantomError` if it may remain."""
+        if not await self._reactor.ask(lambda it: self._core.discard_held(it, transaction, group)):
+            raise PhantomError(f"group {group} has kept its part of a prepared transaction")
+
     async def lock_waits(self) -> list[LockWait]:
         """Return the requests that wait for locks, from all groups that have a leader."""
         found = cast("list[list[Any]]", await self._reactor.ask(self._core.lock_waits))

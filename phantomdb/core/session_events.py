@@ -5,6 +5,7 @@ Each request has a number, `event`, which its reply must repeat.
 
 from collections.abc import Mapping
 from dataclasses import dataclass
+from typing import Literal
 
 import cbor2
 
@@ -54,7 +55,27 @@ class CompileWanted:
     source: str
 
 
-SessionEvent = PlanWanted | SchemaWanted | CallWanted | PrefixesChanged | CompileWanted
+@dataclass(frozen=True, slots=True)
+class TwoPhaseWanted:
+    """A step of two-phase commit (`rust_core/node/src/session/transaction/two_phase.rs`).
+
+    It is answered like a call. `role` and `database` are OIDs.
+    """
+
+    event: int
+    step: Literal["prepare", "held", "refused", "commit", "rollback"]
+    name: str
+    role: int
+    is_superuser: bool
+    database: int
+    transaction: bytes
+    number: int
+    participants: list[int]
+
+
+SessionEvent = (
+    PlanWanted | SchemaWanted | CallWanted | PrefixesChanged | CompileWanted | TwoPhaseWanted
+)
 
 
 def decode_session_event(event: int, kind: str, body: bytes) -> SessionEvent:
@@ -68,6 +89,8 @@ def decode_session_event(event: int, kind: str, body: bytes) -> SessionEvent:
             return PrefixesChanged(event)
         case "compile":
             return CompileWanted(event, body.decode())
+        case "two_phase":
+            return TwoPhaseWanted(event, *cbor2.loads(body))
         case "call":
             function, role, database, arguments = cbor2.loads(body)
             return CallWanted(event, function, role, database, dict(arguments))

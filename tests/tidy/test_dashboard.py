@@ -14,6 +14,12 @@ QUERIES = [target["expr"] for panel in PANELS for target in panel.get("targets",
 #: A series with one value a minute, the alert that fires after 20 minutes, and a healthy series.
 ALERTS = [
     ("phantomdb_prepared_parts", "2+0x20", "PhantomDBCommitsUnresolved", "2+1x20"),
+    (
+        'phantomdb_prepared_transaction_age_seconds{gid="a"}',
+        "5+60x20",
+        "PhantomDBPreparedTransactionOld",
+        "_x18 5 65",
+    ),
     ("phantomdb_search_partial_results_total", "0+1x20", "PhantomDBSearchPartial", "7+0x20"),
     ("phantomdb_peer_link_impaired", "1+0x20", "PhantomDBPeerLinkImpaired", "0+0x19 1"),
     ("phantomdb_write_throttled_seconds_total", "0+30x20", "PhantomDBWritesThrottled", "0+1x20"),

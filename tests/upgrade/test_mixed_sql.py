@@ -7,6 +7,7 @@ from kit.cluster import running_cluster, session, wait_until
 from kit.gauges import metric
 from kit.loading import MANY, copy_in, create, lines, totals, totals_of
 from kit.steady import settled
+from kit.waiting import result
 from upgrade import newer_sql
 
 #: Runs a node that lacks some feature bits, while the file in its first argument exists.
@@ -118,3 +119,21 @@ def test_newer_views_and_constraints_wait_but_merge_does_not(tmp_path):
         assert db.execute("TABLE t").fetchall() == [(2,)]
         updatable = "SELECT is_updatable FROM information_schema.views WHERE table_name = 'v'"
         assert db.execute(updatable).fetchall() == [("YES",)]
+
+
+@pytest.mark.slow
+def test_prepare_transaction_waits_for_the_last_node(tmp_path):
+    (is_old := tmp_path / "old").touch()
+    command = (sys.executable, "-P", "-c", START_AT_LEVEL_0, str(is_old), "start")
+    prepare = "BEGIN; INSERT INTO t VALUES (1); PREPARE TRANSACTION 'a'"
+    with running_cluster(tmp_path, command=command) as cluster, session(cluster.nodes[0]) as db:
+        first, _, old = cluster.nodes
+        settled(lambda: db.execute("CREATE TABLE IF NOT EXISTS t (k int PRIMARY KEY)"))
+        assert (result(db, prepare), result(db, "TABLE pg_prepared_xacts")) == ("55000", [])
+        old.stop()
+        is_old.unlink()
+        old.start()
+        old.wait_ready()
+        wait_until(first, "it is allowed", lambda: result(db, prepare) == "BEGIN")
+        db.execute("COMMIT PREPARED 'a'")
+        assert result(db, "TABLE t") == [(1,)]

@@ -135,6 +135,7 @@ def _report(plan: Plan, directories: Mapping[int, str]) -> dict[str, Any]:
         "groups": sources,
         "discarded_rows": dict(sorted(plan.discarded().items())),
         "undecided": undecided,
+        "prepared": plan.prepared_names(),
         "emptied": [
             {"group": group, "tables": sorted(map(label, tables))}
             for group, tables in plan.emptied.items()
@@ -156,6 +157,9 @@ def _show(output: TerminalOutput, report: Mapping[str, Any]) -> None:
         output.say(f"{len(undecided):,} commits across shards are unknown in some of their groups:")
         rows = [[*it.values()] for it in undecided[:_LISTED_MAX]]
         output.table(["transaction", "outcome", "groups", "unknown in"], rows)
+    if prepared := report["prepared"]:
+        output.say("These prepared transactions are lost, unless they were already committing:")
+        output.table(["gid"], [[name] for name in prepared])
     for it in report["emptied"]:
         output.say(f"Group {it['group']} loses its rows of {', '.join(it['tables'])}.")
     if report["may_be_torn"]:

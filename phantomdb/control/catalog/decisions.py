@@ -70,6 +70,8 @@ class Decision:
     notices: tuple[Notice, ...] = ()
     #: The statements that then run in the same transaction, after those that the binder wrote.
     steps: tuple[str, ...] = ()
+    #: The OID and name of a database that must have no prepared transactions.
+    unused_database: tuple[int, str] | None = None
 
     def decide(self, numbers: Sequence[int]) -> "Decision":
         """Return itself."""

@@ -43,6 +43,7 @@ BACKUP_REPORTS = 39
 #: The peaks of the nodes' figures over a day and over a week, by time and node name.
 DAY_TRENDS = 41
 WEEK_TRENDS = 42
+# Relation 47 has the prepared transactions (`control.transactions.prepared.store`).
 
 #: A shard's id is its table's OID times this, plus its index, as in `pg_dist_shard`.
 SHARD_ID_FACTOR = 1_000

@@ -1,4 +1,4 @@
-"""Transactions across shards: the commit coordinator, recovery and deadlock detection.
+"""Transactions across shards: the commit coordinator, recovery, two-phase commit and deadlocks.
 
-This package knows groups, transactions and sessions, never rows or SQL.
+This package knows groups, transactions and sessions, never the rows of users' tables.
 """

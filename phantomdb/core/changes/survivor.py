@@ -22,6 +22,8 @@ class Part:
     ts: int
     participants: tuple[int, ...]
     is_prepared: bool
+    #: Whether it is prepared without a vote, and waits for COMMIT PREPARED.
+    is_held: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -93,6 +95,6 @@ class Survivor:
             return self._core.count_after(group, after)
 
 
-def _part(fields: tuple[list[int], int, list[int], bool]) -> Part:
-    transaction, ts, participants, is_prepared = fields
-    return Part(bytes(transaction), ts, tuple(participants), is_prepared)
+def _part(fields: tuple[list[int], int, list[int], bool, bool]) -> Part:
+    transaction, ts, participants, is_prepared, is_held = fields
+    return Part(bytes(transaction), ts, tuple(participants), is_prepared, is_held)

@@ -22,6 +22,9 @@ from phantomdb.server.admin.health import ClusterHealth
 from phantomdb.server.admin.reported import Reported
 from phantomdb.server.admin.search_metrics import COUNTERS, HISTOGRAMS, SearchMetrics
 
+#: Each name is a new series, so only a few old prepared transactions are named.
+_NAMED_PREPARED_MAX = 10
+_NAMED_PREPARED_FROM_S = 5
 _OPENMETRICS = "application/openmetrics-text"
 _GAUGES = {
     "table_bytes": "Bytes in table files.",
@@ -49,7 +52,7 @@ _GAUGES = {
     "requests": "Unfinished requests in the groups that this node leads.",
     "sessions": "Open client sessions.",
     "session_threads": "Threads that serve client sessions (--session-threads).",
-    "open_intents": "Uncommitted entries of large transactions. They delay garbage collection.",
+    "open_intents": "Entries of large open transactions. They delay garbage collection.",
     "prepared_parts": "Parts of commits across shards that are prepared and not yet resolved.",
     "commit_outcomes": "Outcomes of commits across shards, kept until all shards know them.",
     "fragments_running": "Fragments of other nodes' queries that are running on this node.",
@@ -192,6 +195,7 @@ def exposition(
         _of_links(cluster),
         *_of_scaling(cluster, stats.get("paused_policies", 0)),
         *(_of_reported(reported) if reported else ()),
+        *(_of_prepared(reported.prepared_ages_s) if reported else ()),
     ]
     if math.isfinite(certificate_left_s):
         help_ = "Seconds until the node's certificate expires; absent without one."
@@ -342,6 +346,17 @@ def _of_scaling(cluster: ClusterHealth, paused: int) -> Iterator[Metric]:
         ("scaling_paused_policies", "Scaling policies that wait to be resumed.", paused),
     ):
         yield GaugeMetricFamily(f"phantomdb_{name}", help_, value=value)
+
+
+def _of_prepared(ages_s: Mapping[str, float]) -> Iterator[Metric]:
+    help_ = "Unfinished transactions of PREPARE TRANSACTION in the cluster."
+    yield GaugeMetricFamily("phantomdb_prepared_transactions", help_, value=len(ages_s))
+    help_ = "Age of each of the 10 oldest prepared transactions, once it is 5 seconds old."
+    ages = GaugeMetricFamily("phantomdb_prepared_transaction_age_seconds", help_, labels=["gid"])
+    for name, age_s in list(ages_s.items())[:_NAMED_PREPARED_MAX]:
+        if age_s >= _NAMED_PREPARED_FROM_S:
+            ages.add_metric([name], age_s)
+    yield ages
 
 
 def _of_reported(reported: Reported) -> Iterator[Metric]:

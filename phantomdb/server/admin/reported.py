@@ -5,13 +5,14 @@ Each node keeps a copy, because `/metrics` must answer without a quorum.
 """
 
 import json
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
 from phantomdb.base.errors import UsageError
 from phantomdb.base.groups import SYSTEM_GROUP
 from phantomdb.control.catalog.keys import BACKUP_REPORTS, LINK_REPORTS
+from phantomdb.control.transactions.prepared.store import Entry
 from phantomdb.core import Node
 from phantomdb.core.rows import Row, RowSpan, RowWrite
 from phantomdb.server.admin.calls import Call, Response, taken
@@ -27,6 +28,8 @@ class Reported:
     #: The age of the newest backup of each kind that has been taken.
     backup_ages_s: Mapping[str, float] = field(default_factory=dict)
     links: Sequence[Mapping[str, Any]] = ()
+    #: The age of each prepared transaction by its name, oldest first.
+    prepared_ages_s: Mapping[str, float] = field(default_factory=dict)
 
 
 class ReportedCopy:
@@ -37,6 +40,8 @@ class ReportedCopy:
         self._applied: int | None = None
         self._backups: list[Row] = []
         self._links: list[Row] = []
+        #: Returns the node's copy of the prepared transactions, which is exported with the reports.
+        self.prepared: Callable[[], list[Entry]] = list
 
     async def follow(self) -> None:
         """Refresh the copy if the system group has changed. Raises as `Node.read_rows` does."""
@@ -55,6 +60,7 @@ class ReportedCopy:
         return Reported(
             {it["kind"]: max(0.0, now_s - it["time_us"] / 1e6) for it in backups},
             [link_status(row, now_s) for row in self._links],
+            {it.name: now_s - it.prepared_ms / 1000 for it in self.prepared()},
         )
 
 

@@ -38,6 +38,7 @@ from phantomdb.control.scaling.operations import Operations as ScalingOperations
 from phantomdb.control.sharding.rebalancing.functions import ClusterFunctions
 from phantomdb.control.sharding.rebalancing.primary import PrimaryRegion
 from phantomdb.control.sharding.rebalancing.survey import Survey
+from phantomdb.control.transactions.prepared.service import PreparedTransactions
 from phantomdb.control.transactions.service import TransactionService
 from phantomdb.core import Node, Reactor
 from phantomdb.core.events import LinkDown, LinkUp
@@ -106,6 +107,7 @@ class Parts:
         self.trends = Trends(node, self.membership.own.name)
         self._migration = Migration(node, self.membership.has_feature, world.random)
         self._transactions = TransactionService(node)
+        self._prepared = PreparedTransactions(node)
         self._snapshots = Snapshots(
             node, lambda: self.links.connected, settings.snapshot_bytes_per_s
         )
@@ -135,6 +137,7 @@ class Parts:
             network=lambda: self._elections.network,
         )
         self.repairs = self._make_repairs(survey, world, settings, record)
+        self.health.reported.prepared = lambda: self._prepared.known
         self.health.impaired_links = self._detours.impaired
         #: Serves other nodes' searches while this node has no serving process.
         self._search_peers = Peers(node, partial(self.links.reading, SEARCH), world.random)
@@ -233,6 +236,7 @@ class Parts:
             self._publish,
             Statements(self._activity),
             CitusActivity(self._activity),
+            self._prepared,
         )
         control.on_repair_message = partial(self.repairs.peers.on_message, nursery)
         control.on_link_report = self._detours.on_report
@@ -250,6 +254,7 @@ class Parts:
                 functions.answer,
                 prefixes,
                 decide=self._migration.decide,
+                prepared=self._prepared,
             ),
             self._elections,
             control,
@@ -292,6 +297,8 @@ class Parts:
         await self.shards.start(nursery, house)
         nursery.start_soon(house.keep, reading, self.configured.follow)
         nursery.start_soon(house.keep, "read the reports of backups", self.health.reported.follow)
+        nursery.start_soon(house.keep, "read the prepared transactions", self._prepared.follow)
+        nursery.start_soon(house.keep, "finish prepared transactions", self._prepared.sweep)
         nursery.start_soon(house.keep, "switch over", self.switcher.look)
         nursery.start_soon(house.keep, "move the primary to its region", self._primary_region.step)
         nursery.start_soon(house.keep, "record cluster events", self.event_history.write)

@@ -56,7 +56,7 @@ class Decision:
 def decide(sources: Mapping[int, Replica]) -> list[Decision]:
     """Decide the transactions that are not known to have finished in all of their groups.
 
-    One commits if a participant has committed it, or if all have prepared it.
+    One commits if a participant has committed it, or if all have voted for it.
     """
     found: defaultdict[bytes, dict[int, Part]] = defaultdict(dict)
     for group, replica in sources.items():
@@ -67,7 +67,8 @@ def decide(sources: Mapping[int, Replica]) -> list[Decision]:
         participants = next(iter(parts.values())).participants
         prepared = tuple(sorted(group for group, it in parts.items() if it.is_prepared))
         silent = tuple(it for it in participants if it not in parts)
-        commits = [it.ts for it in parts.values() if not it.is_prepared or not silent]
+        has_all_votes = not silent and not any(it.is_held for it in parts.values())
+        commits = [it.ts for it in parts.values() if not it.is_prepared or has_all_votes]
         if prepared or silent:
             commit = max(commits, default=None)
             decisions.append(Decision(transaction, participants, commit, prepared, silent))

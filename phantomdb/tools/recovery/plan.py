@@ -11,6 +11,7 @@ from phantomdb.base.errors import Refused, UsageError
 from phantomdb.base.groups import ROWS_GROUP, SYSTEM_GROUP
 from phantomdb.control.catalog import keys
 from phantomdb.control.catalog.descriptors import Table
+from phantomdb.control.transactions.prepared import store
 from phantomdb.core.changes.survivor import NEWEST, Replica, Survivor
 from phantomdb.tools.recovery import cut as cutting
 from phantomdb.tools.recovery.catalog import Catalog, label
@@ -51,6 +52,11 @@ class Plan:
     def may_tear(self) -> bool:
         """Whether a transaction may be kept in some of its groups only."""
         return bool(self.emptied) or (self.cut is None and bool(self.catalog.shards()))
+
+    def prepared_names(self) -> list[str]:
+        """Return the names of clients' prepared transactions, which the new cluster lacks."""
+        rows = self.survivor_of(SYSTEM_GROUP).rows(store.RELATION)
+        return sorted(it.name for _, row, _ in rows for it in store.decode(row) if it.is_listed)
 
     def discarded(self) -> Counter[str]:
         """Count the rows of each table that the sources have written after the cut."""

@@ -121,6 +121,10 @@ pub const NAMES: &[&str] = &[
     "gate_open_over_a_change_of_members",
     "gate_read_of_a_former_schema",
     "gate_read_sees_open_intents",
+    "vote_at_the_time_of_the_hold",
+    "reader_passes_a_vote",
+    "reads_not_restored",
+    "validation_passes_held_rows",
     "request_sent_over_a_later_link",
 ];
 

@@ -189,6 +189,14 @@ impl Reactor {
         self.say(Command::LockWaits(token));
     }
 
+    fn commit_held(&self, token: u64, txn: [u8; 16], participants: Vec<u64>) {
+        self.say(Command::CommitHeld(token, txn, participants.into_iter().map(GroupId).collect()));
+    }
+
+    fn discard_held(&self, token: u64, txn: [u8; 16], group: u64) {
+        self.say(Command::DiscardHeld(token, txn, GroupId(group)));
+    }
+
     fn break_deadlock(&self, token: u64, group: u64, txn: [u8; 16], request: u64) {
         self.say(Command::BreakDeadlock(token, GroupId(group), txn, request));
     }

@@ -2,11 +2,13 @@
 //!
 //! A participant logs a *prepared* record when it votes. Resolving a commit replaces that record by
 //! an *outcome*, which stays until no other participant can ask for it. An abort deletes the record.
+//! The part of a client's PREPARE TRANSACTION is *held*: it is logged without a vote, and again with one.
 //!
 //! ```text
 //! key       group u64, big endian | transaction id, 16 bytes
 //! prepared  [0, vote, [participant..], is serializable, [[key, row | null]..], [[key, mode]..], [intents..]]
 //! outcome   [1, commit timestamp, [participant..]]
+//! held      [2, timestamp, the other fields of a prepared record, has voted, [read..], [span of intents..], [deleted key..]]
 //! ```
 
 use minicbor::decode::Error as DecodeError;
@@ -20,8 +22,10 @@ use phantom_replication::entry::TxnId;
 use phantom_replication::{Applied, Observer, Replaced, records_span};
 
 use crate::cbor::{
-    Out, Read, WRITES, Written, counted, expect_fields, list, maybe, read_mode, write_maybe,
+    Out, Read, WRITES, Written, counted, expect_fields, list, maybe, read_mode, write_list,
+    write_maybe,
 };
+use crate::leader::work::KeyRange;
 
 const KEYSPACE: Keyspace = Keyspace::PREPARED;
 
@@ -31,7 +35,7 @@ type Table = Map<(GroupId, TxnId), Arc<Record>>;
 /// One group's record of a transaction that commits across groups.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Record {
-    /// The vote while the part is prepared, and the commit timestamp afterwards.
+    /// The vote while the part is prepared, and the commit timestamp afterwards. A held part does not use it.
     pub stamp: Timestamp,
     /// All groups that the transaction prepares in, this one included.
     pub participants: Vec<GroupId>,
@@ -50,9 +54,59 @@ pub struct Part {
     pub locks: Vec<(Vec<u8>, Mode)>,
     /// The timestamps of its intents.
     pub intents: Vec<Timestamp>,
+    /// Set if a client has prepared the transaction.
+    pub hold: Option<Hold>,
+}
+
+/// The state that lets any leader protect a part for long, without delaying unrelated transactions.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Hold {
+    /// Whether the client's commit has reached the part.
+    pub has_voted: bool,
+    /// The read set of a serializable transaction.
+    pub reads: Vec<KeyRange>,
+    /// The keys that its intents may have.
+    pub intent_keys: Vec<KeyRange>,
+    /// Its entries in `Admissions::removals`.
+    pub removals: Vec<Vec<u8>>,
+}
+
+impl Hold {
+    fn write(&self, out: &mut Out<'_>) -> Written {
+        out.bool(self.has_voted)?;
+        for spans in [&self.reads, &self.intent_keys] {
+            write_list(spans, out, |(start, end), out| {
+                out.array(2)?.bytes(start)?.bytes(end).map(drop)
+            })?;
+        }
+        write_list(&self.removals, out, |key, out| out.bytes(key).map(drop))
+    }
+
+    fn read(input: &mut Decoder<'_>) -> Read<Self> {
+        let span = |input: &mut Decoder<'_>| {
+            expect_fields(input, 2)?;
+            Ok((input.bytes()?.to_vec(), input.bytes()?.to_vec()))
+        };
+        Ok(Self {
+            has_voted: input.bool()?,
+            reads: list(input, span)?,
+            intent_keys: list(input, span)?,
+            removals: list(input, |input| input.bytes().map(<[u8]>::to_vec))?,
+        })
+    }
 }
 
 impl Record {
+    /// Whether it is a part that waits for its client, and has no vote.
+    pub fn is_held(&self) -> bool {
+        self.part.as_ref().and_then(|part| part.hold.as_ref()).is_some_and(|hold| !hold.has_voted)
+    }
+
+    /// The vote of a part that has voted and is not resolved.
+    fn vote(&self) -> Option<Timestamp> {
+        (self.part.is_some() && !self.is_held()).then_some(self.stamp)
+    }
+
     /// Adds the record to an entry.
     pub fn put(&self, group: GroupId, txn: TxnId, ops: &mut Batch) {
         let mut value = Vec::new();
@@ -66,7 +120,11 @@ impl Record {
     }
 
     fn write(&self, out: &mut Out<'_>) -> Written {
-        let (fields, tag) = if self.part.is_some() { (7, 0) } else { (3, 1) };
+        let (fields, tag) = match &self.part {
+            Some(Part { hold: None, .. }) => (7, 0),
+            None => (3, 1),
+            Some(_) => (11, 2),
+        };
         out.array(fields)?.u8(tag)?.u64(self.stamp.0)?.array(self.participants.len() as u64)?;
         for group in &self.participants {
             out.u64(group.0)?;
@@ -81,14 +139,16 @@ impl Record {
             out.array(2)?.bytes(key)?.u8(*mode as u8)?;
         }
         out.array(part.intents.len() as u64)?;
-        part.intents.iter().try_for_each(|at| out.u64(at.0).map(drop))
+        part.intents.iter().try_for_each(|at| out.u64(at.0).map(drop))?;
+        part.hold.as_ref().map_or(Ok(()), |hold| hold.write(out))
     }
 
     fn read(value: &[u8]) -> Read<Self> {
         let input = &mut Decoder::new(value);
-        let is_prepared = match (counted(input)?, input.u8()?) {
-            (7, 0) => true,
-            (3, 1) => false,
+        let (is_prepared, has_hold) = match (counted(input)?, input.u8()?) {
+            (7, 0) => (true, false),
+            (3, 1) => (false, false),
+            (11, 2) => (true, true),
             (fields, tag) => {
                 return Err(DecodeError::message(format!(
                     "unknown record {tag} with {fields} fields"
@@ -97,7 +157,7 @@ impl Record {
         };
         let stamp = Timestamp(input.u64()?);
         let participants = list(input, |input| input.u64().map(GroupId))?;
-        let part = is_prepared.then(|| Part::read(input)).transpose()?;
+        let part = is_prepared.then(|| Part::read(input, has_hold)).transpose()?;
         Ok(Self { stamp, participants, part })
     }
 }
@@ -116,7 +176,7 @@ impl Part {
         self.locks.last().is_some_and(|(key, _)| key.is_empty())
     }
 
-    fn read(input: &mut Decoder<'_>) -> Read<Self> {
+    fn read(input: &mut Decoder<'_>, has_hold: bool) -> Read<Self> {
         let is_serializable = input.bool()?;
         let rows = list(input, |input| {
             expect_fields(input, 2)?;
@@ -127,7 +187,8 @@ impl Part {
             Ok((input.bytes()?.to_vec(), read_mode(input)?))
         })?;
         let intents = list(input, |input| input.u64().map(Timestamp))?;
-        Ok(Self { is_serializable, rows, locks, intents })
+        let hold = has_hold.then(|| Hold::read(input)).transpose()?;
+        Ok(Self { is_serializable, rows, locks, intents, hold })
     }
 }
 
@@ -222,11 +283,18 @@ impl Records {
         wanted.map(|((_, txn), record)| (*txn, Arc::clone(record))).collect()
     }
 
-    /// How many prepared parts and how many outcomes there are.
+    /// How many parts with a vote and how many outcomes there are.
     pub fn counts(&self) -> (usize, usize) {
         let table = self.table.lock();
-        let prepared = table.values().filter(|record| record.part.is_some()).count();
-        (prepared, table.len() - prepared)
+        let prepared = table.values().filter(|record| record.vote().is_some()).count();
+        (prepared, table.values().filter(|record| record.part.is_none()).count())
+    }
+
+    /// How many intents belong to held parts.
+    pub fn held_intents(&self) -> usize {
+        let table = self.table.lock();
+        let held = table.values().filter(|record| record.is_held());
+        held.flat_map(|record| &record.part).map(|part| part.intents.len()).sum()
     }
 
     /// Whether there is no record.
@@ -235,15 +303,14 @@ impl Records {
     }
 
     fn set(&self, name: (GroupId, TxnId), record: Option<Record>) {
-        let vote = |record: &Record| record.part.is_some().then_some(record.stamp);
-        if let Some(vote) = record.as_ref().and_then(vote) {
+        if let Some(vote) = record.as_ref().and_then(Record::vote) {
             self.horizon.set_prepared(name.0, vote, true);
         }
         let before = match record {
             Some(record) => self.table.lock().insert(name, Arc::new(record)),
             None => self.table.lock().remove(&name),
         };
-        if let Some(vote) = before.as_deref().and_then(vote) {
+        if let Some(vote) = before.as_deref().and_then(Record::vote) {
             self.horizon.set_prepared(name.0, vote, false);
         }
     }
@@ -281,15 +348,25 @@ mod tests {
             rows: vec![(vec![1], Some([2].into())), (vec![3], None)],
             locks: vec![(vec![1], Mode::Update)],
             intents: vec![Timestamp(6)],
+            hold: None,
         };
         let participants = vec![GroupId(3), GroupId(4)];
         let prepared = Record { stamp: Timestamp(7), participants, part: Some(part) };
         let outcome = Record { stamp: Timestamp(9), part: None, ..prepared.clone() };
-        let kept: [&[u8]; 2] = [
+        let hold = Hold {
+            has_voted: false,
+            reads: vec![(vec![1], vec![2])],
+            intent_keys: vec![(vec![3], vec![4])],
+            removals: vec![vec![5]],
+        };
+        let held =
+            Record { part: Some(Part { hold: Some(hold), ..Part::default() }), ..prepared.clone() };
+        let kept: [&[u8]; 3] = [
             b"\x87\x00\x07\x82\x03\x04\xf5\x82\x82\x41\x01\x41\x02\x82\x41\x03\xf6\x81\x82\x41\x01\x03\x81\x06",
             b"\x83\x01\x09\x82\x03\x04",
+            b"\x8b\x02\x07\x82\x03\x04\xf4\x80\x80\x80\xf4\x81\x82\x41\x01\x41\x02\x81\x82\x41\x03\x41\x04\x81\x41\x05",
         ];
-        for (record, kept) in [prepared, outcome].into_iter().zip(kept) {
+        for (record, kept) in [prepared, outcome, held].into_iter().zip(kept) {
             let mut bytes = Vec::new();
             record.write(&mut Encoder::new(&mut bytes)).expect(WRITES);
             assert_eq!(bytes, kept);

@@ -60,7 +60,7 @@ impl Source {
     }
 
     /// Writes [cluster, node, clock's bound, [replica..]] as CBOR. A replica is [group, last term, last index,
-    /// frontier, floor, newest commit, [[transaction, vote or commit, [participant..], is prepared]..]].
+    /// frontier, floor, newest commit, [[transaction, vote or commit, [participant..], is prepared, is held]..]].
     ///
     /// # Errors
     /// `XX001` for records that do not decode.
@@ -71,7 +71,7 @@ impl Source {
             let records = self.records.select(|group, _| group == *gid).into_iter();
             let records = records.map(|(txn, record)| {
                 let participants: Vec<u64> = record.participants.iter().map(|it| it.0).collect();
-                (txn, record.stamp.0, participants, record.part.is_some())
+                (txn, record.stamp.0, participants, record.part.is_some(), record.is_held())
             });
             let records: Vec<_> = records.collect();
             replicas.push((gid.0, last.0.0, last.1.0, frontier.0, floor.0, newest.0, records));

@@ -46,6 +46,7 @@ SCRIPTS = {
     "langchain": "langchain_store.py",
     "llama-index": "llamaindex_store.py",
     "pgvector": "pgvector_suites.py",
+    "psycopg2": "psycopg2_two_phase.py",
     "wagtail": "wagtail_site.py",
     "multitenant": "multitenant_site.py",
     "pgcli": "pgcli_session.py",
@@ -56,6 +57,8 @@ SCRIPTS = {
     "superset": "superset_migrations.py",
     "prefect": "prefect_flows.py",
 }
+#: The packages whose own tests are run. Only their source distributions have those.
+SOURCES = {"pgvector": "pgvector", "psycopg2": "psycopg2-binary"}
 #: These print the schema that they find, which must be the same on both servers.
 COMPARED = {"typeorm", "drizzle", "active_record"}
 #: These need Citus or pgvector.
@@ -86,8 +89,8 @@ def install(name: str, top: Path) -> str | Path:
     if not (top / f"{name}.txt").exists():
         return sys.executable
     python = offline.install_venv(top / f"{name}-venv", top / f"{name}.txt")
-    if name == "pgvector":  # Only its source distribution has its tests.
-        sources = "--no-deps", "--no-binary=pgvector", "--constraint=pgvector.txt", "pgvector"
+    if package := SOURCES.get(name):
+        sources = "--no-deps", f"--no-binary={package}", f"--constraint={name}.txt", package
         offline.install([python, "-m", "pip", "download", "-q", *sources], cwd=top)
     return python
 
@@ -115,7 +118,10 @@ def main() -> None:
     offline.isolate()
     with TemporaryDirectory(prefix="programs-") as directory:
         top = Path(shutil.copytree(HERE, Path(directory, "programs")))
-        with postgres() as oracle, running_cluster(top / "cluster") as cluster:
+        with (
+            postgres(max_prepared_transactions="10") as oracle,
+            running_cluster(top / "cluster") as cluster,
+        ):
             leader = leader_of(cluster, ROWS_GROUP)
             follower = next(node for node in cluster.nodes if node is not leader)
             servers = [("PostgreSQL", oracle), ("PhantomDB", follower.pg.port)]

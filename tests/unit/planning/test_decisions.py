@@ -44,6 +44,7 @@ class Fixture:
             AsyncMock(),
             AsyncMock(),
             decide=lambda it, oids: it.decide(oids),
+            prepared=AsyncMock(),
         )
 
     def want(self, wanted: Any) -> None:

@@ -1,4 +1,4 @@
-"""A model of two-phase commit for clients, in every interleaving. Nodes do not implement it.
+"""A model of two-phase commit for clients, in every interleaving.
 
 One replicated row under the transaction's name is the decision. Each change of it is a compare and
 set. A *held* part is durable like a prepared one, but has no vote, and recovery ignores it.
@@ -7,8 +7,8 @@ set. A *held* part is durable like a prepared one, but has no vote, and recovery
     COMMIT PREPARED       mark it as committing, run the coordinator, delete it
     ROLLBACK PREPARED     mark it as aborting, abort all parts, delete it
 
-The coordinator is the real one: its status query makes a held part vote. A sweeper finishes the
-work of dead nodes, and may take any node for dead. A lost request may arrive at any later time.
+The steps and the coordinator are the real ones. A status query makes a held part vote. A sweeper
+finishes the work of any node, as if that had died. A lost request may arrive at any later time.
 `test_held_timestamps.py` models what other transactions see.
 """
 
@@ -20,27 +20,24 @@ import pytest
 from kit.model_checking import reachable_ends, replaced
 
 from phantomdb.control.transactions.coordinator import Action, Origin, Reply, State, begin, step
+from phantomdb.control.transactions.prepared import protocol
+from phantomdb.control.transactions.prepared.protocol import End, Round, Swap
+from phantomdb.control.transactions.prepared.protocol import Stage as Row
 
-#: `REUSED` is the row of a later transaction with the same name.
-Row = StrEnum("Row", "ABSENT PREPARING WAITING COMMITTING ABORTING REUSED")
+#: The row of a later transaction with the same name.
+REUSED = "reused"
 Part = StrEnum("Part", "OPEN HELD VOTED COMMITTED FORGOTTEN ABORTED")
 
 GROUPS = (3, 4)
 HOLD = "hold"
 PREPARER, COMMITTER, ABORTER, SWEEPER, RECOVERY = range(5)
+SUCCESS = {PREPARER: End.PREPARED, COMMITTER: End.COMMITTED, ABORTER: End.ROLLED_BACK}
 #: The most coordinators that run at the same time.
 COORDINATORS_MAX = 2
 WRITTEN = {Part.COMMITTED, Part.FORGOTTEN}
 REPLIES = {Part.HELD: HOLD, Part.VOTED: Reply.PREPARED, Part.COMMITTED: Reply.COMMITTED}
 
 cached_step = cache(lambda state, group, reply: step(state, {group: reply} if group else {}))
-
-
-class Swap(NamedTuple):
-    """A compare and set of the row."""
-
-    old: Row
-    new: Row
 
 
 class Request(NamedTuple):
@@ -78,8 +75,7 @@ def abandoned(world, role):
 
 
 def answered(world, role):
-    is_client = role in (PREPARER, COMMITTER, ABORTER)
-    return world._replace(succeeded=world.succeeded | {role}) if is_client else world
+    return world._replace(succeeded=world.succeeded | {role})
 
 
 def to_all(action):
@@ -105,7 +101,7 @@ def is_end(world):
     if world.row is Row.WAITING:
         return is_quiet and set(world.parts) == {Part.HELD}
     has_records = set(world.parts) - {Part.FORGOTTEN, Part.ABORTED}
-    return is_quiet and world.row in (Row.ABSENT, Row.REUSED) and not has_records
+    return is_quiet and world.row in (Row.ABSENT, REUSED) and not has_records
 
 
 class Protocol:
@@ -118,7 +114,7 @@ class Protocol:
         """Return the parts of all final states."""
         none = frozenset()
         start = World(Row.ABSENT, (Part.OPEN,) * 2, (None,) * 5, none, none, none, faults)
-        start = sending(start, PREPARER, Swap(Row.ABSENT, Row.PREPARING))
+        start = sending(start, PREPARER, protocol.RESERVE)
         if self.mutant == "parts_held_before_the_row":
             start = sending(start, PREPARER, *to_all(HOLD))
         return {it.parts for it in reachable_ends([start], self.progress, self.faults, is_end)}
@@ -146,7 +142,7 @@ class Protocol:
             if part in volatile:
                 yield world._replace(parts=replaced(world.parts, at, Part.ABORTED))
         if world.row is Row.ABSENT and world.started:
-            yield world._replace(row=Row.REUSED)
+            yield world._replace(row=REUSED)
 
         # A node dies, or gives up on a reply and reports an unknown outcome.
         for role, actor in enumerate(world.actors):
@@ -179,54 +175,65 @@ class Protocol:
             "decision_overwritten": (Row.WAITING, Row.COMMITTING),
             "sweep_overwrites_a_waiting_row": (Row.PREPARING, Row.WAITING),
             "swept_row_revived": (Row.PREPARING, Row.ABORTING),
-            "row_compared_without_its_transaction": (Row.WAITING, Row.REUSED),
+            "row_compared_without_its_transaction": (Row.WAITING, REUSED),
         }
         if world.row is not swap.old and overwritten.get(self.mutant) != (swap.old, world.row):
             return world, False
-        assert world.row is not Row.REUSED, "another transaction's row is changed"
+        assert world.row is not REUSED, "another transaction's row is changed"
         return world._replace(row=swap.new), True
 
     def start(self, world, role):
         """Yield the worlds in which an idle role has found work."""
-        if role in (COMMITTER, ABORTER) and role not in world.started:
-            is_early = self.mutant == "decided_while_preparing" and world.row is Row.PREPARING
-            if world.row is Row.WAITING or is_early:
-                swap = Swap(world.row, Row.COMMITTING if role == COMMITTER else Row.ABORTING)
-                world = world._replace(started=world.started | {role})
-                if self.mutant == "votes_before_the_decision" and role == COMMITTER:
-                    world = world._replace(strays=world.strays.union(to_all(Action.STATUS)))
-                yield sending(world, role, swap)
-        elif sum(1 for it in world.actors if it and it.coordinator) >= COORDINATORS_MAX:
+        is_busy = sum(1 for it in world.actors if it and it.coordinator) >= COORDINATORS_MAX
+        if role in (COMMITTER, ABORTER):
+            decision = Row.COMMITTING if role == COMMITTER else Row.ABORTING
+            command = protocol.decide(world.row, decision)
+            if self.mutant == "decided_while_preparing" and world.row is Row.PREPARING:
+                command = Swap(world.row, decision)
+            # A client repeats its statement until that has succeeded.
+            is_repeated = role in world.started
+            if command is End.REFUSED or role in world.succeeded or (is_repeated and is_busy):
+                return
+            if is_repeated and self.mutant == "decision_not_swept":
+                return
+            world = world._replace(started=world.started | {role})
+            if self.mutant == "votes_before_the_decision" and role == COMMITTER:
+                world = world._replace(strays=world.strays.union(to_all(Action.STATUS)))
+            yield self.run(world, role, command)
+        elif is_busy:
             return
         elif role == SWEEPER:
-            expired = Row.WAITING if self.mutant == "waiting_row_expires" else Row.PREPARING
-            if world.row is expired and self.mutant != "preparing_row_not_swept":
-                yield sending(world, role, Swap(expired, Row.ABORTING))
-            if world.row in (Row.COMMITTING, Row.ABORTING) and self.mutant != "decision_not_swept":
-                yield self.carry_out(world, role)
+            unswept = {
+                "preparing_row_not_swept": [Row.PREPARING],
+                "decision_not_swept": [Row.COMMITTING, Row.ABORTING],
+            }
+            if world.row is Row.WAITING and self.mutant == "waiting_row_expires":
+                yield sending(world, role, Swap(Row.WAITING, Row.ABORTING))
+            if world.row not in (Row.ABSENT, REUSED, *unswept.get(self.mutant, ())):
+                yield self.run(world, role, protocol.sweep(world.row))
         elif role == RECOVERY:
             overdue = Part.HELD if self.mutant == "held_part_recovered" else Part.VOTED
             if overdue in world.parts:
                 yield self.coordinate(world, role, begin(Origin.PREPARED, GROUPS, is_strict=True))
 
-    def carry_out(self, world, role):
-        """Return the world in which a role acts on the row that it has just read or written."""
-        if world.row is Row.PREPARING:
-            return sending(world, role, *to_all(HOLD))
-        if world.row in (Row.WAITING, Row.ABSENT):
-            return sending(answered(world, role), role)
+    def run(self, world, role, command):
+        """Return the world in which a role has begun a command."""
+        if isinstance(command, End):
+            return sending(answered(world, role) if SUCCESS.get(role) is command else world, role)
+        if isinstance(command, Swap):
+            return sending(world, role, command)
+        if command is not Round.COMMIT:
+            return sending(world, role, *to_all(HOLD if command is Round.HOLD else Action.ABORT))
         if self.mutant == "answered_at_the_decision" and role == COMMITTER:
             world = answered(world, role)
-        if world.row is Row.ABORTING:
-            return sending(world, role, *to_all(Action.ABORT))
         return self.coordinate(world, role, begin(Origin.PREPARED, GROUPS, is_strict=True))
+
+    def after(self, world, role, done, *, has_succeeded=True):
+        return self.run(world, role, protocol.step(done, has_succeeded=has_succeeded))
 
     def on_reply(self, world, role, message, reply):
         if isinstance(message, Swap):
-            # A failed deletion means that the sweeper has finished the same decision.
-            if message.new is Row.ABSENT:
-                return sending(answered(world, role), role)
-            return self.carry_out(world, role) if reply else sending(world, role)
+            return self.after(sending(world, role), role, message, has_succeeded=reply)
 
         actor = world.actors[role]
         rest = actor.in_flight - {message}
@@ -235,11 +242,11 @@ class Protocol:
             return self.coordinate(world, role, actor.coordinator, message.group, reply)
         if message.action == Action.ABORT:
             is_done = not rest or self.mutant == "row_deleted_before_all_aborts"
-            return sending(world, role, Swap(Row.ABORTING, Row.ABSENT)) if is_done else world
+            return self.after(world, role, Round.DISCARD) if is_done else world
         if reply != HOLD and self.mutant != "refused_hold_ignored":
-            # The statement fails, and its node sweeps the row.
-            return abandoned(world, role) if rest else world
-        return world if rest else sending(world, role, Swap(Row.PREPARING, Row.WAITING))
+            world = abandoned(world, role) if rest else world
+            return self.after(world, role, Round.HOLD, has_succeeded=False)
+        return world if rest else self.after(world, role, Round.HOLD)
 
     def coordinate(self, world, role, state, group=None, reply=None):
         state, commands = cached_step(state, group, reply)
@@ -252,7 +259,7 @@ class Protocol:
             return sending(world, role)
         if self.mutant == "outcome_taken_from_the_replies":
             assert state.is_committed, "a commit is reported as failed"
-        return sending(world, role, Swap(Row.COMMITTING, Row.ABSENT))
+        return self.after(world, role, Round.COMMIT)
 
 
 @pytest.mark.slow
@@ -287,4 +294,4 @@ MUTANTS = {
 @pytest.mark.parametrize("mutant", MUTANTS)
 def test_each_rule_of_the_protocol_is_needed(mutant):
     with pytest.raises(AssertionError, match=MUTANTS[mutant]):
-        Protocol(mutant).explore(faults=int(mutant == "decision_not_swept"))
+        Protocol(mutant).explore(faults=int(mutant.endswith("not_swept")))

@@ -92,7 +92,7 @@ def rename(context: Context, name: str, new: str) -> Change:
     database = _owned(context, name)
     context.require({"creates_databases": "rename database"})
     _check_new_name(context, new)
-    return updated(replace(database, name=new))
+    return replace(updated(replace(database, name=new)), unused_database=(database.oid, name))
 
 
 def set_owner(context: Context, *, object_: String, newowner: RoleSpec) -> Change:
@@ -152,4 +152,6 @@ def drop(context: Context, *, dbname: str, missing_ok: bool) -> Change:
 
     database = _owned(context, dbname)
     contents = context.look_up({"database_contents": database.oid}, tuple[int, ...])
-    return Decision(dict.fromkeys([*contents, database.oid]))
+    return Decision(
+        dict.fromkeys([*contents, database.oid]), unused_database=(database.oid, dbname)
+    )

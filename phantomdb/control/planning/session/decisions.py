@@ -21,6 +21,7 @@ from phantomdb.control.planning.plan import Query
 from phantomdb.control.planning.session.numbers import ObjectNumbers
 from phantomdb.control.planning.session.prefixes import PrefixBarrier
 from phantomdb.control.routines import INLINE, compile_body
+from phantomdb.control.transactions.prepared.service import PreparedTransactions
 from phantomdb.core import Node
 from phantomdb.core.events import SessionRequest
 from phantomdb.core.session_events import (
@@ -29,6 +30,7 @@ from phantomdb.core.session_events import (
     PlanWanted,
     PrefixesChanged,
     SchemaWanted,
+    TwoPhaseWanted,
 )
 from phantomdb.core.syntax import check_syntax
 
@@ -60,6 +62,7 @@ class Decisions:
         prefixes: PrefixBarrier,
         *,
         decide: Callable[[Change, Sequence[int]], Decision],
+        prepared: PreparedTransactions,
     ) -> None:
         """`nursery` has the decisions in progress. `place` finds shards; `call` runs functions.
 
@@ -67,6 +70,7 @@ class Decisions:
         """
         self._decide = decide
         self._call = call
+        self._prepared = prepared
         self._prefixes = prefixes
         self._node = node
         self._place = place
@@ -82,6 +86,8 @@ class Decisions:
                 self._nursery.start_soon(self._change, event.session, number, change)
             case CallWanted() as call:
                 self._nursery.start_soon(self._call, event.session, call)
+            case TwoPhaseWanted() as step:
+                self._nursery.start_soon(self._prepared.answer, event.session, step)
             case PrefixesChanged(number):
                 self._nursery.start_soon(self._prefixes.answer, event.session, number)
             case CompileWanted(number, source):
@@ -117,6 +123,8 @@ class Decisions:
                 first_set, copies = await self._place(change.target)
                 target = replace(change.target, copies=copies)
                 change = replace(change, target=target, first_set=first_set)
+            if isinstance(change, Decision) and change.unused_database:
+                await self._prepared.check_unused(*change.unused_database)
             wanted = change.oids_needed
             decision = self._decide(change, await self._numbers.take(wanted) if wanted else ())
             objects = {

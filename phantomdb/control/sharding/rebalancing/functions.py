@@ -28,6 +28,7 @@ from phantomdb.control.sharding.jobs import ClusterState, Progress
 from phantomdb.control.sharding.planner import THRESHOLD, Move, Rules
 from phantomdb.control.sharding.rebalancing.display import describe_job, describe_move
 from phantomdb.control.sharding.rebalancing.operations import Operations, single_move
+from phantomdb.control.transactions.prepared.service import PreparedTransactions
 from phantomdb.core.session_events import CallWanted
 
 logger = logging.getLogger("phantomdb.cluster.rebalancing.functions")
@@ -63,12 +64,14 @@ class ClusterFunctions:
         publish: Callable[[], None],
         statements: Statements,
         activity: CitusActivity,
+        prepared: PreparedTransactions,
     ) -> None:
         """`publish` gives the core the current placements and settings, which sessions show."""
         self._operations = operations
         self._survey = operations.survey
         self._node = operations.survey.node
         self._publish = publish
+        self._prepared = prepared
         self._statements, self._activity = statements, activity
         self._functions: dict[str, Callable[[CallWanted], Awaitable[Result]]] = {
             "citus_rebalance_start": self._start,
@@ -81,6 +84,7 @@ class ClusterFunctions:
             "citus_stat_activity": self._list_sessions,
             "citus_drain_node": self._drain,
             "citus_remove_node": self._drain,
+            "pg_prepared_xacts": self._list_prepared,
             "pg_reload_conf": self._reload,
             "pg_stat_statements": self._list_statements,
             "pg_stat_statements_reset": self._reset_statements,
@@ -108,6 +112,9 @@ class ClusterFunctions:
 
     async def _reset_statements(self, _call: CallWanted) -> Result:
         return Result(notices=await self._statements.reset())
+
+    async def _list_prepared(self, _call: CallWanted) -> Result:
+        return Result(await self._prepared.rows())
 
     async def _list_sessions(self, call: CallWanted) -> Result:
         return Result(*await self._activity.rows(call.role))

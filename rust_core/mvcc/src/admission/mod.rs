@@ -517,18 +517,34 @@ impl Admissions {
     pub fn finish(&mut self, owner: Owner) -> Vec<RequestId> {
         self.removals.finish(owner);
         let mut ready = self.give_up(owner);
+        let readers = self.withdraw(owner);
+        self.detach(owner);
         let holding = self.owners.remove(&owner).expect("the owner was admitted");
-        self.proposed.remove(&owner);
-        self.wide.remove(&owner);
         self.bulk.remove(owner);
-        for companion in &holding.companions {
-            let other = self.owners.get_mut(companion).expect("a companion is a known owner");
-            other.companions.retain(|it| *it != owner);
-        }
         for (key, _) in holding.taken.iter().filter(|(_, before)| before.is_none()) {
             self.leave(key, owner, &mut ready);
         }
-        for reader in holding.readers {
+        ready.extend(readers);
+        ready
+    }
+
+    /// Undoes `attach` for all companions of an owner.
+    pub fn detach(&mut self, owner: Owner) {
+        let holding = self.owners.get_mut(&owner).expect("the owner was admitted");
+        for companion in std::mem::take(&mut holding.companions) {
+            let other = self.owners.get_mut(&companion).expect("a companion is a known owner");
+            other.companions.retain(|it| *it != owner);
+        }
+    }
+
+    /// Undoes `proposed`, and keeps the owner's locks. Returns the reads that are now unblocked.
+    pub fn withdraw(&mut self, owner: Owner) -> Vec<RequestId> {
+        let holding = self.owners.get_mut(&owner).expect("the owner was admitted");
+        holding.commit = None;
+        self.proposed.remove(&owner);
+        self.wide.remove(&owner);
+        let mut ready = Vec::new();
+        for reader in std::mem::take(&mut holding.readers) {
             let Some(waits_for) = self.reads.get_mut(&reader) else { continue };
             *waits_for -= 1;
             if *waits_for == 0 {

@@ -15,6 +15,11 @@ impl Removals {
         self.0.entry(owner).or_default().insert(key.to_vec());
     }
 
+    /// The keys that an owner has deleted.
+    pub fn of(&self, owner: Owner) -> Vec<Vec<u8>> {
+        self.0.get(&owner).into_iter().flatten().cloned().collect()
+    }
+
     /// The keys that begin with `prefix`, and that owners other than `owner` have deleted.
     pub fn of_others(&self, owner: Owner, prefix: &[u8]) -> impl Iterator<Item = &Vec<u8>> {
         let others = self.0.iter().filter(move |(holder, _)| **holder != owner);

@@ -67,6 +67,8 @@ impl NodeCore {
         let by_lease =
             self.replication.barriers().by_lease + *fronts.get_mut("session_thread_reads");
         let (disk, elections) = (self.replication.disk(), self.replication.elections());
+        let held_intents = self.front.commits.records().held_intents();
+        let open_intents = self.leaders.horizon().pending_count().saturating_sub(held_intents);
         let (prepared, outcomes) = self.front.commits.records().counts();
         let incidents = self.replication.engine().incidents().counts();
         let numbers = [
@@ -88,7 +90,7 @@ impl NodeCore {
             ("barriers_by_lease", by_lease),
             ("barriers_by_round", self.replication.barriers().by_round),
             ("requests", requests as u64),
-            ("open_intents", self.leaders.horizon().pending_count() as u64),
+            ("open_intents", open_intents as u64),
             ("hold_age_ms", self.catalog.holds().age_ms(self.replication.hlc())),
             ("shard_deadlocks", self.leaders.deadlocks()),
             ("peer_requests", self.parts.requests()),

@@ -23,9 +23,11 @@ impl Sessions {
         let is_asked = session.running.as_ref().is_some_and(|running| running.cancelled.is_some());
         if error.severity != Severity::Fatal
             && let Some(running) = session.running.as_mut()
-            && running.stage.has_request()
             && let owner = Owner::Session(id, running.number)
-            && (services.gateway.is_write_at_leader(owner) || services.commits.has_client(owner))
+            && (running.procedure.is_two_phase()
+                || running.stage.has_request()
+                    && (services.gateway.is_write_at_leader(owner)
+                        || services.commits.has_client(owner)))
         {
             services.send(Input::AskToCancel(owner));
             session.pg.interrupt_routines(&error);

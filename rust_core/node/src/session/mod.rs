@@ -83,6 +83,7 @@ use slow::StatementMetrics;
 use state::{PendingStatement, Stage};
 use table::SessionTable;
 use temporary::TemporarySchemas;
+use transaction::two_phase;
 
 /// The low bits of a pid, which identify the session. The rest identifies the node.
 const SLOT_BITS: u32 = 21;
@@ -366,6 +367,7 @@ impl Sessions {
             return; // Its temporary tables are gone, so a name could resolve to a permanent table.
         }
         let session = &mut self.live[id];
+        two_phase::note_request(session, services, &request);
         match request {
             Request::Split(text) => {
                 session.time_text(services.now, &text);
@@ -401,6 +403,7 @@ impl Sessions {
             }
             Request::Compile(source) => self.compile(services, id, &source),
             Request::Commit => self.commit(services, id),
+            Request::TwoPhase(verb, name) => two_phase::begin(self, services, id, verb, name),
             Request::Rollback => session.roll_back(services, &self.catalog),
             Request::Savepoint => session.savepoint(services),
             Request::RollbackTo(savepoint) => session.roll_back_to(services, savepoint),

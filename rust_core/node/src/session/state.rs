@@ -25,6 +25,7 @@ use super::roles::logins::PendingLogin;
 use super::roles::rights::SuperuserCache;
 use super::run::pauses::PausedQueries;
 use super::slow::{Timing, Wait, cut};
+use super::transaction::two_phase::TwoPhase;
 use super::transaction::{Snapshot, Transaction, ViewRead};
 use super::{Protocol, SessionEvent, SessionId};
 
@@ -213,6 +214,8 @@ pub enum Procedure {
     ViewSnapshot(Box<PendingStatement>, Arc<CatalogSnapshot>),
     /// A LOCK TABLE, and the locks that it still needs.
     LockTables(PendingLocks),
+    /// A statement of two-phase commit.
+    TwoPhase(Box<TwoPhase>),
 }
 
 impl Procedure {
@@ -227,6 +230,10 @@ impl Procedure {
 
     pub fn internal_requests_mut(&mut self) -> Option<&mut InternalRequests> {
         if let Self::InternalRequests(requests) = self { Some(requests) } else { None }
+    }
+
+    pub fn is_two_phase(&self) -> bool {
+        matches!(self, Self::TwoPhase(_))
     }
 
     pub fn change(&self) -> Option<&Change> {

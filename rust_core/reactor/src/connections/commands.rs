@@ -115,6 +115,8 @@ impl Connections {
             Command::SearchIndexes(token) => {
                 self.events.push_back(Event::Ended(token, core.search_indexes()));
             }
+            Command::CommitHeld(token, txn, groups) => core.commit_held(token, txn, &groups),
+            Command::DiscardHeld(token, txn, group) => core.discard_held(token, txn, group),
             Command::BreakDeadlock(token, group, txn, request) => {
                 core.break_deadlock(token, group, txn, request);
             }

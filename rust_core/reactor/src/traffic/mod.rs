@@ -177,6 +177,10 @@ pub enum Command {
     SearchIndexes(u64),
     /// Fails a waiting request with `40P01`: a token, its group, its transaction, its number.
     BreakDeadlock(u64, GroupId, [u8; 16], u64),
+    /// Commits the held parts of a transaction: a token, the transaction, its participants.
+    CommitHeld(u64, [u8; 16], Vec<GroupId>),
+    /// Discards a held part: a token, the transaction, the group.
+    DiscardHeld(u64, [u8; 16], GroupId),
     /// Begins elections.
     Campaign(Vec<GroupId>),
     /// Transfers leadership: a token, the group, and the transfer target (`NONE` for any). The

@@ -32,6 +32,7 @@ pub fn description(name: &str) -> &'static str {
         "max_identifier_length" => "The most bytes of a name.",
         "max_index_keys" => "The most columns of an index.",
         "max_parallel_workers_per_gather" => "0 keeps queries of local tables on one worker.",
+        "max_prepared_transactions" => "The most prepared transactions in the cluster.",
         "password_encryption" => "How passwords are stored.",
         "row_security" => "Off makes a query fail instead of applying policies.",
         "search_path" => "The schemas in which unqualified names are looked up.",

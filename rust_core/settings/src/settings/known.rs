@@ -255,6 +255,7 @@ pub(super) static SETTINGS: &[Setting] = &[
     setting("max_parallel_maintenance_workers", Kind::Integer(0, 1024, Unit::None), "2"),
     setting("max_parallel_workers", Kind::Integer(0, 1024, Unit::None), "8"),
     setting("max_parallel_workers_per_gather", Kind::Integer(0, 1024, Unit::None), "2"),
+    setting("max_prepared_transactions", Kind::Fixed, "1000"),
     setting("parallel_setup_cost", Kind::Real(0.0, f64::MAX), "1000"),
     setting("parallel_tuple_cost", Kind::Real(0.0, f64::MAX), "0.1"),
     // PhantomDB's own settings are hidden, as PostgreSQL hides such names until an extension
@@ -381,7 +382,7 @@ const FOREIGN: &str = "
     logging_collector logical_decoding_work_mem maintenance_io_concurrency
     max_files_per_process max_function_args max_locks_per_transaction
     max_logical_replication_workers max_pred_locks_per_page max_pred_locks_per_relation
-    max_pred_locks_per_transaction max_prepared_transactions max_replication_slots
+    max_pred_locks_per_transaction max_replication_slots
     max_slot_wal_keep_size max_stack_depth max_standby_archive_delay max_standby_streaming_delay
     max_sync_workers_per_subscription max_wal_senders max_wal_size max_worker_processes
     min_dynamic_shared_memory min_parallel_index_scan_size min_parallel_table_scan_size min_wal_size

@@ -314,7 +314,6 @@ fn errors_have_postgresqls_code_and_position() {
 #[test]
 fn errors_name_the_unsupported_feature() {
     for (text, named) in [
-        ("prepare transaction 'x'", "PREPARE TRANSACTION"),
         ("select xmlforest(1 as a)", "XMLFOREST"),
         ("select 'a' is document", "IS DOCUMENT"),
         ("select (row(1, 2)).f1", "selecting a field of an anonymous record"),

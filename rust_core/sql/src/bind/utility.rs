@@ -11,7 +11,7 @@ use phantom_types::{TypeId, quoted};
 use super::access::{check_checkpoint, check_owner};
 use super::{Binder, Bound, BoundStatement, inner, objects, words};
 use crate::statement::{
-    Body, Discard, LockTables, ResultColumn, TableLockMode, TransactionVerb, Utility,
+    Body, Discard, LockTables, ResultColumn, TableLockMode, TransactionVerb, TwoPhaseVerb, Utility,
 };
 
 /// The modes of LOCK TABLE, which the parser numbers from 1.
@@ -224,6 +224,7 @@ fn transaction_modes(options: &[protobuf::Node]) -> Result<Vec<(String, String)>
 fn transaction_verb(stmt: &protobuf::TransactionStmt) -> Result<TransactionVerb> {
     use TransactionStmtKind as Kind;
     let savepoint = || stmt.savepoint_name.clone();
+    let two_phase = |verb| TransactionVerb::TwoPhase(verb, stmt.gid.clone());
     Ok(match stmt.kind() {
         kind @ (Kind::TransStmtBegin | Kind::TransStmtStart) => TransactionVerb::Begin {
             is_start: kind == Kind::TransStmtStart,
@@ -234,9 +235,9 @@ fn transaction_verb(stmt: &protobuf::TransactionStmt) -> Result<TransactionVerb>
         Kind::TransStmtSavepoint => TransactionVerb::Savepoint(savepoint()),
         Kind::TransStmtRelease => TransactionVerb::Release(savepoint()),
         Kind::TransStmtRollbackTo => TransactionVerb::RollbackTo(savepoint()),
-        Kind::TransStmtPrepare => return Err(Error::unsupported("PREPARE TRANSACTION")),
-        Kind::TransStmtCommitPrepared => return Err(Error::unsupported("COMMIT PREPARED")),
-        Kind::TransStmtRollbackPrepared => return Err(Error::unsupported("ROLLBACK PREPARED")),
+        Kind::TransStmtPrepare => two_phase(TwoPhaseVerb::Prepare),
+        Kind::TransStmtCommitPrepared => two_phase(TwoPhaseVerb::Commit),
+        Kind::TransStmtRollbackPrepared => two_phase(TwoPhaseVerb::Rollback),
         Kind::Undefined => return Err(Error::unsupported("a transaction command")),
     })
 }

@@ -17,8 +17,11 @@ use phantom_types::{Datum, EncodedRows, EvalContext, NO_TYPMOD, TypeId, format};
 /// The OIDs of the relations that are results of functions.
 pub const RESULTS: RangeInclusive<u32> = 9_320..=9_339;
 
-/// The functions whose results are gathered from all nodes, and can also be read as views.
-pub const VIEWS: [&str; 2] = ["pg_stat_statements", "citus_stat_activity"];
+/// The OID of `pg_prepared_xacts`, which is such a result too, but a view in the catalogs.
+pub const PREPARED_XACTS: u32 = 12_090;
+
+/// The functions whose results describe the whole cluster, and can also be read as views.
+pub const VIEWS: [&str; 3] = ["pg_prepared_xacts", "pg_stat_statements", "citus_stat_activity"];
 
 /// The name and type of a parameter.
 pub type Parameter = (&'static str, TypeId);
@@ -67,7 +70,7 @@ pub static ALTER_SYSTEM: ClusterFunction =
 
 /// A call means the first function of its name whose parameters fit its arguments.
 #[rustfmt::skip] // A line a function.
-static FUNCTIONS: [ClusterFunction; 14] = [
+static FUNCTIONS: [ClusterFunction; 15] = [
     action("citus_rebalance_start", &[STRATEGY, DRAIN_ONLY, MODE], 0),
     inquiry("citus_rebalance_status", &[("raw", TypeId::BOOL)]),
     inquiry("citus_rebalance_wait", &[]),
@@ -80,6 +83,7 @@ static FUNCTIONS: [ClusterFunction; 14] = [
     action("citus_remove_node", &[HOST, PORT], 2),
     action("pg_reload_conf", &[], 0),
     inquiry("citus_stat_activity", &[]),
+    inquiry("pg_prepared_xacts", &[]),
     inquiry("pg_stat_statements", &[("showtext", TypeId::BOOL)]),
     action("pg_stat_statements_reset", &[], 0),
 ];
@@ -97,7 +101,11 @@ impl ClusterFunction {
 
     /// Its name in messages.
     pub fn shown(&self) -> String {
-        if *self == ALTER_SYSTEM { self.name.to_owned() } else { format!("{}()", self.name) }
+        if *self == ALTER_SYSTEM || self.name == "pg_prepared_xacts" {
+            self.name.to_owned()
+        } else {
+            format!("{}()", self.name)
+        }
     }
 }
 

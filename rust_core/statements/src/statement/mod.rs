@@ -38,7 +38,7 @@ pub use session_calls::{Fact, SessionRequest};
 pub use session_calls::{RAW, SessionUse, is_asked};
 pub use settings_read::SettingsRead;
 pub use shared_plan::SharedPlan;
-pub use utility::{Discard, FetchRows, TransactionVerb, Utility};
+pub use utility::{Discard, FetchRows, TransactionVerb, TwoPhaseVerb, Utility};
 
 /// The OID of `pg_blocking_pids`, which needs the holders of locks.
 const BLOCKING: u32 = 2561;

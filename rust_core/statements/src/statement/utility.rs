@@ -119,6 +119,30 @@ pub enum TransactionVerb {
     Release(String),
     /// ROLLBACK TO SAVEPOINT.
     RollbackTo(String),
+    /// A statement of two-phase commit, with the transaction's name.
+    TwoPhase(TwoPhaseVerb, String),
+}
+
+/// A statement of two-phase commit.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TwoPhaseVerb {
+    /// PREPARE TRANSACTION.
+    Prepare,
+    /// COMMIT PREPARED.
+    Commit,
+    /// ROLLBACK PREPARED.
+    Rollback,
+}
+
+impl TwoPhaseVerb {
+    /// The command tag.
+    pub fn tag(self) -> &'static str {
+        match self {
+            Self::Prepare => "PREPARE TRANSACTION",
+            Self::Commit => "COMMIT PREPARED",
+            Self::Rollback => "ROLLBACK PREPARED",
+        }
+    }
 }
 
 /// The target of DISCARD.
@@ -174,6 +198,7 @@ impl TransactionVerb {
             Self::Rollback { .. } | Self::RollbackTo(_) => "ROLLBACK",
             Self::Savepoint(_) => "SAVEPOINT",
             Self::Release(_) => "RELEASE",
+            Self::TwoPhase(verb, _) => verb.tag(),
         }
     }
 }

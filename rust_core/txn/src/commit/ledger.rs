@@ -55,6 +55,7 @@ impl Ledger {
     pub fn note(&mut self, group: GroupId, state: PartState) {
         let participant = self.participants.get_mut(&group).expect("only participants are asked");
         match state {
+            PartState::Held => {}
             PartState::Prepared(vote) => participant.vote = Some(vote),
             PartState::Committed(at) => {
                 participant.is_finished = true;

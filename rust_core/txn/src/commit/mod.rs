@@ -17,15 +17,16 @@
 //! ```
 //!
 //! `ledger` holds the evidence about one transaction, and `forgets` repeats lost requests to drop its
-//! outcomes.
+//! outcomes. `held` has the rounds of clients' prepared transactions.
 
 mod forgets;
+mod held;
 mod ledger;
 
 use std::collections::VecDeque;
 
 use minicbor::Decoder;
-use phantom_base::{Error, GroupId, Map, Nanos, Set, mark, sqlstate};
+use phantom_base::{Error, GroupId, Map, Nanos, Set, Timestamp, mark, sqlstate};
 use phantom_replication::entry::TxnId;
 use phantom_replication::features::DECISIONS;
 use phantom_types::Share;
@@ -82,6 +83,8 @@ struct Open {
     /// The reason for opening the commit: `client`, `prepared` or `outcome`.
     origin: &'static str,
     is_strict: bool,
+    /// Whether its parts are only to be held.
+    is_hold: bool,
     client: Option<Owner>,
     /// The groups with a request in flight, and whether that is their Prepare.
     in_flight: Map<GroupId, bool>,
@@ -182,6 +185,7 @@ impl Commits {
         let ledger = Ledger::new(&groups, Some(context.leaders.hlc()));
         let number = self.add(Open {
             is_strict,
+            is_hold: prepares.iter().filter_map(|it| it.work.as_prepare()).any(|it| it.is_held),
             client: Some(client),
             in_flight: groups.iter().map(|group| (*group, true)).collect(),
             is_smooth: !is_strict && context.leaders.common_features() & DECISIONS != 0,
@@ -211,6 +215,9 @@ impl Commits {
         let now = context.now;
         let Some(open) = self.open.get_mut(&number) else { return };
         let was_prepare = open.in_flight.remove(&group) == Some(true);
+        if open.is_hold {
+            return self.on_hold_reply(number, result, gateway, context);
+        }
         let was_decided = open.is_decided();
 
         // Record the participant's state in the ledger.
@@ -221,6 +228,7 @@ impl Commits {
                     PartState::Prepared(_) => "prepared",
                     PartState::Committed(_) => "committed",
                     PartState::Never(_) => "never",
+                    PartState::Held => "lost",
                 }
             }
             FlowEvent::Failed(error)
@@ -343,10 +351,16 @@ impl Commits {
         let Some(client) = open.client.take() else { return };
         let result = match open.ledger.commit_timestamp() {
             Some(commit) => {
-                self.counts.commits += 1;
+                self.counts.commits += u64::from(open.ledger.participants().count() > 1);
                 FlowEvent::Finished(0, commit)
             }
-            None if open.ledger.is_aborted() => {
+            None if open.is_hold && open.refusal.is_none() && open.in_flight.is_empty() => {
+                FlowEvent::Finished(0, Timestamp::MIN)
+            }
+            None if open.origin != "client" && open.ledger.is_finished() => {
+                FlowEvent::Finished(0, Timestamp::MIN)
+            }
+            None if open.is_hold || open.ledger.is_aborted() => {
                 FlowEvent::Failed(open.refusal.take().unwrap_or_else(never_prepared))
             }
             None => FlowEvent::Failed(in_doubt()),
@@ -412,6 +426,7 @@ impl Commits {
         let old = self.records.select(|group, record| {
             let age_ms = if record.part.is_some() { RECOVER_AFTER_MS } else { OUTCOME_KEPT_MS };
             now.ms() >= record.stamp.ms() + age_ms
+                && !record.is_held()
                 && context.leaders.leader(group) == gateway.node()
         });
 
@@ -451,6 +466,7 @@ impl Open {
             ledger,
             origin,
             is_strict: false,
+            is_hold: false,
             client: None,
             in_flight: Map::new(),
             unreported: Vec::new(),

@@ -431,7 +431,7 @@ impl GroupLeader {
 
         active.expect_rows(&self.admissions, &mut wanted);
         wanted.extend(tables);
-        if is_prepare {
+        if active.prepare.as_ref().is_some_and(|it| !it.is_held) {
             // The session's advisory locks must outlast this leader until the other groups have committed.
             wanted.extend(self.advisory_locks_of(held));
         }

@@ -9,18 +9,19 @@ use phantom_base::{Error, Timestamp, mutant, sqlstate};
 use phantom_exec::{RowWrite, Seen, StoredRow, concurrent_update};
 use phantom_lsm::{Batch, Keyspace};
 use phantom_mvcc::key::{DATA, ROW_FLAGS, RelationId};
-use phantom_mvcc::{COVERED, Fate, Own, intents};
+use phantom_mvcc::{COVERED, Fate, Mode, Own, intents};
 use phantom_query::catalog::{FIRST_USER_OID, NO_COLOCATION, Table};
 use phantom_raft::Outcome;
 use phantom_replication::Refused;
-use phantom_replication::entry::{BoundTable, NewEntry};
+use phantom_replication::entry::{BoundTable, NewEntry, TxnId};
 
 use super::active::{Active, Answer, Job, Stage};
 use super::rows::HERE_BYTES_MAX;
+use super::shards::{guard_key, guarded_reads};
 use super::storage::whole_key;
 use super::transactions::locks::lost_locks;
 use super::transactions::schema::{is_schema_key, schema_key_in};
-use super::work::Grant;
+use super::work::{Grant, Level};
 use super::{Context, Effect, GroupLeader, Replica, RequestId};
 use crate::catalog::bound_table;
 
@@ -138,6 +139,23 @@ pub fn check_write_bytes(bytes: usize, replica: &dyn Replica) -> Result<(), Erro
         .with_hint("Write smaller rows."))
 }
 
+/// Makes a write wait for a prepared part that has read its keys. `guard` names the part if a client has prepared
+/// it. That wait may be long, so a serializable writer fails instead.
+fn yield_to_reader(
+    leader: &mut GroupLeader,
+    context: &mut Context<'_>,
+    request: RequestId,
+    guard: Option<TxnId>,
+) {
+    match guard {
+        None => leader.shards.parked.push(request),
+        Some(_) if leader.active[request].scope.level == Level::Serializable => {
+            leader.fail(context, request, guarded_reads());
+        }
+        Some(txn) => _ = leader.wait_for(context, request, vec![(guard_key(txn), Mode::KeyShare)]),
+    }
+}
+
 impl Active {
     /// Names the target of a write for error messages.
     pub(super) fn target(&self) -> String {
@@ -165,11 +183,12 @@ impl GroupLeader {
             return;
         }
         let active = &mut self.active[request];
-        if self.shards.prepared.has_reader_of(&puts.iter().map(|put| &put.key), &active.intent_keys)
-        {
+        let keys = puts.iter().map(|put| &put.key);
+        let guard = self.shards.prepared.guard_of(&keys, &active.intent_keys);
+        if guard.is_some() || self.shards.prepared.has_reader_of(&keys, &active.intent_keys) {
             // That part may commit above this write, and its reads must hold until then.
             self.look_again_later(request, Some(answer));
-            return self.shards.parked.push(request);
+            return yield_to_reader(self, context, request, guard);
         }
         let Some(commit) = context.replica.tick() else {
             self.await_stamp(context, request, Some(answer));
@@ -211,7 +230,6 @@ impl GroupLeader {
         let owner = active.scope.owner;
         self.admissions.proposed(owner, commit, is_wide);
         if self.read_gate.is_some() && !mutant!("gate_open_for_a_commit") {
-            let keys = puts.iter().map(|put| &put.key);
             let changes_schema = keys.clone().any(|key| is_schema_key(key))
                 && !mutant!("gate_open_for_a_schema_change");
             self.active[request].raised = self.raise(keys, is_wide || changes_schema);

@@ -7,7 +7,7 @@ use phantom_routines::PausedQuery;
 use phantom_sql::routine::view::Suspension;
 use phantom_sql::routine::{Binding, Bound};
 use phantom_sql::schema::Exemptions;
-use phantom_sql::statement::Prepared;
+use phantom_sql::statement::{Prepared, TwoPhaseVerb};
 use phantom_types::{Batch, Datum};
 
 use super::{Job, Notified};
@@ -61,6 +61,8 @@ pub enum Request {
     /// Commit the session's transaction; answered with `Outcome::Done`. The transaction ends even
     /// on failure.
     Commit,
+    /// Prepare the session's transaction under a name, or end a prepared one; answered with `Outcome::Done`.
+    TwoPhase(TwoPhaseVerb, String),
     /// Look up the role that a client logs in as; answered with `Outcome::Login`.
     Login {
         /// The role's name.

@@ -36,6 +36,7 @@ mod simple;
 mod startup;
 mod steps;
 mod transaction;
+mod two_phase;
 mod utility;
 
 pub use codec::{MESSAGE_BYTES_MAX, STARTUP_BYTES_MAX};
@@ -47,4 +48,5 @@ pub use refusal::Refusal;
 pub use session::{Identity, PgSession};
 pub use startup::Admission;
 pub use transaction::{has_deferred_check, tables_of_deferred_triggers};
+pub use two_phase::cannot_prepare;
 pub use utility::Notified;

@@ -16,7 +16,7 @@ use phantom_query::bound::Command;
 use phantom_query::catalog::ForeignKey;
 use phantom_routines::DeferredTriggers;
 use phantom_sql::settings::{Isolation, Settings};
-use phantom_sql::statement::{Body, Prepared, TransactionVerb, Utility};
+use phantom_sql::statement::{Body, Prepared, TransactionVerb, TwoPhaseVerb, Utility};
 use phantom_system::Usage;
 use phantom_types::Datum;
 
@@ -27,6 +27,7 @@ use super::message::{Outcome, Request};
 use super::restart::{self, LoneChange};
 use super::savepoints::{Savepoint, Savepoints};
 use super::session::PgSession;
+use super::two_phase;
 
 /// The state of the transaction block.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -58,6 +59,8 @@ pub(super) struct Transaction {
     pub deferred_triggers: DeferredTriggers,
     /// Whether its commit is firing deferred triggers, which may defer further work.
     pub is_firing: bool,
+    /// The statement that ends it in place of a commit, and the name in that statement.
+    pub two_phase: Option<(TwoPhaseVerb, String)>,
     pub lone_change: Option<LoneChange>,
     /// The settings at the start of the transaction; `None` until it changes one.
     settings_before: Option<Box<Settings>>,
@@ -130,7 +133,13 @@ impl Transaction {
         let ends = statement.is_some_and(|statement| match &statement.body {
             Body::Empty => true,
             Body::Utility(Utility::Transaction(verb)) => {
-                matches!(verb, Verb::Commit { .. } | Verb::Rollback { .. } | Verb::RollbackTo(_))
+                matches!(
+                    verb,
+                    Verb::Commit { .. }
+                        | Verb::Rollback { .. }
+                        | Verb::RollbackTo(_)
+                        | Verb::TwoPhase(TwoPhaseVerb::Prepare, _)
+                )
             }
             _ => false,
         });
@@ -165,7 +174,7 @@ impl Transaction {
 }
 
 /// The result of a transaction command: its tag, and whether the driver must commit first.
-type CommandResult = (&'static str, bool);
+pub(super) type CommandResult = (&'static str, bool);
 
 impl PgSession {
     /// Sets whether the node is a standby. The client sees the change with its next transaction.
@@ -317,6 +326,9 @@ impl PgSession {
             }
             Outcome::Failed(error) => {
                 self.portals.close_with_transaction(&mut self.requests);
+                if self.transaction.two_phase.take().is_some() {
+                    self.requests.send(Request::Rollback);
+                }
                 self.transaction.block = Block::None;
                 self.fail(&error, &after);
             }
@@ -413,6 +425,7 @@ impl PgSession {
                 self.end_transaction();
                 Ok(("ROLLBACK", false))
             }
+            Verb::TwoPhase(verb, name) => two_phase::begin(self, *verb, name),
             Verb::Savepoint(name) => self.savepoints().declare(name).map(|()| ("SAVEPOINT", false)),
             Verb::Release(name) => {
                 let at = self.transaction.find_savepoint(name, "RELEASE SAVEPOINT")?;

@@ -18,7 +18,7 @@ use phantom_txn::adapters::refusal;
 use phantom_txn::gateway::wire::{self, envelope};
 use phantom_txn::gateway::{FlowEvent, message_bytes_max};
 use phantom_txn::heavy::Waiter;
-use phantom_txn::leader::work::{FlowId, Origin, Reply, ShardReply, ToLeader};
+use phantom_txn::leader::work::{FlowId, Origin, PartState, Reply, ShardReply, ToLeader};
 use phantom_txn::leader::{self, Input, RequestId, Turn};
 use phantom_txn::span::is_fragment_message;
 
@@ -279,6 +279,9 @@ impl NodeCore {
                 Ok(())
             }),
             FlowEvent::Failed(error) => control::encode_failed(&error),
+            FlowEvent::Shard(ShardReply::Part(state)) => {
+                control::encode_bool(matches!(state, PartState::Never(_)))
+            }
             FlowEvent::Shard(ShardReply::Waits(waits)) => {
                 control::encode_ok(|out| wire::write_waits(&waits, out))
             }

@@ -8,7 +8,7 @@ use phantom_txn::cbor::WRITES;
 use phantom_txn::gateway::wire::envelope;
 use phantom_txn::gateway::{self, Leaders as _, Owner};
 use phantom_txn::leader::Input;
-use phantom_txn::leader::work::{ShardWork, Work};
+use phantom_txn::leader::work::{Resolution, ShardWork, Work};
 use phantom_txn::span::{Caller, Request, job_of_message};
 
 use crate::core::NodeCore;
@@ -122,6 +122,18 @@ impl NodeCore {
                 Inbound::Commit(numbers.to_vec(), commands.to_vec()),
             );
         }
+    }
+
+    /// Commits the held parts of a transaction; the result arrives in `Effects::rows`.
+    pub fn commit_held(&mut self, token: u64, txn: TxnId, participants: &[GroupId]) {
+        let now = self.clock.monotonic_ns();
+        self.front.commits.commit_held(Owner::Control(token), txn, participants, now);
+    }
+
+    /// Discards a transaction's part in one group, unless it has voted; the result arrives in `Effects::rows`.
+    pub fn discard_held(&mut self, token: u64, txn: TxnId, group: GroupId) {
+        let work = ShardWork::Resolve(txn, Resolution::DiscardHeld);
+        self.submit_work(token, group, Work::Shard(work));
     }
 
     /// Collects the lock waits of all groups that have a leader; the result arrives in

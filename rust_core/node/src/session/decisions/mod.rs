@@ -45,7 +45,7 @@ const HERE: GroupId = GroupId(0);
 pub struct SessionEvent {
     /// The event's id, which the answer repeats.
     pub id: u64,
-    /// `plan`, `schema`, `call`, `prefixes` or `compile`.
+    /// `plan`, `schema`, `call`, `prefixes`, `two_phase` or `compile`.
     pub kind: &'static str,
     /// The request, as CBOR.
     pub body: Vec<u8>,

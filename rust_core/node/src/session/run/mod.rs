@@ -441,6 +441,8 @@ impl Sessions {
                 if let Some(change) = session.committed_change() {
                     change.add_notices(&notices);
                     self.report_commit(services, id);
+                } else if session.running.as_ref().is_some_and(|it| it.procedure.is_two_phase()) {
+                    super::transaction::two_phase::on_answer(self, services, id, &rows);
                 } else {
                     self.on_call_answered(services, id, &rows, &notices);
                 }

@@ -9,7 +9,7 @@ use phantom_wire::pg::Outcome;
 use super::{pauses, views};
 use crate::session::plans::Awaited;
 use crate::session::state::{Procedure, Running, Stage};
-use crate::session::transaction::Snapshot;
+use crate::session::transaction::{Snapshot, two_phase};
 use crate::session::{SessionId, Sessions, TxnServices};
 
 impl Sessions {
@@ -34,6 +34,10 @@ impl Sessions {
         // Continue the procedure that awaits the event, or record the statement's output.
         let is_internal = matches!(running.stage, Stage::InternalRequest);
         match event {
+            event if running.procedure.is_two_phase() => {
+                let refusal = if let FlowEvent::Failed(error) = event { Some(error) } else { None };
+                return two_phase::on_held(self, services, id, refusal);
+            }
             FlowEvent::Uncommitted(kept) if is_internal => {
                 return self.internal_request_done(services, id, *kept);
             }

@@ -5,7 +5,7 @@ use phantom_base::{Map, Result, Set};
 use phantom_exec::FragmentInput;
 use phantom_query::catalog::{CatalogSnapshot, Table};
 use phantom_sql::statement::Planned;
-use phantom_system::shards::{Cluster, LIVE};
+use phantom_system::shards::{Cluster, is_live};
 use phantom_txn::catalog::Catalog;
 use phantom_types::EncodedRows;
 
@@ -29,7 +29,7 @@ impl Sessions {
         id: SessionId,
         planned: &Planned,
     ) -> Option<ShardViews> {
-        planned.tables.iter().find(|table| LIVE.contains(&table.oid))?;
+        planned.tables.iter().find(|table| is_live(table.oid))?;
         let session = &mut self.live[id];
         let tables = self.catalogs.of(session);
         let leader = |set| Some((set, services.leaders.leader(self.catalog.group_of(set).ok()?).0));
@@ -53,7 +53,7 @@ impl ShardViews {
             size_bytes: &|table: &Table, set| self.sizes.shard_bytes(table, set),
         };
         let names = &mut Arc::make_mut(&mut input.eval.format).names;
-        for table in input.tables.iter().filter(|table| LIVE.contains(&table.oid)) {
+        for table in input.tables.iter().filter(|table| is_live(table.oid)) {
             let rows = match &self.call_result {
                 Some((oid, rows)) if *oid == table.oid => Arc::clone(rows),
                 _ => cluster.rows(table.oid)?,

@@ -11,13 +11,13 @@ use phantom_wire::pg::Outcome;
 
 use super::Transaction;
 use crate::session::decisions::change::Change;
-use crate::session::state::{Procedure, Running, Stage};
+use crate::session::state::{Procedure, Running, Session, Stage};
 use crate::session::{SessionId, Sessions, TxnServices};
 
 impl Transaction {
     /// The groups where the transaction has written or locked. If there are any, also the groups
     /// that must check its serializable reads or its session's advisory locks.
-    fn participants(&self, gateway: &Gateway, has_session_locks: bool) -> Vec<GroupId> {
+    pub(super) fn participants(&self, gateway: &Gateway, has_session_locks: bool) -> Vec<GroupId> {
         let groups = self.state.groups.iter();
         let locked = groups.filter(|(_, written)| written.has_rows() || written.grant.is_some());
         let mut all: Set<GroupId> = locked.map(|(group, _)| *group).collect();
@@ -28,6 +28,32 @@ impl Transaction {
             all.insert(GroupId::ROWS);
         }
         all.into_iter().collect()
+    }
+
+    /// The request that ends the transaction in a group.
+    fn last_request(&self, session: &Session, group: GroupId, work: Work) -> Start {
+        Start { part: Some(self.state.last_part(group)), ..session.request(group, work) }
+    }
+
+    /// A Prepare request for each participant; `None` if one of them has not registered the transaction.
+    pub(super) fn prepares(
+        &self,
+        session: &Session,
+        gateway: &Gateway,
+        participants: &[GroupId],
+        is_held: bool,
+    ) -> Option<Vec<Start>> {
+        let request = |group: &GroupId| {
+            let prepare = Prepare {
+                tables: self.tables_in(*group),
+                participants: participants.to_vec(),
+                receipt: gateway.receipt(self.id(), *group)?,
+                is_held,
+            };
+            let work = Work::Shard(ShardWork::Prepare(Box::new(prepare)));
+            Some(self.last_request(session, *group, work))
+        };
+        participants.iter().map(request).collect()
     }
 
     fn tables_in(&self, group: GroupId) -> Vec<BoundTable> {
@@ -48,7 +74,7 @@ impl Sessions {
         transaction.leave_unused_keys();
 
         // Find the participants, and end the transaction in all other groups.
-        let (txn, pid, held) = (transaction.id(), session.pg.identity().pid, session.held());
+        let (txn, held) = (transaction.id(), session.held());
         let participants = transaction.participants(services.gateway, held.is_some());
         services.send(Input::EndExcept(txn, participants.clone()));
         if participants.is_empty() {
@@ -71,28 +97,19 @@ impl Sessions {
         };
         let owner = Owner::Session(id, self.run_next(services, id, running));
         let memory = std::mem::take(&mut transaction.memory);
-        let start = |group, work| {
-            let part = Some(transaction.state.last_part(group));
-            let held = held.filter(|_| group == GroupId::ROWS);
-            Start { part, pid, held, ..Start::new(owner, group, work) }
-        };
+        let session = &mut self.live[id];
 
         // A single participant commits in one phase.
         if let [group] = participants[..] {
-            let running = self.live.running_mut(id);
+            let running = session.running.as_mut();
             running.expect("a statement is running").output.memory = memory;
-            return services
-                .send(Input::Start(start(group, Work::Commit(transaction.tables_in(group)))));
+            let work = Work::Commit(transaction.tables_in(group));
+            return services.send(Input::Start(transaction.last_request(session, group, work)));
         }
 
         // Several participants each get a Prepare request.
-        let prepare = |group: &GroupId| {
-            let (tables, participants) = (transaction.tables_in(*group), participants.clone());
-            let prepare =
-                Prepare { tables, participants, receipt: services.gateway.receipt(txn, *group)? };
-            Some(start(*group, Work::Shard(ShardWork::Prepare(Box::new(prepare)))))
-        };
-        let Some(prepares) = participants.iter().map(prepare).collect() else {
+        let Some(prepares) = transaction.prepares(session, services.gateway, &participants, false)
+        else {
             services.send(Input::End(txn));
             return self.fail_running(services, id, lost_registration());
         };

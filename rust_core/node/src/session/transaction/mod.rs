@@ -7,12 +7,13 @@
 //! ```text
 //! writes  buffered writes by group, and savepoints     commit  COMMIT
 //! exports snapshots that other sessions import         flush   a full buffer becomes intents
-//! views   the states that running statements read
+//! views   the states that running statements read      two_phase  PREPARE TRANSACTION
 //! ```
 
 mod commit;
 mod exports;
 mod flush;
+pub(super) mod two_phase;
 mod views;
 mod writes;
 

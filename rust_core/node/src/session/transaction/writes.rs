@@ -41,6 +41,8 @@ pub struct Transaction {
     pub locks: OwnLocks,
     /// Whether it may have changed the catalog.
     pub(in crate::session) changes_catalog: bool,
+    /// Whether it has used temporary objects, and so cannot be prepared.
+    pub(super) uses_temporary: bool,
     /// The transaction's view of the catalog.
     pub(in crate::session) catalog: Option<PrivateCatalog>,
     /// The groups whose buffers are to become intents before the next write.
@@ -118,6 +120,7 @@ impl Transaction {
             tables: Vec::new(),
             locks: OwnLocks::default(),
             changes_catalog: false,
+            uses_temporary: false,
             catalog: None,
             to_flush: Vec::new(),
             views: Views::default(),

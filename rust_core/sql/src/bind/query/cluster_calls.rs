@@ -13,7 +13,7 @@ use crate::bind::utility::bind_set;
 use crate::bind::{Binder, Bound, BoundStatement};
 use crate::statement::Utility;
 use crate::statement::cluster_calls::{
-    ALTER_SYSTEM, ClusterCall, ClusterFunction, RESULTS, VIEWS, functions_named,
+    ALTER_SYSTEM, ClusterCall, ClusterFunction, PREPARED_XACTS, RESULTS, VIEWS, functions_named,
 };
 
 fn node(node: Node) -> protobuf::Node {
@@ -66,7 +66,8 @@ impl Binder<'_> {
 
     /// Records a call of the function behind `table`, if that is one of `VIEWS`.
     pub(in crate::bind) fn note_gathered_view(&mut self, table: &Table) -> Result<()> {
-        let is_view = RESULTS.contains(&table.oid) && VIEWS.contains(&&*table.name);
+        let is_view = RESULTS.contains(&table.oid) && VIEWS.contains(&&*table.name)
+            || table.oid == PREPARED_XACTS;
         let Some(function) = functions_named(&table.name).find(|_| is_view) else { return Ok(()) };
         let call = Arc::new(ClusterCall { function, arguments: Vec::new() });
         let other = self.cluster_call.get_or_insert(call).function;

@@ -106,7 +106,7 @@ pub fn is_live(table: &Table) -> bool {
         .contains(&table.oid)
         || [databases::ARCHIVER, databases::BACKGROUND_WRITER].contains(&table.oid)
         || progress::VIEWS.contains(&table.oid)
-        || shards::LIVE.contains(&table.oid)
+        || shards::is_live(table.oid)
 }
 
 /// The rows of `pg_stat_activity`.

@@ -16,6 +16,11 @@ pub const RELATIONS: RangeInclusive<u32> = 9_300..=9_399;
 /// The OIDs of the live ones.
 pub const LIVE: RangeInclusive<u32> = 9_310..=9_399;
 
+/// Whether a relation is in `LIVE`, or is another result of a call to the control plane.
+pub fn is_live(oid: u32) -> bool {
+    LIVE.contains(&oid) || oid == phantom_sql::statement::cluster_calls::PREPARED_XACTS
+}
+
 /// Composite ids are a number times this, plus a part: a table's OID and a shard's index, a shard's
 /// id and a node, or a first set and a shard count.
 const ID_FACTOR: i64 = 1_000;

@@ -4,8 +4,8 @@
 //! request  [0, at, [range..], [range..]]                                            fence
 //!          [1, waits, [table..], [write..], [lock..], NOWAIT table, then, needs locks]  apply
 //!          [2, [[sequence, count]..], [values..]]                                   draw
-//!          [3, [table..], [participant..], receipt]                                 prepare
-//!          [4, txn, 0 status | 1 commit | 2 abort | 3 decided, timestamp]           resolve
+//!          [3, [table..], [participant..], receipt, is held?]                       prepare
+//!          [4, txn, 0 status | 1 commit | 2 abort | 3 decided | 4 discard held, timestamp]  resolve
 //!          [5]                                                                      waits
 //!          [6, txn, request]                                                        break a deadlock
 //!          [7, at, [range..], [range..], [table..]]                                 fence that checks tables
@@ -17,7 +17,7 @@
 //!          [30, run]                                                                run
 //! reply    [0, index, [[key, mode]..]]                                              fenced
 //!          [1, [values..]]                                                          values
-//!          [2, 0 prepared | 1 committed | 2 never, timestamp]                       part
+//!          [2, 0 prepared | 1 committed | 2 never | 3 held, timestamp]              part
 //!          [3, [[group, request, txn, pid, wants a table, [pid..]]..]]              waits
 //!          [4, [[key, row, version]..], has more, [hidden..]]                       page
 //!          [5, bytes]                                                               size
@@ -95,9 +95,10 @@ pub fn write_request(work: &ShardWork, out: &mut Out<'_>) -> Written {
             write_list(unused, out, write_values)
         }
         ShardWork::Prepare(prepare) => {
-            write_tables(&prepare.tables, out.array(4)?.u8(3)?)?;
+            write_tables(&prepare.tables, out.array(4 + u64::from(prepare.is_held))?.u8(3)?)?;
             write_list(&prepare.participants, out, |group, out| out.u64(group.0).map(drop))?;
-            write_grant(prepare.receipt, out)
+            write_grant(prepare.receipt, out)?;
+            if prepare.is_held { out.bool(true).map(drop) } else { Ok(()) }
         }
         ShardWork::Resolve(txn, resolution) => {
             let (kind, at) = match resolution {
@@ -105,6 +106,7 @@ pub fn write_request(work: &ShardWork, out: &mut Out<'_>) -> Written {
                 Resolution::Commit(at) => (1, at.0),
                 Resolution::Abort => (2, 0),
                 Resolution::Decided(at) => (3, at.0),
+                Resolution::DiscardHeld => (4, 0),
             };
             out.array(4)?.u8(4)?.bytes(txn)?.u8(kind)?.u64(at).map(drop)
         }
@@ -136,10 +138,11 @@ pub fn read_request(input: &mut Decoder<'_>) -> Read<ShardWork> {
             ShardWork::Apply(Arc::new(read_apply(input, fields == 9)?), waits)
         }
         (2, 3) => ShardWork::Draw(input.decode()?, list(input, read_values)?),
-        (3, 4) => ShardWork::Prepare(Box::new(Prepare {
+        (3, 4 | 5) => ShardWork::Prepare(Box::new(Prepare {
             tables: read_tables(input)?,
             participants: list(input, |input| input.u64().map(GroupId))?,
             receipt: read_grant(input)?,
+            is_held: fields == 5 && input.bool()?,
         })),
         (4, 4) => {
             let txn = read_txn(input)?;
@@ -148,6 +151,7 @@ pub fn read_request(input: &mut Decoder<'_>) -> Read<ShardWork> {
                 (1, at) => Resolution::Commit(at),
                 (2, _) => Resolution::Abort,
                 (3, at) => Resolution::Decided(at),
+                (4, _) => Resolution::DiscardHeld,
                 (kind, _) => return Err(Wrong::message(format!("resolution {kind}"))),
             };
             ShardWork::Resolve(txn, resolution)
@@ -240,6 +244,7 @@ pub fn write_reply(reply: &ShardReply, out: &mut Out<'_>) -> Written {
                 PartState::Prepared(at) => (0, at),
                 PartState::Committed(at) => (1, at),
                 PartState::Never(at) => (2, at),
+                PartState::Held => (3, &Timestamp::MIN),
             };
             out.array(3)?.u8(2)?.u8(kind)?.u64(at.0).map(drop)
         }
@@ -284,6 +289,7 @@ pub fn read_reply(input: &mut Decoder<'_>) -> Read<ShardReply> {
             (0, at) => PartState::Prepared(at),
             (1, at) => PartState::Committed(at),
             (2, at) => PartState::Never(at),
+            (3, _) => PartState::Held,
             (kind, _) => return Err(Wrong::message(format!("unknown part state {kind}"))),
         }),
         (3, 2) => ShardReply::Waits(list(input, |input| {

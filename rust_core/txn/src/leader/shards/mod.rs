@@ -6,6 +6,7 @@
 //! read      pages for nodes without a replica                changes  pages for backups and change feeds
 //! decided   parts whose locks are released before they are resolved
 //! forget    outcomes that wait for their deletion
+//! held      the parts of clients' prepared transactions, which vote later
 //! inserts   the new rows of a bulk load
 //! ```
 
@@ -13,6 +14,7 @@ mod apply;
 mod changes;
 mod decided;
 mod forget;
+mod held;
 mod inserts;
 mod prepared;
 mod read;
@@ -25,6 +27,7 @@ use phantom_mvcc::Reads;
 pub use self::changes::OpenChanges;
 use self::decided::Resolutions;
 use self::forget::ForgetQueue;
+pub use self::held::{guard_key, guarded_reads};
 pub use self::inserts::BulkAdmission;
 pub use self::prepared::PreparedParts;
 pub use self::read::OpenRead;

@@ -2,19 +2,20 @@
 //!
 //! A part counts as prepared from the proposal of its record until its resolution is applied. Until
 //! it is decided it holds its locks, and a serializable one also protects its read set.
+//! Parts without a vote (`held`) are kept apart, since reads and impatient requests ignore them.
 
 use std::borrow::Cow;
 
 use phantom_base::read_gate::Raised;
 use phantom_base::sync::Arc;
-use phantom_base::{Map, Timestamp, mark, mutant};
+use phantom_base::{Map, Set, Timestamp, mark, mutant};
 use phantom_mvcc::{Admissions, DecidedRows, KeySpans, Mode, Owner, View};
 use phantom_query::bound::WaitPolicy;
 use phantom_replication::entry::TxnId;
 
 use crate::commit_records::{Part, Record};
 use crate::leader::active::{Active, Job};
-use crate::leader::work::{Advisory, AdvisoryAsk, ShardWork};
+use crate::leader::work::{Advisory, AdvisoryAsk, KeyRange, ShardWork};
 
 /// One prepared part.
 pub struct Prepared {
@@ -39,8 +40,16 @@ impl Prepared {
     /// An undecided part. `reads` is `None` if a former leader has logged it.
     pub fn new(owner: Owner, record: Arc<Record>, reads: Option<KeySpans>) -> Self {
         let is_in_flight = reads.is_some();
-        let intent_keys =
-            record.part.iter().all(|it| it.intents.is_empty()).then(KeySpans::default);
+        let hold = record.part.as_ref().and_then(|part| part.hold.as_ref());
+        let reads = match hold {
+            Some(_) if mutant!("reads_not_restored") => reads.or(Some(KeySpans::default())),
+            Some(hold) => reads.or_else(|| Some(spans_of(&hold.reads))),
+            None => reads,
+        };
+        let intent_keys = match hold {
+            Some(hold) => Some(spans_of(&hold.intent_keys)),
+            None => record.part.iter().all(|it| it.intents.is_empty()).then(KeySpans::default),
+        };
         Self {
             owner,
             record,
@@ -61,45 +70,90 @@ impl Prepared {
     pub fn part(&self) -> &Part {
         self.record.part.as_ref().expect("a prepared record has a part")
     }
+
+    /// Whether its record has a row in `start..end`.
+    fn has_row_in(&self, start: &[u8], end: &[u8]) -> bool {
+        let rows = &self.part().rows;
+        let first = rows.get(rows.partition_point(|(key, _)| key.as_slice() < start));
+        first.is_some_and(|(key, _)| key.as_slice() < end)
+    }
+
+    /// Whether it is serializable, and has read one of these keys, or one of those of some intents.
+    fn has_read<'a>(
+        &self,
+        mut keys: impl Iterator<Item = &'a Vec<u8>>,
+        intent_keys: &KeySpans,
+    ) -> bool {
+        match &self.reads {
+            _ if !self.part().is_serializable => false,
+            Some(reads) if reads.is_empty() => false,
+            Some(reads) => reads.overlaps(intent_keys) || keys.any(|key| reads.has(key)),
+            None => !intent_keys.is_empty() || keys.next().is_some(),
+        }
+    }
+}
+
+fn spans_of(ranges: &[KeyRange]) -> KeySpans {
+    let mut spans = KeySpans::default();
+    spans.extend(ranges.iter().cloned());
+    spans
 }
 
 /// The prepared parts of one group, by transaction.
 #[derive(Default)]
-pub struct PreparedParts(Map<TxnId, Prepared>);
+pub struct PreparedParts {
+    voted: Map<TxnId, Prepared>,
+    held: Map<TxnId, Prepared>,
+    held_owners: Set<Owner>,
+}
 
 impl PreparedParts {
+    /// Whether no part has voted.
     pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.voted.is_empty()
     }
 
     pub fn insert(&mut self, txn: TxnId, prepared: Prepared) {
-        assert!(self.0.insert(txn, prepared).is_none(), "a transaction is prepared once");
+        let parts = if prepared.record.is_held() {
+            self.held_owners.insert(prepared.owner);
+            &mut self.held
+        } else {
+            &mut self.voted
+        };
+        assert!(parts.insert(txn, prepared).is_none(), "a transaction is prepared once");
     }
 
     pub fn get_mut(&mut self, txn: TxnId) -> Option<&mut Prepared> {
-        self.0.get_mut(&txn)
+        self.voted.get_mut(&txn).or_else(|| self.held.get_mut(&txn))
     }
 
     pub fn remove(&mut self, txn: TxnId) -> Option<Prepared> {
-        self.0.remove(&txn)
+        let prepared = self.voted.remove(&txn).or_else(|| self.held.remove(&txn))?;
+        self.held_owners.remove(&prepared.owner);
+        Some(prepared)
     }
 
     pub fn mark_all_awaited(&mut self) {
-        self.0.values_mut().for_each(|prepared| prepared.is_awaited = true);
+        self.voted.values_mut().for_each(|prepared| prepared.is_awaited = true);
     }
 
     fn undecided(&self) -> impl Iterator<Item = &Prepared> {
-        self.0.values().filter(|prepared| prepared.commit.is_none())
+        self.voted.values().filter(|prepared| prepared.commit.is_none())
     }
 
     /// The decided parts, with their commit timestamps.
     fn decided(&self) -> impl Iterator<Item = (Timestamp, &Prepared)> {
-        self.0.values().filter_map(|prepared| Some((prepared.commit?, prepared)))
+        self.voted.values().filter_map(|prepared| Some((prepared.commit?, prepared)))
     }
 
     /// The holders of their locks.
     pub fn owners(&self) -> impl Iterator<Item = Owner> {
-        self.undecided().map(|prepared| prepared.owner)
+        self.undecided().map(|prepared| prepared.owner).chain(self.held_owners.iter().copied())
+    }
+
+    /// Whether an owner is one of `owners`.
+    pub fn has_owner(&self, owner: Owner) -> bool {
+        self.held_owners.contains(&owner) || self.undecided().any(|it| it.owner == owner)
     }
 
     /// The oldest commit whose rows are not stored yet.
@@ -119,11 +173,9 @@ impl PreparedParts {
 
     /// Whether a decided part with a vote up to `upto` writes a key in `start..end`.
     pub fn has_decided_in(&self, start: &[u8], end: &[u8], upto: Timestamp) -> bool {
-        self.decided().filter(|(_, it)| it.record.stamp <= upto).any(|(_, prepared)| {
-            let rows = &prepared.part().rows;
-            let first = rows.get(rows.partition_point(|(key, _)| key.as_slice() < start));
-            first.is_some_and(|(key, _)| key.as_slice() < end)
-        })
+        self.decided()
+            .filter(|(_, it)| it.record.stamp <= upto)
+            .any(|(_, prepared)| prepared.has_row_in(start, end))
     }
 
     /// A view that also has the decided rows under these keys, as far as its timestamp sees them.
@@ -155,24 +207,38 @@ impl PreparedParts {
 
     /// Whether an undecided part writes into a read set.
     pub fn writes_into(&self, reads: &KeySpans) -> bool {
-        self.undecided().any(|it| {
+        // The cost follows the read set, because a large part may be held for long.
+        let spans = std::cell::LazyCell::new(|| reads.under(&[]));
+        let held = self.held.values().filter(|_| !mutant!("validation_passes_held_rows"));
+        self.undecided().chain(held).any(|it| {
             it.intent_keys.as_ref().is_none_or(|keys| keys.overlaps(reads))
-                || it.keys().any(|key| reads.has(key))
+                || spans.iter().any(|(start, end)| it.has_row_in(start, end))
         })
     }
 
-    /// Whether a serializable one has read one of these keys, or one of those of some intents.
+    /// Whether a serializable one with a vote has read one of these keys, or one of those of some intents.
     pub fn has_reader_of<'a>(
         &self,
         keys: &(impl Iterator<Item = &'a Vec<u8>> + Clone),
         intent_keys: &KeySpans,
     ) -> bool {
-        let mut serializable = self.undecided().filter(|it| it.part().is_serializable);
-        serializable.any(|prepared| match &prepared.reads {
-            Some(reads) if reads.is_empty() => false,
-            Some(reads) => reads.overlaps(intent_keys) || keys.clone().any(|key| reads.has(key)),
-            None => !intent_keys.is_empty() || keys.clone().next().is_some(),
-        })
+        self.undecided().any(|it| it.has_read(keys.clone(), intent_keys))
+    }
+
+    /// Like `has_reader_of`, for the transactions that clients have prepared. Returns one of them.
+    pub fn guard_of<'a>(
+        &self,
+        keys: &(impl Iterator<Item = &'a Vec<u8>> + Clone),
+        intent_keys: &KeySpans,
+    ) -> Option<TxnId> {
+        let committing =
+            self.voted.iter().filter(|(_, it)| it.part().hold.is_some() && it.commit.is_none());
+        let found = self
+            .held
+            .iter()
+            .chain(committing)
+            .find(|(_, it)| it.has_read(keys.clone(), intent_keys));
+        found.map(|(txn, _)| *txn)
     }
 
     /// Whether a request that normally does not wait for locks is blocked by a prepared part. The
@@ -194,9 +260,9 @@ impl PreparedParts {
                 && self.has_lock_on_any(admissions, &active.job.latched_keys(&active.overlay))
     }
 
-    /// Whether a prepared part holds one of these keys.
+    /// Whether a part with a vote holds one of these keys.
     fn has_lock_on_any(&self, admissions: &Admissions, keys: &[(Vec<u8>, Mode)]) -> bool {
-        self.owners()
-            .any(|owner| keys.iter().any(|(key, _)| admissions.holds(owner, key, Mode::KeyShare)))
+        self.undecided()
+            .any(|it| keys.iter().any(|(key, _)| admissions.holds(it.owner, key, Mode::KeyShare)))
     }
 }

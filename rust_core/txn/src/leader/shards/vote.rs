@@ -20,9 +20,10 @@ use phantom_replication::entry::{BoundTable, NewEntry, TxnId};
 use phantom_replication::features::TABLE_QUEUES;
 
 use super::forget::Forgotten;
-use super::prepared::Prepared;
+use super::held::{self, guarded_reads};
+use super::prepared::{Prepared, PreparedParts};
 use crate::commit_records::{Part, Record, write_resolution};
-use crate::leader::active::{Answer, Job, Stage};
+use crate::leader::active::{Active, Answer, Job, Stage};
 use crate::leader::commit::{adds_no_row, check_write_bytes, unknown_outcome};
 use crate::leader::transactions::OWNERS;
 use crate::leader::transactions::schema::is_schema_key;
@@ -42,15 +43,8 @@ impl GroupLeader {
             return self.outlived(context, request);
         }
 
-        // A serializable transaction must not overwrite the reads of a prepared one.
-        let active = &self.active[request];
-        let (txn, owner) = (active.scope.txn, active.scope.owner);
-        let is_serializable = active.scope.level == Level::Serializable;
-        let keys = active.overlay.iter().map(|(key, _)| key).collect::<Vec<_>>();
-        if is_serializable
-            && self.shards.prepared.has_reader_of(&keys.into_iter(), &active.intent_keys)
-        {
-            return self.fail(context, request, changed_reads());
+        if let Err(error) = check_readers(&self.shards.prepared, &self.active[request]) {
+            return self.fail(context, request, error);
         }
         // Odd, while the intents that are written beside a prepared part get even timestamps: a
         // commit at the timestamp of intents would share their fate.
@@ -58,12 +52,21 @@ impl GroupLeader {
             return self.await_stamp(context, request, None);
         };
 
+        let is_held = self.active[request].prepare.as_ref().is_some_and(|it| it.is_held);
+        let hold = match is_held.then(|| held::detach(self, request)).transpose() {
+            Ok(hold) => hold,
+            Err(error) => return self.fail(context, request, error),
+        };
+
         // Log the rows together with their locks, so that the next leader can restore both.
+        let active = &self.active[request];
+        let (txn, owner) = (active.scope.txn, active.scope.owner);
         let part = Part {
-            is_serializable,
+            is_serializable: active.scope.level == Level::Serializable,
             rows: active.overlay.iter().map(|(key, own)| (key.clone(), own.row.clone())).collect(),
-            locks: listed_locks(&self.admissions, context, owner),
+            locks: listed_locks(&self.admissions, context, owner, is_held),
             intents: active.intents.clone(),
+            hold,
         };
         let is_removal = part.rows.iter().all(|(key, row)| adds_no_row(key, row.is_some()));
         let is_wide = blocks_all_reads(&part);
@@ -82,11 +85,13 @@ impl GroupLeader {
 
         // The part counts as prepared from now on, while its entry is still in flight.
         active.stage = Stage::Proposed(Answer::default(), vote);
-        self.admissions.proposed(owner, vote, is_wide);
+        if !is_held {
+            self.admissions.proposed(owner, vote, is_wide);
+        }
         let reads = Some(self.transactions.reads_of(txn));
         let intent_keys = Some(active.intent_keys.clone());
         let mut prepared = Prepared { intent_keys, ..Prepared::new(owner, record, reads) };
-        if !mutant!("gate_open_for_a_prepared_part") {
+        if !is_held && !mutant!("gate_open_for_a_prepared_part") {
             prepared.raised = self.raise(prepared.keys(), is_wide);
         }
         self.shards.prepared.insert(txn, prepared);
@@ -109,10 +114,15 @@ impl GroupLeader {
             return self.return_to_gateway(context, request);
         }
 
+        let is_held = prepared.as_ref().is_some_and(|it| it.record.is_held());
+        if is_held && how == Resolution::Status {
+            return held::vote(self, context, request, txn);
+        }
+
         // Some decisions take effect before they are logged.
         let is_early = prepared.as_ref().is_some_and(|it| match how {
-            Resolution::Status => false,
-            Resolution::Decided(_) => !blocks_all_reads(it.part()),
+            Resolution::Status | Resolution::DiscardHeld => false,
+            Resolution::Decided(_) => !is_held && !blocks_all_reads(it.part()),
             Resolution::Commit(_) | Resolution::Abort => it.commit.is_some(),
         });
         if is_early {
@@ -122,12 +132,11 @@ impl GroupLeader {
         // Reply at once if the request changes nothing.
         let record = prepared.map(|prepared| Arc::clone(&prepared.record));
         let known = match (&record, how) {
-            (Some(record), Resolution::Status) => Some(PartState::Prepared(record.stamp)),
-            (Some(_), _) => None,
-            (None, _) => context.shared.records.get(group, txn).map(|record| match record.part {
-                Some(_) => PartState::Prepared(record.stamp),
-                None => PartState::Committed(record.stamp),
-            }),
+            (Some(_), Resolution::Abort) => None,
+            (Some(_), Resolution::DiscardHeld) if is_held => None,
+            (Some(_), Resolution::Commit(_) | Resolution::Decided(_)) if !is_held => None,
+            (Some(record), _) => Some(state_of(record)),
+            (None, _) => context.shared.records.get(group, txn).as_deref().map(state_of),
         };
         if let Some(state) = known {
             return self.end_with(context, request, ShardReply::Part(state));
@@ -179,7 +188,12 @@ impl GroupLeader {
     ) -> bool {
         let active = &mut self.active[request];
         let state = match (&active.job, &active.stage) {
-            (_, Stage::Proposed(_, vote)) if active.prepare.is_some() => PartState::Prepared(*vote),
+            (_, Stage::Proposed(..)) if active.prepare.as_ref().is_some_and(|it| it.is_held) => {
+                PartState::Held
+            }
+            (_, Stage::Proposed(_, vote)) if active.prepare.is_some() || is_late_vote(active) => {
+                PartState::Prepared(*vote)
+            }
             (Job::Shard(ShardWork::Resolve(..)), Stage::Proposed(answer, at)) => {
                 if answer.count > 0 { PartState::Committed(*at) } else { PartState::Never(*at) }
             }
@@ -203,6 +217,9 @@ impl GroupLeader {
         let (txn, is_prepared) = match active.job {
             // A later term has restored its parts from the records.
             _ if active.latched_in != term || term.is_none() => return,
+            Job::Shard(ShardWork::Resolve(txn, _)) if is_late_vote(active) => {
+                return held::note_vote(self, txn, is_logged);
+            }
             Job::Shard(ShardWork::Resolve(txn, _)) => (txn, !is_logged),
             _ if active.prepare.is_some() => (active.scope.txn, is_logged),
             _ => return,
@@ -252,14 +269,48 @@ impl GroupLeader {
             let locked = self.admissions.lock(request, owner, locks);
             assert_eq!(locked, LockOutcome::Held, "prepared parts do not conflict with each other");
             let is_wide = blocks_all_reads(part) || part.has_unlisted_locks();
-            self.admissions.proposed(owner, prepared.record.stamp, is_wide);
+            let has_voted = !prepared.record.is_held();
+            if has_voted {
+                self.admissions.proposed(owner, prepared.record.stamp, is_wide);
+            }
+            for key in part.hold.iter().flat_map(|hold| &hold.removals) {
+                self.admissions.removals.add(owner, key);
+            }
             intents.extend(&part.intents);
-            if !mutant!("gate_open_for_a_restored_part") {
+            if has_voted && !mutant!("gate_open_for_a_restored_part") {
                 prepared.raised = self.raise(prepared.keys(), is_wide);
             }
             self.shards.prepared.insert(txn, prepared);
         }
         intents
+    }
+}
+
+/// Refuses a part that overwrites guarded reads: those of a client's prepared transaction, or, if the part is
+/// serializable, those of any other part.
+fn check_readers(parts: &PreparedParts, active: &Active) -> Result<(), Error> {
+    let keys = active.overlay.iter().map(|(key, _)| key).collect::<Vec<_>>().into_iter();
+    if parts.guard_of(&keys, &active.intent_keys).is_some() {
+        return Err(guarded_reads());
+    }
+    if active.scope.level == Level::Serializable && parts.has_reader_of(&keys, &active.intent_keys)
+    {
+        return Err(changed_reads());
+    }
+    Ok(())
+}
+
+/// Whether a request has proposed the vote of a held part.
+fn is_late_vote(active: &Active) -> bool {
+    matches!(active.job, Job::Shard(ShardWork::Resolve(_, Resolution::Status)))
+        && matches!(&active.stage, Stage::Proposed(answer, _) if answer.count > 0)
+}
+
+fn state_of(record: &Record) -> PartState {
+    match record.part {
+        Some(_) if record.is_held() => PartState::Held,
+        Some(_) => PartState::Prepared(record.stamp),
+        None => PartState::Committed(record.stamp),
     }
 }
 
@@ -278,7 +329,7 @@ pub(super) fn resolution(
 }
 
 /// Whether every read must wait for a part, because its locks do not cover all of its changes.
-fn blocks_all_reads(part: &Part) -> bool {
+pub(super) fn blocks_all_reads(part: &Part) -> bool {
     !part.intents.is_empty() || part.rows.iter().any(|(key, _)| is_schema_key(key))
 }
 
@@ -289,15 +340,19 @@ pub fn lost_registration() -> Error {
         .with_hint("Nothing was committed; the transaction might succeed if retried.")
 }
 
-/// The locks of an owner as its record lists them.
+/// The locks of an owner as its record lists them. A held part lists all.
 fn listed_locks(
     admissions: &Admissions,
     context: &Context<'_>,
     owner: Owner,
+    is_held: bool,
 ) -> Vec<(Vec<u8>, Mode)> {
     let mut locks = admissions.held_by(owner);
     let bytes: usize = locks.iter().map(|(key, _)| key.len()).sum();
-    if bytes > context.shared.intents_from_bytes / 2 && context.replica.has_feature(TABLE_QUEUES) {
+    if !is_held
+        && bytes > context.shared.intents_from_bytes / 2
+        && context.replica.has_feature(TABLE_QUEUES)
+    {
         locks.retain(|(key, _)| is_schema_key(key));
         locks.push(Part::UNLISTED_LOCKS);
     }

@@ -420,8 +420,7 @@ impl GroupLeader {
 
     /// Releases all locks of an owner, unless it is a prepared part.
     pub(super) fn release_locks(&mut self, owner: Owner) {
-        if self.admissions.is_writing(owner) && self.shards.prepared.owners().all(|it| it != owner)
-        {
+        if self.admissions.is_writing(owner) && !self.shards.prepared.has_owner(owner) {
             self.freed.extend(self.admissions.finish(owner));
         }
         if self.recent.is_kept_for_transactions() {

@@ -349,7 +349,7 @@ impl Work {
     }
 
     /// The Prepare of a commit across groups, if the work is one.
-    pub(super) fn as_prepare(&self) -> Option<&Prepare> {
+    pub(crate) fn as_prepare(&self) -> Option<&Prepare> {
         if let Self::Shard(ShardWork::Prepare(prepare)) = self { Some(prepare) } else { None }
     }
 }

@@ -240,13 +240,15 @@ pub struct Prepare {
     /// The registration that the leader must still have. A leader that answers "never" drops it,
     /// so that a late Prepare is refused.
     pub receipt: Grant,
+    /// Whether the part is only held, and does not vote yet.
+    pub is_held: bool,
 }
 
 /// The action to take on a prepared part. If there is no such part, each only reports the
 /// state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Resolution {
-    /// Only report the state.
+    /// Report the state. A held part votes first.
     Status,
     /// Commit the part at this timestamp.
     Commit(Timestamp),
@@ -255,11 +257,15 @@ pub enum Resolution {
     Decided(Timestamp),
     /// Discard the part.
     Abort,
+    /// Like `Abort`, unless the part has voted.
+    DiscardHeld,
 }
 
 /// The state of a transaction in one group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PartState {
+    /// Logged without a vote.
+    Held,
     /// Prepared, with this vote.
     Prepared(Timestamp),
     /// Committed at this timestamp.

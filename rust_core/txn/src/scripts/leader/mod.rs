@@ -11,6 +11,8 @@
 //! run FLOW in=TXN PREPARE OWNER           its part of a commit across groups, registered by request OWNER in term 1
 //! run FLOW in=TXN LOAD KEY|FIRST..LAST ..   a part of a bulk load; its count is 0 if written, 2 if refused
 //! run FLOW DECIDE TXN STAMP               the announcement of that commit
+//! run FLOW in=TXN HOLD OWNER              like PREPARE, without a vote
+//! run FLOW STATUS TXN | DISCARD TXN | RESOLVE TXN STAMP     the other requests about a part
 //! run FLOW in=TXN KEY NAME                the transaction takes an idempotency key
 //! run FLOW in=TXN [beside=TXN] LOCK KEY [shared] [try]      an advisory lock; the session has another transaction
 //! run FLOW in=TXN LEAVE [KEY [shared]]                      the lock is released, or downgraded to shared

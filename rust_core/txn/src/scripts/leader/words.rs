@@ -109,17 +109,19 @@ pub fn fragment(
 /// Parses a step of a commit.
 fn ending(text: &[&str], version: u32) -> Option<Work> {
     let tables = vec![BoundTable { oid: table().oid, version }];
+    let resolve = |how| Work::Shard(ShardWork::Resolve([number(text, 1) as u8; 16], how));
     Some(match *text.first()? {
         "COMMIT" => Work::Commit(tables),
-        "PREPARE" => {
+        word @ ("PREPARE" | "HOLD") => {
             let receipt = Grant { term: Term(1), owner: 1 << 61 | number(text, 1) };
-            let prepare = Prepare { tables, participants: vec![GROUP], receipt };
+            let prepare =
+                Prepare { tables, participants: vec![GROUP], receipt, is_held: word == "HOLD" };
             Work::Shard(ShardWork::Prepare(Box::new(prepare)))
         }
-        "DECIDE" => {
-            let decided = Resolution::Decided(Timestamp(number(text, 2)));
-            Work::Shard(ShardWork::Resolve([number(text, 1) as u8; 16], decided))
-        }
+        "DECIDE" => resolve(Resolution::Decided(Timestamp(number(text, 2)))),
+        "RESOLVE" => resolve(Resolution::Commit(Timestamp(number(text, 2)))),
+        "STATUS" => resolve(Resolution::Status),
+        "DISCARD" => resolve(Resolution::DiscardHeld),
         _ => return None,
     })
 }

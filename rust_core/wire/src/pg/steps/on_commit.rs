@@ -13,6 +13,7 @@ use super::super::activity::{Activity, After};
 use super::super::message::{Outcome, Request};
 use super::super::session::PgSession;
 use crate::pg::portals::SuspendedWork;
+use crate::pg::two_phase;
 
 /// The tables of a session that have ON COMMIT.
 #[derive(Debug, Default)]
@@ -109,7 +110,9 @@ impl PgSession {
             return self.run_steps(&[due_triggers(&triggers)], Activity::PreCommit { tag, after });
         }
 
-        if let Err(error) = self.portals.check_held(&self.settings) {
+        if let Err(error) =
+            two_phase::check(self).and_then(|()| self.portals.check_held(&self.settings))
+        {
             return self.pre_commit_outcome(tag, after, Outcome::Failed(error));
         }
         if let Some((portal, statement)) = self.portals.next_to_hold(&mut self.requests) {
@@ -127,7 +130,7 @@ impl PgSession {
         let steps = self.on_commit.steps(&self.settings);
         let steps: Vec<Step> = settling.into_iter().chain(steps).collect();
         if steps.is_empty() {
-            self.ask(Request::Commit, Activity::Committing { tag, after });
+            two_phase::request_end(self, tag, after);
         } else {
             // A cursor that ends with this commit must not prevent ON COMMIT DROP.
             self.portals.close_unless(&mut self.requests, |portal| !portal.is_locking_cursor);
@@ -145,7 +148,7 @@ impl PgSession {
         match outcome {
             Outcome::Done { .. } if self.transaction.is_firing => self.commit(tag, after),
             Outcome::Done { .. } => {
-                self.ask(Request::Commit, Activity::Committing { tag, after });
+                two_phase::request_end(self, tag, after);
             }
             outcome => {
                 self.requests.send(Request::Rollback);

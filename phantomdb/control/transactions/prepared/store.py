@@ -1,0 +1,94 @@
+"""The entries of prepared transactions, in rows of the system group.
+
+Names are hashed to a fixed number of rows. With a row for each name, a listing would pass the
+tombstones of all recent transactions.
+"""
+
+import zlib
+from contextlib import suppress
+from dataclasses import astuple, dataclass, replace
+
+import cbor2
+
+from phantomdb.base.errors import Conflict
+from phantomdb.base.groups import SYSTEM_GROUP
+from phantomdb.control.transactions.prepared.protocol import Stage, Swap
+from phantomdb.core import Node
+from phantomdb.core.rows import Key, RowSpan, RowWrite
+
+#: The relation of the rows, and their number. Both are part of the stored format.
+RELATION = 47
+_ROWS = 1024
+
+
+@dataclass(frozen=True, slots=True)
+class Entry:
+    """A prepared transaction. The order of the fields is stored."""
+
+    stage: Stage
+    name: str
+    transaction: bytes
+    participants: list[int]
+    #: The value of `txid_current()` in it.
+    number: int
+    #: The OIDs of its role and its database.
+    owner: int
+    database: int
+    #: The time of its PREPARE TRANSACTION, in Unix milliseconds.
+    prepared_ms: int
+
+    @property
+    def is_listed(self) -> bool:
+        """Whether clients see it. A transaction manager must find a commit until it is visible."""
+        return self.stage in (Stage.WAITING, Stage.COMMITTING)
+
+
+def decode(row: bytes) -> list[Entry]:
+    """Return the entries of a row."""
+    return [Entry(Stage(stage), *fields) for stage, *fields in cbor2.loads(row)]
+
+
+def _key(name: str) -> Key:
+    return [zlib.crc32(name.encode()) % _ROWS]
+
+
+class Store:
+    """Reads and changes entries. Its methods raise as `Node.read_rows` and `write_rows` do."""
+
+    def __init__(self, node: Node) -> None:
+        self._node = node
+
+    async def entries(self) -> list[Entry]:
+        """Return all entries, oldest first."""
+        [rows] = await self._node.read_rows(SYSTEM_GROUP, [RowSpan(RELATION)])
+        found = (entry for row in rows for entry in decode(row.value))
+        return sorted(found, key=lambda it: it.prepared_ms)
+
+    async def find(self, name: str) -> Entry | None:
+        """Return the entry with a name, if there is one."""
+        entries, _ = await self._read_row(name)
+        return entries.get(name)
+
+    async def swap(self, entry: Entry, swap: Swap) -> bool:
+        """Change the stage of a transaction, and return whether it had the expected one."""
+        expected = None if swap.old is Stage.ABSENT else (entry.transaction, swap.old)
+        while True:
+            entries, version = await self._read_row(entry.name)
+            found = entries.pop(entry.name, None)
+            if (found and (found.transaction, found.stage)) != expected:
+                return False
+            if swap.new is not Stage.ABSENT:
+                entries[entry.name] = replace(entry, stage=swap.new)
+            value = cbor2.dumps([astuple(it) for it in entries.values()]) if entries else None
+            write = RowWrite(RELATION, _key(entry.name), value, version)
+            # The concurrent write may be that of another name.
+            with suppress(Conflict):
+                await self._node.write_rows(SYSTEM_GROUP, [write])
+                return True
+
+    async def _read_row(self, name: str) -> tuple[dict[str, Entry], int]:
+        """Return the entries that share a name's row, and the row's version."""
+        [rows] = await self._node.read_rows(SYSTEM_GROUP, [RowSpan(RELATION, _key(name))])
+        if not rows:
+            return {}, 0
+        return {it.name: it for it in decode(rows[0].value)}, rows[0].version
