@@ -342,7 +342,36 @@ CREATE TABLE rebuilt (k int PRIMARY KEY, v text)
 
 CREATE INDEX rebuilt_v ON rebuilt (v)
 
+ALTER TABLE rebuilt ADD CONSTRAINT rebuilt_once UNIQUE (v) WITH (fillfactor = 70)
+
+COMMENT ON CONSTRAINT rebuilt_once ON rebuilt IS 'kept'
+
+COMMENT ON INDEX rebuilt_once IS 'also kept'
+
+INSERT INTO rebuilt VALUES (1, 'a'), (2, 'b')
+
 REINDEX TABLE rebuilt
+
+REINDEX TABLE CONCURRENTLY rebuilt
+
+SELECT obj_description(c.oid, 'pg_constraint'), obj_description(conindid, 'pg_class'), pg_get_indexdef(conindid)
+FROM pg_constraint c WHERE conname = 'rebuilt_once'
+
+INSERT INTO rebuilt VALUES (3, 'a')
+
+REINDEX (absent) TABLE rebuilt
+
+BEGIN
+
+INSERT INTO rebuilt VALUES (3, 'c')
+
+REINDEX (CONCURRENTLY false) TABLE rebuilt
+
+SELECT k FROM rebuilt WHERE v = 'c'
+
+REINDEX INDEX CONCURRENTLY rebuilt_v
+
+ROLLBACK
 
 REINDEX INDEX rebuilt_v
 

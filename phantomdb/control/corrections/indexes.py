@@ -9,14 +9,14 @@ rights to a routine: an index accepts only pure ones, which run without a sessio
 """
 
 from collections.abc import Sequence
-from dataclasses import dataclass, replace
-from typing import ClassVar
+from dataclasses import replace
 
 from phantomdb.base.errors import Conflict
 from phantomdb.base.world import Random
-from phantomdb.control.catalog.decisions import Change, Decision, updated
+from phantomdb.control.catalog.decisions import Change, Decision
 from phantomdb.control.catalog.descriptors import Index, Table
-from phantomdb.control.catalog.indexes import CreateIndex, NewIndex
+from phantomdb.control.catalog.indexes import CreateIndex
+from phantomdb.control.catalog.statements.reindex import Reindex
 from phantomdb.control.corrections.stale import current_mark
 from phantomdb.core.sql import SqlSession
 
@@ -29,29 +29,9 @@ def with_marks(decision: Decision, numbers: Sequence[int]) -> Decision:
     for oid, table in decision.objects.items():
         if isinstance(table, Table):
             new = (it.oid for it in table.indexes if it.oid in numbers and not it.is_plain)
-            objects[oid] = replace(table, hints=(*table.hints, *map(current_mark, new)))
+            marks = (it for it in map(current_mark, new) if it not in table.hints)
+            objects[oid] = replace(table, hints=(*table.hints, *marks))
     return replace(decision, objects=objects)
-
-
-@dataclass(frozen=True, slots=True)
-class _Replacement:
-    """Gives an index a new OID and new storage, which the core then fills."""
-
-    oids_needed: ClassVar[int] = NewIndex.OIDS_NEEDED
-
-    table: Table
-    index: Index
-
-    def decide(self, numbers: Sequence[int]) -> Decision:
-        table, old = self.table, self.index
-        oid, storage_id = numbers
-        new = replace(old, oid=oid, storage_id=storage_id)
-
-        # The index keeps its text and its position, which pair it with that of a parent table.
-        indexes = tuple(new if it == old else it for it in table.indexes)
-        hints = tuple(it._replace(of=oid) if it.of == old.oid else it for it in table.hints)
-        comments = tuple(replace(it, oid=oid) if it.oid == old.oid else it for it in table.comments)
-        return updated(replace(table, indexes=indexes, hints=hints, comments=comments))
 
 
 class Rebuilder:
@@ -82,4 +62,4 @@ class Rebuilder:
         # After a rename, the statement's names could mean other columns or another table.
         if table is None or table.version != version or index not in table.indexes:
             raise Conflict("the table was changed concurrently")
-        return _Replacement(table, index)
+        return Reindex([table], frozenset([index.oid]))

@@ -261,13 +261,12 @@ impl StatementFrame {
     /// Refuses a routine's change of a table that this statement is using.
     pub fn check_unused(&self, change: &SchemaChange) -> Result<()> {
         let Some(planned) = self.staged.main_query() else { return Ok(()) };
-        if !matches!(
-            change,
-            SchemaChange::AlterTable(_)
-                | SchemaChange::CreateIndex(_)
-                | SchemaChange::Truncate(_)
-                | SchemaChange::Drop(_)
-        ) {
+        if !change.is_index_build()
+            && !matches!(
+                change,
+                SchemaChange::AlterTable(_) | SchemaChange::Truncate(_) | SchemaChange::Drop(_)
+            )
+        {
             return Ok(());
         }
         let names = change.names();

@@ -18,6 +18,7 @@ from phantomdb.control.catalog.statements import (
     extensions,
     grants,
     ownership,
+    reindex,
     roles,
 )
 from phantomdb.control.catalog.statements.context import Context
@@ -46,6 +47,7 @@ _HANDLERS: dict[str, Callable[..., Change]] = {
     "GrantRoleStmt": roles.grant,
     "GrantStmt": grants.grant,
     "ReassignOwnedStmt": ownership.reassign_owned,
+    "ReindexStmt": reindex.reindex,
     "RenameStmt": _rename,
 }
 

@@ -80,6 +80,8 @@ class Context:
     verifier: str | None = field(default=None, repr=False)
     valid_until: int | None = None
     setting_value: str | None = None
+    #: The OIDs of the indexes that REINDEX rebuilds.
+    rebuilt_indexes: tuple[int, ...] = ()
     results: tuple[Any, ...] = field(default=(), repr=False)
     _lookups: list[Variant] = field(default_factory=list, init=False)
 

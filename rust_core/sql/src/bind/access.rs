@@ -124,8 +124,9 @@ pub(super) fn check_checkpoint(binder: &Binder<'_>) -> Result<()> {
 /// Checks a statement other than a query: the schemas of the relations that it changes, and the routines that it runs.
 pub(super) fn check_command(binder: &Binder<'_>, body: &Body) -> Result<()> {
     if let Body::Schema(change) = body {
-        // Any further names are new ones. TRUNCATE checks its own, because it also lists descendants.
+        // Any further names are new ones. TRUNCATE and REINDEX check their own, because they also list descendants.
         let existing = match change {
+            _ if change.reindex().is_some() => 0,
             SchemaChange::Drop(_) | SchemaChange::Delegated(_) => usize::MAX,
             SchemaChange::AlterTable(_)
             | SchemaChange::AlterSequence(_)

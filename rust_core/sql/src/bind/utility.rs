@@ -2,14 +2,12 @@
 
 use pg_query::protobuf::a_const::Val;
 use pg_query::protobuf::node::Node;
-use pg_query::protobuf::{
-    self, DiscardMode, ReindexObjectType, TransactionStmtKind, VariableSetKind,
-};
+use pg_query::protobuf::{self, DiscardMode, TransactionStmtKind, VariableSetKind};
 use phantom_base::{Error, Result, sqlstate};
 use phantom_types::{TypeId, quoted};
 
-use super::access::{check_checkpoint, check_owner};
-use super::{Binder, Bound, BoundStatement, inner, objects, words};
+use super::access::check_checkpoint;
+use super::{Binder, Bound, BoundStatement, inner, words};
 use crate::statement::{
     Body, Discard, LockTables, ResultColumn, TableLockMode, TransactionVerb, TwoPhaseVerb, Utility,
 };
@@ -46,7 +44,6 @@ pub(super) fn lock_tables(
 
 pub(super) fn utility_statement(binder: &mut Binder<'_>, node: &Node) -> Result<BoundStatement> {
     let utility = match node {
-        Node::ReindexStmt(reindex) => reindex_statement(binder, reindex)?,
         Node::CheckPointStmt(_) => {
             check_checkpoint(binder).map(|()| Utility::Maintain("CHECKPOINT"))?
         }
@@ -84,54 +81,6 @@ pub(super) fn utility_statement(binder: &mut Binder<'_>, node: &Node) -> Result<
         _ => Vec::new(),
     };
     Ok((Bound::Other(Box::new(Body::Utility(utility))), columns))
-}
-
-/// Binds REINDEX, which only checks its target: index entries are rows, and need no rebuild.
-fn reindex_statement(binder: &Binder<'_>, reindex: &protobuf::ReindexStmt) -> Result<Utility> {
-    let name = &reindex.name;
-    match (reindex.kind(), &reindex.relation) {
-        (ReindexObjectType::ReindexObjectIndex, Some(range)) => {
-            if binder.look_up(range).is_ok() {
-                let message = format!("\"{}\" is not an index", range.relname);
-                return Err(Error::new(sqlstate::WRONG_OBJECT_TYPE, message));
-            }
-            let names = [range.schemaname.as_str(), range.relname.as_str()];
-            let table = objects::indexed_table(
-                binder,
-                names.get(usize::from(names[0].is_empty())..).unwrap_or(&names),
-            )?;
-            check_owner(binder, table.access.owner, "index", &range.relname)?;
-        }
-        (_, Some(range)) => {
-            let table = binder.look_up(range).map_err(|error| error.with_position(0))?;
-            check_owner(binder, table.access.owner, table.kind(), &table.name)?;
-        }
-        (ReindexObjectType::ReindexObjectSchema, None) => {
-            if !binder.context.catalog.has_schema(name) {
-                let message = format!("schema \"{name}\" does not exist");
-                return Err(Error::new(sqlstate::INVALID_SCHEMA_NAME, message));
-            }
-            check_owner(
-                binder,
-                binder.context.catalog.access_of_schema(name).owner,
-                "schema",
-                name,
-            )?;
-        }
-        _ if name.is_empty() || name == binder.database() => {
-            check_owner(
-                binder,
-                binder.context.catalog.database().access.owner,
-                "database",
-                binder.database(),
-            )?;
-        }
-        _ => {
-            let message = "can only reindex the currently open database";
-            return Err(Error::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
-        }
-    }
-    Ok(Utility::Maintain("REINDEX"))
 }
 
 pub(super) fn bind_set(set: &protobuf::VariableSetStmt) -> Result<Utility> {

@@ -43,7 +43,8 @@ impl Database {
             ..Index::default()
         };
         table.indexes.push(index);
-        self.fill(table, change.index_formulas(oid).into_iter().collect())
+        let formulas = change.index_formulas(&table, &[oid]);
+        self.fill(table, formulas)
     }
 
     /// Whether a query reads a secondary index.

@@ -2,14 +2,17 @@
 //! (`phantomdb/control/catalog/statements`).
 
 use std::fmt;
+use std::sync::Arc;
 
-use phantom_query::catalog::CatalogSnapshot;
+use phantom_base::Map;
+use phantom_query::bound::IndexFormulas;
+use phantom_query::catalog::{CatalogSnapshot, Table};
 use serde::Serialize;
 
-use super::TableName;
+use super::{CreateIndex, SchemaChange, TableName};
 
 /// A statement without expressions, with the few parts that only the binder can resolve.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub struct Delegated {
     /// The command tag.
     pub tag: &'static str,
@@ -31,6 +34,47 @@ pub struct Delegated {
     pub valid_until: Option<i64>,
     /// The checked value of its SET clause.
     pub setting_value: Option<String>,
+    /// The targets of REINDEX.
+    pub reindex: Option<Reindex>,
+}
+
+/// The indexes that REINDEX rebuilds.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Reindex {
+    /// Their tables at bind time.
+    pub tables: Vec<Arc<Table>>,
+    /// Their OIDs before the rebuild.
+    pub indexes: Vec<u32>,
+    /// Their bound expressions and predicates, by the table's OID and the index's name.
+    pub formulas: Map<(u32, String), IndexFormulas>,
+    /// CONCURRENTLY.
+    pub is_concurrent: bool,
+}
+
+impl SchemaChange {
+    /// Its targets, if it is a REINDEX.
+    pub fn reindex(&self) -> Option<&Reindex> {
+        let Self::Delegated(statement) = self else { return None };
+        statement.reindex.as_ref()
+    }
+
+    /// Whether it is a CREATE INDEX or a REINDEX.
+    pub fn is_index_build(&self) -> bool {
+        matches!(self, Self::CreateIndex(_)) || self.reindex().is_some()
+    }
+
+    /// The bound expressions and predicates of the new indexes of a table, which have these OIDs.
+    pub fn index_formulas(&self, table: &Table, oids: &[u32]) -> Vec<IndexFormulas> {
+        let new = table.indexes.iter().filter(|it| oids.contains(&it.oid));
+        let bound = new.filter_map(|index| {
+            let formulas = match self {
+                Self::CreateIndex(CreateIndex { over, .. }) => &over.as_ref()?.1,
+                _ => self.reindex()?.formulas.get(&(table.oid, index.name.clone()))?,
+            };
+            Some(IndexFormulas { index: index.oid, ..formulas.clone() })
+        });
+        bound.collect()
+    }
 }
 
 /// The part of the catalog that a delegated statement sees.
@@ -76,6 +120,9 @@ impl fmt::Debug for Password {
 impl Delegated {
     /// Whether the relations and routines that it names still exist.
     pub(super) fn is_current(&self, catalog: &CatalogSnapshot) -> bool {
+        if let Some(reindex) = &self.reindex {
+            return reindex.tables.iter().all(|it| catalog.table(&it.schema, &it.name) == Some(it));
+        }
         self.names.iter().all(|(schema, name)| {
             catalog.holder(schema, name).is_some() || catalog.routine_named(schema, name).is_some()
         })

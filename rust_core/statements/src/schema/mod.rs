@@ -31,7 +31,7 @@ use serde::Serialize;
 use foreign_keys::NewForeignKey;
 
 pub use alter::{Action, AlterTable, HintTarget, NewType, PolicyAction};
-pub use delegated::{Delegated, Password, Scope, SessionNames};
+pub use delegated::{Delegated, Password, Reindex, Scope, SessionNames};
 pub use distribution::{CallContext, DistributionChange, DistributionFunction};
 pub use domain::{AlterDomain, DomainAction};
 pub use extension::{CITUS_SCHEMA, EXTENSIONS, Extension, PLPGSQL};
@@ -388,16 +388,6 @@ impl SchemaChange {
         }
     }
 
-    /// The bound expressions and predicate of the new index, if it has any, under its OID.
-    pub fn index_formulas(&self, index: u32) -> Option<IndexFormulas> {
-        match self {
-            Self::CreateIndex(CreateIndex { over: Some((_, formulas)), .. }) => {
-                Some(IndexFormulas { index, ..formulas.clone() })
-            }
-            _ => None,
-        }
-    }
-
     /// The steps that run after the change, in order.
     pub fn steps(&self) -> &[Step] {
         match self {
@@ -581,7 +571,6 @@ impl SchemaChange {
     /// existing rows must be processed.
     pub fn adds_rules(&self) -> bool {
         match self {
-            Self::CreateIndex(_) => true,
             Self::AlterTable(alter) => {
                 let adds = |it: &Action| {
                     let is_rule = matches!(it, Action::AddIndex(_) | Action::AddForeignKey(_));
@@ -589,7 +578,7 @@ impl SchemaChange {
                 };
                 alter.actions.iter().any(adds)
             }
-            _ => false,
+            _ => self.is_index_build(),
         }
     }
 
@@ -611,7 +600,10 @@ impl SchemaChange {
         match self {
             Self::CreateIndex(create) => create.is_concurrent,
             Self::Drop(drop) => drop.is_concurrent,
-            Self::Delegated(it) => it.scope == Scope::ClusterOutsideTransaction,
+            Self::Delegated(it) => {
+                it.scope == Scope::ClusterOutsideTransaction
+                    || self.reindex().is_some_and(|it| it.is_concurrent)
+            }
             Self::Distribution(call) => {
                 call.function == DistributionFunction::DistributeConcurrently
             }
@@ -621,7 +613,7 @@ impl SchemaChange {
 
     /// The name of such a change in errors.
     pub fn command_name(&self) -> String {
-        let has_keyword = matches!(self, Self::CreateIndex(_) | Self::Drop(_));
+        let has_keyword = self.is_index_build() || matches!(self, Self::Drop(_));
         format!("{}{}", self.tag(), if has_keyword { " CONCURRENTLY" } else { "" })
     }
 }

@@ -69,7 +69,7 @@ pub enum Utility {
     Unlisten(Option<String>),
     /// NOTIFY: the channel and the payload.
     Notify(String, String),
-    /// CHECKPOINT or REINDEX. Nodes do this work automatically.
+    /// CHECKPOINT. Nodes do this work automatically.
     Maintain(&'static str),
     /// VACUUM, which nodes do automatically, or ANALYZE, or both.
     Vacuum {

@@ -35,8 +35,8 @@ pub(super) fn note_statement(
         return;
     }
     let is_long = matches!(
-        statement.body,
-        Body::Schema(SchemaChange::CreateIndex(_) | SchemaChange::Distribution(_))
+        &statement.body,
+        Body::Schema(it) if it.is_index_build() || matches!(it, SchemaChange::Distribution(_))
     );
     let is_alone = is_last && !session.transaction.is_known && !session.is_in_block();
     session.transaction.lone_change = (is_long && is_alone).then(|| LoneChange {

@@ -579,3 +579,8 @@ pub fn has_deferred_check(session: &PgSession, key: &ForeignKey) -> bool {
     session.transaction.owed_by_parents.contains(&key.oid)
         && session.settings.constraints().defers(key)
 }
+
+/// Whether a session's transaction may have left the check of a unique key to its commit.
+pub fn owes_unique_check(session: &PgSession, index: u32) -> bool {
+    session.transaction.owed.contains(&index)
+}

@@ -78,9 +78,9 @@ impl Filling {
                     && (is_online || !index.is_global(target))
             };
             let indexes: Vec<u32> = target.indexes.iter().filter(is_new).map(|it| it.oid).collect();
-            let formulas = indexes.first().and_then(|it| change.index_formulas(*it));
+            let formulas = change.index_formulas(target, &indexes);
             let (source, target) = (Arc::clone(source), Arc::new(target.clone()));
-            let fill = Fill { source, target, indexes, formulas: formulas.into_iter().collect() };
+            let fill = Fill { source, target, indexes, formulas };
             (is_filled && (fill.moves_rows() || !fill.indexes.is_empty())).then_some(fill)
         };
         (objects.iter().filter_map(fill).collect(), is_online)

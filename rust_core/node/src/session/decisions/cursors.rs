@@ -8,7 +8,8 @@ use phantom_query::catalog::{CatalogSnapshot, ForeignKey, Object, Table};
 use phantom_sql::schema::{Action, SchemaChange};
 use phantom_txn::catalog::OwnObjects;
 use phantom_wire::pg::{
-    PgSession, has_deferred_check, tables_of_deferred_triggers, unfetched_cursor_with_calls,
+    PgSession, has_deferred_check, owes_unique_check, tables_of_deferred_triggers,
+    unfetched_cursor_with_calls,
 };
 
 /// Checks the descriptors that a change would write over the catalog.
@@ -37,6 +38,7 @@ pub(super) fn check_unused(
     }
     check_routines_unused(pg, catalog, objects)?;
     check_detachable(pg, change, catalog)?;
+    check_reindexable(pg, change)?;
     check_rewritable(pg, change, catalog, objects)?;
     check_no_pending_triggers(pg, change, catalog, objects)
 }
@@ -81,6 +83,16 @@ fn check_detachable(
         return Err(pending_events(change.tag(), table));
     }
     Ok(())
+}
+
+/// A rebuilt index has a new OID, so the deferred check of the old one would not run.
+fn check_reindexable(pg: &PgSession, change: &SchemaChange) -> Result<()> {
+    let Some(reindex) = change.reindex() else { return Ok(()) };
+    let is_owed = |oid| owes_unique_check(pg, oid) && reindex.indexes.contains(&oid);
+    match reindex.tables.iter().find(|table| table.indexes.iter().any(|it| is_owed(it.oid))) {
+        Some(table) => Err(pending_events(change.tag(), table).with_hint("Commit first.")),
+        None => Ok(()),
+    }
 }
 
 /// A rewrite forgets the deleted parents, and no scan can find their children under a key that is NOT VALID.
@@ -153,15 +165,14 @@ fn reads_alike(old: &Table, new: &Table) -> bool {
         && old.columns == new.columns
 }
 
-/// Whether a change that writes the table's descriptor is an ALTER TABLE or a CREATE INDEX of it.
+/// Whether a change that writes the table's descriptor is an ALTER TABLE or an index build of it.
 fn is_target(change: &SchemaChange, oid: u32) -> bool {
     match change {
         SchemaChange::AlterTable(alter) => {
             alter.bound.as_ref().is_some_and(|table| table.oid == oid)
                 && !matches!(alter.actions.as_slice(), [Action::Comment(_)])
         }
-        SchemaChange::CreateIndex(_) => true,
-        _ => false,
+        _ => change.is_index_build(),
     }
 }
 

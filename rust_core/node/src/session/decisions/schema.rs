@@ -309,15 +309,13 @@ impl Session {
         let eval = self.pg.eval();
         let catalog = catalogs.of(self);
         let running = self.running.as_mut().expect("a statement is running");
+        let table = catalog.table_by_oid(oid).expect("the table's descriptor is written").clone();
         let formulas = match running.statement.as_ref().map(|statement| &statement.body) {
-            Some(Body::Schema(change)) => {
-                rules.first().and_then(|rule| change.index_formulas(*rule))
-            }
-            _ => None,
+            Some(Body::Schema(change)) => change.index_formulas(&table, &rules),
+            _ => Vec::new(),
         };
 
         // The query reads the table, the parents of its foreign keys, and the detached partitions among the rules.
-        let table = catalog.table_by_oid(oid).expect("the table's descriptor is written").clone();
         let group = catalogs.applied.group_of(table.colocation)?;
         let is_detach = rules.iter().any(|oid| catalog.table_by_oid(*oid).is_some());
         let parents = table
@@ -329,7 +327,7 @@ impl Session {
         let parents = parents.into_iter().filter(|oid| *oid != table.oid);
         let parents = parents.filter_map(|oid| catalog.table_by_oid(oid).cloned());
         let tables = [Arc::clone(&table)].into_iter().chain(parents).collect();
-        let planned = Arc::new(Planned::enforcing(tables, rules, formulas.into_iter().collect()));
+        let planned = Arc::new(Planned::enforcing(tables, rules, formulas));
         let needed = planned.additions;
         if let Err(refused) = require_features(needed, services.leaders.common_features()) {
             return Err(refused.to_client_error());

@@ -43,6 +43,7 @@ fn describe(node: &Node) -> Option<(&'static str, Scope)> {
         }
         Node::DropdbStmt(_) => ("DROP DATABASE", ClusterOutsideTransaction),
 
+        Node::ReindexStmt(_) => ("REINDEX", Database),
         Node::CreateExtensionStmt(_) => ("CREATE EXTENSION", Database),
         Node::DropStmt(it) if it.remove_type() == O::ObjectExtension => {
             ("DROP EXTENSION", Database)
@@ -97,6 +98,11 @@ pub(super) fn statement(binder: &mut Binder<'_>, node: &Node) -> Result<Option<B
             bound.names = take_granted(binder, grant)?;
         }
         Node::CommentStmt(it) => bound.names.extend(commented_relation(binder, it)?),
+        Node::ReindexStmt(it) => {
+            let reindex = bound.reindex.insert(super::reindex::bind(binder, it)?);
+            bound.names =
+                reindex.tables.iter().map(|it| (it.schema.clone(), it.name.clone())).collect();
+        }
         Node::DropRoleStmt(it) => {
             for role in &it.roles {
                 if let Some(Node::RoleSpec(role)) = &role.node {

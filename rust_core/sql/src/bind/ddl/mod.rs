@@ -24,6 +24,7 @@ mod parents;
 mod partition;
 mod passes;
 mod policy;
+mod reindex;
 mod retype;
 mod rewrite;
 mod routine;

@@ -82,6 +82,7 @@ struct StatementMessage<'a> {
     verifier: Option<&'a str>,
     valid_until: Option<i64>,
     setting_value: Option<&'a str>,
+    rebuilt_indexes: &'a [u32],
     results: Vec<Found<'a>>,
 }
 
@@ -132,6 +133,7 @@ fn encode_with(
         verifier,
         valid_until: statement.valid_until,
         setting_value: statement.setting_value.as_deref(),
+        rebuilt_indexes: statement.reindex.as_ref().map_or(&[], |it| &it.indexes),
         results,
     })
 }

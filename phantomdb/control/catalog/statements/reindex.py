@@ -1,0 +1,45 @@
+"""REINDEX. The binder has chosen the indexes, and checked the role's privileges."""
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, replace
+
+from phantomdb.control.catalog.decisions import Decision, updated
+from phantomdb.control.catalog.descriptors import CONSTRAINT_BIT, Table
+from phantomdb.control.catalog.indexes import NewIndex
+from phantomdb.control.catalog.statements.context import Context
+
+
+@dataclass(frozen=True, slots=True)
+class Reindex:
+    """Gives some indexes of `tables` new OIDs and new storage, which the core then fills."""
+
+    tables: Sequence[Table]
+    indexes: frozenset[int]
+
+    @property
+    def oids_needed(self) -> int:
+        """The OIDs and the storage ids of the new indexes."""
+        return NewIndex.OIDS_NEEDED * len(self.indexes)
+
+    def decide(self, numbers: Sequence[int]) -> Decision:
+        """Return the new descriptors."""
+        unused = iter(numbers)
+        return updated(*(self._rebuilt(table, unused) for table in self.tables))
+
+    def _rebuilt(self, table: Table, unused: Iterator[int]) -> Table:
+        oids = {it.oid: next(unused) for it in table.indexes if it.oid in self.indexes}
+        # An index keeps its text and its position, which pair it with that of a parent table.
+        indexes = tuple(
+            replace(it, oid=oids[it.oid], storage_id=next(unused)) if it.oid in oids else it
+            for it in table.indexes
+        )
+        hints = tuple(it._replace(of=oids.get(it.of, it.of)) for it in table.hints)
+        oids |= {old | CONSTRAINT_BIT: new | CONSTRAINT_BIT for old, new in oids.items()}
+        comments = tuple(replace(it, oid=oids.get(it.oid, it.oid)) for it in table.comments)
+        return replace(table, indexes=indexes, hints=hints, comments=comments)
+
+
+def reindex(context: Context) -> Reindex:
+    """REINDEX."""
+    tables = [it for it in context.targets() if isinstance(it, Table)]
+    return Reindex(tables, frozenset(context.rebuilt_indexes))
