@@ -1,7 +1,7 @@
 //! The errors of the log.
 
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use phantom_base::{SqlState, sqlstate};
 
@@ -78,6 +78,14 @@ impl Error {
     /// Wraps a failed call.
     pub fn io(what: impl Into<String>, error: &io::Error) -> Self {
         Self::Io { what: what.into(), kind: error.kind() }
+    }
+
+    /// Wraps a failed read from `offset` on. A bad sector is damage, like a failed checksum.
+    pub(crate) fn unreadable(file: &Path, offset: u64, error: &io::Error) -> Self {
+        if phantom_vfs::is_bad_sector(error) {
+            return Self::Corruption { file: file.to_owned(), offset, what: "input/output error" };
+        }
+        Self::io(format!("read {}", file.display()), error)
     }
 
     /// The SQLSTATE that clients receive for this error.

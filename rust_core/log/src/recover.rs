@@ -164,7 +164,7 @@ impl Recovery<'_> {
         let file: Arc<dyn VfsFile> = Arc::from(file.map_err(|e| failed("open", path, &e))?);
         let len = file.len().map_err(|e| failed("measure", path, &e))?;
         let mut bytes = vec![0; len as usize];
-        read_exact_at(&*file, &mut bytes, 0).map_err(|e| failed("read", path, &e))?;
+        read_exact_at(&*file, &mut bytes, 0).map_err(|e| Error::unreadable(path, 0, &e))?;
         Ok((file, bytes))
     }
 

@@ -73,6 +73,10 @@ fn may_be_there(name: &str) -> bool {
 
 fn refuse_strangers(fs: &Arc<dyn Vfs>, dir: &Path) -> io::Result<()> {
     let names = fs.list(dir)?;
+    // A node that rejoins has owned the directory all along, and has given up its former id by now.
+    if [RECORD, "damaged"].iter().all(|own| names.iter().any(|name| name == own)) {
+        return Ok(());
+    }
     let stranger = names.iter().find(|name| !name.to_str().is_some_and(may_be_there));
     stranger.map_or(Ok(()), |name| {
         let why = format!("it holds {}, which no node created", name.display());

@@ -185,6 +185,11 @@ pub fn read_up_to(file: &dyn VfsFile, buffer: &mut [u8], at: u64) -> io::Result<
     Ok(done)
 }
 
+/// Whether a read has failed because the disk cannot deliver the stored bytes.
+pub fn is_bad_sector(error: &io::Error) -> bool {
+    rustix::io::Errno::from_io_error(error) == Some(rustix::io::Errno::IO)
+}
+
 /// Writes all of `bytes`, repeating short writes.
 pub fn write_all_at(file: &dyn VfsFile, bytes: &[u8], at: u64) -> io::Result<()> {
     let mut done = 0;

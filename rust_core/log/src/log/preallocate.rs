@@ -6,6 +6,7 @@ use phantom_base::{Lsn, mark};
 use phantom_vfs::VfsFile;
 
 use super::Log;
+use crate::Error;
 use crate::header::{FORMAT, FileHeader};
 use crate::segment::{CreateError, MAGIC, MAKE, SegmentRequest};
 
@@ -23,12 +24,14 @@ impl Log {
     }
 
     /// Preallocates the next segment unless one is ready. Writes continue meanwhile, and wait only
-    /// if the current segment fills up. Calling this is optional.
-    pub fn prepare_segment(&self) {
-        if let Some(making) = self.begin_to_prepare() {
-            let made = making.run();
-            self.end_to_prepare(&making, made);
-        }
+    /// if the current segment fills up. Calling this is optional, so the caller only reports the
+    /// returned failure.
+    pub fn prepare_segment(&self) -> Option<Error> {
+        let making = self.begin_to_prepare()?;
+        let made = making.run();
+        let failure = made.as_ref().err().map(|it| Error::io(MAKE, &it.cause));
+        self.end_to_prepare(&making, made);
+        failure
     }
 
     fn begin_to_prepare(&self) -> Option<SegmentRequest> {

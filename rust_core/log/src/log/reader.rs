@@ -39,8 +39,7 @@ impl SegmentReader {
             let wanted = old.max(PAGE as usize);
             bytes.resize(old + wanted, 0);
             let count = read_up_to(&*self.file, bytes.split_at_mut(old).1, page + old as u64);
-            let count =
-                count.map_err(|e| Error::io(format!("read {}", self.path.display()), &e))?;
+            let count = count.map_err(|e| Error::unreadable(&self.path, page, &e))?;
             bytes.truncate(old + count);
 
             match framing.decode(&bytes, at - page) {

@@ -31,7 +31,7 @@ impl Log {
         let corrupt = |offset, what| Error::Corruption { file: path.clone(), offset, what };
         let failed = |error: io::Error| match error.kind() {
             io::ErrorKind::NotFound => corrupt(0, "a segment is missing"),
-            _ => Error::io(format!("read {}", path.display()), &error),
+            _ => Error::unreadable(&path, 0, &error),
         };
         let file = self.fs.open(&path, OpenMode::Read, FileClass::Log).map_err(failed)?;
         file.advise(Advice::DontNeed, 0, durable_bytes);

@@ -61,7 +61,7 @@ fn preallocation_poisons_the_log_only_if_a_sync_fails() {
     ] {
         let (fs, log) = begun(2);
         fs.set_faults(FaultScript::parse(&format!("op={op} nth=1 -> error(EIO)")).unwrap());
-        log.prepare_segment();
+        assert!(log.prepare_segment().is_some(), "{op} is not reported");
         assert_eq!(fs.faults_fired(), [1], "{op}");
         assert_eq!(log.poisoned().is_some(), ends, "{op}");
         if ends {

@@ -151,7 +151,7 @@ impl Run {
                 2 if random.one_in(4) => {
                     log.reclaim(self.flushed_lsn)?;
                 }
-                2 if random.one_in(2) => log.prepare_segment(),
+                2 if random.one_in(2) => drop(log.prepare_segment()),
                 2 => {
                     if let Some(mut work) = log.work() {
                         let result = work.run();

@@ -66,7 +66,7 @@ fn read_all(fs: &dyn Vfs, path: &Path, class: FileClass) -> Result<Option<Vec<u8
     };
     let len = file.len().map_err(|e| failed("measure", path, &e))?;
     let mut bytes = vec![0; len as usize];
-    read_exact_at(&*file, &mut bytes, 0).map_err(|e| failed("read", path, &e))?;
+    read_exact_at(&*file, &mut bytes, 0).map_err(|e| Error::unreadable(path, 0, &e))?;
     Ok(Some(bytes))
 }
 

@@ -41,7 +41,7 @@ impl TableFile<'_> {
         let rest = || read_exact_at(&**handle, &mut stored[cached..], offset + cached as u64);
         waits::during(rest).map_err(|error| match error.kind() {
             io::ErrorKind::UnexpectedEof => self.corrupt(offset, "wrong table size"),
-            _ => self.store.unreadable(self.number, &error),
+            _ => self.store.unreadable(self.number, offset, &error),
         })?;
         Ok(stored)
     }

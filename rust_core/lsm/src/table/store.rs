@@ -31,8 +31,6 @@ const METADATA_SHARD_BYTES: u64 = 32 << 20;
 const SHARDS: u64 = 8;
 /// The read-ahead of a verification.
 const UNCACHED_READ_BYTES: u64 = 256 << 10;
-/// The error number of a sector that the disk cannot read.
-const EIO: i32 = 5;
 /// The memory of a cached directory or partition beyond its content.
 const METADATA_OVERHEAD_BYTES: u64 = 368;
 /// A generation of the metadata cache ends once this part of the budget has been inserted. A value's
@@ -193,9 +191,9 @@ impl TableStore {
     }
 
     /// The error for a failed read. A bad sector marks the table as damaged.
-    pub(super) fn unreadable(&self, file: u64, cause: &io::Error) -> Error {
-        let error = Error::io(format!("read {}", self.path(file).display()), cause);
-        if cause.raw_os_error() == Some(EIO) {
+    pub(super) fn unreadable(&self, file: u64, offset: u64, cause: &io::Error) -> Error {
+        let error = Error::unreadable(&self.path(file), offset, cause);
+        if error.damaged_table().is_some() {
             self.mark_damaged(file, &error);
         }
         error

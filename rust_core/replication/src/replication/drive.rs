@@ -132,7 +132,13 @@ impl Replication {
     fn prepare_segment(&self) {
         if self.log.asks_for_segment() {
             let log = Arc::clone(&self.log);
-            self.runtime.submit(Pool::Background, Box::new(move || log.prepare_segment()));
+            let incidents = Arc::clone(self.engine.incidents());
+            let job = move || {
+                if let Some(error) = log.prepare_segment() {
+                    incidents.report_failure("preallocation of the log", &error);
+                }
+            };
+            self.runtime.submit(Pool::Background, Box::new(job));
         }
     }
 

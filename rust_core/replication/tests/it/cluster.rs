@@ -29,6 +29,8 @@ pub struct World {
     machines: Machines<Replica>,
     pub links: Links<STREAMS>,
     pub common: Common,
+    /// A node whose directory is damaged, and must never open again.
+    pub retired: Option<usize>,
 }
 
 impl Deref for World {
@@ -68,7 +70,7 @@ impl World {
         });
         let mut machines = Machines::new(seed, disks);
         let links = Links::new(machines.nodes.len(), &mut machines.random);
-        Self { machines, links, common: Common::default() }
+        Self { machines, links, common: Common::default(), retired: None }
     }
 
     /// Feeds bytes in pieces; whether all were taken.
@@ -106,6 +108,15 @@ impl Simulation for World {
 
     fn boot(&mut self, _: usize, boot: Boot) -> Result<Replica, Error> {
         Replica::open(boot, cluster_id(self.seed()), &self.common)
+    }
+
+    fn start(&mut self, n: usize) {
+        let opened = self.open(n);
+        if self.retired == Some(n) {
+            assert!(opened.is_err(), "a node that may have lost votes has started");
+        } else if let Err(error) = opened {
+            self.fail(n, &error);
+        }
     }
 
     fn try_run(&mut self, n: usize, items: u64) -> Result<(), Error> {

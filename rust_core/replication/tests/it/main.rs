@@ -6,6 +6,7 @@
 //! world       its process and workload, for the tests in `chaos`, `free_space` and `rules`
 //! moves       members that change, and snapshots, under the faults of `chaos`
 //! repair      damaged tables, under the faults of `moves`
+//! rejoins     damaged logs and manifests, likewise
 //! trace       a seed gives the same run in every process
 //! threads     the same objects with real threads
 //! networks    nodes that were started with different networks
@@ -25,6 +26,7 @@ mod late;
 mod moves;
 mod networks;
 mod overload;
+mod rejoins;
 mod repair;
 mod rules;
 mod starts;

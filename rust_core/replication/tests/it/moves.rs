@@ -224,7 +224,8 @@ impl Run {
     fn has_converged(&mut self) -> bool {
         GROUPS.iter().all(|gid| {
             let Some((_, led)) = self.leader(*gid) else { return false };
-            (0..NODES).all(|n| {
+            let retired = self.world.retired;
+            (0..NODES).filter(|n| Some(*n) != retired).all(|n| {
                 let listed = led.group.list.on(NodeId(n as u32 + 1));
                 let own = self.status(n, *gid).map(|it| (it.group.replica, it.mark.index));
                 let has_rows = own.is_some() || self.contents(n, *gid).is_empty();
