@@ -74,6 +74,21 @@ class Integrity:
         """Return the fields of a `Digest` of the local replica. A `bytes_max` of 0 is no limit."""
         return list(await self._ask("digest", keys.group, at, keys.start, keys.end, bytes_max))
 
+    async def indexes(self) -> list[Any]:
+        """Return the relation, the storage id and the name of each search or vector index."""
+        return list(await self._ask("indexes"))
+
+    async def audit(self, relation: int, storage_id: int, *, is_new: bool) -> list[int]:
+        """Start or poll the comparison of such an index with its rows.
+
+        Returns nothing while it runs, and then the rows, the unmatched rows and the wrong segments.
+        """
+        return list(await self._ask("audit", relation, storage_id, is_new) or ())
+
+    async def flush(self) -> None:
+        """Write the memtables to tables, so that the log can release its older segments."""
+        await self._ask("flush")
+
     async def quarantine(
         self, groups: Collection[int], last_copies: Collection[int] | None
     ) -> None:

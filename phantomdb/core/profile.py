@@ -49,7 +49,7 @@ class Profile(NamedTuple):
     """The whole description; `phase` is `starting`, `serving` or `stopping`."""
 
     phase: str
-    #: The reason that startup is waiting, as a JSON string; empty if there is none.
+    #: The reason that the node is not ready, as a JSON string; empty if there is none.
     why: str
     #: Members of a JSON object, each preceded by a comma.
     description: str

@@ -3,8 +3,10 @@
 import json
 import random
 import re
+import struct
 
 import pytest
+from kit import damage
 from kit.cluster import running_cluster, session, wait_until
 from kit.damage import flip, verify
 from kit.gauges import metric
@@ -102,3 +104,61 @@ def test_a_damaged_vector_file_gives_no_wrong_neighbours(alone):
         next_file(alone, "vectors", path)
         assert db.execute(nearest).fetchall() == right
     wait_said(alone, f"{path.name} is damaged")
+
+
+def test_a_search_that_follows_a_damaged_link_reads_the_table(alone):
+    with session(alone) as db:
+        db.execute("CREATE EXTENSION IF NOT EXISTS vector")
+        db.execute("CREATE TABLE points (k int PRIMARY KEY, v vector(1))")
+        db.execute("INSERT INTO points SELECT k, ARRAY[k] FROM generate_series(0, 4095) k")
+        db.execute("CREATE INDEX ON points USING hnsw (v vector_l2_ops) WITH (m = 32)")
+        path = next_file(alone, "vectors")
+        # The lists of layer 0 follow the vectors. A flipped link still names a node.
+        links = path.read_bytes().index(struct.pack("<2f", 4094, 4095)) + 8
+        flip(path, links + 2_000 * 64 * 4)
+        assert db.execute("SELECT k FROM points ORDER BY v <-> '[2000]' LIMIT 1").fetchone() == (
+            2_000,
+        )
+    wait_said(alone, f"{path.name} is damaged")
+
+
+def index_documents(node):
+    fields = {"pad": {"type": "keyword"}, "parts": {"type": "nested"}}
+    ok(node, "PUT", "/d", {"settings": {"number_of_shards": 1}, "mappings": {"properties": fields}})
+    pads = [random.randbytes(100).hex() for _ in range(3_000)]
+    parts = [{"n": 1.5}, {"text": damage.NEEDLE.decode()}]
+    ok(node, "PUT", "/d/_doc/1", {"parts": parts, "pad": pads})
+    ok(node, "PUT", "/d/_doc/2", {"later": "a new field", "parts": {"n": 2}})
+    return "indexes", "the search index of"
+
+
+def index_vectors(node):
+    vector = [*struct.unpack("<3f", damage.NEEDLE + b"AA"), *[0] * 509]
+    with session(node) as db:
+        db.execute("CREATE EXTENSION IF NOT EXISTS vector")
+        db.execute("CREATE TABLE points (k int PRIMARY KEY, v vector(512))")
+        db.execute(f"INSERT INTO points SELECT generate_series(2, 600), '{[1] * 512}'")
+        db.execute(f"INSERT INTO points VALUES (0, NULL), (601, '{vector}')")
+        db.execute("CREATE INDEX near ON points USING hnsw (v vector_l2_ops)")
+        db.execute("DELETE FROM points WHERE k = 7")
+    return "vectors", "index near of postgres.public.points"
+
+
+@pytest.mark.parametrize("create", [index_documents, index_vectors])
+def test_verify_finds_an_index_with_valid_checksums_that_differs_from_its_rows(tmp_path, create):
+    with damage.running(tmp_path, nodes=1, serves_search=True) as cluster:
+        [node] = cluster.nodes
+        folder, name = create(node)
+        next_file(node, folder)
+        damage.flush([node])
+        assert verify(node) == damage.CLEAN
+        node.stop()
+        damage.plant(node, b"our")
+        node.start()
+        node.wait_ready()
+
+        code, [finding] = verify(node)
+        assert code == 1
+        assert name in finding
+        assert "wrong segments: 1;" in finding
+        assert verify(node) == damage.CLEAN

@@ -1,5 +1,7 @@
 """Real nodes find damaged files and wrong rows, and repair them without an operator."""
 
+import json
+import os
 import shutil
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -8,44 +10,43 @@ import psycopg
 import pytest
 from kit import damage
 from kit.backups import attempt
-from kit.bank import Books, Tellers, audit, open_bank
-from kit.cluster import ROWS_GROUP, leader_of, running_cluster, session, wait_until
+from kit.bank import Books, Tellers, open_bank
+from kit.cluster import ROWS_GROUP, leader_of, session, wait_until
 from kit.console import fetch
 from kit.damage import (
+    CLEAN,
+    NEEDLE_ROW,
     RIGHT,
     SUM,
     events,
     fill,
     flip,
+    log_segment,
     needle_of,
+    record_of,
+    restart,
+    rows,
+    running,
     verify,
     wait_healthy,
     wait_metric,
     wait_problem,
 )
 from kit.gauges import metric
-from kit.members import own_rows, wait_said, wait_state
+from kit.members import own_rows, wait_said, wait_state, wait_voters
 from kit.runbooks import command_of, quoted_in
-from kit.search import ok
+from kit.spread import distribute
 from kit.steady import settled
 
 from phantomdb.client import view
+from phantomdb.client.admin import Admin
 from phantomdb.control.repair.plan import REPAIRS_MAX
-from phantomdb.control.repair.record import Record
 from phantomdb.core import claim
 from phantomdb.core.changes.restorer import Restorer
-from phantomdb.tools.processes import COMMAND, NodeFailed
+from phantomdb.tools.processes import NodeFailed
 
 pytestmark = pytest.mark.timeout(900)
-PATIENT = (*COMMAND, "--network", "shared", "--auto-analyze-s", "0")
 TITLE = "Data is corrupt"
-NEEDLE_ROW = "SELECT substr(v, 1, 10) FROM cold WHERE k = 700"
-CLEAN = (0, [])
-
-
-def running(folder, *options, **more):
-    command = (*PATIENT, *options)
-    return running_cluster(folder, command=command, memory_bytes=damage.MEMORY_BYTES, **more)
 
 
 @pytest.fixture
@@ -55,27 +56,6 @@ def three(tmp_path):
         fill(cluster.nodes)
         leader = leader_of(cluster, ROWS_GROUP)
         yield sorted(cluster.nodes, key=lambda it: it is not leader)
-
-
-def rows(node, query):
-    with session(node) as db:
-        return settled(lambda: db.execute(query).fetchall())
-
-
-def restart(node):
-    node.kill()
-    node.start()
-    node.wait_ready()
-
-
-def log_segment(node):
-    """Return the newest segment with records, which no flush can remove."""
-    segments = sorted(node.directory.glob("log/*.log"), reverse=True)
-    for path in segments:
-        head = path.read_bytes()[:80]
-        if int.from_bytes(head[72:], "little") == int.from_bytes(head[40:48], "little") + 64:
-            return path
-    raise AssertionError(segments)
 
 
 def test_a_statement_that_meets_damage_is_answered_from_a_whole_copy(three):
@@ -110,14 +90,11 @@ def test_damage_outlasts_a_restart_and_is_shown_while_maintenance_delays_its_rep
     assert f"{leader.name} has corrupt data" in fetch(follower, "/ui")[1]
     assert metric(leader, "phantomdb_unrepaired_damage") == 1
     wait_until(leader, "it is not ready", lambda: not view.is_ready(leader.admin, 5))
+    assert "are damaged" in Admin(leader.admin).exchange("GET", "/readiness")[1]
     assert own_rows(leader, NEEDLE_ROW) == [(damage.NEEDLE,)]
 
     assert attempt(*command_of(TITLE, "ha resume", address=follower.admin)).returncode == 0
     wait_metric(leader, "repairs_total", 1)
-
-
-def record_of(node):
-    return Record.decode((node.directory / "integrity").read_bytes())
 
 
 def test_two_damaged_copies_are_replaced_one_after_the_other(three):
@@ -370,59 +347,123 @@ def test_verify_reports_nothing_while_rows_and_tables_change(tmp_path):
         assert verify(cluster.nodes[0], "--only", "files")[0] == 3
 
 
-def add_indexes(nodes):
-    """Make a search index and a vector index, each with a file on all nodes."""
-    ok(nodes[0], "PUT", "/d", {"settings": {"number_of_shards": 1, "number_of_replicas": 2}})
-    ok(nodes[0], "PUT", "/d/_doc/1", {"k": "zebra"})
-    with session(nodes[0]) as db:
-        db.execute("CREATE EXTENSION IF NOT EXISTS vector")
-        db.execute("CREATE TABLE points (k int PRIMARY KEY, v vector(2))")
-        db.execute("INSERT INTO points VALUES (1, '[1,2]')")
-        db.execute("CREATE INDEX ON points USING hnsw (v vector_l2_ops)")
+@pytest.mark.parametrize("fault", ["flipped", "outvoted"])
+def test_a_damaged_node_answers_queries_across_groups_from_whole_copies(three, fault):
+    leader, node, _ = three
+    joined = "SELECT substr(v, 1, 10) FROM cold JOIN spread USING (k)"
+    with session(node) as db:
+        db.execute("CREATE TABLE spread (k int PRIMARY KEY); INSERT INTO spread VALUES (700)")
+        distribute(db, "spread", "k", shards=3)
+        assert attempt("ha", "pause", "--address", leader.admin).returncode == 0
+        if fault == "flipped":
+            flip(*needle_of(node))
+        else:
+            damage.plant(node, b"BAD")
+            assert verify(leader, "--only", "replicas")[0] == 1
+            wait_problem(leader, "maintenance mode")
+        assert db.execute(joined).fetchall() == [(damage.NEEDLE,)]
+        wait_problem(leader, "maintenance mode")
+        assert db.execute(f"{joined} WHERE spread.k = 700").fetchall() == [(damage.NEEDLE,)]
+
+        # Transactions see their own writes, and statements see the newest schema.
+        db.execute("BEGIN ISOLATION LEVEL SERIALIZABLE")
+        db.execute("UPDATE cold SET v = 'own' FROM spread WHERE cold.k = spread.k")
+        assert db.execute(joined).fetchall() == [(b"own",)]
+        db.execute("ROLLBACK")
+        with session(leader) as other:
+            other.execute("ALTER TABLE cold RENAME v TO w")
+            with pytest.raises(psycopg.errors.UndefinedColumn):
+                db.execute(joined)
+            other.execute("ALTER TABLE cold RENAME w TO v")
+
+        assert attempt("ha", "resume", "--address", leader.admin).returncode == 0
+        while not metric(node, "phantomdb_repairs_total"):
+            assert db.execute(joined).fetchall() == [(damage.NEEDLE,)]
+            assert db.execute(SUM).fetchall() == RIGHT
 
 
-def file_of(node, pattern):
-    wait_until(node, pattern, lambda: any(node.directory.glob(pattern)), seconds=90)
-    return max(node.directory.glob(pattern))
+def test_the_voter_of_two_nodes_is_repaired_from_the_learner(tmp_path):
+    with running(tmp_path, nodes=1) as cluster:
+        [voter] = cluster.nodes
+        cluster.add()
+        with session(voter) as db:
+            db.execute("CREATE TABLE spread AS SELECT 1 k")
+            distribute(db, "spread", "k", shards=2)
+        fill(cluster.nodes)
+        flip(*needle_of(voter))
+        assert rows(voter, NEEDLE_ROW) == [(damage.NEEDLE,)]
+        wait_metric(voter, "repairs_total", 1)
+        assert wait_voters(cluster.nodes, 1) == [voter]
+        wait_healthy(cluster.nodes)
+        assert verify(voter) == CLEAN
+        assert rows(voter, SUM) == RIGHT
 
 
-#: Where a byte is flipped in each kind of file, and the log line that ends its repair.
-KINDS = [
-    (lambda it: (file_of(it, "indexes/*"), 40), "damage found"),
-    (lambda it: (file_of(it, "vectors/*"), 40), "damage found"),
-    (lambda it: (file_of(it, "manifest-*"), 100), "damage found"),
-    (lambda it: (it.directory / "CURRENT", 20), "damage found"),
-    (needle_of, "the repair has ended"),
-    (lambda it: (log_segment(it), 70), "rejoined as node"),
-    (lambda it: (damage.table_of(it, damage.APPLIED), 5), "rejoined as node"),
-]
+def test_a_shard_with_one_copy_does_not_hold_up_the_repair_of_its_file(tmp_path):
+    with running(tmp_path) as cluster:
+        node = cluster.nodes[0]
+        with session(node) as db:
+            settled(lambda: db.execute("CREATE TABLE IF NOT EXISTS single (k int, v text)"))
+            db.execute("CREATE TABLE cold (k int PRIMARY KEY, v bytea)")
+            db.execute("SET phantom.shard_copies = 1")
+            distribute(db, "single", "k", shards=3)
+            db.execute("INSERT INTO single SELECT generate_series(1, 30)")
+            db.execute("INSERT INTO cold VALUES (700, $1)", [damage.NEEDLE + os.urandom(9_000)])
+        damage.flush(cluster.nodes)
+
+        def holders():
+            return [it["replicas"] for it in json.loads(Admin(node.admin).ask("GET", "/v1/shards"))]
+
+        before = holders()
+        flip(*needle_of(node))
+        assert verify(node, "--only", "files")[0] == 1
+        wait_said(node, "no other node has a whole copy")
+        wait_metric(node, "repairs_total", 1)
+        wait_until(node, "the stand-in has left", lambda: holders() == before)
+        assert rows(node, "SELECT count(*) FROM single") == [(30,)]
+        assert own_rows(node, NEEDLE_ROW) == [(damage.NEEDLE,)]
 
 
-@pytest.mark.parametrize("leads", [True, False], ids=["leader", "follower"])
-def test_transfers_go_on_while_the_scrub_finds_each_kind_of_file_damaged(tmp_path, leads):
-    with running(tmp_path, "--scrub-interval-s", "3", serves_search=True) as cluster:
-        nodes, books = cluster.nodes, Books()
-        add_indexes(nodes)
-        open_bank(cluster, shards=3)
-        fill(
-            nodes,
-            setup=["SELECT create_distributed_table('cold', 'k', colocate_with => 'accounts')"],
-        )
-        with Tellers(cluster, books, pause_s=0.2):
-            for place, words in KINDS:
-                books.wait_for(3, through=nodes)
-                leader = leader_of(cluster, ROWS_GROUP)
-                node = next(it for it in nodes if (it is leader) == leads)
-                before = node.log.read_text().count(words)
-                flip(*place(node))
+def test_a_new_replica_waits_until_a_dispute_is_settled(tmp_path):
+    with running(tmp_path) as cluster, ThreadPoolExecutor() as pool:
+        first, second, _ = cluster.nodes
+        fill(cluster.nodes)
+        damage.plant(first, b"one")
+        damage.plant(second, b"two")
+        assert "no majority agrees" in verify(first, "--only", "replicas")[1][0]
+        adding = pool.submit(cluster.add)
+        wait_until(first, "a node starts", lambda: len(cluster.nodes) == 4)
+        new = cluster.nodes[3]
+        wait_said(new, "no majority agrees")
 
-                def is_repaired(node=node, words=words, before=before):
-                    return node.log.read_text().count(words) > before
+        rows(first, "UPDATE cold SET v = 'right' WHERE k = 700 RETURNING k")
+        verify(first, "--only", "replicas")
+        adding.result()
+        assert own_rows(new, NEEDLE_ROW) == [(b"right",)]
 
-                wait_until(node, words, is_repaired, seconds=120)
-                wait_healthy(nodes)
-                assert rows(node, SUM) == RIGHT
-            books.wait_for(3, through=nodes)
-            assert verify(nodes[0]) == CLEAN
-        audit(nodes, books)
-        assert all(ok(it, "GET", "/d/_count?q=k:zebra")["count"] == 1 for it in nodes)
+
+def test_a_sealed_log_segment_is_released_instead_of_the_node_replaced(three):
+    other, _, node = three
+    rows(other, "UPDATE cold SET v = v WHERE k = 1 RETURNING k")
+    path = log_segment(node)
+    restart(node)
+    flip(path, 70)
+    assert path.name in str(verify(other, "--only", "files"))
+    wait_until(node, "the damage is gone", lambda: not record_of(node).segments)
+    restart(node)
+    assert "rejoin" not in node.log.read_text()
+    assert own_rows(node, SUM) == RIGHT
+
+
+def test_a_node_that_has_contradicted_the_leader_does_not_give_up_its_rows_to_rejoin(three):
+    leader, node, damaged = three
+    damage.plant(leader, b"BAD")
+    flip(*needle_of(damaged))
+    assert "no majority agrees" in verify(node, "--only", "replicas")[1][0]
+    node.kill()
+    flip(node.directory / "CURRENT", 20)
+    start = node.log.stat().st_size
+    node.start()
+    wait_until(node, "it is refused", lambda: "no majority agrees" in node.log.read_text()[start:])
+    assert not (node.directory / "damaged").exists()
+    node.kill()

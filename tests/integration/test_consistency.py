@@ -70,7 +70,7 @@ def test_surplus_wrong_and_missing_entries_are_found(node, db, placing, index, e
     assert problems(node) == {"index i": "has entries that do not match their rows"}
     remove(node, "i", stray)
     assert problems(node)["index i"].startswith("lacks entries")
-    db.execute(f"DROP INDEX i; CREATE {index}")
+    db.execute("REINDEX INDEX i")
     assert problems(node) == {}
 
 
@@ -80,6 +80,8 @@ def test_an_entry_that_names_another_row_and_a_duplicate_behind_a_lost_one_are_f
     remove(node, "j", ["W1"])
     db.execute("INSERT INTO t VALUES (0, 0, 'W1')")
     assert problems(node).keys() == {"index i", "index j"}
+    with pytest.raises(psycopg.errors.UniqueViolation):
+        db.execute("REINDEX INDEX j")
 
 
 def test_verify_prints_what_it_has_checked_skipped_and_found(node, db):
@@ -108,7 +110,8 @@ def test_an_entry_in_the_wrong_shard_is_found(node, db):
     assert problems(node) == {"index i": "has entries that do not match their rows"}
 
 
-def test_every_kind_of_index_is_clean_until_a_row_is_lost(node, db):
+@pytest.mark.parametrize("target", ["TABLE t", "SCHEMA CONCURRENTLY public", "DATABASE postgres"])
+def test_every_kind_of_index_is_clean_until_a_row_is_lost_and_after_reindex(node, db, target):
     db.execute("""
         CREATE EXTENSION IF NOT EXISTS pg_trgm;
         CREATE TYPE mood AS ENUM ('sad', 'glad');
@@ -142,6 +145,8 @@ def test_every_kind_of_index_is_clean_until_a_row_is_lost(node, db):
     assert report["indexes"] == len(indexes) + 4
     remove(node, "t", [1])
     assert len(problems(node)) == len(indexes) + 2
+    db.execute(f"REINDEX {target}")
+    assert problems(node) == {}
 
 
 def test_indexes_and_keys_of_all_types_are_clean(node, db, request):
@@ -184,6 +189,8 @@ def test_partitions_in_other_databases_are_checked(node, db, request):
         orphan, entry = check(node)["problems"]
         assert entry.startswith("index c2_abs_idx of Sh op.public.c2: lacks")
         assert shop.execute(orphan.partition("with: ")[2]).fetchall() == [(1, 2)]
+        shop.execute("REINDEX INDEX CONCURRENTLY c_abs_idx")
+        assert check(node)["problems"] == [orphan]
 
 
 def test_orphans_follow_the_rules_of_their_keys(node, db):
@@ -201,6 +208,12 @@ def test_orphans_follow_the_rules_of_their_keys(node, db):
         "foreign key simple": "has rows without a parent in p: 1",
         "foreign key whole": "has rows without a parent in p: 2",
     }
+
+
+def test_reindex_does_not_lose_a_deferred_check(db):
+    db.execute("CREATE TABLE t (n int UNIQUE DEFERRABLE INITIALLY DEFERRED)")
+    with pytest.raises(psycopg.errors.ObjectInUse):
+        db.execute("INSERT INTO t VALUES (1), (1); REINDEX TABLE t")
 
 
 def test_duplicates_under_a_deferrable_key_are_found(node, db):
@@ -247,7 +260,7 @@ def test_what_is_not_checked_is_named(node, db):
     db.execute("DROP TABLE own")
     assert report["problems"] + report["failures"] == []
     names = [it.partition(" of ")[0].split()[-1] for it in report["skipped"]]
-    assert names == ["near", "later", "zoned", "private"]
+    assert names == ["later", "zoned", "private"]
 
 
 def test_a_row_that_breaks_an_expression_is_a_failure_without_its_value(node, db):

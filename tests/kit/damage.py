@@ -7,12 +7,14 @@ from contextlib import suppress
 from pathlib import Path
 
 from kit.backups import attempt
-from kit.cluster import LOOK_S, session, wait_until
+from kit.cluster import LOOK_S, running_cluster, session, wait_until
 from kit.gauges import metric
 from kit.steady import settled
 from kit.table_files import crc32c, indexed, unpacked
 
 from phantomdb.client import view
+from phantomdb.control.repair.record import Record
+from phantomdb.tools.processes import COMMAND
 
 #: So little that two megabytes of rows fill a memtable.
 MEMORY_BYTES = 16 << 20
@@ -21,6 +23,9 @@ ROWS = 5_000
 SUM, RIGHT = "SELECT count(*), sum(length(v)) FROM cold", [(ROWS, ROWS * 1_000)]
 #: A text in one of those rows.
 NEEDLE = b"the needle"
+NEEDLE_ROW = "SELECT substr(v, 1, 10) FROM cold WHERE k = 700"
+#: The result of `verify` without findings.
+CLEAN = (0, [])
 #: The keyspaces of rows, and of the replicas' own state.
 DATA, APPLIED = 1, 4
 
@@ -143,3 +148,33 @@ def events(node, *names):
     """Return the log lines of a node that have one of these events."""
     lines = [json.loads(it) for it in node.log.read_text().splitlines() if it.endswith("}")]
     return [it for it in lines if it.get("event") in names]
+
+
+def running(folder, *options, command=COMMAND, **more):
+    command = (*command, "--network", "shared", "--auto-analyze-s", "0", *options)
+    return running_cluster(folder, command=command, memory_bytes=MEMORY_BYTES, **more)
+
+
+def rows(node, query):
+    with session(node) as db:
+        return settled(lambda: db.execute(query).fetchall())
+
+
+def restart(node):
+    node.kill()
+    node.start()
+    node.wait_ready()
+
+
+def log_segment(node):
+    """Return the newest segment with records, which no flush can remove."""
+    segments = sorted(node.directory.glob("log/*.log"), reverse=True)
+    for path in segments:
+        head = path.read_bytes()[:80]
+        if int.from_bytes(head[72:], "little") == int.from_bytes(head[40:48], "little") + 64:
+            return path
+    raise AssertionError(segments)
+
+
+def record_of(node):
+    return Record.decode((node.directory / "integrity").read_bytes())

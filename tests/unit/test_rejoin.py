@@ -60,3 +60,13 @@ async def test_members_that_would_ignore_the_former_id_are_not_asked(tmp_path, j
         await started(tmp_path, node=0).rejoin(DAMAGE, OWN, None)
     assert "older release" in raised.value.hint
     joiner.assert_not_called()
+
+
+async def test_a_node_without_room_for_a_second_copy_keeps_its_id(tmp_path, joiner, monkeypatch):
+    (tmp_path / "tables").mkdir()
+    (tmp_path / "tables" / "1.tbl").write_bytes(bytes(100))
+    monkeypatch.setattr("shutil.disk_usage", lambda _: Mock(free=99))
+    with pytest.raises(Corrupted) as raised:
+        await started(tmp_path, node=3).rejoin(DAMAGE, OWN, None)
+    assert "no room" in raised.value.hint
+    joiner.assert_not_called()

@@ -1,12 +1,13 @@
 """The decisions of repairs and scrubs."""
 
 from dataclasses import replace
-from unittest.mock import AsyncMock
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 
 from phantomdb.base.errors import PhantomError
 from phantomdb.control.repair.claims import CLAIM_S, Claims
+from phantomdb.control.repair.faults import Faults
 from phantomdb.control.repair.files import Files, Step
 from phantomdb.control.repair.plan import (
     REPAIRS_MAX,
@@ -96,8 +97,21 @@ def test_only_a_rejoin_needs_room_for_a_second_copy():
 def test_a_whole_learner_is_reported():
     fault, replicas = Fault("", frozenset({2}), 7), {2: replace(ONLY, learners=(2,))}
     assert "only a learner" in planned(fault, replicas=replicas).obstacles[fault]
-    starting = {2: Peer(is_eligible=False)}
-    assert "no other node" in planned(fault, replicas=replicas, peers=starting).obstacles[fault]
+    assert not planned(fault, replicas=replicas).last_copies
+    assert planned(fault, replicas=replicas, peers={2: damaged(2)}).last_copies == {7}
+
+
+def test_a_file_is_no_last_copy_while_one_of_its_groups_is_being_handed_over():
+    assert not planned(FILE, replicas={3: ONLY, 4: LEADS}).last_copies
+
+
+async def test_only_a_conclusive_comparison_ends_a_dispute():
+    stored = RecordFile(AsyncMock(Integrity), Record(disputed={"2": "no majority"}))
+    faults = Faults(Mock(id=1), Mock(), stored)
+    await faults.on_verdict(2, "n3 differs", [3], is_conclusive=False)
+    assert await faults.dispute_of(2) == ["no majority"]
+    await faults.on_verdict(2, "n3 differs", [3], is_conclusive=True)
+    assert await faults.dispute_of(2) == [""]
 
 
 def test_a_node_rejoins_only_while_the_others_have_a_majority_in_all_its_groups():

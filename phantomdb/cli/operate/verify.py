@@ -40,9 +40,9 @@ class _Run(TypedDict):
 @click.command(epilog="Example: phantomdb verify --address 127.0.0.1:5434")
 @click.option(
     "--only",
-    type=click.Choice(["files", "replicas", "tables"]),
+    type=click.Choice(["files", "replicas", "search", "tables"]),
     multiple=True,
-    help="Run just this check; may be repeated.",
+    help="Run just this check; may be repeated. `search` includes hnsw indexes.",
 )
 @click.option("--cancel", "cancels", is_flag=True, help="Stop the verification that the node runs.")
 @remote
@@ -85,7 +85,7 @@ def _follow(there: Remote, run: _Run) -> list[_Check]:
             while run["state"] == "running" and len(run["checks"]) == at + 1:
                 check = run["checks"][at]
                 doing = f"checking {check['name']}"
-                if check["unit"] != "MiB":  # One group or table may take long.
+                if check["unit"] in ("groups", "tables"):  # One of them may take long.
                     doing += f", {check['read_bytes'] >> 20:,} MiB read"
                 show(check["done"], check["total"], doing)
                 run = _look_again(there, run["id"])

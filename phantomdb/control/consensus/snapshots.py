@@ -45,6 +45,7 @@ OPEN_AGAIN_S = 0.02
 #: The pause after a failed attempt doubles from the first to the second.
 RETRY_S = (0.1, 2.0)
 
+_DISPUTED = "the replicas differ, and no majority agrees"
 _Inbox = trio.MemoryReceiveChannel[SnapshotMessage]
 
 
@@ -92,6 +93,9 @@ class Snapshots:
         self._linked = linked
         #: Returns whether the local replica of a group differs from the majority.
         self.is_outvoted: Callable[[int], bool] = lambda _: False
+        #: Returns whether a group's replicas differ without a majority. Any of them may be the
+        #: right one, so none is copied or emptied.
+        self.is_disputed: Callable[[int], bool] = lambda _: False
         self._is_due = trio.Event()
         self._nursery: trio.Nursery | None = None
         #: The groups that a task is bringing up to date.
@@ -161,6 +165,9 @@ class Snapshots:
 
     async def _install(self, group: int, attempt: int) -> None:
         node = self._node
+        status = node.find_group(group)
+        if self.is_disputed(group) and not (status and status.is_installing):
+            raise Refused(_DISPUTED)
         request = await node.prepare_install(group)
         async with self._installs:
             status = node.find_group(group)
@@ -221,6 +228,8 @@ class Snapshots:
             self._refuse(peer, wanted, "the replica is not on the requesting node")
         elif self.is_outvoted(wanted.group):
             self._refuse(peer, wanted, "its rows differ from those of the majority")
+        elif self.is_disputed(wanted.group):
+            self._refuse(peer, wanted, _DISPUTED)
         elif self._nursery is None or len(self._sending) >= TRANSFERS_MAX:
             self._refuse(peer, wanted, "it is sending other snapshots")
         else:

@@ -73,6 +73,13 @@ async def local_digest(
         await trio.sleep(SETTLE_AGAIN_S)
 
 
+async def local_progress(node: Node, group: int) -> list[object]:
+    """Return whether this node's replica awaits a snapshot, and whether it is emptied for that."""
+    await node.look()
+    status = node.find_group(group)
+    return [status.too_far_behind, status.is_installing] if status else [False, False]
+
+
 async def local_tables(node: Node, first: int, last: int) -> list[object]:
     """Return the numbers of the relations in a range, each with the name of its table."""
     await node.barrier(ROWS_GROUP)
@@ -96,6 +103,7 @@ class Comparison:
         self._damaged: set[int] = set()
         self._votes_min = self._copies
         self._has_ended = False
+        self._failed: list[int] = []
         #: Why some replicas were not compared to the end.
         self.failures: list[str] = []
 
@@ -116,19 +124,30 @@ class Comparison:
             self.failures.append(error.message)
 
         finding = self._finding()
-        is_complete = len(self._nodes) > 1 and not self.failures
-        if finding or (is_complete and 2 * self._votes_min > self._copies):
+        is_conclusive = await self._is_conclusive()
+        if finding or is_conclusive:
             losers = [] if self._is_disputed else sorted(self._outvoted)
-            verdict = self._group, finding, losers
-            # A dispute also stops the repair of a replica that was left out.
-            told = (
-                filter(self._peers.reaches, self._members()) if self._is_disputed else self._nodes
-            )
+            verdict = self._group, finding, losers, is_conclusive
+            # A dispute also concerns a replica that was left out.
+            told = filter(self._peers.reaches, self._members())
             _, errors = await self._peers.call_all(told, "verdict", *verdict)
             self.failures += [it.message for it in errors.values()]
         for name in map(self._peers.name_of, sorted(self._damaged)):
             self.failures.append(f"{name}: some rows are in a damaged file")
         return finding
+
+    async def _is_conclusive(self) -> bool:
+        """Whether a majority of the copies took part in every range, and all others that could.
+
+        A dispute holds snapshots back, so its end must not depend on a replica that awaits one.
+        """
+        if not self._has_ended:
+            return False
+        progress, errors = await self._peers.call_all(self._failed, "progress", self._group)
+        if errors or not all(awaits_snapshot for awaits_snapshot, _ in progress.values()):
+            return False
+        copies = self._copies - sum(bool(is_empty) for _, is_empty in progress.values())
+        return 2 * min(self._votes_min, len(self._nodes)) > copies
 
     def is_suspect(self, node: int) -> bool:
         """Whether the replicas differ, and no majority agrees with that of a node."""
@@ -176,6 +195,7 @@ class Comparison:
                 self._nodes.remove(node)
             elif is_final or not self._peers.reaches(node):
                 self._nodes.remove(node)
+                self._failed.append(node)
                 self.failures.append(error.message)
         return len(self._nodes) < count
 

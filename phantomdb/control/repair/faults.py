@@ -15,6 +15,9 @@ logger = logging.getLogger("phantomdb.repair")
 
 #: A job that keeps failing is logged this often.
 FAILURE_AGAIN_S = 60.0
+#: How long a node waits for the release of a damaged log segment, and how often it looks.
+RELEASE_S = 10.0
+RELEASE_LOOK_S = 0.5
 
 
 class Faults:
@@ -62,10 +65,29 @@ class Faults:
 
     async def verify_again(self) -> None:
         """Read the damaged files again. The error may have been transient, or the file restored."""
+        await self._release_segments()
         files = [table.file for table, _ in self._tables.values()]
         for file in files + [File("log", int(number)) for number in self._record.segments]:
             await self._files.verify(file)
         await self.read_core()
+
+    async def _release_segments(self) -> None:
+        """Let the log drop its damaged segments, which spares the node a rejoin.
+
+        Their records are still in memory. The newest segment stays, as do entries for peers.
+        """
+        if not self._record.segments or await self._is_newest_damaged():
+            return
+        await self._core.flush()
+        with trio.move_on_after(RELEASE_S):
+            while self._record.segments.keys() & set(map(str, await self._segments())):
+                await trio.sleep(RELEASE_LOOK_S)
+
+    async def _is_newest_damaged(self) -> bool:
+        return str(max(await self._segments())) in self._record.segments
+
+    async def _segments(self) -> list[int]:
+        return [it.number for it in await self._core.files() if it.kind == "log"]
 
     async def read_core(self) -> None:
         """Take the core's incidents and its damaged tables."""
@@ -91,10 +113,18 @@ class Faults:
             fields = {"fields": {"event": "background_error"}}
             logger.warning("a background job has failed: %s: %s", job, message, extra=fields)
 
-    async def on_verdict(self, group: int, finding: str, outvoted: list[int]) -> list[object]:
+    async def dispute_of(self, group: int) -> list[object]:
+        """Return the recorded difference without a majority in a group, or an empty text."""
+        return [self._record.disputed.get(str(group), "")]
+
+    async def on_verdict(
+        self, group: int, finding: str, outvoted: list[int], is_conclusive: int
+    ) -> list[object]:
         """Record the result of a comparison. A finding that outvotes no node has no majority."""
         record, key = self._record, str(int(group))
-        known = record.disputed.pop(key, None) or record.diverged.get(key)
+        known = record.disputed.get(key) or record.diverged.get(key)
+        if is_conclusive:
+            record.disputed.pop(key, None)
         if not finding:
             # The wrong rows may be in a range that this replica could not read.
             if not any(it.file.holds(group) for it in await self._core.damaged()):

@@ -68,7 +68,7 @@ class Files:
 
     async def verify(self, file: File) -> str:
         """Verify one file, and return its damage. The core reports all but that of the log."""
-        damage = await self._read(file)
+        damage = await self._core.verify(file)
         self.read_bytes += file.size_bytes
         if file.kind == "log":
             segments, key = self._stored.record.segments, str(file.number)
@@ -80,16 +80,6 @@ class Files:
                 self.segments_found += 1
             await self._stored.save()
         return damage
-
-    async def _read(self, file: File) -> str:
-        """Return a file's damage. A bad sector fails the check, but the core marks its table."""
-        try:
-            return await self._core.verify(file)
-        except PhantomError as error:
-            marked = [it.file.number for it in await self._core.damaged()]
-            if file.kind != "table" or file.number not in marked:
-                raise
-            return error.message
 
     async def step(self, after: list[str | int], groups: list[int]) -> list[object]:
         """Return the fields of the `Step` after a position."""

@@ -15,8 +15,10 @@ from phantomdb.base.errors import Refused
 from phantomdb.base.world import Random
 from phantomdb.control.cluster.availability.roster import AWAY, Roster
 from phantomdb.control.cluster.availability.switchover import PAUSE_S
+from phantomdb.control.cluster.reports import actual_of
 from phantomdb.control.repair.claims import Claims
 from phantomdb.control.repair.faults import Faults
+from phantomdb.control.repair.files import read_files
 from phantomdb.control.repair.peers import Peers
 from phantomdb.control.repair.plan import (
     BAD_DISK,
@@ -31,6 +33,7 @@ from phantomdb.control.repair.plan import (
 )
 from phantomdb.control.repair.record import RecordFile
 from phantomdb.control.repair.sources import Source, verify_sources
+from phantomdb.core import GroupStatus
 from phantomdb.core.integrity import Integrity
 
 logger = logging.getLogger("phantomdb.repair")
@@ -45,6 +48,12 @@ VERIFIED_S = 600.0
 REPORTED_MAX = 5
 #: Stands for the node's own files among its damaged groups.
 _OWN_FILES = 0
+
+
+def _ready_learners(group: GroupStatus) -> frozenset[int]:
+    """Return the learners that have caught up. Only a leader knows of any."""
+    actual = actual_of(group)
+    return actual.learners & actual.ready
 
 
 class Healer:
@@ -69,6 +78,9 @@ class Healer:
         self.repair_count = 0
         #: The groups that were emptied, until their snapshots are installed.
         self._emptied: set[int] = set()
+        if stored.record.tables or stored.record.diverged:
+            # A crash has interrupted the repair.
+            self._emptied = {it.id for it in self._node.status() if it.is_installing}
         self._verify_again_at = float("-inf")
         #: The leaders that have verified their copies, and until when that counts.
         self._verified: tuple[Mapping[int, int], float] = ({}, 0.0)
@@ -81,7 +93,7 @@ class Healer:
     def _situation(self) -> Situation:
         node, record, stats = self._node, self._stored.record, self._node.stats()
         replicas = {
-            it.id: Replica(it.leader, it.voters, it.is_installing, it.committed.learners)
+            it.id: Replica(it.leader, it.voters, it.is_installing, _ready_learners(it))
             for it in node.status()
         }
         peers = {
@@ -160,6 +172,10 @@ class Healer:
         if steps.sources != sources:
             await self._renew_claim()
         elif steps.rejoins:
+            # Without the record, the next start could overlook the damage, and vote again.
+            await self._stored.save()
+            if not self._stored.is_saved:
+                raise Refused("the damage is not recorded yet")
             logger.warning("this node restarts, to rejoin as its own replacement", extra=_EVENT)
             self._emptied = set(sources)
             self.restart()
@@ -174,6 +190,14 @@ class Healer:
         verified, until = self._verified
         if verified == sources and trio.current_time() < until:
             return
+
+        # A purge cannot pass a damaged file, so the plan must know all those of the groups.
+        position = None
+        while position != []:
+            step = await read_files(self._peers, self._node.id, position or [], sorted(sources))
+            position = step.position
+        await self._faults.read_core()
+
         seen = self._situation()
         wanted = [
             Source(it.id, sources[it.id], it.committed.nodes, seen.whole_voters(it.id))

@@ -11,6 +11,7 @@ REPAIRS_MAX = 5
 REPAIRS_WINDOW_S = 7 * 86_400
 
 BAD_DISK = f"the node was repaired {REPAIRS_MAX} times within a week, so its disk is failing"
+NO_ROOM = "the disk has no room for a second copy of the node's data"
 
 
 @dataclass(frozen=True, slots=True)
@@ -33,7 +34,8 @@ class Replica:
     leader: int
     voters: tuple[int, ...]
     is_installing: bool = False
-    learners: tuple[int, ...] = ()
+    #: The learners that have caught up, if this node leads.
+    learners: Collection[int] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -70,6 +72,15 @@ class Situation:
     def whole_voters(self, group: int) -> list[int]:
         """Return the other voters that may have a whole copy of a group."""
         return [it for it in self.replicas[group].voters if self.is_whole(it, group)]
+
+    def has_whole_learner(self, group: int) -> bool:
+        """Whether a learner can take a group over, once `sharding.stand_ins` has promoted it."""
+        return any(self.is_whole(it, group) for it in self.replicas[group].learners)
+
+    def has_whole_copy(self, group: int) -> bool:
+        """Whether another node can serve a group, with rows that no replica contradicts."""
+        is_held = bool(self.whole_voters(group)) or self.has_whole_learner(group)
+        return is_held and group not in self.disputed
 
     def can_append(self, node: int) -> bool:
         """Whether another node can acknowledge writes."""
@@ -111,19 +122,19 @@ def plan(seen: Situation) -> Plan:
     steps = Plan(obstacles=_obstacles(seen))
 
     # Leave the affected groups to whole copies, whether or not a repair is possible.
+    steps.transfers = _transfers(seen)
     for fault in seen.faults:
-        served = {group for group in fault.groups if seen.whole_voters(group)}
         if fault.table is None:
             steps.quarantine |= fault.groups
             continue
-        # Queries across groups can read local tables only here, and checksums keep them right.
-        steps.quarantine |= served - {ROWS_GROUP}
-        if served != fault.groups:
+        served = {group for group in fault.groups if seen.has_whole_copy(group)}
+        steps.quarantine |= served
+        # Until a leadership has moved, a failed read may be of rows that have another copy.
+        if served != fault.groups and served.isdisjoint(steps.transfers):
             steps.last_copies.add(fault.table)
         if all(seen.replicas[group].is_installing for group in fault.groups):
             steps.discards.append(fault.table)
     steps.quarantine -= {group for group, it in seen.replicas.items() if it.leader == seen.node}
-    steps.transfers = _transfers(seen)
 
     # Replace the replicas once whole copies lead them all.
     repairable = [fault for fault in seen.faults if fault not in steps.obstacles]
@@ -173,10 +184,8 @@ def _obstacle(seen: Situation, fault: Fault) -> str:
     groups = _to_replace(seen, fault)
     if lost := [group for group in groups if not seen.whole_voters(group)]:
         group = lost[-1]
-        # A learner that is still starting may be empty, and so may that of a shard.
-        learners = seen.replicas[group].learners if group <= ROWS_GROUP else ()
-        if any(seen.is_whole(it, group) and seen.peers[it].is_eligible for it in learners):
-            return f"only a learner has a whole copy of group {group}"
+        if seen.has_whole_learner(group):
+            return seen.hindrance or f"only a learner has a whole copy of group {group}"
         return f"no other node has a whole copy of group {group}"
     if disputed := [group for group in groups if group in seen.disputed]:
         return f"the replicas of group {disputed[0]} differ, and no majority agrees"
@@ -189,7 +198,7 @@ def _obstacle(seen: Situation, fault: Fault) -> str:
         if (fault.is_of_node or awaits_voter) and not seen.can_spare(group):
             return f"group {group} would have no majority without this node"
     if fault.is_of_node and not seen.has_room:
-        return "the disk has no room for a second copy of the node's data"
+        return NO_ROOM
     return seen.hindrance
 
 

@@ -75,6 +75,11 @@ class RecordFile:
         self._turn = trio.Lock()
         self._paused_until = float("-inf")
 
+    @property
+    def is_saved(self) -> bool:
+        """Whether the file has all changes of the record."""
+        return self.record.encode() == self._stored
+
     async def save(self) -> None:
         """Make the record durable. A failure is only logged: it must not prevent a repair."""
         async with self._turn:

@@ -53,6 +53,10 @@ async def _verify_rows(peers: Peers, source: Source) -> None:
     finding = await comparison.run(_unpaced)
     if comparison.is_suspect(source.leader):
         raise Refused(finding)
+    # The replica that is given up may be the one that has contradicted the leader before.
+    [dispute] = await peers.call(source.leader, "dispute", source.group)
+    if dispute:
+        raise Refused(dispute)
     if not all(map(comparison.has_covered, [source.leader, *source.required])):
         why = "; ".join(comparison.failures)
         raise Refused(f"the replicas of group {source.group} cannot be compared: {why}")

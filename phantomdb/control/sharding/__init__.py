@@ -11,6 +11,7 @@ planner     chooses founders and moves; pure
 safety      refuses drains and removals that would lose data or a quorum; pure
 jobs        starts, advances and cancels a job's moves; pure
 steps       a group's next step toward its wanted placement; pure
+stand_ins   a second voter while the only one is damaged; pure
 store       reads and writes the rows
 groups      allocates and founds groups
 reconciler  takes the steps in the groups that this node leads

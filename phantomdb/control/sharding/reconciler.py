@@ -14,6 +14,7 @@ from phantomdb.base.errors import Refused
 from phantomdb.base.groups import ROWS_GROUP, SYSTEM_GROUP
 from phantomdb.control.cluster.reports import actual_of
 from phantomdb.control.sharding.placement import Condition, Hosts
+from phantomdb.control.sharding.stand_ins import Damage, with_stand_in
 from phantomdb.control.sharding.steps import Action, TargetMembers, next_step
 from phantomdb.control.sharding.store import PlacementStore
 from phantomdb.control.sharding.transfers import Transfers
@@ -33,11 +34,13 @@ class Reconciler:
         store: PlacementStore,
         hosts: Callable[[], Hosts],
         is_stopping: Callable[[], bool],
+        damage: Callable[[], Damage],
     ) -> None:
         self._node = node
         self._store = store
         self._hosts = hosts
         self._is_stopping = is_stopping
+        self._damage = damage
         self._transfers = Transfers(node)
         self._transferred_at: dict[int, float] = {}
 
@@ -56,10 +59,12 @@ class Reconciler:
     def _differing(self) -> list[tuple[GroupStatus, tuple[Action, int] | None]]:
         hosts, found = self._hosts(), []
         job = self._store.state.running
+        damage = self._damage()
         for group in self._node.status():
             if group.leader != self._node.id or not (wanted := self._wanted(group, hosts)):
                 continue
             actual = actual_of(group)
+            wanted = with_stand_in(group.id, wanted, actual, hosts, damage)
             step = next_step(wanted, actual)
             if step or wanted.voters != actual.voters or (job and group.id in job.previous):
                 found.append((group, step))

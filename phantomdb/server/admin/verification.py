@@ -1,4 +1,4 @@
-"""Runs `phantomdb verify` on one node: all files, the replicas of each group, and then the tables.
+"""Runs `phantomdb verify` on one node: files, replicas, search and vector indexes, and tables.
 
 A run is not paced, and is kept only in memory. The nodes repair damaged files and replicas.
 """
@@ -12,6 +12,7 @@ import trio
 
 from phantomdb.base.errors import PhantomError
 from phantomdb.base.groups import ROWS_GROUP, SYSTEM_GROUP
+from phantomdb.control.repair.audits import audit, list_indexes
 from phantomdb.control.repair.compare import Comparison
 from phantomdb.control.repair.files import read_files
 from phantomdb.control.repair.peers import Peers
@@ -22,7 +23,7 @@ from phantomdb.server.admin.consistency import check_tables
 logger = logging.getLogger("phantomdb.repair")
 
 #: The checks, in the order in which they run.
-CHECKS = ("files", "replicas", "tables")
+CHECKS = ("files", "replicas", "search", "tables")
 
 
 @dataclass(slots=True)
@@ -66,6 +67,7 @@ class Verifier:
         runners: dict[str, Callable[[Check], Awaitable[None]]] = {
             "files": self._check_files,
             "replicas": self._check_replicas,
+            "search": self._check_search,
             "tables": partial(check_tables, self._peers.node),
         }
         while True:
@@ -125,6 +127,31 @@ class Verifier:
             failures = [f"group {group}: {it}" for it in comparison.failures]
             check.add([finding] if finding else [], failures)
             check.done += 1
+
+    async def _check_search(self, check: Check) -> None:
+        check.unit, check.counts = "indexes", {"rows": 0}
+
+        async def check_node(node: int) -> None:
+            name = self._peers.name_of(node)
+            try:
+                indexes = await list_indexes(self._peers, node)
+            except PhantomError as error:
+                check.add([], [f"the indexes of {name}: {error.message}"])
+                return
+            check.total += len(indexes)
+            for index in indexes:
+                try:
+                    rows, finding = await audit(self._peers, index)
+                except PhantomError as error:
+                    check.add([], [f"{index.name or 'a search index'} on {name}: {error.message}"])
+                else:
+                    check.counts["rows"] += rows
+                    check.add([f"{name}: {finding}"] if finding else [])
+                check.done += 1
+
+        async with trio.open_nursery() as nursery:
+            for node in self._peers.node.members:
+                nursery.start_soon(check_node, node)
 
     def _members(self, group: int) -> tuple[int, ...]:
         """Return the nodes with a replica. The learner of a shard is arriving or leaving."""

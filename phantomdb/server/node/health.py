@@ -152,11 +152,13 @@ class NodeHealth:
         members = [self._shown(seen) for seen in self._roster.members()]
         live = self._membership.nodes.live.values()
         shardless = [entry.id for entry in live if entry.state != NodeState.UP]
-        why = _waiting_for(self.missing)
 
-        # Queries across groups read groups 1 and 2 locally. An unknown lag sends clients elsewhere.
+        # No client can log in while the catalog is replaced. An unknown lag sends them elsewhere.
         is_damaged = not own.damaged_groups.isdisjoint((SYSTEM_GROUP, ROWS_GROUP))
         gives_way = is_damaged and any(it.state == "running" for it in self._roster.members())
+        why = _waiting_for(self.missing)
+        if phase == "serving":
+            why = json.dumps("its catalog or local tables are damaged") if gives_way else ""
         return Profile(
             phase,
             why,

@@ -8,7 +8,8 @@ from phantomdb.base.groups import SYSTEM_GROUP
 from phantomdb.base.world import Random
 from phantomdb.control.cluster.availability.roster import AWAY, Roster
 from phantomdb.control.cluster.links import Links
-from phantomdb.control.repair.compare import local_digest, local_tables
+from phantomdb.control.repair.audits import local_audit
+from phantomdb.control.repair.compare import local_digest, local_progress, local_tables
 from phantomdb.control.repair.faults import Faults
 from phantomdb.control.repair.files import Files
 from phantomdb.control.repair.healer import LOOK_S, Healer
@@ -57,6 +58,10 @@ class RepairServices:
             "files": self._files.step,
             "digest": partial(local_digest, node),
             "tables": partial(local_tables, node),
+            "progress": partial(local_progress, node),
+            "indexes": core.indexes,
+            "audit": partial(local_audit, core),
+            "dispute": self._faults.dispute_of,
             "verdict": self._faults.on_verdict,
             "claim": self.healer.on_claim,
             "rejoin": self.rejoins.on_check,

@@ -10,6 +10,7 @@ No core is open meanwhile, so this module may block on the disk.
 import fcntl
 import logging
 import os
+import shutil
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import replace
@@ -25,7 +26,7 @@ from phantomdb.control.cluster.joining.discovery import Discovery
 from phantomdb.control.cluster.joining.joiner import Joiner, join_request, store_welcome
 from phantomdb.control.cluster.nodes import NodeList
 from phantomdb.control.repair.files import log_damage
-from phantomdb.control.repair.plan import BAD_DISK, REPAIRS_MAX, blames_disk
+from phantomdb.control.repair.plan import BAD_DISK, NO_ROOM, REPAIRS_MAX, blames_disk
 from phantomdb.control.repair.record import Record
 from phantomdb.core import claim
 from phantomdb.core.messages.membership import Welcome
@@ -100,6 +101,8 @@ class Replacement:
         record.next_uuid = record.next_uuid or self._world.random.randbytes(16).hex()
         own = replace(own, uuid=bytes.fromhex(record.next_uuid), name=record.name)
         with self._locked():
+            if not self._has_room():
+                raise Corrupted(damage.message, hint=f"It is not repaired: {NO_ROOM}. {_RUNBOOK}")
             self._save()
             welcome, nodes = await self._ask_to_join(damage, own, ask)
             kept = self._set_aside()
@@ -108,6 +111,7 @@ class Replacement:
             self.record = Record(record.cluster, record.name, record.labels, record.peers)
             self.record.node = welcome.node
             self.record.repairs = record.repairs
+            self.record.is_repairing = True
             self._save()
         claim(self._settings.directory, own.uuid)
         store_welcome(self._settings.directory, welcome, nodes)
@@ -145,6 +149,11 @@ class Replacement:
             raise InUse(f"{self._directory} is in use") from error
         except OSError as error:
             raise DiskFailed(f"cannot set the damaged files aside: {error}") from error
+
+    def _has_room(self) -> bool:
+        """The former files are kept, so the copies need as much space again."""
+        needed_bytes = sum(it.stat().st_size for it in self._directory.glob("tables/*"))
+        return shutil.disk_usage(self._directory).free > needed_bytes
 
     def _set_aside(self) -> Path:
         parent = self._directory / KEPT

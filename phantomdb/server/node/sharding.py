@@ -64,7 +64,7 @@ class ShardServices:
         self._publish = publish
         self.groups = ShardGroups(node, store, survey)
         self.operations = Operations(survey)
-        self._reconciler = Reconciler(node, store, survey.hosts, roster.is_stopping)
+        self._reconciler = Reconciler(node, store, survey.hosts, roster.is_stopping, survey.damage)
         self._rows, self._founding, self._replicas = _Wakeup(), _Wakeup(), _Wakeup()
         self._steps, self._jobs = _Wakeup(), _Wakeup()
         store.on_change = self._on_placements

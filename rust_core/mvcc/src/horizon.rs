@@ -107,7 +107,21 @@ impl Horizon {
         at: Timestamp,
         own: &Arc<[u64]>,
     ) -> Option<Reading> {
-        let mut state = self.0.lock();
+        self.register(&mut self.0.lock(), group, at, own)
+    }
+
+    /// Registers a read of other nodes' replicas, which no local floor concerns.
+    pub fn read_elsewhere(self: &Arc<Self>, at: Timestamp) -> Option<Reading> {
+        self.read(GroupId(0), at, &Arc::default())
+    }
+
+    fn register(
+        self: &Arc<Self>,
+        state: &mut State,
+        group: GroupId,
+        at: Timestamp,
+        own: &Arc<[u64]>,
+    ) -> Option<Reading> {
         if at < state.horizon.max(state.former).max(state.floor(group)) {
             return None;
         }
@@ -122,16 +136,17 @@ impl Horizon {
     /// Like `read`, on a replica that has applied all entries that a fence at `at` waited for.
     ///
     /// Intents below `at` may reach the engine before their record is known here, so the read sees
-    /// nothing above the newest applied version.
+    /// nothing above the newest applied version. All versions up to the floor came with a snapshot.
     pub fn read_replica(
         self: &Arc<Self>,
         group: GroupId,
         at: Timestamp,
         own: &Arc<[u64]>,
     ) -> Option<Reading> {
-        let applied = self.newest_applied(group).unwrap_or_default();
-        let mut reading = self.read(group, at, own)?;
-        reading.sight.at = at.min(applied).0;
+        let mut state = self.0.lock();
+        let applied = state.applied.get(&group).copied().unwrap_or_default();
+        let mut reading = self.register(&mut state, group, at, own)?;
+        reading.sight.at = at.min(applied.max(state.floor(group))).0;
         Some(reading)
     }
 
@@ -405,6 +420,16 @@ impl Drop for Reading {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_replica_whose_floor_is_above_its_newest_version_shows_its_rows() {
+        let horizon = Arc::new(Horizon::default());
+        horizon.applied(GroupId(3), Timestamp(5));
+        horizon.set_floor(GroupId(3), Timestamp(8));
+        let read = |at| horizon.read_replica(GroupId(3), Timestamp(at), &Arc::default());
+        assert!(read(7).is_none());
+        assert!(read(10).is_some_and(|it| it.sight().sees(5) && !it.sight().sees(9)));
+    }
 
     #[test]
     fn the_horizon_passes_no_running_read_and_no_read_begins_below_it() {

@@ -40,18 +40,21 @@ _BODY = "(SELECT string_agg(md5(id || '-' || n), '') FROM generate_series(1, 24)
 _INSERT = f"""INSERT INTO notes (tenant, id, stage, meta, body)
     SELECT abs(id) % {TENANTS}, id, 1, '{{"stage": 1}}', {_BODY} FROM"""
 _SCHEMA = (
+    "CREATE EXTENSION IF NOT EXISTS vector",
     """CREATE TABLE notes (
-        tenant int, id int, stage int, tags text[], meta jsonb, body text,
+        tenant int, id int, stage int, tags text[], meta jsonb, body text, place vector(2),
         PRIMARY KEY (tenant, id, stage)) PARTITION BY RANGE (stage)""",
     f"CREATE TABLE notes_open PARTITION OF notes FOR VALUES FROM ({INSERTED}) TO ({MOVED})",
     "CREATE TABLE notes_closed PARTITION OF notes DEFAULT",
     "ALTER TABLE notes_open SET (autovacuum_enabled = false)",
     "ALTER TABLE notes_closed SET (autovacuum_enabled = false)",
     "CREATE INDEX ON notes USING gin (tags)",
+    "CREATE INDEX ON notes_open USING hnsw (place vector_l2_ops)",
     "CREATE TABLE history (id int NOT NULL, operation text, stage int)",
     "SELECT create_distributed_table('history', 'id', shard_count => 2)",
     """CREATE FUNCTION tag_note() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
         NEW.tags := ARRAY['n' || NEW.id, 's' || NEW.stage];
+        NEW.place := ARRAY[NEW.id, NEW.stage];
         RETURN NEW;
     END $$""",
     """CREATE FUNCTION record_note() RETURNS trigger LANGUAGE plpgsql SECURITY DEFINER AS $$ BEGIN

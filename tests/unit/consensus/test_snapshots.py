@@ -138,6 +138,15 @@ async def test_an_outvoted_replica_sends_no_snapshot(autojump_clock):
     assert receiver.counts == {3: 0, 4: CHUNKS}
 
 
+@pytest.mark.parametrize("side", [0, 1], ids=["sender", "receiver"])
+async def test_a_disputed_replica_is_neither_copied_nor_replaced(autojump_clock, side):
+    del autojump_clock
+    async with pair([3, 4]) as sides:
+        sides[side].snapshots.is_disputed = lambda group: group == 3
+        await trio.sleep(60)
+    assert (sides[1].counts.get(3, 0), sides[1].counts[4]) == (0, CHUNKS)
+
+
 def test_the_leader_is_asked_and_without_one_every_reachable_node_in_turn():
     group = replace(a_group(3, leader=4), membership=Members.founding([1, 3, 4], [2]))
     assert choose_sender(group, 1, {2, 3, 4, 5}, 1) == 4

@@ -102,6 +102,11 @@ class Survey:
         """Whether every member's release can change a group's members."""
         return self.membership.has_feature(messages.MEMBERS)
 
+    def damage(self) -> dict[int, frozenset[int]]:
+        """Return the damaged groups by node, once every member's release repairs them."""
+        members = self._roster.members() if self.membership.has_feature(messages.LEVEL_1) else []
+        return {it.node: it.damaged_groups for it in members}
+
     def leaders(self) -> dict[int, int]:
         """Return the leader of each group that has a known one."""
         return self.reports.leaders(self._links.connected)

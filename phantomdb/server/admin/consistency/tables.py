@@ -31,8 +31,7 @@ _SETTINGS = ("search_path = ''", "phantom.follower_reads = off")
 _SNAPSHOT_TOO_OLD = "72000"
 #: The message of a data exception can quote a value.
 _DATA_EXCEPTION = "22"
-_DERIVED = "each replica derives it, and compares it with the rows when its node starts"
-_REBUILD = "Queries that use it may be wrong. Drop it and create it again."
+_REBUILD = "Queries that use it may be wrong. Rebuild it with REINDEX INDEX CONCURRENTLY."
 
 
 class _Disturbed(Exception):
@@ -64,7 +63,7 @@ async def _list_tables(node: Node) -> dict[int, str]:
         for it in map(decode_any, page.rows()):
             if isinstance(it, Database):
                 databases[it.oid] = it.name
-            elif isinstance(it, Table) and (it.indexes or it.foreign_keys or it.search_mapping):
+            elif isinstance(it, Table) and (it.indexes or it.foreign_keys):
                 schema, database = schema_of(it)
                 tables.append((it.oid, database, f"{schema}.{it.name}"))
             await pacer.pause()
@@ -127,12 +126,6 @@ class _TableCheck:
         self._report.add(skipped=[f"{what} of {self._name}: {why}"])
 
     def _name_skipped(self, table: Table) -> None:
-        if table.search_mapping:
-            self._skip("search index", _DERIVED)
-        stored = stored_indexes(table)
-        for index in table.indexes:
-            if index not in stored and not table.partitioning:
-                self._skip(f"index {index.name}", _DERIVED)
         for key in table.foreign_keys:
             if key.flags & NOT_VALID and not key.branch:
                 self._skip(f"foreign key {key.name}", "it is NOT VALID")

@@ -80,6 +80,12 @@ impl Checksums {
         self.verify(&part).then_some(copy)
     }
 
+    /// Marks a segment that differs from its rows, whatever its checksums say.
+    pub(super) fn mark_wrong(&self) {
+        let message = "a segment of an index differs from its rows";
+        self.damage.get_or_init(|| Error::new(sqlstate::INDEX_CORRUPTED, message));
+    }
+
     /// Marks the segment, and reports its first damage.
     pub(super) fn mark_damaged(&self, offset: usize) {
         let Some(MappedFile { path, incidents, .. }) = &self.file else { return };

@@ -11,9 +11,10 @@
 //! ```text
 //! notes    keys written since the last refresh     refresh   makes the next generation
 //! segment  segments, their files and bitmaps       maintain  merges and saves segments
-//! checksums  verifies mapped files as they are read
+//! checksums  verifies mapped files as they are read  audit   compares a generation with its rows
 //! ```
 
+mod audit;
 mod checksums;
 mod maintain;
 mod notes;
@@ -27,6 +28,8 @@ use phantom_base::{Error, Nanos, Result, Timestamp, sqlstate};
 use phantom_lsm::Visibility;
 use phantom_mvcc::Reader;
 
+use self::audit::AuditRequest;
+pub use self::audit::{Audit, Findings};
 pub use self::checksums::Checksums;
 pub(crate) use self::maintain::fitting;
 pub use self::maintain::{Maintenance, Replacement};
@@ -73,6 +76,9 @@ pub trait Format: Send + Sync + 'static {
     /// Opens a body whose checksum has passed. Fails for a body that this format cannot use.
     /// The body must verify the bytes that it reads later.
     fn open(&self, bytes: Bytes, checksums: &Arc<Checksums>) -> Result<Self::Body>;
+    /// Hashes the content of each row that has a seed, and returns one sum for each field. The sums must not
+    /// depend on the other rows. An older body may lack the last fields.
+    fn digest(&self, body: &Self::Body, seeds: &[Option<u64>]) -> Result<Vec<u64>>;
 }
 
 /// The state of an index at one timestamp.
@@ -94,7 +100,7 @@ impl<B> Generation<B> {
         self.checksums().find_map(|it| it.damage())
     }
 
-    /// Checks the result of a read. Unverified links of a graph can cause an internal error, so all
+    /// Checks the result of a read. Bytes that change after their check can cause an internal error, so all
     /// segments are verified after one.
     pub fn verified<T>(&self, result: Result<T>) -> Result<T> {
         if result.as_ref().is_err_and(|it| it.sqlstate == sqlstate::INTERNAL_ERROR) {
@@ -116,6 +122,7 @@ pub struct Index<B> {
     replacement: Option<Replacement<B>>,
     /// Since when the generation has had a segment without a file.
     unsaved_since: Option<Nanos>,
+    audit: Option<AuditRequest>,
 }
 
 impl<B: Send + Sync> Index<B> {
@@ -129,6 +136,7 @@ impl<B: Send + Sync> Index<B> {
             is_maintaining: false,
             replacement: None,
             unsaved_since: None,
+            audit: None,
         }
     }
 
@@ -179,7 +187,13 @@ impl<B: Send + Sync> Index<B> {
     /// Takes the result of the refresh. After a failure, the next one compares all rows.
     pub fn finish_refresh(&mut self, result: Option<Generation<B>>, now: Nanos) {
         self.is_refreshing = false;
-        let Some(generation) = result else { return self.notes.lose(Timestamp::MIN) };
+        let Some(generation) = result else {
+            if let Some(audit) = &mut self.audit {
+                let message = "the index cannot be built; the node's log has the cause";
+                audit.fail(Error::new(sqlstate::INDEX_CORRUPTED, message));
+            }
+            return self.notes.lose(Timestamp::MIN);
+        };
         let has_unsaved = generation.parts.iter().any(|part| !part.segment.is_saved());
         self.unsaved_since = has_unsaved.then(|| self.unsaved_since.unwrap_or(now));
         self.generation = Some(Arc::new(generation));

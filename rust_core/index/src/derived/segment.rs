@@ -13,7 +13,7 @@ use phantom_base::sync::{Arc, AtomicU64, Ordering};
 use phantom_base::{Error, Result, Set, Timestamp, sqlstate};
 use phantom_lsm::Incidents;
 use phantom_mvcc::key::RelationId;
-use phantom_vfs::{FileClass, Mapped, OpenMode, Vfs, write_all_at};
+use phantom_vfs::{FileClass, Mapped, OpenMode, Vfs, read_up_to, write_all_at};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::{Checksums, Format};
@@ -23,6 +23,7 @@ pub use tantivy::directory::OwnedBytes as Bytes;
 const MAGIC: &[u8; 8] = b"PDBSEG01";
 const HEADER_BYTES: usize = 32;
 const ENTRY_BYTES: usize = 16;
+const READ_BYTES: usize = 256 << 10;
 
 /// A segment ends at this many rows.
 pub(super) const ROWS_MAX: usize = 1 << 18;
@@ -319,6 +320,16 @@ impl Files {
         Segment::open(format, bytes, Some(number), Arc::new(checksums))
     }
 
+    /// A bad sector fails this read. In a mapped file it would end the process, at every start.
+    fn read_through(&self, number: u64) -> io::Result<()> {
+        let file = self.fs.open(&self.path(number), OpenMode::Read, FileClass::Derived)?;
+        let mut buffer = vec![0; READ_BYTES];
+        for offset in (0..file.len()?).step_by(READ_BYTES) {
+            read_up_to(&*file, &mut buffer, offset)?;
+        }
+        Ok(())
+    }
+
     /// Opens all files, the largest first, and removes those that are damaged or of another format.
     pub(super) fn open_all<F: Format>(&self, format: &F) -> Vec<Segment<F::Body>> {
         let names = self.fs.list(&self.dir).unwrap_or_default();
@@ -327,7 +338,8 @@ impl Files {
         let mut segments = Vec::new();
         for number in own.map(|(_, number)| number).collect::<Set<u64>>() {
             self.next.fetch_max(number.saturating_add(1), Ordering::Relaxed);
-            match self.open(format, number) {
+            let read = self.read_through(number).map_err(|error| io_error(&error));
+            match read.and_then(|()| self.open(format, number)) {
                 Ok(segment) => segments.push(segment),
                 Err(error) => {
                     if error.sqlstate == sqlstate::IO_ERROR {

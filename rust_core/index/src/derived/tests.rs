@@ -6,7 +6,8 @@ use phantom_base::{Clock, GroupId, Lsn, Random, SeededRandom};
 use phantom_lsm::{Batch, Engine, EngineOptions, Keyspace, Span};
 use phantom_mvcc::key::{DATA, RelationId, value_of};
 use phantom_mvcc::{Fate, Horizon};
-use phantom_vfs::{Crash, SimFs, Vfs};
+use phantom_vfs::{Crash, FaultScript, SimFs, Vfs};
+use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::*;
 
@@ -47,6 +48,10 @@ impl Format for Copies {
     }
     fn open(&self, bytes: Bytes, _: &Arc<Checksums>) -> Result<Bytes> {
         Ok(bytes)
+    }
+    fn digest(&self, body: &Bytes, seeds: &[Option<u64>]) -> Result<Vec<u64>> {
+        let hash = |(row, seed): (_, &Option<u64>)| Some(xxh3_64_with_seed(row, (*seed)?));
+        Ok(vec![body.chunks(8).zip(seeds).filter_map(hash).fold(0, u64::wrapping_add)])
     }
 }
 
@@ -200,8 +205,27 @@ impl Replica {
             stored.push((row.key.to_vec(), row.version, row.row.to_vec()));
         }
         assert_eq!(indexed, stored, "at {}", self.clock);
+        assert_eq!(self.audit(), Findings { rows: stored.len() as u64, ..Findings::default() });
         if let Some(job) = self.index.maintain(&self.format, &reader, now) {
             self.maintenance = Some(job);
+        }
+    }
+
+    fn audit(&mut self) -> Findings {
+        assert_eq!(self.index.poll_audit(true), None);
+        let reader = self.reader();
+        let mut audit = self.index.begin_audit(&self.format, &reader).unwrap();
+        while audit.step() {}
+        self.index.poll_audit(false).unwrap().unwrap()
+    }
+
+    /// Flips a bit of any file.
+    fn damage(&mut self) {
+        let names = self.fs.list(Path::new(DIR)).unwrap_or_default();
+        let Some(name) = names.get(self.random.below(3) as usize) else { return };
+        let path = Path::new(DIR).join(name);
+        if let size @ 1.. = self.fs.content(&path).unwrap().len() as u64 {
+            self.fs.flip(&path, self.random.below(size), 1).unwrap();
         }
     }
 
@@ -273,4 +297,41 @@ fn a_restart_indexes_only_the_rows_of_damaged_files() {
     replica.fs.flip(&files[0], 40, 1).unwrap();
     assert!(indexed_after_restart(&mut replica) > 0);
     assert!(replica.fs.content(&files[0]).is_err(), "the damaged file is removed");
+}
+
+#[test]
+fn damaged_and_unreadable_files_are_rebuilt_with_crashes_in_between() {
+    let mut crashes = 0;
+    let mut damaged_files = 0;
+    for seed in 0..40 {
+        let mut replica = Replica::new(seed);
+        (0..100).for_each(|_| replica.step());
+        replica.settle();
+        replica.restart(Crash::KeepAll);
+        replica.damage();
+        if seed % 4 == 0 {
+            replica.fs.set_faults(FaultScript::parse("op=read nth=1 -> error(EIO)").unwrap());
+        }
+        replica.fs.crash_at_change(1 + replica.random.below(4));
+        (0..100).for_each(|_| replica.step());
+        crashes += u64::from(replica.fs.is_crashed());
+        damaged_files += replica.index.files.incidents.counts().damaged_files;
+        replica.restart(Crash::AnySubset(50));
+        replica.settle();
+    }
+    assert!(crashes >= 10 && damaged_files >= 5, "{crashes} crashes, {damaged_files} files");
+}
+
+#[test]
+fn an_audit_finds_writes_that_the_index_has_missed_and_the_next_refresh_adds_them() {
+    let mut replica = Replica::new(7);
+    replica.write(1, &[1, 2, 3, 4]);
+    replica.check();
+    for (at, keys) in [(2, [5, 6, 7, 8]), (3, [1, 2, 3, 4])] {
+        replica.write(at, &keys);
+        replica.index.notes.take(replica.reader().sight(), &[]);
+        let found = replica.audit();
+        assert!(if at == 2 { found.unmatched_rows } else { found.wrong_segments } > 0, "{found:?}");
+        replica.check();
+    }
 }

@@ -121,7 +121,14 @@ impl Build {
 
     fn graph(&self) -> Graph<'_, f32, AtomicU32> {
         let Options { metric, dimensions, .. } = self.options;
-        Graph { metric, dimensions, shape: &self.shape, values: &self.values, links: &self.links }
+        Graph {
+            metric,
+            dimensions,
+            shape: &self.shape,
+            values: &self.values,
+            links: &self.links,
+            checksums: None,
+        }
     }
 
     fn insert(&self, node: u32) {

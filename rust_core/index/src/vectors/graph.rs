@@ -16,6 +16,8 @@ use phantom_base::sync::{AtomicU32, Ordering};
 use phantom_types::vector::distance::{Element, Metric, inner_product, l2_squared};
 use xxhash_rust::xxh3::xxh3_64;
 
+use crate::derived::Checksums;
+
 /// The end of a list of links.
 pub(super) const NONE: u32 = u32::MAX;
 /// The elements in a cache line, and the most of a vector that are loaded ahead. The processor predicts the rest.
@@ -102,8 +104,13 @@ impl Shape {
 }
 
 /// A link, in a graph that is being built or in a file.
-pub(super) trait Word {
+pub(super) trait Word: Sized {
     fn get(&self) -> u32;
+
+    /// Verifies a list that lies in a file, and returns whether it is whole.
+    fn verify(_list: &[Self], _checksums: &Checksums) -> bool {
+        true
+    }
 }
 
 impl Word for AtomicU32 {
@@ -118,6 +125,10 @@ impl Word for [u8; 4] {
     fn get(&self) -> u32 {
         u32::from_le_bytes(*self)
     }
+
+    fn verify(list: &[Self], checksums: &Checksums) -> bool {
+        checksums.verify(list.as_flattened())
+    }
 }
 
 /// A graph, wherever its parts lie.
@@ -127,6 +138,8 @@ pub(super) struct Graph<'a, E, W> {
     pub shape: &'a Shape,
     pub values: &'a [E],
     pub links: &'a [W],
+    /// `None` during a build.
+    pub checksums: Option<&'a Checksums>,
 }
 
 /// Begins to load vectors into the cache. These loads overlap, unlike those of one distance after another.
@@ -157,7 +170,10 @@ impl<E: Element, W: Word> Graph<'_, E, W> {
 
     #[inline]
     pub fn neighbours(&self, node: u32, layer: usize) -> impl Iterator<Item = u32> {
-        self.links[self.shape.list(node, layer)].iter().map(W::get).take_while(|it| *it != NONE)
+        let list = &self.links[self.shape.list(node, layer)];
+        let is_whole = self.checksums.is_none_or(|it| W::verify(list, it));
+        let list = if is_whole { list } else { &[] };
+        list.iter().map(W::get).take_while(|it| *it != NONE)
     }
 
     /// Walks greedily from the entry down to a layer, and returns the node to begin at there.
@@ -207,7 +223,7 @@ impl<E: Element, W: Word> Graph<'_, E, W> {
             }
             // The nearest pending node is usually the next, so its list is loaded along with the vectors.
             let following = pending.peek().map_or(next, |it| it.0).node();
-            std::hint::black_box(self.neighbours(following, layer).next());
+            std::hint::black_box(self.links[self.shape.list(following, layer).start].get());
             load_ahead(fresh[..length].iter().map(|node| self.vector(*node)));
             for node in &fresh[..length] {
                 let near = self.near(query, *node);

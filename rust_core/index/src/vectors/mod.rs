@@ -198,6 +198,10 @@ impl Format for Vectors {
         Ok(body)
     }
 
+    fn digest(&self, body: &VectorBody, seeds: &[Option<u64>]) -> Result<Vec<u64>> {
+        Ok(vec![body.digest(seeds)])
+    }
+
     fn open(&self, bytes: Bytes, checksums: &Arc<Checksums>) -> Result<VectorBody> {
         let unfit =
             || Error::new(sqlstate::INDEX_CORRUPTED, "a segment does not match its vector index");

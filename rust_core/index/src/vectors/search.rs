@@ -1,6 +1,7 @@
 //! Finds the nearest rows of a generation.
 
 use phantom_types::vector::distance::{Metric, normalized};
+use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::graph::{Graph, Near, Word, load_ahead, measure};
 use super::{Options, VectorBody};
@@ -33,6 +34,16 @@ impl VectorBody {
             }
         }
         found
+    }
+
+    /// See `Format::digest`.
+    pub(crate) fn digest(&self, seeds: &[Option<u64>]) -> u64 {
+        let size = self.values.len() / self.count.max(1);
+        let hashes = (0..self.count).filter_map(|node| {
+            let seed = seeds[self.row(node as u32)]?;
+            Some(xxh3_64_with_seed(&self.values[node * size..][..size], seed))
+        });
+        hashes.fold(0, u64::wrapping_add)
     }
 
     /// The node of a row, if it has a vector.
@@ -112,9 +123,10 @@ impl Query {
         let (values, dimensions) = (body.values.as_chunks::<4>().0, self.vector.len());
         if let Some(shape) = body.shape.as_ref().filter(|_| uses_graph) {
             let links = body.links.as_chunks::<4>().0;
-            let graph = Graph { metric: self.metric, dimensions, shape, values, links };
+            let checksums = Some(&*body.checksums);
+            let graph = Graph { metric: self.metric, dimensions, shape, values, links, checksums };
             let start = (graph.descend(&self.vector, 0), 0);
-            // Damage along the way can only make the search miss a row, as it may anyway.
+            // A damaged vector along the way can only make the search miss a row, as it may anyway.
             return body.verified(graph.search(&self.vector, start, count, is_wanted));
         }
         let wanted = values.chunks_exact(dimensions).zip(0..).filter(|(_, node)| is_wanted(*node));

@@ -147,6 +147,9 @@ impl Health<'_> {
             Phase::Serving if self.age_ns >= SILENCE_NS => {
                 ("stalled", said("its control plane does not answer"))
             }
+            Phase::Serving if !self.profile.why.is_empty() => {
+                ("degraded", self.profile.why.clone())
+            }
             Phase::Serving if !has_leaders => ("degraded", said("a group has no leader")),
             Phase::Serving if !is_ready => ("serving", said("it lags")),
             Phase::Serving if is_short => ("degraded", said("its disk is full")),

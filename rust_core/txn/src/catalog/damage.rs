@@ -11,6 +11,9 @@ use super::Catalog;
 
 /// The most tables that an error names.
 const NAMED_MAX: usize = 20;
+/// A client must not learn the names in other databases.
+const NO_TABLES: &str =
+    "The file holds no table of this database. `phantomdb status` names those of all databases.";
 
 /// The number of each named relation in a range, with the name of its table.
 fn tables_in(catalog: &CatalogSnapshot, range: &RangeInclusive<RelationId>) -> Vec<(u32, String)> {
@@ -44,7 +47,7 @@ pub fn with_lost_tables(error: Error, catalog: &CatalogSnapshot) -> Error {
     let names: Set<String> = tables_in(catalog, &range).into_iter().map(|it| it.1).collect();
     let shown = names.iter().take(NAMED_MAX).map(String::as_str).collect::<Vec<_>>().join(", ");
     match names.len() {
-        0 => error,
+        0 => error.with_detail(NO_TABLES),
         1..=NAMED_MAX => error.with_detail(format!("The file may hold rows of {shown}.")),
         count => {
             error.with_detail(format!("The file may hold rows of {count} tables, such as {shown}."))

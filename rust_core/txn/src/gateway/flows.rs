@@ -10,8 +10,8 @@ use phantom_types::{Batch, Share, TypeId};
 use super::parts::LARGE_BYTES;
 use super::parts::message_bytes_max;
 use super::{
-    Context, Effect, FlowEvent, Gateway, Holder, LEADER_WAIT_NS, LOOK_AGAIN_NS, Owner, no_leader,
-    wire,
+    Context, DAMAGED_AGAIN_NS, Effect, FlowEvent, Gateway, Holder, LEADER_WAIT_NS, LOOK_AGAIN_NS,
+    Owner, no_leader, wire,
 };
 use crate::columns;
 use crate::leader::PLAN_BYTES_MAX;
@@ -21,8 +21,6 @@ use crate::leader::work::{
 
 /// The limit on redirects to another leader for one statement.
 const NOT_LEADER_MAX: u32 = 8;
-/// The pause of a statement while a leader with a damaged copy transfers its leadership.
-const DAMAGED_AGAIN_NS: Nanos = 100_000_000;
 /// The limit on plans remembered as sent, for each peer.
 const SENT_PLANS_MAX: usize = 4_096;
 

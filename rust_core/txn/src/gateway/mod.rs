@@ -58,6 +58,8 @@ use crate::leader::work::{FlowId, Fragment, ToLeader, Visit, Work};
 
 /// How long a statement waits while its group has no leader.
 pub const LEADER_WAIT_NS: Nanos = 10_000_000_000;
+/// The pause of a statement while a whole copy takes over from a damaged one.
+pub(crate) const DAMAGED_AGAIN_NS: Nanos = 100_000_000;
 /// The interval at which waiting flows look for a leader, and sent flows check that theirs still leads.
 pub const LOOK_AGAIN_NS: Nanos = 10_000_000;
 

@@ -17,7 +17,7 @@ use std::path::{Path, PathBuf};
 use phantom_base::panics::contain;
 use phantom_base::sync::Arc;
 use phantom_base::{Clock, Map, Nanos, Result, Set};
-pub use phantom_index::derived::Checksums;
+pub use phantom_index::derived::{Checksums, Findings};
 use phantom_index::derived::{Files, Generation, Index, Replacement, remove_files_except};
 use phantom_index::search::{Documents, TextBody};
 use phantom_lsm::Incidents;
@@ -51,6 +51,9 @@ enum Done {
     /// A search has met a damaged segment, and waits for the next generation.
     SearchAgain(u64, Box<Waiting>),
 }
+
+/// The result of an audit, once it has ended.
+pub type AuditState = Option<Result<Findings>>;
 
 /// A table, and the format of its indexes.
 type Indexed = (Arc<Table>, Arc<Documents>);
@@ -263,7 +266,7 @@ impl Indexes {
         );
     }
 
-    /// Starts a merge if one is due. `reader` sees the rows of the newest generation.
+    /// Starts an audit or a merge if one is due. `reader` sees the rows of the newest generation.
     fn maintain(
         &mut self,
         relation: RelationId,
@@ -272,6 +275,9 @@ impl Indexes {
         now: Nanos,
     ) {
         let Some(open) = self.open.get_mut(&relation) else { return };
+        if let Some(mut audit) = open.index.begin_audit(&open.format, reader) {
+            self.node.runtime.submit_turns_to(Pool::Index, Box::new(move || audit.step()));
+        }
         if now < open.next_maintenance || replication.disk().is_short() {
             return;
         }
@@ -295,6 +301,16 @@ impl Indexes {
         let open = self.open.get_mut(job).filter(|open| Arc::ptr_eq(&open.relation, job));
         self.needs_sweep |= open.is_none();
         open.filter(|_| self.node.watcher.is_watched(**job))
+    }
+
+    /// The relations that have an open index.
+    pub fn relations(&self) -> impl Iterator<Item = RelationId> {
+        self.open.keys().copied()
+    }
+
+    /// Calls `Index::poll_audit`; `None` if the relation has no index here.
+    pub fn poll_audit(&mut self, relation: RelationId, is_new: bool) -> Option<AuditState> {
+        Some(self.open.get_mut(&relation)?.index.poll_audit(is_new))
     }
 
     /// The checksums of all segments.

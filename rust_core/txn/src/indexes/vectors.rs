@@ -18,7 +18,7 @@ use phantom_query::catalog::{self, Table, Term, layout_of};
 use phantom_replication::Replication;
 use phantom_runtime::{Mailbox, Pool, Runtime};
 
-use super::{IndexResources, LOOK_EVERY_NS, RETRY_NS};
+use super::{AuditState, IndexResources, LOOK_EVERY_NS, RETRY_NS};
 
 /// The folder of the segment files, in the data directory.
 const FOLDER: &str = "vectors";
@@ -255,9 +255,12 @@ impl VectorIndexes {
         self.node.runtime.submit_turns_to(pool, Box::new(step));
     }
 
-    /// Starts a merge if one is due. `reader` sees the rows of the newest generation.
+    /// Starts an audit or a merge if one is due. `reader` sees the rows of the newest generation.
     fn maintain(&mut self, id: Id, reader: &Reader, replication: &Replication, now: Nanos) {
         let Some(open) = self.open.get_mut(&id) else { return };
+        if let Some(mut audit) = open.index.begin_audit(&open.format, reader) {
+            self.node.runtime.submit_turns_to(Pool::Index, Box::new(move || audit.step()));
+        }
         if now < open.next_maintenance || replication.disk().is_short() {
             open.is_built = true;
             return;
@@ -286,6 +289,18 @@ impl VectorIndexes {
         let open = self.open.get_mut(&**job).filter(|open| Arc::ptr_eq(&open.id, job));
         self.needs_sweep |= open.is_none();
         open.filter(|_| self.node.watcher.watches_vectors(**job))
+    }
+
+    /// The open indexes, each with its name.
+    pub fn names(&self) -> impl Iterator<Item = (Id, &str)> {
+        self.open.iter().filter_map(|(id, open)| {
+            Some((*id, open.table.indexes.iter().find(|it| it.storage_id == id.1)?.name.as_str()))
+        })
+    }
+
+    /// Calls `Index::poll_audit`; `None` if there is no such index here.
+    pub fn poll_audit(&mut self, id: Id, is_new: bool) -> Option<AuditState> {
+        Some(self.open.get_mut(&id)?.index.poll_audit(is_new))
     }
 
     /// The checksums of all segments.

@@ -11,8 +11,8 @@ use phantom_replication::Replication;
 
 use super::snapshot::behind;
 use crate::gateway::{self, FlowEvent, Gateway, Input, LEADER_WAIT_NS, Owner, Start};
-use crate::leader::RequestId;
 use crate::leader::work::{KeyRange, ShardReply, ShardWork, Work};
+use crate::leader::{RequestId, leaves_its_shard};
 
 type Waiters = Vec<(GroupId, RequestId)>;
 
@@ -74,12 +74,11 @@ impl ReferenceReads {
         now: Nanos,
     ) -> Option<(Waiters, Result<Timestamp>)> {
         let first = self.answered.front()?;
-        let is_applied = |index| {
-            replication.is_readable(GroupId::ROWS)
-                && replication.applied_index(GroupId::ROWS) >= index
-        };
+        let is_served = replication.is_served(GroupId::ROWS);
+        let is_applied = |index| is_served && replication.applied_index(GroupId::ROWS) >= index;
         let result = match &first.answer {
             Ok((index, at)) if is_applied(*index) => Ok(*at),
+            Ok(_) if !is_served => Err(leaves_its_shard()),
             Ok(_) if now < first.give_up => return None,
             Ok(_) => Err(behind(GroupId::ROWS)),
             Err(error) => Err(error.clone()),

@@ -4,7 +4,7 @@
 //! 2. Each group's leader *fences* it: later commits get greater timestamps, and earlier ones are
 //!    waited for. The leader answers with its applied index. The groups of one peer share a message, and
 //!    the peers that run the statement's fragments are given the answers.
-//! 3. Once the local replicas have applied those indexes, they are read. A shard without a usable
+//! 3. Once the local replicas have applied those indexes, they are read. A group without a usable
 //!    replica here is read from its leader.
 
 use phantom_base::panics::contain;
@@ -74,6 +74,8 @@ pub struct Fences {
     reads: Option<ReadSet>,
     /// When the last leader answered.
     answered: Nanos,
+    /// Whether this node's replica of the local tables was damaged or emptied when the fences were sent.
+    lacks_local_tables: bool,
 }
 
 impl Fences {
@@ -96,7 +98,7 @@ impl Fences {
             // A serializable transaction's commit checks that these tables are unchanged.
             let notes_tables =
                 is_serializable && flows.context.cluster.common_features() & MEMBERS != 0;
-            if notes_tables || may_be_remote(group, flows.context) {
+            if notes_tables || fences.may_be_remote(group, flows.context) {
                 fence.tables = committed_tables(query, group);
             }
             let only_reads = fence.skips.is_empty();
@@ -159,7 +161,20 @@ impl Fences {
             taken: Map::new(),
             answered: 0,
             reads: None,
+            lacks_local_tables: !context.cluster.is_readable(GroupId::ROWS),
         }
+    }
+
+    /// Whether a group may be read from its leader, which then checks the schemas. A node reads the
+    /// catalog's group itself if it can.
+    fn may_be_remote(&self, group: GroupId, context: &Context<'_>) -> bool {
+        (group > GroupId::ROWS || self.lacks_local_tables)
+            && context.cluster.common_features() & MEMBERS != 0
+    }
+
+    /// Whether the fences rely on a replica of the local tables that has become unusable since.
+    pub fn is_outdated(&self, context: &Context<'_>) -> bool {
+        !self.lacks_local_tables && !context.cluster.is_readable(GroupId::ROWS)
     }
 
     /// The timestamp that was fenced.
@@ -204,7 +219,7 @@ impl Fences {
         let cluster = &*context.cluster;
         self.missing.retain(|group, index| cluster.applied_index(*group) < *index);
         for (group, index) in &self.missing {
-            let may_be_remote = may_be_remote(*group, context);
+            let may_be_remote = self.may_be_remote(*group, context);
             let patience = if may_be_remote { REPLICA_WAIT_NS } else { LEADER_WAIT_NS };
             // A replica without a vote is catching up, or about to be dropped.
             let route = cluster.routes().of(*group);
@@ -277,10 +292,11 @@ impl Fences {
                 Some(View::new(Reader::new(Arc::clone(&context.node.engine), reading), &overlay))
             };
             let is_local = self.is_local(group, context);
+            let needs_check =
+                group == GroupId::ROWS && snapshot.is_some() && !query.changed_tables.is_empty();
             if let Some(seen) = is_local.then(|| view(at)).flatten() {
                 let newest = has_newest.then(|| view(self.at).ok_or_else(late)).transpose()?;
-                if group == GroupId::ROWS && snapshot.is_some() && !query.changed_tables.is_empty()
-                {
+                if needs_check {
                     let tables = StorageCheck::of(
                         query.changed_tables.clone(),
                         context.node.catalog.snapshot(),
@@ -295,13 +311,17 @@ impl Fences {
                 sets.insert(set, SetStorage::Local(local.into()));
                 continue;
             }
-            if !may_be_remote(group, context) {
+            if !self.may_be_remote(group, context) {
                 return Err(if is_local { late() } else { behind(group) });
+            }
+            if needs_check {
+                // Only a local replica can show the descriptors of an older snapshot.
+                return Err(late());
             }
             phantom_base::mark!("a_shard_is_read_from_its_leader");
             if fetcher.is_none() {
                 // Peers keep their versions for the reads that this node has registered.
-                let reading = context.node.horizon.read(GroupId::ROWS, at, &Arc::default());
+                let reading = context.node.horizon.read_elsewhere(at);
                 let has_lists = context.cluster.common_features() & KEY_LISTS != 0;
                 *fetcher = Some(context.node.fetchers.create(reading.ok_or_else(late)?, has_lists));
             }
@@ -332,12 +352,12 @@ impl Fences {
 ///
 /// # Errors
 /// A stale schema: the session binds the statement again.
-pub fn check_schemas(query: &Query, context: &Context<'_>) -> Result<()> {
+pub fn check_schemas(query: &Query, fences: &Fences, context: &Context<'_>) -> Result<()> {
     for table in query.planned.tables.iter().filter(|table| table.colocation != NO_COLOCATION) {
         let Some(set) = table.read_sets().next() else { continue };
         let (overlay, _) = query.written_in(group_of_set(set));
         let is_own = overlay.get(&schema_key_in(set, table.oid)).is_some();
-        if !is_own && may_be_remote(group_of_set(set), context) {
+        if !is_own && fences.may_be_remote(group_of_set(set), context) {
             continue; // The leader has checked it.
         }
         if context.node.catalog.schema_version(set, table.oid, &overlay) != Some(table.version) {
@@ -345,11 +365,6 @@ pub fn check_schemas(query: &Query, context: &Context<'_>) -> Result<()> {
         }
     }
     Ok(())
-}
-
-/// Whether a group may be read from its leader. Every node reads the catalog's group itself.
-fn may_be_remote(group: GroupId, context: &Context<'_>) -> bool {
-    group > GroupId::ROWS && context.cluster.common_features() & MEMBERS != 0
 }
 
 /// The tables of which this group is the first group read, except those that the transaction has changed.

@@ -17,6 +17,7 @@
 
 mod analysis;
 mod columns;
+mod digest;
 mod directory;
 mod functions;
 mod level;
@@ -336,6 +337,10 @@ impl Format for Documents {
         }
         let head = serde_json::to_vec(&head).map_err(failed)?;
         Ok([&(head.len() as u32).to_le_bytes()[..], &head, &rest].concat())
+    }
+
+    fn digest(&self, body: &TextBody, seeds: &[Option<u64>]) -> Result<Vec<u64>> {
+        digest::of_fields(&self.mapping, body, seeds)
     }
 
     fn open(&self, mut rest: Bytes, checksums: &Arc<Checksums>) -> Result<TextBody> {

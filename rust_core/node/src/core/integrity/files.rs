@@ -79,6 +79,14 @@ pub(super) fn verify(core: &NodeCore, kind: &str, number: u64) -> Read<Steps> {
     Ok(Box::new(move || Ok(Some(encoded(damage_of(check(&engine, number))?)))))
 }
 
+/// Flushes the memtables, so that the log can release its older segments.
+pub(super) fn flush(engine: Arc<Engine>) -> Steps {
+    Box::new(move || {
+        engine.flush().map_err(|error| Error::new(error.sqlstate(), error.to_string()))?;
+        Ok(Some(encoded(true)))
+    })
+}
+
 /// Separates a check that has found damage from one that could not run.
 fn damage_of(result: phantom_lsm::Result<()>) -> Result<Option<String>> {
     match result {

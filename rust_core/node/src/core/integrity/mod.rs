@@ -8,6 +8,9 @@
 //!   verify, kind, number                            the damage as text, or null
 //!   tables, relations                               [[relation's number, database, table]..]
 //!   digest, group, timestamp, start, end, bytes     see `digest.rs`
+//!   indexes                                         see `indexes.rs`
+//!   audit, index.., is new                          see `indexes.rs`
+//!   flush                                           true, once the memtables are in tables
 //!   quarantine, [group..], last copies | null       true
 //!   empty, group                                    true
 //!   discard, number                                 true
@@ -18,6 +21,7 @@
 
 mod digest;
 mod files;
+mod indexes;
 
 use std::sync::Arc;
 
@@ -93,6 +97,9 @@ fn start(core: &mut NodeCore, input: &mut Decoder<'_>) -> Read<Result<Outcome>> 
             let span = (input.bytes()?.to_vec(), input.bytes()?.to_vec());
             digest::start(core, group, at, span, input.u64()?).map(Outcome::Work)
         }
+        "indexes" => Ok(Outcome::Done(indexes::list(core))),
+        "audit" => indexes::audit(core, input)?.map(Outcome::Done),
+        "flush" => Ok(Outcome::Work(files::flush(Arc::clone(engine)))),
         "quarantine" => {
             let groups: Vec<u64> = input.decode()?;
             engine.integrity().set_last_copies(input.decode()?);

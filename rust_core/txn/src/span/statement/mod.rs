@@ -14,13 +14,17 @@
 //!   releases them and runs again.
 //! - At the timestamp of a statement's view, a changed row ends the job. The locks stay, and the session
 //!   renews the view.
+//! - A run that meets a damaged file is repeated, until the node reads that group from another copy.
 //! - A run may pause for its session's calls. If those have effects, each pause first moves the run's writes into the
 //!   transaction, and only the session can then start the statement again. Its foreign keys get a run of their own.
 
+mod pauses;
+
 use phantom_base::sync::{Arc, AtomicBool, Ordering};
-use phantom_base::{Error, GroupId, Map, Result, Timestamp, mark, sqlstate};
-use phantom_exec::{CallRequest, Finished, Pause, Storage, concurrent_update};
+use phantom_base::{Error, GroupId, Map, Nanos, Result, Timestamp, mark, sqlstate};
+use phantom_exec::{Finished, Storage, concurrent_update};
 use phantom_mvcc::Mode;
+use phantom_mvcc::damage::is_damaged_copy;
 use phantom_query::bound::Command;
 use phantom_query::catalog::NO_COLOCATION;
 use phantom_replication::features::TABLE_QUEUES;
@@ -29,15 +33,14 @@ use phantom_types::{SequenceValues, has_used_up_values};
 use super::fragments::{Gather, TaskEvent};
 use super::run::{
     Run, UncheckedRun, applies_of, delivery_of, input_of, is_plain_insert, part_bytes_of,
-    schema_locks, table_locks, takes_keys,
+    table_locks,
 };
 use super::snapshot::{Fences, check_schemas};
 use super::writes::{Applying, empty};
-use super::{Flows, Query, Resumption, TableLocking, Wait};
-use crate::gateway::{FlowEvent, Owner, SpanResult};
+use super::{Flows, Query, TableLocking, Wait};
+use crate::gateway::{DAMAGED_AGAIN_NS, FlowEvent, LEADER_WAIT_NS, Owner, SpanResult};
 use crate::leader::work::{
-    Apply, ApplyAction, FlowId, Level, Rows, ShardReply, ShardWork, UncommittedResult, Verdict,
-    Work,
+    Apply, ApplyAction, FlowId, Rows, ShardReply, ShardWork, UncommittedResult, Verdict, Work,
 };
 use crate::leader::{
     CREDIT_BYTES, Progress, Restarts, Running, Stepped, hidden_keys, is_snapshot_conflict,
@@ -51,6 +54,8 @@ const YIELDS_MAX: u32 = 8;
 enum Stage {
     /// Waiting for sequence values.
     Values,
+    /// Waiting for a whole copy to take over from a damaged one.
+    Failover,
     /// Waiting for a clock round.
     Clock,
     /// Waiting for fence replies, then for the local replicas, then for timestamps for row ids.
@@ -84,6 +89,8 @@ pub struct Statement {
     restarts: Restarts,
     /// How often it has released its locks to end a deadlock.
     yields: u32,
+    /// The time that it has spent in `Stage::Failover`.
+    failover_ns: Nanos,
     has_tables: bool,
     /// Whether it holds row locks of discarded runs.
     has_former_locks: bool,
@@ -120,6 +127,7 @@ impl Statement {
             values_factor: 1,
             restarts: Restarts::default(),
             yields: 0,
+            failover_ns: 0,
             has_tables: false,
             grants: Vec::new(),
             first_flows: (first_flow, first_flow),
@@ -175,12 +183,17 @@ impl Statement {
 
     /// Continues after a clock round, or rechecks the replicas and the clock.
     pub fn resume(&mut self, flows: &mut Flows<'_, '_>) -> Result<()> {
-        if let Stage::Clock = self.stage {
-            self.stage = Stage::Fences(Fences::send(&self.query, flows));
+        match self.stage {
+            Stage::Clock => self.stage = Stage::Fences(Fences::send(&self.query, flows)),
+            Stage::Failover => return self.run_again(flows),
+            _ => {}
         }
         let Stage::Fences(fences) = &mut self.stage else { return Ok(()) };
         if flows.is_waiting() || fences.awaits_peers() {
             return Ok(());
+        }
+        if fences.is_outdated(flows.context) {
+            return self.begin_run(flows);
         }
         if std::mem::take(&mut self.run.has_round) && flows.has_partial_round() {
             // The replies have carried the leaders' clocks, which cover the commits of their groups.
@@ -224,7 +237,7 @@ impl Statement {
         flows: &mut Flows<'_, '_>,
     ) -> Result<()> {
         if !self.is_unfenced {
-            check_schemas(&self.query, flows.context)?;
+            check_schemas(&self.query, &fences, flows.context)?;
         }
         let snapshot = self.query.read_ts().filter(|_| !self.is_unfenced);
         let read_ts = snapshot.unwrap_or(fences.at());
@@ -251,88 +264,6 @@ impl Statement {
         running.unchecked = self.unchecked.as_ref().map(|it| Arc::clone(&it.changes));
         flows.work(running, &storage);
         Ok(())
-    }
-
-    /// Sends the writes and locks of a pause to their leaders, and then its calls to the session.
-    fn pause(
-        &mut self,
-        Pause { request, writes, locks }: Pause,
-        flows: &mut Flows<'_, '_>,
-    ) -> Result<()> {
-        self.run.check_snapshot(&self.query, &writes)?;
-        let then = self.run.action_for(&self.query, &writes, flows);
-        let mut applies = applies_of(&self.query, (&writes, &locks), (then, true), flows);
-
-        // The schema must not change once a call has had an effect.
-        if applies.is_empty() && !self.has_effects && self.query.planned.query.pauses_for_effects()
-        {
-            applies = schema_locks(&self.query, then);
-        }
-
-        if applies.is_empty() {
-            self.report_pause(request, flows);
-        } else {
-            self.run.request = Some(request);
-            self.run.reserve(&applies, flows)?;
-            self.apply(applies, then, None, flows);
-        }
-        Ok(())
-    }
-
-    fn report_pause(&mut self, request: CallRequest, flows: &mut Flows<'_, '_>) {
-        let mut kept = Vec::new();
-        if self.query.planned.query.pauses_for_effects() {
-            kept.append(&mut self.grants);
-            kept.append(&mut self.run.kept);
-            self.has_effects = true;
-            self.has_former_locks = false;
-            self.run.has_intents = false;
-            // From now on only the session can start the query again, and it then drops these rows.
-            self.run.release_rows(flows);
-        }
-        self.stage = Stage::Paused;
-        flows.notify(FlowEvent::Paused(request, Box::new(SpanResult { count: 0, kept })));
-    }
-
-    /// Continues after the session has made the calls of a pause.
-    pub fn served(&mut self, resumption: Resumption, flows: &mut Flows<'_, '_>) -> Result<()> {
-        self.run.parked.as_mut().expect("a paused run is parked").resume(resumption.results);
-        if resumption.is_cursor {
-            self.first_flows = (flows.next_flow(), flows.next_flow());
-        }
-        let Some((caller, view)) = resumption.transaction else {
-            return self.send_rows(Vec::new(), flows);
-        };
-        let intents = self.query.intent_count();
-        flows.job.caller = caller.clone();
-        self.query.caller = caller;
-        self.query.view = Some(view);
-
-        // The replicas may not have applied the new intents yet, or a commit that has freed a key during the calls.
-        let is_current = self.query.intent_count() == intents && !takes_keys(&self.query);
-        if let Some(fences) = self.run.fences.take().filter(|_| is_current) {
-            self.run.reopen(&self.query, fences, flows)?;
-            return self.send_rows(Vec::new(), flows);
-        }
-        self.stage = Stage::Fences(Fences::send(&self.query, flows));
-        self.resume(flows)
-    }
-
-    /// Starts the run that enforces foreign keys. Like a statement of its own, it sees all rows and can be repeated.
-    fn enforce_keys(&mut self, mut finished: Finished, flows: &mut Flows<'_, '_>) -> Result<()> {
-        let changes = std::mem::take(&mut finished.unchecked).into();
-        let held = std::mem::take(&mut self.run.held);
-        self.unchecked = Some(Box::new(UncheckedRun { changes, finished, held }));
-        self.has_effects = false;
-        self.first_flows.1 = flows.next_flow();
-        self.query.view = None;
-        if let Some(transaction) =
-            self.query.caller.transaction.as_mut().filter(|it| it.level == Level::ReadCommitted)
-        {
-            transaction.read_ts = None;
-        }
-        flows.job.caller = self.query.caller.clone();
-        self.begin_run(flows)
     }
 
     /// Handles the completion of one of the statement's flows.
@@ -388,6 +319,10 @@ impl Statement {
         !has_other_locks && !flows.is_waiting() && self.yields < YIELDS_MAX
     }
 
+    fn can_fail_over(&self) -> bool {
+        !self.has_sent_rows && !self.has_effects && self.failover_ns < LEADER_WAIT_NS
+    }
+
     /// Handles the result of a worker's step.
     pub fn stepped(&mut self, stepped: Stepped, flows: &mut Flows<'_, '_>) -> Result<()> {
         flows.report_rows_read(stepped.rows_read());
@@ -422,6 +357,13 @@ impl Statement {
                 self.values_factor *= 2;
                 self.discard_run(flows);
                 self.draw(flows);
+                Ok(())
+            }
+            Err(error) if is_damaged_copy(&error) && self.can_fail_over() => {
+                self.discard_run(flows);
+                self.failover_ns += DAMAGED_AGAIN_NS;
+                self.stage = Stage::Failover;
+                flows.wait(Wait::Until(flows.context.now + DAMAGED_AGAIN_NS));
                 Ok(())
             }
             Err(_) if !self.has_sent_rows && self.run.may_gather_again(&mut self.query) => {
