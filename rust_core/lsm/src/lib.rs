@@ -45,8 +45,8 @@ pub use batch::{
 };
 pub use compact::unwanted::KeySpan;
 pub use engine::{
-    Cached, Durability, Engine, Integrity, Job, PlannedRead, Purge, Seq, Slice, Snapshot,
-    StoredTable, WritePressure,
+    Cached, Durability, Engine, Integrity, Job, PlannedRead, Purge, Seq, SharedValue, Slice,
+    Snapshot, StoredTable, WritePressure,
 };
 pub use error::{Error, Result};
 pub use incidents::{Incident, IncidentCounts, Incidents};

@@ -18,6 +18,8 @@ impl Keyspace {
     pub const TRANSACTIONS: Self = Self(3);
     /// The mark of how far each group has applied its log.
     pub const APPLIED: Self = Self(4);
+    /// The pieces of large values that are on their way through the log. Their space is freed early.
+    pub const PIECES: Self = Self(5);
 }
 
 /// The write path that feeds a keyspace; each keyspace has exactly one.
@@ -51,7 +53,7 @@ pub type FilterPrefix = fn(&[u8]) -> Option<&[u8]>;
 pub struct EngineOptions {
     /// The id for a new database; an existing one keeps its own.
     pub database: [u8; 16],
-    /// The keyspaces; by default `DATA`, `PREPARED`, `TRANSACTIONS` and `APPLIED`.
+    /// The keyspaces; by default `DATA`, `PREPARED`, `TRANSACTIONS`, `APPLIED` and `PIECES`.
     pub keyspaces: Vec<KeyspaceOptions>,
     /// Plain, stream-fed keyspaces whose values are soon overwritten or deleted. Their writes are
     /// buffered until the memtable is frozen, and only a `complete_snapshot` can read them.
@@ -123,6 +125,7 @@ impl EngineOptions {
                 stream(Keyspace::PREPARED, false),
                 stream(Keyspace::TRANSACTIONS, false),
                 stream(Keyspace::APPLIED, false),
+                stream(Keyspace::PIECES, false),
             ],
             deferred: Vec::new(),
             memory_bytes: 256 << 20,

@@ -32,6 +32,8 @@ pub struct NodeSettings {
     /// The size in bytes from which a transaction's writes go to its group as intents before
     /// commit.
     pub intents_from_bytes: usize,
+    /// The size in bytes beyond which a row is logged in pieces.
+    pub pieces_from_bytes: usize,
     /// The longest delay of messages and log records for which nobody waits.
     pub lazy_ns: Nanos,
     /// The log size in bytes beyond which entries are not kept for absent members.
@@ -49,6 +51,8 @@ pub const KEEP_VERSIONS_NS: Nanos = 60_000_000_000;
 
 /// A transaction that writes less is one entry.
 const INTENTS_FROM_BYTES: usize = 2 << 20;
+/// A smaller row delays other commits by milliseconds, which is not worth storing it twice.
+const PIECES_FROM_BYTES: usize = 4 << 20;
 
 fn invalid(what: &str, error: &minicbor::decode::Error) -> Error {
     Error::new(sqlstate::INVALID_PARAMETER_VALUE, format!("{what}: {error}"))
@@ -71,6 +75,7 @@ pub fn decode_settings(bytes: &[u8]) -> Result<NodeSettings, Error> {
                 .ok_or_else(|| minicbor::decode::Error::message("unknown network profile"))?,
             keep_versions_ns: KEEP_VERSIONS_NS,
             intents_from_bytes: INTENTS_FROM_BYTES,
+            pieces_from_bytes: PIECES_FROM_BYTES,
             lazy_ns: phantom_replication::LAZY_NS,
             log_bytes_max: input.u64()?,
             tracked_statements: input.decode()?,

@@ -1,11 +1,12 @@
 //! The format of log entries: the common header, and the body of a batch.
 //!
 //! ```text
-//! entry  kind u8 | flags u8 (0) | 0 u16 | group_epoch u32 | closed_ts u64 | body
+//! entry  kind u8 | flags u8 (1: has references) | 0 u16 | group_epoch u32 | closed_ts u64 | body
 //! batch  txn id 16 B | count u32 | count x (table oid u32, descriptor version u32) | packed ops
 //! run    txn id 16 B | timestamp u64 | run (`phantom_mvcc::run`)
 //! ```
 //!
+//! `pieces` describes references, and the entries that precede them.
 //! Entries that hold a member list have the same header; `phantom_raft` makes them.
 //!
 //! Little endian; the ops are `phantom_lsm`'s packed batch. Entries hold final bytes, so apply
@@ -15,6 +16,7 @@
 use std::sync::Arc;
 
 use phantom_base::bytes::{Reader, Truncated};
+use phantom_base::release::ReleaseLevel;
 use phantom_base::{GroupId, Timestamp};
 use phantom_lsm::{Batch, Ops};
 use phantom_mvcc::Fate;
@@ -22,6 +24,7 @@ use phantom_mvcc::run::{self, Run};
 use phantom_raft::{MEMBERS_KIND, MalformedMembers, Members};
 
 use crate::features::{INTENTS, RUNS, SHARDS};
+use crate::pieces::{Piece, ValueId, referenced};
 use crate::shared_buffer::SharedBuffer;
 
 /// Bytes before an entry's body.
@@ -36,6 +39,12 @@ const RUN_EXPANSION: usize = 4;
 /// The epoch of a group that was never split nor merged.
 const FIRST_EPOCH: u32 = 0;
 
+/// The flag of a batch or run that refers to values in pieces.
+const HAS_REFERENCES: u8 = 1;
+
+const PIECE_KIND: u8 = 6;
+const VALUES_IN_USE_KIND: u8 = 7;
+
 /// The kind of a log entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum EntryKind {
@@ -49,6 +58,10 @@ pub enum EntryKind {
     Vote,
     /// Intents in the form of a run.
     Run,
+    /// A piece of a large value.
+    Piece,
+    /// The large values that later entries may still refer to.
+    ValuesInUse,
 }
 
 impl EntryKind {
@@ -59,6 +72,7 @@ impl EntryKind {
             Self::Intents => INTENTS,
             Self::Vote => SHARDS,
             Self::Run => RUNS,
+            Self::Piece | Self::ValuesInUse => ReleaseLevel(1).bits(),
         }
     }
 }
@@ -118,6 +132,10 @@ pub enum Decoded<'a> {
     Run(RunBody<'a>),
     /// The group's new member list.
     Members(Members),
+    /// To be joined with the other pieces of its value.
+    Piece(Piece<'a>),
+    /// The pieces of all other values can be dropped.
+    ValuesInUse(Vec<ValueId>),
 }
 
 /// The reason why an entry does not decode.
@@ -139,6 +157,9 @@ pub enum MalformedEntry {
     /// The operations of a batch do not decode.
     #[error("the operations of a batch are damaged")]
     Ops,
+    /// A piece lies outside its value, or a reference names no whole value.
+    #[error("the pieces of a large value do not fit together")]
+    Pieces,
     /// A member list does not decode.
     #[error(transparent)]
     Members(#[from] MalformedMembers),
@@ -161,8 +182,34 @@ pub struct NewEntry {
 impl NewEntry {
     /// A no-op entry.
     pub fn noop() -> Self {
-        let (kind, bytes) = (EntryKind::Noop, header(EntryKind::Noop, 0).into());
-        Self { kind, bytes, is_removal: false, is_lazy: false }
+        Self::with_body(EntryKind::Noop, |_| {})
+    }
+
+    /// A piece of a large value.
+    pub fn piece(piece: &Piece<'_>) -> Self {
+        Self::with_body(EntryKind::Piece, |body| piece.encode(body))
+    }
+
+    /// The list of the large values whose pieces are still needed.
+    pub fn values_in_use(ids: &[ValueId]) -> Self {
+        let ids = ids.iter().flat_map(|id| id.to_le_bytes());
+        Self {
+            is_removal: true,
+            ..Self::with_body(EntryKind::ValuesInUse, |body| body.extend(ids))
+        }
+    }
+
+    fn with_body(kind: EntryKind, write: impl FnOnce(&mut Vec<u8>)) -> Self {
+        let mut bytes = header(kind, 0);
+        write(&mut bytes);
+        Self { kind, bytes: bytes.into(), is_removal: false, is_lazy: false }
+    }
+
+    /// Declares that some of its rows, or its run, are a `pieces::reference`.
+    pub fn set_has_references(&mut self) {
+        if let [_kind, flags, ..] = Arc::make_mut(&mut self.bytes) {
+            *flags = HAS_REFERENCES;
+        }
     }
 
     /// A batch of a transaction's writes, bound to `tables`; `write` packs them directly into the
@@ -243,6 +290,8 @@ fn header(kind: EntryKind, extra_bytes: usize) -> Vec<u8> {
         EntryKind::Intents => 2,
         EntryKind::Vote => 3,
         EntryKind::Run => 5,
+        EntryKind::Piece => PIECE_KIND,
+        EntryKind::ValuesInUse => VALUES_IN_USE_KIND,
     };
     bytes.extend_from_slice(&[kind, 0, 0, 0]);
     bytes.extend_from_slice(&FIRST_EPOCH.to_le_bytes());
@@ -256,7 +305,7 @@ pub fn decode_entry(bytes: &[u8]) -> Result<Decoded<'_>, MalformedEntry> {
     let [kind, flags, _, _] = r.array()?;
     let epoch = r.u32()?;
     let _closed_ts = r.u64()?;
-    if flags != 0 || epoch != FIRST_EPOCH {
+    if flags > HAS_REFERENCES || epoch != FIRST_EPOCH {
         return Err(MalformedEntry::Unknown { kind, flags, epoch });
     }
     match kind {
@@ -264,14 +313,33 @@ pub fn decode_entry(bytes: &[u8]) -> Result<Decoded<'_>, MalformedEntry> {
         1..=3 => decode_batch(r.rest()).map(Decoded::Batch),
         MEMBERS_KIND => Ok(Decoded::Members(Members::decode(r.rest())?)),
         5 => Ok(Decoded::Run(RunBody { txn: r.array()?, at: Timestamp(r.u64()?), run: r.rest() })),
+        PIECE_KIND => {
+            let piece = Piece::decode(r)?;
+            piece.is_valid().then_some(Decoded::Piece(piece)).ok_or(MalformedEntry::Pieces)
+        }
+        VALUES_IN_USE_KIND => {
+            let ids = std::iter::from_fn(|| (!r.is_empty()).then(|| r.u64()));
+            Ok(Decoded::ValuesInUse(ids.collect::<Result<_, _>>()?))
+        }
         _ => Err(MalformedEntry::Unknown { kind, flags, epoch }),
     }
+}
+
+/// Whether an entry refers to values in pieces.
+pub(crate) fn has_references(bytes: &[u8]) -> bool {
+    matches!(bytes, [_, HAS_REFERENCES, ..])
+}
+
+/// Whether an entry adds, drops or refers to pieces.
+pub(crate) fn involves_pieces(bytes: &[u8]) -> bool {
+    has_references(bytes) || matches!(bytes, [PIECE_KIND | VALUES_IN_USE_KIND, ..])
 }
 
 /// Checks an entry, including every operation.
 pub fn check_entry(bytes: &[u8]) -> Result<(), MalformedEntry> {
     match decode_entry(bytes)? {
-        Decoded::Noop | Decoded::Members(_) => Ok(()),
+        Decoded::Noop | Decoded::Members(_) | Decoded::Piece(_) | Decoded::ValuesInUse(_) => Ok(()),
+        Decoded::Run(run) if has_references(bytes) && referenced(run.run).is_some() => Ok(()),
         Decoded::Batch(batch) if Ops::new(batch.ops).all(|op| op.is_ok()) => Ok(()),
         Decoded::Batch(_) => Err(MalformedEntry::Ops),
         Decoded::Run(run) => run::is_valid(run.run).then_some(()).ok_or(MalformedEntry::Ops),
@@ -343,7 +411,7 @@ mod tests {
         bytes[0] = 9;
         assert!(matches!(decode_entry(&bytes), Err(MalformedEntry::Unknown { kind: 9, .. })));
         bytes[0] = 1;
-        bytes[1] = 1;
-        assert!(matches!(decode_entry(&bytes), Err(MalformedEntry::Unknown { flags: 1, .. })));
+        bytes[1] = 2;
+        assert!(matches!(decode_entry(&bytes), Err(MalformedEntry::Unknown { flags: 2, .. })));
     }
 }

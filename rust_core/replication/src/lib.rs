@@ -6,6 +6,7 @@
 //! features     the capabilities that nodes announce    frame  the checksummed frames between nodes
 //! entry        the format of log entries               link   the send queues of one peer
 //! claim        a node's identity before it joins a cluster
+//! pieces       large values, which take several entries
 //! write_queue  the writes that wait at leaders while compactions are behind
 //! replication  `Replication`, which drives all groups and applies their committed entries
 //! ```
@@ -15,6 +16,7 @@ pub mod entry;
 pub mod features;
 pub mod frame;
 pub mod link;
+pub mod pieces;
 mod replication;
 mod shared_buffer;
 pub mod write_queue;

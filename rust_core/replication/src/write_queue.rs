@@ -3,7 +3,7 @@
 //! Small and large writes have a *lane* each, in the order of their arrival. A write leaves its lane
 //! when its group's pressure allows that, and few bytes of the lane are in flight: pressure rises only
 //! once writes are applied. A write of a very large row keeps to that window even without pressure, so that
-//! a node replicates one at a time.
+//! a node replicates one at a time. Its pieces then have a third lane, since the write fills its own.
 //!
 //! Each lane also has a minimum rate, which nothing holds back. Otherwise writes in flight could wait
 //! for the locks of a queued commit forever, and the entries of other leaders could starve this node's.
@@ -123,6 +123,7 @@ impl Lane {
 pub struct WriteQueue {
     small: Lane,
     large: Lane,
+    pieces: Lane,
     polled_at: Nanos,
     waits: WriteWaits,
 }
@@ -133,6 +134,7 @@ impl WriteQueue {
         Self {
             small: Lane::new(WritePressure::AllWait, large_bytes),
             large: Lane::new(WritePressure::LargeWait, large_bytes),
+            pieces: Lane::new(WritePressure::LargeWait, large_bytes),
             polled_at: 0,
             waits: WriteWaits::default(),
         }
@@ -172,6 +174,26 @@ impl WriteQueue {
         Admission::Queued(ticket)
     }
 
+    /// Decides on the next piece of an admitted write. That write holds its latches, so its minimum
+    /// rate is higher: a piece counts like the smallest large write.
+    pub fn request_piece(
+        &mut self,
+        group: GroupId,
+        token: Token,
+        pressure: WritePressure,
+        now: Nanos,
+    ) -> Admission {
+        if pressure < self.pieces.closed_from {
+            return Admission::Free;
+        }
+        if self.waiting() == 0 {
+            self.polled_at = now;
+        }
+        let (write, ticket) = self.new_write(group, token, self.pieces.large_bytes);
+        self.pieces.waiting.push_back(write);
+        Admission::Queued(ticket)
+    }
+
     /// Counts a write in the window again, after it has left it to wait for a lock. It cannot queue, since others may
     /// now wait for its locks.
     pub fn readmit(&mut self, group: GroupId, token: Token, bytes: u64, now: Nanos) -> WriteTicket {
@@ -208,7 +230,7 @@ impl WriteQueue {
         self.waits.throttled_ns += now - std::mem::replace(&mut self.polled_at, now);
 
         let mut pressures = Map::new();
-        for lane in [&mut self.small, &mut self.large] {
+        for lane in [&mut self.small, &mut self.large, &mut self.pieces] {
             lane.forget_ended();
             let waiting = std::mem::take(&mut lane.waiting);
             for write in waiting.into_iter().filter(|write| write.ticket.strong_count() > 0) {
@@ -232,7 +254,7 @@ impl WriteQueue {
 
     /// The number of waiting writes.
     pub fn waiting(&self) -> usize {
-        self.small.waiting.len() + self.large.waiting.len()
+        self.small.waiting.len() + self.large.waiting.len() + self.pieces.waiting.len()
     }
 
     /// The counters so far.

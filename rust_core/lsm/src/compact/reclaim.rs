@@ -9,6 +9,7 @@ use std::sync::Arc;
 use super::choice::{Action, Choice, bounds_of};
 use super::filter::Garbage;
 use super::inputs::Layout;
+use crate::Keyspace;
 use crate::table::{Access, Table};
 use crate::version::{Bounds, LEVELS, Run};
 
@@ -160,7 +161,10 @@ impl Reclaimer<'_> {
     }
 
     fn is_old(&self, table: &Table) -> bool {
-        self.is_collected(table, table.properties.newest)
+        let is_of_pieces =
+            self.layout.options.keyspaces[self.layout.keyspace].id == Keyspace::PIECES;
+        is_of_pieces && table.may_have_deletes
+            || self.is_collected(table, table.properties.newest)
     }
 
     /// Whether one rule, or several adjacent ones, collect a table's whole key range up to `up_to`.

@@ -199,7 +199,7 @@ impl Inner {
         if !mutant!("ingestion_cuts_no_empty_span") {
             self.empty[keyspace].cut(keys);
         }
-        let seq = self.apply(&mut commit, &[rest.bytes()], positions, needs);
+        let seq = self.apply(&mut commit, &[rest.bytes()], &[], positions, needs);
         drop(commit);
         self.roll_if_long(manifest)?;
         Ok(seq)

@@ -67,7 +67,7 @@ pub use purge::Purge;
 pub use read::{Cached, Slice};
 pub use snapshot::Snapshot;
 pub use throttle::WritePressure;
-pub use write::{Durability, Seq};
+pub use write::{Durability, Seq, SharedValue};
 
 /// The engine of one data directory. Shared between threads by reference.
 pub struct Engine {

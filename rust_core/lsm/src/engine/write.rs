@@ -43,6 +43,15 @@ const SPACE_STEP: u64 = 1 << 20;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Seq(pub u64);
 
+/// A large value that the memtable keeps without a copy.
+#[derive(Clone, Debug)]
+pub struct SharedValue<'a> {
+    /// The whole key of a put in a versioned keyspace.
+    pub key: &'a [u8],
+    /// Replaces the value of that put.
+    pub value: Arc<[u8]>,
+}
+
 /// The durability that `write` waits for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Durability {
@@ -77,7 +86,7 @@ impl Engine {
             let mut commit = inner.commit.lock();
             let first_seq = commit.next_seq;
             let lsn = inner.log.push(&[Record::Batch { first_seq, count, ops: batch }])?;
-            let seq = inner.insert(&mut commit, &[batch], |saved| saved.batches_end = lsn);
+            let seq = inner.insert(&mut commit, &[batch], &[], |saved| saved.batches_end = lsn);
             inner.rotate_if_full(&mut commit, lsn);
             (seq, lsn)
         };
@@ -98,11 +107,22 @@ impl Engine {
     /// `needs` is the log address at which the newest entry ends. Writes to one key of a versioned
     /// keyspace must come in timestamp order.
     pub fn apply(&self, batches: &[&[u8]], positions: &[(u64, u64)], needs: Lsn) -> Result<Seq> {
+        self.apply_shared(batches, &[], positions, needs)
+    }
+
+    /// Like `apply`, with some values outside the batches.
+    pub fn apply_shared(
+        &self,
+        batches: &[&[u8]],
+        shared: &[SharedValue<'_>],
+        positions: &[(u64, u64)],
+        needs: Lsn,
+    ) -> Result<Seq> {
         let inner = &self.inner;
         inner.check(batches, Source::Stream)?;
         Inner::admit_debt(inner, Source::Stream, batches)?;
         inner.refuse_if_poisoned()?;
-        Ok(inner.apply(&mut inner.commit.lock(), batches, positions, needs))
+        Ok(inner.apply(&mut inner.commit.lock(), batches, shared, positions, needs))
     }
 
     /// Like `apply`, but returns `None` and changes nothing if it would have to wait.
@@ -120,7 +140,7 @@ impl Engine {
         } else {
             inner.commit.try_lock()
         };
-        Ok(commit.map(|mut commit| inner.apply(&mut commit, batches, positions, needs)))
+        Ok(commit.map(|mut commit| inner.apply(&mut commit, batches, &[], positions, needs)))
     }
 
     /// The new writes that should wait for flushes or compactions now. A caller that admits only the
@@ -201,10 +221,11 @@ impl Inner {
         &self,
         commit: &mut Commit,
         batches: &[&[u8]],
+        shared: &[SharedValue<'_>],
         positions: &[(u64, u64)],
         needs: Lsn,
     ) -> Seq {
-        let seq = self.insert(commit, batches, |saved| {
+        let seq = self.insert(commit, batches, shared, |saved| {
             saved.positions.extend(positions.iter().copied());
             saved.needs = saved.needs.max(needs);
         });
@@ -218,6 +239,7 @@ impl Inner {
         &self,
         commit: &mut Commit,
         batches: &[&[u8]],
+        shared: &[SharedValue<'_>],
         note: impl FnOnce(&mut crate::memtable::Saved),
     ) -> Seq {
         // Each operation takes the next sequence number.
@@ -232,6 +254,9 @@ impl Inner {
             }
             if self.options.deferred.contains(&op.keyspace) {
                 commit.deferred.write(&op, || self.may_have(op.keyspace, op.key));
+            } else if let Some(it) = shared.iter().find(|it| options.versioned && it.key == op.key)
+            {
+                list.insert_shared(op.key, key::tag(seq, op.kind), &it.value);
             } else {
                 list.insert(op.key, key::tag(seq, op.kind), op.value);
             }
@@ -260,7 +285,7 @@ impl Inner {
             commit.next_seq += 1;
         }
         if commit.next_seq > first_seq {
-            self.insert(commit, &[], |_| {});
+            self.insert(commit, &[], &[], |_| {});
         }
     }
 

@@ -7,8 +7,10 @@
 //!   insert position is remembered, so keys inserted in order cost a few comparisons each.
 //!
 //! ```text
-//! node   tag u64 | key_len u16 | height u8 | 0 u8 | value_len u32 | next [ptr; height] | key | value
+//! node   tag u64 | key_len u16 | height u8 | is shared u8 | value_len u32 | next [ptr; height] | key | value
 //! ```
+//!
+//! In the place of a shared value, the node has a pointer to it.
 #![allow(unsafe_code, reason = "nodes of variable size in an arena; see the SAFETY comments")]
 #![allow(
     clippy::cast_ptr_alignment,
@@ -17,6 +19,7 @@
 
 use std::cmp::Ordering as Order;
 use std::ptr::{null_mut, slice_from_raw_parts};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicPtr, AtomicU64, AtomicUsize, Ordering};
 
 use phantom_base::sync::Mutex;
@@ -34,7 +37,7 @@ pub(super) struct Node {
     tag: u64,
     key_len: u16,
     height: u8,
-    zero: u8,
+    is_shared: bool,
     value_len: u32,
 }
 
@@ -55,6 +58,8 @@ pub(crate) struct SkipList {
 
 struct Writer {
     arena: Arena,
+    /// The values that nodes point to.
+    shared: Vec<Arc<[u8]>>,
     random: u32,
     /// The predecessors of the last node inserted; null is the head.
     last: [*mut Node; HEIGHT_MAX],
@@ -96,7 +101,12 @@ impl SkipList {
             bytes: AtomicUsize::new(0),
             newest: AtomicU64::new(0),
             heads: None,
-            writer: Mutex::new(Writer { arena: Arena::default(), random: 0x9E37_79B9, last }),
+            writer: Mutex::new(Writer {
+                arena: Arena::default(),
+                shared: Vec::new(),
+                random: 0x9E37_79B9,
+                last,
+            }),
         }
     }
 
@@ -126,6 +136,17 @@ impl SkipList {
 
     /// Adds a write. Internal keys are unique: a sequence number is used once.
     pub fn insert(&self, key: &[u8], tag: u64, value: &[u8]) {
+        self.add(key, tag, value, false);
+    }
+
+    /// Like `insert`, but keeps the value instead of a copy.
+    pub fn insert_shared(&self, key: &[u8], tag: u64, value: &Arc<[u8]>) {
+        self.writer.lock().shared.push(Arc::clone(value));
+        self.add(key, tag, value, true);
+    }
+
+    /// A shared value must be in `Writer::shared`.
+    fn add(&self, key: &[u8], tag: u64, value: &[u8], is_shared: bool) {
         assert!(u16::try_from(key.len()).is_ok(), "key too long: {} bytes", key.len());
         assert!(u32::try_from(value.len()).is_ok(), "value too long: {} bytes", value.len());
         let mut writer = self.writer.lock();
@@ -138,7 +159,7 @@ impl SkipList {
             writer.last[known..height].fill(null_mut());
             self.height.store(height, Ordering::Release);
         }
-        let node = self.make(&mut writer.arena, key, tag, value, height);
+        let node = self.make(&mut writer.arena, key, tag, value, is_shared, height);
         let previous = writer.last[0];
         for (level, before) in writer.last.iter_mut().enumerate().take(height) {
             let link = self.link(*before, level);
@@ -182,17 +203,18 @@ impl SkipList {
         key: &[u8],
         tag: u64,
         value: &[u8],
+        is_shared: bool,
         height: usize,
     ) -> *mut Node {
         let links = HEADER + height * LINK;
-        let size = links + key.len() + value.len();
-        self.bytes.fetch_add(size, Ordering::Relaxed);
+        let size = links + key.len() + if is_shared { size_of::<*const u8>() } else { value.len() };
+        self.bytes.fetch_add(links + key.len() + value.len(), Ordering::Relaxed);
         let raw = arena.allocate(size).as_ptr();
         let header = Node {
             tag,
             key_len: key.len() as u16,
             height: height as u8,
-            zero: 0,
+            is_shared,
             value_len: value.len() as u32,
         };
         // SAFETY: `raw` is `size` bytes, aligned to 8, of this list alone until it is published; all
@@ -204,7 +226,12 @@ impl SkipList {
                 link.write(AtomicPtr::new(null_mut()));
             }
             raw.add(links).copy_from_nonoverlapping(key.as_ptr(), key.len());
-            raw.add(links + key.len()).copy_from_nonoverlapping(value.as_ptr(), value.len());
+            let place = raw.add(links + key.len());
+            if is_shared {
+                place.cast::<*const u8>().write_unaligned(value.as_ptr());
+            } else {
+                place.copy_from_nonoverlapping(value.as_ptr(), value.len());
+            }
         }
         raw.cast()
     }
@@ -231,12 +258,15 @@ impl SkipList {
     #[expect(clippy::unused_self, reason = "its lifetime is that of the entry")]
     fn read(&self, node: *mut Node) -> Entry<'_> {
         // SAFETY: `node` is published and of this list, so it is whole and lives as long as `self`;
-        // key and value lie behind its links. The slices do not cover the atomic links.
+        // key and value lie behind its links, or the list owns a share of the value. The slices do
+        // not cover the atomic links.
         unsafe {
             let header = &*node;
             let key_len = usize::from(header.key_len);
             let key = node.cast::<u8>().add(HEADER + usize::from(header.height) * LINK);
-            let value = key.add(key_len);
+            let place = key.add(key_len).cast_const();
+            let value =
+                if header.is_shared { place.cast::<*const u8>().read_unaligned() } else { place };
             Entry {
                 key: &*slice_from_raw_parts(key, key_len),
                 tag: header.tag,

@@ -174,11 +174,7 @@ impl TableBuilder {
             self.end_partition();
         }
         if self.pending.len() >= WRITE_BYTES {
-            let before = self.written;
             self.write()?;
-            if before / SYNC_BYTES < self.written / SYNC_BYTES {
-                self.out.sync_data()?;
-            }
         }
         Ok(())
     }
@@ -196,8 +192,14 @@ impl TableBuilder {
     }
 
     fn write(&mut self) -> io::Result<()> {
-        write_all_at(&*self.out, &self.pending, self.written)?;
-        self.written += self.pending.len() as u64;
+        for part in self.pending.chunks(SYNC_BYTES as usize) {
+            let before = self.written;
+            write_all_at(&*self.out, part, before)?;
+            self.written += part.len() as u64;
+            if before / SYNC_BYTES < self.written / SYNC_BYTES {
+                self.out.sync_data()?;
+            }
+        }
         self.pending.clear();
         Ok(())
     }

@@ -226,6 +226,7 @@ impl NodeCore {
         shared.records = parts;
         shared.random = SecureRandom::drawn(&mut *random);
         shared.intents_from_bytes = settings.intents_from_bytes;
+        shared.pieces_from_bytes = settings.pieces_from_bytes;
         shared.resolve_after_ns = RESOLVE_AFTER_DELAYS * settings.lazy_ns;
         shared.clock = Some(Arc::clone(&clock));
         shared.indexes = written;

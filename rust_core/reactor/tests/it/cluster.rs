@@ -400,6 +400,7 @@ impl Simulation for Cluster {
             keep_versions_ns: if self.shards == 0 { 200 * MS } else { 1_000 * MS },
             // In some runs nearly all transactions are large, in some a few, in the others none.
             intents_from_bytes: [100, 2 << 20, 100, 4 << 10][(self.plan.seed % 4) as usize],
+            pieces_from_bytes: [4 << 20, 4 << 20, 40][(self.plan.seed % 3) as usize],
             lazy_ns: self.lazy_ns,
             session_threads: self.plan.session_threads,
         };

@@ -85,6 +85,7 @@ fn open(fs: Arc<dyn Vfs>, clock: Arc<dyn Clock>) -> (NodeCore, Arc<Runtime>) {
         network: phantom_raft::Network::default(),
         keep_versions_ns: 60_000_000_000,
         intents_from_bytes: 2 << 20,
+        pieces_from_bytes: 4 << 20,
         lazy_ns: phantom_replication::LAZY_NS,
         session_threads: 2,
     };

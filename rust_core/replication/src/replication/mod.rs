@@ -302,7 +302,7 @@ impl Replication {
         let (log_moved, reports) = (runtime.mailbox(), runtime.mailbox());
         runtime.serve("log", 1, Arc::new(LogWorker::new(Arc::clone(&log), log_moved.clone())));
         let observer = std::mem::replace(&mut settings.observer, Box::new(NoObserver));
-        let applier = Applier::new(engine.clone(), reports.clone(), marks.clone(), observer);
+        let applier = Applier::new(engine.clone(), reports.clone(), marks.clone(), observer)?;
         let applier = Arc::new(applier);
         let (engine_worker, snapshots) = serve(&runtime, &settings, &engine, &applier, &reports);
 

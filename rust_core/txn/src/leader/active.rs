@@ -16,6 +16,7 @@ use phantom_types::{QueryMemory, Share, SideEffects};
 use super::Context;
 use super::absence::{Absence, AbsenceCheck};
 use super::commit::bound_to;
+use super::pieces::Pieces;
 use super::point::{self, Evaluated, PointJob};
 use super::rows::{self, Checks, LookupData};
 use super::sequences::{Calls, SequenceReservation};
@@ -78,6 +79,7 @@ pub struct Active {
     pub write_ticket: Option<WriteTicket>,
     /// Whether it has given up that ticket to wait for a lock.
     pub has_left_window: bool,
+    pub pieces: Pieces,
 }
 
 impl Active {
@@ -116,6 +118,7 @@ impl Active {
             raised: None,
             write_ticket: None,
             has_left_window: false,
+            pieces: Pieces::default(),
         }
     }
 
@@ -363,7 +366,7 @@ pub enum Stage {
     Resolution,
     /// Waiting for sequence values.
     Values,
-    /// Running on a worker.
+    /// Running on a worker, or waiting for the entry of a piece (`pieces`).
     Working,
     /// Waiting for the gateway to consume rows, or for admission as a heavy query.
     Credit,

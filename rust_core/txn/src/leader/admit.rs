@@ -19,7 +19,7 @@ use super::transactions::schema::{SchemaLocks, WRITER};
 use super::turns::cancelled;
 use super::work::{Level, ShardWork, Verdict};
 use super::{
-    Context, Effect, GroupLeader, Refusal, RequestId, large_rows, leaves_its_shard, point,
+    Context, Effect, GroupLeader, Refusal, RequestId, pieces, large_rows, leaves_its_shard, point,
 };
 
 impl GroupLeader {
@@ -518,6 +518,9 @@ impl GroupLeader {
             Err(error) => return self.fail(context, request, error),
         };
         let active = &mut self.active[request];
+        if pieces::are_due(active, context, &[]) {
+            return pieces::begin(self, context, request, TaskOutput::Fetched(Ok((found, memory))));
+        }
         active.found = memory;
         match &active.job {
             Job::Point(_) => self.point_found(context, request, found),

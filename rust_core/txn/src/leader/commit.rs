@@ -14,8 +14,10 @@ use phantom_query::catalog::{FIRST_USER_OID, NO_COLOCATION, Table};
 use phantom_raft::Outcome;
 use phantom_replication::Refused;
 use phantom_replication::entry::{BoundTable, NewEntry, TxnId};
+use phantom_replication::pieces::reference;
 
 use super::active::{Active, Answer, Job, Stage};
+use super::pieces::LoggedValues;
 use super::rows::HERE_BYTES_MAX;
 use super::shards::{guard_key, guarded_reads};
 use super::storage::whole_key;
@@ -51,11 +53,20 @@ pub fn add_version(ops: &mut Batch, key: &[u8], at: Timestamp, row: Option<&[u8]
     }
 }
 
-/// The large rows of an entry, with their offsets. They are copied only once, into the finished entry.
-#[derive(Default)]
-pub struct LargeRows<'a>(Vec<(usize, &'a [u8])>);
+/// The large rows of an entry. It refers to those that are logged in pieces. The others are copied only once, into the
+/// finished entry.
+pub struct LargeRows<'a> {
+    logged: LoggedValues,
+    has_references: bool,
+    /// The rows to copy, with their offsets.
+    copied: Vec<(usize, &'a [u8])>,
+}
 
 impl<'a> LargeRows<'a> {
+    pub fn of(active: &mut Active) -> Self {
+        Self { logged: active.pieces.take_logged(), has_references: false, copied: Vec::new() }
+    }
+
     /// Like `add_version`, but leaves the bytes of a large row to `insert_into`.
     pub fn add_version(
         &mut self,
@@ -64,15 +75,23 @@ impl<'a> LargeRows<'a> {
         at: Timestamp,
         row: Option<&'a [u8]>,
     ) {
+        if let Some(id) = row.and_then(|row| self.logged.id_of(row)) {
+            ops.put_at(Keyspace(DATA), key, at.0, &reference(id));
+            self.has_references = true;
+            return;
+        }
         let Some(large) = row.filter(|row| row.len() > HERE_BYTES_MAX) else {
             return add_version(ops, key, at, row);
         };
         ops.put_head_at(Keyspace(DATA), key, at.0, &ROW_FLAGS, large.len());
-        self.0.push((ops.buffer_bytes(), large));
+        self.copied.push((ops.buffer_bytes(), large));
     }
 
     pub fn insert_into(self, entry: &mut NewEntry) {
-        entry.insert(&self.0);
+        entry.insert(&self.copied);
+        if self.has_references {
+            entry.set_has_references();
+        }
     }
 }
 
@@ -199,7 +218,7 @@ impl GroupLeader {
         let settled = if is_wide { context.shared.horizon.take_settled(group) } else { Vec::new() };
         let settled_upto =
             if is_wide { context.shared.horizon.forgotten_upto(group) } else { Timestamp::MIN };
-        let mut large = LargeRows::default();
+        let mut large = LargeRows::of(active);
         let write = |ops: &mut Batch| {
             intents::forget_committed(group, &settled, settled_upto, ops);
             for at in &active.intents {

@@ -37,7 +37,7 @@
 //! rows       row lookups and system rows      storage       the executor's view of the rows
 //! claims     turns for SKIP LOCKED            absence       the check of a bulk load's keys
 //! requests   the table of active requests     lease_reads   reads by key on session threads
-//! throttle   writes that wait for compactions
+//! throttle   writes that wait for compactions  pieces       large rows that precede their entry
 //! ```
 
 mod absence;
@@ -49,6 +49,7 @@ mod free_space;
 mod inputs;
 mod large_rows;
 mod lease_reads;
+mod pieces;
 mod point;
 pub(crate) mod proxies;
 mod requests;
@@ -122,6 +123,8 @@ pub const READY: RequestId = 1 << 62;
 pub const ABORTS: RequestId = READY + 1;
 /// The token of entries that only delete outcomes. No request waits for them.
 pub const FORGETS: RequestId = READY + 2;
+/// The token of entries that drop unused pieces.
+const VALUES_IN_USE: RequestId = READY + 3;
 
 /// The leader state of one group. It outlives a term of leadership, because a proposal in flight holds its
 /// latches until its outcome is known.
@@ -152,6 +155,8 @@ pub struct GroupLeader {
     awaiting_values: Map<u32, Vec<RequestId>>,
     claims: claims::Claims,
     abandoned: AbandonedIntents,
+    /// Whether the replicas may hold pieces that no entry has ended.
+    may_have_pieces: bool,
     shards: Shards,
     /// Set from the first term on, if the node has session threads.
     read_gate: Option<Arc<Gate>>,
@@ -179,6 +184,7 @@ impl GroupLeader {
             awaiting_values: Map::new(),
             claims: claims::Claims::default(),
             abandoned: AbandonedIntents::default(),
+            may_have_pieces: false,
             shards: Shards::default(),
             read_gate: None,
         }
@@ -244,6 +250,7 @@ impl GroupLeader {
             Input::Ended(token, outcome) if self.shards.resolutions.is_proposed(token) => {
                 self.resolution_ended(context, token, outcome);
             }
+            Input::Refused(VALUES_IN_USE, _) => self.may_have_pieces = true,
             Input::Stamps => self.freed.extend(std::mem::take(&mut self.unstamped)),
             Input::Time(now) => {
                 self.expire_lock_waits(context, now);
@@ -258,6 +265,12 @@ impl GroupLeader {
             | Input::Worked(request, _)
                 if !self.active.contains(request) => {} // It was ended meanwhile.
             Input::Open(request, stamp, term) => self.opened(context, request, stamp, term),
+            Input::Ended(request, outcome) if self.active[request].pieces.are_being_sent() => {
+                pieces::ended(self, context, request, outcome);
+            }
+            Input::WriteAdmitted(request) if self.active[request].pieces.are_being_sent() => {
+                pieces::send_next(self, context, request);
+            }
             Input::Ended(request, outcome) => self.proposal_ended(context, request, outcome),
             Input::Refused(request, refusal) => self.refused(context, request, refusal),
             Input::CatalogIsNew(request, result) => self.start_query(context, request, result),

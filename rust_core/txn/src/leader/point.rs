@@ -18,7 +18,7 @@ use phantom_sql::statement::Planned;
 use phantom_system::catalog_view;
 use phantom_types::{Datum, EvalContext, Meter, NO_TYPMOD, SideEffects, VolatileState, format};
 
-use super::active::{Active, Answer, Blocker, Job, Stage, Task};
+use super::active::{Active, Answer, Blocker, Job, Stage, Task, TaskOutput};
 use super::commit::USUAL_ENTRY_BYTES_MAX;
 use super::rows::{Checks, HERE_BYTES_MAX, rows_for};
 use super::sequences::{Calls, see_sequences};
@@ -29,7 +29,7 @@ use super::transactions::Transactions;
 use super::transactions::locks::{mode_of, mode_of_write};
 use super::transactions::schema::{SchemaLocks, schema_key_in};
 use super::work::{Call, Level, Query};
-use super::{Context, GroupLeader, RequestId, large_rows};
+use super::{Context, GroupLeader, RequestId, large_rows, pieces};
 use crate::catalog::Catalog;
 
 /// The size up to which a call and its rows surely fit a usual entry.
@@ -77,7 +77,7 @@ enum Effort {
 /// The answer and the writes of an evaluated point plan.
 pub struct Evaluated {
     answer: Answer,
-    writes: Vec<RowWrite>,
+    pub writes: Vec<RowWrite>,
     /// See `Effect::found`.
     found: Vec<usize>,
 }
@@ -642,6 +642,18 @@ impl GroupLeader {
         if written > job.restarts_from_bytes() {
             return large_rows::restart(self, context, request, written);
         }
+        if evaluated
+            .as_ref()
+            .is_ok_and(|it| pieces::are_due(&self.active[request], context, &it.writes))
+        {
+            let active = &mut self.active[request];
+            active.found.release();
+            return match active.held.resize(written) {
+                Ok(()) => pieces::begin(self, context, request, TaskOutput::Evaluated(evaluated)),
+                Err(error) => self.fail(context, request, error),
+            };
+        }
+        let job = self.active[request].point_job();
         let (takes_locks, made) = (job.takes_locks(), job.size_bytes());
         let planned = job.planned.clone();
         let evaluated = match evaluated {

@@ -71,6 +71,8 @@ pub struct Shared {
     pub(super) sequences: Sequences,
     /// The size in bytes beyond which a transaction's writes are stored as intents.
     pub intents_from_bytes: usize,
+    /// The size in bytes beyond which a row is logged in pieces.
+    pub pieces_from_bytes: usize,
     /// How long the resolution of a decided part waits for another entry of its group.
     pub resolve_after_ns: Nanos,
     /// The clock for the timings of EXPLAIN ANALYZE.
@@ -108,6 +110,7 @@ impl Shared {
             awaits_stamps: false,
             sequences: Sequences::default(),
             intents_from_bytes: USUAL_ENTRY_BYTES_MAX / 2,
+            pieces_from_bytes: USUAL_ENTRY_BYTES_MAX,
             resolve_after_ns: 0,
             clock: None,
             heavy: None,

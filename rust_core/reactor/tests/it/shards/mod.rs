@@ -47,7 +47,7 @@ const MARKS: [&str; 18] = [
     "a_spanning_statement_looks_for_children_again",
     "a_statement_locks_the_proxies_of_parents",
     "a_pinned_query_reads_its_parents_again",
-    "a_transaction_writes_intents",
+    "a_transaction_writes_intents", "an_entry_refers_to_pieces",
     "aborted_intents_are_forgotten",
 ];
 

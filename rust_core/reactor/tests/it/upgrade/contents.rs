@@ -82,6 +82,9 @@ fn write_entries(log: &Log, stream: Stream, out: &mut String) {
         match decode_entry(bytes).unwrap() {
             Decoded::Noop => writeln!(out, "nothing").unwrap(),
             Decoded::Members(members) => writeln!(out, "{members:?}").unwrap(),
+            other @ (Decoded::Piece(_) | Decoded::ValuesInUse(_)) => {
+                writeln!(out, "{other:?}").unwrap()
+            }
             Decoded::Run(run) => writeln!(out, "{run:?}").unwrap(),
             Decoded::Batch(batch) => {
                 writeln!(out, "txn {} on {:?}", hex(&batch.txn), batch.tables).unwrap();

@@ -38,14 +38,15 @@ pub fn records_span(gid: GroupId) -> KeySpan {
     (gid.0.to_be_bytes().to_vec(), (gid.0 + 1).to_be_bytes().to_vec())
 }
 
-/// Everything that a group's entries write: its set's versions, and its records of intents and of
-/// commits across groups.
-pub fn spans(gid: GroupId) -> [(Keyspace, KeySpan); 3] {
+/// Everything that a group's entries write: its set's versions, and its records of intents, of
+/// commits across groups and of pieces.
+pub fn spans(gid: GroupId) -> [(Keyspace, KeySpan); 4] {
     let set = set_of_group(gid);
     let rows = (set.to_be_bytes().to_vec(), (set + 1).to_be_bytes().to_vec());
     [
         (Keyspace::TRANSACTIONS, records_span(gid)),
         (Keyspace::PREPARED, records_span(gid)),
+        (Keyspace::PIECES, records_span(gid)),
         (Keyspace::DATA, rows),
     ]
 }

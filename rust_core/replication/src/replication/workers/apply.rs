@@ -20,18 +20,17 @@ use std::time::Duration;
 
 use phantom_base::bytes::Reader;
 use phantom_base::sync::{AtomicBool, Mutex, Ordering};
-use phantom_base::{GroupId, LogIndex, Lsn, Map, Term, Timestamp, mark};
+use phantom_base::{GroupId, LogIndex, Map, Term, Timestamp, mark};
 use phantom_log::Stream;
 use phantom_lsm::{Batch, Engine, Keyspace, Snapshot};
-use phantom_mvcc::intents::{seen_from, writes_intents};
-use phantom_raft::{Committed, Members};
+use phantom_raft::Committed;
 use phantom_runtime::{Mailbox, Service, WorkerWaker};
-use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::super::error::{Error, Result};
-use super::super::groups::stored::members_key;
 use super::super::snapshots;
-use crate::entry::{BatchBody, Decoded, MalformedEntry, decode_entry};
+use super::chunk::{Chunk, Logged, first_entries, is_bulk};
+use crate::entry::{BatchBody, involves_pieces};
+use crate::pieces::Values;
 
 /// How much of a range is applied in one engine batch, in bytes of entries.
 const CHUNK_BYTES: usize = 1 << 20;
@@ -81,7 +80,7 @@ pub struct Applied<'a> {
     pub index: LogIndex,
     /// Its term.
     pub term: Term,
-    /// The batch's writes.
+    /// The batch's writes. A large row of a table may be only a `pieces::reference`.
     pub batch: BatchBody<'a>,
     /// The timestamp from which reads see the writes; `None` if the batch makes none visible.
     pub seen_from: Option<Timestamp>,
@@ -193,6 +192,7 @@ enum Command {
 
 struct State {
     queues: Map<GroupId, Queue>,
+    values: Map<GroupId, Values>,
     /// Groups with pending ranges, served round-robin so that none starves.
     turns: VecDeque<GroupId>,
     observer: Box<dyn Observer>,
@@ -218,17 +218,24 @@ impl State {
         }
     }
 
-    /// The mark of a group whose next entry must be `first`.
-    fn mark(&self, gid: GroupId, first: LogIndex) -> Mark {
+    /// Decodes the next entries of a group, which begin at `first`.
+    fn decode<'a>(
+        &mut self,
+        gid: GroupId,
+        first: LogIndex,
+        entries: &'a [Logged],
+        expanded: &'a OnceCell<Batch>,
+    ) -> Result<Chunk<'a>> {
         let mark = self.queues.get(&gid).expect("every group has a mark").mark;
         assert_eq!(mark.index.next(), first, "{gid}: entry applied out of order");
-        mark
+        Chunk::decode(gid, mark, self.values.entry(gid).or_default(), entries, expanded)
     }
 
     /// Records that a chunk is in the engine.
     fn applied(&mut self, chunk: &Chunk<'_>) -> Mark {
         phantom_base::panics::fail_point("apply");
         self.queues.get_mut(&chunk.gid).expect("the group has a queue").mark = chunk.mark;
+        self.values.entry(chunk.gid).or_default().apply(chunk.gid, &chunk.pieces);
         for batch in &chunk.batches {
             self.observer.applied(batch);
         }
@@ -251,113 +258,18 @@ impl State {
     }
 }
 
-/// An entry with its term.
-type Logged = (u64, Arc<[u8]>);
-
-/// Whether an entry is a run, or a batch of intents that is large enough to be ingested.
-fn is_bulk(engine: &Engine, (_, data): &Logged) -> bool {
-    match decode_entry(data) {
-        Ok(Decoded::Run(_)) => true,
-        Ok(Decoded::Batch(it)) => it.ops.len() >= engine.ingest_bytes() && writes_intents(it.ops),
-        _ => false,
-    }
-}
-
-/// Applies the first chunk of the entries that follow the mark `before`, blocking if necessary.
-/// Passes the chunk to `then`.
-fn apply_first_chunk(
-    engine: &Engine,
-    (gid, before): (GroupId, Mark),
-    (entries, needs): (&[Logged], Lsn),
-    then: impl FnOnce(&Chunk<'_>) -> Mark,
-) -> Result<Mark> {
-    // A run is alone in its chunk, because it expands to several times its size.
-    let is_run = |(_, data): &Logged| matches!(decode_entry(data), Ok(Decoded::Run(_)));
-    let are_alike = |a: &Logged, b: &Logged| {
-        is_bulk(engine, a) == is_bulk(engine, b) && !is_run(a) && !is_run(b)
-    };
-    let entries = entries.chunk_by(are_alike).next();
-    let entries =
-        entries.unwrap_or_else(|| panic!("{gid}: committed entries are missing from the log"));
-    let expanded = OnceCell::new();
-    let chunk = Chunk::decode(gid, before, entries, &expanded)?;
-    let positions = [(gid.0, chunk.mark.index.0)];
-    if entries.first().is_some_and(|it| is_bulk(engine, it)) {
-        engine.ingest(Keyspace::DATA, &chunk.ops(), &positions, needs)?;
-    } else {
-        engine.apply(&chunk.ops(), &positions, needs)?;
-    }
-    Ok(then(&chunk))
-}
-
-/// Entries that are applied together.
-struct Chunk<'a> {
-    gid: GroupId,
-    /// The group's mark after these entries.
-    mark: Mark,
-    /// The writes of the group's mark and member list.
-    own: Batch,
-    batches: Vec<Applied<'a>>,
-}
-
-impl<'a> Chunk<'a> {
-    /// Decodes the entries that follow the mark `before`. One may be a run, whose batch is then kept in
-    /// `expanded`.
-    fn decode(
-        gid: GroupId,
-        before: Mark,
-        entries: &'a [Logged],
-        expanded: &'a OnceCell<Batch>,
-    ) -> Result<Self> {
-        let mut mark = before;
-        let (mut own, mut batches) = (Batch::new(), Vec::new());
-
-        // Decode each entry, and advance the applied mark over it.
-        for (term, data) in entries {
-            mark.index = mark.index.next();
-            mark.bytes += data.len() as u64;
-            mark.hash = xxh3_64_with_seed(data, mark.hash);
-            let index = mark.index;
-            let damaged =
-                |error: MalformedEntry| Error::Damaged(format!("{gid}: entry {index}: {error}"));
-            let batch = match decode_entry(data).map_err(damaged)? {
-                Decoded::Noop => continue,
-                Decoded::Batch(batch) => batch,
-                Decoded::Run(run) => {
-                    assert!(expanded.get().is_none(), "a chunk has one run");
-                    let ops = run.expand(gid).map_err(damaged)?;
-                    let ops = expanded.get_or_init(|| ops).bytes();
-                    BatchBody { txn: run.txn, tables: Vec::new(), ops }
-                }
-                Decoded::Members(members) => {
-                    let members = Members { index, ..members };
-                    own.put(Keyspace::APPLIED, &members_key(gid), &members.encode());
-                    continue;
-                }
-            };
-            let seen_from = seen_from(batch.ops);
-            mark.newest = mark.newest.max(seen_from.unwrap_or_default());
-            batches.push(Applied { gid, index, term: Term(*term), batch, seen_from });
-        }
-
-        // The mark is stored atomically with the rows.
-        own.put(Keyspace::APPLIED, &mark_key(gid), &mark.encode());
-        Ok(Self { gid, mark, own, batches })
-    }
-
-    /// The entries' packed operations, followed by the write of the mark.
-    fn ops(&self) -> Vec<&[u8]> {
-        self.batches.iter().map(|it| it.batch.ops).chain([self.own.bytes()]).collect()
-    }
-}
-
 /// Applies all entries that follow `mark` in the log, committed or not, and returns the new mark.
 pub fn apply_whole_log(engine: &Engine, gid: GroupId, mut mark: Mark) -> Result<Mark> {
     let (log, stream) = (engine.log(), Stream(gid.0));
+    let mut values = Values::load(engine, gid)?;
     while mark.index.0 < log.bounds(stream).last {
         let entries = log.read(stream, mark.index.next().0, CHUNK_BYTES)?;
-        mark =
-            apply_first_chunk(engine, (gid, mark), (&entries.list, log.durable()), |it| it.mark)?;
+        let expanded = OnceCell::new();
+        let chunk =
+            Chunk::decode(gid, mark, &values, first_entries(engine, &entries.list), &expanded)?;
+        chunk.write(engine, log.durable())?;
+        values.apply(gid, &chunk.pieces);
+        mark = chunk.mark;
         engine.run_jobs()?;
     }
     Ok(mark)
@@ -383,19 +295,23 @@ impl Applier {
         mailbox: Mailbox<Report>,
         marks: Map<GroupId, Mark>,
         observer: Box<dyn Observer>,
-    ) -> Self {
+    ) -> Result<Self> {
+        let values = marks
+            .keys()
+            .map(|gid| Ok((*gid, Values::load(&engine, *gid)?)))
+            .collect::<Result<_>>()?;
         let queue = |(gid, mark)| (gid, Queue { mark, ranges: VecDeque::new() });
         let queues = marks.into_iter().map(queue).collect();
-        let state = State { queues, turns: VecDeque::new(), observer, failed: false };
+        let state = State { queues, values, turns: VecDeque::new(), observer, failed: false };
         let (state, commands) = (Mutex::new(state), Mutex::default());
-        Self {
+        Ok(Self {
             engine,
             mailbox,
             worker_waker: WorkerWaker::default(),
             state,
             commands,
             is_held_back: AtomicBool::new(false),
-        }
+        })
     }
 
     /// Hands a range to the worker; ranges of a group follow each other.
@@ -414,6 +330,7 @@ impl Applier {
         let mut state = self.state.lock();
         state.run_commands(&self.commands);
         state.queues.remove(&gid);
+        state.values.remove(&gid);
         state.turns.retain(|it| *it != gid);
         state.observer.forget(gid);
     }
@@ -421,7 +338,10 @@ impl Applier {
     /// Has the observer read a replica's new state from the engine.
     pub fn reload(&self, gid: GroupId, mark: Mark, floor: Timestamp) -> Result<()> {
         let replaced = Replaced { gid, engine: &self.engine, mark, floor };
-        let reloaded = self.state.lock().observer.reload(&replaced);
+        let values = Values::load(&self.engine, gid)?;
+        let mut state = self.state.lock();
+        state.values.insert(gid, values);
+        let reloaded = state.observer.reload(&replaced);
         reloaded.map_err(|error| Error::Damaged(format!("{gid}: {}", error.message)))
     }
 
@@ -436,11 +356,11 @@ impl Applier {
         let log = self.engine.log();
         let entries = log.recent(Stream(gid.0), first.0, last.0, AT_ONCE_BYTES);
         let Some(entries) = entries.filter(|_| !state.failed) else { return Ok(None) };
-        if entries.list.iter().any(|it| is_bulk(&self.engine, it)) {
+        if entries.list.iter().any(|it| is_bulk(&self.engine, it) || involves_pieces(&it.1)) {
             return Ok(None);
         }
         let no_run = OnceCell::new();
-        let chunk = Chunk::decode(gid, state.mark(gid, first), &entries.list, &no_run)?;
+        let chunk = state.decode(gid, first, &entries.list, &no_run)?;
         let positions = [(gid.0, chunk.mark.index.0)];
         if self.engine.try_apply(&chunk.ops(), &positions, log.durable())?.is_none() {
             mark!("left_to_the_apply_worker");
@@ -475,14 +395,15 @@ impl Applier {
 
     fn apply_chunk(&self, state: &mut State, range: Committed) -> Result<LogIndex> {
         let Committed { gid, first, last } = range;
-        let mark = state.mark(gid, first);
         // All of the range is durable, so no flush edit need wait for more of the log than this.
         let needs = self.engine.log().durable();
         let read = self.engine.log().read(Stream(gid.0), first.0, CHUNK_BYTES)?;
         let wanted = usize::try_from(last.0 - first.0 + 1).unwrap_or(usize::MAX);
         let entries = read.list.get(..wanted.min(read.list.len())).unwrap_or_default();
-        let report = |chunk: &Chunk<'_>| state.applied(chunk);
-        let mark = apply_first_chunk(&self.engine, (gid, mark), (entries, needs), report)?;
+        let expanded = OnceCell::new();
+        let chunk = state.decode(gid, first, first_entries(&self.engine, entries), &expanded)?;
+        chunk.write(&self.engine, needs)?;
+        let mark = state.applied(&chunk);
         self.mailbox.post(Report::Applied { gid, mark });
         Ok(mark.index)
     }
@@ -519,6 +440,7 @@ impl Service for Applier {
 
 #[cfg(test)]
 mod tests {
+    use phantom_base::Lsn;
     use phantom_log::{Entry, Record};
     use phantom_lsm::EngineOptions;
     use phantom_runtime::Runtime;
@@ -559,7 +481,8 @@ mod tests {
             Runtime::inline(Arc::new(RealSpawner), phantom_base::SeededRandom::new(1)).mailbox(),
             Map::new(),
             Box::new(NoObserver),
-        );
+        )
+        .unwrap();
         for (gid, bytes) in [(GroupId(2), LARGE_BYTES), (GroupId(3), 1)] {
             let entry = NewEntry::batch([0; 16], &[], |ops| {
                 ops.put_at(Keyspace::DATA, &gid.0.to_be_bytes(), 99, &vec![0; bytes]);

@@ -1,6 +1,7 @@
 //! The storage workers, as services of the runtime: log writing, flush and compaction, and `apply`.
 
 pub mod apply;
+mod chunk;
 
 use std::sync::Arc;
 use std::time::Duration;

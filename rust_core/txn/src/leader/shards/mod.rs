@@ -197,13 +197,16 @@ impl GroupLeader {
         if context.replica.has_shards() {
             self.recent.keep_always();
         }
-        if !self.shards.forgettable.is_empty() || self.recent.needs_trimming() {
+        if !self.shards.forgettable.is_empty()
+            || self.recent.needs_trimming()
+            || self.may_have_pieces
+        {
             self.shards.tidy_at = Some(context.replica.now() + TIDY_EVERY_NS);
         }
     }
 
     /// Reports long waits, logs the resolutions and deletes the outcomes that no entry has taken along,
-    /// and forgets old keys.
+    /// and forgets old keys and unused pieces.
     pub(super) fn tidy(&mut self, context: &mut Context<'_>, now: Nanos) {
         self.shards.alarms.report_long_waits(context, &self.admissions, now);
         if self.shards.resolutions.take_due(now) {
@@ -213,6 +216,9 @@ impl GroupLeader {
             return;
         }
         self.shards.forgettable.propose_all(context, self.group);
+        if self.may_have_pieces {
+            self.may_have_pieces = super::pieces::drop_unused(&self.active, context, self.group);
+        }
         if let Some(stamp) = context.replica.tick() {
             let old = Timestamp::from_ms(stamp.ms().saturating_sub(RECENT_MS));
             let oldest =

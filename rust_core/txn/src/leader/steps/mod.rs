@@ -207,6 +207,11 @@ impl StepsJob {
         self.parked.is_some()
     }
 
+    /// The run or else the writes that it is about to store.
+    pub fn to_store(&self) -> (Option<&Run>, &[RowWrite]) {
+        (self.run.as_ref(), self.finished.as_ref().map_or(&[], |it| &it.writes))
+    }
+
     /// The size of the writes or the run that it is about to store.
     pub fn written_bytes(&self) -> usize {
         let writes = self.finished.iter().flat_map(|finished| &finished.writes);

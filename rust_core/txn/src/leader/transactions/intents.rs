@@ -21,6 +21,7 @@ use phantom_query::bound::WaitPolicy;
 use phantom_query::catalog::FIRST_USER_OID;
 use phantom_raft::Outcome;
 use phantom_replication::entry::{BoundTable, NewEntry, TxnId};
+use phantom_replication::pieces::reference;
 
 use super::Transactions;
 use super::locks::not_available;
@@ -221,7 +222,7 @@ impl GroupLeader {
                 .map(|(key, row, seen)| (key, Own { row: row.map(Arc::from), seen })),
         );
         let mut keys = Vec::with_capacity(new.len());
-        let mut large = LargeRows::default();
+        let mut large = LargeRows::of(active);
         let mut entry = NewEntry::intents(txn, tables, |ops| {
             Fate::Pending.write(group, at, ops);
             for (key, row, _) in new {
@@ -252,7 +253,7 @@ impl GroupLeader {
         }
         let Some(at) = self.stamp_intents(context, request, tables, &mut then) else { return };
         let group = self.group;
-        let mut large = LargeRows::default();
+        let mut large = LargeRows::of(&mut self.active[request]);
         let mut entry = NewEntry::intents(txn, tables, |ops| {
             Fate::Pending.write(group, at, ops);
             ops.reserve(rows.iter().map(NewRow::entry_bytes).sum());
@@ -283,7 +284,12 @@ impl GroupLeader {
         }
         let Some(at) = self.stamp_intents(context, request, &[], &mut then) else { return };
         phantom_base::mark!("a_run_is_proposed");
-        let entry = NewEntry::run(self.active[request].scope.txn, at, run);
+        let active = &mut self.active[request];
+        let logged = active.pieces.take_logged().id_of(&run.0).map(|id| Run(reference(id).into()));
+        let mut entry = NewEntry::run(active.scope.txn, at, logged.as_ref().unwrap_or(run));
+        if logged.is_some() {
+            entry.set_has_references();
+        }
         self.propose_intents(context, request, (at, entry), (Written::Keys(Vec::new()), then));
     }
 
