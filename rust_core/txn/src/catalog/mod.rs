@@ -578,7 +578,7 @@ pub fn name_key(schema: &str, name: &str) -> Vec<u8> {
 }
 
 /// The number that `number_key` made a key of; `None` for any other key.
-pub(crate) fn key_number(columns: &[u8]) -> Option<u32> {
+pub fn key_number(columns: &[u8]) -> Option<u32> {
     // The key is a length and the number's significant bytes; re-encoding verifies it.
     let (_, bytes) = columns.split_first()?;
     if bytes.len() > 8 {

@@ -390,6 +390,11 @@ fn unmet(put: &RowPut, found: Option<&StoredRow>, now: Timestamp) -> Option<Erro
             let message = "a system row was changed concurrently";
             Error::new(phantom_base::sqlstate::SERIALIZATION_FAILURE, message)
         }),
+        // An earlier release may have encoded the same descriptor differently.
+        Expected::Row(Some(row)) if relation(put.relation) == RelationId::TABLES => {
+            let stored = found.and_then(|found| Object::decode(&found.bytes).ok());
+            stored.is_none_or(|stored| stored.encode() != *row).then(stale_schema)
+        }
         Expected::Row(row) => (row.as_deref() != found.map(|row| &*row.bytes)).then(stale_schema),
         Expected::Held(row) => found.is_none_or(|found| found.bytes != *row).then(stale_schema),
         Expected::Unused => outcomes::before(version(found), now),

@@ -22,6 +22,7 @@ pub mod routes;
 mod rows;
 mod schema;
 mod stored_texts;
+mod validation;
 
 use minicbor::{Decoder, Encoder};
 use phantom_base::sync::Arc;

@@ -162,7 +162,12 @@ fn set_databases(catalog: &CatalogSnapshot, objects: &mut OwnObjects) {
     }
 }
 
-fn put(relation: RelationId, key: Vec<u8>, value: Option<Vec<u8>>, expected: Expected) -> RowPut {
+pub fn put(
+    relation: RelationId,
+    key: Vec<u8>,
+    value: Option<Vec<u8>>,
+    expected: Expected,
+) -> RowPut {
     let relation = u64::from(relation.set) << 32 | u64::from(relation.number);
     RowPut { relation, key, value, expected }
 }
@@ -288,7 +293,7 @@ fn dependencies(object: &Object) -> Set<u32> {
 }
 
 /// The value stored under an object's schema key.
-fn schema_value(object: &Object) -> Vec<u8> {
+pub fn schema_value(object: &Object) -> Vec<u8> {
     phantom_txn::catalog::schema_value(object.oid(), object.version())
 }
 

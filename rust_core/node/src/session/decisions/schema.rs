@@ -14,7 +14,7 @@
 //!   control plane first waits for them too.
 
 use phantom_base::sync::Arc;
-use phantom_base::{Error, GroupId, Result, Set, sqlstate};
+use phantom_base::{Error, GroupId, Map, Result, Set, sqlstate};
 use phantom_mvcc::key::group_of_set;
 use phantom_query::catalog::{
     CatalogSnapshot, Distribution, ForeignKey, Index, Object, Table, Term,
@@ -45,6 +45,7 @@ use super::backfill::{Filling, changed_tables};
 use super::change::{Change, ChangeStep, Enforcement};
 use super::cursors::check_unused;
 use super::rows::{emptied, locking_puts, puts, shard_puts, table_locking};
+use super::validation::Validation;
 
 impl Sessions {
     /// Starts a session's schema change by waiting for the newest catalog.
@@ -231,13 +232,8 @@ impl Session {
             check_unused(&self.pg, bound, &catalog, &objects)?;
             super::key_types::check(&catalog, &objects, &self.pg.settings().format().names)?;
         }
-        let needed = needs(&objects)
-            | running.statement.as_ref().map_or(0, |statement| statement.additions)
-            | super::key_casts::needs(&catalog, &objects)
-            | super::stored_texts::needs(&catalog, &objects);
-        if let Err(refused) = require_features(needed, services.leaders.common_features()) {
-            return Err(refused.to_client_error());
-        }
+        let features = services.leaders.common_features();
+        check_features(running.statement.as_deref(), &catalog, &objects, features)?;
         change.add_notices(&notices);
         if !steps.is_empty()
             && !self.pg.replace_steps(with_bound_steps(running.statement.as_deref(), steps))
@@ -253,6 +249,12 @@ impl Session {
         };
         let filled = fills.iter().flat_map(|fill| fill.indexes.iter().copied()).collect();
         let rules = new_rules(&catalog, &objects, &filled);
+        let validation = Validation::new(&catalog, database, features);
+        if let (Some(validation), Some(Body::Schema(bound))) = (&validation, body)
+            && let Some(puts) = validation.puts(bound, &objects)
+        {
+            return Ok(Some(change.write(puts, Enforcement { shard_puts: Map::new(), rules })));
+        }
         self.new_indexes.extend(super::builds::new_indexes(&catalog, &objects));
         let then = Enforcement { shard_puts: shard_puts(&catalog, &objects), rules };
         let has_shards = !then.shard_puts.is_empty();
@@ -264,9 +266,10 @@ impl Session {
             catalog.check_prefixes(table, role, catalog.database().oid)?;
         }
         let known = emptied(&catalog, objects.iter().map(|(oid, _)| oid).filter(|_| empties));
-        let locking = table_locking(&catalog, &objects, services.leaders.common_features());
+        let locking = table_locking(&catalog, &objects, features);
         let tables = changed_tables(&catalog, &objects);
-        let puts = puts((&catalog, database), objects, role)?;
+        let mut puts = puts((&catalog, database), objects, role)?;
+        validation.inspect(|it| it.guard(&mut puts));
         if puts.is_empty() {
             return Ok(Some(ChangeStep::End(change.end())));
         }
@@ -344,6 +347,20 @@ impl Session {
     pub(in crate::session) fn committed_change(&mut self) -> Option<&mut Change> {
         self.running.as_mut()?.procedure.change_mut().filter(|change| change.is_committed())
     }
+}
+
+/// Refuses a change that needs more than the `features` of all members.
+fn check_features(
+    statement: Option<&Prepared>,
+    catalog: &CatalogSnapshot,
+    objects: &OwnObjects,
+    features: u64,
+) -> Result<()> {
+    let needed = needs(objects)
+        | statement.map_or(0, |statement| statement.additions)
+        | super::key_casts::needs(catalog, objects)
+        | super::stored_texts::needs(catalog, objects);
+    require_features(needed, features).map_err(|refused| refused.to_client_error())
 }
 
 fn partitions_changed() -> Error {

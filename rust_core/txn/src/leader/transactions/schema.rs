@@ -102,12 +102,13 @@ impl Active {
         tables.map(|table| (schema_key_in(set_of_group(group), table.oid), mode)).collect()
     }
 
-    /// Whether the request's transaction already holds exclusive locks on all of its tables, so that no other
-    /// transaction writes their rows.
+    /// Whether the request's transaction still holds exclusive locks on the tables that it has given a new
+    /// version, so that no other transaction writes their rows.
     pub(in crate::leader) fn has_exclusive_tables(&self, admissions: &Admissions) -> bool {
         let owner = self.scope.owner;
-        let mut tables = self.job.tables().iter();
-        tables.all(|table| admissions.holds(owner, &schema_key(table), Mode::Update))
+        let keys = self.job.tables().iter().map(|table| schema_key(table));
+        keys.filter(|key| self.overlay.get(key).is_some())
+            .all(|key| admissions.holds(owner, &key, Mode::Update))
     }
 
     /// Whether a request's tables still have the schema versions that it was bound to.
