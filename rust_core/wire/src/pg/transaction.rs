@@ -325,6 +325,8 @@ impl PgSession {
                 self.go_on(tag, after);
             }
             Outcome::Failed(error) => {
+                // A failure may precede the commit itself.
+                self.requests.send(Request::Rollback);
                 self.portals.close_with_transaction(&mut self.requests);
                 if self.transaction.two_phase.take().is_some() {
                     self.requests.send(Request::Rollback);

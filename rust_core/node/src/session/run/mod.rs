@@ -78,7 +78,7 @@ impl Sessions {
         if let Some(group) =
             session.transaction.as_mut().and_then(|it| it.next_flush(services, &begun))
         {
-            return self.flush(services, id, group, begun);
+            return self.flush(services, id, group, Some(begun));
         }
 
         session.timing.begin(services.now, &begun.statement.text);

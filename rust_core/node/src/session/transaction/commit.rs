@@ -68,6 +68,12 @@ impl Sessions {
         let done = Outcome::Done { rows: 0, notices: Vec::new() };
         let session = &mut self.live[id];
         session.paused.clear(services, id);
+        if let Some(transaction) = &session.transaction
+            && let Some(group) = transaction.group_with_large_row()
+            && transaction.participants(services.gateway, session.held().is_some()).len() > 1
+        {
+            return self.flush(services, id, group, None);
+        }
         let Some(mut transaction) = session.take_transaction(&self.catalog) else {
             return self.resume(id, done);
         };

@@ -4,13 +4,17 @@
 //! every request carries. The leader checks the rows as a commit would. The buffer changes only once it has answered.
 //!
 //! A flush belongs to the innermost savepoint that has writes. A rollback to that savepoint brings the rows back.
+//!
+//! A very large row is also flushed before a commit across groups. Its intent passes through the log once and in pieces,
+//! while a prepared part would be logged whole, and again when it is resolved.
 
 use phantom_base::GroupId;
 use phantom_base::sync::Arc;
+use phantom_mvcc::Own;
 use phantom_mvcc::key::{RelationId, set_of_group};
 use phantom_replication::entry::BoundTable;
 use phantom_replication::features::SHARDS;
-use phantom_txn::gateway::{Input, Part, Start};
+use phantom_txn::gateway::{Input, LARGE_BYTES, Part, Start};
 use phantom_txn::leader::schema_key_in;
 use phantom_txn::leader::work::{Apply, ShardWork, UncommittedResult, Verdict, Work};
 use phantom_types::FIRST_USER_OID;
@@ -42,6 +46,15 @@ impl Transaction {
         }
     }
 
+    /// A group whose buffer has a very large row.
+    pub(super) fn group_with_large_row(&self) -> Option<GroupId> {
+        let is_large =
+            |(key, own): (&Vec<u8>, &Own)| is_of_table(key) && own.size_bytes(key) > LARGE_BYTES;
+        let mut groups =
+            self.state.groups.iter().filter(|(_, it)| it.overlay.size_bytes() > LARGE_BYTES);
+        groups.find(|(_, it)| it.overlay.iter().any(is_large)).map(|(group, _)| *group)
+    }
+
     /// Takes a group whose buffer must be flushed before a statement.
     pub(in crate::session) fn next_flush(
         &mut self,
@@ -62,13 +75,13 @@ impl Transaction {
 }
 
 impl Sessions {
-    /// Sends the buffered rows of a group to its leader, and holds a statement back until they are intents.
+    /// Sends the buffered rows of a group to its leader, and holds a statement or else the commit back until they are intents.
     pub(in crate::session) fn flush(
         &mut self,
         services: &mut TxnServices<'_>,
         id: SessionId,
         group: GroupId,
-        begun: PendingStatement,
+        begun: Option<PendingStatement>,
     ) {
         let session = &mut self.live[id];
         let transaction = session.transaction(services);
@@ -88,9 +101,11 @@ impl Sessions {
             rest.put_back(key.clone(), None);
         }
         let (apply, overlay) = (Arc::new(Apply::of_buffered(tables, rows)), Arc::new(rest));
-        session.timing.begin(services.now, &begun.statement.text);
+        if let Some(begun) = &begun {
+            session.timing.begin(services.now, &begun.statement.text);
+        }
         session.timing.wait(services.now, Some(Wait::Leader));
-        let procedure = Procedure::Flush(Box::new(begun), Arc::clone(&overlay));
+        let procedure = Procedure::Flush(begun.map(Box::new), Arc::clone(&overlay));
         let running = Running::new(None, Arc::from([]), true);
         self.run_next(
             services,
@@ -102,7 +117,7 @@ impl Sessions {
         services.send(Input::Start(Start { part: Some(Part { overlay, ..part }), ..request }));
     }
 
-    /// Starts the statement that has waited for a flush.
+    /// Starts the statement or the commit that has waited for a flush.
     pub(in crate::session) fn flushed(
         &mut self,
         services: &mut TxnServices<'_>,
@@ -127,7 +142,10 @@ impl Sessions {
             kept,
             services.gateway.next_flow(),
         ) {
-            Ok(()) => self.begin(services, id, *begun),
+            Ok(()) => match begun {
+                Some(begun) => self.begin(services, id, *begun),
+                None => self.commit(services, id),
+            },
             Err(error) => self.fail_running(services, id, error),
         }
     }

@@ -150,10 +150,7 @@ impl PgSession {
             Outcome::Done { .. } => {
                 two_phase::request_end(self, tag, after);
             }
-            outcome => {
-                self.requests.send(Request::Rollback);
-                self.commit_outcome(&tag, after, outcome);
-            }
+            outcome => self.commit_outcome(&tag, after, outcome),
         }
     }
 }
