@@ -5,7 +5,7 @@
 
 use std::ops::Bound::{Excluded, Included, Unbounded};
 
-use phantom_base::Map;
+use phantom_base::{Map, mutant};
 
 use crate::key::RelationId;
 
@@ -150,7 +150,10 @@ impl KeySpans {
         while self.bytes > BYTES_MAX / 2
             && let Some((relation, _)) = by_size.pop()
         {
-            let spans = self.take_under(&relation.prefix()).into_iter();
+            let prefix: &[u8] =
+                if mutant!("reads_merged_across_tables") { &[] } else { &relation.prefix() };
+            let spans =
+                self.take_under(prefix).into_iter().skip(mutant!("merged_reads_lose_keys").into());
             if let Some((start, end)) = spans.reduce(|(start, _), (_, end)| (start, end)) {
                 self.insert(start, end);
             }

@@ -16,7 +16,7 @@
 use std::sync::Arc;
 
 use phantom_base::bytes::{Reader, Truncated};
-use phantom_base::{GroupId, Map, Term, mark};
+use phantom_base::{GroupId, Map, Term, mark, mutant};
 use phantom_lsm::{Batch, Direction, Engine, Keyspace, Span, VALUE_BYTES_MAX};
 
 use crate::records_span;
@@ -115,7 +115,9 @@ impl Values {
         let mut records =
             engine.scan(&engine.snapshot(), Keyspace::PIECES, span, Direction::Forward)?;
         let mut values = Self::default();
-        while let Some((key, bytes)) = records.next()? {
+        while let Some((key, bytes)) =
+            records.next()?.filter(|_| !mutant!("stored_pieces_not_loaded"))
+        {
             mark!("a_stored_piece_is_loaded");
             let record = Piece::of_record(key, bytes).ok().filter(|(_, piece)| piece.is_valid());
             let what = "the record of a piece is malformed";

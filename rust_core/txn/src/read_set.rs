@@ -5,7 +5,7 @@
 //! those that span, and sends each leader its share.
 
 use phantom_base::sync::{Arc, Mutex};
-use phantom_base::{Map, Result};
+use phantom_base::{Map, Result, mutant};
 use phantom_exec::{RowSource, ScannedRow};
 use phantom_mvcc::KeySpans;
 use phantom_mvcc::key::RelationId;
@@ -41,10 +41,11 @@ impl ScanProgress {
     /// The part of the span that the scan has passed, with its gaps and deleted keys.
     fn visited(&self) -> Option<Span> {
         let (start, end) = self.span.clone();
-        if self.has_ended {
+        if self.has_ended && !mutant!("skipped_keys_not_read") || mutant!("read_beyond_its_limit") {
             return Some((start, end));
         }
         let last = self.relation.key(self.last.as_ref()?);
+        let start = if mutant!("gaps_not_read") { last.clone() } else { start };
         Some(if self.is_backward { (last, end) } else { (start, [&last[..], &[0]].concat()) })
     }
 }
@@ -57,7 +58,9 @@ impl State {
 
 impl ReadSet {
     pub(crate) fn add_key(&self, key: &[u8]) {
-        self.0.lock().new.add_key(key);
+        if !mutant!("fetched_rows_not_read") {
+            self.0.lock().new.add_key(key);
+        }
     }
 
     pub(crate) fn add(&self, spans: impl IntoIterator<Item = Span>) {

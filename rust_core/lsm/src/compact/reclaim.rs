@@ -163,8 +163,7 @@ impl Reclaimer<'_> {
     fn is_old(&self, table: &Table) -> bool {
         let is_of_pieces =
             self.layout.options.keyspaces[self.layout.keyspace].id == Keyspace::PIECES;
-        is_of_pieces && table.may_have_deletes
-            || self.is_collected(table, table.properties.newest)
+        is_of_pieces && table.may_have_deletes || self.is_collected(table, table.properties.newest)
     }
 
     /// Whether one rule, or several adjacent ones, collect a table's whole key range up to `up_to`.

@@ -24,8 +24,8 @@ struct Acknowledged {
 
 #[derive(Default)]
 pub struct Judge {
-/// The tokens of pieces, which no observer sees.
-pub pieces: Set<u64>,
+    /// The tokens of pieces, which no observer sees.
+    pub pieces: Set<u64>,
     leaders: Map<(GroupId, Term), NodeId>,
     /// The term and token of each batch entry that any node has applied.
     applied: Map<(GroupId, LogIndex), (Term, u64)>,
@@ -88,7 +88,7 @@ impl Judge {
         assert_eq!((proposed.gid, proposed.index), (done.gid, done.index));
         let Proposed { gid, index, stamp } = proposed;
         match done.outcome {
-_ if self.pieces.remove(&done.token) => {}
+            _ if self.pieces.remove(&done.token) => {}
             Outcome::Committed => {
                 let (_, token) = self.applied[&(gid, index)];
                 assert_eq!(token, done.token, "{gid} {index}: another entry was acknowledged");

@@ -46,8 +46,8 @@ pub struct Run {
     lists: Map<GroupId, Members>,
     /// By receiver and group.
     transfers: Map<(usize, GroupId), Transfer>,
-/// How many steps of `write_in_pieces` each term has taken.
-piece_steps: Map<(GroupId, Term), u64>,
+    /// How many steps of `write_in_pieces` each term has taken.
+    piece_steps: Map<(GroupId, Term), u64>,
     pub is_calm: bool,
     pub changes_members: bool,
     /// Snapshots installed, crashes inside snapshots, and replicas dropped.
@@ -58,7 +58,9 @@ fn rows_span(gid: GroupId) -> ([u8; 4], [u8; 4]) {
     ((gid.0 as u32 - 1).to_be_bytes(), (gid.0 as u32).to_be_bytes())
 }
 
-fn key_in_pieces(gid: GroupId) -> Vec<u8> { [&rows_span(gid).0[..], &ROWS.to_be_bytes()].concat() }
+fn key_in_pieces(gid: GroupId) -> Vec<u8> {
+    [&rows_span(gid).0[..], &ROWS.to_be_bytes()].concat()
+}
 
 impl Run {
     pub fn new(seed: u64, founders: u32) -> Self {
@@ -67,7 +69,8 @@ impl Run {
             world: World::with_joiners(seed, founders, NODES as u32),
             lists: GROUPS.into_iter().map(|gid| (gid, founding.clone())).collect(),
             transfers: Map::new(),
-            piece_steps: Map::new(), is_calm: false,
+            piece_steps: Map::new(),
+            is_calm: false,
             changes_members: true,
             counts: [0; 3],
         }
@@ -114,21 +117,30 @@ impl Run {
         });
     }
 
-/// Logs the next piece of a row, or after the last the entry that refers to it.
-fn write_in_pieces(&mut self, gid: GroupId) {
-let Some((n, status)) = self.leader(gid) else { return };
-let step = self.piece_steps.entry((gid, status.group.term)).or_default();
-let (id, offset) = (*step / (PIECES + 1), *step % (PIECES + 1));
-let token = self.world.propose_entry(n, gid, |token, stamp| {
-if offset < PIECES {
-return NewEntry::piece(&Piece { id, offset: offset as u32, value_bytes: PIECES as u32, bytes: &[offset as u8] }); }
-let mut entry = NewEntry::batch(u128::from(token).to_le_bytes(), &[], |ops| {
-ops.put(Keyspace::PREPARED, &key_of(gid, token), b"");
-ops.put_at(Keyspace::DATA, &key_in_pieces(gid), stamp.0, &reference(id)); });
-entry.set_has_references();
-entry });
-*step += u64::from(token.is_some());
-self.world.common.judge.lock().pieces.extend(token.filter(|_| offset < PIECES)); }
+    /// Logs the next piece of a row, or after the last the entry that refers to it.
+    fn write_in_pieces(&mut self, gid: GroupId) {
+        let Some((n, status)) = self.leader(gid) else { return };
+        let step = self.piece_steps.entry((gid, status.group.term)).or_default();
+        let (id, offset) = (*step / (PIECES + 1), *step % (PIECES + 1));
+        let token = self.world.propose_entry(n, gid, |token, stamp| {
+            if offset < PIECES {
+                return NewEntry::piece(&Piece {
+                    id,
+                    offset: offset as u32,
+                    value_bytes: PIECES as u32,
+                    bytes: &[offset as u8],
+                });
+            }
+            let mut entry = NewEntry::batch(u128::from(token).to_le_bytes(), &[], |ops| {
+                ops.put(Keyspace::PREPARED, &key_of(gid, token), b"");
+                ops.put_at(Keyspace::DATA, &key_in_pieces(gid), stamp.0, &reference(id));
+            });
+            entry.set_has_references();
+            entry
+        });
+        *step += u64::from(token.is_some());
+        self.world.common.judge.lock().pieces.extend(token.filter(|_| offset < PIECES));
+    }
 
     /// Takes the next step of adding a random node to a group, or of removing it.
     fn change(&mut self, gid: GroupId) {
@@ -304,7 +316,9 @@ self.world.common.judge.lock().pieces.extend(token.filter(|_| offset < PIECES));
             for node in led.group.list.nodes() {
                 assert!(self.contents(node.0 as usize - 1, gid) == expected, "{gid} on {node}");
             }
-if let Some((_, row)) = expected.iter().find(|(key, _)| *key == key_in_pieces(gid)) { assert!(row.iter().copied().eq(0..PIECES as u8), "{gid}: {row:?}"); }
+            if let Some((_, row)) = expected.iter().find(|(key, _)| *key == key_in_pieces(gid)) {
+                assert!(row.iter().copied().eq(0..PIECES as u8), "{gid}: {row:?}");
+            }
             let judge = self.world.common.judge.lock();
             let has = |token: &u64| expected.contains(&(key_of(gid, *token), Vec::new()));
             assert!(judge.kept.get(&gid).into_iter().flatten().all(has), "{gid} lost a write");
@@ -319,7 +333,9 @@ fn run(seed: u64) -> [u64; 5] {
     run.world.common.log_bytes_max = 128 << 10;
     let trouble = Trouble::draw(&mut run.world, 6);
     run.start();
-    for step in 0..3_000 { trouble.strike(&mut run.world); run.write_in_pieces(GROUPS[step % GROUPS.len()]);
+    for step in 0..3_000 {
+        trouble.strike(&mut run.world);
+        run.write_in_pieces(GROUPS[step % GROUPS.len()]);
         run.work();
         trouble.tick(&mut run.world);
     }
@@ -335,7 +351,9 @@ fn run(seed: u64) -> [u64; 5] {
 #[ignore = "slow"] // Simulates five nodes, at about two seconds a seed.
 fn replicas_that_join_move_and_crash_inside_snapshots_lose_nothing_and_agree() {
     let (seeds, total) = seeds::run_all(env!("CARGO_PKG_NAME"), "moves", 10, run);
-for mark in ["a_stored_piece_is_loaded", "an_entry_refers_to_pieces"] { assert!(seeds < 10 || marks::count(mark) > 0, "{mark} was not reached"); }
+    for mark in ["a_stored_piece_is_loaded", "an_entry_refers_to_pieces"] {
+        assert!(seeds < 10 || marks::count(mark) > 0, "{mark} was not reached");
+    }
     println!("{seeds} seeds: [writes, additions, snapshots, crashes in them, drops] {total:?}");
     assert!(
         seeds < 10 || total.iter().all(|it| *it >= seeds / 2),

@@ -19,7 +19,7 @@ use super::transactions::schema::{SchemaLocks, WRITER};
 use super::turns::cancelled;
 use super::work::{Level, ShardWork, Verdict};
 use super::{
-    Context, Effect, GroupLeader, Refusal, RequestId, pieces, large_rows, leaves_its_shard, point,
+    Context, Effect, GroupLeader, Refusal, RequestId, large_rows, leaves_its_shard, pieces, point,
 };
 
 impl GroupLeader {

@@ -253,7 +253,9 @@ impl GroupLeader {
                 && !mutant!("gate_open_for_a_schema_change");
             self.active[request].raised = self.raise(keys, is_wide || changes_schema);
         }
-        self.recent.wrote(commit, puts.iter().map(|put| &put.key), context.shared);
+        if !(mutant!("removed_keys_not_compared") && entry.is_removal) {
+            self.recent.wrote(commit, puts.iter().map(|put| &put.key), context.shared);
+        }
         if is_wide {
             self.recent.wrote_spans(commit, &self.active[request].intent_keys);
         }

@@ -17,6 +17,7 @@ mod budgets;
 mod commits;
 mod decisions;
 mod idle;
+mod read_sets;
 mod references;
 pub mod transactions;
 
@@ -47,7 +48,8 @@ const MARKS: [&str; 18] = [
     "a_spanning_statement_looks_for_children_again",
     "a_statement_locks_the_proxies_of_parents",
     "a_pinned_query_reads_its_parents_again",
-    "a_transaction_writes_intents", "an_entry_refers_to_pieces",
+    "a_transaction_writes_intents",
+    "an_entry_refers_to_pieces",
     "aborted_intents_are_forgotten",
 ];
 

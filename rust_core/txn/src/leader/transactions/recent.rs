@@ -9,7 +9,7 @@
 
 use std::collections::VecDeque;
 
-use phantom_base::{Map, Timestamp};
+use phantom_base::{Map, Timestamp, mutant};
 use phantom_mvcc::KeySpans;
 use phantom_mvcc::key::RelationId;
 
@@ -131,6 +131,9 @@ impl RecentWrites {
                 exact.push(key.clone());
             }
         }
+        if mutant!("index_entries_not_compared") {
+            exact.truncate(1);
+        }
         self.keys += exact.len();
         self.writes.push_back((commit, exact));
 
@@ -146,7 +149,10 @@ impl RecentWrites {
 
     /// Records the intents of a commit that `wrote` has recorded.
     pub fn wrote_spans(&mut self, commit: Timestamp, spans: &KeySpans) {
-        if self.since.is_some() {
+        if mutant!("large_commit_fails_all_readers") {
+            self.restart(commit);
+        }
+        if self.since.is_some() && !mutant!("large_commit_not_compared") {
             for (start, end) in spans.under(&[]) {
                 self.summaries.add(commit, &start, &end);
             }
