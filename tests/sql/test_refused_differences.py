@@ -52,6 +52,19 @@ def test_a_setting_that_changes_before_the_first_fetch(database, cursor, query, 
             db.execute(cursor.format(query=query, change=change))
 
 
+@pytest.mark.parametrize("kind", CURSORS)
+def test_a_setting_that_changes_between_fetches(database, kind):
+    fetch = "FETCH c INTO r" if kind == "in_routine" else "FETCH c"
+    script = f"SET app.tenant = '1'; {CURSORS[kind]}"
+    query = "SELECT current_setting('app.tenant') FROM t, generate_series(1, 3) n"
+    change = f"{fetch}; SET app.tenant = '2'"
+    with database.connect() as db:
+        db.execute(script.format(query=query, change=f"{fetch}; SET app.other = '2'"))
+        db.execute(script.format(query=f"{query} ORDER BY n", change=change))
+        with pytest.raises(FeatureNotSupported, match="its last fetch"):
+            db.execute(script.format(query=query, change=change))
+
+
 def test_a_routine_that_changes_before_the_first_fetch(database):
     change = "ALTER FUNCTION same {}"
     with database.connect() as db:

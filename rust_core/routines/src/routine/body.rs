@@ -562,6 +562,7 @@ impl Body {
                 cursor.settings_read.iter().try_for_each(|it| it.check(cx.host.settings()))?;
                 cursor.settings_read = None;
                 cursor.fill(&name, direction, count, reply)?;
+                cursor.note_settings(cx);
                 let (position, count) = cursor.moved(direction, count);
                 self.variables.assign_row(
                     targets,

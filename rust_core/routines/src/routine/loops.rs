@@ -209,7 +209,7 @@ pub(super) struct Cursor {
     pub is_fetching: bool,
     /// The number of running exception blocks whose rollback closes it.
     pub depth: usize,
-    /// Set until its first fetch.
+    /// Set while it waits for a fetch.
     pub settings_read: Option<SettingsRead>,
 }
 
@@ -217,6 +217,12 @@ impl Cursor {
     pub fn new(answer: Answer, depth: usize, cx: &Context<'_>) -> Self {
         let settings_read = Some(SettingsRead::of(&answer.plan.statement, cx.host.settings()));
         Self { answer, position: 0, is_fetching: false, depth, settings_read }
+    }
+
+    /// Records the settings at the end of a fetch.
+    pub fn note_settings(&mut self, cx: &Context<'_>) {
+        self.settings_read =
+            SettingsRead::after_fetch(&self.answer.plan.statement, cx.host.settings());
     }
 
     /// Fetches the rows up to the one that a FETCH or MOVE reaches.

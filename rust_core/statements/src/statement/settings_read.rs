@@ -1,6 +1,6 @@
-//! The settings that a cursor's query has read before its first fetch.
+//! The settings that a cursor's query has read ahead of its next fetch.
 //!
-//! A cursor starts its query when it is opened. PostgreSQL does so at the first fetch, with the settings of that time.
+//! A cursor starts its query when it is opened. PostgreSQL computes each row when it is fetched, with the settings of that time.
 
 use phantom_base::{Error, Map, Result};
 use phantom_query::bound::{Expr, ExprKind, Query};
@@ -30,13 +30,12 @@ struct Dependencies {
 }
 
 impl Dependencies {
-    fn add_statement(&mut self, statement: &Prepared) {
+    fn add_statement(&mut self, statement: &Prepared, is_unfetched: bool) {
         self.has_role |= statement.asks_session;
         if let Body::Staged(staged) = &statement.body {
             self.has_role |= staged.main.as_ref().is_some_and(|it| it.statement.asks_session);
-            self.is_opaque |= staged.has_stable_routine()
-                || staged.only_call.is_some()
-                || !staged.inputs.is_empty();
+            let calls_at_start = staged.only_call.is_some() || !staged.inputs.is_empty();
+            self.is_opaque |= staged.has_stable_routine() || is_unfetched && calls_at_start;
         }
         if let Some(planned) = statement.main_query() {
             self.has_role |= planned.asks.catalog;
@@ -98,17 +97,33 @@ impl Dependencies {
 pub struct SettingsRead {
     dependencies: Dependencies,
     values: Map<String, String>,
+    /// Whether the next fetch is the first.
+    pub is_unfetched: bool,
 }
 
 impl SettingsRead {
     /// Records the present values for a query.
     pub fn of(statement: &Prepared, settings: &Settings) -> Self {
-        let mut dependencies = Dependencies::default();
-        dependencies.add_statement(statement);
-        Self { values: dependencies.values(settings), dependencies }
+        Self::new(statement, settings, true)
     }
 
-    /// Compares them with the values at the first fetch.
+    /// Like `of`, after a fetch. `None` if PostgreSQL may have computed all rows by then.
+    pub fn after_fetch(statement: &Prepared, settings: &Settings) -> Option<Self> {
+        let query = &statement.main_query()?.query;
+        let is_streamed = !statement.is_write()
+            && !query.from.is_empty()
+            && query.sort.is_empty()
+            && query.grouping.is_none();
+        is_streamed.then(|| Self::new(statement, settings, false))
+    }
+
+    fn new(statement: &Prepared, settings: &Settings, is_unfetched: bool) -> Self {
+        let mut dependencies = Dependencies::default();
+        dependencies.add_statement(statement, is_unfetched);
+        Self { values: dependencies.values(settings), dependencies, is_unfetched }
+    }
+
+    /// Compares them with the values at the next fetch.
     ///
     /// # Errors
     /// `0A000` if one has changed.
@@ -117,8 +132,9 @@ impl SettingsRead {
         let changed =
             now.keys().chain(self.values.keys()).find(|it| now.get(*it) != self.values.get(*it));
         let Some(name) = changed else { return Ok(()) };
+        let fetch = if self.is_unfetched { "first" } else { "last" };
         let error = Error::unsupported(format!(
-            "changing \"{name}\" between opening a cursor and its first fetch"
+            "changing \"{name}\" between opening a cursor and its {fetch} fetch"
         ));
         Err(error.with_hint("Change the setting before the cursor is opened."))
     }

@@ -1,8 +1,9 @@
 //! Sends a portal's rows to the client, for Execute, FETCH and MOVE.
 
 use phantom_base::Error;
+use phantom_sql::statement::SettingsRead;
 
-use super::{Portal, Portals, SuspendedWork, UnsentRows};
+use super::{Lifetime, Portal, Portals, SuspendedWork, UnsentRows};
 use crate::pg::activity::{Activity, After};
 use crate::pg::message::{Outcome, Request};
 use crate::pg::session::PgSession;
@@ -157,6 +158,11 @@ fn after_rows(session: &mut PgSession, fetch: Fetch, written: Result<(), Error>)
         return session.fail_fetch(&error, &fetch.by);
     }
     if fetch.wanted == Some(fetch.got) {
+        if let Some(portal) =
+            session.portals.get_mut(&fetch.portal).filter(|it| it.life != Lifetime::Session)
+        {
+            portal.settings_read = SettingsRead::after_fetch(&portal.statement, &session.settings);
+        }
         session.fetched(fetch, None);
         return;
     }

@@ -78,7 +78,7 @@ pub(super) struct Portal {
     pub life: Lifetime,
     /// Whether it is a cursor whose query has a locking clause.
     pub is_locking_cursor: bool,
-    /// Set until the first fetch of a cursor.
+    /// Set while it waits for a fetch.
     settings_read: Option<SettingsRead>,
 }
 
@@ -262,7 +262,10 @@ impl Portals {
 
 /// A cursor that may have called routines before its first fetch.
 pub fn unfetched_cursor_with_calls(session: &PgSession) -> Option<&str> {
-    let mut unfetched = session.portals.iter().filter(|(_, it)| it.settings_read.is_some());
+    let mut unfetched = session
+        .portals
+        .iter()
+        .filter(|(_, it)| it.settings_read.as_ref().is_some_and(|read| read.is_unfetched));
     unfetched.find(|(_, it)| it.statement.catalog_version.is_some()).map(|(name, _)| name)
 }
 
