@@ -247,6 +247,17 @@ def test_sessions_that_outlast_the_grace_period_end_with_57p01(tmp_path, nodes, 
         assert node.wait_stopped() == 0
 
 
+def test_the_last_node_of_a_cluster_ends_its_sessions_with_57p01_too(tmp_path):
+    with running_cluster(tmp_path) as cluster:
+        last, *others = cluster.nodes
+        with Frontend.connect(last.pg.port) as own:
+            own.query("BEGIN")
+            for node in others:
+                node.kill()
+            stop_within(last, 1)
+            assert own.rest().sqlstate == "57P01"
+
+
 def test_balancing_does_not_cut_a_long_grace_period_short(tmp_path):
     with running_cluster(tmp_path) as cluster:
         fill(cluster)

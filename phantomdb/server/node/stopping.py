@@ -15,7 +15,6 @@ from collections.abc import Awaitable, Callable
 
 import trio
 
-from phantomdb.base.errors import PhantomError
 from phantomdb.base.settings import Limits
 from phantomdb.control.cluster.links import Links
 from phantomdb.core import Node, Reactor
@@ -23,8 +22,6 @@ from phantomdb.server.node.handover import HAND_OVER_S, LOOK_AGAIN_S, Handover, 
 
 logger = logging.getLogger("phantomdb.node.stopping")
 
-#: How long sessions that have outlasted the grace period may take to receive their error.
-FAREWELL_S = 0.5
 #: How long peers may take to close their links.
 FINISH_S = 0.5
 #: How long a node that has not joined yet keeps its connections open after a stop request.
@@ -33,10 +30,6 @@ REPLY_S = 0.2
 CLOSE_S = 1.0
 #: A load balancer counts as present if it has checked this recently.
 WATCHED_S = 10.0
-
-_TERMINATE_SESSIONS = """
-    SELECT pg_terminate_backend(pid) FROM pg_stat_activity
-    WHERE state <> 'idle' AND pid <> pg_backend_pid()"""
 
 
 class Stopping:
@@ -102,33 +95,18 @@ class Stopping:
         now = trio.current_time()
         notice_s = self._notice_s if now < self._invited_at + WATCHED_S else 0.0
         self._end_of_grace = now + notice_s + self._grace_s
-        async with trio.open_nursery() as nursery:
-            nursery.cancel_scope.deadline = self._end_of_grace + HAND_OVER_S
+        with trio.move_on_at(self._end_of_grace + HAND_OVER_S):
             if node is not None and links is not None:
                 handover = Handover(node, links, self.transfer_targets, notice_s + self._grace_s)
                 if notice_s:
                     with trio.move_on_after(notice_s):
                         await handover.run()
-                reactor.drain(self._grace_s + FAREWELL_S)
-                nursery.start_soon(self._terminate_late_sessions, node)
+                reactor.drain(self._grace_s)
                 await _stop_in_order(node, links, self.clients_gone, handover)
             else:
                 reactor.drain(self._grace_s)
                 # The reactor may still have to write the reply to the stop request.
                 await trio.sleep(REPLY_S)
-            nursery.cancel_scope.cancel()
-
-    async def _terminate_late_sessions(self, node: Node) -> None:
-        """End the sessions that outlast the grace period with 57P01, before their sockets close."""
-        await trio.sleep_until(self._end_of_grace)
-        if self.clients_gone.is_set():
-            return
-        try:
-            with await node.connect() as session:
-                await session.execute("SET search_path = pg_catalog")
-                await session.execute(_TERMINATE_SESSIONS)
-        except PhantomError as error:
-            logger.warning("closing the remaining sessions without an error: %s", error.message)
 
 
 async def _cancel_on(skip: Callable[[], Awaitable[None]], scope: trio.CancelScope) -> None:

@@ -68,10 +68,10 @@ impl Front<'_> {
         self.state.sessions.next_event(id)
     }
 
-    /// Ends a session with 57P01 if no statement runs in it.
-    pub fn end_idle_session(&mut self, id: SessionId) {
+    /// Ends a session with 57P01 if it is in no transaction, or if the grace period is over.
+    pub fn drain_session(&mut self, id: SessionId, is_grace_over: bool) {
         let (sessions, mut services) = self.split(self.now());
-        sessions.end_if_idle(&mut services, id);
+        sessions.drain(&mut services, id, is_grace_over);
     }
 
     /// Ends the running statement of a session of this node, if the secret is right.

@@ -57,11 +57,11 @@ impl Sessions {
         self.advance(services, id);
     }
 
-    /// Ends a session with 57P01 if it is in no transaction.
-    pub fn end_if_idle(&mut self, services: &mut TxnServices<'_>, id: SessionId) {
+    /// Ends a session with 57P01 if it is in no transaction, or if the grace period is over.
+    pub fn drain(&mut self, services: &mut TxnServices<'_>, id: SessionId, is_grace_over: bool) {
         let Some(session) = self.live.get_mut(id) else { return };
         session.is_leaving = true;
-        if session.pg.is_idle() && !session.pg.is_in_block() {
+        if is_grace_over || session.pg.is_idle() && !session.pg.is_in_block() {
             let message = "terminating connection due to administrator command";
             let error = Error::new(sqlstate::ADMIN_SHUTDOWN, message);
             self.cancel(services, id, error.with_severity(Severity::Fatal));

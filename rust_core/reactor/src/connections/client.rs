@@ -160,7 +160,7 @@ impl Client {
             return Ok(Disposition::Closes(Ending::NoCore));
         };
         if context.is_draining {
-            front.end_idle_session(self.session);
+            front.drain_session(self.session, context.is_grace_over);
         }
 
         // Feed the session and send its output, until the socket or the session has to wait.

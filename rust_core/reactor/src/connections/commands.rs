@@ -64,7 +64,8 @@ impl Connections {
                 for listener in self.entrance.close_clients() {
                     net.close_listener(listener);
                 }
-                self.drain_until.get_or_insert(now.saturating_add(grace_ns));
+                let until = now.saturating_add(grace_ns);
+                self.drain_until = Some(self.drain_until.map_or(until, |at| at.min(until)));
                 for id in self.clients() {
                     self.serve(net, id, now);
                 }

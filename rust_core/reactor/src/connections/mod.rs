@@ -178,6 +178,7 @@ struct StepContext<'a> {
     now: Nanos,
     is_starting: bool,
     is_draining: bool,
+    is_grace_over: bool,
     /// Whether the step has given the core work.
     stirred: bool,
     /// The session that the step has opened.
@@ -402,6 +403,7 @@ impl Connections {
             now,
             is_starting: self.is_starting,
             is_draining: self.drain_until.is_some(),
+            is_grace_over: self.drain_until.is_some_and(|at| now >= at),
             stirred: false,
             opened: None,
             closed: None,
@@ -622,6 +624,8 @@ impl Connections {
         if self.drain_until.is_some_and(|at| now >= at) {
             for id in self.clients() {
                 moved = true;
+                // A session sends its error first.
+                self.serve(net, id, now);
                 self.close(net, id, &Ending::GraceOver, now);
             }
         }
