@@ -9,6 +9,7 @@ import psycopg
 import pytest
 from kit.cluster import session
 from kit.databases import fresh_database
+from kit.waiting import result
 
 SCHEMA = """
 CREATE EXTENSION vector;
@@ -136,10 +137,44 @@ def test_only_a_write_that_changes_the_result_conflicts(sessions, read):
     [
         "DO 'BEGIN PERFORM 1 / (n - n) FROM documents; EXCEPTION WHEN division_by_zero THEN END'",
         "SAVEPOINT s; ALTER TABLE documents ALTER n TYPE bigint; TABLE documents; ROLLBACK TO s",
+        "DO 'BEGIN ALTER TABLE documents ADD CHECK (n < 0); EXCEPTION WHEN others THEN END'",
     ],
 )
 def test_a_read_that_was_rolled_back_still_conflicts(sessions, read):
     assert not commits(sessions, read, "UPDATE documents SET n = n + 1 WHERE id = 1")
+
+
+@contextmanager
+def parents_and_children(db, options=""):
+    db.execute("CREATE TABLE parents (id int PRIMARY KEY, n int)")
+    if db.execute("SELECT FROM pg_dist_partition").rowcount:
+        db.execute("SELECT create_reference_table('parents')")
+    with tables_like_items(db, children="parent int"):
+        db.execute(f"ALTER TABLE children ADD FOREIGN KEY (parent) REFERENCES parents {options}")
+        yield
+    db.execute("DROP TABLE parents")
+
+
+@pytest.mark.parametrize("mode", ["IMMEDIATE", "DEFERRED"])
+def test_a_parent_that_a_caught_violation_has_missed_was_read(sessions, mode):
+    read = """DO 'BEGIN
+        INSERT INTO children VALUES (1, 1);
+        SET CONSTRAINTS ALL IMMEDIATE;
+    EXCEPTION WHEN foreign_key_violation THEN END'"""
+    with parents_and_children(sessions[1], f"INITIALLY {mode}"):
+        found = [commits(sessions, read, it) for it in (ELSEWHERE, "INSERT INTO parents SELECT 1")]
+    assert found == [True, False]
+
+
+def test_a_parent_must_exist_in_the_snapshot(sessions):
+    reader, writer = sessions
+    with parents_and_children(writer):
+        writer.execute("INSERT INTO parents VALUES (1)")
+        reader.execute("BEGIN ISOLATION LEVEL REPEATABLE READ; TABLE parents")
+        writer.execute("UPDATE parents SET n = 1; INSERT INTO parents VALUES (2)")
+        found = [result(reader, f"INSERT INTO children VALUES ({it}, {it})") for it in (1, 2)]
+        reader.execute("ROLLBACK")
+    assert found == ["INSERT 0 1", "23503"]
 
 
 def test_an_insert_into_an_emptied_table_does_not_read_it(sessions):

@@ -44,6 +44,7 @@ pub const NAMES: &[&str] = &[
     "update_over_a_newer_version",
     "reads_not_compared",
     "gaps_not_read",
+    "stored_writes_not_compared",
     "read_beyond_its_limit",
     "skipped_keys_not_read",
     "fetched_rows_not_read",

@@ -206,8 +206,8 @@ pub enum Procedure {
     SchemaChange(Box<Change>),
     /// The write of an idempotency key, and the statement that begins after it.
     IdempotencyKey(Box<PendingStatement>),
-    /// The flush of a write buffer: the statement that begins after it (else the commit), and the rows that stay buffered.
-    Flush(Option<Box<PendingStatement>>, Arc<phantom_mvcc::Overlay>),
+    /// The flush of a write buffer: the work that follows it, and the rows that stay buffered.
+    Flush(Box<AfterFlush>, Arc<phantom_mvcc::Overlay>),
     /// The clock round before a statement (`run::order`).
     ClockRound(Box<PendingStatement>),
     /// The request for a view's timestamp: the statement that begins after it, and the catalog from before it.
@@ -484,4 +484,12 @@ impl PendingStatement {
             is_ordered: false,
         }
     }
+}
+
+/// The work that waits for the flush of a write buffer.
+pub(super) enum AfterFlush {
+    Statement(Box<PendingStatement>),
+    Commit,
+    /// PREPARE TRANSACTION, with its name.
+    Prepare(String),
 }

@@ -98,6 +98,8 @@ pub struct Transaction {
     pub groups: Map<GroupId, Written>,
     /// The keys that its spanning statements have read, if it is serializable.
     pub reads: ReadSet,
+    /// Whether reads at a lower level may join `reads` later, so that their groups must know the transaction.
+    pub has_locked_reads: bool,
 }
 
 /// A transaction's writes and locks in one group.

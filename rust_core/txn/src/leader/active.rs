@@ -80,6 +80,8 @@ pub struct Active {
     /// Whether it has given up that ticket to wait for a lock.
     pub has_left_window: bool,
     pub pieces: Pieces,
+    /// The commits up to this timestamp are covered by a `StoredWritesCheck`.
+    pub reads_checked_upto: Timestamp,
 }
 
 impl Active {
@@ -119,6 +121,7 @@ impl Active {
             write_ticket: None,
             has_left_window: false,
             pieces: Pieces::default(),
+            reads_checked_upto: Timestamp::MIN,
         }
     }
 
@@ -471,6 +474,7 @@ impl Task {
     pub fn pool(&self) -> Option<Pool> {
         Some(match self {
             Self::Step(running) if running.has_next_result() => return None,
+            Self::Fetch(fetch) if fetch.checks.reads.is_some() => Pool::Sql,
             Self::Fetch(_) | Self::Keys(_) | Self::Evaluate(..) | Self::Scan(..) => Pool::Point,
             Self::Absence(_) | Self::Step(_) | Self::Read(_) | Self::Changes(_) => Pool::Sql,
         })

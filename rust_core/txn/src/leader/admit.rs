@@ -16,6 +16,7 @@ use super::shared::stale_schema;
 use super::transactions::advisory::lost_advisory_locks;
 use super::transactions::locks::not_available;
 use super::transactions::schema::{SchemaLocks, WRITER};
+use super::transactions::stored_writes::StoredWritesCheck;
 use super::turns::cancelled;
 use super::work::{Level, ShardWork, Verdict};
 use super::{
@@ -661,5 +662,6 @@ fn read_latched(leader: &mut GroupLeader, context: &mut Context<'_>, request: Re
             view = snapshot.of_snapshot(true);
         }
     }
+    checks.reads = StoredWritesCheck::begin(leader, context, request);
     leader.fetch(context, request, &view, keys, checks);
 }

@@ -609,6 +609,9 @@ impl GroupLeader {
             self.fail(context, request, concurrent_update());
             return;
         }
+        if has_newer_parent(active, &self.transactions, &found) {
+            return large_rows::restart_in_steps(self, context, request);
+        }
         active.note_obstacles(&self.transactions, &found);
 
         // Evaluate a cheap plan on this thread.
@@ -722,6 +725,22 @@ impl GroupLeader {
             self.answer(context, request, result, Timestamp::MIN);
         }
     }
+}
+
+/// Whether an INSERT has found a parent that has changed since its snapshot. The snapshot may lack that row, which
+/// only execution in steps finds out.
+fn has_newer_parent(
+    active: &Active,
+    transactions: &Transactions,
+    found: &[Option<StoredRow>],
+) -> bool {
+    let Job::Point(job) = &active.job else { return false };
+    if !active.scope.has_snapshot() || !job.is_insert() {
+        return false;
+    }
+    let parents =
+        job.latched_keys().into_iter().zip(found).filter(|((_, mode), _)| *mode == Mode::KeyShare);
+    transactions.is_beyond_snapshot(active, parents.filter_map(|(_, row)| row.as_ref()))
 }
 
 /// Decodes the parameters of a query from a peer.

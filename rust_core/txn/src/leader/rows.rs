@@ -16,6 +16,7 @@ use super::commit::Put;
 use super::shared::stale_schema;
 use super::transactions::outcomes;
 use super::transactions::snapshots::StorageCheck;
+use super::transactions::stored_writes::StoredWritesCheck;
 use super::work::{Expected, Reply, RowPut, RowSpan, Rows, SystemRows};
 use super::{Context, GroupLeader, RequestId, Shared};
 use crate::catalog::{number_key, schema_row};
@@ -56,6 +57,7 @@ pub(super) struct Checks {
     /// The newest rows, if the lookup reads a snapshot whose rows must not have changed since.
     pub newest: Option<Box<View>>,
     pub reuse: Option<Box<ReuseCheck>>,
+    pub reads: Option<Box<StoredWritesCheck>>,
 }
 
 /// Looks for a key that another transaction has freed since the snapshot. Such a key must not get an intent, because
@@ -92,6 +94,7 @@ impl Checks {
             && self.storage.is_empty()
             && self.newest.is_none()
             && self.reuse.is_none()
+            && self.reads.is_none()
     }
 
     /// Returns the timestamp of intents that cover one of the keys, if any do.
@@ -100,6 +103,9 @@ impl Checks {
     /// `40001` if a row or its table's storage has changed since the snapshot of `view`.
     pub fn run(&self, view: &View, keys: &[Vec<u8>]) -> Result<Option<Timestamp>> {
         self.storage.run(view.stored())?;
+        if let Some(reads) = &self.reads {
+            reads.run()?;
+        }
         if let Some(reuse) = &self.reuse {
             reuse.run(view)?;
         }

@@ -84,6 +84,8 @@ impl Fences {
         let mut fences = Self::none(flows.context);
         let mut plain = Vec::new();
         let is_serializable = query.level() == Level::Serializable;
+        let checks_reads = is_serializable
+            || query.caller.transaction.as_ref().is_some_and(|it| it.has_locked_reads);
         let level = ReleaseLevel::of(flows.context.cluster.common_features());
         let recording = query
             .caller
@@ -105,7 +107,7 @@ impl Fences {
             let work = ShardWork::Fence(Box::new(fence));
             let has_session_locks = group == GroupId::ROWS && query.caller.held.is_some();
             // A leader needs the transaction only to note its reads, or to know its own locks.
-            if is_serializable || has_session_locks || flows.has_visited(group) {
+            if checks_reads || has_session_locks || flows.has_visited(group) {
                 flows.send_part(group, Work::Shard(work));
             } else if only_reads {
                 plain.push((group, work));

@@ -328,9 +328,7 @@ impl PgSession {
                 // A failure may precede the commit itself.
                 self.requests.send(Request::Rollback);
                 self.portals.close_with_transaction(&mut self.requests);
-                if self.transaction.two_phase.take().is_some() {
-                    self.requests.send(Request::Rollback);
-                }
+                self.transaction.two_phase = None;
                 self.transaction.block = Block::None;
                 self.fail(&error, &after);
             }

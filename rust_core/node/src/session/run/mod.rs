@@ -49,7 +49,7 @@ use super::decisions::change::Change;
 use super::decisions::routes::Route;
 use super::decisions::{Answer, decode_answer, encode_query};
 use super::slow::Wait;
-use super::state::{PendingStatement, Running, Session, Stage};
+use super::state::{AfterFlush, PendingStatement, Running, Session, Stage};
 use super::{SessionId, Sessions, TxnServices, plans, progress};
 pub(super) use draws::SharedDraws;
 pub(super) use here::{LocalQuery, LocalRun};
@@ -78,7 +78,7 @@ impl Sessions {
         if let Some(group) =
             session.transaction.as_mut().and_then(|it| it.next_flush(services, &begun))
         {
-            return self.flush(services, id, group, Some(begun));
+            return self.flush(services, id, group, AfterFlush::Statement(Box::new(begun)));
         }
 
         session.timing.begin(services.now, &begun.statement.text);
@@ -376,6 +376,7 @@ impl Sessions {
         let catalog = self.snapshot();
         let session = &mut self.live[id];
         placing::note_rewritten_reads(session, services, &self.catalog);
+        placing::note_locked_reads(session, services, &self.catalog, &work);
         if session.lacks_snapshot(services, &self.catalog, group, &work) {
             let running = session.running.as_mut().expect("a statement is running");
             running.group = group;

@@ -90,7 +90,10 @@ impl Session {
         let is_simple = transaction.is_none_or(|it| {
             let is_small = it.state().size_bytes() <= services.spans.intents_from_bytes() / 2;
             let has_written = it.state().groups.get(&GroupId::ROWS).is_some_and(Written::has_rows);
-            let needs_their_leader = has_written && planned.read_references().next().is_some()
+            // Only locks protect the parents that a shard has read, and a rollback to a savepoint frees those.
+            let may_unlock = it.state().level == Level::Serializable && it.has_savepoint();
+            let needs_their_leader = (has_written || may_unlock)
+                && planned.read_references().next().is_some()
                 || it.state().level == Level::Serializable && scans_references();
             !it.changes_catalog
                 && is_small
@@ -172,7 +175,9 @@ impl Session {
     pub(in crate::session) fn caller(&mut self, services: &mut TxnServices<'_>) -> Caller {
         let transaction = self.needs_transaction(None).then(|| {
             let (level, read_ts) = self.isolation(services);
-            Transaction { level, read_ts, ..self.transaction(services).state().clone() }
+            let transaction = self.transaction(services);
+            let has_locked_reads = !transaction.locked_reads.is_empty();
+            Transaction { level, read_ts, has_locked_reads, ..transaction.state().clone() }
         });
         let lock_timeout_ms = self.pg.settings().lock_timeout_ms();
         Caller { transaction, pid: self.pg.identity().pid, held: self.held(), lock_timeout_ms }
@@ -242,6 +247,32 @@ pub(super) fn note_rewritten_reads(
         {
             transaction.state().reads.add_table(former);
         }
+    }
+}
+
+/// Remembers the tables of a serializable transaction's query that runs at a lower level, under a savepoint.
+pub(super) fn note_locked_reads(
+    session: &mut Session,
+    services: &mut TxnServices<'_>,
+    applied: &Catalog,
+    work: &Work,
+) {
+    let Work::Query(query) = work else { return };
+    let Call::Local { planned, .. } = &query.call else { return };
+    let may_unlock = session
+        .transaction
+        .as_ref()
+        .is_some_and(|it| it.state().level == Level::Serializable && it.has_savepoint());
+    if may_unlock
+        && ReleaseLevel::of(services.leaders.common_features()) >= ReleaseLevel(1)
+        && session.isolation(services).0 != Level::Serializable
+    {
+        let applied = applied.snapshot();
+        let tables = planned
+            .tables
+            .iter()
+            .filter_map(|it| Some((it.oid, Arc::clone(applied.table_by_oid(it.oid)?))));
+        session.transaction(services).locked_reads.extend(tables);
     }
 }
 

@@ -11,7 +11,7 @@ use phantom_wire::pg::Outcome;
 
 use super::Transaction;
 use crate::session::decisions::change::Change;
-use crate::session::state::{Procedure, Running, Session, Stage};
+use crate::session::state::{AfterFlush, Procedure, Running, Session, Stage};
 use crate::session::{SessionId, Sessions, TxnServices};
 
 impl Transaction {
@@ -72,7 +72,7 @@ impl Sessions {
             && let Some(group) = transaction.group_with_large_row()
             && transaction.participants(services.gateway, session.held().is_some()).len() > 1
         {
-            return self.flush(services, id, group, None);
+            return self.flush(services, id, group, AfterFlush::Commit);
         }
         let Some(mut transaction) = session.take_transaction(&self.catalog) else {
             return self.resume(id, done);

@@ -14,6 +14,7 @@ use phantom_mvcc::Own;
 use phantom_mvcc::key::{RelationId, set_of_group};
 use phantom_replication::entry::BoundTable;
 use phantom_replication::features::SHARDS;
+use phantom_sql::statement::TwoPhaseVerb;
 use phantom_txn::gateway::{Input, LARGE_BYTES, Part, Start};
 use phantom_txn::leader::schema_key_in;
 use phantom_txn::leader::work::{Apply, ShardWork, UncommittedResult, Verdict, Work};
@@ -21,7 +22,7 @@ use phantom_types::FIRST_USER_OID;
 
 use super::Transaction;
 use crate::session::slow::Wait;
-use crate::session::state::{PendingStatement, Procedure, Running, Stage};
+use crate::session::state::{AfterFlush, PendingStatement, Procedure, Running, Stage};
 use crate::session::{SessionId, Sessions, TxnServices};
 
 /// A statement of more rows is worth a log entry of its own.
@@ -75,13 +76,13 @@ impl Transaction {
 }
 
 impl Sessions {
-    /// Sends the buffered rows of a group to its leader, and holds a statement or else the commit back until they are intents.
+    /// Sends the buffered rows of a group to its leader, and holds `then` back until they are intents.
     pub(in crate::session) fn flush(
         &mut self,
         services: &mut TxnServices<'_>,
         id: SessionId,
         group: GroupId,
-        begun: Option<PendingStatement>,
+        then: AfterFlush,
     ) {
         let session = &mut self.live[id];
         let transaction = session.transaction(services);
@@ -101,11 +102,11 @@ impl Sessions {
             rest.put_back(key.clone(), None);
         }
         let (apply, overlay) = (Arc::new(Apply::of_buffered(tables, rows)), Arc::new(rest));
-        if let Some(begun) = &begun {
+        if let AfterFlush::Statement(begun) = &then {
             session.timing.begin(services.now, &begun.statement.text);
         }
         session.timing.wait(services.now, Some(Wait::Leader));
-        let procedure = Procedure::Flush(begun.map(Box::new), Arc::clone(&overlay));
+        let procedure = Procedure::Flush(Box::new(then), Arc::clone(&overlay));
         let running = Running::new(None, Arc::from([]), true);
         self.run_next(
             services,
@@ -127,7 +128,7 @@ impl Sessions {
         let session = &mut self.live[id];
         let running = session.running.as_mut().expect("a statement is running");
         running.stage = Stage::Local;
-        let Procedure::Flush(begun, rest) = running.procedure.take() else {
+        let Procedure::Flush(then, rest) = running.procedure.take() else {
             unreachable!("a flush is pending")
         };
         let (group, has_changed) = (running.group, Verdict::of(kept.count) != Verdict::Applied);
@@ -142,9 +143,12 @@ impl Sessions {
             kept,
             services.gateway.next_flow(),
         ) {
-            Ok(()) => match begun {
-                Some(begun) => self.begin(services, id, *begun),
-                None => self.commit(services, id),
+            Ok(()) => match *then {
+                AfterFlush::Statement(begun) => self.begin(services, id, *begun),
+                AfterFlush::Commit => self.commit(services, id),
+                AfterFlush::Prepare(name) => {
+                    super::two_phase::begin(self, services, id, TwoPhaseVerb::Prepare, name)
+                }
             },
             Err(error) => self.fail_running(services, id, error),
         }

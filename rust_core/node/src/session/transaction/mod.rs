@@ -170,6 +170,9 @@ impl Session {
 
     pub(super) fn roll_back_to(&mut self, services: &mut TxnServices<'_>, savepoint: usize) {
         let transaction = self.transaction.as_mut().expect("a transaction is open");
+        for table in std::mem::take(&mut transaction.locked_reads).values() {
+            transaction.state.reads.add_table(table);
+        }
         let Some((mut left, from)) = transaction.roll_back_to(savepoint) else { return };
         services.send(Input::Undo(transaction.id(), from));
         if !left.is_empty() {

@@ -25,7 +25,7 @@ use phantom_wire::pg::{Outcome, Request, cannot_prepare};
 
 use crate::session::roles::rights::role_of;
 use crate::session::slow::Wait;
-use crate::session::state::{Procedure, Running, Session, Stage};
+use crate::session::state::{AfterFlush, Procedure, Running, Session, Stage};
 use crate::session::{SessionId, Sessions, TxnServices};
 
 /// The state of one of the statements.
@@ -84,6 +84,11 @@ pub fn begin(
         && let Err(error) = describe_transaction(session, services, &mut state)
     {
         return sessions.resume(id, Outcome::Failed(error));
+    }
+
+    let large = session.transaction.as_ref().and_then(|it| it.group_with_large_row());
+    if let (TwoPhaseVerb::Prepare, Some(group)) = (verb, large) {
+        return sessions.flush(services, id, group, AfterFlush::Prepare(state.name));
     }
 
     let procedure = Procedure::TwoPhase(Box::new(state));

@@ -47,6 +47,8 @@ pub struct Transaction {
     pub(in crate::session) catalog: Option<PrivateCatalog>,
     /// The groups whose buffers are to become intents before the next write.
     pub(super) to_flush: Vec<GroupId>,
+    /// The tables, by OID, whose reads only locks protect. A rollback to a savepoint adds them to the read set.
+    pub(in crate::session) locked_reads: Map<u32, Arc<Table>>,
     /// The views of its running statements.
     pub(in crate::session) views: Views,
     /// The savepoints, innermost last.
@@ -111,6 +113,7 @@ impl Transaction {
                 read_ts: None,
                 groups,
                 reads: ReadSet::default(),
+                has_locked_reads: false,
             },
             has_begun: false,
             is_ordered: false,
@@ -123,6 +126,7 @@ impl Transaction {
             uses_temporary: false,
             catalog: None,
             to_flush: Vec::new(),
+            locked_reads: Map::new(),
             views: Views::default(),
             savepoints: Vec::new(),
             memory,

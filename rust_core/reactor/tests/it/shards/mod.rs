@@ -31,7 +31,7 @@ use crate::statements::scenario;
 
 const SEEDS: u64 = 300;
 /// Rare branches that the seeds must reach, taken together.
-const MARKS: [&str; 18] = [
+const MARKS: [&str; 19] = [
     "a_decided_row_is_read",
     "a_scan_waits_for_a_decided_part",
     "a_table_lock_waits_for_writers",

@@ -1,5 +1,6 @@
 //! Which concurrent writes fail a serializable transaction, and which do not.
 
+use phantom_base::marks;
 use phantom_query::catalog::{Index, IndexKey, Table};
 use phantom_types::TypeId;
 
@@ -67,4 +68,38 @@ fn a_large_commit_fails_only_the_readers_of_its_keys() {
     };
     assert!(conflicts(INTENTS, "WHERE id < 905", &load("cards")));
     assert!(!conflicts(INTENTS, "WHERE id < 905", &load("others")));
+}
+
+#[test]
+fn a_leader_that_is_newer_than_the_snapshot_finds_conflicts_in_storage() {
+    for seed in [BUFFERED, INTENTS] {
+        for (written, error) in [("id > 1000", None), ("true", Some("40001"))] {
+            let mut bank = Bank::open(seed);
+            let [first, second] = bank.ids;
+            let fill = "INSERT INTO accounts SELECT n, 0 FROM generate_series(1001, 1020) n";
+            let mut writer = bank.session(GATEWAY, fill);
+            assert_eq!(
+                bank.run(
+                    &mut writer,
+                    &format!("BEGIN; DELETE FROM accounts WHERE {written} AND id <> {first}")
+                ),
+                None
+            );
+            let mut reader = bank.session(
+                GATEWAY,
+                &format!(
+                    "BEGIN ISOLATION LEVEL SERIALIZABLE; SELECT FROM accounts WHERE id = {first}"
+                ),
+            );
+            assert_eq!(bank.run(&mut writer, "COMMIT"), None);
+            bank.until_all_count("prepared_parts", 0);
+            bank.move_leader(1, 1);
+
+            let rest = format!(
+                "SELECT FROM accounts WHERE id = {second}; INSERT INTO accounts VALUES (-1, 0); COMMIT"
+            );
+            assert_eq!(bank.run(&mut reader, &rest).as_deref(), error);
+        }
+    }
+    assert!(marks::count("reads_are_checked_against_storage") > 0);
 }

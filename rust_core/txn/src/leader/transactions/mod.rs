@@ -18,6 +18,7 @@ pub mod outcomes;
 mod recent;
 pub mod schema;
 pub mod snapshots;
+pub(super) mod stored_writes;
 pub mod watches;
 
 use phantom_base::sync::Arc;
@@ -372,16 +373,18 @@ impl GroupLeader {
     /// # Errors
     /// `40001` if the data that it read has changed, or if that can no longer be determined.
     pub(super) fn check_reads(&mut self, request: RequestId) -> Result<(), Error> {
-        let scope = &self.active[request].scope;
+        let Active { scope, reads_checked_upto, .. } = &self.active[request];
         let (txn, Level::Serializable) = (scope.txn, scope.level) else { return Ok(()) };
         // An unregistered transaction has read under a former leader.
         let transaction = self.transactions.open.get(&txn);
         let stands = transaction.is_some_and(|transaction| {
             let reads = &self.transactions.reads_of(txn);
-            let leaves =
-                |at| self.recent.leaves(reads, at) && !self.shards.prepared.writes_into(reads);
+            let leaves = |at| {
+                self.recent.leaves(reads, (*reads_checked_upto).max(at))
+                    && !self.shards.prepared.writes_into(reads)
+            };
             !transaction.has_former_reads
-                && (reads.is_empty() || transaction.read_ts.is_some_and(leaves))
+                && (reads.is_empty() || transaction.read_ts.or(scope.read_ts).is_some_and(leaves))
         });
         if stands || mutant!("reads_not_compared") {
             return Ok(());

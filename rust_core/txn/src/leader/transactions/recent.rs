@@ -67,9 +67,9 @@ impl Summaries {
 }
 
 impl RecentWrites {
-    /// Starts recording, unless it is on already.
-    pub fn begin(&mut self) {
-        self.since.get_or_insert(self.last);
+    /// Starts recording, unless it is on already. Returns the timestamp after which the history is complete.
+    pub fn begin(&mut self) -> Timestamp {
+        *self.since.get_or_insert(self.last)
     }
 
     /// The newest commit that was proposed.

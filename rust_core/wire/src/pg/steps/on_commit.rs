@@ -10,7 +10,7 @@ use phantom_sql::statement::{Body, Prepared};
 use phantom_types::quoted;
 
 use super::super::activity::{Activity, After};
-use super::super::message::{Outcome, Request};
+use super::super::message::Outcome;
 use super::super::session::PgSession;
 use crate::pg::portals::SuspendedWork;
 use crate::pg::two_phase;
