@@ -24,6 +24,7 @@ PATHS = {
     "as an intent": ["BEGIN", INSERT, "COMMIT"],
     "over a buffered row": ["BEGIN", SMALL_ROWS, UPDATE, "COMMIT"],
     "at a snapshot": [SMALL_ROWS, "BEGIN ISOLATION LEVEL REPEATABLE READ", UPDATE, "COMMIT"],
+    "prepared": ["BEGIN", SMALL_ROWS, UPDATE, "PREPARE TRANSACTION 'x'", "COMMIT PREPARED 'x'"],
     "by COPY": ["COPY t FROM STDIN (FORMAT binary)"],
 }
 
@@ -118,3 +119,17 @@ def test_a_write_that_ends_between_its_pieces_leaves_nothing(tmp_path, ending):
             return 64 * MIB < stored < 65 * MIB and metric(node, "phantomdb_memtable_bytes") < MIB
 
         wait_until(node, "the removal of the pieces", has_one_copy, seconds=120)
+
+
+def test_a_large_row_commits_beside_a_key_that_another_transaction_has_freed(tmp_path):
+    value = bytes(5 * MIB)
+    with running_cluster(tmp_path, nodes=1) as cluster:
+        [node] = cluster.nodes
+        with connect(node) as db, connect(node) as other:
+            db.execute(f"CREATE TABLE other (k int); {DISTRIBUTE}; {TABLE}; {SMALL_ROWS}")
+            db.execute("BEGIN ISOLATION LEVEL REPEATABLE READ; INSERT INTO other VALUES (1)")
+            other.execute("DELETE FROM t WHERE k = 2")
+            db.execute("INSERT INTO t VALUES (2)")
+            db.execute(UPDATE, [value])
+            db.execute("COMMIT")
+            assert other.execute(CONTENTS).fetchall() == contents_with(value)

@@ -19,7 +19,8 @@ CONSTRAINTS = """
 INSERT INTO p VALUES (1), (2), (3);
 INSERT INTO t VALUES (1, 1), (9, -1);
 ALTER TABLE t ADD CONSTRAINT positive CHECK (v > 0) NOT VALID,
-    ADD CONSTRAINT known FOREIGN KEY (v) REFERENCES p NOT VALID
+    ADD CONSTRAINT known FOREIGN KEY (v) REFERENCES p NOT VALID;
+CREATE TABLE later_child (v int REFERENCES p)
 """
 MEND = "DELETE FROM t WHERE k = 9"
 VALID = """
@@ -32,7 +33,9 @@ def validate(name):
     return f"ALTER TABLE t VALIDATE CONSTRAINT {name}"
 
 
-@pytest.fixture(params=LAYOUTS)
+@pytest.fixture(
+    params=[it if it == "local" else pytest.param(it, marks=pytest.mark.slow) for it in LAYOUTS]
+)
 def three(request, shared_cluster):
     leader = leader_of(shared_cluster, ROWS_GROUP)
     follower = next(node for node in shared_cluster.nodes if node is not leader)
@@ -84,3 +87,13 @@ def test_another_change_waits_and_keeps_the_validation(three, change, valid):
     finish = blocked(b, change, observer=observer)
     a.execute("COMMIT")
     assert (finish(), result(b, VALID)) == ("ALTER TABLE", valid)
+
+
+@pytest.mark.parametrize("first", [validate("positive"), "LOCK t"])
+def test_a_waiting_validation_holds_no_lock(three, first):
+    a, b, observer = three
+    a.execute(MEND)
+    a.execute(f"BEGIN; {first}")
+    finish = blocked(b, validate("known"), observer=observer)
+    a.execute("ALTER TABLE t ALTER v SET NOT NULL; COMMIT")
+    assert finish() == "ALTER TABLE"

@@ -38,6 +38,12 @@ pub(crate) fn referenced(bytes: &[u8]) -> Option<ValueId> {
     Some(ValueId::from_le_bytes(bytes.strip_prefix(&[REFERENCE])?.try_into().ok()?))
 }
 
+/// The key in `Keyspace::APPLIED` that says that all pieces of a group are deleted. A start then reads none of their
+/// files, so damage in those does not matter.
+pub(crate) fn no_pieces_key(gid: GroupId) -> Vec<u8> {
+    [&gid.0.to_be_bytes()[..], &[3]].concat()
+}
+
 /// A part of a value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Piece<'a> {
@@ -110,6 +116,9 @@ pub(crate) struct Values(Map<(Term, ValueId), Value>);
 impl Values {
     /// Reads a group's records, while none of its entries are applied.
     pub fn load(engine: &Engine, gid: GroupId) -> phantom_lsm::Result<Self> {
+        if engine.get(None, Keyspace::APPLIED, &no_pieces_key(gid))?.is_some() {
+            return Ok(Self::default());
+        }
         let (start, end) = records_span(gid);
         let span = Span { start: Some(&start), end: Some(&end) };
         let mut records =
@@ -148,6 +157,9 @@ impl Values {
         }
         if let Some((term, piece)) = change.added {
             ops.put(Keyspace::PIECES, &piece.key(gid, term), piece.bytes);
+            ops.delete(Keyspace::APPLIED, &no_pieces_key(gid));
+        } else if !self.0.is_empty() && self.0.keys().all(|name| change.ended.contains(name)) {
+            ops.put(Keyspace::APPLIED, &no_pieces_key(gid), &[]);
         }
     }
 

@@ -430,6 +430,17 @@ impl GroupLeader {
             return;
         }
 
+        // Likewise, the holder of a descriptor or of its schema key may go on to need the other.
+        if matches!(&active.job, Job::WriteRows(puts) if rows::keep_versions(puts))
+            && let Some(taken) =
+                wanted.iter().find(|(key, mode)| self.admissions.is_taken(owner, key, *mode))
+        {
+            active.stage = Stage::Tables;
+            self.release(request);
+            self.wait_for(context, request, vec![taken.clone()]);
+            return;
+        }
+
         active.expect_rows(&self.admissions, &mut wanted);
         wanted.extend(tables);
         if active.prepare.as_ref().is_some_and(|it| !it.is_held) {

@@ -263,6 +263,13 @@ pub(super) fn keys_of(puts: &[RowPut], of: RelationId) -> impl Iterator<Item = &
     puts.iter().filter(move |put| relation(put.relation) == of).map(|put| &*put.key)
 }
 
+/// Whether puts replace descriptors and only hold their schema keys, as VALIDATE CONSTRAINT does.
+pub(super) fn keep_versions(puts: &[RowPut]) -> bool {
+    let mut written = puts.iter().filter(|put| !matches!(put.expected, Expected::Held(_)));
+    written.all(|put| relation(put.relation) == RelationId::TABLES)
+        && keys_of(puts, RelationId::TABLES).next().is_some()
+}
+
 /// Rejects malformed catalog rows before they are proposed, because no replica could apply them.
 ///
 /// # Errors

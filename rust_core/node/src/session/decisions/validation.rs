@@ -54,7 +54,12 @@ impl<'a> Validation<'a> {
             puts.push(put(RelationId::schema(old.colocation()), number_key(*oid), None, held));
 
             let old = old.table()?;
-            let new = Table { version: old.version, ..object.as_ref()?.table()?.clone() };
+            // The decision lists the same children, but perhaps in another order.
+            let new = Table {
+                version: old.version,
+                referenced_by: old.referenced_by.clone(),
+                ..object.as_ref()?.table()?.clone()
+            };
             if self.encode(&with_all_valid(old)) != self.encode(&with_all_valid(&new)) {
                 return None;
             }

@@ -38,6 +38,10 @@ fn is_of_table(key: &[u8]) -> bool {
     RelationId::parse(key).is_some_and(|(relation, _)| relation.number >= FIRST_USER_OID)
 }
 
+fn is_large_row(key: &[u8], own: &Own) -> bool {
+    is_of_table(key) && own.size_bytes(key) > LARGE_BYTES
+}
+
 impl Transaction {
     /// Takes note that a statement of `rows` rows has written intents.
     pub(super) fn note_intents(&mut self, rows: u64) {
@@ -49,11 +53,11 @@ impl Transaction {
 
     /// A group whose buffer has a very large row.
     pub(super) fn group_with_large_row(&self) -> Option<GroupId> {
-        let is_large =
-            |(key, own): (&Vec<u8>, &Own)| is_of_table(key) && own.size_bytes(key) > LARGE_BYTES;
         let mut groups =
             self.state.groups.iter().filter(|(_, it)| it.overlay.size_bytes() > LARGE_BYTES);
-        groups.find(|(_, it)| it.overlay.iter().any(is_large)).map(|(group, _)| *group)
+        groups
+            .find(|(_, it)| it.overlay.iter().any(|(key, own)| is_large_row(key, own)))
+            .map(|(group, _)| *group)
     }
 
     /// Takes a group whose buffer must be flushed before a statement.
@@ -95,7 +99,10 @@ impl Sessions {
         let tables = transaction.tables.iter().filter(|(of, _)| *of == group).map(|it| it.1);
         let tables = tables.filter(is_unchanged).collect();
 
-        let rows = part.overlay.iter().filter(|(key, _)| is_of_table(key));
+        let rows = part.overlay.iter().filter(|(key, own)| match then {
+            AfterFlush::Statement(_) => is_of_table(key),
+            AfterFlush::Commit | AfterFlush::Prepare(_) => is_large_row(key, own),
+        });
         let rows: Vec<_> = rows.map(|(key, own)| (key.clone(), own.clone())).collect();
         let mut rest = (*part.overlay).clone();
         for (key, _) in &rows {

@@ -186,6 +186,7 @@ impl Worker {
         engine.set_gc(Keyspace::DATA, rows, 0, Arc::default())?;
         let mut ops = Batch::new();
         ops.delete(Keyspace::APPLIED, &mark_key(gid)).delete(Keyspace::APPLIED, &floor_key(gid));
+        ops.delete(Keyspace::APPLIED, &crate::pieces::no_pieces_key(gid));
         if is_dropped {
             ops.delete(Keyspace::APPLIED, &members_key(gid));
             // The entries must not hold the log while the purge runs.
