@@ -5,7 +5,7 @@ from contextlib import ExitStack
 import psycopg
 import pytest
 from kit.backups import run
-from kit.cluster import session
+from kit.cluster import running_cluster, session
 from kit.servers import has_postgres, postgres
 from kit.spread import distribute
 from kit.waiting import blocked, connections, result
@@ -211,18 +211,26 @@ def test_a_feed_passes_a_prepared_transaction_and_has_it_after_its_commit(
 
 @pytest.mark.slow
 @pytest.mark.timeout(600)
-@pytest.mark.parametrize(("end", "count"), [("COMMIT", 100_020), ("ROLLBACK", 20)])
-def test_a_transaction_of_100_000_rows_can_be_prepared(sessions, end, count):
-    first, second, third = sessions
-    first.execute("SET statement_timeout = '5min'")
-    first.execute("BEGIN; INSERT INTO t SELECT generate_series(21, 100020), 1")
-    first.execute("PREPARE TRANSACTION 'a'")
-    assert result(second, "SELECT count(*) FROM t") == [(20,)]
-    assert result(second, "UPDATE t SET v = 2 WHERE k = 1") == "UPDATE 1"
-    second.execute("SET lock_timeout = 50")
-    assert result(second, "INSERT INTO t VALUES (50000, 0)") == "55P03"
-    third.execute(f"{end} PREPARED 'a'")
-    assert result(first, "SELECT count(*) FROM t") == [(count,)]
+@pytest.mark.parametrize("shards", [0, 4])
+def test_a_transaction_of_100_000_rows_and_as_many_locks_can_be_prepared(quiet_node, shards):
+    with connections(quiet_node, quiet_node) as (db, other):
+        db.execute("SET statement_timeout = '5min'")
+        other.execute("SET lock_timeout = 50")
+        db.execute("CREATE TABLE t (k int PRIMARY KEY)")
+        if shards:
+            distribute(db, "t", "k", shards=shards)
+        db.execute(
+            "BEGIN; INSERT INTO t SELECT generate_series(1, 100000); PREPARE TRANSACTION 'a'"
+        )
+        assert result(other, "TABLE t") == []
+        assert result(other, "INSERT INTO t VALUES (50000)") == "55P03"
+        other.execute("COMMIT PREPARED 'a'")
+
+        db.execute("BEGIN; SELECT FROM t FOR KEY SHARE; PREPARE TRANSACTION 'a'")
+        assert result(other, "DELETE FROM t WHERE k = 50000") == "55P03"
+        other.execute("INSERT INTO t VALUES (0)")
+        other.execute("COMMIT PREPARED 'a'")
+        assert result(db, "SELECT count(*) FROM t") == [(100_001,)]
 
 
 def test_a_schema_change_is_refused_and_rolled_back(node):
@@ -257,3 +265,19 @@ def test_their_number_is_limited(quiet_node):
         db.execute("BEGIN; PREPARE TRANSACTION 'a'")
         assert len(result(db, LISTED)) == PREPARED_MAX
         roll_back_all(db)
+
+
+@pytest.mark.slow
+def test_their_memory_is_limited_and_they_can_still_end(tmp_path):
+    prepare = "BEGIN; INSERT INTO t VALUES (repeat('x', 1000000)); PREPARE TRANSACTION '{}'"
+    with (
+        running_cluster(tmp_path, nodes=1, sql_memory_bytes=32 << 20) as cluster,
+        session(cluster.nodes[0]) as db,
+    ):
+        db.execute("CREATE TABLE t (v text)")
+        for number in range(33):
+            db.execute(prepare.format(number))
+        with pytest.raises(psycopg.errors.OutOfMemory, match="prepared transactions"):
+            db.execute(prepare.format("last"))
+        db.execute("COMMIT PREPARED '0'")
+        db.execute(prepare.format("last"))

@@ -51,6 +51,7 @@ NAMES = {
     "phantomdb.serve.admin.patroni",
     "phantomdb.session.decisions",
     "phantomdb.transactions.deadlock",
+    "phantomdb.transactions.prepared",
 }
 
 

@@ -13,9 +13,9 @@
 
 use minicbor::decode::Error as DecodeError;
 use minicbor::{Decoder, Encoder};
-use phantom_base::sync::{Arc, Mutex};
+use phantom_base::sync::{Arc, AtomicUsize, Mutex, Ordering};
 use phantom_base::{Error, GroupId, Map, Timestamp, sqlstate};
-use phantom_lsm::{Batch, Direction, Engine, Keyspace, OpKind, Ops, Span};
+use phantom_lsm::{Batch, Direction, Engine, KeySpan, Keyspace, OpKind, Ops, Span};
 use phantom_mvcc::key::{DATA, value_of};
 use phantom_mvcc::{Fate, Horizon, Mode};
 use phantom_replication::entry::TxnId;
@@ -25,9 +25,11 @@ use crate::cbor::{
     Out, Read, WRITES, Written, counted, expect_fields, list, maybe, read_mode, write_list,
     write_maybe,
 };
-use crate::leader::work::KeyRange;
 
 const KEYSPACE: Keyspace = Keyspace::PREPARED;
+
+/// The approximate memory of a key in a held part, with its entry in the lock table.
+const HELD_KEY_BYTES: usize = 256;
 
 type NewRow = Option<Arc<[u8]>>;
 type Table = Map<(GroupId, TxnId), Arc<Record>>;
@@ -64,9 +66,9 @@ pub struct Hold {
     /// Whether the client's commit has reached the part.
     pub has_voted: bool,
     /// The read set of a serializable transaction.
-    pub reads: Vec<KeyRange>,
+    pub reads: Vec<KeySpan>,
     /// The keys that its intents may have.
-    pub intent_keys: Vec<KeyRange>,
+    pub intent_keys: Vec<KeySpan>,
     /// Its entries in `Admissions::removals`.
     pub removals: Vec<Vec<u8>>,
 }
@@ -100,6 +102,15 @@ impl Record {
     /// Whether it is a part that waits for its client, and has no vote.
     pub fn is_held(&self) -> bool {
         self.part.as_ref().and_then(|part| part.hold.as_ref()).is_some_and(|hold| !hold.has_voted)
+    }
+
+    /// The approximate memory of a part that a client has prepared; 0 for any other record.
+    pub fn held_bytes(&self) -> usize {
+        let Some(Part { rows, locks, hold: Some(hold), .. }) = &self.part else { return 0 };
+        let rows = rows.iter().map(|(key, row)| key.len() + row.as_ref().map_or(0, |it| it.len()));
+        let locks = locks.iter().map(|(key, _)| key.len());
+        let reads = hold.reads.iter().map(|(start, end)| start.len() + end.len());
+        rows.chain(locks).chain(reads).map(|bytes| bytes + HELD_KEY_BYTES).sum()
     }
 
     /// The vote of a part that has voted and is not resolved.
@@ -231,12 +242,13 @@ pub struct Records {
     table: Arc<Mutex<Table>>,
     /// Holds collection and replica reads back below prepared parts.
     horizon: Arc<Horizon>,
+    held_bytes: Arc<AtomicUsize>,
 }
 
 impl Records {
     /// An empty table.
     pub fn new(horizon: Arc<Horizon>) -> Self {
-        Self { table: Arc::default(), horizon }
+        Self { table: Arc::default(), horizon, held_bytes: Arc::default() }
     }
 
     /// Reads a group's records from the engine, while none of its entries are applied.
@@ -290,6 +302,11 @@ impl Records {
         (prepared, table.values().filter(|record| record.part.is_none()).count())
     }
 
+    /// The sum of `Record::held_bytes`.
+    pub fn held_bytes(&self) -> usize {
+        self.held_bytes.load(Ordering::Relaxed)
+    }
+
     /// How many intents belong to held parts.
     pub fn held_intents(&self) -> usize {
         let table = self.table.lock();
@@ -306,10 +323,13 @@ impl Records {
         if let Some(vote) = record.as_ref().and_then(Record::vote) {
             self.horizon.set_prepared(name.0, vote, true);
         }
+        self.held_bytes.fetch_add(record.as_ref().map_or(0, Record::held_bytes), Ordering::Relaxed);
         let before = match record {
             Some(record) => self.table.lock().insert(name, Arc::new(record)),
             None => self.table.lock().remove(&name),
         };
+        self.held_bytes
+            .fetch_sub(before.as_deref().map_or(0, Record::held_bytes), Ordering::Relaxed);
         if let Some(vote) = before.as_deref().and_then(Record::vote) {
             self.horizon.set_prepared(name.0, vote, false);
         }

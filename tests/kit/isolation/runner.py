@@ -156,7 +156,9 @@ class Runner:
         if self._is_oracle:
             call += " || pg_safe_snapshot_blocking_pids({0})"
         [arrays] = self._require(self._control, f"SELECT {', '.join(map(call.format, pids))}")
-        return {pid: set(re.findall(r"\d+", it)) for pid, it in zip(pids, arrays, strict=True)}
+        # Like PostgreSQL's own runner, this ignores prepared transactions, whose pid is 0.
+        sessions = (set(re.findall(r"\d+", it)) - {"0"} for it in arrays)
+        return dict(zip(pids, sessions, strict=True))
 
 
 def _has_cycle(blockers: dict[str, set[str]]) -> bool:

@@ -271,7 +271,7 @@ def test_a_prepared_transaction_waits_for_its_client_and_then_ends_on_all_shards
 MUTANTS = {
     "parts_held_before_the_row": "no end",
     "hold_not_logged": "is lost|torn|invisible",
-    "hold_accepted_after_an_abort": "no end",
+    "hold_accepted_after_an_abort": "no end|left a part",
     "refused_hold_ignored": "is lost",
     "swept_row_revived": "is lost|torn|invisible",
     "sweep_overwrites_a_waiting_row": "is lost",

@@ -209,6 +209,8 @@ class PreparedTransactions:
             has_succeeded = True
             if not isinstance(command, Swap):
                 commit = await self._end_parts(entry, command)
+                if command is Round.COMMIT and entry.participants and not commit:
+                    logger.warning("no shard confirms the commit of the transaction %r", entry.name)
             elif command.new is Stage.ABSENT:
                 # The transaction has ended, even if its entry is left to the sweeper.
                 with suppress(PhantomError):

@@ -20,7 +20,7 @@ use super::vote::blocks_all_reads;
 use crate::commit_records::{Hold, Record};
 use crate::leader::active::{Answer, Stage};
 use crate::leader::work::Level;
-use crate::leader::{Context, Effect, GroupLeader, RequestId};
+use crate::leader::{Context, Effect, GroupLeader, RequestId, Shared};
 
 /// The key that a serializable held part locks, so that the writers of its reads can wait for it.
 pub fn guard_key(txn: TxnId) -> Vec<u8> {
@@ -60,6 +60,23 @@ pub(super) fn detach(leader: &mut GroupLeader, request: RequestId) -> Result<Hol
         intent_keys: active.intent_keys.under(&[]),
         removals: leader.admissions.removals.of(owner),
     })
+}
+
+/// Limits the memory of a node's held parts. They are not charged to the statements' account, which the statements
+/// that end them need.
+///
+/// # Errors
+/// `53200` for a held part that does not fit.
+pub(super) fn check_memory(shared: &Shared, record: &Record) -> Result<()> {
+    let bytes = record.held_bytes();
+    let limit = shared.memory.account.as_ref().map_or(usize::MAX, |it| it.limit());
+    if bytes == 0 || shared.records.held_bytes() + bytes <= limit {
+        return Ok(());
+    }
+    let message =
+        format!("out of memory: a node's prepared transactions would exceed {limit} bytes");
+    Err(Error::new(sqlstate::OUT_OF_MEMORY, message)
+        .with_hint("End some of those in pg_prepared_xacts, or raise --sql-memory."))
 }
 
 /// Logs the vote of a held part. Neither a full disk nor a lack of memory refuses it.

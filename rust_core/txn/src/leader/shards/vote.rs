@@ -1,7 +1,7 @@
 //! A participant of a commit across groups.
 //!
 //! - *Prepare* makes the checks of a one-group commit, never waits, and logs one record with the
-//!   rows and locks. The record's timestamp is the vote.
+//!   rows and locks. The record's timestamp is the vote, unless the part is only to be held (`held`).
 //! - *Resolve* writes the rows at the commit timestamp and leaves an outcome, or deletes the record.
 //!   If the client does not wait for that, the locks are released first (`decided`).
 //! - *Status* reports the record. Without one, the leader first drops the transaction, so that a
@@ -42,10 +42,10 @@ impl GroupLeader {
         if !self.is_in_its_term(request) {
             return self.outlived(context, request);
         }
-
         if let Err(error) = check_readers(&self.shards.prepared, &self.active[request]) {
             return self.fail(context, request, error);
         }
+
         // Odd, while the intents that are written beside a prepared part get even timestamps: a
         // commit at the timestamp of intents would share their fate.
         let Some(vote) = context.tick_with_parity(1) else {
@@ -77,8 +77,9 @@ impl GroupLeader {
         let mut entry = NewEntry::vote(txn, tables, |ops| record.put(group, txn, ops));
         entry.is_removal = is_removal;
         let (active, bytes) = (&mut self.active[request], entry.body_bytes());
-        if let Err(error) =
-            check_write_bytes(bytes, context.replica).and_then(|()| active.held.grow(bytes))
+        if let Err(error) = check_write_bytes(bytes, context.replica)
+            .and_then(|()| held::check_memory(context.shared, &record))
+            .and_then(|()| active.held.grow(bytes))
         {
             return self.fail(context, request, error);
         }
