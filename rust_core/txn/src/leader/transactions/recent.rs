@@ -150,7 +150,7 @@ impl RecentWrites {
     /// Records the intents of a commit that `wrote` has recorded.
     pub fn wrote_spans(&mut self, commit: Timestamp, spans: &KeySpans) {
         if mutant!("large_commit_fails_all_readers") {
-            self.restart(commit);
+            self.summaries.add(commit, &[], &[u8::MAX]);
         }
         if self.since.is_some() && !mutant!("large_commit_not_compared") {
             for (start, end) in spans.under(&[]) {
