@@ -307,3 +307,24 @@ def test_a_copied_row_may_reference_a_later_one_but_that_of_its_trigger_may_not(
             copy("3,1,")
         copy("2,1,")
         assert db.execute("SELECT k, parent FROM r ORDER BY k").fetchall() == [(1, 2), (2, 1)]
+
+
+def test_routines_and_execute_convert_large_values(alone):
+    document = json.dumps(["x" * 5 * MIB])
+    with connect(alone.nodes[0]) as db:
+        db.execute("""
+            CREATE FUNCTION lengths(t text) RETURNS text LANGUAGE plpgsql AS $$
+            DECLARE a jsonb := t; b jsonb; c jsonb; BEGIN
+                SELECT '[1,' || t || ']', '[1,2,' || t || ']' INTO b, c;
+                RETURN concat(jsonb_array_length(a), jsonb_array_length(b), jsonb_array_length(c));
+            END $$;
+            PREPARE p (jsonb) AS SELECT length($1 ->> 0)
+        """)
+        assert db.execute("SELECT lengths($1)", [document]).fetchone() == ("123",)
+        with pytest.raises(errors.InvalidTextRepresentation):
+            db.execute("SELECT lengths($1)", [document[:-1]])
+        for is_extended in False, True:
+            found = db.execute(f"EXECUTE p ('{document}')", binary=is_extended)
+            assert found.fetchone() == (5 * MIB,)
+            with pytest.raises(errors.InvalidTextRepresentation):
+                db.execute(f"EXECUTE p ('{document[:-1]}')", binary=is_extended)

@@ -11,6 +11,7 @@ use phantom_types::{Datum, EvalContext, Meter, RowEvent, TypeId};
 
 use crate::code::Code;
 use crate::host::{Action, Host, PausedQuery};
+use crate::large_cast::{LARGE_BYTES, LargeCast};
 use crate::rows::{Continuation, Rows};
 use crate::shortcut::Shortcut;
 
@@ -45,13 +46,16 @@ pub struct Cache {
     /// By the key of the callee, and the number of the text in it.
     pub(crate) plans: Map<(Stamp, u128, usize), Arc<Plan>>,
     pub(crate) casts: Map<(TypeId, TypeId, i32), Arc<Expr>>,
+    /// The large casts since the last statement or change of settings.
+    pub(crate) large_casts: Vec<Arc<LargeCast>>,
 }
 
 impl Cache {
     /// Drops the entries of older catalogs, and of maps that are full.
     fn tidy(&mut self, catalog_version: u64) {
         if self.catalog_version != catalog_version {
-            *self = Self { catalog_version, ..Self::default() };
+            let large_casts = std::mem::take(&mut self.large_casts);
+            *self = Self { catalog_version, large_casts, ..Self::default() };
         }
         if self.routines.len().max(self.plans.len()) > ENTRIES_MAX {
             self.routines.clear();
@@ -180,6 +184,7 @@ impl<'a> Context<'a> {
     pub fn refresh(&mut self) {
         self.eval.format = Arc::clone(self.host.settings().format());
         self.stamp = stamp_of(self.host);
+        self.cache.large_casts.clear();
     }
 
     /// Counts an operation, and ends the turn after the last one.
@@ -255,7 +260,18 @@ impl<'a> Context<'a> {
         let Some(cast) = self.cache.casts.get(&(from, ty, typmod)) else {
             return Err(Stop::Ask(Action::Bind(Arc::new(Binding::Cast(from, (ty, typmod))))));
         };
-        self.cast(value, &Arc::clone(cast))
+        let cast = Arc::clone(cast);
+        if value.heap_bytes() < LARGE_BYTES {
+            return self.cast(value, &cast);
+        }
+        if let Some(result) =
+            self.cache.large_casts.iter().find_map(|it| it.result_for(&value, &cast))
+        {
+            return Ok(result?);
+        }
+        let large = Arc::new(LargeCast::new(value, cast));
+        self.cache.large_casts.push(Arc::clone(&large));
+        Err(Stop::Ask(Action::Convert(large)))
     }
 
     /// Evaluates an expression of one parameter.

@@ -78,6 +78,8 @@ pub enum Action {
         /// AND CHAIN.
         chain: bool,
     },
+    /// Run a cast on a worker; answered with `Input::Go`.
+    Convert(Arc<crate::LargeCast>),
     /// Let other sessions run; answered with `Input::Go`.
     Yield,
     /// The statement has ended. All savepoints and settings of its routines are gone.

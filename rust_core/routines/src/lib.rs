@@ -11,6 +11,7 @@
 //! rows       rows that a frame holds                          code       a loaded routine
 //! shortcut   faster forms of the expressions of loops         call       one call of a staged statement
 //! actions    the statements of foreign keys                   deferred   the triggers that wait for the commit
+//! large_cast the cast of a large value
 //! ```
 
 mod actions;
@@ -19,6 +20,7 @@ mod code;
 mod context;
 mod deferred;
 mod host;
+mod large_cast;
 mod machine;
 mod routine;
 mod rows;
@@ -29,6 +31,7 @@ mod triggers;
 pub use context::Cache;
 pub use deferred::{DeferredMark, DeferredTriggers};
 pub use host::{Action, Finished, Host, Input, PausedQuery};
+pub use large_cast::LargeCast;
 pub use machine::Machine;
 pub use rows::{Continuation, Rows, failed_portal};
 pub use statement::StatementShare;

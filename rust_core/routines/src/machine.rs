@@ -198,13 +198,20 @@ impl Machine {
                 (Ok(reply), Some(Frame::Statement(frame))) => frame.run(reply, &mut cx),
                 (Ok(reply), Some(Frame::Routine(_))) => self.run_routine(reply, &mut cx),
                 (Ok(Reply::Rows(rows, events)), None) => {
+                    cx.cache.large_casts.clear();
                     return Action::Done(Ok(Finished { rows, events }));
                 }
                 (Ok(_), None) => unreachable!("without frames, only a statement runs"),
             };
             reply = match self.handle(stop, &mut cx) {
                 Ok(reply) => reply,
-                Err(action) => return action,
+                Err(action @ (Action::Convert(_) | Action::Bind(_) | Action::Yield)) => {
+                    return action;
+                }
+                Err(action) => {
+                    cx.cache.large_casts.clear();
+                    return action;
+                }
             };
         }
     }

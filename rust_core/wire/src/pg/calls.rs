@@ -16,6 +16,7 @@ use phantom_sql::statement::{Body, Declare, Discard, Prepared, Utility};
 use phantom_types::{Datum, RowEvent, TypeId};
 
 use super::activity::{Activity, After};
+use super::conversion::{LARGE_BYTES, convert};
 use super::message::{Outcome, Request};
 use super::portals::{ByName, Portal, Portals};
 use super::routine_host::RoutineHost;
@@ -89,6 +90,11 @@ struct Call {
     view: ViewUse,
     /// The session's portals, which a procedure's COMMIT must not close.
     portals: Option<Portals>,
+}
+
+fn after_cast(session: &mut PgSession, (): (), status: Result<()>) {
+    let done = |()| Outcome::Done { rows: 0, notices: Vec::new() };
+    session.answer_later(status.map_or_else(Outcome::Failed, done), Activity::Resuming);
 }
 
 impl Calls {
@@ -345,6 +351,10 @@ impl PgSession {
                 self.ask(Request::Resume(query, results), Activity::Calling);
             }
             Action::EndTransaction { commits, chain } => self.end_in_procedure(commits, chain),
+            Action::Convert(cast) => {
+                let eval = self.eval();
+                convert(self, LARGE_BYTES, move || cast.run(&eval), after_cast);
+            }
             Action::Yield => {
                 self.calls.is_yielding = true;
                 self.answer_later(

@@ -145,8 +145,19 @@ impl PgSession {
             Err(error) => return add_portal(self, bind, Err(error)),
         };
         let (eval, encoding) = (self.eval(), self.settings.client_encoding());
-        let bytes = bind.values.iter().flatten().map(Vec::len).sum();
-        let read = move || (parameters(&bind, &statement, encoding, &eval), bind, statement);
+        let literals = self.statements.large_literals(&statement);
+        let bytes = if literals.is_some() {
+            super::conversion::LARGE_BYTES
+        } else {
+            bind.values.iter().flatten().map(Vec::len).sum()
+        };
+        let read = move || {
+            let values = match literals {
+                Some(read) => read(&eval),
+                None => parameters(&bind, &statement, encoding, &eval),
+            };
+            (values, bind, statement)
+        };
         convert(self, bytes, read, |session, (parameters, bind, statement), status| {
             let portal = status.and(parameters).and_then(|parameters| {
                 // The portal of an EXECUTE runs the prepared statement that it names.

@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
 use phantom_sql::statement::{Body, Prepared, Utility};
-use phantom_types::Datum;
+use phantom_types::{Datum, EvalContext};
 
 use super::activity::{Activity, After};
 use super::message::{Outcome, Piece, Request};
@@ -117,6 +117,12 @@ impl PgSession {
         {
             return self.renew(name, SuspendedWork::Piece(Arc::clone(statement), values, rest));
         }
+        if values.is_empty()
+            && let Some(read) = self.statements.large_literals(statement)
+            && self.refusal(statement).is_none()
+        {
+            return run_with_literals(self, Arc::clone(statement), read, rest);
+        }
         self.is_execute = matches!(statement.body, Body::Utility(Utility::Execute { .. }));
         let (statement, values) = match self.runnable(statement, values) {
             Ok(runnable) => runnable,
@@ -204,4 +210,23 @@ impl PgSession {
         self.write_error(&error);
         self.ready();
     }
+}
+
+/// Runs an EXECUTE once a worker has read its large literals.
+fn run_with_literals(
+    session: &mut PgSession,
+    statement: Arc<Prepared>,
+    read: impl FnOnce(&EvalContext) -> Result<Vec<Datum>> + Send + 'static,
+    rest: VecDeque<Piece>,
+) {
+    let eval = session.eval();
+    conversion::convert(
+        session,
+        conversion::LARGE_BYTES,
+        move || read(&eval),
+        move |session, values, status| match status.and(values) {
+            Ok(values) => session.run_piece(&statement, values, rest),
+            Err(error) => session.fail_simple(&error, 0),
+        },
+    );
 }

@@ -5,13 +5,35 @@ use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
 use phantom_sql::settings::Settings;
 use phantom_sql::statement::{Body, Prepared, Utility};
-use phantom_types::{Datum, NO_TYPMOD, format};
+use phantom_types::{Datum, EvalContext, NO_TYPMOD, format};
 
 use super::{Portals, Statement, Statements, SuspendedWork};
 use crate::pg::activity::{Activity, After};
 use crate::pg::codec::Frontend;
+use crate::pg::conversion::LARGE_BYTES;
 use crate::pg::message::{Outcome, Request};
 use crate::pg::session::{PgSession, Times};
+
+/// A literal of an EXECUTE, with its position.
+type Literal = (Option<String>, u32);
+
+fn are_large(literals: &[Literal]) -> bool {
+    literals.iter().flat_map(|(text, _)| text).map(String::len).sum::<usize>() >= LARGE_BYTES
+}
+
+fn read_literals(
+    literals: &[Literal],
+    target: &Prepared,
+    eval: &EvalContext,
+) -> Result<Vec<Datum>> {
+    let values =
+        target.parameters.iter().zip(literals).map(|(ty, (value, position))| match value {
+            None => Ok(Datum::Null),
+            Some(text) => format::read_text(*ty, NO_TYPMOD, text, eval)
+                .map_err(|error| error.with_position(*position)),
+        });
+    contain("input of values", || values.collect())
+}
 
 impl Statements {
     /// The statement to revalidate before the named one is used: itself, or the one that it executes.
@@ -65,15 +87,26 @@ impl Statements {
             return Err(Error::new(sqlstate::SYNTAX_ERROR, message)
                 .with_detail(format!("Expected {wanted} parameters but got {given}.")));
         }
-        let eval = times.eval(settings);
-        let typed = statement.parameters.iter().zip(values);
-        let values = typed.map(|(ty, (value, position))| match value {
-            None => Ok(Datum::Null),
-            Some(text) => format::read_text(*ty, NO_TYPMOD, text, &eval)
-                .map_err(|error| error.with_position(*position)),
-        });
-        let values = contain("input of values", || values.collect::<Result<_>>())?;
-        Ok((statement, Some(values)))
+        let values =
+            (!are_large(values)).then(|| read_literals(values, &statement, &times.eval(settings)));
+        Ok((statement, values.transpose()?))
+    }
+
+    /// If a statement is an EXECUTE with large literals: the work that reads them, which `executed` leaves to its caller.
+    pub(in crate::pg) fn large_literals(
+        &self,
+        statement: &Arc<Prepared>,
+    ) -> Option<impl FnOnce(&EvalContext) -> Result<Vec<Datum>> + Send + use<>> {
+        let Body::Utility(Utility::Execute { name, values }) = &statement.body else { return None };
+        let target = self
+            .prepared(name)
+            .ok()
+            .filter(|it| are_large(values) && it.parameters.len() == values.len())?;
+        let (statement, target) = (Arc::clone(statement), Arc::clone(target));
+        Some(move |eval: &EvalContext| match &statement.body {
+            Body::Utility(Utility::Execute { values, .. }) => read_literals(values, &target, eval),
+            _ => unreachable!("the statement is an EXECUTE"),
+        })
     }
 
     /// The statement that defines the result columns: the target of an EXECUTE or FETCH, or else
