@@ -180,12 +180,25 @@ def test_serializable_reads_are_guarded_until_the_commit(sessions):
     second.execute(f"{begin}; {skew.format(3, 4)}; COMMIT")
 
     overwrite = "UPDATE t SET v = 5 WHERE k = 1"
-    assert result(second, f"BEGIN; {overwrite}; PREPARE TRANSACTION 'b'") == "40001"
-    assert result(second, f"BEGIN; SET LOCAL lock_timeout = 50; {overwrite}; COMMIT") == "55P03"
+    assert result(second, f"SET LOCAL lock_timeout = 50; {overwrite}") == "55P03"
     write = blocked(second, overwrite, observer=third)
     third.execute("COMMIT PREPARED 'a'")
     assert write() == "UPDATE 1"
     assert result(first, "SELECT * FROM t WHERE v > 0 ORDER BY k") == [(1, 5), (2, 1), (4, 1)]
+
+
+@pytest.mark.parametrize("write", ["UPDATE t SET v = 5", "ALTER TABLE t ADD w int"])
+def test_a_writer_waits_for_a_guard_unless_it_wrote_first_and_is_prepared(sessions, write):
+    first, second, third = sessions
+    first.execute("CREATE TABLE other (n int)")
+    second.execute("BEGIN; UPDATE t SET v = 1 WHERE k = 1")
+    first.execute("BEGIN ISOLATION LEVEL SERIALIZABLE; INSERT INTO other SELECT sum(v) FROM t")
+    first.execute("PREPARE TRANSACTION 'a'")
+    assert result(second, "PREPARE TRANSACTION 'b'") == "40001"
+
+    finish = blocked(second, write, observer=third)
+    third.execute("COMMIT PREPARED 'a'")
+    assert finish() in {"UPDATE 20", "ALTER TABLE"}
 
 
 @pytest.mark.slow

@@ -56,11 +56,16 @@ def test_a_setting_that_changes_before_the_first_fetch(database, cursor, query, 
 def test_a_setting_that_changes_between_fetches(database, kind):
     fetch = "FETCH c INTO r" if kind == "in_routine" else "FETCH c"
     script = f"SET app.tenant = '1'; {CURSORS[kind]}"
-    query = "SELECT current_setting('app.tenant') FROM t, generate_series(1, 3) n"
+    query = "SELECT current_setting('app.tenant') FROM t, generate_series(1, 3) ORDER BY k"
     change = f"{fetch}; SET app.tenant = '2'"
     with database.connect() as db:
         db.execute(script.format(query=query, change=f"{fetch}; SET app.other = '2'"))
-        db.execute(script.format(query=f"{query} ORDER BY n", change=change))
+        db.execute(
+            script.format(
+                query="SELECT format('%s', k), concat(k, v) FROM t",
+                change=f"{fetch}; SET timezone = 'Asia/Tokyo'",
+            )
+        )
         with pytest.raises(FeatureNotSupported, match="its last fetch"):
             db.execute(script.format(query=query, change=change))
 

@@ -166,15 +166,28 @@ def test_a_parent_that_a_caught_violation_has_missed_was_read(sessions, mode):
     assert found == [True, False]
 
 
-def test_a_parent_must_exist_in_the_snapshot(sessions):
+def test_the_parent_of_an_insert_that_was_rolled_back_was_read(sessions):
+    read = "SAVEPOINT s; INSERT INTO children VALUES (1, 1); ROLLBACK TO s"
+    with parents_and_children(sessions[1]):
+        sessions[1].execute("INSERT INTO parents VALUES (1)")
+        found = [commits(sessions, read, it) for it in (ELSEWHERE, "DELETE FROM parents")]
+    assert found == [True, False]
+
+
+@pytest.mark.parametrize("count", [1, 9])
+def test_a_parent_must_exist_in_the_snapshot(sessions, count):
+    def insert(parent):
+        rows = ", ".join(f"({parent}{it}, {parent})" for it in range(count))
+        return result(reader, f"INSERT INTO children VALUES {rows}")
+
     reader, writer = sessions
     with parents_and_children(writer):
         writer.execute("INSERT INTO parents VALUES (1)")
         reader.execute("BEGIN ISOLATION LEVEL REPEATABLE READ; TABLE parents")
         writer.execute("UPDATE parents SET n = 1; INSERT INTO parents VALUES (2)")
-        found = [result(reader, f"INSERT INTO children VALUES ({it}, {it})") for it in (1, 2)]
+        found = [insert(1), insert(2)]
         reader.execute("ROLLBACK")
-    assert found == ["INSERT 0 1", "23503"]
+    assert found == [f"INSERT 0 {count}", "23503"]
 
 
 def test_an_insert_into_an_emptied_table_does_not_read_it(sessions):

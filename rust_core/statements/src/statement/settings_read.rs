@@ -12,7 +12,9 @@ use crate::settings::{FORMATS, Settings};
 
 /// The OID of `now()`, which is stable but reads no setting.
 const NOW: u32 = 1299;
-/// Common types whose JSON no setting changes.
+/// The OIDs of `||`, `concat`, `concat_ws` and `format`, which depend only on the text of their arguments.
+const JOINS_TEXTS: [u32; 6] = [2003, 2004, 3058, 3059, 3539, 3540];
+/// Common types whose text and JSON no setting changes.
 const PLAIN_TYPES: [TypeId; 5] =
     [TypeId::INT4, TypeId::INT8, TypeId::TEXT, TypeId::JSON, TypeId::JSONB];
 
@@ -63,6 +65,9 @@ impl Dependencies {
                     _ => self.is_opaque = true,
                 }
             }
+            ExprKind::Call(oid, arguments) if JOINS_TEXTS.contains(oid) => {
+                self.has_formats |= arguments.iter().any(|it| !PLAIN_TYPES.contains(&it.ty));
+            }
             ExprKind::Call(NOW, _) | ExprKind::Param(_) | ExprKind::Subquery(_) => {}
 
             ExprKind::CastByText(of)
@@ -107,13 +112,12 @@ impl SettingsRead {
         Self::new(statement, settings, true)
     }
 
-    /// Like `of`, after a fetch. `None` if PostgreSQL may have computed all rows by then.
+    /// Like `of`, after a fetch. `None` if PostgreSQL has computed all rows by then.
     pub fn after_fetch(statement: &Prepared, settings: &Settings) -> Option<Self> {
         let query = &statement.main_query()?.query;
         let is_streamed = !statement.is_write()
             && !query.from.is_empty()
-            && query.sort.is_empty()
-            && query.grouping.is_none();
+            && query.grouping.as_ref().is_none_or(|it| !it.keys.is_empty());
         is_streamed.then(|| Self::new(statement, settings, false))
     }
 

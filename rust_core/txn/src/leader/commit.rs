@@ -175,6 +175,33 @@ fn yield_to_reader(
     }
 }
 
+/// The prepared transaction that has read one of the keys which a statement of an open transaction writes. Below
+/// SERIALIZABLE the statement waits for it, since a commit across groups could only fail.
+pub(super) fn guard_of_statement(
+    leader: &GroupLeader,
+    request: RequestId,
+    keys: impl Iterator<Item = Vec<u8>>,
+) -> Option<TxnId> {
+    let Active { scope, intent_keys, .. } = &leader.active[request];
+    let prepared = &leader.shards.prepared;
+    if !prepared.has_held() || !scope.keeps() || scope.level == Level::Serializable {
+        return None;
+    }
+    prepared.guard_of(&keys.collect::<Vec<_>>().iter(), intent_keys)
+}
+
+/// Makes a statement wait for its `guard_of_statement`, and then read its rows again.
+pub(super) fn await_guard(
+    leader: &mut GroupLeader,
+    context: &mut Context<'_>,
+    request: RequestId,
+    guard: TxnId,
+    answer: Option<Answer>,
+) {
+    leader.look_again_later(request, answer);
+    yield_to_reader(leader, context, request, Some(guard));
+}
+
 impl Active {
     /// Names the target of a write for error messages.
     pub(super) fn target(&self) -> String {
@@ -271,6 +298,9 @@ impl GroupLeader {
         writes: &[RowWrite],
         mut answer: Answer,
     ) {
+        if let Some(guard) = guard_of_statement(self, request, writes.iter().map(whole_key)) {
+            return await_guard(self, context, request, guard, Some(answer));
+        }
         let tables = &bound_to(tables);
         let active = &mut self.active[request];
         let (keeps, has_intents) = (active.scope.keeps(), !active.intents.is_empty());

@@ -12,7 +12,7 @@ use phantom_query::catalog::{Object, Table};
 use phantom_types::{Batch, Share, ValueRef};
 
 use super::active::{Answer, Job, Stage, TaskOutput};
-use super::commit::Put;
+use super::commit::{Put, await_guard, guard_of_statement};
 use super::shared::stale_schema;
 use super::transactions::outcomes;
 use super::transactions::snapshots::StorageCheck;
@@ -341,7 +341,7 @@ impl GroupLeader {
         request: RequestId,
         found: &[Option<StoredRow>],
     ) {
-        let active = &mut self.active[request];
+        let active = &self.active[request];
         let keeps = active.scope.keeps();
         let Job::WriteRows(puts) = &active.job else { unreachable!("the caller matched the job") };
         let is_held = |put: &RowPut| matches!(put.expected, Expected::Held(_));
@@ -372,6 +372,12 @@ impl GroupLeader {
         let unmet = puts.iter().zip(found).find_map(|(put, found)| unmet(put, found.as_ref(), now));
         if let Some(error) = unmet {
             self.prove(context, request, true, Err(error));
+        } else if let Some(guard) = guard_of_statement(
+            self,
+            request,
+            written.clone().map(|(put, _)| relation(put.relation).key(&put.key)),
+        ) {
+            await_guard(self, context, request, guard, None);
         } else if keeps {
             let kept = |(put, found): (&RowPut, &Option<StoredRow>)| {
                 let row = put.value.as_deref().map(Arc::from);

@@ -202,7 +202,11 @@ pub(super) fn is_plain_insert(query: &Query) -> bool {
     let has_conflict_clause = insert.skip_conflicts || insert.update.is_some();
     let reads_rows =
         !bound.from.is_empty() || !bound.with.is_empty() || bound.is_nested() || bound.pauses();
-    let needs_snapshot = has_conflict_clause && query.read_ts().is_some();
+    // Parents must exist in the snapshot, and belong to a serializable transaction's reads.
+    let has_parents = query.planned.tables.iter().any(|it| !it.foreign_keys.is_empty());
+    let needs_snapshot = (has_conflict_clause
+        || has_parents && query.level() > Level::ReadCommitted)
+        && query.read_ts().is_some();
     // A session's advisory locks are checked by a fence.
     !reads_rows && !needs_snapshot && bound.analysis.is_none() && query.caller.held.is_none()
 }

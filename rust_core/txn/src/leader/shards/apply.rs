@@ -7,6 +7,7 @@ use phantom_mvcc::COVERED;
 use phantom_query::bound::WaitPolicy;
 
 use crate::leader::active::{Active, Answer, Job, Stage};
+use crate::leader::commit::{await_guard, guard_of_statement};
 use crate::leader::proxies::is_proxy;
 use crate::leader::transactions::locks::not_available;
 use crate::leader::work::{Apply, ApplyAction, ShardWork, Verdict};
@@ -65,7 +66,7 @@ impl GroupLeader {
         found: &[Option<StoredRow>],
     ) {
         let active = &self.active[request];
-        let (apply, _) = active.as_apply().expect("the job applies writes");
+        let (apply, waits) = active.as_apply().expect("the job applies writes");
         self.freed.extend(active.release_passed(&mut self.admissions));
         self.shards.removals += u64::from(apply.locks.iter().any(|lock| is_proxy(&lock.key)));
         if let Err(error) = self.check_schema(context.shared, request, &apply.tables) {
@@ -81,6 +82,15 @@ impl GroupLeader {
         if !is_same {
             active.release_absent(&mut self.admissions, &mut self.freed, found);
             return self.send_verdict(context, request, Verdict::Changed);
+        }
+        let inserted = apply.inserts.iter().flat_map(|rows| rows.iter()).map(|it| it.key.to_vec());
+        let keys = apply.writes.iter().map(|(key, ..)| key.clone()).chain(inserted);
+        if let Some(guard) = guard_of_statement(self, request, keys) {
+            if waits {
+                return await_guard(self, context, request, guard, None);
+            }
+            self.release(request);
+            return self.send_verdict(context, request, Verdict::Busy);
         }
         let count = Verdict::Applied as u64;
         let mut answer = Answer { count, locks_rows: apply.needs_locks, ..Answer::default() };

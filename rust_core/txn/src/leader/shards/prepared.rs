@@ -205,6 +205,10 @@ impl PreparedParts {
             && !mutant!("unlisted_locks_lost")
     }
 
+    pub fn has_held(&self) -> bool {
+        !self.held.is_empty()
+    }
+
     /// Whether an undecided part writes into a read set.
     pub fn writes_into(&self, reads: &KeySpans) -> bool {
         // The cost follows the read set, because a large part may be held for long.
