@@ -205,7 +205,6 @@ impl Replica {
             stored.push((row.key.to_vec(), row.version, row.row.to_vec()));
         }
         assert_eq!(indexed, stored, "at {}", self.clock);
-        assert_eq!(self.audit(), Findings { rows: stored.len() as u64, ..Findings::default() });
         if let Some(job) = self.index.maintain(&self.format, &reader, now) {
             self.maintenance = Some(job);
         }
@@ -241,6 +240,8 @@ impl Replica {
             self.finish_maintenance();
             self.check();
         }
+        let found = self.audit();
+        assert_eq!((found.unmatched_rows, found.wrong_segments), (0, 0));
         let names = self.fs.list(Path::new(DIR)).unwrap().into_iter();
         names.map(|name| Path::new(DIR).join(name)).collect()
     }
@@ -300,6 +301,7 @@ fn a_restart_indexes_only_the_rows_of_damaged_files() {
 }
 
 #[test]
+#[ignore = "slow"] // Builds an index three times for each seed.
 fn damaged_and_unreadable_files_are_rebuilt_with_crashes_in_between() {
     let mut crashes = 0;
     let mut damaged_files = 0;

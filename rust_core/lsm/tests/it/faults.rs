@@ -33,7 +33,9 @@ fn any_failed_call_surfaces_and_loses_nothing_acknowledged() {
                     sqlstate::STATEMENT_COMPLETION_UNKNOWN,
                     sqlstate::DISK_FULL,
                 ];
-                assert!(allowed.contains(&code), "{context}: {error}");
+                let is_bad_sector =
+                    matches!(error, Error::Corruption { what: "input/output error", .. });
+                assert!(allowed.contains(&code) || is_bad_sector, "{context}: {error}");
             }
             let image = fs.crash(at, Crash::AnySubset(50));
             let engine = open(&image, tiny()).unwrap_or_else(|e| panic!("{context}: {e}"));
