@@ -8,18 +8,18 @@ use std::collections::VecDeque;
 
 use phantom_base::panics::contain;
 use phantom_base::sync::Arc;
-use phantom_base::{Error, Map, NodeId, Result, Set, Timestamp, sqlstate};
+use phantom_base::{Error, Map, Result, Set, Timestamp, sqlstate};
 use phantom_exec::point::{PointPlan, TouchedKeys};
 use phantom_exec::{RowWrite, Seen, StoredRow, concurrent_update};
 use phantom_mvcc::{Admissions, Mode, Overlay, Reads};
 use phantom_query::bound::{Command, Insert, RowLock};
 use phantom_query::catalog::Table;
 use phantom_sql::statement::Planned;
-use phantom_system::catalog_view;
-use phantom_types::{Datum, EvalContext, Meter, NO_TYPMOD, SideEffects, VolatileState, format};
+use phantom_types::{Datum, EvalContext, Meter, SideEffects, VolatileState};
 
 use super::active::{Active, Answer, Blocker, Job, Stage, Task, TaskOutput};
 use super::commit::USUAL_ENTRY_BYTES_MAX;
+use super::query_inputs::{hidden_keys, read_parameters, use_local_names};
 use super::rows::{Checks, HERE_BYTES_MAX, rows_for};
 use super::sequences::{Calls, see_sequences};
 use super::shared::stale_schema;
@@ -30,7 +30,6 @@ use super::transactions::locks::{mode_of, mode_of_write};
 use super::transactions::schema::{SchemaLocks, schema_key_in};
 use super::work::{Call, Level, Query};
 use super::{Context, GroupLeader, RequestId, large_rows, pieces};
-use crate::catalog::Catalog;
 
 /// The size up to which a call and its rows surely fit a usual entry.
 const POINT_BYTES_MAX: usize = USUAL_ENTRY_BYTES_MAX / 8 * 7;
@@ -401,30 +400,6 @@ pub(super) fn query_job(
     Ok(Some(Job::Point(job)))
 }
 
-/// Resolves the names of a remote query by this node's catalog: relation names are not sent.
-pub fn use_local_names(catalog: &Catalog, eval: &mut EvalContext, own: &Overlay) -> Result<()> {
-    let database = eval.format.names.database();
-    let (path, asker) = (eval.format.names.path().cloned(), eval.format.names.asker());
-    let catalog = catalog.seen_by(own, database)?;
-    if database.is_some() {
-        eval.database = catalog.database().name.as_str().into();
-    }
-    let names = catalog_view(catalog).along(path).asked_by(asker).in_database(database);
-    Arc::make_mut(&mut eval.format).names = names;
-    Ok(())
-}
-
-/// Generates row ids from the node id and the clock, for an INSERT into a table without a primary key.
-/// Returns `None` while the clock cannot issue timestamps.
-pub fn hidden_keys(
-    node: NodeId,
-    mut tick: impl FnMut() -> Option<Timestamp>,
-    planned: &Planned,
-) -> Option<Vec<[u8; 12]>> {
-    let counts = planned.query.writes().map(|write| write.hidden_keys_wanted(&planned.tables));
-    (0..counts.sum::<usize>()).map(|_| Some(hidden_key(node, tick()?))).collect()
-}
-
 impl Active {
     fn point_job(&mut self) -> &mut PointJob {
         match &mut self.job {
@@ -741,26 +716,4 @@ fn has_newer_parent(
     let parents =
         job.latched_keys().into_iter().zip(found).filter(|((_, mode), _)| *mode == Mode::KeyShare);
     transactions.is_beyond_snapshot(active, parents.filter_map(|(_, row)| row.as_ref()))
-}
-
-/// Decodes the parameters of a query from a peer.
-pub fn read_parameters(planned: &Planned, values: &[Option<Vec<u8>>]) -> Result<Vec<Datum>> {
-    let types = &planned.query.parameters;
-    if types.len() != values.len() {
-        return Err(Error::internal("fragment parameters do not match the query"));
-    }
-    let read = |(at, (ty, value)): (usize, (&phantom_types::TypeId, &Option<Vec<u8>>))| {
-        value
-            .as_ref()
-            .map_or(Ok(Datum::Null), |bytes| format::read_binary(*ty, NO_TYPMOD, bytes, at + 1))
-    };
-    contain("input of values", || types.iter().zip(values).enumerate().map(read).collect())
-}
-
-fn hidden_key(node: NodeId, stamp: Timestamp) -> [u8; 12] {
-    let mut key = [0; 12];
-    let (first, rest) = key.split_at_mut(4);
-    first.copy_from_slice(&node.0.to_be_bytes());
-    rest.copy_from_slice(&stamp.0.to_be_bytes());
-    key
 }

@@ -33,6 +33,12 @@ pub fn floor_key(gid: GroupId) -> Vec<u8> {
     [&gid.0.to_be_bytes()[..], &[2]].concat()
 }
 
+/// The key in `Keyspace::APPLIED` that says that all pieces of a group are deleted. A start then reads none of their
+/// files, so damage in those does not matter.
+pub fn no_pieces_key(gid: GroupId) -> Vec<u8> {
+    [&gid.0.to_be_bytes()[..], &[3]].concat()
+}
+
 /// The keys of a group's records in a plain keyspace.
 pub fn records_span(gid: GroupId) -> KeySpan {
     (gid.0.to_be_bytes().to_vec(), (gid.0 + 1).to_be_bytes().to_vec())

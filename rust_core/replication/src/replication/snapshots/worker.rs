@@ -18,7 +18,7 @@ use phantom_runtime::{Mailbox, Service, WorkerWaker};
 use super::chunk::Header;
 use super::source::Source;
 use crate::replication::error::{Error, Result};
-use crate::replication::groups::stored::{floor_key, members_key, spans};
+use crate::replication::groups::stored::{floor_key, members_key, no_pieces_key, spans};
 use crate::replication::workers::EngineWorker;
 use crate::replication::workers::apply::{self, Applier, Mark, mark_key};
 
@@ -186,7 +186,7 @@ impl Worker {
         engine.set_gc(Keyspace::DATA, rows, 0, Arc::default())?;
         let mut ops = Batch::new();
         ops.delete(Keyspace::APPLIED, &mark_key(gid)).delete(Keyspace::APPLIED, &floor_key(gid));
-        ops.delete(Keyspace::APPLIED, &crate::pieces::no_pieces_key(gid));
+        ops.delete(Keyspace::APPLIED, &no_pieces_key(gid));
         if is_dropped {
             ops.delete(Keyspace::APPLIED, &members_key(gid));
             // The entries must not hold the log while the purge runs.

@@ -29,8 +29,8 @@ use phantom_runtime::{Mailbox, Service, WorkerWaker};
 use super::super::error::{Error, Result};
 use super::super::snapshots;
 use super::chunk::{Chunk, Logged, first_entries, is_bulk};
+use super::values::Values;
 use crate::entry::{BatchBody, involves_pieces};
-use crate::pieces::Values;
 
 /// How much of a range is applied in one engine batch, in bytes of entries.
 const CHUNK_BYTES: usize = 1 << 20;

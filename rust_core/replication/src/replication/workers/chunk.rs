@@ -12,10 +12,11 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 use super::super::error::{Error, Result};
 use super::super::groups::stored::members_key;
 use super::apply::{Applied, Mark, mark_key};
+use super::values::{Change, Values};
 use crate::entry::{
     BatchBody, Decoded, MalformedEntry, RunBody, decode_entry, has_references, involves_pieces,
 };
-use crate::pieces::{Change, Values, referenced};
+use crate::pieces::referenced;
 
 /// An entry with its term.
 pub type Logged = (u64, Arc<[u8]>);

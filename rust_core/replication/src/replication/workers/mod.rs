@@ -2,6 +2,7 @@
 
 pub mod apply;
 mod chunk;
+mod values;
 
 use std::sync::Arc;
 use std::time::Duration;
