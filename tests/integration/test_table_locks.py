@@ -157,3 +157,15 @@ def test_nextval_that_waited_for_a_drop_finds_no_sequence(three: Three) -> None:
     draw = blocked(b, "SELECT nextval('s')", observer=observer)
     a.execute("COMMIT")
     assert draw() == "42P01"
+
+
+def test_reindexing_a_schema_fails_no_writer_of_two_tables(three: Three) -> None:
+    a, b, observer = three
+    a.execute("CREATE INDEX ON t (v); CREATE TABLE u (v int UNIQUE)")
+    [(schema,)] = a.execute("SELECT current_schema")
+    a.execute("BEGIN; INSERT INTO u VALUES (1)")
+    finish = blocked(b, f"REINDEX SCHEMA {schema}", observer=observer)
+    a.execute("INSERT INTO t VALUES (2, 20); COMMIT")
+    assert finish() == "REINDEX"
+    assert result(b, "SELECT k FROM t WHERE v = 20") == [(2,)]
+    assert result(b, "INSERT INTO u VALUES (1)") == "23505"

@@ -350,7 +350,19 @@ COMMENT ON INDEX rebuilt_once IS 'also kept'
 
 INSERT INTO rebuilt VALUES (1, 'a'), (2, 'b')
 
+CREATE VIEW rebuilt_index AS SELECT relname FROM pg_class WHERE oid = 'rebuilt_v'::regclass
+
+BEGIN READ ONLY
+
 REINDEX TABLE rebuilt
+
+COMMIT
+
+TABLE rebuilt_index
+
+DROP VIEW rebuilt_index
+
+SELECT k FROM rebuilt WHERE v = 'b'
 
 REINDEX TABLE CONCURRENTLY rebuilt
 

@@ -11,10 +11,12 @@ from phantomdb.control.catalog.statements.context import Context
 
 @dataclass(frozen=True, slots=True)
 class Reindex:
-    """Gives some indexes of `tables` new OIDs and new storage, which the core then fills."""
+    """Gives some indexes of `tables` new storage, which the core then fills."""
 
     tables: Sequence[Table]
     indexes: frozenset[int]
+    #: Whether they also get new OIDs, so that the core takes them for those of a CREATE INDEX.
+    renumbers: bool = True
 
     @property
     def oids_needed(self) -> int:
@@ -27,7 +29,11 @@ class Reindex:
         return updated(*(self._rebuilt(table, unused) for table in self.tables))
 
     def _rebuilt(self, table: Table, unused: Iterator[int]) -> Table:
-        oids = {it.oid: next(unused) for it in table.indexes if it.oid in self.indexes}
+        oids = {
+            it.oid: next(unused) if self.renumbers else it.oid
+            for it in table.indexes
+            if it.oid in self.indexes
+        }
         # An index keeps its text and its position, which pair it with that of a parent table.
         indexes = tuple(
             replace(it, oid=oids[it.oid], storage_id=next(unused)) if it.oid in oids else it
@@ -42,4 +48,4 @@ class Reindex:
 def reindex(context: Context) -> Reindex:
     """REINDEX."""
     tables = [it for it in context.targets() if isinstance(it, Table)]
-    return Reindex(tables, frozenset(context.rebuilt_indexes))
+    return Reindex(tables, frozenset(context.rebuilt_indexes), renumbers=False)

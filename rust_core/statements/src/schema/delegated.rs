@@ -58,6 +58,11 @@ impl SchemaChange {
         statement.reindex.as_ref()
     }
 
+    /// The OIDs of the indexes that it builds again.
+    pub fn rebuilt_indexes(&self) -> &[u32] {
+        self.reindex().map_or(&[], |it| &it.indexes)
+    }
+
     /// Whether it is a CREATE INDEX or a REINDEX.
     pub fn is_index_build(&self) -> bool {
         matches!(self, Self::CreateIndex(_)) || self.reindex().is_some()

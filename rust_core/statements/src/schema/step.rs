@@ -23,6 +23,8 @@ pub struct Step {
     pub is_copy: bool,
     /// Set if it fills a materialized view: the owner, as whom it runs.
     pub owner: Option<String>,
+    /// Whether it is maintenance that commits by itself, unless its statement is part of a larger transaction.
+    pub commits: bool,
 }
 
 impl Step {
@@ -35,6 +37,7 @@ impl Step {
             emptied: None,
             is_copy: false,
             owner: None,
+            commits: false,
         }
     }
 
@@ -43,7 +46,7 @@ impl Step {
         let kind = match self.owner {
             Some(_) => StepKind::Refresh,
             None if self.is_copy => StepKind::Copy,
-            None if is_maintenance => StepKind::Maintenance,
+            None if is_maintenance || self.commits => StepKind::Maintenance,
             None => return None,
         };
         Some(Exemptions { kind, untouched: self.untouched.clone(), emptied: self.emptied })

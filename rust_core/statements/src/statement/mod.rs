@@ -645,6 +645,7 @@ impl Prepared {
             return Some(call.function.shown());
         }
         match &self.body {
+            Body::Schema(change) if change.reindex().is_some() => None,
             Body::Query(planned) if writes_temporary(planned) || self.is_analysis() => None,
             Body::Query(_) if self.is_merge() => Some("MERGE".to_owned()),
             Body::Query(planned) if planned.query.is_write() => {

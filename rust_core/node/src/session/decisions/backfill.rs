@@ -72,7 +72,9 @@ impl Filling {
                 is_move && tables().all(|it| it.storage_id != source.storage_id)
             };
             let is_new = |index: &&Index| {
-                let is_old = |old: &Index| old.oid == index.oid;
+                let is_old = |old: &Index| {
+                    old.oid == index.oid && !change.rebuilt_indexes().contains(&old.oid)
+                };
                 (source.storage_id != target.storage_id || !source.indexes.iter().any(is_old))
                     && index.method.has_entries()
                     && (is_online || !index.is_global(target))

@@ -85,7 +85,7 @@ fn check_detachable(
     Ok(())
 }
 
-/// A rebuilt index has a new OID, so the deferred check of the old one would not run.
+/// A rebuild would report the duplicates whose check is deferred.
 fn check_reindexable(pg: &PgSession, change: &SchemaChange) -> Result<()> {
     let Some(reindex) = change.reindex() else { return Ok(()) };
     let is_owed = |oid| owes_unique_check(pg, oid) && reindex.indexes.contains(&oid);

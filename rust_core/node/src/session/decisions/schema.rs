@@ -243,16 +243,18 @@ impl Session {
 
         // Find the work that precedes and follows the write.
         self.has_changed_prefixes |= needs_barrier(&catalog, &objects);
-        let (fills, is_online) = match body {
-            Some(Body::Schema(bound)) => filling.fills(bound, &catalog, &objects),
-            _ => (Vec::new(), false),
-        };
+        let bound = if let Some(Body::Schema(bound)) = body { Some(bound) } else { None };
+        let (fills, is_online) =
+            bound.map(|it| filling.fills(it, &catalog, &objects)).unwrap_or_default();
         let filled = fills.iter().flat_map(|fill| fill.indexes.iter().copied()).collect();
-        let rules = new_rules(&catalog, &objects, &filled);
+        let rules = new_rules(
+            &catalog,
+            &objects,
+            bound.map_or(&[], SchemaChange::rebuilt_indexes),
+            &filled,
+        );
         let validation = Validation::new(&catalog, database, features);
-        if let (Some(validation), Some(Body::Schema(bound))) = (&validation, body)
-            && let Some(puts) = validation.puts(bound, &objects)
-        {
+        if let Some(puts) = validation.as_ref().and_then(|it| it.puts(bound?, &objects)) {
             return Ok(Some(change.write(puts, Enforcement { shard_puts: Map::new(), rules })));
         }
         self.new_indexes.extend(super::builds::new_indexes(&catalog, &objects));
@@ -477,16 +479,19 @@ fn needs_barrier(catalog: &CatalogSnapshot, objects: &OwnObjects) -> bool {
     })
 }
 
-/// The new foreign keys, and the new indexes that are not `filled`, by table OID. They must be enforced on
+/// The new foreign keys, and the new or `rebuilt` indexes that are not `filled`, by table OID. They must be enforced on
 /// existing rows. So must a foreign key that has lost partitions, which then follow it in the list.
 fn new_rules(
     catalog: &CatalogSnapshot,
     objects: &OwnObjects,
+    rebuilt: &[u32],
     filled: &Set<u32>,
 ) -> Vec<(u32, Vec<u32>)> {
     let of_table = |(oid, object): &(u32, Option<Object>)| {
         let (old, new) = (catalog.table_by_oid(*oid)?, object.as_ref()?.table()?);
-        let is_new = |index: &&Index| old.indexes.iter().all(|old| old.oid != index.oid);
+        let is_new = |index: &&Index| {
+            rebuilt.contains(&index.oid) || old.indexes.iter().all(|old| old.oid != index.oid)
+        };
         let indexes = new
             .indexes
             .iter()

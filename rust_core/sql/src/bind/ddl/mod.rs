@@ -49,6 +49,11 @@ pub(super) fn statement(binder: &mut Binder<'_>, node: &Node) -> Result<Option<B
     if let Node::SecLabelStmt(label) = node {
         return labels::security_label(binder, label).map(Some);
     }
+    if let Node::ReindexStmt(statement) = node
+        && statement.relation.is_none()
+    {
+        return reindex::table_by_table(binder, statement).map(Some);
+    }
     let Some(body) = schema_statement(binder, node)? else { return Ok(None) };
     binder.partition_steps = inherit::steps(binder, node, &body)?;
     Ok(Some(body))

@@ -7,12 +7,13 @@ use std::sync::Arc;
 use pg_query::protobuf::{self, ReindexObjectType as Kind};
 use phantom_base::{Error, Map, Result, sqlstate};
 use phantom_query::catalog::{CatalogSnapshot, Index, Table, Term};
-use phantom_types::{Datum, FIRST_USER_OID, NO_TYPMOD, TypeId, format, is_temporary};
+use phantom_types::{Datum, FIRST_USER_OID, NO_TYPMOD, TypeId, format, is_temporary, quoted};
 
 use crate::bind::access::{check_owner, check_usage};
 use crate::bind::stored::formulas::formulas_of;
 use crate::bind::{Binder, Node, inner, objects};
-use crate::schema::Reindex;
+use crate::schema::{Reindex, Step};
+use crate::statement::{Body, Utility};
 
 pub(super) fn bind(binder: &mut Binder<'_>, statement: &protobuf::ReindexStmt) -> Result<Reindex> {
     // Its privileges are checked only here.
@@ -46,6 +47,26 @@ pub(super) fn bind(binder: &mut Binder<'_>, statement: &protobuf::ReindexStmt) -
         }
     }
     Ok(bound)
+}
+
+/// Binds the REINDEX of a schema or a database as a step for each table. Holding them all could deadlock with any writer.
+pub(super) fn table_by_table(
+    binder: &mut Binder<'_>,
+    statement: &protobuf::ReindexStmt,
+) -> Result<Body> {
+    let Reindex { tables, is_concurrent, .. } = bind(binder, statement)?;
+    let step = |table: &Arc<Table>| {
+        let (schema, name) = (quoted(&table.schema), quoted(&table.name));
+        Step {
+            commits: true,
+            ..Step::of(format!("REINDEX (CONCURRENTLY {is_concurrent}) TABLE {schema}.{name}"))
+        }
+    };
+    Ok(Body::Utility(Utility::Vacuum {
+        tag: "REINDEX",
+        notices: Vec::new(),
+        steps: tables.iter().map(step).collect(),
+    }))
 }
 
 fn is_concurrent(binder: &Binder<'_>, options: &[protobuf::Node]) -> Result<bool> {
@@ -91,6 +112,10 @@ fn tables_of(binder: &Binder<'_>, statement: &protobuf::ReindexStmt) -> Result<V
             check_usage(binder, &table.schema)?;
             check_owner(binder, table.access.owner, "index", &range.relname)?;
             with_partitions(catalog, &table)
+        }
+        // The whole statement has checked the privileges. The table may have been dropped since.
+        (_, Some(range)) if binder.step_kind().is_some() => {
+            catalog.table(&range.schemaname, &range.relname).into_iter().cloned().collect()
         }
         (_, Some(range)) => {
             let table = binder.look_up(range).map_err(|error| error.with_position(0))?;

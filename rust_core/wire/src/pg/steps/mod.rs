@@ -39,6 +39,8 @@ pub(super) struct Steps {
     is_call: bool,
     /// See `SchemaChange::reads_newest_rows`.
     reads_newest: bool,
+    /// Whether their transaction has nothing else, so that `Step::commits` applies.
+    are_alone: bool,
     /// In a routine: the origins and the values of the variables that the steps can read.
     variables: Option<(Arc<NestedUse>, Vec<Datum>)>,
 }
@@ -74,6 +76,11 @@ impl Steps {
             settings.enter_restricted(owner);
         }
         Some(self.binding(next))
+    }
+
+    /// Whether the current step, which has run, must still commit.
+    fn take_commit(&mut self) -> bool {
+        self.are_alone && self.left.front_mut().is_some_and(|it| std::mem::take(&mut it.commits))
     }
 
     /// Refuses a statement that a routine may not run while the current step calls it.
@@ -167,7 +174,8 @@ impl PgSession {
     /// Runs steps in order, then resumes the activity `of`.
     pub(super) fn run_steps(&mut self, steps: &[Step], of: Activity) {
         let left = steps.iter().cloned().collect();
-        let steps = Steps { left, ..Steps::default() };
+        let are_alone = !self.transaction.is_known && !self.is_in_block();
+        let steps = Steps { left, are_alone, ..Steps::default() };
         self.steps = Some(Box::new(steps));
         self.answer_later(Outcome::Done { rows: 0, notices: Vec::new() }, of);
     }
@@ -208,6 +216,11 @@ impl PgSession {
         let failure = match outcome {
             Outcome::Failed(error) if is_step => steps.failure(&error),
             Outcome::Done { rows, notices } => {
+                if is_step && steps.take_commit() {
+                    self.steps = Some(steps);
+                    self.ask(Request::Commit, Activity::Stepping);
+                    return None;
+                }
                 if is_step {
                     steps.left.pop_front();
                 } else {
