@@ -6,16 +6,20 @@ from types import SimpleNamespace
 from unittest.mock import AsyncMock, Mock
 
 import pytest
+import trio
 
 from phantomdb.base.errors import Corrupted, UsageError
 from phantomdb.base.world import Address
 from phantomdb.control.cluster.formation import Self
+from phantomdb.control.cluster.joining import admission
 from phantomdb.control.repair.plan import REPAIRS_MAX
 from phantomdb.control.repair.record import Record
+from phantomdb.core.messages import Refusal
 from phantomdb.server.node import replacement
 
 OWN = Self(b"", "n3", *[Address("h", 3)] * 3)
 DAMAGE = Corrupted("a bad frame")
+EIO = Corrupted("CURRENT is damaged at byte 0: input/output error")
 
 
 @pytest.fixture
@@ -70,3 +74,66 @@ async def test_a_node_without_room_for_a_second_copy_keeps_its_id(tmp_path, join
         await started(tmp_path, node=3).rejoin(DAMAGE, OWN, None)
     assert "no room" in raised.value.hint
     joiner.assert_not_called()
+
+
+@pytest.mark.parametrize(("errors", "node"), [([EIO] * 3, 3), ([EIO] * 4, 4), ([DAMAGE], 4)])
+async def test_only_a_passing_read_error_leaves_a_node_its_id(
+    autojump_clock, tmp_path, joiner, errors, node
+):
+    del autojump_clock
+    open_node = AsyncMock(side_effect=[*errors, "open"])
+    assert await started(tmp_path, node=3).open_or_rejoin(open_node, OWN, None) == "open"
+    assert started(tmp_path).record.node == node
+    assert joiner.called == (node == 4)
+
+
+@pytest.mark.parametrize(
+    ("first", "opens"),
+    [(Refusal("NEEDED", ""), True), (Refusal("IN_DOUBT", ""), False), (OSError(), False)],
+)
+async def test_a_waiting_node_opens_again_unless_it_may_be_admitted(
+    autojump_clock, tmp_path, monkeypatch, first, opens
+):
+    del autojump_clock
+    member = Address("h", 1)
+    found = Mock(addresses={member: ""}, problems={})
+    monkeypatch.setattr(replacement.Discovery, "find", AsyncMock(return_value=found))
+    probe_all = AsyncMock(return_value={member: 7})
+    monkeypatch.setattr("phantomdb.control.cluster.joining.joiner.probe_all", probe_all)
+    ask = AsyncMock(side_effect=[first, *[Refusal("NOT_READY", "")] * 10_000])
+    open_node = AsyncMock(side_effect=[*[EIO] * 5, "open"])
+    with trio.move_on_after(60):
+        await started(tmp_path, node=3).open_or_rejoin(open_node, OWN, ask)
+    assert open_node.call_count == (6 if opens else 4)
+    assert not (tmp_path / "damaged").exists()
+
+
+@pytest.mark.parametrize(
+    ("hangs", "former_id", "code"),
+    [("read", 3, "NOT_READY"), ("update", 3, "IN_DOUBT"), ("update", 0, "NOT_READY")],
+)
+async def test_a_member_says_whether_a_rejoin_may_still_commit(
+    autojump_clock, monkeypatch, hangs, former_id, code
+):
+    del autojump_clock
+
+    async def hang(*_):
+        await trio.sleep_forever()
+
+    monkeypatch.setattr(admission, "check_joiner", Mock())
+    monkeypatch.setattr(admission, "decide", Mock())
+    membership = Mock(read=AsyncMock(return_value=Mock(live={}, named=lambda _: None)))
+    setattr(membership, hangs, hang)
+    member = admission.Admission(Mock(), membership, Mock(), ())
+    assert (await member.answer(Mock(lan="", former_id=former_id), None)).code == code
+
+
+async def test_a_passing_read_error_does_not_erase_the_record(
+    autojump_clock, tmp_path, monkeypatch
+):
+    del autojump_clock
+    with monkeypatch.context() as outage:
+        outage.setattr("pathlib.Path.read_bytes", Mock(side_effect=OSError))
+        node = started(tmp_path, segments={"1": "a bad frame"})
+    await node.open_or_rejoin(AsyncMock(), OWN, None)
+    assert node.record.segments

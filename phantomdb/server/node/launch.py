@@ -162,7 +162,7 @@ class Launcher:
         nursery.start_soon(reactor.run)
         nursery.start_soon(self._keep_publishing_state)
 
-        node = self._node = await self._join(joining, own, dialler)
+        node = self._node = await self._replacement.open_or_rejoin(joining.join, own, dialler.ask)
         node.resp.has_shortcut = settings.resp_shortcut
         read_port = listeners.readers[0].address.port if listeners.readers else 0
         parts = self._parts = Parts(
@@ -199,14 +199,6 @@ class Launcher:
         reactor.open_clients()
         self._publish_state()
         self._say(parts.membership.own, listeners, say_ready)
-
-    async def _join(self, joining: Joining, own: Self, dialler: Dialler) -> Node:
-        """Open the data directory. If it is damaged, rejoin the cluster with an empty one."""
-        try:
-            return await joining.join(own)
-        except Corrupted as damage:
-            await self._replacement.rejoin(damage, own, dialler.ask)
-        return await joining.join(own)
 
     def _serving(self, listeners: Listeners, own: Self) -> Listening:
         return Listening(

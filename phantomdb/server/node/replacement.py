@@ -9,10 +9,11 @@ No core is open meanwhile, so this module may block on the disk.
 
 import fcntl
 import logging
+import math
 import os
 import shutil
-from collections.abc import Iterator
-from contextlib import contextmanager
+from collections.abc import Awaitable, Callable, Iterator
+from contextlib import contextmanager, suppress
 from dataclasses import replace
 from pathlib import Path
 
@@ -23,12 +24,17 @@ from phantomdb.base.settings import NodeSettings
 from phantomdb.base.world import Address, World
 from phantomdb.control.cluster.formation import Ask, Self
 from phantomdb.control.cluster.joining.discovery import Discovery
-from phantomdb.control.cluster.joining.joiner import Joiner, join_request, store_welcome
+from phantomdb.control.cluster.joining.joiner import (
+    Joiner,
+    NotAdmitted,
+    join_request,
+    store_welcome,
+)
 from phantomdb.control.cluster.nodes import NodeList
 from phantomdb.control.repair.files import log_damage
 from phantomdb.control.repair.plan import BAD_DISK, NO_ROOM, REPAIRS_MAX, blames_disk
 from phantomdb.control.repair.record import Record
-from phantomdb.core import claim
+from phantomdb.core import Node, claim
 from phantomdb.core.messages.membership import Welcome
 from phantomdb.server.node.world import RealWorld
 
@@ -38,6 +44,9 @@ RECORD = "integrity"
 KEPT = "damaged"
 #: How often a member's refusal is tried again, a second apart. It may not have noticed the restart.
 REFUSALS_MAX = 15
+#: The pauses before a directory is opened again after `EIO`, and the interval during the rejoin.
+REOPEN_PAUSES_S = (1.0, 2.0, 4.0)
+REOPEN_S = 15.0
 #: All that a node stores. Without the first, the rest cannot be opened.
 _DATA = ("CURRENT", "candidate", "manifest-*", "log", "tables", "indexes", "vectors")
 _RUNBOOK = 'See "Data is corrupt" in the runbooks.'
@@ -51,6 +60,7 @@ class Replacement:
         self._world = world
         self._directory = Path(settings.directory)
         self._joiner: Joiner | None = None
+        self._is_record_unreadable = False
         self.record = self._read()
 
     @property
@@ -85,8 +95,36 @@ class Replacement:
             return False
         return True
 
+    async def open_or_rejoin(
+        self, open_node: Callable[[Self], Awaitable[Node]], own: Self, ask: Ask
+    ) -> Node:
+        """Open the data directory. If it is damaged, rejoin the cluster with an empty one."""
+        pauses_s = iter(REOPEN_PAUSES_S)
+        # The record may name damage that recovery would not notice.
+        while self._is_record_unreadable and (pause_s := next(pauses_s, None)):
+            await trio.sleep(pause_s)
+            self.record = self._read()
+        if self._is_record_unreadable:
+            log_damage(f"{self._directory / RECORD} cannot be read, and is written anew")
+
+        while True:
+            try:
+                return await open_node(own)
+            except Corrupted as error:
+                damage = error
+            if _may_pass(damage) and (pause_s := next(pauses_s, None)):
+                logger.warning("%s; trying again in %g s", damage.message, pause_s)
+                await trio.sleep(pause_s)
+                continue
+            with suppress(NotAdmitted):
+                await self.rejoin(damage, own, ask)
+                return await open_node(own)
+
     async def rejoin(self, damage: Corrupted, own: Self, ask: Ask) -> None:
-        """Make the directory that of a new member. Raises `Corrupted` if that is not allowed."""
+        """Make the directory that of a new member. Raises `Corrupted` if that is not allowed.
+
+        Raises `NotAdmitted` when it is time to try an unreadable directory again.
+        """
         record = self.record
         log_damage(damage.message)
         if not record.peers:
@@ -132,7 +170,7 @@ class Replacement:
         refusal = ""
         for _ in range(REFUSALS_MAX):
             try:
-                return await self._joiner.run()
+                return await self._joiner.run(REOPEN_S if _may_pass(damage) else math.inf)
             except Refused as error:
                 refusal = error.message
             await trio.sleep(1)
@@ -171,12 +209,14 @@ class Replacement:
 
     def _read(self) -> Record:
         path = self._directory / RECORD
+        self._is_record_unreadable = False
         try:
             record = Record.decode(path.read_bytes())
         except (FileNotFoundError, NotADirectoryError, PermissionError):
             return Record()  # The directory is new, or its opening reports the error.
         except OSError:
-            record = None
+            self._is_record_unreadable = True
+            return Record()
         if record is None:
             log_damage(f"{path} is damaged, and is written anew")
         return record or Record()
@@ -192,6 +232,11 @@ class Replacement:
         _sync(aside)
         aside.rename(self._directory / RECORD)
         _sync(self._directory)
+
+
+def _may_pass(damage: Corrupted) -> bool:
+    """Whether a read has failed with `EIO`, which an outage of the storage causes too."""
+    return "input/output error" in damage.message
 
 
 def _sync(path: Path) -> None:

@@ -100,13 +100,15 @@ class Admission:
         """Admit a node or refuse it. `certified` is the name in its certificate, if TLS is used."""
         if join.lan and join.lan not in self._lans:
             return Refusal("NOT_READY", "does not belong to the cluster that its beacon names")
+        proposed = trio.Event()
+        why = "it reaches no majority of its cluster"
         try:
             check_joiner(join, certified, self._membership.common_features())
             with trio.move_on_after(ADMIT_S):
                 async with self._turn:
                     while True:
                         with suppress(Conflict):
-                            return await self._admit(join)
+                            return await self._admit(join, proposed)
         except JoinRefused as error:
             # A node that rejoins keeps asking while it is needed, and logs the reason itself.
             passing = ("NOT_READY", "NEEDED") if join.former_id else ("NOT_READY",)
@@ -114,14 +116,17 @@ class Admission:
                 logger.warning("%s at %s may not join: %s", join.name, join.address, error)
             return error.refusal
         except PhantomError as error:
-            return Refusal("NOT_READY", f"cannot add a node yet: {error.message}")
-        return Refusal("NOT_READY", "cannot add a node yet: it reaches no majority of its cluster")
+            why = error.message
+        # A node that rejoins must not return to an id whose removal may still commit.
+        code = "IN_DOUBT" if join.former_id and proposed.is_set() else "NOT_READY"
+        return Refusal(code, f"cannot add a node yet: {why}")
 
-    async def _admit(self, join: Join) -> Welcome:
+    async def _admit(self, join: Join, proposed: trio.Event) -> Welcome:
         seen = await self._membership.read()
         nodes = decide(seen, join)
         if nodes is not seen:
             await self._check_displaced(seen, join)
+            proposed.set()
             nodes = await self._commit(nodes)
         node = self._node
         return Welcome(

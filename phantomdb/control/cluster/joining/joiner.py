@@ -4,6 +4,7 @@ Every round probes all addresses at once, and then sends `Join` to one member at
 node never enters two clusters.
 """
 
+import math
 from dataclasses import replace
 
 import trio
@@ -72,6 +73,10 @@ def store_welcome(directory: str, welcome: Welcome, nodes: NodeList) -> None:
     )
 
 
+class NotAdmitted(Exception):
+    """The joiner's patience has run out, and none of its requests can take effect."""
+
+
 class Joiner:
     """Joins one empty node to an existing cluster."""
 
@@ -81,14 +86,21 @@ class Joiner:
         self._join = join
         self._discovery = discovery
         self._ask = ask
+        self._may_be_admitted = False
         #: The sources and addresses that have not led to a cluster, and why.
         self.missing: dict[str, str] = {}
 
-    async def run(self) -> tuple[Welcome, NodeList]:
-        """Return once a member has admitted this node. Raises `Refused` or `UsageError`."""
+    async def run(self, patience_s: float = math.inf) -> tuple[Welcome, NodeList]:
+        """Return once a member has admitted this node. Raises `Refused` or `UsageError`.
+
+        Raises `NotAdmitted` after `patience_s`, unless the outcome of a request is unknown.
+        """
+        deadline = trio.current_time() + patience_s
         waiting = Waiting()
         while (admitted := await self._round()) is None:
             waiting.say(self.missing)
+            if trio.current_time() >= deadline and not self._may_be_admitted:
+                raise NotAdmitted
             await trio.sleep(ROUND_S)
         return admitted
 
@@ -124,9 +136,10 @@ class Joiner:
         """Return a member's admission, or why to ask again. Raises `Refused`."""
         join = replace(self._join, lan=lan)
         answer = await try_asking(self._ask, address, join, timeout_s=ADMIT_S + 1)
+        self._may_be_admitted |= not isinstance(answer, Refusal) or answer.code == "IN_DOUBT"
         if isinstance(answer, str):
             return "does not answer requests to join; it may run an older release"
-        passing = ("NOT_READY", "NEEDED") if self._rejoins else ("NOT_READY",)
+        passing = ("NOT_READY", "NEEDED", "IN_DOUBT") if self._rejoins else ("NOT_READY",)
         if isinstance(answer, Refusal) and answer.code in passing:
             return answer.detail
         if isinstance(answer, Refusal):
