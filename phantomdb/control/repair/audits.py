@@ -26,6 +26,11 @@ class DerivedIndex:
     storage_id: int
     name: str
 
+    @property
+    def id(self) -> tuple[int, int]:
+        """Its relation and storage id, which are the same on all replicas."""
+        return self.relation, self.storage_id
+
 
 async def list_indexes(peers: Peers, node: int) -> list[DerivedIndex]:
     """Return the indexes of a node. Raises `PhantomError`."""

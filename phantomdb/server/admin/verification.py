@@ -19,11 +19,15 @@ from phantomdb.control.repair.peers import Peers
 from phantomdb.control.sharding.rebalancing.survey import Survey
 from phantomdb.server.admin.check import Check
 from phantomdb.server.admin.consistency import check_tables
+from phantomdb.server.admin.consistency.derived import Required, required_indexes
 
 logger = logging.getLogger("phantomdb.repair")
 
 #: The checks, in the order in which they run.
 CHECKS = ("files", "replicas", "search", "tables")
+#: How long a node may take to open a new index, and how often it is asked.
+OPEN_S = 5.0
+OPEN_LOOK_S = 0.25
 
 
 @dataclass(slots=True)
@@ -130,28 +134,64 @@ class Verifier:
 
     async def _check_search(self, check: Check) -> None:
         check.unit, check.counts = "indexes", {"rows": 0}
+        required = await self._required(check)
+        missed: dict[int, set[tuple[int, int]]] = {}
 
         async def check_node(node: int) -> None:
-            name = self._peers.name_of(node)
             try:
-                indexes = await list_indexes(self._peers, node)
+                missed[node] = await self._audit_node(check, node, required.get(node, {}))
             except PhantomError as error:
-                check.add([], [f"the indexes of {name}: {error.message}"])
-                return
-            check.total += len(indexes)
-            for index in indexes:
-                try:
-                    rows, finding = await audit(self._peers, index)
-                except PhantomError as error:
-                    check.add([], [f"{index.name or 'a search index'} on {name}: {error.message}"])
-                else:
-                    check.counts["rows"] += rows
-                    check.add([f"{name}: {finding}"] if finding else [])
-                check.done += 1
+                check.add([], [f"the indexes of {self._peers.name_of(node)}: {error.message}"])
 
         async with trio.open_nursery() as nursery:
             for node in self._peers.node.members:
                 nursery.start_soon(check_node, node)
+
+        # An index that was dropped or moved meanwhile needs no audit.
+        if any(missed.values()):
+            for node, indexes in (await self._required(check)).items():
+                names = [name for it, name in indexes.items() if it in missed.get(node, ())]
+                check.add([], [f"{it} is not open on {self._peers.name_of(node)}" for it in names])
+
+    async def _required(self, check: Check) -> dict[int, Required]:
+        """Return the derived indexes that each node must have, or report why that is unknown."""
+        by_node: dict[int, Required] = {}
+        try:
+            indexes = await required_indexes(self._peers.node)
+            await self._survey.store.refresh()
+        except PhantomError as error:
+            check.add([], [f"the list of indexes: {error.message}"])
+            return by_node
+        for (relation, storage_id), name in indexes.items():
+            for node in self._members((relation >> 32) + 1):
+                by_node.setdefault(node, {})[relation, storage_id] = name
+        return by_node
+
+    async def _audit_node(
+        self, check: Check, node: int, required: Required
+    ) -> set[tuple[int, int]]:
+        """Audit a node's open indexes, and return the required ones that were not audited."""
+        name = self._peers.name_of(node)
+        indexes = await list_indexes(self._peers, node)
+        with trio.move_on_after(OPEN_S):
+            while required.keys() - {it.id for it in indexes}:
+                await trio.sleep(OPEN_LOOK_S)
+                indexes = await list_indexes(self._peers, node)
+
+        check.total += len(indexes)
+        for index in indexes:
+            try:
+                rows, finding = await audit(self._peers, index)
+            except PhantomError as error:
+                check.add([], [f"{index.name or 'a search index'} on {name}: {error.message}"])
+            else:
+                check.counts["rows"] += rows
+                check.add([f"{name}: {finding}"] if finding else [])
+            check.done += 1
+
+        # The audit of an index that was closed meanwhile has no findings.
+        still_open = {it.id for it in await list_indexes(self._peers, node)}
+        return required.keys() - (still_open & {it.id for it in indexes})
 
     def _members(self, group: int) -> tuple[int, ...]:
         """Return the nodes with a replica. The learner of a shard is arriving or leaving."""

@@ -6,6 +6,7 @@ The checks read each group's leader and take no lock. Findings have names and co
 tables       lists the tables, and repeats a check that a schema change has disturbed
 indexes      compares stored entries with those that the rows should have
 constraints  the queries for orphans, and for duplicates under deferrable keys
+derived      the search and vector indexes that each replica must have
 snapshot     pages of rows at one timestamp, under a retention hold
 ```
 """
