@@ -467,3 +467,40 @@ def test_a_node_that_has_contradicted_the_leader_does_not_give_up_its_rows_to_re
     wait_until(node, "it is refused", lambda: "no majority agrees" in node.log.read_text()[start:])
     assert not (node.directory / "damaged").exists()
     node.kill()
+
+
+def test_a_learner_gets_no_vote_while_maintenance_delays_the_repair(tmp_path):
+    with running(tmp_path, nodes=1) as cluster:
+        cluster.add()
+        voter, learner = cluster.nodes
+        fill(cluster.nodes)
+        assert attempt("ha", "pause", "--address", voter.admin).returncode == 0
+        flip(*needle_of(voter))
+        with pytest.raises(psycopg.errors.DataCorrupted, match=TITLE):
+            rows(voter, NEEDLE_ROW)
+        learner.stop()
+        assert rows(voter, "SELECT length(v) FROM cold WHERE k = 7") == [(1_000,)]
+
+        learner.start()
+        assert attempt("ha", "resume", "--address", voter.admin).returncode == 0
+        wait_metric(voter, "repairs_total", 1)
+        assert rows(voter, SUM) == RIGHT
+
+
+def test_a_dispute_ends_although_one_of_two_copies_is_damaged_elsewhere(tmp_path):
+    with running(tmp_path, nodes=1) as cluster:
+        cluster.add()
+        voter, learner = cluster.nodes
+        fill(cluster.nodes)
+        path, offset = needle_of(learner)
+        damage.plant(learner, b"BAD")
+        assert "no majority agrees" in verify(voter, "--only", "replicas")[1][0]
+        flip(path, offset + 300_000)
+        restart(learner)
+        verify(voter, "--only", "replicas")
+        assert record_of(learner).disputed
+
+        rows(voter, "UPDATE cold SET v = 'right' WHERE k = 700 RETURNING k")
+        verify(voter, "--only", "replicas")
+        wait_metric(learner, "repairs_total", 1)
+        wait_healthy(cluster.nodes)

@@ -101,6 +101,28 @@ def test_a_whole_learner_is_reported():
     assert planned(fault, replicas=replicas, peers={2: damaged(2)}).last_copies == {7}
 
 
+@pytest.mark.parametrize(
+    "obstacle",
+    [{"hindrance": "no"}, {"disputed": {2}}, {"peers": {2: Peer(is_eligible=False)}}],
+    ids=["hindered", "disputed", "nofailover"],
+)
+def test_a_learner_that_no_repair_can_use_neither_votes_nor_counts_as_a_copy(obstacle):
+    fault = Fault("", frozenset({2}), 7)
+    replicas = dict.fromkeys((1, 2, 5), replace(ONLY, learners=(2,)))
+    steps = planned(fault, replicas=replicas, **obstacle)
+    assert steps.last_copies == {7}
+    assert steps.withheld == {1, 2, 5}
+    assert not planned(fault, replicas=replicas).withheld
+
+
+def test_stand_ins_vote_only_once_all_groups_of_the_file_have_one():
+    copied = replace(ONLY, learners=(2,))
+    steps = planned(FILE, replicas={3: ONLY, 4: copied})
+    assert steps.obstacles[FILE] == "no other node has a whole copy of group 3"
+    assert steps.withheld == {3, 4}
+    assert not planned(FILE, replicas={3: copied, 4: copied}).withheld
+
+
 def test_a_file_is_no_last_copy_while_one_of_its_groups_is_being_handed_over():
     assert not planned(FILE, replicas={3: ONLY, 4: LEADS}).last_copies
 

@@ -6,4 +6,5 @@ scrub     does both on a schedule                 claims    one repair of a grou
 record    the state that outlasts a restart       peers     calls between nodes
 sources   verifies the copies to repair from      rejoins   allows a node to rejoin
 faults    collects a node's damage                audits    checks search and vector indexes
+disputes  differences without a majority
 """

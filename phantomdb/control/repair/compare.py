@@ -12,6 +12,7 @@ import trio
 
 from phantomdb.base.errors import PhantomError, Refused
 from phantomdb.base.groups import ROWS_GROUP
+from phantomdb.control.repair.disputes import Span, bounded, read_spans
 from phantomdb.control.repair.peers import Peers
 from phantomdb.control.repair.plan import outvoted
 from phantomdb.core import Node
@@ -20,6 +21,9 @@ from phantomdb.core.integrity import Integrity
 
 #: The size of a range, in bytes of rows.
 RANGE_BYTES = 16 << 20
+#: The size of the ranges in which a dispute is located, and the most ranges that are split so.
+NARROW_BYTES = 64 << 10
+NARROWED_MAX = 4
 #: How often a range is tried before a failing replica is left out, and the pause in between.
 ATTEMPTS = 4
 AGAIN_S = 0.5
@@ -86,6 +90,11 @@ async def local_tables(node: Node, first: int, last: int) -> list[object]:
     return list((await Integrity(node.reactor).tables(first, last)).items())
 
 
+async def unpaced(_read_bytes: int) -> None:
+    """Let a comparison go on to its next range at once."""
+    await trio.lowlevel.checkpoint()
+
+
 class Comparison:
     """One comparison of one group."""
 
@@ -96,8 +105,11 @@ class Comparison:
         self._members = members
         self._nodes = list(members())
         self._copies = len(self._nodes)
-        self._outvoted: set[int] = set()
+        self.outvoted: set[int] = set()
         self._is_disputed = False
+        #: All ranges that differ. A dispute outvotes no node, so it covers them all.
+        self.differing: list[Span] = []
+        self._range_bytes = RANGE_BYTES
         self._tables: set[str] = set()
         #: The replicas that could not read some range, and the fewest that read any one range.
         self._damaged: set[int] = set()
@@ -112,7 +124,26 @@ class Comparison:
 
         `on_range` receives the bytes of each range.
         """
-        keys = KeyRange.of_group(self._group)
+        await self._scan(KeyRange.of_group(self._group), on_range)
+
+        finding = self._finding()
+        is_conclusive = await self._is_conclusive()
+        errors: dict[int, PhantomError] = {}
+        if finding or is_conclusive:
+            losers = [] if self._is_disputed else sorted(self.outvoted)
+            spans = await self._narrowed() if self._is_disputed else []
+            verdict = self._group, finding, losers, is_conclusive, spans
+            # A dispute also concerns a replica that was left out.
+            told = filter(self._peers.reaches, self._members())
+            _, errors = await self._peers.call_all(told, "verdict", *verdict)
+            self.failures += [it.message for it in errors.values()]
+        if not (is_conclusive or self._is_disputed or errors):
+            await self._settle()
+        for name in map(self._peers.name_of, sorted(self._damaged)):
+            self.failures.append(f"{name}: some rows are in a damaged file")
+        return finding
+
+    async def _scan(self, keys: KeyRange, on_range: Callable[[int], Awaitable[None]]) -> None:
         try:
             while first := await self._compare(keys):
                 await on_range(first.read_bytes)
@@ -123,18 +154,40 @@ class Comparison:
         except PhantomError as error:
             self.failures.append(error.message)
 
-        finding = self._finding()
-        is_conclusive = await self._is_conclusive()
-        if finding or is_conclusive:
-            losers = [] if self._is_disputed else sorted(self._outvoted)
-            verdict = self._group, finding, losers, is_conclusive
-            # A dispute also concerns a replica that was left out.
-            told = filter(self._peers.reaches, self._members())
-            _, errors = await self._peers.call_all(told, "verdict", *verdict)
+    async def _rescan(self, span: Span, range_bytes: int) -> "Comparison":
+        """Compare only a span, among the replicas that are left, and send no verdict."""
+        part = Comparison(self._peers, self._group, self._members)
+        part._nodes = list(self._nodes)
+        part._range_bytes = range_bytes
+        keys = KeyRange(self._group, bytes.fromhex(span.start), bytes.fromhex(span.end))
+        await part._scan(keys, unpaced)
+        return part
+
+    async def _narrowed(self) -> list[Span]:
+        """Return the disputed spans, so small that later damage nearby leaves them readable."""
+        spans = self.differing[NARROWED_MAX:]
+        for span in self.differing[:NARROWED_MAX]:
+            part = await self._rescan(span, NARROW_BYTES)
+            is_located = part.differing and all(map(part.has_covered, span.witnesses))
+            spans += part.differing if is_located else [span]
+        return bounded(spans)
+
+    async def _settle(self) -> None:
+        """End the recorded disputes whose rows agree now, although others were not compared."""
+        reached = filter(self._peers.reaches, self._members())
+        recorded, _ = await self._peers.call_all(reached, "spans", self._group)
+        settled = []
+        for span in read_spans(it for spans in recorded.values() for it in spans):
+            part = await self._rescan(span, RANGE_BYTES)
+            agreeing = {
+                it for it in self._nodes if part.has_covered(it) and not part.is_suspect(it)
+            }
+            # A replica that still differs must have received that verdict.
+            if part.outvoted <= self.outvoted and span.is_settled_by(agreeing, self._copies):
+                settled.append(span)
+        if settled:
+            _, errors = await self._peers.call_all(recorded, "settled", self._group, settled)
             self.failures += [it.message for it in errors.values()]
-        for name in map(self._peers.name_of, sorted(self._damaged)):
-            self.failures.append(f"{name}: some rows are in a damaged file")
-        return finding
 
     async def _is_conclusive(self) -> bool:
         """Whether a majority of the copies took part in every range, and all others that could.
@@ -151,7 +204,7 @@ class Comparison:
 
     def is_suspect(self, node: int) -> bool:
         """Whether the replicas differ, and no majority agrees with that of a node."""
-        return self._is_disputed or node in self._outvoted
+        return self._is_disputed or node in self.outvoted
 
     def has_covered(self, node: int) -> bool:
         """Whether a node's replica took part in every range that was compared."""
@@ -163,7 +216,7 @@ class Comparison:
         rows = f"rows of {listed(self._tables)} in group {self._group}"
         if self._is_disputed:
             return f"the replicas differ in {rows}, and no majority agrees"
-        names = " and ".join(map(self._peers.name_of, sorted(self._outvoted)))
+        names = " and ".join(map(self._peers.name_of, sorted(self.outvoted)))
         return f"{rows} on {names} differ from those of the majority"
 
     async def _compare(self, keys: KeyRange) -> Digest | None:
@@ -178,7 +231,7 @@ class Comparison:
                     raise
             else:
                 if not errors:
-                    await self._judge(digests)
+                    await self._judge(keys, digests)
                     self._damaged |= set(self._nodes) - digests.keys()
                     self._votes_min = min(self._votes_min, len(digests))
                     return next(iter(digests.values()))
@@ -207,7 +260,9 @@ class Comparison:
 
         span = [keys.group, keys.start, keys.end]
         for count, first in enumerate(self._nodes, 1):
-            results, errors = await self._peers.call_all([first], "digest", span, at, RANGE_BYTES)
+            results, errors = await self._peers.call_all(
+                [first], "digest", span, at, self._range_bytes
+            )
             if errors:
                 return {}, errors
             if results[first]:
@@ -218,7 +273,7 @@ class Comparison:
                 return {node: Digest(*fields) for node, fields in results.items() if fields}, errors
         raise Refused("all reachable replicas are damaged")
 
-    async def _judge(self, digests: dict[int, Digest]) -> None:
+    async def _judge(self, keys: KeyRange, digests: dict[int, Digest]) -> None:
         differing = {}
         for number in sorted({number for it in digests.values() for number in it.relations}):
             votes = {node: tuple(it.relations.get(number, ())) for node, it in digests.items()}
@@ -230,11 +285,17 @@ class Comparison:
         # Each replica collects the rows of dropped relations at its own pace.
         base = (self._group - 1) << 32
         names = await self._names(base + min(differing), base + max(differing))
+        differs = False
         for number, losers in differing.items():
             if number in names or number < _FIRST_USER_RELATION:
                 self._tables.add(names.get(number, "the catalog"))
-                self._outvoted |= losers or set()
+                self.outvoted |= losers or set()
                 self._is_disputed |= losers is None
+                differs = True
+        if differs:
+            end = next(iter(digests.values())).rest or keys.end
+            span = Span(keys.start.hex(), end.hex(), tuple(sorted(digests)))
+            self.differing.append(span)
 
     async def _names(self, first: int, last: int) -> dict[int, str]:
         """Ask the catalog's leader, since the local catalog may be damaged or emptied."""

@@ -1,10 +1,12 @@
 """Collects and logs a node's damage: from its core, its checks of files, and comparisons."""
 
 import logging
+from collections.abc import Sequence
 
 import trio
 
 from phantomdb.control.repair.compare import listed
+from phantomdb.control.repair.disputes import SpanFields, bounded, read_spans
 from phantomdb.control.repair.files import Files, log_damage
 from phantomdb.control.repair.plan import Fault
 from phantomdb.control.repair.record import RecordFile
@@ -59,7 +61,7 @@ class Faults:
         if count != self._incident_count or self._record.tables:
             self._incident_count = count
             await self.read_core()
-        for findings in (self._record.diverged, self._record.disputed):
+        for findings in (self._record.diverged, self._record.disputed, self._record.spans):
             for group in [it for it in findings if not self._node.find_group(int(it))]:
                 del findings[group]
 
@@ -117,14 +119,36 @@ class Faults:
         """Return the recorded difference without a majority in a group, or an empty text."""
         return [self._record.disputed.get(str(group), "")]
 
+    async def spans_of(self, group: int) -> list[object]:
+        """Return the recorded spans of a group's dispute."""
+        return list(self._record.spans.get(str(group), ()))
+
+    async def on_settled(self, group: int, settled: Sequence[SpanFields]) -> list[object]:
+        """Forget some spans of a dispute, which ends with the last of them."""
+        record, key = self._record, str(int(group))
+        if left := set(read_spans(record.spans.get(key, ()))) - set(read_spans(settled)):
+            record.spans[key] = sorted(left)
+        elif record.spans.pop(key, None):
+            record.disputed.pop(key, None)
+        await self._stored.save()
+        return []
+
     async def on_verdict(
-        self, group: int, finding: str, outvoted: list[int], is_conclusive: int
+        self,
+        group: int,
+        finding: str,
+        outvoted: list[int],
+        is_conclusive: int,
+        spans: Sequence[SpanFields] = (),
     ) -> list[object]:
         """Record the result of a comparison. A finding that outvotes no node has no majority."""
         record, key = self._record, str(int(group))
         known = record.disputed.get(key) or record.diverged.get(key)
         if is_conclusive:
             record.disputed.pop(key, None)
+            record.spans.pop(key, None)
+        if spans:
+            record.spans[key] = bounded(read_spans([*record.spans.get(key, ()), *spans]))
         if not finding:
             # The wrong rows may be in a range that this replica could not read.
             if not any(it.file.holds(group) for it in await self._core.damaged()):

@@ -48,6 +48,8 @@ VERIFIED_S = 600.0
 REPORTED_MAX = 5
 #: Stands for the node's own files among its damaged groups.
 _OWN_FILES = 0
+#: So many voters survive no failure, as with a stand-in.
+_PAIR = 2
 
 
 def _ready_learners(group: GroupStatus) -> frozenset[int]:
@@ -74,6 +76,9 @@ class Healer:
         self.hindrance: Callable[[], str] = str
         #: Restarts the process, which then finds its files damaged, and rejoins.
         self.restart: Callable[[], None] = lambda: None
+        #: Receives `Plan.withheld` whenever that or the damaged groups have changed.
+        self.on_damage: Callable[[Collection[int]], None] = lambda _: None
+        self._announced: tuple[set[int], set[int]] = (set(), set())
         #: The repairs that have ended since the start.
         self.repair_count = 0
         #: The groups that were emptied, until their snapshots are installed.
@@ -138,11 +143,16 @@ class Healer:
         for fault in faults:
             why = steps.obstacles.get(fault)
             lines.append(f"{fault.message}; " + (f"not repaired: {why}" if why else "under repair"))
+            if why and (pairs := [it for it in fault.groups if self._has_two_voters(it)]):
+                lines[-1] += f"; group {min(pairs)} needs both its voters running"
             groups |= fault.groups or {_OWN_FILES}
         if self._emptied and not faults:
             lines.append("snapshots are replacing its damaged replicas")
         lines += self._stored.record.disputed.values()
         self._roster.set_damage(lines[:REPORTED_MAX], groups)
+        if (groups, steps.withheld) != self._announced:
+            self._announced = groups, steps.withheld
+            self.on_damage(steps.withheld)
 
         for why in sorted(set(steps.obstacles.values()) - self._obstacles):
             logger.error(
@@ -239,6 +249,10 @@ class Healer:
         if not self._claims.grant(node, {*emptied, *sources}, trio.current_time()):
             raise Refused("another node is repairing one of the groups")
         return []
+
+    def _has_two_voters(self, group: int) -> bool:
+        status = self._node.find_group(group)
+        return status is not None and len(status.voters) == _PAIR
 
     def _is_installing(self, group: int) -> bool:
         status = self._node.find_group(group)

@@ -2,7 +2,7 @@
 
 from collections import Counter
 from collections.abc import Collection, Hashable, Iterable, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from phantomdb.base.groups import ROWS_GROUP
 
@@ -74,13 +74,22 @@ class Situation:
         return [it for it in self.replicas[group].voters if self.is_whole(it, group)]
 
     def has_whole_learner(self, group: int) -> bool:
-        """Whether a learner can take a group over, once `sharding.stand_ins` has promoted it."""
+        """Whether a learner may have a whole copy of a group."""
         return any(self.is_whole(it, group) for it in self.replicas[group].learners)
+
+    def after_promotions(self, withheld: Collection[int] = ()) -> "Situation":
+        """Return the situation once `sharding.stand_ins` has promoted learners in other groups."""
+        replicas = dict(self.replicas)
+        for group, replica in self.replicas.items():
+            whole = [it for it in replica.learners if self.is_whole(it, group)]
+            eligible = [it for it in whole if self.peers[it].is_eligible]
+            if eligible and len(replica.voters) == 1 and group not in withheld:
+                replicas[group] = replace(replica, voters=(*replica.voters, min(eligible)))
+        return replace(self, replicas=replicas)
 
     def has_whole_copy(self, group: int) -> bool:
         """Whether another node can serve a group, with rows that no replica contradicts."""
-        is_held = bool(self.whole_voters(group)) or self.has_whole_learner(group)
-        return is_held and group not in self.disputed
+        return bool(self.whole_voters(group)) and group not in self.disputed
 
     def can_append(self, node: int) -> bool:
         """Whether another node can acknowledge writes."""
@@ -110,6 +119,8 @@ class Plan:
     discards: list[int] = field(default_factory=list)
     #: Why faults cannot be repaired now.
     obstacles: dict[Fault, str] = field(default_factory=dict)
+    #: The groups whose stand-ins get no vote, since no repair could follow.
+    withheld: set[int] = field(default_factory=set)
 
 
 def blames_disk(repairs: Iterable[int], now_s: float) -> bool:
@@ -119,7 +130,8 @@ def blames_disk(repairs: Iterable[int], now_s: float) -> bool:
 
 def plan(seen: Situation) -> Plan:
     """Return the next steps of a node."""
-    steps = Plan(obstacles=_obstacles(seen))
+    steps = Plan(obstacles=_obstacles(seen), withheld=_withheld(seen))
+    promoted = seen.after_promotions(steps.withheld)
 
     # Leave the affected groups to whole copies, whether or not a repair is possible.
     steps.transfers = _transfers(seen)
@@ -127,7 +139,7 @@ def plan(seen: Situation) -> Plan:
         if fault.table is None:
             steps.quarantine |= fault.groups
             continue
-        served = {group for group in fault.groups if seen.has_whole_copy(group)}
+        served = {group for group in fault.groups if promoted.has_whole_copy(group)}
         steps.quarantine |= served
         # Until a leadership has moved, a failed read may be of rows that have another copy.
         if served != fault.groups and served.isdisjoint(steps.transfers):
@@ -144,6 +156,17 @@ def plan(seen: Situation) -> Plan:
         steps.sources = leaders
         steps.rejoins = any(fault.is_of_node for fault in repairable)
     return steps
+
+
+def _withheld(seen: Situation) -> set[int]:
+    """Return the groups that a second voter would only make depend on a second node."""
+    stuck = _obstacles(seen.after_promotions())
+    repairable = {group for fault in seen.faults if fault not in stuck for group in fault.groups}
+    groups = {group for fault in stuck for group in fault.groups}
+    # A damaged catalog calls for stand-ins in the node's other groups too.
+    if any(it <= ROWS_GROUP for it in groups) and all(it > ROWS_GROUP for it in repairable):
+        groups = seen.replicas.keys() - repairable
+    return {group for group in groups if len(seen.replicas[group].voters) == 1}
 
 
 def _to_replace(seen: Situation, fault: Fault) -> list[int]:
@@ -183,7 +206,7 @@ def _obstacles(seen: Situation) -> dict[Fault, str]:
 def _obstacle(seen: Situation, fault: Fault) -> str:
     groups = _to_replace(seen, fault)
     if lost := [group for group in groups if not seen.whole_voters(group)]:
-        group = lost[-1]
+        group = min(reversed(lost), key=seen.has_whole_learner)
         if seen.has_whole_learner(group):
             return seen.hindrance or f"only a learner has a whole copy of group {group}"
         return f"no other node has a whole copy of group {group}"

@@ -6,12 +6,14 @@ It lies outside the log, because a node whose log is damaged needs it to find it
 import json
 import logging
 import zlib
+from collections.abc import Sequence
 from dataclasses import asdict, dataclass, field, fields
 from typing import Self
 
 import trio
 
 from phantomdb.base.errors import PhantomError
+from phantomdb.control.repair.disputes import SpanFields
 from phantomdb.core.integrity import Integrity
 
 logger = logging.getLogger("phantomdb.repair")
@@ -40,6 +42,8 @@ class Record:
     #: The findings of comparisons, by group: this replica is outvoted, or there is no majority.
     diverged: dict[str, str] = field(default_factory=dict)
     disputed: dict[str, str] = field(default_factory=dict)
+    #: The fields of each dispute's `disputes.Span`s, by group.
+    spans: dict[str, Sequence[SpanFields]] = field(default_factory=dict)
     #: When the latest repairs began.
     repairs: list[int] = field(default_factory=list)
     #: Whether the last of them is still going on, so that its rejoin does not count again.

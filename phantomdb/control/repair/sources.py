@@ -7,10 +7,8 @@ outvote the right one.
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-import trio
-
 from phantomdb.base.errors import Refused
-from phantomdb.control.repair.compare import Comparison
+from phantomdb.control.repair.compare import Comparison, unpaced
 from phantomdb.control.repair.files import read_files
 from phantomdb.control.repair.peers import Peers
 
@@ -50,7 +48,7 @@ async def _verify_files(peers: Peers, leader: int, groups: Sequence[int]) -> Non
 
 async def _verify_rows(peers: Peers, source: Source) -> None:
     comparison = Comparison(peers, source.group, lambda: source.members)
-    finding = await comparison.run(_unpaced)
+    finding = await comparison.run(unpaced)
     if comparison.is_suspect(source.leader):
         raise Refused(finding)
     # The replica that is given up may be the one that has contradicted the leader before.
@@ -60,7 +58,3 @@ async def _verify_rows(peers: Peers, source: Source) -> None:
     if not all(map(comparison.has_covered, [source.leader, *source.required])):
         why = "; ".join(comparison.failures)
         raise Refused(f"the replicas of group {source.group} cannot be compared: {why}")
-
-
-async def _unpaced(_read_bytes: int) -> None:
-    await trio.lowlevel.checkpoint()

@@ -5,7 +5,7 @@ A refused step is tried again in a later pass. The placements are read again bef
 leader that was cut off does not undo a move.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from contextlib import suppress
 
 import trio
@@ -41,6 +41,8 @@ class Reconciler:
         self._hosts = hosts
         self._is_stopping = is_stopping
         self._damage = damage
+        #: The groups whose stand-ins get no vote, since this node's repair cannot begin.
+        self.withheld: Collection[int] = ()
         self._transfers = Transfers(node)
         self._transferred_at: dict[int, float] = {}
 
@@ -64,7 +66,8 @@ class Reconciler:
             if group.leader != self._node.id or not (wanted := self._wanted(group, hosts)):
                 continue
             actual = actual_of(group)
-            wanted = with_stand_in(group.id, wanted, actual, hosts, damage)
+            may_vote = group.id not in self.withheld
+            wanted = with_stand_in(group.id, wanted, actual, hosts, damage, may_vote=may_vote)
             step = next_step(wanted, actual)
             if step or wanted.voters != actual.voters or (job and group.id in job.previous):
                 found.append((group, step))

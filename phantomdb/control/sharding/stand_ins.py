@@ -17,9 +17,19 @@ Damage = Mapping[int, Collection[int]]
 
 
 def with_stand_in(
-    group: int, wanted: TargetMembers, actual: Actual, hosts: Hosts, damage: Damage
+    group: int,
+    wanted: TargetMembers,
+    actual: Actual,
+    hosts: Hosts,
+    damage: Damage,
+    *,
+    may_vote: bool,
 ) -> TargetMembers:
-    """Return the members that a group needs, given those of its placement."""
+    """Return the members that a group needs, given those of its placement.
+
+    Without `may_vote`, a stand-in stays a learner. One that has a vote keeps it, since the damaged
+    replica may be emptied at any moment.
+    """
     voter, *others = wanted.voters
     if others or voter not in actual.voters:
         return wanted
@@ -38,4 +48,6 @@ def with_stand_in(
     if not usable:
         return wanted
     stand_in = min(usable, key=rank)
+    if not may_vote and stand_in not in actual.voters:
+        return TargetMembers(wanted.voters, wanted.learners | {stand_in})
     return TargetMembers(wanted.voters | {stand_in}, wanted.learners - {stand_in})

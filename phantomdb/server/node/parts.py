@@ -191,6 +191,7 @@ class Parts:
             record=record,
             scrub_interval_s=settings.scrub_interval_s,
         )
+        repairs.healer.on_damage = self.shards.on_damage
         self.health.repair_stats = repairs.stats
         self._snapshots.is_outvoted = lambda group: str(group) in record.diverged
         self._snapshots.is_disputed = lambda group: str(group) in record.disputed

@@ -62,6 +62,8 @@ class RepairServices:
             "indexes": core.indexes,
             "audit": partial(local_audit, core),
             "dispute": self._faults.dispute_of,
+            "spans": self._faults.spans_of,
+            "settled": self._faults.on_settled,
             "verdict": self._faults.on_verdict,
             "claim": self.healer.on_claim,
             "rejoin": self.rejoins.on_check,

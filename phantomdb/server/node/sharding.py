@@ -4,7 +4,7 @@ Each task sleeps until an event concerns it. It also runs now and then without o
 not cover everything: rows that arrive in a snapshot, or a learner that catches up.
 """
 
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Collection
 from dataclasses import replace
 
 import trio
@@ -78,6 +78,11 @@ class ShardServices:
     def on_group_changed(self) -> None:
         """Note that a local group has another leader, other members, or a new link."""
         self._survey.reports.send_soon()
+        self._steps.set()
+
+    def on_damage(self, withheld: Collection[int]) -> None:
+        """Note a change of this node's damage. The stand-ins of `withheld` groups get no vote."""
+        self._reconciler.withheld = withheld
         self._steps.set()
 
     def _on_placements(self) -> None:

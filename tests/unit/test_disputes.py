@@ -1,0 +1,99 @@
+"""Comparisons begin and end disputes, among replicas that are strings with a row in each letter."""
+
+from unittest.mock import AsyncMock, Mock
+
+import pytest
+
+from phantomdb.base.errors import Refused
+from phantomdb.control.repair import compare
+from phantomdb.control.repair.faults import Faults
+from phantomdb.control.repair.peers import Peers
+from phantomdb.control.repair.record import Record, RecordFile
+from phantomdb.core.changes import KeyRange
+
+PREFIX = KeyRange.of_group(2).start
+PROCEDURES = {"verdict": "on_verdict", "spans": "spans_of", "settled": "on_settled"}
+
+
+@pytest.fixture(autouse=True)
+def _without_cores(monkeypatch):
+    core = AsyncMock(**{"now.return_value": (1, 1), "damaged.return_value": []})
+    monkeypatch.setattr(compare, "Changes", lambda _: core)
+    monkeypatch.setattr("phantomdb.control.repair.faults.Integrity", lambda _: core)
+
+
+class Replicas(Peers):
+    """A replica `-` is unreachable, and a row `?` is in a damaged block."""
+
+    def __init__(self):
+        super().__init__(Mock(id=1, incarnation=1, members={}), self._running)
+        self.rows = {}
+        self.records = {}
+
+    def _running(self):
+        return [node for node, rows in self.rows.items() if rows != "-"]
+
+    async def compare(self, replicas):
+        self.rows = dict(enumerate(replicas.split(), 1))
+        await compare.Comparison(self, 2, lambda: list(self.rows)).run(AsyncMock())
+        self.records = {node: Record.decode(it.encode()) for node, it in self.records.items()}
+
+    async def call(self, node, name, *arguments):
+        if not self.reaches(node):
+            raise Refused("unreachable")
+        if name == "digest":
+            return self._digest(node, *arguments)
+        if name == "tables":
+            return []
+        stored = RecordFile(AsyncMock(), self.records.setdefault(node, Record()))
+        return await getattr(Faults(Mock(id=node), None, stored), PROCEDURES[name])(*arguments)
+
+    def _digest(self, node, span, _at, bytes_max):
+        _, start, end = span
+        rows = {PREFIX + bytes([at]): row for at, row in enumerate(self.rows[node])}
+        keys = [it for it in rows if start <= it < end]
+        count = (bytes_max >> 16) or len(keys)
+        read = [rows[it] for it in keys[:count]]
+        return [] if "?" in read else [next(iter(keys[count:]), None), 1, {1: read}]
+
+
+@pytest.mark.parametrize(
+    ("before", "after", "ends"),
+    [
+        ("abc aXc", "abc ab?", True),
+        ("abc aXc", "abc a?c", False),
+        ("abc aXc", "abc aX?", False),
+        ("abc aXc", "abc -", False),
+        ("abc XbX", "abc ab?", False),
+        ("abc aXc -", "abc abc -", True),
+        ("abc aXc -", "abc aXc -", False),
+        ("abc aXc aYc", "abc abc -", True),
+        ("abc aXc aYc", "abc ?bc ab?", True),
+        ("abc aXc aYc", "abc a?c -", False),
+        ("a X ? - -", "a a ? - -", True),
+        ("a a X - -", "a a ? - -", False),
+    ],
+)
+async def test_a_dispute_ends_once_its_witnesses_or_a_majority_agree(before, after, ends):
+    replicas = Replicas()
+    await replicas.compare(before)
+    assert replicas.records[1].disputed
+    await replicas.compare(after)
+    assert bool(replicas.records[1].disputed) != ends
+
+
+async def test_a_replica_that_still_differs_is_outvoted_when_the_dispute_ends():
+    replicas = Replicas()
+    await replicas.compare("a a X - -")
+    await replicas.compare("a a X a -")
+    assert replicas.records[3].diverged
+    assert not replicas.records[3].disputed
+
+
+@pytest.mark.parametrize(("last", "ends"), [("a", True), ("?", False)])
+async def test_many_disputed_rows_take_bounded_space_and_all_count(last, ends):
+    replicas = Replicas()
+    await replicas.compare(f"{'a' * 70} {'X' * 70} -")
+    assert len(replicas.records[1].spans["2"]) == 1
+    await replicas.compare(f"{'a' * 70} {'a' * 69}{last} -")
+    assert bool(replicas.records[1].disputed) != ends
