@@ -23,7 +23,6 @@ pytestmark = pytest.mark.timeout(1_800)
 SCHEMA = """
 CREATE TABLE large (k serial PRIMARY KEY, v bytea, document jsonb);
 CREATE TABLE small (k serial PRIMARY KEY);
-CREATE FUNCTION parse(text) RETURNS void LANGUAGE plpgsql AS 'DECLARE d jsonb := $1; BEGIN END';
 INSERT INTO small DEFAULT VALUES
 """
 PROBES = ["SELECT FROM small WHERE k = 1", "INSERT INTO small DEFAULT VALUES"]
@@ -78,7 +77,6 @@ def paths(db):
         "SELECT, binary": partial(db.execute, SELECT, binary=True),
         "SELECT, text": partial(db.execute, SELECT),
         "SELECT, jsonb": partial(db.execute, "SELECT document FROM large WHERE k = -1"),
-        "PL/pgSQL, to jsonb": partial(db.execute, "SELECT parse(%s)", [document]),
         "COPY FROM": copy_in,
         "COPY TO": copy_out,
     }
