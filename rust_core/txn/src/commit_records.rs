@@ -379,14 +379,14 @@ mod tests {
             intent_keys: vec![(vec![3], vec![4])],
             removals: vec![vec![5]],
         };
-        let held =
+        let waiting =
             Record { part: Some(Part { hold: Some(hold), ..Part::default() }), ..prepared.clone() };
         let kept: [&[u8]; 3] = [
             b"\x87\x00\x07\x82\x03\x04\xf5\x82\x82\x41\x01\x41\x02\x82\x41\x03\xf6\x81\x82\x41\x01\x03\x81\x06",
             b"\x83\x01\x09\x82\x03\x04",
             b"\x8b\x02\x07\x82\x03\x04\xf4\x80\x80\x80\xf4\x81\x82\x41\x01\x41\x02\x81\x82\x41\x03\x41\x04\x81\x41\x05",
         ];
-        for (record, kept) in [prepared, outcome, held].into_iter().zip(kept) {
+        for (record, kept) in [prepared, outcome, waiting].into_iter().zip(kept) {
             let mut bytes = Vec::new();
             record.write(&mut Encoder::new(&mut bytes)).expect(WRITES);
             assert_eq!(bytes, kept);

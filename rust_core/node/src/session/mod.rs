@@ -414,13 +414,7 @@ impl Sessions {
                 session.paused.abandon(services, id, 0);
                 session.close_views();
             }
-            Request::More => {
-                session.timing.asked_for_more(services.now);
-                if let Some(running) = session.running.as_mut() {
-                    running.output.is_wanted = true;
-                }
-                self.hand_over(services, id);
-            }
+            Request::More => send_more(self, services, id),
             Request::Listening(listens) => self.listeners.set(id, listens),
             Request::Notify(notified) => self.publish(id, notified),
             Request::Unlock => session.leave_locks(services),
@@ -495,4 +489,14 @@ fn convert(runtime: &Runtime, job: Job<()>, id: SessionId, converted: Mailbox<Se
         converted.post(id);
     };
     runtime.submit(Pool::Sql, Box::new(run));
+}
+
+/// Gives a session the next rows of its statement, as soon as there are any.
+fn send_more(sessions: &mut Sessions, services: &mut TxnServices<'_>, id: SessionId) {
+    let session = &mut sessions.live[id];
+    session.timing.asked_for_more(services.now);
+    if let Some(running) = session.running.as_mut() {
+        running.output.is_wanted = true;
+    }
+    sessions.hand_over(services, id);
 }

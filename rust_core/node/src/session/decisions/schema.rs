@@ -247,12 +247,8 @@ impl Session {
         let (fills, is_online) =
             bound.map(|it| filling.fills(it, &catalog, &objects)).unwrap_or_default();
         let filled = fills.iter().flat_map(|fill| fill.indexes.iter().copied()).collect();
-        let rules = new_rules(
-            &catalog,
-            &objects,
-            bound.map_or(&[], SchemaChange::rebuilt_indexes),
-            &filled,
-        );
+        let rebuilt = bound.map(SchemaChange::rebuilt_indexes).unwrap_or_default();
+        let rules = new_rules(&catalog, &objects, rebuilt, &filled);
         let validation = Validation::new(&catalog, database, features);
         if let Some(puts) = validation.as_ref().and_then(|it| it.puts(bound?, &objects)) {
             return Ok(Some(change.write(puts, Enforcement { shard_puts: Map::new(), rules })));

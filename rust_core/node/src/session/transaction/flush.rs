@@ -154,7 +154,7 @@ impl Sessions {
                 AfterFlush::Statement(begun) => self.begin(services, id, *begun),
                 AfterFlush::Commit => self.commit(services, id),
                 AfterFlush::Prepare(name) => {
-                    super::two_phase::begin(self, services, id, TwoPhaseVerb::Prepare, name)
+                    super::two_phase::begin(self, services, id, TwoPhaseVerb::Prepare, name);
                 }
             },
             Err(error) => self.fail_running(services, id, error),

@@ -22,6 +22,7 @@ use crate::session::internal_requests::locks::OwnLocks;
 type RemainingLocks = Vec<(Vec<u8>, Option<Mode>)>;
 
 /// A transaction of several statements, or of one that writes in several groups.
+#[expect(clippy::struct_excessive_bools, reason = "the facts are independent")]
 pub struct Transaction {
     /// The state that is sent to leaders.
     pub(super) state: gateway::Transaction,

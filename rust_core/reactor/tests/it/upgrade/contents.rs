@@ -83,7 +83,7 @@ fn write_entries(log: &Log, stream: Stream, out: &mut String) {
             Decoded::Noop => writeln!(out, "nothing").unwrap(),
             Decoded::Members(members) => writeln!(out, "{members:?}").unwrap(),
             other @ (Decoded::Piece(_) | Decoded::ValuesInUse(_)) => {
-                writeln!(out, "{other:?}").unwrap()
+                writeln!(out, "{other:?}").unwrap();
             }
             Decoded::Run(run) => writeln!(out, "{run:?}").unwrap(),
             Decoded::Batch(batch) => {

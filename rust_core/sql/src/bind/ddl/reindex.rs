@@ -21,19 +21,19 @@ pub(super) fn bind(binder: &mut Binder<'_>, statement: &protobuf::ReindexStmt) -
     let catalog = binder.context.catalog;
     let mut bound =
         Reindex { is_concurrent: is_concurrent(binder, &statement.params)?, ..Reindex::default() };
-    let named =
+    let only_index =
         statement.relation.as_ref().filter(|_| statement.kind() == Kind::ReindexObjectIndex);
 
     let tables = tables_of(binder, statement)?;
     let mut names: Map<u32, &str> = Map::new();
     for table in &tables {
         // A partition's index corresponds to that of its parent, which comes before it.
-        let name = match named {
+        let name = match only_index {
             Some(range) if table.oid == tables[0].oid => Some(range.relname.as_str()),
             _ => catalog.parent_of(table).and_then(|it| table.name_like(it, names.get(&it.oid)?)),
         };
         names.extend(name.map(|name| (table.oid, name)));
-        let is_chosen = |index: &&Index| named.is_none() || name == Some(&index.name);
+        let is_chosen = |index: &&Index| only_index.is_none() || name == Some(&index.name);
         let indexes: Vec<_> = table.indexes.iter().filter(is_chosen).collect();
         if indexes.is_empty() || table.partitioning.is_some() || table.oid < FIRST_USER_OID {
             continue;
