@@ -425,20 +425,18 @@ def test_a_shard_with_one_copy_does_not_hold_up_the_repair_of_its_file(tmp_path)
 
 
 def test_a_new_replica_waits_until_a_dispute_is_settled(tmp_path):
-    with running(tmp_path) as cluster, ThreadPoolExecutor() as pool:
+    with running(tmp_path) as cluster:
         first, second, _ = cluster.nodes
         fill(cluster.nodes)
         damage.plant(first, b"one")
         damage.plant(second, b"two")
         assert "no majority agrees" in verify(first, "--only", "replicas")[1][0]
-        adding = pool.submit(cluster.add)
-        wait_until(first, "a node starts", lambda: len(cluster.nodes) == 4)
-        new = cluster.nodes[3]
+        new = cluster.add(wait=False)
         wait_said(new, "no majority agrees")
 
         rows(first, "UPDATE cold SET v = 'right' WHERE k = 700 RETURNING k")
         verify(first, "--only", "replicas")
-        adding.result()
+        new.wait_ready()
         assert own_rows(new, NEEDLE_ROW) == [(b"right",)]
 
 

@@ -256,6 +256,7 @@ def test_the_last_node_of_a_cluster_ends_its_sessions_with_57p01_too(tmp_path):
                 node.kill()
             stop_within(last, 1)
             assert own.rest().sqlstate == "57P01"
+        assert last.wait_stopped() == 0
 
 
 def test_balancing_does_not_cut_a_long_grace_period_short(tmp_path):

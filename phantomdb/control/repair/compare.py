@@ -62,6 +62,9 @@ async def local_digest(
     """
     keys = KeyRange(*span)
     core = Integrity(node.reactor)
+    if any(await local_progress(node, keys.group)):
+        # Each attempt would otherwise wait out the barrier's timeout.
+        raise Refused(f"the replica of group {keys.group} awaits a snapshot")
     deadline = trio.current_time() + SETTLE_S
     await node.barrier(keys.group)
     while True:
