@@ -10,7 +10,7 @@ import pytest
 from kit.backups import back_up, restored
 from kit.cluster import ROWS_GROUP, leader_of, running_cluster, session, wait_ready, wait_until
 from kit.frontend import Frontend, query
-from kit.gauges import MIB, metric, series
+from kit.gauges import MIB, metric, resident_mib, series
 from kit.waiting import blocked
 from psycopg import errors
 
@@ -328,3 +328,18 @@ def test_routines_and_execute_convert_large_values(alone):
             assert found.fetchone() == (5 * MIB,)
             with pytest.raises(errors.InvalidTextRepresentation):
                 db.execute(f"EXECUTE p ('{document[:-1]}')", binary=is_extended)
+
+
+def test_a_loop_keeps_none_of_its_large_casts(alone):
+    [node] = alone.nodes
+    loop = """DO $$ DECLARE v varchar; r record; BEGIN
+        SELECT repeat('x', 5 << 20) AS x, 0 AS n INTO r;
+        FOR i IN 1..{} LOOP r.n := i; v := r; END LOOP;
+    END $$"""
+
+    with connect(node) as db:
+        db.execute(loop.format(10))
+        _, before_mib = resident_mib(node)
+        db.execute(loop.format(60))
+        _, after_mib = resident_mib(node)
+    assert after_mib - before_mib < 150

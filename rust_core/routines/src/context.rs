@@ -46,7 +46,7 @@ pub struct Cache {
     /// By the key of the callee, and the number of the text in it.
     pub(crate) plans: Map<(Stamp, u128, usize), Arc<Plan>>,
     pub(crate) casts: Map<(TypeId, TypeId, i32), Arc<Expr>>,
-    /// The large casts since the last statement or change of settings.
+    /// The large casts of the running instruction.
     pub(crate) large_casts: Vec<Arc<LargeCast>>,
 }
 

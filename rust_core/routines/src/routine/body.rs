@@ -216,6 +216,7 @@ impl Body {
                 Err(stop) => return stop,
             }
             self.operands.clear();
+            cx.cache.large_casts.clear();
             if let Err(stop) = self.take_shortcuts(&code, cx) {
                 return stop;
             }

@@ -143,6 +143,7 @@ pub(super) fn append(
         while let Some(row) = answer.rows.get(0) {
             result.push(vec![Value::Row(fields.clone(), Some(row.to_vec())).to(column.ty, cx)?]);
             answer.rows.pop();
+            cx.cache.large_casts.clear();
         }
         return Ok(());
     }
@@ -170,6 +171,7 @@ pub(super) fn append(
     while let Some(row) = answer.rows.get(0) {
         result.push(converted((fields, row), columns, cx)?);
         answer.rows.pop();
+        cx.cache.large_casts.clear();
     }
     Ok(())
 }
