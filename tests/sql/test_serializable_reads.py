@@ -174,6 +174,21 @@ def test_the_parent_of_an_insert_that_was_rolled_back_was_read(sessions):
     assert found == [True, False]
 
 
+def test_the_parent_of_a_large_copy_that_was_rolled_back_was_read(sessions):
+    reader, writer = sessions
+    with parents_and_children(writer):
+        writer.execute("ALTER TABLE children ADD pad text; INSERT INTO parents VALUES (1)")
+        reader.execute("BEGIN ISOLATION LEVEL SERIALIZABLE; SELECT FROM notes WHERE id = 10")
+        reader.execute("SAVEPOINT s")
+        with reader.cursor().copy("COPY children FROM STDIN") as copy:
+            for key in range(5_000):
+                copy.write_row([key, 1, "x" * 1_000])
+        reader.execute("ROLLBACK TO s")
+        writer.execute("DELETE FROM parents")
+        has_committed = succeeds(reader, "UPDATE notes SET n = n + 1 WHERE id = 15000; COMMIT")
+    assert not has_committed
+
+
 @pytest.mark.parametrize("count", [1, 9])
 def test_a_parent_must_exist_in_the_snapshot(sessions, count):
     def insert(parent):

@@ -9,12 +9,14 @@ use phantom_query::bound::{Command, Expr, ExprKind};
 use phantom_replication::features::LOADS;
 use phantom_sql::statement::{Planned, Prepared, is_asked};
 use phantom_txn::gateway::Loaded;
+use phantom_txn::leader::work::Level;
 use phantom_txn::span::{self, Load, Request};
 use phantom_types::Datum;
 use phantom_wire::pg::{LoadEnd, Outcome};
 
 use super::pins::draws_exactly;
 use crate::session::state::{PendingStatement, Running, Stage};
+use crate::session::transaction::level_of;
 use crate::session::{SessionId, Sessions, TxnServices, plans};
 
 /// Whether an INSERT of one row can be repeated for many rows on any workers, in any order.
@@ -102,9 +104,12 @@ impl Sessions {
 
         // Every member must support bulk loads, and the plan must qualify.
         let features = services.leaders.common_features();
+        // A load only locks the parents of its rows, so it cannot tell whether a snapshot has them.
+        let has_snapshot = level_of(self.live[id].pg.settings().isolation()) > Level::ReadCommitted;
         let is_supported = |planned: &Arc<Planned>| {
             (LOADS | planned.additions) & !features == 0
                 && is_loadable(planned)
+                && !(has_snapshot && planned.tables.iter().any(|it| !it.foreign_keys.is_empty()))
                 && !planned.query.has_event_checks()
         };
         if statement.plan_error.is_some() || !statement.query().is_some_and(is_supported) {

@@ -190,7 +190,7 @@ impl Session {
     }
 }
 
-fn level_of(isolation: Isolation) -> Level {
+pub(super) fn level_of(isolation: Isolation) -> Level {
     match isolation {
         Isolation::ReadCommitted => Level::ReadCommitted,
         Isolation::RepeatableRead => Level::RepeatableRead,
