@@ -169,3 +169,7 @@ def test_reindexing_a_schema_fails_no_writer_of_two_tables(three: Three) -> None
     assert finish() == "REINDEX"
     assert result(b, "SELECT k FROM t WHERE v = 20") == [(2,)]
     assert result(b, "INSERT INTO u VALUES (1)") == "23505"
+    assert result(b, f"BEGIN; REINDEX SCHEMA CONCURRENTLY {schema}") == "25001"
+    a.execute(f"SET phantom.idempotency_key = 'reindex {schema}'")
+    assert [result(a, f"REINDEX SCHEMA {schema}") for _ in range(2)] == ["REINDEX", "PH010"]
+    a.execute("RESET phantom.idempotency_key")

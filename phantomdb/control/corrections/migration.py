@@ -22,6 +22,7 @@ from phantomdb.control.catalog.decisions import Change, Decision
 from phantomdb.control.catalog.descriptors import Index, Table, decode_any
 from phantomdb.control.catalog.roles.descriptor import Database
 from phantomdb.control.catalog.routines.descriptor import Routine
+from phantomdb.control.catalog.statements.reindex import Reindex
 from phantomdb.control.corrections import columns, stale
 from phantomdb.control.corrections.indexes import Rebuilder, with_marks
 from phantomdb.core import Node
@@ -73,8 +74,9 @@ class Migration:
     def decide(self, change: Change, numbers: Sequence[int]) -> Decision:
         """Decide any schema change of this node's sessions. Raises as the change does."""
         decision = self._rebuilder.substitute(change).decide(numbers)
+        built = [*numbers, *change.indexes] if isinstance(change, Reindex) else numbers
         # Until then, an older leader may compute the entries of a new index.
-        return with_marks(decision, numbers) if self._has_feature(LEVEL_1) else decision
+        return with_marks(decision, built) if self._has_feature(LEVEL_1) else decision
 
     async def run(self) -> None:
         """Migrate whenever this node is in charge, and return once the cluster is up to date."""

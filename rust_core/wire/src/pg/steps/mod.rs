@@ -39,7 +39,7 @@ pub(super) struct Steps {
     is_call: bool,
     /// See `SchemaChange::reads_newest_rows`.
     reads_newest: bool,
-    /// Whether their transaction has nothing else, so that `Step::commits` applies.
+    /// Whether their transaction has nothing else, not even an idempotency key, so that `Step::commits` applies.
     are_alone: bool,
     /// In a routine: the origins and the values of the variables that the steps can read.
     variables: Option<(Arc<NestedUse>, Vec<Datum>)>,
@@ -170,11 +170,25 @@ impl Steps {
     }
 }
 
+/// Refuses a step of REINDEX CONCURRENTLY that could not commit by itself.
+fn check_concurrent(session: &PgSession, step: &Prepared) -> Result<()> {
+    let Body::Schema(change) = &step.body else { return Ok(()) };
+    if change.reindex().is_some_and(|it| it.is_concurrent)
+        && (session.transaction.block != Block::None || session.calls.is_running())
+    {
+        let message = "REINDEX CONCURRENTLY cannot run inside a transaction block";
+        return Err(Error::new(sqlstate::ACTIVE_SQL_TRANSACTION, message));
+    }
+    Ok(())
+}
+
 impl PgSession {
     /// Runs steps in order, then resumes the activity `of`.
     pub(super) fn run_steps(&mut self, steps: &[Step], of: Activity) {
         let left = steps.iter().cloned().collect();
-        let are_alone = !self.transaction.is_known && !self.is_in_block();
+        let are_alone = !self.transaction.is_known
+            && !self.is_in_block()
+            && self.settings.idempotency_key().is_none();
         let steps = Steps { left, are_alone, ..Steps::default() };
         self.steps = Some(Box::new(steps));
         self.answer_later(Outcome::Done { rows: 0, notices: Vec::new() }, of);
@@ -209,7 +223,9 @@ impl PgSession {
         let outcome = match &outcome {
             Outcome::Prepared(statement, _) => {
                 let checked = self.calls.check_under_steps(statement, &self.settings);
-                checked.map_or_else(Outcome::Failed, |()| outcome)
+                checked
+                    .and_then(|()| check_concurrent(self, statement))
+                    .map_or_else(Outcome::Failed, |()| outcome)
             }
             _ => outcome,
         };
