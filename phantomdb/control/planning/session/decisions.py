@@ -8,6 +8,7 @@ statement fails with that error.
 import logging
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import replace
+from typing import Protocol
 
 import trio
 
@@ -21,7 +22,6 @@ from phantomdb.control.planning.plan import Query
 from phantomdb.control.planning.session.numbers import ObjectNumbers
 from phantomdb.control.planning.session.prefixes import PrefixBarrier
 from phantomdb.control.routines import INLINE, compile_body
-from phantomdb.control.transactions.prepared.service import PreparedTransactions
 from phantomdb.core import Node
 from phantomdb.core.events import SessionRequest
 from phantomdb.core.session_events import (
@@ -39,6 +39,16 @@ logger = logging.getLogger("phantomdb.session.decisions")
 
 class Undecided(PhantomError, sqlstate="XX000"):
     """A decision failed because of a bug. The node's log has the traceback."""
+
+
+class TwoPhaseCoordinator(Protocol):
+    """Runs the transactions that clients prepare."""
+
+    async def answer(self, session: int, wanted: TwoPhaseWanted) -> None:
+        """Carry out a step of a session's statement."""
+
+    async def check_unused(self, database: int, name: str) -> None:
+        """Raise if a database has prepared transactions."""
 
 
 def _distribute(facts: bytes) -> bytes:
@@ -62,7 +72,7 @@ class Decisions:
         prefixes: PrefixBarrier,
         *,
         decide: Callable[[Change, Sequence[int]], Decision],
-        prepared: PreparedTransactions,
+        prepared: TwoPhaseCoordinator,
     ) -> None:
         """`nursery` has the decisions in progress. `place` finds shards; `call` runs functions.
 
