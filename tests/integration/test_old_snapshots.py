@@ -68,7 +68,8 @@ def test_a_new_constraint_is_checked_against_the_newest_rows(
     a.execute("ROLLBACK TO s")
     b.execute("DELETE FROM keyless WHERE k = 9")
     a.execute(change)
-    assert result(a, "COMMIT") == "COMMIT"
+    # It has seen the table with those rows and without them, which no serial order explains.
+    assert result(a, "COMMIT") == ("40001" if level == "SERIALIZABLE" else "COMMIT")
 
 
 def test_create_table_as_reads_the_snapshot(pair: Pair) -> None:
