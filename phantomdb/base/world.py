@@ -142,6 +142,10 @@ class Network(Protocol):
         """Listen on an address. Raises `OSError` if it is in use or not local."""
         ...
 
+    def bind_for_children(self) -> Listener:
+        """Listen on a new abstract Unix socket, whose address is libpq's host and port."""
+        ...
+
     def bind_path(self, path: Path) -> Listener:
         """Listen on a Unix socket that only this user can open, replacing a stale one.
 

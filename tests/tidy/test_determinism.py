@@ -37,6 +37,8 @@ ALLOWED = {
     "server/redis/scripts/child.py": "is the program of a Lua process, not a node",
     "server/redis/scripts/processes.py": "starts Lua's processes, which no simulation runs",
     "server/node/serving/system.py": "starts and confines the serving process",
+    "server/node/subscriptions/__main__.py": "is the program of a worker, not a node",
+    "logical/subscriber": "runs in a worker, as a client of its node",
     "client": "stands outside of nodes and is none",
     "tools/backup": "is a program outside of nodes",
     "tools/extraction": "is a program outside of nodes",

@@ -50,6 +50,7 @@ NAMES = {
     "phantomdb.serve.admin.dispatch",
     "phantomdb.serve.admin.patroni",
     "phantomdb.session.decisions",
+    "phantomdb.subscriptions",
     "phantomdb.transactions.deadlock",
     "phantomdb.transactions.prepared",
 }

@@ -44,6 +44,9 @@ BACKUP_REPORTS = 39
 DAY_TRENDS = 41
 WEEK_TRENDS = 42
 # Relation 47 has the prepared transactions (`control.transactions.prepared.store`).
+#: Subscriptions by database and name, and the last report of each by OID.
+SUBSCRIPTIONS = 52
+SUBSCRIPTION_REPORTS = 53
 
 #: A shard's id is its table's OID times this, plus its index, as in `pg_dist_shard`.
 SHARD_ID_FACTOR = 1_000

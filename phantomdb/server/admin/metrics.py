@@ -195,6 +195,7 @@ def exposition(
         _of_links(cluster),
         *_of_scaling(cluster, stats.get("paused_policies", 0)),
         *(_of_reported(reported) if reported else ()),
+        *(_of_subscriptions(reported) if reported else ()),
         *(_of_prepared(reported.prepared_ages_s) if reported else ()),
     ]
     if math.isfinite(certificate_left_s):
@@ -374,6 +375,19 @@ def _of_reported(reported: Reported) -> Iterator[Metric]:
         states.add_metric([link["name"], link["database"], link["state"]], 1)
         lag_s = math.nan if link["lag_s"] is None else link["lag_s"]
         lags.add_metric([link["name"], link["database"]], lag_s)
+    yield from (states, lags)
+
+
+def _of_subscriptions(reported: Reported) -> Iterator[Metric]:
+    labels = ["subscription", "database"]
+    help_ = "Always 1; the label has the state that `phantom_subscription_status` shows."
+    states = GaugeMetricFamily("phantomdb_subscription_state", help_, labels=[*labels, "state"])
+    help_ = "Size of the source's log that is not applied; NaN unless copying or streaming."
+    lags = GaugeMetricFamily("phantomdb_subscription_lag_bytes", help_, labels=labels)
+    for it in reported.subscriptions:
+        names = [it["name"], it["database"]]
+        states.add_metric([*names, it["state"]], 1)
+        lags.add_metric(names, math.nan if it["lag_bytes"] is None else it["lag_bytes"])
     yield from (states, lags)
 
 

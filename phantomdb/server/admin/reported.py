@@ -12,6 +12,7 @@ from typing import Any
 from phantomdb.base.errors import UsageError
 from phantomdb.base.groups import SYSTEM_GROUP
 from phantomdb.control.catalog.keys import BACKUP_REPORTS, LINK_REPORTS
+from phantomdb.control.subscriptions.store import Stored
 from phantomdb.control.transactions.prepared.store import Entry
 from phantomdb.core import Node
 from phantomdb.core.rows import Row, RowSpan, RowWrite
@@ -30,6 +31,7 @@ class Reported:
     links: Sequence[Mapping[str, Any]] = ()
     #: The age of each prepared transaction by its name, oldest first.
     prepared_ages_s: Mapping[str, float] = field(default_factory=dict)
+    subscriptions: Sequence[Mapping[str, Any]] = ()
 
 
 class ReportedCopy:
@@ -42,6 +44,8 @@ class ReportedCopy:
         self._links: list[Row] = []
         #: Returns the node's copy of the prepared transactions, which is exported with the reports.
         self.prepared: Callable[[], list[Entry]] = list
+        #: The same for subscriptions.
+        self.subscriptions: Callable[[], list[Stored]] = list
 
     async def follow(self) -> None:
         """Refresh the copy if the system group has changed. Raises as `Node.read_rows` does."""
@@ -61,6 +65,7 @@ class ReportedCopy:
             {it["kind"]: max(0.0, now_s - it["time_us"] / 1e6) for it in backups},
             [link_status(row, now_s) for row in self._links],
             {it.name: now_s - it.prepared_ms / 1000 for it in self.prepared()},
+            [it.summary(now_s) for it in self.subscriptions()],
         )
 
 

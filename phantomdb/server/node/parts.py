@@ -38,6 +38,7 @@ from phantomdb.control.scaling.operations import Operations as ScalingOperations
 from phantomdb.control.sharding.rebalancing.functions import ClusterFunctions
 from phantomdb.control.sharding.rebalancing.primary import PrimaryRegion
 from phantomdb.control.sharding.rebalancing.survey import Survey
+from phantomdb.control.subscriptions.store import Store as SubscriptionStore
 from phantomdb.control.transactions.prepared.service import PreparedTransactions
 from phantomdb.control.transactions.service import TransactionService
 from phantomdb.core import Node, Reactor
@@ -56,6 +57,8 @@ from phantomdb.server.node.serving.layouts import Layouts
 from phantomdb.server.node.serving.supervisor import Listening, Supervisor
 from phantomdb.server.node.sharding import ShardServices
 from phantomdb.server.node.stopping import Stopping
+from phantomdb.server.node.subscriptions.service import SubscriptionCalls
+from phantomdb.server.node.subscriptions.supervisor import Supervisor as SubscriptionSupervisor
 from phantomdb.server.search.shards.peers import Peers
 from phantomdb.server.search.shards.replicas import Replicas
 
@@ -145,6 +148,12 @@ class Parts:
         self.scaling = self._make_scaling(survey, world)
         self._activity = activity.Peers(node, partial(self.links.reading, RECOVERY))
         self.sessions = Sessions(self._activity)
+        self._subscriptions = self._make_subscriptions(listening)
+
+    def _make_subscriptions(self, listening: Listening) -> SubscriptionSupervisor:
+        store = SubscriptionStore(self.node)
+        self.health.reported.subscriptions = lambda: store.known
+        return SubscriptionSupervisor(self.node, listening.name, store, listening.children)
 
     def _make_links(
         self, world: World, settings: NodeSettings, own: Self, software: str
@@ -240,6 +249,7 @@ class Parts:
             CitusActivity(self._activity),
             self._prepared,
         )
+        functions.add(SubscriptionCalls(self._subscriptions, self.membership.has_feature).handlers)
         control.on_repair_message = partial(self.repairs.peers.on_message, nursery)
         control.on_link_report = self._detours.on_report
         control.on_activity_message = partial(self._activity.on_message, nursery)
@@ -257,6 +267,7 @@ class Parts:
                 prefixes,
                 decide=self._migration.decide,
                 prepared=self._prepared,
+                check_droppable=self._subscriptions.store.check_none_in,
             ),
             self._elections,
             control,
@@ -306,6 +317,8 @@ class Parts:
         nursery.start_soon(house.keep, "record cluster events", self.event_history.write)
         nursery.start_soon(house.keep, "decide on scaling", self.scaling.controller.step)
         nursery.start_soon(house.keep, "save the history of figures", self.trends.save, SAVE_S)
+        supervise = partial(self._subscriptions.step, nursery)
+        nursery.start_soon(house.keep, "read the subscriptions", supervise)
         nursery.start_soon(self._migration.run)
         self.repairs.start_scrubbing(nursery, house)
         await self.serving.open()

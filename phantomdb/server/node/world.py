@@ -140,6 +140,17 @@ class RealNetwork:
         host, port = listening.getsockname()[:2]
         return RealListener(listening, Address(host, port))
 
+    def bind_for_children(self) -> Listener:
+        """Listen on a new abstract Unix socket, whose address is libpq's host and port.
+
+        On such a socket, the reactor admits only the children of this process.
+        """
+        name = f"phantomdb-{os.urandom(8).hex()}"
+        listening = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
+        listening.bind(f"\0{name}/.s.PGSQL.1")
+        listening.listen(_BACKLOG)
+        return RealListener(listening, Address(f"@{name}", 1))
+
     def bind_path(self, path: Path) -> Listener:
         """Listen on a private Unix socket, creating its directory if needed.
 

@@ -44,6 +44,8 @@ _KEPT = (
     keys.COUNTERS,
     keys.TOKENS,
     keys.AUDIT,
+    keys.SUBSCRIPTIONS,
+    keys.SUBSCRIPTION_REPORTS,
     keys.SHARD_RANGES,
     keys.PLACEMENTS,
     keys.CONFIGURATION,

@@ -45,6 +45,7 @@ class Fixture:
             AsyncMock(),
             decide=lambda it, oids: it.decide(oids),
             prepared=AsyncMock(),
+            check_droppable=AsyncMock(),
         )
 
     def want(self, wanted: Any) -> None:

@@ -4,6 +4,7 @@ from dataclasses import dataclass, replace
 from typing import Literal
 
 from phantomdb.base.errors import NotSupported, UsageError
+from phantomdb.control.catalog.alter import replica_identity
 from phantomdb.control.catalog.alter.rules import Altered, column_index
 from phantomdb.control.catalog.decisions import UndefinedObject
 from phantomdb.control.catalog.descriptors import PRIMARY_KEY, TABLE_ITSELF, Hint, Table
@@ -81,6 +82,8 @@ def set_column_hint(
 def set_hint(table: Table, on: Hinted, name: str, value: str | None) -> Altered:
     """Set a hint, or remove it if there is no value."""
     of = _index_number(table, on.name) if on.kind == "index" else TABLE_ITSELF
+    if name == replica_identity.HINT and value:
+        return replica_identity.with_identity(table, value, of), None
     attnum = column_index(table, on.name) + 1 if on.kind == "column" else 0
 
     def is_replaced(hint: Hint) -> bool:

@@ -3,6 +3,7 @@
 from dataclasses import replace
 
 from phantomdb.base.errors import Notice, Refused
+from phantomdb.control.catalog.alter import replica_identity
 from phantomdb.control.catalog.decisions import (
     SUCCESS,
     DuplicateColumn,
@@ -217,6 +218,7 @@ def drop_not_null(table: Table, name: str) -> Altered:
         raise InvalidSyntax(f"{_describe(table, name)} is an identity column")
     if at + 1 in table.key_columns:
         raise InvalidDefinition(f'column "{name}" is in a primary key')
+    replica_identity.check_nullable(table, at + 1)
     return with_column(table, at, replace(table.columns[at], not_null=False)), None
 
 

@@ -73,11 +73,14 @@ class Decisions:
         *,
         decide: Callable[[Change, Sequence[int]], Decision],
         prepared: TwoPhaseCoordinator,
+        check_droppable: Callable[[int, str], Awaitable[None]],
     ) -> None:
         """`nursery` has the decisions in progress. `place` finds shards; `call` runs functions.
 
-        `decide` decides a schema change, given its fresh OIDs.
+        `decide` decides a schema change, given its fresh OIDs. `check_droppable` may refuse to
+        drop the database with an OID and a name.
         """
+        self._check_droppable = check_droppable
         self._decide = decide
         self._call = call
         self._prepared = prepared
@@ -134,7 +137,10 @@ class Decisions:
                 target = replace(change.target, copies=copies)
                 change = replace(change, target=target, first_set=first_set)
             if isinstance(change, Decision) and change.unused_database:
-                await self._prepared.check_unused(*change.unused_database)
+                database, name = change.unused_database
+                await self._prepared.check_unused(database, name)
+                if change.objects[database] is None:
+                    await self._check_droppable(database, name)
             wanted = change.oids_needed
             decision = self._decide(change, await self._numbers.take(wanted) if wanted else ())
             objects = {

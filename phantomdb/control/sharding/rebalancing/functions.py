@@ -8,7 +8,7 @@ OID. A call takes effect at once, whatever becomes of its transaction.
 import json
 import logging
 from collections import Counter
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 
@@ -90,6 +90,10 @@ class ClusterFunctions:
             "pg_stat_statements_reset": self._reset_statements,
             "ALTER SYSTEM": self._alter_system,
         }
+
+    def add(self, handlers: Mapping[str, Callable[[CallWanted], Awaitable[Result]]]) -> None:
+        """Let another service answer the calls with these names."""
+        self._functions |= handlers
 
     async def answer(self, session: int, call: CallWanted) -> None:
         """Run a call, and give the session its result or its error."""

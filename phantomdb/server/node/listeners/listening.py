@@ -33,13 +33,16 @@ class Listeners:
     clients: tuple[Listener, ...]
     readers: tuple[Listener, ...]
     admin: Listener
+    #: For the SQL sessions of subscription workers.
+    children: Listener
     resp: tuple[Listener, ...] = ()
     search: tuple[Listener, ...] = ()
 
     @property
     def by_kind(self) -> list[tuple[Listener, ...]]:
         """The sockets, grouped by kind in the reactor's order."""
-        return [self.peers, self.clients, self.readers, (self.admin,), self.resp, self.search]
+        clients = (*self.clients, self.children)
+        return [self.peers, clients, self.readers, (self.admin,), self.resp, self.search]
 
     @classmethod
     def open(cls, settings: NodeSettings, world: World) -> Self:
@@ -64,11 +67,12 @@ class Listeners:
             admin = bind(settings.listen_admin)
             resp = (bind(settings.listen_resp),) if settings.listen_resp else ()
             search = (bind(settings.listen_search),) if settings.listen_search else ()
+            children = network.bind_for_children()
         except BaseException:
             for listener in opened:
                 listener.close()
             raise
-        return cls(tuple(peers), tuple(clients), readers, admin, resp, search)
+        return cls(tuple(peers), tuple(clients), readers, admin, children, resp, search)
 
     def close(self) -> None:
         """Close the listening sockets. Established connections stay open."""

@@ -14,6 +14,7 @@ import cbor2
 import trio
 
 from phantomdb.base.errors import Refused
+from phantomdb.base.world import Address
 from phantomdb.control.cluster.links import Links
 from phantomdb.core import Node
 from phantomdb.core.messages.cache import CACHE
@@ -51,6 +52,8 @@ class Listening:
     resp_host: str
     #: The advertised address; empty without a search listener.
     search_address: str
+    #: The SQL listener for the node's own children.
+    children: Address
 
     @property
     def modules(self) -> list[str]:

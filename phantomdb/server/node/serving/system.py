@@ -70,6 +70,10 @@ class Frames:
     def call(self, *parts: bytes) -> bytes:
         """Send one frame, and block until the answer has come. Raises `EOFError`."""
         self.send(*parts)
+        return self.read()
+
+    def read(self) -> bytes:
+        """Block until the one expected frame has come. Raises `EOFError`."""
         while not (frames := self._complete(self._read(0))):
             pass
         [answer] = frames
@@ -123,19 +127,21 @@ def _frame(parts: Sequence[bytes]) -> bytes:
 
 
 class Process:
-    """A serving process. Its sockets exist before it starts, so that events can queue for it."""
+    """A child process. Its sockets exist before it starts, so that events can queue for it."""
 
-    def __init__(self) -> None:
-        """Raises `OSError` if no descriptors are left."""
-        pairs = [socket.socketpair() for _ in range(3)]
-        (self._events, self._queries, control), self._far_ends = zip(*pairs, strict=True)
+    def __init__(self, module: str = __package__, *, core_sockets: int = 2) -> None:
+        """The default is a serving process. Raises `OSError` if no descriptors are left."""
+        self._module = module
+        pairs = [socket.socketpair() for _ in range(core_sockets + 1)]
+        (*self._core_ends, control), self._far_ends = zip(*pairs, strict=True)
         #: Carries the child's messages to the control plane, and answers to its blocking calls.
         self.control = Frames(control)
         self._child: subprocess.Popen[bytes] | None = None
 
     def detach(self) -> tuple[int, int]:
         """Give up the core's ends of the sockets for events and for queries."""
-        return self._events.detach(), self._queries.detach()
+        events, queries = self._core_ends
+        return events.detach(), queries.detach()
 
     def start(self, arguments: Sequence[str]) -> int:
         """Execute the child, and return its process id. Raises `OSError`.
@@ -144,7 +150,7 @@ class Process:
         """
         descriptors = [it.fileno() for it in self._far_ends]
         numbers = map(str, [os.getpid(), *descriptors])
-        command = [sys.executable, "-P", "-m", __package__, *numbers, *arguments]
+        command = [sys.executable, "-P", "-m", self._module, *numbers, *arguments]
         # The child imports the same code as the node, wherever that was found.
         path = os.pathsep.join(os.path.abspath(it) for it in sys.path)  # noqa: PTH100 - as text
         self._child = subprocess.Popen(  # noqa: S603 - our own interpreter and module
@@ -169,7 +175,7 @@ class Process:
 
     async def end(self, patience_s: float) -> str:
         """Close the sockets, kill the child unless it exits in time, and return how it ended."""
-        for it in (self._events, self._queries, self.control, *self._far_ends):
+        for it in (*self._core_ends, self.control, *self._far_ends):
             it.close()
         if (child := self._child) is None:
             return "did not start"

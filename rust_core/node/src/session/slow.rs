@@ -349,16 +349,18 @@ impl StatementMetrics {
     }
 }
 
-/// The prefix of a text that may be logged. It ends at the word "password", so that no secret follows.
+/// The prefix of a text that may be logged. So that no secret follows, it ends at the word "password", or at
+/// "connection" after "subscription".
 pub fn cut(text: &str) -> &str {
-    const WORD: &[u8] = b"password";
     let mut end = text.len().min(TEXT_BYTES);
     // A text may be very long, so search only the prefix.
     let reported = text.as_bytes().get(..end).unwrap_or_default();
-    let mut words = reported.windows(WORD.len());
-    if let Some(at) = words.position(|word| word.eq_ignore_ascii_case(WORD)) {
-        end = at + WORD.len();
-    }
+    let end_of = |word: &[u8], from: usize| {
+        let mut words = reported.get(from..)?.windows(word.len());
+        Some(from + words.position(|it| it.eq_ignore_ascii_case(word))? + word.len())
+    };
+    let connection = end_of(b"subscription", 0).and_then(|from| end_of(b"connection", from));
+    end = end_of(b"password", 0).unwrap_or(end).min(connection.unwrap_or(end));
     while !text.is_char_boundary(end) {
         end -= 1;
     }

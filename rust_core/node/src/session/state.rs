@@ -128,7 +128,7 @@ pub struct Running {
     /// Whether the query must run at this node over all its shards, because a narrower attempt has failed.
     pub spans: bool,
     /// The result of the statement's call of a cluster function: its relation's OID, and the rows.
-    pub call_result: Option<(u32, EncodedRows)>,
+    pub call_result: Option<Vec<(u32, EncodedRows)>>,
     /// The statement and its own parameters, if a `SharedPlan` or the plan for its partitions runs in its place.
     pub original: Option<(Arc<Prepared>, Arc<[Datum]>)>,
     /// Set if the statement is a long operation, such as an index build.

@@ -2,6 +2,7 @@
 //!
 //! - A client certificate names the client's role. Without one, the role's password is required.
 //! - Local clients are trusted by default, encrypted or not. An insecure node trusts all clients.
+//! - The node's own child processes are always trusted.
 //! - A remote connection must be encrypted before authentication starts.
 //! - If this node has a certificate, peer connections use mutual TLS.
 
@@ -14,6 +15,7 @@ use phantom_wire::pg::Admission;
 use super::entrance::Kind;
 use super::socket::Socket;
 use crate::filter::{Certificates, Filter};
+use crate::net::children::{CHILD, STRANGER};
 
 /// The encryption and authentication policy for connections.
 #[derive(Clone, Debug, Default)]
@@ -51,6 +53,11 @@ impl Security {
         let shown = encryption.and_then(|tls| tls.other());
         let own = self.certificates.as_ref().map(|it| it.own());
         match shown {
+            _ if socket.address == CHILD => Admission::Anyone,
+            _ if socket.address == STRANGER => refused(
+                "this socket is only for the node's own processes".to_owned(),
+                "Connect to an address of --listen-pg.",
+            ),
             Some(it) if it.is_node => refused(
                 format!("the certificate of node \"{}\" is not a client certificate", it.name),
                 CLIENT,

@@ -9,6 +9,7 @@
 //! sim            an in-process network with seeded delays, short writes, partitions and resets
 //! ```
 
+pub(crate) mod children;
 pub mod real;
 mod sender_thread;
 pub mod sim;

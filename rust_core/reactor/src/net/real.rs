@@ -13,6 +13,7 @@ use mio::{Events, Interest, Poll, Token};
 use phantom_base::Spawner;
 use rustix::net::sockopt;
 
+use super::children;
 use super::sender_thread::SenderThread;
 use super::{ConnId, DetachedSocket, ListenerId, Net, Ready, Released};
 use crate::slots::Slots;
@@ -268,7 +269,14 @@ impl Net for RealNet {
             }
             Some(Listener::Unix(listener)) => {
                 let (stream, _) = listener.accept()?;
-                (Socket::Unix(stream), "local".to_owned())
+                let from = if listener.local_addr()?.as_pathname().is_some() {
+                    "local"
+                } else if children::is_child(stream.as_fd()) {
+                    children::CHILD
+                } else {
+                    children::STRANGER
+                };
+                (Socket::Unix(stream), from.to_owned())
             }
         };
         Ok((self.keep(socket)?, from))

@@ -301,6 +301,7 @@ pub(super) static SETTINGS: &[Setting] = &[
     hidden(setting(FOLLOWER_READS, Kind::Word(&["off", "bounded", "nearest"]), "off")),
     hidden(setting(IDEMPOTENCY_KEY, Kind::Short(64), "")),
     hidden(setting(LOGIN_FROM, Kind::Networks, "")),
+    hidden(setting(super::routines::APPLIES_CHANGES, Kind::Bool, "off")),
     hidden(setting(PUSHDOWN, Kind::Bool, "on")),
     hidden(setting(READ_STALENESS, Kind::Integer(0, INT_MAX, Unit::Milliseconds), READ_STALENESS_DEFAULT)),
     hidden(setting(REPAIR_AFTER, Kind::Integer(1_000, INT_MAX, Unit::Milliseconds), "300000")),

@@ -402,6 +402,7 @@ impl Settings {
         let rest_on = rest_on + &self.database.1.map_or_else(String::new, |oid| format!("|{oid}"));
         // The role for triggers decides what a write is bound to.
         let rest_on = rest_on + if self.is_replica() { "|replica" } else { "" };
+        let rest_on = rest_on + if self.is_applying_changes() { "|apply" } else { "" };
         let rest_on = rest_on + if self.refuses_policies() { "|all rows" } else { "" };
         self.path = path::schemas(path, role, &self.temporary);
         self.names_rest_on = rest_on.into();

@@ -6,6 +6,8 @@ use super::Settings;
 
 /// The name of the setting that chooses which triggers fire.
 pub(super) const REPLICATION_ROLE: &str = "session_replication_role";
+/// The switch of a subscription's worker.
+pub(super) const APPLIES_CHANGES: &str = "phantom.applies_changes";
 
 /// The values to restore when a routine ends.
 #[derive(Clone, Debug, Default)]
@@ -81,6 +83,12 @@ impl Settings {
     /// Whether `session_replication_role` is `replica`. Ordinary triggers then do not fire.
     pub fn is_replica(&self) -> bool {
         self.values.get(REPLICATION_ROLE).is_some_and(|role| role == "replica")
+    }
+
+    /// Whether the session applies a subscription's changes. It may then update identity columns, and read a
+    /// row's stored key as `ctid`. The switch needs the replica role, which only superusers can set.
+    pub fn is_applying_changes(&self) -> bool {
+        self.is_replica() && self.values.get(APPLIES_CHANGES).is_some_and(|it| it == "on")
     }
 
     /// Refuses a change of the role inside a SECURITY DEFINER routine.

@@ -339,6 +339,9 @@ impl<'a> Binder<'a> {
 
     fn statement(&mut self, node: &Node) -> Result<BoundStatement> {
         self.no_writes_in_with = with::refusal_of_writes(node);
+        if let Some(bound) = cluster_calls::subscription_statement(self, node) {
+            return Ok(bound);
+        }
         let body = match node {
             Node::SelectStmt(select) if select.into_clause.is_none() => {
                 let call = ddl::citus::distribution_statement(self, select)?;

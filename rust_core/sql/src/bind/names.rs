@@ -239,8 +239,12 @@ impl Binder<'_> {
         if let Some(column) = item.column(name)? {
             return Ok(column);
         }
-        let oid = if name == "tableoid" { item.table_oid()? } else { None };
-        oid.ok_or_else(|| {
+        let system_column = match name {
+            "tableoid" => item.table_oid()?,
+            "ctid" if self.context.settings.is_applying_changes() => item.row_key(),
+            _ => None,
+        };
+        system_column.ok_or_else(|| {
             if SYSTEM_COLUMNS.contains(&name) {
                 return Error::unsupported(format!("system column \"{table}.{name}\""));
             }

@@ -9,7 +9,7 @@
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, sqlstate};
-use phantom_query::bound::{Expr, ExprKind, TABLE_OID, Test};
+use phantom_query::bound::{Expr, ExprKind, ROW_KEY, TABLE_OID, Test};
 use phantom_query::catalog::{Collation, Table};
 use phantom_types::{Datum, NO_TYPMOD, TypeId, catalog};
 
@@ -260,6 +260,15 @@ impl Item {
             oid = Expr::column(*relation, TABLE_OID, TypeId::OID);
         }
         self.unless_lacking(oid, "tableoid").map(Some)
+    }
+
+    /// The stored key of a table's row, which tells equal rows apart.
+    pub fn row_key(&self) -> Option<Expr> {
+        self.table.as_ref().filter(|table| !table.is_view())?;
+        let ExprKind::Column { relation, .. } = self.columns.first()?.value.kind else {
+            return None;
+        };
+        Some(Expr::column(relation, ROW_KEY, TypeId::BYTEA))
     }
 
     /// Wraps `value` so that it is NULL where an outer join found no row of this item.

@@ -1,5 +1,5 @@
-//! Functions that the control plane runs: Citus's functions for moving shards, `pg_stat_statements`, and
-//! ALTER SYSTEM.
+//! Functions that the control plane runs: Citus's functions for moving shards, `pg_stat_statements`,
+//! ALTER SYSTEM, and the statements and views of subscriptions.
 //!
 //! A function's result is the system relation of the same name. The session sends the call to the control
 //! plane (`phantomdb/control/sharding/rebalancing/functions.py`), and then runs its query over the
@@ -10,7 +10,7 @@ use std::ops::RangeInclusive;
 
 use phantom_base::{Error, Result};
 use phantom_query::bound::Expr;
-use phantom_query::catalog::system::named;
+use phantom_query::catalog::system::{named, relation};
 use phantom_query::scalar::{NoColumns, Scope};
 use phantom_types::{Datum, EncodedRows, EvalContext, NO_TYPMOD, TypeId, format};
 
@@ -22,6 +22,10 @@ pub const PREPARED_XACTS: u32 = 12_090;
 
 /// The functions whose results describe the whole cluster, and can also be read as views.
 pub const VIEWS: [&str; 3] = ["pg_prepared_xacts", "pg_stat_statements", "citus_stat_activity"];
+
+/// The OIDs of `pg_subscription`, `pg_subscription_rel`, `pg_stat_subscription`, `pg_stat_subscription_stats`
+/// and `phantom_subscription_status`.
+pub const SUBSCRIPTION_VIEWS: [u32; 5] = [6_100, 6_102, 12_244, 12_336, 9_338];
 
 /// The name and type of a parameter.
 pub type Parameter = (&'static str, TypeId);
@@ -68,6 +72,17 @@ const PORT: Parameter = ("nodeport", TypeId::INT4);
 pub static ALTER_SYSTEM: ClusterFunction =
     action("ALTER SYSTEM", &[("name", TypeId::TEXT), ("value", TypeId::TEXT)], 0);
 
+/// A statement's syntax tree, as CBOR in hexadecimal digits.
+const TREE: Parameter = ("tree", TypeId::TEXT);
+/// CREATE SUBSCRIPTION.
+pub static CREATE_SUBSCRIPTION: ClusterFunction = action("CREATE SUBSCRIPTION", &[TREE], 1);
+/// ALTER SUBSCRIPTION.
+pub static ALTER_SUBSCRIPTION: ClusterFunction = action("ALTER SUBSCRIPTION", &[TREE], 1);
+/// DROP SUBSCRIPTION.
+pub static DROP_SUBSCRIPTION: ClusterFunction = action("DROP SUBSCRIPTION", &[TREE], 1);
+/// Returns all `SUBSCRIPTION_VIEWS`, so that a query can join them. Each row begins with the name of its view.
+pub static SUBSCRIPTIONS: ClusterFunction = inquiry("pg_subscription", &[]);
+
 /// A call means the first function of its name whose parameters fit its arguments.
 #[rustfmt::skip] // A line a function.
 static FUNCTIONS: [ClusterFunction; 15] = [
@@ -99,9 +114,14 @@ impl ClusterFunction {
         named("pg_catalog", self.name).is_some_and(|result| result.table.columns.len() == 1)
     }
 
+    /// Whether it is a statement without a result. Its name is then the command tag.
+    pub fn is_statement(&self) -> bool {
+        self.name.starts_with(char::is_uppercase)
+    }
+
     /// Its name in messages.
     pub fn shown(&self) -> String {
-        if *self == ALTER_SYSTEM || self.name == "pg_prepared_xacts" {
+        if self.is_statement() || *self == SUBSCRIPTIONS || self.name == "pg_prepared_xacts" {
             self.name.to_owned()
         } else {
             format!("{}()", self.name)
@@ -119,11 +139,6 @@ pub struct ClusterCall {
 }
 
 impl ClusterCall {
-    /// Whether it is the statement ALTER SYSTEM, which has no result.
-    pub fn is_alter_system(&self) -> bool {
-        *self.function == ALTER_SYSTEM
-    }
-
     /// The arguments that are not NULL, as names and texts.
     ///
     /// # Errors
@@ -152,7 +167,7 @@ impl ClusterCall {
         Ok(given)
     }
 
-    /// The OID of the result's relation, and its rows.
+    /// The rows of each relation of the result, with its OID.
     ///
     /// # Errors
     /// For texts that do not fit the result's columns.
@@ -160,27 +175,44 @@ impl ClusterCall {
         &self,
         rows: &[Vec<Option<String>>],
         eval: &EvalContext,
-    ) -> Result<(u32, EncodedRows)> {
-        let unfit = || {
-            Error::internal(format!(
-                "the reply does not match the result type of {}",
-                self.function.name
-            ))
+    ) -> Result<Vec<(u32, EncodedRows)>> {
+        if *self.function != SUBSCRIPTIONS {
+            return Ok(vec![encode_rows(
+                self.function.name,
+                rows.iter().map(Vec::as_slice),
+                eval,
+            )?]);
+        }
+        let of_view = |oid| {
+            let name = relation(oid).expect("the view is declared").table.name.as_str();
+            let tagged = rows.iter().filter_map(|row| row.split_first());
+            let own = tagged.filter(|(view, _)| view.as_deref() == Some(name));
+            encode_rows(name, own.map(|(_, values)| values), eval)
         };
-        let result = named("pg_catalog", self.function.name).ok_or_else(unfit)?;
-        let columns = &result.table.columns;
-        let encode = |row: &Vec<Option<String>>| {
-            if row.len() != columns.len() {
-                return Err(unfit());
-            }
-            let values = row.iter().zip(columns).map(|(text, column)| match text {
-                Some(text) => format::read_text(column.ty, NO_TYPMOD, text, eval),
-                None => Ok(Datum::Null),
-            });
-            let mut bytes = Vec::new();
-            result.layout.encode(&values.collect::<Result<Vec<_>>>()?, &mut bytes)?;
-            Ok(bytes)
-        };
-        Ok((result.table.oid, rows.iter().map(encode).collect::<Result<_>>()?))
+        SUBSCRIPTION_VIEWS.into_iter().map(of_view).collect()
     }
+}
+
+/// Reads texts as the rows of the system relation `name`.
+fn encode_rows<'a>(
+    name: &str,
+    rows: impl Iterator<Item = &'a [Option<String>]>,
+    eval: &EvalContext,
+) -> Result<(u32, EncodedRows)> {
+    let unfit = || Error::internal(format!("the reply does not match the result type of {name}"));
+    let result = named("pg_catalog", name).ok_or_else(unfit)?;
+    let columns = &result.table.columns;
+    let encode = |row: &[Option<String>]| {
+        if row.len() != columns.len() {
+            return Err(unfit());
+        }
+        let values = row.iter().zip(columns).map(|(text, column)| match text {
+            Some(text) => format::read_text(column.ty, NO_TYPMOD, text, eval),
+            None => Ok(Datum::Null),
+        });
+        let mut bytes = Vec::new();
+        result.layout.encode(&values.collect::<Result<Vec<_>>>()?, &mut bytes)?;
+        Ok(bytes)
+    };
+    Ok((result.table.oid, rows.map(encode).collect::<Result<_>>()?))
 }

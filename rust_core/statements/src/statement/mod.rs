@@ -523,8 +523,10 @@ impl Prepared {
         self.query().is_some_and(|it| it.query.is_merge())
     }
 
-    fn is_alter_system(&self) -> bool {
-        self.cluster_call.as_ref().is_some_and(|call| call.is_alter_system())
+    /// The command tag, if the control plane runs the whole statement.
+    fn cluster_statement(&self) -> Option<&'static str> {
+        let function = self.cluster_call.as_ref()?.function;
+        function.is_statement().then_some(function.name)
     }
 
     /// The DECLARE of a cursor for this query.
@@ -574,7 +576,7 @@ impl Prepared {
         let is_select = match &self.body {
             Body::Query(planned) => {
                 matches!(planned.query.command, Command::Select)
-                    && !self.is_alter_system()
+                    && self.cluster_statement().is_none()
                     && !self.is_merge()
             }
             Body::Staged(staged) => staged.verb == Verb::Select,
@@ -679,9 +681,11 @@ impl Prepared {
 
     /// The command tag, given how many rows it returned or changed.
     pub fn tag(&self, rows: u64) -> String {
+        if let Some(tag) = self.cluster_statement() {
+            return tag.to_owned();
+        }
         match &self.body {
             _ if self.explains => "EXPLAIN".to_owned(),
-            _ if self.is_alter_system() => "ALTER SYSTEM".to_owned(),
             _ if self.is_merge() => Verb::Merge.tag(rows),
             Body::Empty => String::new(),
             Body::Query(planned) => planned.query.command.tag(rows),

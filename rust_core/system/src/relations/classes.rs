@@ -364,7 +364,10 @@ pub fn pg_class(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
             // PostgreSQL enforces foreign keys with triggers, and psql lists them only if this is
             // set.
             ("relhastriggers", has_triggers(table).into()),
-            ("relreplident", identity.into()),
+            (
+                "relreplident",
+                table.hint((Hint::TABLE, 0), Hint::REPLICA_IDENTITY).unwrap_or(identity).into(),
+            ),
             (
                 "relhassubclass",
                 (table.has_children() || !catalog.partitions(table).is_empty()).into(),
@@ -516,6 +519,10 @@ pub fn pg_index(catalog: &Selection<'_>, rows: &mut Rows) -> Result<()> {
                 ("indisprimary", index.is_primary.into()),
                 ("indimmediate", (index.deferral == Deferral::Never).into()),
                 ("indisvalid", partitions::is_complete(catalog, table, index.name).into()),
+                (
+                    "indisreplident",
+                    table.hint((index.hinted(), 0), Hint::REPLICA_IDENTITY).is_some().into(),
+                ),
                 ("indisclustered", table.hint((index.hinted(), 0), Hint::CLUSTER).is_some().into()),
                 ("indkey", Cell::Numbers(index.attributes().map(|(at, _)| at.into()).collect())),
                 ("indcollation", index.numbers(|_, of| collation_of(of.ty, of.collation).into())),

@@ -33,7 +33,7 @@ impl Session {
             let message = format!("must be superuser to execute {name}");
             return Err(Error::new(sqlstate::INSUFFICIENT_PRIVILEGE, message));
         }
-        if call.is_alter_system() && self.pg.is_in_block() {
+        if call.function.is_statement() && self.pg.is_in_block() {
             let message = format!("{name} cannot run inside a transaction block");
             return Err(Error::new(sqlstate::ACTIVE_SQL_TRANSACTION, message));
         }
@@ -84,7 +84,7 @@ impl Sessions {
         let call = running.statement.as_ref().and_then(|it| it.cluster_call.clone());
         let (Some(call), Some(planned)) = (call, running.query().cloned()) else { return };
         session.pg.notices(notices);
-        if call.is_alter_system() {
+        if call.function.is_statement() {
             return self.end_running(services, id, Outcome::Done { rows: 0, notices: Vec::new() });
         }
         match call.result(rows, &session.pg.eval()) {

@@ -18,7 +18,7 @@ pub(super) struct ShardViews {
     sizes: Catalog,
     profile: Arc<Profile>,
     leaders: Map<u32, u32>,
-    call_result: Option<(u32, EncodedRows)>,
+    call_result: Vec<(u32, EncodedRows)>,
 }
 
 impl Sessions {
@@ -35,7 +35,7 @@ impl Sessions {
         let leader = |set| Some((set, services.leaders.leader(self.catalog.group_of(set).ok()?).0));
         let sets: Set<u32> = tables.tables().flat_map(|table| table.sets()).collect();
         let leaders = sets.into_iter().filter_map(leader).collect();
-        let call_result = session.running.as_ref()?.call_result.clone();
+        let call_result = session.running.as_ref()?.call_result.clone().unwrap_or_default();
         let (sizes, profile) = (self.catalog.clone(), Arc::clone(&self.profile));
         Some(ShardViews { tables, sizes, profile, leaders, call_result })
     }
@@ -54,9 +54,9 @@ impl ShardViews {
         };
         let names = &mut Arc::make_mut(&mut input.eval.format).names;
         for table in input.tables.iter().filter(|table| is_live(table.oid)) {
-            let rows = match &self.call_result {
-                Some((oid, rows)) if *oid == table.oid => Arc::clone(rows),
-                _ => cluster.rows(table.oid)?,
+            let rows = match self.call_result.iter().find(|(oid, _)| *oid == table.oid) {
+                Some((_, rows)) => Arc::clone(rows),
+                None => cluster.rows(table.oid)?,
             };
             *names = std::mem::take(names).with_rows(table.oid, rows);
         }

@@ -294,6 +294,7 @@ fn action(
             Hint::CLUSTER.to_owned(),
             Some("t".to_owned()),
         ),
+        At::AtReplicaIdentity => hints::replica_identity(command),
         At::AtDropCluster => Action::SetHint(HintTarget::Table, Hint::CLUSTER.to_owned(), None),
         other => return Err(absent_command("TABLE", other)),
     })

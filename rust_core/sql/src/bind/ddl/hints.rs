@@ -84,3 +84,15 @@ pub(super) fn of_column(binder: &Binder<'_>, command: &AlterTableCmd, table: &Ta
         fixed_type: ty.filter(|ty| ty.length() != -1).map(|ty| binder.type_name(ty)),
     }
 }
+
+/// Binds REPLICA IDENTITY.
+pub(super) fn replica_identity(command: &AlterTableCmd) -> Action {
+    let Some(Node::ReplicaIdentityStmt(identity)) = inner(command.def.as_deref()) else {
+        unreachable!("REPLICA IDENTITY has its clause")
+    };
+    let on = match identity.name.as_str() {
+        "" => HintTarget::Table,
+        index => HintTarget::Index(index.to_owned()),
+    };
+    Action::SetHint(on, Hint::REPLICA_IDENTITY.to_owned(), Some(identity.identity_type.clone()))
+}

@@ -92,6 +92,7 @@ impl Binder<'_> {
             }
             if let Some(ColumnDefault::Sequence(_, Identity::Always)) = column.default
                 && value.is_some()
+                && !self.context.settings.is_applying_changes()
             {
                 let name = &target.name;
                 let message = format!("column \"{name}\" can only be updated to DEFAULT");

@@ -11,9 +11,12 @@ use phantom_types::{Datum, TypeId};
 use crate::bind::query::citus_calls::{self, arguments_by_position, lone_call, name_of};
 use crate::bind::utility::bind_set;
 use crate::bind::{Binder, Bound, BoundStatement};
+use crate::schema::message;
 use crate::statement::Utility;
 use crate::statement::cluster_calls::{
-    ALTER_SYSTEM, ClusterCall, ClusterFunction, PREPARED_XACTS, RESULTS, VIEWS, functions_named,
+    ALTER_SUBSCRIPTION, ALTER_SYSTEM, CREATE_SUBSCRIPTION, ClusterCall, ClusterFunction,
+    DROP_SUBSCRIPTION, PREPARED_XACTS, RESULTS, SUBSCRIPTION_VIEWS, SUBSCRIPTIONS, VIEWS,
+    functions_named,
 };
 
 fn node(node: Node) -> protobuf::Node {
@@ -39,6 +42,29 @@ pub(in crate::bind) fn moved_to_from(select: &SelectStmt) -> Option<SelectStmt> 
         from_clause: vec![node(Node::RangeFunction(range))],
         ..select.clone()
     })
+}
+
+/// Binds a statement on a subscription, as a call with its syntax tree and a query that is never run.
+pub(in crate::bind) fn subscription_statement(
+    binder: &mut Binder<'_>,
+    node: &Node,
+) -> Option<BoundStatement> {
+    use protobuf::ObjectType::ObjectSubscription;
+    let function = match node {
+        Node::CreateSubscriptionStmt(_) => &CREATE_SUBSCRIPTION,
+        Node::AlterSubscriptionStmt(_) => &ALTER_SUBSCRIPTION,
+        Node::RenameStmt(it) if it.rename_type() == ObjectSubscription => &ALTER_SUBSCRIPTION,
+        Node::AlterOwnerStmt(it) if it.object_type() == ObjectSubscription => &ALTER_SUBSCRIPTION,
+        Node::DropSubscriptionStmt(_) => &DROP_SUBSCRIPTION,
+        _ => return None,
+    };
+    // It may have a password, so neither its plan nor its text may be cached.
+    binder.dependencies.is_single_use = true;
+    let digits: Vec<String> =
+        message::encode(node).iter().map(|byte| format!("{byte:02x}")).collect();
+    let arguments = vec![Expr::constant(Datum::text(&digits.concat()), TypeId::TEXT)];
+    binder.cluster_call = Some(Arc::new(ClusterCall { function, arguments }));
+    Some((Bound::Query(Box::new(Query::select(Vec::new(), Vec::new()))), Vec::new()))
 }
 
 impl Binder<'_> {
@@ -68,7 +94,10 @@ impl Binder<'_> {
     pub(in crate::bind) fn note_gathered_view(&mut self, table: &Table) -> Result<()> {
         let is_view = RESULTS.contains(&table.oid) && VIEWS.contains(&&*table.name)
             || table.oid == PREPARED_XACTS;
-        let Some(function) = functions_named(&table.name).find(|_| is_view) else { return Ok(()) };
+        let shared = SUBSCRIPTION_VIEWS.contains(&table.oid).then_some(&SUBSCRIPTIONS);
+        let Some(function) = functions_named(&table.name).find(|_| is_view).or(shared) else {
+            return Ok(());
+        };
         let call = Arc::new(ClusterCall { function, arguments: Vec::new() });
         let other = self.cluster_call.get_or_insert(call).function;
         if other != function {

@@ -9,6 +9,7 @@ use phantom_base::{Error, Map, Result, sqlstate};
 use phantom_query::catalog::system::relation;
 use phantom_query::catalog::system::rows::Rows;
 use phantom_query::catalog::{CatalogSnapshot, Distribution, Table};
+use phantom_sql::statement::cluster_calls::{PREPARED_XACTS, SUBSCRIPTION_VIEWS};
 use phantom_types::{Datum, EncodedRows, EvalContext, NO_TYPMOD, format, quoted, size_pretty};
 
 /// The OIDs of all relations here. They are not PostgreSQL's, so only a database with the extension lists them.
@@ -18,7 +19,7 @@ pub const LIVE: RangeInclusive<u32> = 9_310..=9_399;
 
 /// Whether a relation is in `LIVE`, or is another result of a call to the control plane.
 pub fn is_live(oid: u32) -> bool {
-    LIVE.contains(&oid) || oid == phantom_sql::statement::cluster_calls::PREPARED_XACTS
+    LIVE.contains(&oid) || oid == PREPARED_XACTS || SUBSCRIPTION_VIEWS.contains(&oid)
 }
 
 /// Composite ids are a number times this, plus a part: a table's OID and a shard's index, a shard's

@@ -1,0 +1,49 @@
+"""ALTER TABLE .. REPLICA IDENTITY, which is stored as hints.
+
+The table's hint has the letter of `relreplident`. The index of USING INDEX has a hint too, which
+is dropped with it; as in PostgreSQL, the table keeps its letter.
+"""
+
+from dataclasses import replace
+
+from phantomdb.base.errors import NotSupported
+from phantomdb.control.catalog.decisions import InvalidDefinition, WrongObjectType
+from phantomdb.control.catalog.descriptors import TABLE_ITSELF, Hint, Index, Table
+
+HINT = "REPLICA IDENTITY"
+
+
+def with_identity(table: Table, letter: str, of: int) -> Table:
+    """Return a table with another identity. `of` is the number of the index, as in a hint."""
+    for index in table.indexes:
+        if index.oid == of:
+            _check_index(table, index)
+    kept = [hint for hint in table.hints if hint.name != HINT]
+    marked = [] if letter == "d" else sorted({TABLE_ITSELF, of})
+    return replace(table, hints=(*kept, *(Hint(it, 0, HINT, letter) for it in marked)))
+
+
+def check_nullable(table: Table, attnum: int) -> None:
+    """Refuse DROP NOT NULL of a column in the identity's index."""
+    marked = {hint.of for hint in table.hints if hint.name == HINT}
+    if any(key[0] == attnum for it in table.indexes if it.oid in marked for key in it.keys):
+        name = table.columns[attnum - 1].name
+        raise InvalidDefinition(f'column "{name}" is in index used as replica identity')
+
+
+def _check_index(table: Table, index: Index) -> None:
+    used = f'index "{index.name}" as replica identity'
+    if index.deferrable:
+        raise NotSupported(f"cannot use non-immediate {used}")
+    if not index.is_unique:
+        raise WrongObjectType(f"cannot use non-unique {used}")
+    if index.expressions:
+        raise NotSupported(f"cannot use expression {used}")
+    if index.condition:
+        raise NotSupported(f"cannot use partial {used}")
+    for attnum, _ in index.keys:
+        if not (column := table.columns[attnum - 1]).not_null:
+            raise WrongObjectType(
+                f'index "{index.name}" cannot be used as replica identity'
+                f' because column "{column.name}" is nullable'
+            )

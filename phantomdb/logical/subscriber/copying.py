@@ -1,0 +1,64 @@
+"""The first copy of tables, under the snapshot of a temporary slot.
+
+A table's rows commit together with the snapshot's position. The subscription's own slot is older,
+and the table ignores its transactions below that position. So an interrupted copy keeps the tables
+that are done, and takes a new snapshot for the others.
+"""
+
+import secrets
+from collections.abc import Iterable, Iterator
+
+from phantomdb.base.errors import Refused
+from phantomdb.logical.jobs import Progress, Subscription
+from phantomdb.logical.pgoutput import parse_lsn
+from phantomdb.logical.subscriber.conflicts import attributed
+from phantomdb.logical.subscriber.connection import Connection
+from phantomdb.logical.subscriber.position import Position
+from phantomdb.logical.subscriber.source import published_tables
+from phantomdb.logical.subscriber.tables import LocalTable
+
+
+def copy_tables(
+    subscription: Subscription, local: Connection, position: Position, progress: Progress
+) -> None:
+    """Copy the tables that have no copy yet."""
+    waiting = (oid for oid, lsn in sorted(position.tables.items()) if lsn is None)
+    tables = {oid: table for oid in waiting if (table := LocalTable.read(local, oid))}
+    if not tables:
+        return
+    progress.state = "copying"
+
+    with Connection.to_source(subscription.conninfo, subscription.name) as source:
+        lsn = _take_snapshot(subscription, source)
+        published = published_tables(source, subscription.publications)
+        progress.error = None
+        for oid, table in tables.items():
+            progress.copying_rows = 0
+            progress.copying_table = oid
+            with attributed("COPY", table.shown, 0):
+                if (original := published.get((table.schema, table.name))) is None:
+                    raise Refused("it is not published; run REFRESH PUBLICATION")
+                columns = table.writable(original.columns)
+                chunks = _counted(source.copy_out(original.query(columns)), progress)
+                local.run("BEGIN")
+                rows = local.copy_in(table.with_columns(columns), chunks)
+                position.mark_copied(oid, lsn, rows)
+                local.run("COMMIT")
+    progress.copying_table = 0
+
+
+def _take_snapshot(subscription: Subscription, source: Connection) -> int:
+    """Begin a transaction that sees exactly the commits below the returned position."""
+    slot = f"phantom_copy_{subscription.oid}_{secrets.token_hex(4)}"
+    create = f"CREATE_REPLICATION_SLOT {slot} TEMPORARY LOGICAL pgoutput (SNAPSHOT 'export')"
+    with Connection.to_source(subscription.conninfo, subscription.name, replicates=True) as db:
+        [[_, lsn, snapshot, _]] = db.query(create)
+        source.run("BEGIN ISOLATION LEVEL REPEATABLE READ, READ ONLY")
+        source.run(f"SET TRANSACTION SNAPSHOT '{snapshot}'")
+    return parse_lsn(lsn)
+
+
+def _counted(chunks: Iterable[bytes], progress: Progress) -> Iterator[bytes]:
+    for chunk in chunks:
+        progress.copying_rows += chunk.count(b"\n")
+        yield chunk

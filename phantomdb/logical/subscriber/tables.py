@@ -1,0 +1,102 @@
+"""Reads the definitions of local tables."""
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import Self
+
+from phantomdb.base.errors import Refused
+from phantomdb.base.quoting import quote_identifier
+from phantomdb.logical.subscriber.connection import Connection
+
+_TABLE = """
+    SELECT n.nspname, c.relname, c.relkind
+    FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace WHERE c.oid = $1
+"""
+_COLUMNS = """
+    SELECT a.attnum, a.attname, format_type(a.atttypid, a.atttypmod), format_type(a.atttypid, -1),
+        t.typbasetype, a.attgenerated, a.attnotnull
+    FROM pg_attribute a JOIN pg_type t ON t.oid = a.atttypid
+    WHERE a.attrelid = $1 AND a.attnum > 0 AND NOT a.attisdropped
+"""
+_TYPE = "SELECT format_type(oid, -1), typbasetype FROM pg_type WHERE oid = $1"
+_KEYS = """
+    SELECT indkey, indnkeyatts FROM pg_index
+    WHERE indrelid = $1 AND indisunique AND indimmediate AND indisvalid AND indpred IS NULL
+    ORDER BY indisreplident DESC, indisprimary DESC, indexrelid
+"""
+_PARTITIONS = "SELECT relid::oid FROM pg_partition_tree($1::oid::regclass)"
+_TRIGGERS = "SELECT 1 FROM pg_trigger WHERE tgrelid = ANY ($1::oid[]) AND tgenabled IN ('R', 'A')"
+
+
+@dataclass(frozen=True, slots=True)
+class LocalColumn:
+    """A column. Its name is quoted."""
+
+    name: str
+    type: str
+    #: Its type without domains and limits. A cast to a limited type would cut a long value.
+    unbounded_type: str
+    is_generated: bool
+
+
+@dataclass(frozen=True, slots=True)
+class LocalTable:
+    """A table of the subscribing database."""
+
+    schema: str
+    name: str
+    is_partitioned: bool
+    columns: dict[str, LocalColumn]
+    #: The lists of columns that identify a row, the preferred one first.
+    keys: list[list[str]]
+    #: Whether it has triggers that fire for replicated changes.
+    has_triggers: bool
+
+    @classmethod
+    def read(cls, db: Connection, oid: int) -> Self | None:
+        """Return a table, unless it has been dropped."""
+        if not (found := db.query(_TABLE, oid)):
+            return None
+        [[schema, table, kind]] = found
+
+        columns = {}
+        not_null = {}
+        for number, name, exact, plain, base, generated, is_not_null in db.query(_COLUMNS, oid):
+            unbounded = plain if base == "0" else _base_type(db, base)
+            columns[name] = LocalColumn(quote_identifier(name), exact, unbounded, bool(generated))
+            if is_not_null == "t":
+                not_null[number] = name
+
+        unique = [numbers.split()[: int(count)] for numbers, count in db.query(_KEYS, oid)]
+        keys = [[not_null[it] for it in key] for key in unique if set(key) <= not_null.keys()]
+        family = [it for [it] in db.query(_PARTITIONS, oid)] if kind == "p" else [str(oid)]
+        has_triggers = bool(db.query(_TRIGGERS, "{" + ",".join(family) + "}"))
+        return cls(schema, table, kind == "p", columns, keys, has_triggers)
+
+    @property
+    def shown(self) -> str:
+        """Its name in messages."""
+        return f"{self.schema}.{self.name}"
+
+    @property
+    def own_rows(self) -> str:
+        """Its name in a statement that must not reach the tables that inherit from it."""
+        return ("" if self.is_partitioned else "ONLY ") + quote_identifier(self.schema, self.name)
+
+    def writable(self, names: Sequence[str]) -> list[str]:
+        """Return the published columns that are not generated here. Raises `Refused`."""
+        if missing := [quote_identifier(it) for it in names if it not in self.columns]:
+            raise Refused(f"the table is missing replicated columns: {', '.join(missing)}")
+        if not (writable := [it for it in names if not self.columns[it].is_generated]):
+            raise Refused("a table without replicated columns is not supported")
+        return writable
+
+    def with_columns(self, names: Sequence[str]) -> str:
+        """Return its name with a list of columns, for COPY."""
+        listed = ", ".join(map(quote_identifier, names))
+        return f"{quote_identifier(self.schema, self.name)} ({listed})"
+
+
+def _base_type(db: Connection, oid: str) -> str:
+    [[name, base]] = db.query(_TYPE, oid)
+    return name if base == "0" else _base_type(db, base)

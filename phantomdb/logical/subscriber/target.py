@@ -1,0 +1,179 @@
+"""The statements that apply a published table's changes to its local table.
+
+Columns are matched by name. Values travel as text: in COPY, as parameters, or as one array for each
+column. A statement that does not find all of its rows raises `SqlError`.
+"""
+
+from collections.abc import Callable, Hashable, Sequence
+from operator import itemgetter
+
+from phantomdb.logical.pgoutput import NULL, UNCHANGED, Change, Relation, Row
+from phantomdb.logical.subscriber.connection import Connection, SqlError
+from phantomdb.logical.subscriber.tables import LocalTable
+
+#: Separators that no text has, so that many values are escaped in one pass.
+_FIELD, _LINE = b"\xfd", b"\xfc"
+_COPY_ESCAPES = (
+    (b"\\", b"\\\\"),
+    (b"\t", b"\\t"),
+    (b"\n", b"\\n"),
+    (b"\r", b"\\r"),
+    (NULL, b"\\N"),
+    (_FIELD, b"\t"),
+    (_LINE, b"\n"),
+)
+#: Common types of keys, which have arrays and `=`. Such a comparison can select an index or shard.
+_SCALARS = frozenset(
+    {"smallint", "integer", "bigint", "numeric", "text", "character varying", "bpchar", "uuid"}
+    | {"bytea", "date", "timestamp without time zone", "timestamp with time zone"}
+)
+
+
+def _array(values: Sequence[bytes]) -> bytes:
+    escaped = _FIELD.join(values).replace(b"\\", b"\\\\").replace(b'"', b'\\"')
+    return (b'{"' + escaped.replace(_FIELD, b'","') + b'"}').replace(b'"' + NULL + b'"', b"NULL")
+
+
+class Target:
+    """A local table, with its columns in the source's order."""
+
+    def __init__(self, db: Connection, table: LocalTable, relation: Relation) -> None:
+        """Raises `Refused` if the table lacks a published column."""
+        self._db = db
+        self.table = table
+        self._names = [it.name for it in relation.columns]
+        writable = table.writable(self._names)
+        self._columns = [table.columns[it] for it in self._names]
+        self._written = [at for at, it in enumerate(self._columns) if not it.is_generated]
+        self._copy_target = table.with_columns(writable)
+
+        identity = [it.name for it in relation.columns if it.is_key]
+        unique = next((key for key in table.keys if set(key) <= set(identity)), None)
+        self._key = [self._names.index(it) for it in unique or identity]
+        #: Returns a row's key. It is `None` if several rows may have one replica identity.
+        self.key_of: Callable[[Row], Hashable] | None = itemgetter(*self._key) if unique else None
+
+    def shown_key(self, change: Change) -> str:
+        """Return the key of a change's row for a message, or the whole row if it has none."""
+        row = change.old or change.new or []
+        shown = self._key or range(len(row))
+        values = b", ".join(row[at] for at in shown).replace(NULL, b"null")
+        return f"({', '.join(self._names[at] for at in shown)})=({values.decode(errors='replace')})"
+
+    def insert(self, rows: Sequence[Row]) -> None:
+        """Insert rows."""
+        if len(self._written) < len(self._columns):
+            rows = [[row[at] for at in self._written] for row in rows]
+        lines = _LINE.join(map(_FIELD.join, rows)) + _LINE
+        if UNCHANGED in lines:
+            # A row filter turns an UPDATE into an INSERT when a row begins to pass it.
+            message = "the publisher has left out a large value; it needs REPLICA IDENTITY FULL"
+            raise SqlError(message, "55000")
+        for raw, escaped in _COPY_ESCAPES:
+            lines = lines.replace(raw, escaped)
+        self._db.copy_in(self._copy_target, [lines])
+
+    def update(self, rows: Sequence[Row]) -> None:
+        """Replace rows with distinct keys, with a statement for each set of changed columns."""
+        every = tuple(at for at in self._written if at not in self._key)
+        groups: dict[tuple[int, ...], list[Row]] = {}
+        for row in rows:
+            sent = tuple(at for at in every if row[at] != UNCHANGED) if UNCHANGED in row else every
+            groups.setdefault(sent, []).append(row)
+
+        for sent, group in groups.items():
+            used = [*self._key, *sent]
+            join = " AND ".join(f"t.{self._columns[at].name} = u.c{at}" for at in self._key)
+            # The join alone would not tell the planner which shards and rows to read.
+            self._write_many(
+                f"UPDATE {self.table.own_rows} t"
+                f" SET {self._assignments({at: f'u.c{at}' for at in sent})}"
+                f" FROM ({self._unnested(used)}) u WHERE {join} AND {self._any_key()}",
+                used,
+                group,
+            )
+
+    def delete(self, rows: Sequence[Row]) -> None:
+        """Delete rows with distinct keys."""
+        statement = f"DELETE FROM {self.table.own_rows} t WHERE {self._any_key()}"
+        self._write_many(statement, self._key, rows)
+
+    def apply(self, change: Change) -> None:
+        """Apply one change of any kind."""
+        new = change.new or []
+        if change.verb == "INSERT":
+            self.insert([new])
+            return
+
+        old = change.old or new
+        parameters: list[bytes | None] = []
+        condition = self._one_row(old, parameters)
+        key_parameters = parameters.copy()
+        statement = f"DELETE FROM {self.table.own_rows} t"
+        if change.verb == "UPDATE":
+            values = {}
+            for at in self._written:
+                if new[at] != UNCHANGED and (at not in self._key or new[at] != old[at]):
+                    parameters.append(None if new[at] == NULL else new[at])
+                    values[at] = f"${len(parameters)}::text::{self._columns[at].unbounded_type}"
+            statement = f"UPDATE {self.table.own_rows} t SET {self._assignments(values)}"
+
+        if not self._db.run(f"{statement} WHERE {condition}", *parameters):
+            # A BEFORE trigger may have skipped the row.
+            query = f"SELECT 1 FROM {self.table.own_rows} t WHERE {condition}"
+            if not (self.table.has_triggers and self._db.query(query, *key_parameters)):
+                raise _missing_row()
+
+    def _one_row(self, row: Row, parameters: list[bytes | None]) -> str:
+        """Return a condition for one row with this identity, and add its parameters."""
+        terms = []
+        for at in self._key:
+            column = self._columns[at]
+            if row[at] == NULL:
+                # A composite value whose fields are all NULL passes IS NULL, but has a text.
+                terms.append(f"t.{column.name}::text IS NULL")
+                continue
+            parameters.append(row[at])
+            value = f"${len(parameters)}::text::{column.type}"
+            if self.key_of or column.unbounded_type in _SCALARS:
+                terms.append(f"t.{column.name} = {value}")
+            if not self.key_of:
+                # Some types have no `=`, and others ignore differences, as in 1.0 and 1.00.
+                terms.append(f"concat(t.{column.name}) = concat({value})")
+        condition = " AND ".join(terms)
+        if self.key_of:
+            return condition
+        first = f"SELECT t.ctid FROM {self.table.own_rows} t WHERE {condition} LIMIT 1"
+        return f"{condition} AND t.ctid = ({first})"
+
+    def _assignments(self, values: dict[int, str]) -> str:
+        """Return a SET list. An UPDATE that changes nothing must still find its row."""
+        first = self._written[0]
+        values = values or {first: f"t.{self._columns[first].name}"}
+        return ", ".join(f"{self._columns[at].name} = {it}" for at, it in values.items())
+
+    def _unnested(self, used: Sequence[int]) -> str:
+        """Return a query for the rows whose columns are the first parameters."""
+        casts = []
+        for at in used:
+            column = self._columns[at]
+            casts.append(f"c{at}::{column.type if at in self._key else column.unbounded_type}")
+        arrays = ", ".join(f"${number + 1}::text[]" for number in range(len(used)))
+        names = ", ".join(f"c{at}" for at in used)
+        return f"SELECT {', '.join(casts)} FROM unnest({arrays}) a({names})"
+
+    def _any_key(self) -> str:
+        """Return a condition for the rows whose keys are the first parameters."""
+        first, *others = key = [self._columns[at] for at in self._key]
+        if not others and first.unbounded_type in _SCALARS:
+            return f"t.{first.name} = ANY ($1::text[]::{first.unbounded_type}[])"
+        return f"({', '.join(f't.{it.name}' for it in key)}) IN ({self._unnested(self._key)})"
+
+    def _write_many(self, statement: str, used: Sequence[int], rows: Sequence[Row]) -> None:
+        columns = list(zip(*rows, strict=True))
+        if self._db.run(statement, *(_array(columns[at]) for at in used)) != len(rows):
+            raise _missing_row()
+
+
+def _missing_row() -> SqlError:
+    return SqlError("the row does not exist", "P0002")

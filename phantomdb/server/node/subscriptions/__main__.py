@@ -1,0 +1,81 @@
+"""The entry point of a subscription's process. Only a node runs it.
+
+The arguments are the node's process id, a socket and the node's name. Connection strings arrive on
+the socket, because other users can read a command line. Frames are JSON.
+"""
+
+import json
+import logging
+import os
+import sys
+import threading
+import time
+from contextlib import suppress
+from dataclasses import asdict
+from typing import Any
+
+from phantomdb.base.errors import NotSupported, PhantomError
+from phantomdb.logical.jobs import Progress, Subscription
+from phantomdb.server.node.logs import to_stderr
+from phantomdb.server.node.serving import system
+
+_REPORT_S = 0.2
+
+
+def _answer(request: dict[str, Any], progress: Progress) -> object:
+    try:
+        from phantomdb.logical.subscriber import requests, worker  # noqa: PLC0415 - an optional extra
+    except ImportError:
+        raise NotSupported(
+            "subscriptions need psycopg, which this node lacks",
+            hint="Run `pip install 'phantomdb[client]'` on every node.",
+        ) from None
+    subscription = Subscription.read(request["subscription"])
+    if request["name"] == "work":
+        return asdict(worker.Worker(subscription, request["login"], progress).run())
+    return requests.REQUESTS[request["name"]](subscription)
+
+
+def _serve(node: system.Frames) -> None:
+    progress = Progress()
+    sending = threading.Lock()
+
+    def send(**message: object) -> None:
+        with sending:
+            message |= {"cpu_s": system.cpu_s(), "progress": asdict(progress)}
+            node.send(json.dumps(message).encode())
+
+    def report() -> None:
+        with suppress(EOFError):
+            while True:
+                time.sleep(_REPORT_S)
+                send()
+
+    threading.Thread(target=report, daemon=True).start()
+    while True:
+        request = json.loads(node.read())
+        try:
+            send(result=_answer(request, progress))
+        except PhantomError as error:
+            send(error=[error.sqlstate, error.message, error.hint])
+
+
+def main() -> None:
+    """Answer requests until the node closes the socket."""
+    parent, control, name = sys.argv[1:]
+    system.confine(int(parent))
+    to_stderr(name)
+    # A connection string must mean the same on every node.
+    for variable in [it for it in os.environ if it.startswith("PG")]:
+        del os.environ[variable]
+    try:
+        _serve(system.Frames.inherited(int(control)))
+    except EOFError:
+        pass
+    except Exception:
+        logging.getLogger("phantomdb.subscriptions").exception("a subscription's process failed")
+        sys.exit(1)
+
+
+if __name__ == "__main__":
+    main()

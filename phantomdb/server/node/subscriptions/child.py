@@ -1,0 +1,65 @@
+"""One child process that connects to sources. libpq blocks, so it never runs in the node."""
+
+import json
+from collections.abc import Callable, Mapping
+from dataclasses import asdict
+from typing import Any, Self
+
+import trio
+
+from phantomdb.base.errors import PhantomError, by_sqlstate
+from phantomdb.logical.jobs import Progress, Subscription
+from phantomdb.server.node.serving.system import Process
+from phantomdb.server.node.serving.watchdog import SAMPLE_S, Watchdog
+
+
+class Child:
+    """Starts with its first request, and is killed at the end of its block."""
+
+    def __init__(self, node_name: str) -> None:
+        self._node_name = node_name
+        self._process: Process | None = None
+        self.on_progress: Callable[[Progress], None] = lambda _: None
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        if self._process is not None:
+            await self._process.end(0)
+
+    async def ask(
+        self, name: str, subscription: Subscription, login: Mapping[str, str] | None = None
+    ) -> Any:
+        """Return the result of a request. Raises its error, or one for the process's end."""
+        request = {"name": name, "subscription": asdict(subscription), "login": login}
+        try:
+            if self._process is None:
+                self._process = Process(__package__, core_sockets=0)
+                self._process.start([self._node_name])
+            await self._process.control.answer(json.dumps(request).encode())
+            return await self._result(self._process)
+        except EOFError:
+            raise PhantomError("the subscription's process has ended") from None
+        except OSError as error:
+            raise PhantomError(f"the subscription's process cannot be started: {error}") from None
+
+    async def _result(self, process: Process) -> Any:
+        watchdog = Watchdog()
+        while True:
+            frames = []
+            with trio.move_on_after(SAMPLE_S):
+                frames = await process.control.receive()
+            # A report may have come just before the sample.
+            why = None if frames else watchdog.check(process.sample())
+            if why and not (frames := process.control.poll()):
+                raise PhantomError(f"the subscription's process {why}")
+
+            for message in map(json.loads, frames):
+                watchdog.heard(message["cpu_s"])
+                self.on_progress(Progress(**message["progress"]))
+                if "error" in message:
+                    sqlstate, text, hint = message["error"]
+                    raise by_sqlstate(sqlstate, text, hint=hint)
+                if "result" in message:
+                    return message["result"]
