@@ -19,6 +19,7 @@ _COMMANDS["completion"] = "completion"
 
 
 _COMMANDS["import"] = "importing"
+_COMMANDS["migrate"] = "migrate"
 
 
 class _LazyGroup(click.Group):
@@ -48,6 +49,7 @@ phantomdb demo                      run a local cluster on real data
 phantomdb start --data ./node1      run a node
 phantomdb status --address H:P      show members and Raft groups
 phantomdb import FILE TABLE         load a CSV file into a table
+phantomdb migrate check SOURCE      try a move from PostgreSQL; also start or finish it
 phantomdb cert authority            create TLS certificates
 phantomdb saga work MODULE          run sagas; also list, retry or abort them
 phantomdb ha switchover             change the primary

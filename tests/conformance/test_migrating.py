@@ -4,6 +4,7 @@ import os
 import re
 import shutil
 import subprocess
+import sys
 from pathlib import Path
 
 import psycopg
@@ -58,7 +59,8 @@ def follow(heading, folder, ports):
     section = (ROOT / "docs/guide/migrating.md").read_text().split(f"\n## {heading}")[1]
     script = re.search(r"^```sh\n(.*?)^```$", section, re.MULTILINE | re.DOTALL)[1]
     script = re.sub("|".join(map(str, ports)), lambda it: str(ports[int(it[0])]), script)
-    path = os.pathsep.join([str(POSTGRES_BIN), f"{folder}/node_modules/.bin", os.environ["PATH"]])
+    folders = POSTGRES_BIN, Path(sys.executable).parent, folder / "node_modules/.bin"
+    path = os.pathsep.join([*map(str, folders), os.environ["PATH"]])
     command = ["bash", "-e", "-o", "pipefail", "-c", script]
     return subprocess.check_output(
         command, cwd=folder, env=os.environ | {"PATH": path}, text=True, timeout=300
@@ -73,11 +75,13 @@ def run(port, database, text, user="postgres"):
 
 
 @pytest.mark.skipif(not has_postgres(), reason="needs PostgreSQL 15")
-def test_a_database_of_postgresql_arrives_with_its_roles_triggers_and_sequences(target, tmp_path):
-    with postgres() as source:
+@pytest.mark.parametrize("heading", ["From PostgreSQL", "From a dump of PostgreSQL"])
+def test_a_database_of_postgresql_arrives_with_its_roles_triggers_and_sequences(heading, tmp_path):
+    with postgres(wal_level="logical") as source, running_cluster(tmp_path, nodes=1) as cluster:
+        [target] = cluster.nodes
         run(source, "postgres", "CREATE DATABASE shop")
         run(source, "shop", SHOP)
-        follow("From PostgreSQL", tmp_path, {5432: source, 5001: target.pg.port})
+        follow(heading, tmp_path, {5432: source, 5001: target.pg.port})
         for text, user in (
             ("SELECT * FROM sold ORDER BY day", "clerk"),
             ("INSERT INTO items (name) VALUES ('new') RETURNING id, name", "postgres"),

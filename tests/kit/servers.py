@@ -4,6 +4,7 @@ A server has a directory and a port of its own, is ready when it answers, and is
 """
 
 import os
+import shutil
 import signal
 import subprocess
 import time
@@ -14,6 +15,7 @@ from tempfile import TemporaryDirectory
 from typing import NamedTuple
 
 from kit.frontend import Frontend
+from kit.offline import install_from_conda_forge
 
 from phantomdb.server.node.world import RealWorld
 from phantomdb.tools.processes import free_ports
@@ -43,6 +45,15 @@ SETTINGS = {
 def has_postgres() -> bool:
     """Whether PostgreSQL 15 can run here."""
     return (POSTGRES_BIN / "postgres").exists() and os.geteuid() == 0
+
+
+def postgres_programs(version: int) -> Path | None:
+    """Return the `bin` of another major version, installing conda-forge's if possible."""
+    # The user `postgres` must be able to read it, which rules out root's own cache.
+    programs = Path(f"/var/tmp/phantomdb-postgres-{version}/bin")
+    if not (programs / "postgres").exists() and shutil.which("micromamba"):
+        install_from_conda_forge(programs.parent, f"postgresql={version}")
+    return programs if (programs / "postgres").exists() and os.geteuid() == 0 else None
 
 
 #: Overrides for benchmarks: every commit is durable, as in PhantomDB.

@@ -109,11 +109,15 @@ def tables(base):
     return [value_table(base), *(it.key_table for it in key_forms(base))]
 
 
-def create(db, base):
+def create_values(db, base):
     columns = ", ".join(f'"{it.kind}" {it.type}' for it in forms(base))
     db.execute(f"CREATE DOMAIN domain_{word(base)} AS {base}")
     db.execute(f"CREATE TYPE row_{word(base)} AS (n int, v {base})")
     db.execute(f"CREATE TABLE {value_table(base)} (k int PRIMARY KEY, {columns})")
+
+
+def create(db, base):
+    create_values(db, base)
     for form in key_forms(base):
         db.execute(f"CREATE TABLE {form.key_table} (k {form.type} PRIMARY KEY, n int)")
 
@@ -126,8 +130,12 @@ def _values(base, shift):
     )
 
 
-def fill(db, base):
+def fill_values(db, base):
     db.execute(f"INSERT INTO {value_table(base)} VALUES {_values(base, 0)}")
+
+
+def fill(db, base):
+    fill_values(db, base)
     for form in key_forms(base):
         keys = ", ".join(f"({literal(it)}, 0)" for it in (*form.spellings[:1], *form.samples))
         db.execute(f"INSERT INTO {form.key_table} VALUES {keys} ON CONFLICT DO NOTHING")

@@ -43,6 +43,7 @@ ALLOWED = {
     "tools/backup": "is a program outside of nodes",
     "tools/extraction": "is a program outside of nodes",
     "tools/haproxy.py": "runs HAProxy, outside of nodes",
+    "tools/migration": "is a program outside of nodes",
     "tools/processes.py": "starts nodes, from outside",
     "tools/recovery": "is a program outside of nodes",
     "tools/scaler": "is a program outside of nodes",

@@ -113,9 +113,14 @@ class DatabaseRestore:
 
 
 def _setting(database: str, role: str | None, setting: str) -> str:
+    subject = f"ROLE {quote_identifier(role)} IN {database}" if role else database
+    return setting_statement(subject, setting)
+
+
+def setting_statement(subject: str, setting: str) -> str:
+    """Return the ALTER of a role or database for one item of `pg_db_role_setting.setconfig`."""
     name, _, value = setting.partition("=")
     values = [value]
     if name in _NAME_LISTS and value:
         values = [bare or quoted.replace('""', '"') for quoted, bare in _LISTED_NAME.findall(value)]
-    subject = f"ROLE {quote_identifier(role)} IN {database}" if role else database
     return f"ALTER {subject} SET {quote_identifier(name)} = {', '.join(map(literal, values))}"

@@ -36,6 +36,8 @@ class Server:
     """The libpq parameters of one database of a cluster."""
 
     parameters: Mapping[str, str]
+    #: Startup options, which follow those of the user.
+    options: str = _OPTIONS
 
     @classmethod
     def at(cls, dsn: str) -> Self:
@@ -48,16 +50,20 @@ class Server:
 
     def database(self, name: str) -> "Server":
         """Return another database of the same cluster."""
-        return Server({**self.parameters, "dbname": name})
+        return Server({**self.parameters, "dbname": name}, self.options)
 
     def _settings(self) -> dict[str, str]:
         given = self.parameters.get("options", os.environ.get("PGOPTIONS", ""))
-        return {**self.parameters, "options": f"{given} {_OPTIONS}", "client_encoding": "UTF8"}
+        return {**self.parameters, "options": f"{given} {self.options}", "client_encoding": "UTF8"}
+
+    def conninfo(self) -> str:
+        """Return the connection string, with its password."""
+        return make_conninfo("", **self._settings())
 
     @contextmanager
     def session(self) -> Iterator[Connection]:
         """Connect in autocommit mode. Errors of psycopg leave the block as `PhantomError`."""
-        dsn = make_conninfo("", **self._settings())
+        dsn = self.conninfo()
         try:
             with psycopg.connect(dsn, autocommit=True, cursor_factory=psycopg.RawCursor) as db:
                 yield db

@@ -1,0 +1,172 @@
+"""Runs a command of `phantomdb migrate`, and prints its result. Needs psycopg."""
+
+import json
+import sys
+from collections.abc import Sequence
+from contextlib import closing
+from dataclasses import asdict, dataclass, field
+from datetime import UTC, datetime
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+import click
+
+from phantomdb.cli.backups.local import size
+from phantomdb.cli.output import TerminalOutput
+from phantomdb.server.node.world import RealWorld
+from phantomdb.tools.extraction.scratch import serving
+from phantomdb.tools.extraction.transfer import check_name
+from phantomdb.tools.migration import finishing, readiness, starting
+from phantomdb.tools.migration.endpoints import Endpoint, route_at, server_at, source_at
+from phantomdb.tools.migration.findings import Blocked, Finding, has_refusal
+from phantomdb.tools.migration.roles import INITIAL
+from phantomdb.tools.migration.stream import Status
+
+_TABLES_SHOWN = 50
+_NEXT_STEPS = {
+    "schema": "The schema is copied. Distribute tables now, then run phantomdb migrate start.",
+    "starting": "The cluster is starting the subscription's worker.",
+    "copying": "The cluster is copying the rows.",
+    "streaming": "When the lag is small, stop the application and run phantomdb migrate finish.",
+    "retrying": "The cluster keeps trying.",
+    "finishing": "If phantomdb migrate finish was interrupted, run it again.",
+    "abandoning": "If phantomdb migrate abandon was interrupted, run it again.",
+}
+
+
+@dataclass(slots=True, repr=False)
+class Invocation:
+    """The options of any command, and its findings so far."""
+
+    output: TerminalOutput
+    source: str
+    as_json: bool
+    dsn: str = ""
+    database: str | None = None
+    schema_file: Path | None = None
+    skipped_tables: Sequence[str] = ()
+    skips_large_objects: bool = False
+    sets_identity: bool = False
+    schema_only: bool = False
+    no_wait: bool = False
+    source_for_nodes: str | None = None
+    timeout_s: float = 0
+    accepts_changes: bool = False
+    source_is_lost: bool = False
+    findings: list[Finding] = field(default_factory=list)
+
+    def run(self, command: str) -> None:
+        """Run the command of that name. Raises `PhantomError`."""
+        commands = {
+            "start": self._start,
+            "status": self._status,
+            "finish": self._finish,
+            "abandon": self._abandon,
+        }
+        server = source_at(self.source)
+        is_read_only = command in ("check", "status")
+        with closing(Endpoint("source", server, is_read_only=is_read_only)) as source:
+            if not self.source_is_lost:
+                readiness.require_postgres(source)
+            if command == "check":
+                self._check(source)
+                return
+            with closing(self._target(source)) as target:
+                try:
+                    commands[command](source, target)
+                except Blocked as error:
+                    self._report(error.findings)
+                    self._conclude("", error=error.message)
+                    raise
+
+    def _target(self, source: Endpoint) -> Endpoint:
+        cluster = server_at(self.dsn, "--dsn")
+        name = cluster.parameters["dbname"]
+        name = self.database or (source.database if name == INITIAL else name)
+        check_name(name)
+        return Endpoint("cluster", cluster.database(name))
+
+    def _options(self) -> starting.Options:
+        return starting.Options(
+            self.schema_file, self.skipped_tables, self.skips_large_objects, self.sets_identity
+        )
+
+    def _check(self, source: Endpoint) -> None:
+        world = RealWorld.make()
+        with (
+            TemporaryDirectory(prefix="phantomdb-migrate-") as home,
+            serving(Path(home, "data"), datetime.now(UTC), world.clock, world.random) as node,
+        ):
+            self._report(starting.check(source, node, self._options(), self.output))
+        if has_refusal(self.findings):
+            self._conclude(f'Database "{source.database}" cannot move yet.', can_move=False)
+            sys.exit(1)
+        self._conclude(f'Database "{source.database}" can move.', can_move=True)
+
+    def _start(self, source: Endpoint, target: Endpoint) -> None:
+        for_nodes = route_at(self.source_for_nodes) if self.source_for_nodes else None
+        self._report(starting.copy_schema(source, target, self._options(), self.output))
+        if not self.schema_only:
+            starting.start_stream(source, target, for_nodes)
+            if not self.no_wait:
+                starting.wait_for_copy(source, target, self.output)
+        self._show(starting.status(source, target), target)
+
+    def _status(self, source: Endpoint, target: Endpoint) -> None:
+        status = starting.status(source, target)
+        self._show(status, target)
+        if status.remedy or status.state == "retrying":
+            sys.exit(1)
+
+    def _finish(self, source: Endpoint, target: Endpoint) -> None:
+        cut = finishing.CutOver(source, target, self.output, accepts_changes=self.accepts_changes)
+        outcome = cut.run(self.timeout_s)
+        self._report(outcome.findings)
+        if not self.as_json:
+            rows = list(outcome.tables.items())
+            self.output.table(["table", "equal rows"], rows, rows_max=_TABLES_SHOWN)
+        self._conclude(
+            f'The move is finished. Point the application at the cluster\'s "{target.database}".',
+            database=target.database,
+            tables=outcome.tables,
+        )
+
+    def _abandon(self, source: Endpoint, target: Endpoint) -> None:
+        self._report(finishing.abandon(None if self.source_is_lost else source, target))
+        self._conclude(
+            f'The move is abandoned. The cluster keeps its unverified copy, "{target.database}".',
+            database=target.database,
+        )
+
+    def _show(self, status: Status, target: Endpoint) -> None:
+        if not self.as_json and status.lag_bytes is not None:
+            row = {
+                "database": target.database,
+                "state": status.state,
+                "tables copied": f"{status.tables_ready:,} of {status.tables:,}",
+                "rows copied": status.rows_copied,
+                "lag": size(status.lag_bytes),
+                "log retained": size(status.retained_bytes or 0),
+            }
+            self.output.table(list(row), [list(row.values())])
+        cause = f"The stream is {status.state}: {status.error}\n" if status.error else ""
+        advice = status.remedy or _NEXT_STEPS.get(status.state, "")
+        self._conclude(cause + advice, database=target.database, **asdict(status))
+
+    def _report(self, findings: Sequence[Finding]) -> None:
+        """Print new findings, with the refusals last."""
+        seen = set(self.findings)
+        new = [it for it in dict.fromkeys(findings) if it not in seen]
+        self.findings += new
+        if self.as_json:
+            return
+        for finding in sorted(new, key=lambda it: it.kind == "refused"):
+            self.output.say(f"{finding.kind}  {finding.object}: {finding.message}")
+            if finding.hint:
+                self.output.say(f"         {finding.hint}")
+
+    def _conclude(self, sentence: str, **result: object) -> None:
+        if self.as_json:
+            click.echo(json.dumps({**result, "findings": [asdict(it) for it in self.findings]}))
+        elif sentence:
+            self.output.say(sentence)

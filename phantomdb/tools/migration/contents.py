@@ -1,0 +1,112 @@
+"""Copies the data that a stream omits, and verifies the target's tables.
+
+Each server computes its own digests, in one scan without a sort. The admin API's digests cover
+stored bytes, which PostgreSQL could not reproduce.
+"""
+
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
+from dataclasses import dataclass
+from functools import partial
+
+from phantomdb.tools.migration.endpoints import FORMATS, Endpoint
+from phantomdb.tools.migration.findings import Finding, Progress, differs, refused
+from phantomdb.tools.migration.inventory import NAME, RELATIONS, Sequences, Table
+
+_POPULATED = f"SELECT {NAME} FROM {RELATIONS} AND relkind = 'm' AND relispopulated ORDER BY c.oid"
+_KIND = "SELECT relkind::text FROM pg_class WHERE oid = to_regclass($1)"
+_FOREIGN_KEYS = """
+    SELECT conrelid::regclass::text, conname::text, pg_get_constraintdef(oid) FROM pg_constraint
+    WHERE contype = 'f' AND convalidated AND conparentid = 0 ORDER BY 1, 2"""
+#: Routines in views and constraints may rely on the database's defaults.
+_OWN_PATH = "SET LOCAL search_path TO DEFAULT"
+_OWN_SETTINGS = "; ".join(
+    f"SET LOCAL {name} TO DEFAULT" for name in (*FORMATS, "search_path", "row_security")
+)
+
+
+@dataclass(frozen=True, slots=True)
+class Digest:
+    """A table's row count, and the sum of its rows' hashes. Under XOR, equal rows would cancel."""
+
+    rows: int
+    sum: int
+
+
+def digest(endpoint: Endpoint, table: Table) -> Digest:
+    """Hash the text of all rows."""
+    text = f"convert_to(ROW({', '.join(table.columns) or 0})::text, 'UTF8')"
+    hashed = f"('x' || left(md5({text}), 16))::bit(64)::int8"
+    [(rows, total)] = endpoint.run(f"SELECT count(*), sum({hashed}) FROM ONLY {table.name}")
+    return Digest(rows, int(total or 0))
+
+
+def digests(source: Endpoint, target: Endpoint, table: Table) -> tuple[Digest, Digest]:
+    """Hash a table at both servers at once."""
+    with ThreadPoolExecutor(1) as thread:
+        theirs = thread.submit(digest, source, table)
+        try:
+            ours = target.retried(partial(digest, target, table))
+            return theirs.result(), ours
+        except BaseException:
+            source.cancel()
+            raise
+
+
+def copy_table(source: Endpoint, target: Endpoint, table: Table) -> None:
+    """Replace a table's rows by the source's, without triggers and foreign keys."""
+    columns = f"({', '.join(table.written_columns)})" if table.written_columns else ""
+    copy = f"COPY {table.name} {columns}"
+    with target.transaction(), closing(source.copy_out(f"{copy} TO STDOUT")) as data:
+        target.run(f"{_OWN_PATH}; SET LOCAL session_replication_role = replica")
+        target.run(f"DELETE FROM ONLY {table.name}")
+        target.copy_in(f"{copy} FROM STDIN", data)
+
+
+def copy_sequences(target: Endpoint, sequences: Sequences) -> Iterator[Finding]:
+    """Set the target's sequences."""
+    for name, (value, is_called) in sequences.items():
+        if target.read(_KIND, name):
+            target.read("SELECT setval($1::regclass, $2::int8, $3)", name, value, is_called)
+        else:
+            yield differs(f"sequence {name}", "the cluster lacks it")
+
+
+def refresh_views(source: Endpoint, target: Endpoint, progress: Progress) -> Iterator[Finding]:
+    """Fill the materialised views that are filled at the source.
+
+    A view may read another through a routine, which no catalog shows. So all are emptied, and a
+    view whose refresh fails is tried again after the others.
+    """
+    views = [name for (name,) in source.run(_POPULATED) if target.read(_KIND, name) == [("m",)]]
+    for view in views:
+        target.read(f"REFRESH MATERIALIZED VIEW {view} WITH NO DATA")
+
+    total = len(views)
+    done = 0
+    with progress.gauge("materialised views") as show:
+        while views:
+            failed = {}
+            for view in views:
+                show(done, total, f"refreshing {view}")
+                refresh = f"{_OWN_SETTINGS}; REFRESH MATERIALIZED VIEW {view}"
+                if error := target.retried(partial(target.attempt, refresh)):
+                    failed[view] = refused(f"materialised view {view}", error.message)
+                else:
+                    done += 1
+            if len(failed) == len(views):
+                yield from failed.values()
+                return
+            views = list(failed)
+
+
+def check_foreign_keys(target: Endpoint, progress: Progress) -> Iterator[Finding]:
+    """Check the keys, which were off for the stream, by adding each again and rolling back."""
+    keys = target.read(_FOREIGN_KEYS)
+    with progress.gauge("foreign keys") as show:
+        for done, (table, name, definition) in enumerate(keys):
+            show(done, len(keys), f"checking {name}")
+            add = f"ALTER TABLE {table} ADD {definition}"
+            if error := target.retried(partial(target.attempt, add, keep=False)):
+                yield refused(f"foreign key {name} of {table}", error.detail or error.message)

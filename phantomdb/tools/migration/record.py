@@ -1,0 +1,90 @@
+"""The state of a move: one row in the target's database, so any machine can continue the move."""
+
+import json
+from dataclasses import asdict, dataclass, field
+from typing import Literal
+
+from phantomdb.base.errors import NotSupported, PhantomError, Refused, UsageError
+from phantomdb.base.retries import LOCK_TIMEOUT
+from phantomdb.tools.migration import inventory
+from phantomdb.tools.migration.endpoints import Endpoint
+
+_SCHEMA = "phantom_migration"
+_TABLE = f"{_SCHEMA}.move"
+_FORMAT = 1
+_LOCK = "SELECT pg_advisory_lock(hashtext('phantomdb migrate'), hashtext($1))"
+
+
+@dataclass(slots=True)
+class Move:
+    """A move that has begun."""
+
+    #: The name of its publication, slot and subscription.
+    name: str
+    #: The source's `inventory.identity`.
+    source: str
+    #: The fingerprints of the source's schema and roles when they were copied.
+    objects: dict[str, str]
+    roles: dict[str, str]
+    #: OIDs at the source.
+    skipped_tables: list[int]
+    skips_large_objects: bool
+    sets_identity: bool
+    #: In the last two phases, any part of the stream may be gone.
+    phase: Literal["schema", "rows", "finishing", "abandoning"] = "schema"
+    #: The former replica identities of the source's tables, by their OIDs.
+    identities: dict[str, str] = field(default_factory=dict)
+    #: The statements that restore the target's suspended triggers and constraints.
+    suspended: list[str] = field(default_factory=list)
+
+    def create(self, target: Endpoint) -> None:
+        """Store a new move, in the open transaction."""
+        target.run(f"CREATE SCHEMA {_SCHEMA}")
+        target.run(f"CREATE TABLE {_TABLE} (format int PRIMARY KEY, state text NOT NULL)")
+        target.run(f"INSERT INTO {_TABLE} VALUES ($1, $2)", _FORMAT, json.dumps(asdict(self)))
+
+    def save(self, target: Endpoint) -> None:
+        """Store the fields."""
+        target.run(f"UPDATE {_TABLE} SET state = $1", json.dumps(asdict(self)))
+
+
+def find(target: Endpoint, source: Endpoint | None = None) -> Move | None:
+    """Return the move into a database. Raises `UsageError` if it has another source."""
+    if not target.holds("SELECT to_regclass($1) IS NOT NULL", _TABLE):
+        return None
+    [(version, state)] = target.run(f"SELECT format, state FROM {_TABLE}")
+    if version != _FORMAT:
+        raise NotSupported("a newer release of phantomdb started this move")
+    move = Move(**json.loads(state))
+    if source and move.source != inventory.identity(source):
+        raise UsageError(f'the move into database "{target.database}" has another source')
+    return move
+
+
+def require(target: Endpoint, source: Endpoint | None) -> Move:
+    """Return the move into a database, or raise `Refused`."""
+    move = target.retried(lambda: find(target, source))
+    if move is None:
+        raise Refused(
+            f'no move into database "{target.database}" is under way',
+            hint="It has not been started, or it has been finished or abandoned.",
+        )
+    return move
+
+
+def remove(target: Endpoint) -> None:
+    """Delete the record."""
+    target.run(f"DROP SCHEMA {_SCHEMA} CASCADE")
+
+
+def lock(source: Endpoint, target: Endpoint) -> None:
+    """Exclude other commands until the source's session ends. That outlasts the loss of a node."""
+    try:
+        with source.transaction():
+            # The session of an earlier command may still be ending.
+            source.run("SET LOCAL lock_timeout = '3s'")
+            source.run(_LOCK, target.database)
+    except PhantomError as error:
+        if error.sqlstate not in LOCK_TIMEOUT:
+            raise
+        raise Refused("another phantomdb migrate is working on this move") from None

@@ -1,0 +1,180 @@
+"""The publication and the slot at one server, and the subscription at the other.
+
+All three have one name. The functions here use PostgreSQL's statements, and take a publisher and a
+subscriber. Only `status` needs the subscriber to be PhantomDB.
+
+A publication lists its tables. FOR ALL TABLES would fail the updates of a later keyless table.
+"""
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from functools import partial
+
+from phantomdb.base.errors import PhantomError, Refused
+from phantomdb.base.quoting import quote_identifier
+from phantomdb.base.retries import CONNECTION_FAILED, LOCK_TIMEOUT
+from phantomdb.tools.extraction.transfer import literal
+from phantomdb.tools.migration import inventory
+from phantomdb.tools.migration.endpoints import Endpoint
+from phantomdb.tools.migration.inventory import Table
+
+#: The application's statements queue behind a waiting ALTER TABLE, for this long at most.
+_SHORT_WAIT = "SET LOCAL lock_timeout = '200ms'"
+_PUBLISHED = """
+    SELECT prrelid FROM pg_publication_rel r JOIN pg_publication p ON p.oid = prpubid
+    WHERE pubname = $1"""
+#: A table that another publication has gained in the meantime needs its identity.
+_UNPUBLISHED_NAME = """
+    SELECT oid::regclass::text FROM pg_class c WHERE oid = $1::oid AND relreplident = 'f'
+        AND NOT EXISTS (
+            SELECT FROM pg_publication p, pg_get_publication_tables(pubname::text) t
+            WHERE (pubupdate OR pubdelete)
+                AND (t.relid = c.oid OR t.relid IN (SELECT pg_partition_ancestors(c.oid))))"""
+_SUBSCRIPTION = """
+    SELECT state, error, tables, tables_ready, rows_copied FROM phantom_subscription_status
+    WHERE subname::text = $1"""
+_SLOT = "FROM pg_replication_slots WHERE slot_name = $1"
+_LAG = f"""
+    SELECT greatest(pg_current_wal_lsn() - confirmed_flush_lsn, 0)::int8,
+        (pg_current_wal_lsn() - restart_lsn)::int8
+    {_SLOT} AND wal_status IS DISTINCT FROM 'lost'"""
+START_OVER = "Run phantomdb migrate abandon, drop the cluster's copy, and start again."
+
+
+@dataclass(frozen=True, slots=True)
+class Status:
+    """The progress of a stream."""
+
+    subscription: str
+    #: The subscription's state; `lost` without it or its slot; or a phase of the move.
+    state: str
+    error: str | None = None
+    tables: int = 0
+    tables_ready: int = 0
+    rows_copied: int = 0
+    #: The publisher's log that the subscriber has not confirmed, and the log that the slot keeps.
+    lag_bytes: int | None = None
+    retained_bytes: int | None = None
+
+    @property
+    def has_copied(self) -> bool:
+        """Whether the first copy is complete, and changes are being applied."""
+        return self.state == "streaming" and self.tables_ready == self.tables
+
+    @property
+    def remedy(self) -> str:
+        """What a person must do, if the stream cannot go on by itself."""
+        if self.state in ("paused", "disabled"):
+            return f"Remove the cause, and run: ALTER SUBSCRIPTION {self.subscription} ENABLE"
+        return START_OVER if self.state == "lost" else ""
+
+    def require_running(self) -> None:
+        """Raise `Refused` if the stream cannot go on by itself."""
+        if self.remedy:
+            cause = f": {self.error}" if self.error else ""
+            raise Refused(f"the stream is {self.state}{cause}", hint=self.remedy)
+
+
+def status(publisher: Endpoint, subscriber: Endpoint, name: str) -> Status:
+    """Ask both servers."""
+    subscription = subscriber.read(_SUBSCRIPTION, name)
+    slot = publisher.run(_LAG, name)
+    if not subscription:
+        return Status(name, "lost", "its subscription was dropped")
+    if not slot:
+        return Status(name, "lost", "the source has dropped or invalidated its slot")
+    return Status(name, *subscription[0], *slot[0])
+
+
+def has_confirmed(publisher: Endpoint, name: str, position: str) -> bool:
+    """Whether the subscriber has committed all transactions before a position."""
+    return publisher.holds(f"SELECT confirmed_flush_lsn >= $2::pg_lsn {_SLOT}", name, position)
+
+
+def published(publisher: Endpoint, name: str) -> set[int]:
+    """Return the OIDs of the publication's tables."""
+    return {oid for (oid,) in publisher.run(_PUBLISHED, name)}
+
+
+def set_identity(publisher: Endpoint, table: str, clause: str) -> None:
+    """Change a table's replica identity, in a moment at which no transaction uses the table."""
+    statement = f"ALTER TABLE ONLY {table} REPLICA IDENTITY {clause}"
+    try:
+        publisher.retried(partial(publisher.run, f"{_SHORT_WAIT}; {statement}"))
+    except PhantomError as error:
+        if error.sqlstate not in LOCK_TIMEOUT:
+            raise
+        message = f"a long transaction or a vacuum at the source blocks {statement}"
+        raise Refused(message, hint="Run this command again when that has ended.") from None
+
+
+def publish(publisher: Endpoint, name: str, tables: Sequence[Table]) -> None:
+    """Create the publication, in place of an earlier attempt's."""
+    listed = ", ".join(f"TABLE ONLY {it.name}" for it in tables)
+    with publisher.transaction():
+        # These locks block no writes. The wait is long enough to cancel an autovacuum.
+        publisher.run("SET LOCAL lock_timeout = '30s'")
+        publisher.run(f"DROP PUBLICATION IF EXISTS {quote_identifier(name)}")
+        publisher.run(f"CREATE PUBLICATION {quote_identifier(name)} {listed and 'FOR'} {listed}")
+
+        # A table may have lost its key before it was locked.
+        oids = published(publisher, name)
+        for table in inventory.tables(publisher, ()):
+            if table.oid in oids and (table.obstacle or table.needs_identity):
+                raise Refused(f"table {table.name} has no usable replica identity any more")
+
+
+def unpublish(publisher: Endpoint, name: str, identities: Mapping[str, str]) -> None:
+    """Drop the slot and the publication. Only then is it safe to restore the identities."""
+    drop_slot(publisher, name)
+    publisher.run(f"DROP PUBLICATION IF EXISTS {quote_identifier(name)}")
+    for oid, clause in identities.items():
+        for (table,) in publisher.run(_UNPUBLISHED_NAME, oid):
+            set_identity(publisher, table, clause)
+
+
+def drop_slot(publisher: Endpoint, name: str) -> None:
+    """Drop the slot, if it exists. The sender of a dead node may still hold it."""
+    end_sender = f"SELECT pg_terminate_backend(active_pid, 10000) {_SLOT}"
+    drop = f"SELECT pg_drop_replication_slot(slot_name) {_SLOT}"
+    # A worker may connect again until it learns that its subscription is gone.
+    for attempts_left in reversed(range(5)):
+        publisher.run(end_sender, name)
+        try:
+            publisher.run(drop, name)
+        except PhantomError as error:
+            if error.sqlstate != "55006" or not attempts_left:
+                raise
+        else:
+            return
+
+
+def is_subscribed(subscriber: Endpoint, name: str) -> bool:
+    """Whether the subscription exists."""
+    return subscriber.holds("SELECT true FROM pg_subscription WHERE subname::text = $1", name)
+
+
+def subscribe(publisher: Endpoint, subscriber: Endpoint, name: str, conninfo: str) -> None:
+    """Create the subscription and its slot, unless the subscription exists."""
+    if is_subscribed(subscriber, name):
+        return
+    drop_slot(publisher, name)
+    quoted = quote_identifier(name)
+    create = f"CREATE SUBSCRIPTION {quoted} CONNECTION {literal(conninfo)} PUBLICATION {quoted}"
+    try:
+        subscriber.run(create)
+    except PhantomError as error:
+        # The failed connection is the subscriber's own, so another node would not help.
+        if error.sqlstate in CONNECTION_FAILED and subscriber.is_connected:
+            hint = "Every node must reach the source. --source-for-nodes gives another address."
+            raise Refused(error.message, hint=hint) from None
+        raise
+
+
+def unsubscribe(subscriber: Endpoint, name: str) -> None:
+    """Drop the subscription but not its slot, since the publisher may be out of its reach."""
+    if is_subscribed(subscriber, name):
+        subscription = f"SUBSCRIPTION {quote_identifier(name)}"
+        subscriber.run(f"ALTER {subscription} DISABLE")
+        subscriber.run(f"ALTER {subscription} SET (slot_name = NONE)")
+        subscriber.run(f"DROP {subscription}")
