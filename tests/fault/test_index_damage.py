@@ -106,7 +106,8 @@ def test_a_damaged_vector_file_gives_no_wrong_neighbours(alone):
     wait_said(alone, f"{path.name} is damaged")
 
 
-def test_a_search_that_follows_a_damaged_link_reads_the_table(alone):
+@pytest.mark.parametrize("part", ["link", "vector"])
+def test_a_search_that_passes_a_damaged_part_of_a_graph_reads_the_table(alone, part):
     with session(alone) as db:
         db.execute("CREATE EXTENSION IF NOT EXISTS vector")
         db.execute("CREATE TABLE points (k int PRIMARY KEY, v vector(1))")
@@ -115,7 +116,13 @@ def test_a_search_that_follows_a_damaged_link_reads_the_table(alone):
         path = next_file(alone, "vectors")
         # The lists of layer 0 follow the vectors. A flipped link still names a node.
         links = path.read_bytes().index(struct.pack("<2f", 4094, 4095)) + 8
-        flip(path, links + 2_000 * 64 * 4)
+        if part == "link":
+            flip(path, links + 2_000 * 64 * 4)
+        else:
+            # These become negative, so the search returns no vector from their blocks.
+            first, last = ((links - 4 * (4_096 - it)) // 512 * 512 for it in (1_900, 2_200))
+            for sign in range(first + 3, last, 4):
+                flip(path, sign, 0x80)
         assert db.execute("SELECT k FROM points ORDER BY v <-> '[2000]' LIMIT 1").fetchone() == (
             2_000,
         )

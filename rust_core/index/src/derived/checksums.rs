@@ -39,7 +39,7 @@ fn sum(block: &[u8]) -> u32 {
 
 impl Checksums {
     /// Records the checksums of a file. The caller verifies the whole file afterwards.
-    pub(super) fn of_file(path: PathBuf, bytes: Bytes, incidents: Arc<Incidents>) -> Self {
+    pub(crate) fn of_file(path: PathBuf, bytes: Bytes, incidents: Arc<Incidents>) -> Self {
         let sums = bytes.chunks(BLOCK_BYTES).map(sum).collect();
         Self { file: Some(MappedFile { path, bytes, sums, incidents }), damage: OnceLock::new() }
     }
@@ -78,6 +78,14 @@ impl Checksums {
         }
         let copy = Bytes::new(part.to_vec());
         self.verify(&part).then_some(copy)
+    }
+
+    /// Marks the segment because a slice of its bytes has failed another check.
+    #[cold]
+    pub(crate) fn mark_part(&self, part: &[u8]) {
+        if let Some(file) = &self.file {
+            self.mark_damaged(part.as_ptr().addr() - file.bytes.as_ptr().addr());
+        }
     }
 
     /// Marks a segment that differs from its rows, whatever its checksums say.

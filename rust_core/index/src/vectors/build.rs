@@ -127,7 +127,7 @@ impl Build {
             shape: &self.shape,
             values: &self.values,
             links: &self.links,
-            checksums: None,
+            checks: None,
         }
     }
 

@@ -16,6 +16,7 @@ use phantom_base::sync::{AtomicU32, Ordering};
 use phantom_types::vector::distance::{Element, Metric, inner_product, l2_squared};
 use xxhash_rust::xxh3::xxh3_64;
 
+use super::checks::GraphChecks;
 use crate::derived::Checksums;
 
 /// The end of a list of links.
@@ -138,8 +139,8 @@ pub(super) struct Graph<'a, E, W> {
     pub shape: &'a Shape,
     pub values: &'a [E],
     pub links: &'a [W],
-    /// `None` during a build.
-    pub checksums: Option<&'a Checksums>,
+    /// `None` for a graph in memory.
+    pub checks: Option<&'a GraphChecks>,
 }
 
 /// Begins to load vectors into the cache. These loads overlap, unlike those of one distance after another.
@@ -165,13 +166,16 @@ impl<E: Element, W: Word> Graph<'_, E, W> {
 
     #[inline]
     pub fn near(&self, query: &[f32], node: u32) -> Near {
+        if let Some(checks) = self.checks {
+            checks.verify_vector(node);
+        }
         Near::new(measure(self.metric, query, self.vector(node)), node)
     }
 
     #[inline]
     pub fn neighbours(&self, node: u32, layer: usize) -> impl Iterator<Item = u32> {
         let list = &self.links[self.shape.list(node, layer)];
-        let is_whole = self.checksums.is_none_or(|it| W::verify(list, it));
+        let is_whole = self.checks.is_none_or(|it| W::verify(list, &it.checksums));
         let list = if is_whole { list } else { &[] };
         list.iter().map(W::get).take_while(|it| *it != NONE)
     }

@@ -12,6 +12,7 @@
 //! The padding puts the first vector at the start of a cache line of the file.
 
 mod build;
+mod checks;
 mod graph;
 mod search;
 
@@ -23,6 +24,7 @@ use phantom_types::vector::distance::{Metric, normalized};
 use phantom_types::{TypeId, vector_elements};
 
 pub use self::build::Build;
+use self::checks::GraphChecks;
 use self::graph::Shape;
 pub use self::search::Query;
 use crate::derived::{Bytes, Checksums, Format, Part, fitting};
@@ -67,6 +69,8 @@ pub struct VectorBody {
     rows: Bytes,
     /// `None` for a flat segment.
     shape: Option<Shape>,
+    /// `None` unless it is a graph in a file.
+    graph_checks: Option<GraphChecks>,
     checksums: Arc<Checksums>,
 }
 
@@ -224,6 +228,16 @@ impl Format for Vectors {
         let [values, links, rows] = [values_at..links_at, links_at..rows_at, rows_at..bytes.len()]
             .map(|it| bytes.slice(it));
         let rows = checksums.detach(rows).ok_or_else(unfit)?;
-        Ok(VectorBody { count, values, links, rows, shape, checksums: Arc::clone(checksums) })
+        let graph_checks = (shape.is_some() && checksums.file().is_some())
+            .then(|| GraphChecks::new(values.clone(), dimensions * 4, Arc::clone(checksums)));
+        Ok(VectorBody {
+            count,
+            values,
+            links,
+            rows,
+            shape,
+            graph_checks,
+            checksums: Arc::clone(checksums),
+        })
     }
 }

@@ -123,10 +123,10 @@ impl Query {
         let (values, dimensions) = (body.values.as_chunks::<4>().0, self.vector.len());
         if let Some(shape) = body.shape.as_ref().filter(|_| uses_graph) {
             let links = body.links.as_chunks::<4>().0;
-            let checksums = Some(&*body.checksums);
-            let graph = Graph { metric: self.metric, dimensions, shape, values, links, checksums };
+            let checks = body.graph_checks.as_ref();
+            let graph = Graph { metric: self.metric, dimensions, shape, values, links, checks };
             let start = (graph.descend(&self.vector, 0), 0);
-            // A damaged vector along the way can only make the search miss a row, as it may anyway.
+            // The results also pass the stronger checksums of their blocks.
             return body.verified(graph.search(&self.vector, start, count, is_wanted));
         }
         let wanted = values.chunks_exact(dimensions).zip(0..).filter(|(_, node)| is_wanted(*node));
