@@ -137,3 +137,15 @@ async def test_a_passing_read_error_does_not_erase_the_record(
         node = started(tmp_path, segments={"1": "a bad frame"})
     await node.open_or_rejoin(AsyncMock(), OWN, None)
     assert node.record.segments
+
+
+def test_only_a_removal_by_its_own_rejoin_makes_a_node_rejoin(tmp_path):
+    (tmp_path / "CURRENT").touch()
+    node = started(tmp_path, node=3, next_uuid=b"own".hex())
+    node.check_not_admitted(Mock(live={4: Mock(uuid=b"another")}))
+    node.check_current()
+    with pytest.raises(Corrupted):
+        node.check_not_admitted(Mock(live={4: Mock(uuid=b"own")}))
+    assert node.allows_restart()
+    with pytest.raises(Corrupted, match="has taken effect"):
+        started(tmp_path).check_current()

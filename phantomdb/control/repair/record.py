@@ -35,6 +35,8 @@ class Record:
     node: int = 0
     #: The UUID, in hexadecimal, under which an unfinished rejoin may have been admitted.
     next_uuid: str = ""
+    #: Whether it was, as the node has learned after opening under its former id.
+    is_admitted: bool = False
     #: The errors of the damaged log segments, by number.
     segments: dict[str, str] = field(default_factory=dict)
     #: The numbers of the damaged table files.

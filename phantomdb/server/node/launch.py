@@ -179,8 +179,7 @@ class Launcher:
         self._health = parts.health
         parts.repairs.healer.restart = partial(self.stop, restarts=True)
         parts.health.certificate_left_s = lambda: self._certificates.security.left_s
-        self._certificates.check_member(parts.membership.own.name)
-        parts.membership.check_not_removed()
+        self._check_member(parts.membership)
         self._open_admin(admin, parts, nursery)
         reactor.on_event = parts.events(listener_events, nursery).take
         for event in self._backlog:
@@ -199,6 +198,12 @@ class Launcher:
         reactor.open_clients()
         self._publish_state()
         self._say(parts.membership.own, listeners, say_ready)
+
+    def _check_member(self, membership: Membership) -> None:
+        """Raise `PhantomError` unless the open node may run under its name and its id."""
+        self._certificates.check_member(membership.own.name)
+        self._replacement.check_not_admitted(membership.nodes)
+        membership.check_not_removed()
 
     def _serving(self, listeners: Listeners, own: Self) -> Listening:
         return Listening(
@@ -292,6 +297,7 @@ class Launcher:
     async def _stop_when_removed(self, membership: Membership) -> None:
         """Shut down gracefully on removal. A node that does not serve yet fails to start."""
         await membership.wait_for_removal()
+        self._replacement.check_not_admitted(membership.nodes)
         if not self._is_serving:
             membership.check_not_removed()
         logger.warning("this node was removed from the cluster, and stops")

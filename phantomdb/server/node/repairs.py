@@ -107,6 +107,8 @@ class RepairServices:
         """Record all that this node needs in order to rejoin without its log."""
         node, membership, record = self._node, self._survey.membership, self._stored.record
         system, own = node.find_group(SYSTEM_GROUP), membership.nodes.live.get(node.id)
+        if own is None and record.next_uuid:
+            return  # Its own rejoin may have removed the node, and needs the recorded peers.
         is_needed = system and 2 * len(set(system.voters) - {node.id}) <= len(system.voters)
         others = [membership.peer_address(it) for it in membership.nodes.live if it != node.id]
         record.cluster = node.cluster

@@ -49,6 +49,7 @@ REOPEN_PAUSES_S = (1.0, 2.0, 4.0)
 REOPEN_S = 15.0
 #: All that a node stores. Without the first, the rest cannot be opened.
 _DATA = ("CURRENT", "candidate", "manifest-*", "log", "tables", "indexes", "vectors")
+_ADMITTED = "an earlier request to rejoin has taken effect"
 _RUNBOOK = 'See "Data is corrupt" in the runbooks.'
 
 
@@ -70,6 +71,8 @@ class Replacement:
 
     def check_current(self) -> None:
         """Raise `Corrupted` for damage that recovery might not notice."""
+        if self.record.is_admitted:
+            raise Corrupted(_ADMITTED)
         if self.record.peers and not (self._directory / "CURRENT").exists():
             raise Corrupted(f"{self._directory / 'CURRENT'} is missing")
         # Recovery takes a lost end of the log for a write that was never acknowledged.
@@ -82,6 +85,13 @@ class Replacement:
         """Raise `Corrupted` if a directory without a cluster is that of a member."""
         if self.record.peers:
             raise Corrupted(f"{self._directory} has lost its membership, or a rejoin was cut short")
+
+    def check_not_admitted(self, nodes: NodeList) -> None:
+        """Raise `Corrupted` if the node's own rejoin has removed it. A restart finishes that."""
+        pending = self.record.next_uuid
+        if pending and any(it.uuid.hex() == pending for it in nodes.live.values()):
+            self.record.is_admitted = True
+            raise Corrupted(_ADMITTED)
 
     def allows_restart(self) -> bool:
         """Whether a node that damage has stopped may start again. That counts as a repair."""
