@@ -38,6 +38,9 @@ class Replicas(Peers):
         await compare.Comparison(self, 2, lambda: list(self.rows)).run(AsyncMock())
         self.records = {node: Record.decode(it.encode()) for node, it in self.records.items()}
 
+    async def end_dispute(self):
+        return await compare.Comparison(self, 2, lambda: list(self.rows)).end_dispute()
+
     async def call(self, node, name, *arguments):
         if not self.reaches(node):
             raise Refused("unreachable")
@@ -97,3 +100,29 @@ async def test_many_disputed_rows_take_bounded_space_and_all_count(last, ends):
     assert len(replicas.records[1].spans["2"]) == 1
     await replicas.compare(f"{'a' * 70} {'a' * 69}{last} -")
     assert bool(replicas.records[1].disputed) != ends
+
+
+@pytest.mark.parametrize(("after", "kept"), [("abc a?c", [1]), ("a?c aXc", [2]), ("abc -", [1])])
+async def test_an_operator_ends_a_dispute_whose_other_witness_is_lost(after, kept):
+    replicas = Replicas()
+    await replicas.compare("abc aXc")
+    await replicas.compare(after)
+    assert await replicas.end_dispute() == kept
+    assert not replicas.records[1].disputed
+    with pytest.raises(Refused, match="no reachable replica"):
+        await replicas.end_dispute()
+
+
+@pytest.mark.parametrize(
+    ("after", "why"), [("abc ?bX", "no majority agrees"), ("?bc ?bc", "cannot be compared")]
+)
+async def test_an_operator_ends_no_dispute_unless_the_readable_copies_agree(
+    autojump_clock, after, why
+):
+    del autojump_clock
+    replicas = Replicas()
+    await replicas.compare("abc XbX")
+    await replicas.compare(after)
+    with pytest.raises(Refused, match=why):
+        await replicas.end_dispute()
+    assert replicas.records[1].disputed

@@ -7,8 +7,8 @@ from typing import TypedDict
 
 import click
 
-from phantomdb.base.errors import PhantomError, Refused
-from phantomdb.cli.operate.remote import Remote, remote
+from phantomdb.base.errors import PhantomError, Refused, UsageError
+from phantomdb.cli.operate.remote import YES, Remote, remote
 from phantomdb.client.admin import Absent
 from phantomdb.server.node.world import RealWorld
 
@@ -45,8 +45,18 @@ class _Run(TypedDict):
     help="Run just this check; may be repeated. `search` includes hnsw indexes.",
 )
 @click.option("--cancel", "cancels", is_flag=True, help="Stop the verification that the node runs.")
+@click.option(
+    "--end-dispute",
+    "disputed",
+    type=click.IntRange(1),
+    metavar="GROUP",
+    help="Trust the readable copies of a group's disputed rows, when the others are lost.",
+)
+@YES
 @remote
-def verify(there: Remote, *, only: tuple[str, ...], cancels: bool) -> None:
+def verify(
+    there: Remote, *, only: tuple[str, ...], cancels: bool, disputed: int | None, is_sure: bool
+) -> None:
     """Check all files, the replicas of each group, and the indexes and foreign keys of tables.
 
     The cluster keeps serving, and repairs damaged files and replicas. Unlike the weekly scrub,
@@ -54,6 +64,11 @@ def verify(there: Remote, *, only: tuple[str, ...], cancels: bool) -> None:
 
     Exit codes: 0 clean; 1 damage was found; 2 usage; 3 some data could not be checked.
     """
+    if disputed:
+        if only or cancels:
+            raise UsageError("--end-dispute cannot be combined with --only or --cancel")
+        _end_dispute(there, disputed, is_sure=is_sure)
+        return
     if cancels:
         there.admin.ask("DELETE", _PATH)
         there.done("the verification is cancelled")
@@ -74,6 +89,15 @@ def verify(there: Remote, *, only: tuple[str, ...], cancels: bool) -> None:
         there.output.say('`phantomdb status` shows repairs. See "Data is corrupt" in the runbooks.')
     if not is_clean:
         sys.exit(DAMAGED if is_damaged else INCOMPLETE)
+
+
+def _end_dispute(there: Remote, group: int, *, is_sure: bool) -> None:
+    if not is_sure:
+        click.echo("An absent or unreadable copy may be the right one.", err=True)
+        click.confirm(f"Trust the readable copies of group {group}?", abort=True, err=True)
+    ended = json.loads(there.admin.ask("POST", f"{_PATH}/end-dispute", {"group": group}))
+    kept = f"the rows on {' and '.join(ended['kept'])}" if ended["kept"] else "the readable rows"
+    there.done(f"the dispute in group {group} has ended; {kept} count")
 
 
 def _follow(there: Remote, run: _Run) -> list[_Check]:

@@ -10,7 +10,7 @@ from dataclasses import dataclass, replace
 
 import trio
 
-from phantomdb.base.errors import PhantomError, Refused
+from phantomdb.base.errors import PhantomError, Refused, UnknownOutcome
 from phantomdb.base.groups import ROWS_GROUP
 from phantomdb.control.repair.disputes import Span, bounded, read_spans
 from phantomdb.control.repair.peers import Peers
@@ -191,6 +191,39 @@ class Comparison:
         if settled:
             _, errors = await self._peers.call_all(recorded, "settled", self._group, settled)
             self.failures += [it.message for it in errors.values()]
+
+    async def end_dispute(self) -> list[int]:
+        """End a dispute without the witnesses that are absent, or cannot read its rows.
+
+        Returns the nodes that have read them all. Raises `Refused` while readable copies differ.
+        """
+        reached = list(filter(self._peers.reaches, self._members()))
+        recorded = [await self._peers.call(node, "spans", self._group) for node in reached]
+        spans = read_spans(it for spans in recorded for it in spans)
+        if not spans:
+            raise Refused(f"no reachable replica of group {self._group} reports a dispute")
+
+        readers = set(reached)
+        for span in spans:
+            part = await self._rescan(span, RANGE_BYTES)
+            await part.check_agreement()
+            readers = set(filter(part.has_covered, readers))
+
+        _, errors = await self._peers.call_all(reached, "settled", self._group, spans)
+        if errors:
+            why = errors[min(errors)].message
+            raise UnknownOutcome(f"some nodes may keep the dispute: {why}", hint="Try again.")
+        return sorted(readers)
+
+    async def check_agreement(self) -> None:
+        """Raise `Refused` if replicas differ, or one was left out that could have been read."""
+        if finding := self._finding():
+            raise Refused(finding, hint="Rewrite those rows, then run `phantomdb verify`.")
+        failed = filter(self._peers.reaches, self._failed)
+        progress, errors = await self._peers.call_all(failed, "progress", self._group)
+        if not self._has_ended or errors or not all(map(any, progress.values())):
+            why = "; ".join(self.failures)
+            raise Refused(f"the replicas of group {self._group} cannot be compared: {why}")
 
     async def _is_conclusive(self) -> bool:
         """Whether a majority of the copies took part in every range, and all others that could.

@@ -16,6 +16,7 @@ from phantomdb.control.repair.audits import audit, list_indexes
 from phantomdb.control.repair.compare import Comparison
 from phantomdb.control.repair.files import read_files
 from phantomdb.control.repair.peers import Peers
+from phantomdb.control.scaling.operations import NotFound
 from phantomdb.control.sharding.rebalancing.survey import Survey
 from phantomdb.server.admin.check import Check
 from phantomdb.server.admin.consistency import check_tables
@@ -65,6 +66,13 @@ class Verifier:
     def cancel(self) -> None:
         """Cancel the running verification, if there is one."""
         self._scope.cancel()
+
+    async def end_dispute(self, group: int) -> list[str]:
+        """Run `Comparison.end_dispute`, and return the names of the nodes whose rows now count."""
+        if group not in await self._groups():
+            raise NotFound(f"there is no group {group}")
+        comparison = Comparison(self._peers, group, partial(self._members, group))
+        return list(map(self._peers.name_of, await comparison.end_dispute()))
 
     async def run(self) -> None:
         """Carry out the runs until cancelled."""
@@ -116,9 +124,12 @@ class Verifier:
             for node in self._peers.node.members:
                 nursery.start_soon(check_node, node)
 
-    async def _check_replicas(self, check: Check) -> None:
+    async def _groups(self) -> list[int]:
         await self._survey.store.refresh()
-        groups = sorted({SYSTEM_GROUP, ROWS_GROUP, *self._survey.store.placements})
+        return sorted({SYSTEM_GROUP, ROWS_GROUP, *self._survey.store.placements})
+
+    async def _check_replicas(self, check: Check) -> None:
+        groups = await self._groups()
         check.unit, check.total = "groups", len(groups)
 
         async def count(read_bytes: int) -> None:

@@ -1,4 +1,4 @@
-"""The routes that start, show and cancel a verification."""
+"""The routes that start, show and cancel a verification, and that end a dispute."""
 
 from dataclasses import asdict
 
@@ -37,8 +37,17 @@ async def _cancel(call: Call) -> Response:
     return Response.of({"id": run.id})
 
 
+async def _end_dispute(call: Call) -> Response:
+    group = taken(call.body("group"), "group", 0)
+    if group < 1:
+        raise UsageError('"group" must be the number of a group')
+    await call.audit({"group": group})
+    return Response.of({"group": group, "kept": await call.services.verifier.end_dispute(group)})
+
+
 ROUTES: Routes = {
     ("POST", "/v1/verify"): (Power.OPERATOR, _start),
     ("GET", "/v1/verify"): (Power.MONITOR, _show),
     ("DELETE", "/v1/verify"): (Power.OPERATOR, _cancel),
+    ("POST", "/v1/verify/end-dispute"): (Power.ADMIN, _end_dispute),
 }
