@@ -191,7 +191,7 @@ class Advisor:
 
     def of_backups(self, ages_s: Mapping[str, float] | None) -> Iterator[Problem]:
         """Yield the problem of a cluster without a recent backup, unless the ages are unknown."""
-        steps = [("Take one, and repeat it each night", self._command("backup", "create", "DIR"))]
+        steps = [("Take one each night", self._command("backup", "create", "DIR"))]
         if ages_s == {}:
             detail = "Copies on other nodes do not undo a mistaken DELETE or DROP."
             yield Problem("warning", "The cluster has no backup", detail, steps)
