@@ -3,7 +3,7 @@
 The encoding is in `rust_core/node/src/core/integrity/mod.rs`.
 """
 
-from collections.abc import Collection
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from typing import Any
 
@@ -22,10 +22,15 @@ class File:
     size_bytes: int = 0
     first_group: int = 0
     last_group: int = 0
+    #: Whether compactions and purges pass it by.
+    is_set_aside: bool = False
+    #: The ranges of groups that were purged since, each without its end.
+    purged_groups: Sequence[Sequence[int]] = ()
 
     def holds(self, group: int) -> bool:
-        """Whether a group lies within the file's key bounds."""
-        return self.first_group <= group <= self.last_group
+        """Whether a group lies within the file's key bounds, and still reads it."""
+        is_purged = any(start <= group < end for start, end in self.purged_groups)
+        return self.first_group <= group <= self.last_group and not is_purged
 
 
 @dataclass(frozen=True, slots=True)
@@ -107,6 +112,10 @@ class Integrity:
     async def discard(self, table: int) -> None:
         """Start to delete a damaged table. Raises `Refused` until all its replicas are emptied."""
         await self._ask("discard", table)
+
+    async def set_aside(self, table: int) -> None:
+        """Start to take a table out of its level, so that compactions and purges pass it by."""
+        await self._ask("set aside", table)
 
     async def save(self, record: bytes) -> None:
         """Durably replace the file `integrity` in the data directory."""

@@ -140,6 +140,7 @@ def test_a_single_node_names_the_tables_and_serves_its_other_rows(tmp_path):
     with running(tmp_path, nodes=1) as cluster:
         [node] = cluster.nodes
         fill([node])
+        assert attempt("ha", "pause", "--address", node.admin).returncode == 0
         flip(*needle_of(node))
         with pytest.raises(psycopg.errors.DataCorrupted, match=rf"(?s)public\.cold.*{TITLE}"):
             rows(node, NEEDLE_ROW)
@@ -154,6 +155,14 @@ def test_a_single_node_names_the_tables_and_serves_its_other_rows(tmp_path):
                     break
         assert "compaction" in events(node, "background_error")[0]["message"]
         assert metric(node, "phantomdb_background_errors_total")
+
+        # Once the file is set aside, more flushes than level 0 can hold pass it.
+        assert attempt("ha", "resume", "--address", node.admin).returncode == 0
+        flushes = metric(node, "phantomdb_flushes_total")
+        while metric(node, "phantomdb_flushes_total") < flushes + 40:
+            rows(node, "UPDATE cold SET v = v WHERE k < 600 RETURNING k")
+        with pytest.raises(psycopg.errors.DataCorrupted, match=TITLE):
+            rows(node, NEEDLE_ROW)
 
 
 @pytest.mark.parametrize("victim", [0, 1], ids=["leader", "follower"])
@@ -420,6 +429,8 @@ def test_a_shard_with_one_copy_does_not_hold_up_the_repair_of_its_file(tmp_path)
         wait_said(node, "no other node has a whole copy")
         wait_metric(node, "repairs_total", 1)
         wait_until(node, "the stand-in has left", lambda: holders() == before)
+        wait_until(node, "the file is gone", lambda: not record_of(node).tables)
+        assert len(record_of(node).repairs) == 1
         assert rows(node, "SELECT count(*) FROM single") == [(30,)]
         assert own_rows(node, NEEDLE_ROW) == [(damage.NEEDLE,)]
 

@@ -78,6 +78,16 @@ def test_a_repair_that_would_stop_writes_waits_for_the_third_voter(third):
     assert "no majority without this node" in steps.obstacles[FILE]
 
 
+def test_a_last_copy_is_set_aside_and_its_other_groups_are_then_repaired():
+    assert planned(FILE, replicas={3: ONLY}).to_set_aside == [7]
+    assert not planned(FILE, replicas={3: ONLY}, hindrance="no").to_set_aside
+    aside = replace(FILE, is_set_aside=True)
+    steps = planned(aside, replicas={3: ONLY})
+    assert (steps.sources, steps.last_copies, steps.to_set_aside) == ({4: 2}, {7}, [])
+    assert not planned(aside, replicas={3: ONLY, 4: INSTALLS}).discards
+    assert planned(aside, replicas={3: ONLY, 4: replace(ONLY, learners=(2,))}).withheld == {3}
+
+
 def test_one_of_two_voters_is_repaired():
     assert planned(FILE, replicas={3: Replica(2, (1, 2))}).sources
 

@@ -44,13 +44,19 @@ class Faults:
         for number, (table, message) in self._tables.items():
             if table.is_replaceable:
                 groups = frozenset(it.id for it in self._node.status() if table.file.holds(it.id))
-                faults.append(Fault(message, groups, number))
+                faults.append(Fault(message, groups, number, is_set_aside=table.file.is_set_aside))
             else:
                 faults.append(Fault(message, is_of_node=True))
         for group, message in self._record.diverged.items():
             if self._node.find_group(int(group)):
                 faults.append(Fault(message, frozenset([int(group)])))
         return faults
+
+    def is_partly_repaired(self, group: int) -> bool:
+        """Whether a group has a damaged table whose repair has begun with other groups."""
+        return any(
+            it.file.purged_groups and it.file.holds(group) for it, _ in self._tables.values()
+        )
 
     async def refresh(self) -> None:
         """Log the core's new incidents, and update the record."""
@@ -98,8 +104,9 @@ class Faults:
                 log_damage(message)
             else:
                 self._log_failure(job, message)
+        messages = {number: message for number, (_, message) in self._tables.items()}
         self._tables = {
-            it.file.number: self._tables.get(it.file.number) or (it, await self._describe(it))
+            it.file.number: (it, messages.get(it.file.number) or await self._describe(it))
             for it in await self._core.damaged()
         }
         self._record.tables = sorted(self._tables)

@@ -30,6 +30,7 @@ from phantomdb.control.repair.plan import (
     Situation,
     blames_disk,
     plan,
+    status_line,
 )
 from phantomdb.control.repair.record import RecordFile
 from phantomdb.control.repair.sources import Source, verify_sources
@@ -141,10 +142,7 @@ class Healer:
     def _report(self, faults: list[Fault], steps: Plan) -> None:
         lines, groups = [], set(self._emptied)
         for fault in faults:
-            why = steps.obstacles.get(fault)
-            lines.append(f"{fault.message}; " + (f"not repaired: {why}" if why else "under repair"))
-            if why and (pairs := [it for it in fault.groups if self._has_two_voters(it)]):
-                lines[-1] += f"; group {min(pairs)} needs both its voters running"
+            lines.append(status_line(fault, steps, self._has_two_voters))
             groups |= fault.groups or {_OWN_FILES}
         if self._emptied and not faults:
             lines.append("snapshots are replacing its damaged replicas")
@@ -169,6 +167,8 @@ class Healer:
             if trio.current_time() >= self._verify_again_at:
                 await self._faults.verify_again()
                 self._verify_again_at = trio.current_time() + VERIFY_AGAIN_S
+            for table in self._plan().to_set_aside:
+                await self._core.set_aside(table)
         else:
             self._verify_again_at = float("-inf")
             self._verified = {}, 0.0
@@ -261,10 +261,13 @@ class Healer:
     async def _empty(self, groups: Collection[int]) -> None:
         record = self._stored.record
         self._verified = {}, 0.0
+        # One file counts once against the disk, in however many steps it is repaired.
+        counts = not all(map(self._faults.is_partly_repaired, groups))
         for group in groups:
             await self._core.empty(group)
             if not self._emptied:
                 logger.warning("the repair of groups %s begins", groups, extra=_EVENT)
+            if counts and not self._emptied:
                 record.repairs = [*record.repairs, int(self._node.now().timestamp())][-REPAIRS_MAX:]
             self._emptied.add(group)
         await self._node.look()

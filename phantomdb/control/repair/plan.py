@@ -1,7 +1,7 @@
 """Decides how a node responds to its damage, and which replicas a comparison outvotes. Pure."""
 
 from collections import Counter
-from collections.abc import Collection, Hashable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Hashable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
 from phantomdb.base.groups import ROWS_GROUP
@@ -25,6 +25,14 @@ class Fault:
     table: int | None = None
     #: Whether votes or member lists are affected, so that the node must rejoin under a new id.
     is_of_node: bool = False
+    #: Whether the table is set aside, so that each group can be repaired without the others.
+    is_set_aside: bool = False
+
+    def parts(self) -> list["Fault"]:
+        """Return the parts that are repaired independently."""
+        if not self.is_set_aside:
+            return [self]
+        return [replace(self, groups=frozenset([group])) for group in sorted(self.groups)]
 
 
 @dataclass(frozen=True, slots=True)
@@ -117,7 +125,9 @@ class Plan:
     rejoins: bool = False
     #: The damaged tables whose replicas have all been emptied.
     discards: list[int] = field(default_factory=list)
-    #: Why faults cannot be repaired now.
+    #: The damaged tables that must stay for a group, and would hold up the rest of the node.
+    to_set_aside: list[int] = field(default_factory=list)
+    #: Why parts of faults cannot be repaired now.
     obstacles: dict[Fault, str] = field(default_factory=dict)
     #: The groups whose stand-ins get no vote, since no repair could follow.
     withheld: set[int] = field(default_factory=set)
@@ -130,7 +140,8 @@ def blames_disk(repairs: Iterable[int], now_s: float) -> bool:
 
 def plan(seen: Situation) -> Plan:
     """Return the next steps of a node."""
-    steps = Plan(obstacles=_obstacles(seen), withheld=_withheld(seen))
+    split = replace(seen, faults=[part for fault in seen.faults for part in fault.parts()])
+    steps = Plan(obstacles=_obstacles(split), withheld=_withheld(split))
     promoted = seen.after_promotions(steps.withheld)
 
     # Leave the affected groups to whole copies, whether or not a repair is possible.
@@ -146,16 +157,29 @@ def plan(seen: Situation) -> Plan:
             steps.last_copies.add(fault.table)
         if all(seen.replicas[group].is_installing for group in fault.groups):
             steps.discards.append(fault.table)
+        elif served != fault.groups and not (fault.is_set_aside or seen.hindrance):
+            steps.to_set_aside.append(fault.table)
     steps.quarantine -= {group for group, it in seen.replicas.items() if it.leader == seen.node}
 
     # Replace the replicas once whole copies lead them all.
-    repairable = [fault for fault in seen.faults if fault not in steps.obstacles]
+    repairable = [fault for fault in split.faults if fault not in steps.obstacles]
     groups = {group for fault in repairable for group in _to_replace(seen, fault)}
     leaders = {group: seen.replicas[group].leader for group in groups}
     if all(leader in seen.whole_voters(group) for group, leader in leaders.items()):
         steps.sources = leaders
         steps.rejoins = any(fault.is_of_node for fault in repairable)
     return steps
+
+
+def status_line(fault: Fault, steps: Plan, has_two_voters: Callable[[int], bool]) -> str:
+    """Describe a fault and its repair."""
+    reasons = [steps.obstacles[it] for it in fault.parts() if it in steps.obstacles]
+    if not reasons:
+        return f"{fault.message}; under repair"
+    line = f"{fault.message}; not repaired: {reasons[0]}"
+    if pairs := list(filter(has_two_voters, fault.groups)):
+        line += f"; group {min(pairs)} needs both its voters running"
+    return line
 
 
 def _withheld(seen: Situation) -> set[int]:

@@ -8,6 +8,9 @@ use std::cmp::Ordering;
 
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
+/// A key range: start inclusive, end exclusive.
+pub type KeySpan = (Vec<u8>, Vec<u8>);
+
 /// The kind of an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum OpKind {

@@ -43,7 +43,6 @@ pub use batch::{
     BATCH_BYTES_MAX, Batch, KEY_BYTES_MAX, Op, Ops, VALUE_BYTES_MAX, compress_ops, decompress_ops,
     whole_ops_bytes,
 };
-pub use compact::unwanted::KeySpan;
 pub use engine::{
     Cached, Durability, Engine, Integrity, Job, PlannedRead, Purge, Seq, SharedValue, Slice,
     Snapshot, StoredTable, WritePressure,
@@ -51,7 +50,7 @@ pub use engine::{
 pub use error::{Error, Result};
 pub use incidents::{Incident, IncidentCounts, Incidents};
 pub use iter::{History, Iter, Version, VersionIter, Writes};
-pub use key::OpKind;
+pub use key::{KeySpan, OpKind};
 pub use options::{EngineOptions, FilterPrefix, Keyspace, KeyspaceOptions, Source, disk_reserve};
 pub use stats::Stats;
 pub use visibility::Visibility;

@@ -96,6 +96,8 @@ impl NodeCore {
         let core = py
             .detach(|| {
                 core::NodeCore::open(fs, Path::new(directory), &settings, opened, clock, random)
+                    // The workers hold the directory's lock, which a rejoin takes next.
+                    .inspect_err(|_| runtime.close())
             })
             .map_err(|error| raise(&error))?;
         // The manifest and the log were read into buffers that are free now.

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use phantom_base::{Map, Set, mutant};
 
-use super::unwanted::KeySpan;
+use crate::KeySpan;
 use crate::table::Table;
 use crate::version::Bounds;
 
@@ -23,6 +23,8 @@ pub(crate) enum Action {
     Delete,
     /// Reads their indexes to learn how much of them lies in these spans; changes nothing.
     Measure(Vec<KeySpan>),
+    /// Sets one table aside unread, with these purged spans.
+    SetAside(Vec<KeySpan>),
 }
 
 /// The inputs and the output level of a compaction.
@@ -61,7 +63,7 @@ pub(crate) struct Claims {
     /// By the file number of the first input.
     running: Map<u64, Arc<Choice>>,
     busy: Set<u64>,
-    /// Corrupt tables, which are never merged or moved. They are deleted once all of their keys are garbage.
+    /// Corrupt tables, which are never merged or moved. They may be deleted or set aside.
     refused: Set<u64>,
 }
 
@@ -91,7 +93,7 @@ impl Claims {
     /// Whether a compaction may start now.
     pub fn allow(&self, choice: &Choice) -> bool {
         let is_available = |table: &Arc<Table>| match choice.action {
-            Action::Delete => !self.is_busy(table),
+            Action::Delete | Action::SetAside(_) => !self.is_busy(table),
             _ => self.is_free(table),
         };
         choice.inputs().all(is_available)

@@ -77,7 +77,7 @@ impl Picker {
 
         reclaimers()
             .find_map(|it| self.sweep(Search::Unwanted, it.layout, |table| it.unwanted(table)))
-            .or_else(|| reclaimers().find_map(|it| it.purge()))
+            .or_else(|| reclaimers().find_map(|it| it.aside().or_else(|| it.purge())))
             .or_else(|| self.by_size(&layouts))
             .or_else(|| {
                 let is_idle = |it: &Reclaimer<'_>| claims.running(it.layout.keyspace).count() == 0;

@@ -9,9 +9,9 @@ use std::sync::Arc;
 use super::choice::{Action, Choice, bounds_of};
 use super::filter::Garbage;
 use super::inputs::Layout;
-use crate::Keyspace;
 use crate::table::{Access, Table};
-use crate::version::{Bounds, LEVELS, Run};
+use crate::version::{ASIDE, AsideTable, Bounds, LEVELS, Run};
+use crate::{Keyspace, Span};
 
 /// Small tables are joined once this many are neighbours.
 const JOINED_MIN: usize = 8;
@@ -40,10 +40,32 @@ pub(super) struct Reclaimer<'a> {
 impl Reclaimer<'_> {
     /// Deletes the tables from this one on that hold only unwanted or expired data.
     pub fn unwanted(&self, first: Candidate<'_>) -> Option<Choice> {
+        self.delete(first, |it| self.is_unwanted(it))
+    }
+
+    fn is_unwanted(&self, table: &Table) -> bool {
         let Garbage { unwanted, expired, .. } = self.garbage;
-        self.delete(first, |it| {
-            self.is_seen(it) && (unwanted.has_all_of(it) || expired.has_all_of(it))
+        self.is_seen(table) && (unwanted.has_all_of(table) || expired.has_all_of(table))
+    }
+
+    /// Purges spans of a table that is set aside, or deletes one of which nothing is needed.
+    pub fn aside(&self) -> Option<Choice> {
+        self.layout.levels.aside.iter().find_map(|aside| {
+            let action = self.action_for(aside)?;
+            self.layout.allowed(self.layout.in_place(ASIDE, vec![aside.table.clone()], action))
         })
+    }
+
+    fn action_for(&self, aside: &AsideTable) -> Option<Action> {
+        if self.is_unwanted(&aside.table) || aside.gaps_within(Span::default()).next().is_none() {
+            return Some(Action::Delete);
+        }
+        let dropped =
+            self.garbage.unwanted.settled_in(&aside.table).filter(|_| self.is_seen(&aside.table));
+        let spans = self.garbage.purged.iter().map(|purged| &purged.span).chain(dropped);
+        let mut spans = spans.filter(|span| aside.awaits_purge(span)).peekable();
+        spans.peek()?;
+        Some(Action::SetAside(aside.without(spans).purged))
     }
 
     /// Deletes tables that lie within a purged span, or else rewrites one that reaches into it.

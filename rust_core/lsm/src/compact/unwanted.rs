@@ -6,12 +6,9 @@
 
 use std::sync::Arc;
 
-use crate::Span;
 use crate::table::Table;
 use crate::version::Run;
-
-/// A key range: start inclusive, end exclusive.
-pub type KeySpan = (Vec<u8>, Vec<u8>);
+use crate::{KeySpan, Span};
 
 /// A span that is being purged: all of its entries go, whatever their timestamps.
 #[derive(Clone, Debug)]

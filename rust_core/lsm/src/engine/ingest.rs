@@ -105,6 +105,9 @@ impl Engine {
         puts.sort_unstable_by(|a, b| key::order(a.0, b.0));
         let Some((first, last)) = puts.first().zip(puts.last()) else { return Ok(false) };
         let (first, last) = (key::split(first.0).0, key::split(last.0).0);
+        if self.inner.view.load().levels[keyspace].aside.iter().any(|it| it.may_have(last)) {
+            return Ok(false);
+        }
         let sources = self.uncached_sources(&self.snapshot(), keyspace, (first, last), None);
         let mut stored = Merge::new(sources, Direction::Forward);
         match stored.seek(Some((first, u64::MAX))) {

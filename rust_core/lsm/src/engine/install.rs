@@ -13,7 +13,7 @@ use crate::Result;
 use crate::manifest::{Edit, Manifest, State, TableLocation, TableRecord};
 use crate::memtable::Memtable;
 use crate::table::Table;
-use crate::version::{LevelEdit, View};
+use crate::version::{ASIDE, AsideTable, LevelEdit, View};
 
 /// The changes that a finished job or an ingestion makes.
 #[derive(Default)]
@@ -27,7 +27,11 @@ pub(super) struct Change {
 /// A table's entry in the manifest.
 pub(super) fn entry_of(level: usize, table: &Table) -> (TableLocation, TableRecord) {
     let keyspace = table.properties.keyspace;
-    let record = TableRecord { size: table.size, properties: Some(table.properties.clone()) };
+    let record = TableRecord {
+        size: table.size,
+        properties: Some(table.properties.clone()),
+        purged: Vec::new(),
+    };
     (TableLocation { keyspace, level: level as u8, file: table.file }, record)
 }
 
@@ -37,6 +41,12 @@ impl Change {
             self.edit.added.push(entry_of(level, table));
             self.levels.entry(keyspace).or_default().added.push((level, table.clone()));
         }
+    }
+
+    pub fn set_aside(&mut self, keyspace: usize, aside: AsideTable) {
+        let (place, record) = entry_of(ASIDE, &aside.table);
+        self.edit.added.push((place, TableRecord { purged: aside.purged.clone(), ..record }));
+        self.levels.entry(keyspace).or_default().set_aside.push(aside);
     }
 
     pub fn remove(&mut self, keyspace: usize, level: usize, tables: &[Arc<Table>]) {

@@ -1,4 +1,4 @@
-//! Verifies whole files, lists the damaged tables, and discards them.
+//! Verifies whole files, lists the damaged tables, and discards them or sets them aside.
 //!
 //! Every failed read of a table marks it as damaged. The mark is in memory, and ends when the table
 //! is removed or passes a verification. The engine never discards a table by itself: the older
@@ -13,8 +13,11 @@ use super::{Engine, Inner, Job, Snapshot};
 use crate::compact::choice::{Action, Choice};
 use crate::manifest::{self, TableLocation, TableRecord};
 use crate::table::{Properties, Table, TableStore};
-use crate::version::LEVELS;
-use crate::{Error, Incidents, Keyspace, Result, key};
+use crate::version::ASIDE;
+use crate::{Error, Incidents, KeySpan, Keyspace, Result, key};
+
+/// The most tables that are set aside in a keyspace. Each adds a run to the reads within its bounds.
+const SET_ASIDE_MAX: usize = 32;
 
 /// A table as the manifest describes it.
 #[derive(Clone, Debug)]
@@ -23,6 +26,8 @@ pub struct StoredTable {
     pub file: u64,
     /// The size of that file.
     pub size_bytes: u64,
+    /// The spans that were purged since it was set aside, in order.
+    pub purged: Vec<KeySpan>,
     level: usize,
     properties: Arc<Properties>,
 }
@@ -30,7 +35,18 @@ pub struct StoredTable {
 impl StoredTable {
     fn new(place: TableLocation, record: &TableRecord) -> Self {
         let properties = record.properties.clone().expect("an open engine knows all properties");
-        Self { file: place.file, size_bytes: record.size, level: place.level.into(), properties }
+        Self {
+            file: place.file,
+            size_bytes: record.size,
+            purged: record.purged.clone(),
+            level: place.level.into(),
+            properties,
+        }
+    }
+
+    /// Whether it is outside the levels; see `Integrity::set_aside`.
+    pub fn is_set_aside(&self) -> bool {
+        self.level == ASIDE
     }
 
     /// Its keyspace.
@@ -79,7 +95,7 @@ impl Integrity<'_> {
     pub fn table(self, file: u64) -> Option<StoredTable> {
         let tree = self.0.tree.lock();
         let mut places = self.0.options.keyspaces.iter().flat_map(|options| {
-            (0..LEVELS as u8).map(move |level| TableLocation {
+            (0..=ASIDE as u8).map(move |level| TableLocation {
                 keyspace: options.id.0,
                 level,
                 file,
@@ -161,18 +177,39 @@ impl Integrity<'_> {
         inner.detach_below(seq);
 
         let stored = self.table(file)?;
+        self.job(&stored, stored.level, Action::Delete)
+    }
+
+    /// The job that takes a table out of its level for good, so that compactions and purges need not
+    /// read it. All reads keep their results.
+    ///
+    /// `None` if it is gone, set aside already or used by another job, and at the limit.
+    pub fn set_aside(self, file: u64) -> Option<Job> {
+        let stored = self.table(file).filter(|it| !it.is_set_aside())?;
+        let (keyspace, _) = self.0.keyspace(stored.keyspace()).ok()?;
+        if self.0.view.load().levels[keyspace].aside.len() >= SET_ASIDE_MAX {
+            return None;
+        }
+        self.job(&stored, ASIDE, Action::SetAside(Vec::new()))
+    }
+
+    fn job(self, stored: &StoredTable, to: usize, action: Action) -> Option<Job> {
+        let inner = self.0;
         let (keyspace, _) = inner.keyspace(stored.keyspace()).ok()?;
         let mut tree = inner.tree.lock();
         let view = inner.view.load();
         let runs = view.levels[keyspace].runs().filter(|(level, _)| *level == stored.level);
-        let mut tables = runs.filter_map(|(_, run)| run.covering(stored.bounds()[0]));
+        let aside = view.levels[keyspace].aside.iter().filter(|_| stored.is_set_aside());
+        let mut tables = runs
+            .filter_map(|(_, run)| run.covering(stored.bounds()[0]))
+            .chain(aside.map(|it| &it.table));
         let choice = Arc::new(Choice {
             keyspace,
             from: stored.level,
-            to: stored.level,
-            upper: vec![Arc::clone(tables.find(|table| table.file == file)?)],
+            to,
+            upper: vec![Arc::clone(tables.find(|table| table.file == stored.file)?)],
             lower: Vec::new(),
-            action: Action::Delete,
+            action,
         });
         tree.claims.allow(&choice).then(|| {
             tree.claims.begin(&choice);

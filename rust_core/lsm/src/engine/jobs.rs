@@ -22,7 +22,7 @@ use crate::compact::shape::Shape;
 use crate::iter::{LevelCursor, Source};
 use crate::memtable::{MemCursor, Memtable};
 use crate::table::{Access, Table};
-use crate::version::{LEVELS, stack};
+use crate::version::{AsideTable, LEVELS, stack};
 use crate::{Error, Result, disk_reserve};
 
 /// A background flush or compaction. If it is dropped without being run, it is offered again.
@@ -195,7 +195,7 @@ impl Inner {
                 self.merge_tables(choice, &mut made).inspect_err(|_| self.undo(&made))?
             }
             Action::Move => choice.upper.clone(),
-            Action::Delete => Vec::new(),
+            Action::Delete | Action::SetAside(_) => Vec::new(),
             Action::Measure(spans) => {
                 let measure =
                     |it: &Arc<Table>| it.whole_blocks_within(spans, Access::Fill).map(drop);
@@ -207,9 +207,13 @@ impl Inner {
         change.remove(choice.keyspace, choice.from, &choice.upper);
         change.remove(choice.keyspace, choice.to, &choice.lower);
         change.add(choice.keyspace, choice.to, &outputs);
+        if let Action::SetAside(purged) = &choice.action {
+            let aside = AsideTable { table: choice.upper[0].clone(), purged: purged.clone() };
+            change.set_aside(choice.keyspace, aside);
+        }
         self.install(change)?;
         self.counters.compactions.fetch_add(1, Ordering::Relaxed);
-        if choice.action != Action::Move {
+        if matches!(choice.action, Action::Merge | Action::Delete) {
             choice.inputs().for_each(|table| table.mark_obsolete());
         }
         Ok(())
@@ -220,11 +224,11 @@ impl Inner {
         let progress = self.admit_merge(choice.inputs().map(|table| table.size).sum())?;
 
         // Other compactions may rearrange the deeper levels meanwhile, but add no key of this one.
-        let (deeper, table_bytes) = {
+        let (deeper, aside, table_bytes) = {
             let levels = &self.view.load().levels[keyspace];
             let deeper = (to + 1..LEVELS).map(|level| levels.run(level).slice(choice.bounds()));
             let table_bytes = Shape::of(levels, &self.options).table_bytes(to, &self.options);
-            (deeper.collect::<Vec<_>>(), table_bytes)
+            (deeper.collect::<Vec<_>>(), levels.aside.clone(), table_bytes)
         };
         let cuts = if from == to {
             Cuts::by_size(table_bytes)
@@ -233,9 +237,18 @@ impl Inner {
         };
         let deeper = deeper.into_iter().map(RunPosition::new).collect();
 
+        // Cached filters let the merge drop more tombstones. A failed read marks its table as damaged.
+        let (first, last) = choice.bounds();
+        for AsideTable { table, .. } in aside.iter().filter(|it| it.table.overlaps(first, last)) {
+            match table.preload() {
+                Ok(()) | Err(Error::Corruption { .. }) => {}
+                Err(error) => return Err(error),
+            }
+        }
+
         let runs = [&choice.upper, &choice.lower].into_iter().flat_map(|it| stack(it.clone()));
         let sources = runs.map(|run| Source::Level(LevelCursor::uncached(run, None))).collect();
-        let merging = Some(Merging { deeper, progress });
+        let merging = Some(Merging { deeper, aside, progress });
         let tables = Output { inner: self, keyspace, cuts, merging }.write(sources, made)?;
         self.sync_tables(made)?;
         Ok(tables)

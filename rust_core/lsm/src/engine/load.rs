@@ -6,7 +6,7 @@ use phantom_base::{Map, Set};
 
 use crate::manifest::{State, TableLocation};
 use crate::table::{Table, TableStore};
-use crate::version::{LAST_LEVEL, LEVELS, LevelEdit, Levels};
+use crate::version::{ASIDE, AsideTable, LAST_LEVEL, LevelEdit, Levels};
 use crate::{EngineOptions, Error, Result};
 
 /// The most tables whose filters and indexes are read at an open.
@@ -22,7 +22,7 @@ pub(super) fn load_levels(
     present: &Set<u64>,
     options: &EngineOptions,
 ) -> Result<Vec<Levels>> {
-    if let Some(place) = state.tables.keys().find(|place| usize::from(place.level) >= LEVELS) {
+    if let Some(place) = state.tables.keys().find(|place| usize::from(place.level) > ASIDE) {
         return Err(store.corrupt(place.file, 0, "wrong level of the table"));
     }
     if state.tables.values().any(|record| record.properties.is_none()) {
@@ -44,7 +44,11 @@ pub(super) fn load_levels(
             if (properties.keyspace, properties.versioned) != (keyspace.id.0, keyspace.versioned) {
                 return Err(store.corrupt(place.file, 0, "wrong keyspace in the table"));
             }
-            edit.added.push((usize::from(place.level), Arc::new(table)));
+            let table = Arc::new(table);
+            match usize::from(place.level) {
+                ASIDE => edit.set_aside.push(AsideTable { table, purged: record.purged.clone() }),
+                level => edit.added.push((level, table)),
+            }
         }
         let mut levels = Levels::default();
         levels.apply(&edit);

@@ -52,13 +52,13 @@ use crate::compact::choice::Claims;
 use crate::compact::filter::{Garbage, GcRule};
 use crate::compact::pick::Picker;
 use crate::compact::shape::Shape;
-use crate::compact::unwanted::{DroppableSpans, KeySpan};
+use crate::compact::unwanted::DroppableSpans;
 use crate::iter::EmptySpans;
 use crate::manifest::{Manifest, State};
 use crate::stats::{Counters, Stats};
 use crate::table::TableStore;
 use crate::version::{LEVELS, Levels, Totals, View};
-use crate::{EngineOptions, Error, Keyspace, KeyspaceOptions, Result, Span};
+use crate::{EngineOptions, Error, KeySpan, Keyspace, KeyspaceOptions, Result, Span};
 
 pub use integrity::{Integrity, StoredTable};
 pub use jobs::Job;
@@ -228,6 +228,10 @@ impl Engine {
         let keyspace = self.inner.versioned(k)?;
         let view = self.inner.view.load();
         let may_hold = |totals: &Totals| totals.epoch < epoch && totals.newest >= at;
+        let mut aside = view.levels[keyspace].aside.iter();
+        if aside.any(|it| it.reaches_into(start, end) && may_hold(&it.run().totals())) {
+            return Ok(true);
+        }
         let mut runs = view.levels[keyspace].runs();
         Ok(runs.any(|(_, run)| run.position(run.overlapping((start, end)), &may_hold).is_some()))
     }
@@ -357,12 +361,13 @@ impl Inner {
             levels[level].1 += run.totals().bytes;
         }
         let keyspaces = || view.levels.iter();
+        let aside_sizes = keyspaces().flat_map(|it| &it.aside).map(|it| it.table.size);
         let debt = |levels| Shape::of(levels, &self.options).debt_bytes(levels, &self.options);
         let tables_examined = self.tree.lock().picker.examined;
 
         let count = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
         Stats {
-            table_bytes: levels.iter().map(|(_, bytes)| bytes).sum(),
+            table_bytes: levels.iter().map(|(_, bytes)| *bytes).chain(aside_sizes).sum(),
             levels,
             memtable_bytes: view.memtables().map(|m| m.bytes() as u64).sum(),
             frozen: view.frozen.len(),

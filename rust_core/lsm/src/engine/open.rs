@@ -244,7 +244,9 @@ impl Replay {
         let active = Memtable::new(&options.keyspaces, options.memtable_bytes, state.flushed_lsn);
         // A compaction may have stored the number of an ingested table before any flush recorded it.
         let tables = levels.iter().flat_map(Levels::runs).flat_map(|(_, run)| run.iter());
-        let last_seq = tables.map(|table| table.max_seq()).fold(state.last_seq, u64::max);
+        let aside = levels.iter().flat_map(|it| &it.aside).map(|it| &it.table);
+        let last_seq =
+            tables.chain(aside).map(|table| table.max_seq()).fold(state.last_seq, u64::max);
         let view = View { active, frozen: Vec::new(), levels: Arc::new(levels) };
         let keyspaces = options.keyspaces.clone();
         let memtable_bytes = options.memtable_bytes;

@@ -11,12 +11,15 @@ use crate::compact::cuts::{Cuts, RunPosition};
 use crate::compact::filter::{Filter, Verdict};
 use crate::iter::{Merge, Source};
 use crate::table::{Table, TableBuilder};
+use crate::version::AsideTable;
 use crate::{Direction, Error, Result, key};
 
 /// The state that only a merge has, and a flush does not.
 pub(super) struct Merging<'a> {
     /// The levels under the output level.
     pub deeper: Vec<RunPosition>,
+    /// These may hold older entries too.
+    pub aside: Vec<AsideTable>,
     pub progress: Progress<'a>,
 }
 
@@ -57,9 +60,10 @@ impl Output<'_> {
             // Any table may hold versions that a flushed delete hides, so a flush is not the bottom.
             let logical = key::logical(user_key, versioned);
             let mut is_bottom = false;
-            if let Some(Merging { deeper, progress }) = &mut self.merging {
+            if let Some(Merging { deeper, aside, progress }) = &mut self.merging {
                 progress.add((user_key.len() + value.len()) as u64);
-                is_bottom = deeper.iter_mut().all(|level| level.seek(logical).is_none());
+                is_bottom = deeper.iter_mut().all(|level| level.seek(logical).is_none())
+                    && !aside.iter().any(|it| it.may_have(logical));
             }
 
             let verdict = filter.judge(user_key, tag, is_bottom);

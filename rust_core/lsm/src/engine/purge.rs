@@ -53,7 +53,10 @@ impl Purge {
         tree.garbage.iter().all(|(keyspace, garbage)| {
             let mut own = garbage.purged.iter().filter(|purged| purged.seq == self.seq);
             own.all(|purged| {
-                view.levels[*keyspace].runs().all(|(_, run)| purged.tables_of(run).next().is_none())
+                let levels = &view.levels[*keyspace];
+
+                levels.runs().all(|(_, run)| purged.tables_of(run).next().is_none())
+                    && !levels.aside.iter().any(|it| it.awaits_purge(&purged.span))
             })
         })
     }

@@ -4,7 +4,9 @@
 //! every write up to that number or is a consistent older state. Sources are searched from newest
 //! to oldest: memtables, then one table of each sorted run. A plain look-up stops at the first
 //! match. A versioned one skips each source whose newest timestamp cannot beat the best match so
-//! far. Values are not copied: a `Slice` pins the block or memtable that holds them.
+//! far. Tables that are set aside come last, and win by their sequence numbers.
+//!
+//! Values are not copied: a `Slice` pins the block or memtable that holds them.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -228,8 +230,37 @@ impl Engine {
         for (_, run) in view.levels[keyspace].runs() {
             sources.push(Source::Level(LevelCursor::uncached(run.slice(span), above)));
         }
+        let span = Span { start: Some(span.0), end: Some(span.1) };
+        add_aside(&mut sources, &view.levels[keyspace], span, |run| {
+            LevelCursor::uncached(run, above)
+        });
         sources
     }
+}
+
+/// Adds cursors over the tables that are set aside, except for their purged spans.
+fn add_aside(
+    sources: &mut Vec<Source>,
+    levels: &Levels,
+    span: Span<'_>,
+    open: impl Fn(Run) -> LevelCursor,
+) {
+    for aside in &levels.aside {
+        let cursors = aside.gaps_within(span).map(|gap| open(aside.run()).limited_to(gap));
+        sources.extend(cursors.map(Source::Level));
+    }
+}
+
+/// The tables that a look-up consults, each with whether it is set aside.
+fn consulted<'a>(
+    view: &'a View,
+    keyspace: usize,
+    logical: &'a [u8],
+) -> impl Iterator<Item = (&'a Arc<Table>, bool)> {
+    let aside = view.levels[keyspace].aside.iter().filter(|it| it.covers(logical));
+    candidates(view, keyspace, logical)
+        .map(|it| (it, false))
+        .chain(aside.map(|it| (&it.table, true)))
 }
 
 fn existing(found: Newest) -> Option<(u64, Slice)> {
@@ -324,17 +355,21 @@ impl Inner {
         }
 
         let hash = key::filter_hash(key);
-        for table in candidates(&view, keyspace, key) {
+        let mut best: Option<Version> = None;
+        for (table, is_aside) in consulted(&view, keyspace, key) {
+            if best.as_ref().is_some_and(|it| !is_aside || key::seq_of(it.tag) >= table.max_seq()) {
+                continue;
+            }
             match table.get((key, tag), hash, access)? {
-                Found::Absent => {}
                 Found::Miss => return Ok(Cached::Miss),
-                Found::Entry(Version { tag, block, value, .. }) => {
-                    let slice = Slice(Pinned::Block(block, value));
-                    return Ok(Cached::Hit((!key::is_delete(tag)).then_some(slice)));
+                Found::Entry(found) if best.as_ref().is_none_or(|it| it.tag < found.tag) => {
+                    best = Some(found);
                 }
+                Found::Entry(_) | Found::Absent => {}
             }
         }
-        Ok(Cached::Hit(None))
+        let live = best.filter(|it| !key::is_delete(it.tag));
+        Ok(Cached::Hit(live.map(|it| Slice(Pinned::Block(it.block, it.value)))))
     }
 
     /// The newest version in the snapshot that a read sees.
@@ -388,8 +423,14 @@ impl Inner {
             }
         }
 
-        for table in candidates(&view, keyspace, logical) {
-            if beaten(&best, table.properties.newest) {
+        // A version may have been written twice. A write in memory is the later one.
+        let mut best_seq = u64::MAX;
+        for (table, is_aside) in consulted(&view, keyspace, logical) {
+            let wins = |ts: u64, seq: u64| {
+                best.as_ref()
+                    .is_none_or(|it| ts > it.0 || (is_aside && ts == it.0 && seq > best_seq))
+            };
+            if !wins(table.properties.newest, table.max_seq()) {
                 continue;
             }
             let found = match table.get(target, hash, access)? {
@@ -401,8 +442,9 @@ impl Inner {
                 Found::Entry(_) => Self::older_version(table, target, logical, seq)?,
             };
             if let Some(found) = found
-                && !beaten(&best, found.ts)
+                && wins(found.ts, key::seq_of(found.tag))
             {
+                best_seq = key::seq_of(found.tag);
                 let slice = Slice(Pinned::Block(found.block, found.value));
                 best = Some((found.ts, (!key::is_delete(found.tag)).then_some(slice)));
             }
@@ -462,6 +504,7 @@ impl Tree for Inner {
         for (run, inside) in self.runs_within(&view.levels[keyspace], span, Access::Fill) {
             sources.push(Source::Level(LevelCursor::cached(run.clone(), inside)));
         }
+        add_aside(&mut sources, &view.levels[keyspace], span, |run| LevelCursor::cached(run, 0..1));
         (Merge::new(sources, direction), view)
     }
 }

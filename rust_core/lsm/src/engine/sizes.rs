@@ -54,6 +54,9 @@ impl Engine {
             }
             bytes += run.totals_of(inside).bytes;
         }
+        for aside in view.levels[keyspace].aside.iter().filter(|it| it.reaches_into(start, end)) {
+            bytes += aside.table.bytes_between(start, end, Access::CachedOnly)?;
+        }
         Ok(bytes)
     }
 

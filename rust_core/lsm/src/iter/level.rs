@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use crate::table::{Access, TableCursor};
 use crate::version::Run;
-use crate::{Result, key};
+use crate::{Result, Span, key};
 
 pub(crate) struct LevelCursor {
     run: Run,
@@ -15,17 +15,46 @@ pub(crate) struct LevelCursor {
     above: Option<u64>,
     access: Access,
     open: Option<(usize, TableCursor)>,
+    limits: Option<Box<Limits>>,
+}
+
+/// The span that a cursor stays in.
+struct Limits {
+    start: Vec<u8>,
+    end: Option<Vec<u8>>,
+}
+
+impl Limits {
+    fn has(&self, key: &[u8]) -> bool {
+        *self.start <= *key && self.end.as_deref().is_none_or(|end| key < end)
+    }
 }
 
 impl LevelCursor {
     /// A cursor over some tables of a run, which fills the caches.
     pub fn cached(run: Run, range: Range<usize>) -> Self {
-        Self { run, range, above: None, access: Access::Fill, open: None }
+        Self { run, range, above: None, access: Access::Fill, open: None, limits: None }
     }
 
     /// A cursor over a whole run, which leaves the caches unchanged.
     pub fn uncached(run: Run, above: Option<u64>) -> Self {
-        Self { range: 0..run.len(), run, above, access: Access::Pass, open: None }
+        Self { range: 0..run.len(), run, above, access: Access::Pass, open: None, limits: None }
+    }
+
+    /// Hides all entries outside a span.
+    pub fn limited_to(self, span: Span<'_>) -> Self {
+        let start = span.start.unwrap_or_default().to_vec();
+        let end = span.end.map(<[u8]>::to_vec);
+        Self { limits: Some(Box::new(Limits { start, end })), ..self }
+    }
+
+    #[inline]
+    fn stop_at_limits(&mut self) {
+        if let Some(limits) = &self.limits
+            && self.entry().is_some_and(|(key, ..)| !limits.has(key))
+        {
+            self.open = None;
+        }
     }
 
     #[inline]
@@ -60,43 +89,70 @@ impl LevelCursor {
     }
 
     pub fn seek_first(&mut self) -> Result<()> {
+        if self.limits.is_some() {
+            return self.seek(&[], u64::MAX);
+        }
         self.open_from(0)?.map_or(Ok(()), TableCursor::seek_first)
     }
 
     pub fn seek_last(&mut self) -> Result<()> {
-        self.open_before(usize::MAX)?.map_or(Ok(()), TableCursor::seek_last)
+        if let Some(end) = self.limits.as_ref().and_then(|it| it.end.clone()) {
+            return self.seek_before(&end, u64::MAX);
+        }
+        self.open_before(usize::MAX)?.map_or(Ok(()), TableCursor::seek_last)?;
+        self.stop_at_limits();
+        Ok(())
     }
 
     pub fn seek(&mut self, target: &[u8], tag: u64) -> Result<()> {
+        if let Some(limits) = &self.limits
+            && *target < *limits.start
+        {
+            return self.seek(&limits.start.clone(), u64::MAX);
+        }
         // Comparing user keys is enough: among equal ones, the table's last has the smallest tag.
         let at = self.run.partition_point(|it| key::order(&it.properties.largest, target).is_lt());
         if let Some(cursor) = self.open_from(at)? {
             cursor.seek(target, tag)?;
         }
-        self.skip_forward()
+        self.skip_forward()?;
+        self.stop_at_limits();
+        Ok(())
     }
 
     pub fn seek_before(&mut self, target: &[u8], tag: u64) -> Result<()> {
+        let end = self.limits.as_ref().and_then(|it| it.end.as_ref());
+        if let Some(end) = end.filter(|end| key::compare((end, u64::MAX), (target, tag)).is_lt()) {
+            return self.seek_before(&end.clone(), u64::MAX);
+        }
         let at = self.run.partition_point(|table| {
             key::compare((&table.properties.smallest, u64::MAX), (target, tag)).is_lt()
         });
         if let Some(cursor) = self.open_before(at)? {
             cursor.seek_before(target, tag)?;
         }
-        self.skip_backward()
+        self.skip_backward()?;
+        self.stop_at_limits();
+        Ok(())
     }
 
     #[inline]
     pub fn next(&mut self) -> Result<()> {
         let (_, cursor) = self.open.as_mut().expect("next needs a positioned cursor");
         cursor.next()?;
-        if cursor.entry().is_some() { Ok(()) } else { self.skip_forward() }
+        if cursor.entry().is_none() {
+            self.skip_forward()?;
+        }
+        self.stop_at_limits();
+        Ok(())
     }
 
     pub fn prev(&mut self) -> Result<()> {
         let (_, cursor) = self.open.as_mut().expect("prev needs a positioned cursor");
         cursor.prev()?;
-        self.skip_backward()
+        self.skip_backward()?;
+        self.stop_at_limits();
+        Ok(())
     }
 
     /// The position of the open table, if its cursor has left it.

@@ -7,6 +7,7 @@
 //!   6 remove table: keyspace u16, level u8, file u64
 //!   7 keyspace: id u16, flags u8 (1 versioned, 2 fed by streams)
 //!   8 add table: the fields of 5, length u32, its properties (`table/footer.rs`)
+//!   9 a purged span of the table that was added last: start and end, each length u32, bytes
 //! ```
 //!
 //! Little endian. A snapshot of the whole state is an edit of the empty state. A position of 0 is the
@@ -18,7 +19,7 @@ use phantom_base::bytes::{Reader, Truncated};
 use phantom_base::{Lsn, Map};
 
 use crate::table::Properties;
-use crate::{Keyspace, KeyspaceOptions, Source};
+use crate::{KeySpan, Keyspace, KeyspaceOptions, Source};
 
 /// The keyspace, level and file number of a table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -35,6 +36,8 @@ pub(crate) struct TableRecord {
     pub size: u64,
     /// Its key bounds and statistics; `None` only in a manifest of format 1.
     pub properties: Option<Arc<Properties>>,
+    /// See `AsideTable::purged`; empty for a table in a level.
+    pub purged: Vec<KeySpan>,
 }
 
 /// A change to the manifest's state. Fields that are `None` stay unchanged.
@@ -83,6 +86,13 @@ impl Edit {
             let properties = properties.encode();
             out.extend_from_slice(&(properties.len() as u32).to_le_bytes());
             out.extend_from_slice(&properties);
+            for (start, end) in &record.purged {
+                out.push(9);
+                for key in [start, end] {
+                    out.extend_from_slice(&(key.len() as u32).to_le_bytes());
+                    out.extend_from_slice(key);
+                }
+            }
         }
         for table in &self.removed {
             out.push(6);
@@ -109,7 +119,8 @@ impl Edit {
                 4 => edit.positions.push((reader.u64()?, reader.u64()?)),
                 tag @ (5 | 8) => {
                     let table = TableLocation::decode(&mut reader)?;
-                    let mut record = TableRecord { size: reader.u64()?, properties: None };
+                    let mut record =
+                        TableRecord { size: reader.u64()?, properties: None, purged: Vec::new() };
                     if tag == 8 {
                         let len = reader.u32()? as usize;
                         record.properties = Some(Arc::new(Properties::decode(reader.take(len)?)?));
@@ -122,6 +133,14 @@ impl Edit {
                     let source = if flags & 2 == 0 { Source::Batch } else { Source::Stream };
                     let versioned = flags & 1 == 1;
                     edit.keyspaces.push(KeyspaceOptions { id, source, versioned });
+                }
+                9 => {
+                    let mut key = || {
+                        let len = reader.u32()?;
+                        reader.take(len as usize).map(<[u8]>::to_vec)
+                    };
+                    let Some((_, record)) = edit.added.last_mut() else { return Ok(None) };
+                    record.purged.push((key()?, key()?));
                 }
                 _ => return Ok(None),
             }
@@ -189,7 +208,11 @@ mod tests {
         let placed = |file| TableLocation { keyspace: 1, level: 2, file };
         let keyspace = KeyspaceOptions { id: Keyspace(1), source: Source::Stream, versioned: true };
         let properties = Arc::new(Properties { largest: b"z".to_vec(), ..Properties::default() });
-        let record = |size| TableRecord { size, properties: Some(properties.clone()) };
+        let record = |size| TableRecord {
+            size,
+            properties: Some(properties.clone()),
+            purged: vec![(b"a".to_vec(), b"bc".to_vec())],
+        };
         let first = Edit {
             next_file: Some(9),
             last_seq: Some(8),

@@ -5,10 +5,12 @@
 //! *sublevels*: each lies just above the older tables that it overlaps. A read thus consults one
 //! table for each sublevel, however finely flushes are split.
 
+mod aside;
 mod run;
 
 use std::sync::Arc;
 
+pub(crate) use aside::{ASIDE, AsideTable};
 pub(crate) use run::{Bounds, Run, Totals};
 
 use crate::memtable::Memtable;
@@ -25,6 +27,8 @@ pub(crate) struct Levels {
     sublevels: Vec<Run>,
     /// The levels from 1 on.
     deeper: [Run; LAST_LEVEL],
+    /// The tables that belong to no level, and so to none of the runs.
+    pub aside: Vec<AsideTable>,
 }
 
 /// Tables that leave and enter a keyspace, with their levels.
@@ -32,6 +36,7 @@ pub(crate) struct Levels {
 pub(crate) struct LevelEdit {
     pub removed: Vec<(usize, Arc<Table>)>,
     pub added: Vec<(usize, Arc<Table>)>,
+    pub set_aside: Vec<AsideTable>,
 }
 
 impl Levels {
@@ -68,6 +73,8 @@ impl Levels {
             if *level == 0 {
                 let tables = level0.get_or_insert_with(|| self.level0().cloned().collect());
                 tables.retain(|it| it.file != table.file);
+            } else if *level == ASIDE {
+                self.aside.retain(|it| it.table.file != table.file);
             } else {
                 self.deeper[level - 1].remove(table);
             }
@@ -79,6 +86,7 @@ impl Levels {
                 self.deeper[level - 1].insert(table.clone());
             }
         }
+        self.aside.extend_from_slice(&edit.set_aside);
         if let Some(tables) = level0 {
             self.sublevels = stack(tables);
         }

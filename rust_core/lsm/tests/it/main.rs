@@ -2,6 +2,7 @@
 //! faults and bit rot.
 #![allow(clippy::unwrap_used, clippy::similar_names, clippy::needless_range_loop)]
 
+mod aside;
 mod commands;
 mod compaction;
 mod concurrent;

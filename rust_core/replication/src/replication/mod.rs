@@ -77,7 +77,7 @@ pub use free_space::DiskReport;
 pub use groups::stored::records_span;
 pub use lazy::LAZY_NS;
 pub use peers::{Peer, Peers, Received, Traffic, require_features};
-pub use repair::{Repair, groups_in, is_replaceable};
+pub use repair::{Repair, groups_in, is_replaceable, purged_groups};
 pub use restore::{RestoredRow, Restorer};
 pub use routes::{Route, Routes};
 pub use shared::SharedMark;
@@ -300,16 +300,21 @@ impl Replication {
             stored::restore(&mut machine, &engine, formation.node, clock.monotonic_ns())?;
 
         let (log_moved, reports) = (runtime.mailbox(), runtime.mailbox());
-        runtime.serve("log", 1, Arc::new(LogWorker::new(Arc::clone(&log), log_moved.clone())));
         let observer = std::mem::replace(&mut settings.observer, Box::new(NoObserver));
         let applier = Applier::new(engine.clone(), reports.clone(), marks.clone(), observer)?;
         let applier = Arc::new(applier);
+        let peers = Peers::read(&log, &formation)?;
+        let ceiling = Ceiling::read(&log)?;
+        let frontiers = Frontiers::read(&log)?;
+
+        // Nothing may fail from here on, since only `drop` stops the services.
+        runtime.serve("log", 1, Arc::new(LogWorker::new(Arc::clone(&log), log_moved.clone())));
         let (engine_worker, snapshots) = serve(&runtime, &settings, &engine, &applier, &reports);
 
         let mut opened = Self {
-            peers: Peers::read(&log, &formation)?,
-            ceiling: Ceiling::read(&log)?,
-            frontiers: Frontiers::read(&log)?,
+            peers,
+            ceiling,
+            frontiers,
             formation,
             incarnation,
             runtime,

@@ -6,8 +6,11 @@
 //!    Until then the purges of those replicas cannot end, because they cannot rewrite the table.
 //!
 //! The snapshots then arrive as for any replica that is too far behind.
+//!
+//! If one of a table's groups has no other copy, `set_aside` takes the place of step 3. The table
+//! then stays for that group, and the purges of the others pass it.
 
-use std::ops::RangeInclusive;
+use std::ops::{Range, RangeInclusive};
 use std::sync::Arc;
 
 use phantom_base::{GroupId, Set, mark};
@@ -20,13 +23,28 @@ use super::Replication;
 use super::error::{Refused, Result};
 use super::groups::Answer;
 
-/// The groups within the bounds of a table.
-pub fn groups_in(table: &StoredTable) -> RangeInclusive<GroupId> {
-    let [first, last] = table.bounds().map(|key| match table.keyspace() {
+fn group_of(keyspace: Keyspace, key: &[u8]) -> Option<GroupId> {
+    match keyspace {
         Keyspace::DATA => key.first_chunk().map(|set| group_of_set(u32::from_be_bytes(*set))),
         _ => key.first_chunk().map(|group| GroupId(u64::from_be_bytes(*group))),
-    });
+    }
+}
+
+/// The groups within the bounds of a table.
+pub fn groups_in(table: &StoredTable) -> RangeInclusive<GroupId> {
+    let [first, last] = table.bounds().map(|key| group_of(table.keyspace(), key));
     first.unwrap_or(GroupId(0))..=last.unwrap_or(GroupId(u64::MAX))
+}
+
+/// The groups that no longer read any part of a table which is set aside.
+pub fn purged_groups(table: &StoredTable) -> impl Iterator<Item = Range<GroupId>> {
+    let keyspace = table.keyspace();
+    table.purged.iter().filter_map(move |(start, end)| {
+        // The span of a dropped relation begins inside its group.
+        let is_partial = keyspace == Keyspace::DATA && start.len() > size_of::<u32>();
+        let first = GroupId(group_of(keyspace, start)?.0 + u64::from(is_partial));
+        Some(first..group_of(keyspace, end)?).filter(|groups| !groups.is_empty())
+    })
 }
 
 /// Whether snapshots can replace a table. A replica keeps its member list while it installs one, so
@@ -63,6 +81,17 @@ impl Repair<'_> {
         self.0.begin_install(gid, phantom_raft::Machine::begin_repair)
     }
 
+    /// Starts to set a table aside. The caller repeats this until that is done.
+    pub fn set_aside(self, file: u64) {
+        let engine = Arc::clone(&self.0.engine);
+        let job = move || {
+            if let Some(job) = engine.integrity().set_aside(file) {
+                engine.incidents().ok("setting a table aside", job.run());
+            }
+        };
+        self.0.runtime.submit(Pool::Background, Box::new(job));
+    }
+
     /// Starts to delete a damaged table. The caller repeats this until the table is gone.
     pub fn discard(self, file: u64) -> std::result::Result<(), Refused> {
         let node = self.0;
@@ -70,9 +99,11 @@ impl Repair<'_> {
         let Some((table, _)) = damaged.iter().find(|(table, _)| table.file == file) else {
             return Ok(());
         };
-        let groups = groups_in(table);
+        let reads_table = |gid: &GroupId| {
+            groups_in(table).contains(gid) && !purged_groups(table).any(|it| it.contains(gid))
+        };
         let has_rows = |gid| node.is_readable(gid) || node.snapshots.is_receiving(gid);
-        if !is_replaceable(table) || node.groups().filter(|it| groups.contains(it)).any(has_rows) {
+        if !is_replaceable(table) || node.groups().filter(reads_table).any(has_rows) {
             return Err(Refused::TableInUse(file));
         }
 

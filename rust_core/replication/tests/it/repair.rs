@@ -10,7 +10,7 @@ use std::path::Path;
 use phantom_base::{GroupId, Random};
 use phantom_lsm::{Keyspace, StoredTable};
 use phantom_replication::{
-    Refused, Repair, SnapshotReply, SnapshotRequest, groups_in, is_replaceable,
+    Refused, Repair, SnapshotReply, SnapshotRequest, groups_in, is_replaceable, purged_groups,
 };
 use phantom_sim::trouble::{self, Trouble};
 use phantom_sim::{DIR, MS, Simulation, seeds};
@@ -29,6 +29,8 @@ fn flip(run: &Run, n: usize, table: &StoredTable, offset: u64) {
 struct Healer {
     /// The node, and the number of its table.
     damaged: Option<(usize, u64)>,
+    /// Whether the table is set aside, and its replicas are then replaced one after the other.
+    sets_aside: bool,
     emptied: u64,
     crashes: u64,
     repairs: u64,
@@ -50,6 +52,7 @@ impl Healer {
         let offset = run.world.random.below(table.size_bytes);
         flip(run, n, table, offset);
         self.damaged = Some((n, table.file));
+        self.sets_aside = self.repairs % 2 == 1;
     }
 
     /// Empties one replica, and always asks for the deletion, which must be refused until it is safe.
@@ -67,7 +70,17 @@ impl Healer {
             assert!(node.engine().integrity().verify_table(file).is_err());
         }
 
-        let is_affected = |gid: &GroupId| groups_in(&table).contains(gid) && node.is_readable(*gid);
+        if self.sets_aside
+            && !(table.is_set_aside() && GROUPS.iter().all(|it| node.is_readable(*it)))
+        {
+            return Repair(node).set_aside(file);
+        }
+
+        let is_affected = |gid: &GroupId| {
+            groups_in(&table).contains(gid)
+                && node.is_readable(*gid)
+                && !purged_groups(&table).any(|it| it.contains(gid))
+        };
         if let Some(gid) = GROUPS.into_iter().find(is_affected) {
             let _ = node.leave(gid);
             self.emptied += u64::from(Repair(node).empty(gid) == Ok(Ok(())));

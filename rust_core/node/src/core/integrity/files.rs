@@ -6,7 +6,7 @@ use minicbor::Encode;
 use minicbor::decode::Error as DecodeError;
 use phantom_base::{Error, Map, Result, sqlstate};
 use phantom_lsm::{Engine, StoredTable};
-use phantom_replication::groups_in;
+use phantom_replication::{groups_in, purged_groups};
 use phantom_txn::cbor::Read;
 use phantom_txn::indexes::Checksums;
 
@@ -28,6 +28,11 @@ pub(super) struct File {
     first_group: u64,
     #[n(4)]
     last_group: u64,
+    #[n(5)]
+    is_set_aside: bool,
+    /// Ranges of groups, each without its end.
+    #[n(6)]
+    purged_groups: Vec<[u64; 2]>,
 }
 
 impl File {
@@ -38,7 +43,13 @@ impl File {
     pub fn of_table(table: &StoredTable) -> Self {
         let (first, last) = groups_in(table).into_inner();
         let file = Self::new("table", table.file, table.size_bytes);
-        Self { first_group: first.0, last_group: last.0, ..file }
+        Self {
+            first_group: first.0,
+            last_group: last.0,
+            is_set_aside: table.is_set_aside(),
+            purged_groups: purged_groups(table).map(|it| [it.start.0, it.end.0]).collect(),
+            ..file
+        }
     }
 }
 

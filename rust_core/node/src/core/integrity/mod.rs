@@ -14,8 +14,9 @@
 //!   quarantine, [group..], last copies | null       true
 //!   empty, group                                    true
 //!   discard, number                                 true
+//!   set aside, number                               true
 //!   save, record                                    true, once it is durable
-//! file        [kind, number, bytes, first group, last group]
+//! file        [kind, number, bytes, first group, last group, is set aside, [purged groups..]]
 //! relations   [first, last], each set << 32 | number
 //! ```
 
@@ -125,6 +126,10 @@ fn start(core: &mut NodeCore, input: &mut Decoder<'_>) -> Read<Result<Outcome>> 
                 replace_file(&*fs, &dir, RECORD, &record).map_err(failed)?;
                 Ok(Some(encoded(true)))
             })))
+        }
+        "set aside" => {
+            Repair(&mut core.replication).set_aside(input.u64()?);
+            Ok(done(()))
         }
         "discard" => {
             Repair(&mut core.replication).discard(input.u64()?).map(done).map_err(|it| refusal(&it))

@@ -201,6 +201,11 @@ impl Worker {
         }
         // The flush waits for the log, whose records mark this state as invalid.
         engine.apply(&[ops.bytes()], &[(gid.0, 0)], log.end())?;
+        // A scan of the group may end at the next set's relation 0. No key lies before that, but a
+        // damaged table that is set aside is only passed by if the purged span covers the scan.
+        let mut spans = spans;
+        let [.., (_, (_, end))] = &mut spans;
+        end.extend(0_u32.to_be_bytes());
         let is_kept = mutant!("snapshot_without_a_purge") && !is_dropped;
         let purge = engine.purge(if is_kept { &[] } else { &spans })?;
         state.waits.insert(gid, Wait::Purge { attempt, purge, is_dropped });

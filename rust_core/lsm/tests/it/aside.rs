@@ -1,0 +1,147 @@
+//! Tables that are set aside: reads keep their results, and compactions and purges pass them.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use phantom_base::{Random, SeededRandom};
+use phantom_lsm::{Batch, Direction, Durability, Engine, EngineOptions, Keyspace, Span};
+use phantom_vfs::{Crash, SimFs};
+
+use crate::oracle::{DIR, Oracle, batch, compare, open, tiny};
+use crate::rows::{DATA, apply, count, drop_relations, everything, has_row, key, puts, scan};
+
+fn purge(engine: &Engine, keyspace: Keyspace, start: &[u8], end: &[u8]) {
+    let mut purge = engine.purge(&[(keyspace, (start.to_vec(), end.to_vec()))]).unwrap();
+    assert!((0..3).any(|_| purge.advance() || engine.run_jobs().is_ok() && purge.advance()));
+}
+
+fn purge_relation(engine: &Engine, relation: u64) {
+    purge(engine, DATA, &relation.to_be_bytes(), &(relation + 1).to_be_bytes());
+}
+
+#[test]
+#[ignore = "slow"]
+fn reads_answer_as_the_oracle_whichever_tables_are_set_aside_and_purged() {
+    for seed in 0..8 {
+        let mut random = SeededRandom::new(seed);
+        let mut fs = SimFs::new(seed);
+        let mut engine = open(&fs, tiny()).unwrap();
+        let mut oracle = Oracle::default();
+        let mut held = None;
+        for _ in 0..400 {
+            match random.below(40) {
+                0..3 => engine.flush().unwrap(),
+                3..6 => engine.run_jobs().unwrap(),
+                6..8 => {
+                    let tables = engine.integrity().tables();
+                    let table = tables.get(random.below(tables.len() as u64 + 1) as usize);
+                    if let Some(job) = table.and_then(|it| engine.integrity().set_aside(it.file)) {
+                        job.run().unwrap();
+                    }
+                }
+                8 => {
+                    let low = random.below(40);
+                    let [start, end] = [low, low + 6].map(|it| format!("t1{it:04}").into_bytes());
+                    purge(&engine, Keyspace(10), &start, &end);
+                    purge(&engine, Keyspace(11), &start, &end);
+                    oracle.plain[1].retain(|key, _| *key < start || *key >= end);
+                    oracle.versions[1].retain(|key, _| *key < start || *key >= end);
+                }
+                9 => {
+                    held = None;
+                    fs = fs.crash(seed, Crash::LoseAll);
+                    engine = open(&fs, tiny()).unwrap();
+                }
+                10..12 => match held.take() {
+                    Some((at, then)) => compare(&engine, &at, &then, &mut random),
+                    None => held = Some((engine.snapshot(), oracle.clone())),
+                },
+                12..15 => compare(&engine, &engine.snapshot(), &oracle, &mut random),
+                _ => {
+                    // With few timestamps, versions are written several times.
+                    if seed % 2 == 0 {
+                        oracle.clock = 0;
+                    }
+                    let ops = batch(&mut oracle, 1, &mut random);
+                    engine.write(ops.bytes(), Durability::Disk).unwrap();
+                }
+            }
+        }
+        assert!(engine.integrity().tables().iter().any(phantom_lsm::StoredTable::is_set_aside));
+    }
+}
+
+fn options() -> EngineOptions {
+    EngineOptions { memtable_bytes: 1 << 20, table_bytes: 1 << 20, ..tiny() }
+}
+
+/// An engine whose only table has the even rows below 100 of three relations, and is set aside.
+fn with_one_table(fs: &SimFs) -> Engine {
+    let engine = open(fs, options()).unwrap();
+    apply(&engine, &puts((0..150).map(|it| (1 + it / 50, it % 50 * 2)), 1));
+    engine.flush().unwrap();
+    engine.integrity().set_aside(1).unwrap().run().unwrap();
+    engine
+}
+
+#[test]
+fn only_the_lost_rows_fail_while_their_neighbours_are_replaced_and_compacted() {
+    for is_in_footer in [false, true] {
+        let fs = SimFs::new(1);
+        let size_bytes = with_one_table(&fs).stats().table_bytes;
+        let path = Path::new(DIR).join("tables/0000000001.tbl");
+        fs.flip(&path, if is_in_footer { size_bytes - 1 } else { size_bytes * 2 / 5 }, 1).unwrap();
+
+        let engine = open(&fs, options()).unwrap();
+        purge_relation(&engine, 1);
+        purge_relation(&engine, 3);
+        for round in 0..20 {
+            apply(&engine, &puts((1..=3).map(|relation| (relation, 2 * round + 1)), round + 2));
+            engine.flush().unwrap();
+            engine.run_jobs().unwrap();
+        }
+        assert!(engine.stats().sublevels < options().l0_max);
+
+        let fs = fs.crash(1, Crash::LoseAll);
+        let engine = open(&fs, options()).unwrap();
+        for direction in [Direction::Forward, Direction::Backward] {
+            assert_eq!([1..2, 3..4].map(|it| count(scan(&engine, it, direction))), [20, 20]);
+        }
+        let read =
+            |row: u64| engine.get_at(&engine.snapshot(), DATA, &key(2, 2 * row), &everything());
+        let lost = (0..50).filter(|row| read(*row).map(Option::unwrap).is_err()).count();
+        assert_eq!(lost, if is_in_footer { 50 } else { 3 });
+
+        drop_relations(&engine, 2..3);
+        engine.run_jobs().unwrap();
+        assert!(fs.content(&path).is_err(), "the file outlasts its last span");
+    }
+}
+
+#[test]
+fn a_tombstone_is_kept_only_for_a_key_of_the_table() {
+    let engine = with_one_table(&SimFs::new(1));
+    let mut deletes = Batch::new();
+    for row in 0..100 {
+        deletes.delete_at(DATA, &key(2, row), 2);
+    }
+    apply(&engine, &deletes);
+    engine.flush().unwrap();
+    engine.set_gc(DATA, Span::default(), 9, Arc::default()).unwrap();
+    engine.run_jobs().unwrap();
+
+    assert!(!(0..100).any(|row| has_row(&engine, 2, row)));
+    let newest = |row| engine.newest(&engine.snapshot(), DATA, &key(2, row)).unwrap();
+    assert!((50..55).contains(&(0..100).filter_map(newest).count()));
+    assert!(engine.may_hold_void(DATA, (&key(2, 0), &key(3, 0)), 1, 1).unwrap());
+}
+
+#[test]
+fn a_purge_is_recorded_even_if_its_rows_were_dropped_before() {
+    let engine = with_one_table(&SimFs::new(1));
+    drop_relations(&engine, 1..2);
+    engine.run_jobs().unwrap();
+    let [start, end] = [0_u64, 2].map(|it| it.to_be_bytes().to_vec());
+    purge(&engine, DATA, &start, &end);
+    assert_eq!(engine.integrity().table(1).unwrap().purged, [(start, end)]);
+}

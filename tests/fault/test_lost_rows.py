@@ -1,0 +1,144 @@
+"""Damage that no other copy can repair holds up nothing else, and an operator can end it."""
+
+import os
+
+import psycopg
+import pytest
+from kit import damage
+from kit.backups import attempt
+from kit.cluster import session, wait_until
+from kit.damage import (
+    CLEAN,
+    NEEDLE,
+    NEEDLE_ROW,
+    fill,
+    flip,
+    needle_of,
+    record_of,
+    rows,
+    running,
+    verify,
+    wait_healthy,
+    wait_metric,
+    wait_problem,
+)
+from kit.members import own_rows, wait_said, wait_voters
+from kit.runbooks import command_of, quoted_in
+from kit.spread import distribute
+from kit.steady import settled
+
+from phantomdb.client import view
+
+pytestmark = pytest.mark.timeout(900)
+TITLE = "Data is corrupt"
+
+
+def has_needle(node):
+    return any(NEEDLE in it for it in damage.table_files(node).values())
+
+
+@pytest.fixture
+def two(tmp_path):
+    """A voter and a learner with the table `cold`."""
+    with running(tmp_path, nodes=1) as cluster:
+        cluster.add()
+        fill(cluster.nodes)
+        yield cluster.nodes
+
+
+def lose_single_copy(cluster, values):
+    """Damage the needle in a shard with one copy. Return its node, another node, and the file."""
+    with session(cluster.nodes[0]) as db:
+        settled(
+            lambda: db.execute("CREATE TABLE IF NOT EXISTS single (k int PRIMARY KEY, v bytea)")
+        )
+        db.execute("CREATE TABLE kept AS SELECT generate_series(1, 30) k")
+        db.execute("SET phantom.shard_copies = 1")
+        distribute(db, "single", "k", shards=1)
+        db.execute("CREATE TABLE beside AS SELECT 7 k")
+        distribute(db, "beside", "k", shards=1)
+        for k, value in enumerate(values):
+            db.execute("INSERT INTO single VALUES ($1, $2)", [k, value + os.urandom(9_000)])
+
+    # The log could still fill a stand-in, so it must release the rows first.
+    segments = list(map(damage.log_segment, cluster.nodes))
+    for node in cluster.nodes:
+        damage.restart(node)
+    damage.flush(cluster.nodes)
+    other, _, node = sorted(cluster.nodes, key=has_needle)
+    wait_until(node, "the logs are released", lambda: not any(it.exists() for it in segments))
+
+    path, offset = needle_of(node)
+    flip(path, offset)
+    assert verify(other, "--only", "files")[0] == 1
+    wait_metric(node, "repairs_total", 1)
+    return node, other, path
+
+
+def test_the_other_groups_of_a_file_heal_around_the_lost_block_of_a_single_copy(tmp_path):
+    with running(tmp_path) as cluster:
+        node, other, path = lose_single_copy(cluster, [b"first", NEEDLE, b"last"])
+        for restarts in (False, True):
+            if restarts:
+                damage.restart(node)
+            wait_problem(other, "no other node has a whole copy of group 3")
+            wait_until(node, "it takes clients", lambda: view.is_ready(node.admin, 5))
+            assert own_rows(node, "SELECT count(*) FROM kept") == [(30,)]
+            assert verify(other, "--only", "replicas") == CLEAN
+            assert rows(other, "SELECT substr(v, 1, 4) FROM single WHERE k = 2") == [(b"last",)]
+            with pytest.raises(psycopg.errors.DataCorrupted, match=rf"(?s)public\.single.*{TITLE}"):
+                rows(other, "TABLE single")
+        assert len(record_of(node).repairs) == 1
+
+        with session(other) as db:
+            db.execute("DROP TABLE single")
+        wait_until(node, "the file is removed", lambda: not path.exists(), seconds=180)
+        wait_until(other, "the cluster is healthy", lambda: not damage.problems(other))
+        assert rows(node, "TABLE beside") == [(7,)]
+
+
+def test_a_node_that_has_lost_the_first_block_of_a_single_copy_cannot_start_again(tmp_path):
+    with running(tmp_path) as cluster:
+        node, other, path = lose_single_copy(cluster, [NEEDLE])
+        assert verify(other, "--only", "replicas") == CLEAN
+        node.kill()
+        node.start()
+        wait_said(node, quoted_in(TITLE, "has the last copy of group"))
+        assert path.exists()
+        assert rows(other, "SELECT count(*) FROM kept") == [(30,)]
+
+
+def test_an_operator_ends_a_dispute_over_rows_that_one_copy_cannot_read(two):
+    voter, learner = two
+    place = needle_of(learner)
+    damage.plant(learner, b"BAD")
+    assert "no majority agrees" in verify(voter, "--only", "replicas")[1][0]
+    command = command_of(TITLE, "verify --end-dispute", address=voter.admin, GROUP=2)
+    refused = attempt(*command, "--yes")
+    assert refused.returncode == 3
+    assert "Rewrite those rows" in refused.stderr
+
+    flip(*place)
+    damage.restart(learner)
+    verify(voter, "--only", "replicas")
+    wait_problem(voter, "not repaired: the replicas of group 2 differ")
+    assert f"the rows on {voter.name} count" in attempt(*command, "--yes").stdout
+    wait_healthy(two)
+    assert own_rows(learner, NEEDLE_ROW) == [(NEEDLE,)]
+    assert verify(voter) == CLEAN
+
+
+def test_status_says_that_a_stand_in_keeps_its_vote_while_the_repair_waits(two):
+    voter, learner = two
+    place = needle_of(learner)
+    # The learner's damage is found only after its promotion, when it verifies its copy.
+    flip(*place)
+    path, offset = needle_of(voter)
+    flip(path, offset + 20_000)
+    rows(voter, "SELECT length(v) FROM cold WHERE k BETWEEN 712 AND 730")
+    wait_problem(voter, f"group 2 {quoted_in(TITLE, 'needs both its voters')}")
+
+    flip(*place)
+    verify(learner, "--only", "files")
+    wait_metric(voter, "repairs_total", 1)
+    assert wait_voters(two, 1) == [voter]
