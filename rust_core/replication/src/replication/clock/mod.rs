@@ -15,6 +15,9 @@
 //!   lasts.
 //! - A node that is ahead of a majority by more than the maximum offset *waits*: it adopts the
 //!   majority's time and stays silent, as after a restart, until that passes its last timestamp.
+//! - Silent voters count as ahead, so the others follow the fastest among them. But a voter may be
+//!   silent only for one node, which its peers then do not follow. So a node also slews back to the
+//!   majority that it hears, and waits for it if that does not follow in time.
 //! - A node without a stored bound starts at its wall clock, and issues no timestamp until it has
 //!   received the time of a majority and adopted it.
 //! - New nodes that start together may adopt different times from different majorities. So the
@@ -48,6 +51,8 @@ const SYNC_MAX_NS: Nanos = 2_000_000_000;
 /// Physical time that leads the majority by this much is slewed back, whatever the wall clock
 /// shows.
 const LEAD_MAX_NS: Nanos = 50_000_000;
+/// A peer follows this node's time within this long, unless it hears other voters.
+const FOLLOW_NS: Nanos = 2 * peers::SAMPLE_NS;
 /// The interval between comparisons with the peers' clocks.
 const JUDGE_EVERY_NS: Nanos = 50_000_000;
 /// Smaller steps forward are not reported.
@@ -100,6 +105,8 @@ pub struct Stamps {
     slew: Slew,
     peers: PeerClocks,
     next_judgement: Nanos,
+    /// Since when the majority that this node hears has been behind by more than the maximum offset.
+    far_ahead_since: Option<Nanos>,
     /// No bound is stored, and the time of a majority has not been received yet.
     is_new: bool,
     /// Whether no majority has been seen yet at the time that this node began with.
@@ -135,6 +142,7 @@ impl Stamps {
             slew: Slew::Hold,
             peers: PeerClocks::default(),
             next_judgement: 0,
+            far_ahead_since: None,
             is_new: bound.is_none(),
             is_unconfirmed: bound.is_none(),
             was_down: bound.is_some(),
@@ -323,25 +331,30 @@ impl Stamps {
             self.events.push(ClockEvent::Settled);
         }
         self.go_forward(clock, now);
+        let far_ahead_since = self.far_ahead_since.take().unwrap_or(now);
         if !self.is_settled() {
             return;
         }
         let own = self.physical.look(clock, self.slew);
-        if self.is_unconfirmed {
-            let heard = self.peers.heard_at_most(own, now);
-            if heard.is_none_or(|heard| own > heard + OFFSET_MAX_MS * MS) {
-                self.slew = Slew::Hold;
-                return;
-            }
-            self.is_unconfirmed = false;
-        }
-        self.slew = match self.peers.reached_at_most(own, now) {
+        let is_far_behind = |time: Nanos| own > time + OFFSET_MAX_MS * MS;
+        let heard = self.peers.heard_at_most(own, now);
+        let Some(heard) = heard.filter(|heard| !self.is_unconfirmed || !is_far_behind(*heard))
+        else {
             // Without a majority, nothing limits how far a wrong wall clock could lead.
-            None => Slew::Hold,
-            Some(reached) if own > reached + OFFSET_MAX_MS * MS => return self.wait(reached),
-            Some(reached) if own > reached + LEAD_MAX_NS => Slew::Back,
-            Some(_) => Slew::ToWall,
+            self.slew = Slew::Hold;
+            return;
         };
+        self.is_unconfirmed = false;
+
+        if is_far_behind(heard) {
+            let reached = self.peers.reached_at_most(own, now).filter(|it| is_far_behind(*it));
+            let is_not_followed = now >= far_ahead_since + FOLLOW_NS;
+            if let Some(time) = reached.or(is_not_followed.then_some(heard)) {
+                return self.wait(time);
+            }
+            self.far_ahead_since = Some(far_ahead_since);
+        }
+        self.slew = if own > heard + LEAD_MAX_NS { Slew::Back } else { Slew::ToWall };
     }
 
     /// Steps forward to a majority's time, or to a new node's unconfirmed time.

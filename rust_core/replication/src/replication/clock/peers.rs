@@ -20,7 +20,7 @@ use super::physical::{at_least_after, closer_after};
 use crate::frame::BadFrame;
 
 /// How long the best bound is preferred to the newest one.
-const SAMPLE_NS: Nanos = 2_000_000_000;
+pub const SAMPLE_NS: Nanos = 2_000_000_000;
 
 /// A node's report of its clock and its sync latency.
 ///

@@ -295,3 +295,41 @@ fn a_node_steps_to_a_surviving_peers_time_and_waits_out_its_promises() {
         assert!(stamps.tick(&clock).is_some());
     }
 }
+
+/// Lets node 2 report for `ms`, with a clock that starts at `peer_ms` and does not follow.
+fn hear_only_one_peer(stamps: &mut Stamps, clock: &Set, peer_ms: &mut u64, ms: u64) {
+    for _ in 0..ms / 100 {
+        clock.pass(100);
+        *peer_ms += 100;
+        let ahead = physical_ms(stamps, clock).cast_signed() - peer_ms.cast_signed();
+        stamps.hear(NodeId(2), report(*peer_ms, ahead), clock);
+        cover(stamps, clock);
+    }
+}
+
+#[test]
+fn a_wrong_wall_clock_does_not_lead_a_node_away_from_the_only_peer_that_it_hears() {
+    let clock = Set::at(0, 8 * HOUR_MS);
+    let mut stamps = settled(&clock);
+    stamps.take_events();
+    let mut peer_ms = physical_ms(&mut stamps, &clock);
+
+    hear_only_one_peer(&mut stamps, &clock, &mut peer_ms, 60_000);
+
+    assert!(physical_ms(&mut stamps, &clock) <= peer_ms + 60);
+    assert_eq!(stamps.take_events(), []);
+}
+
+#[test]
+fn a_node_waits_for_the_only_peer_that_it_hears_if_that_does_not_follow() {
+    let clock = Set::at(0, 0);
+    let mut stamps = settled(&clock);
+    let mut peer_ms = physical_ms(&mut stamps, &clock) - 8_000;
+
+    hear_only_one_peer(&mut stamps, &clock, &mut peer_ms, 3_000);
+    assert!(stamps.is_settled(), "the peer may not have missed the third node yet");
+    hear_only_one_peer(&mut stamps, &clock, &mut peer_ms, 2_000);
+    assert!(!stamps.is_settled());
+    hear_only_one_peer(&mut stamps, &clock, &mut peer_ms, 8_000);
+    assert!(stamps.tick(&clock).expect("the peer has caught up").ms() <= peer_ms + 60);
+}
