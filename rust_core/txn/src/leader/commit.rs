@@ -184,7 +184,7 @@ pub(super) fn guard_of_statement(
 ) -> Option<TxnId> {
     let Active { scope, intent_keys, .. } = &leader.active[request];
     let prepared = &leader.shards.prepared;
-    if !prepared.has_held() || !scope.keeps() || scope.level == Level::Serializable {
+    if !scope.keeps() || scope.level == Level::Serializable || !prepared.has_guards() {
         return None;
     }
     prepared.guard_of(&keys.collect::<Vec<_>>().iter(), intent_keys)

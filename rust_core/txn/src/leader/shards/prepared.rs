@@ -205,8 +205,16 @@ impl PreparedParts {
             && !mutant!("unlisted_locks_lost")
     }
 
-    pub fn has_held(&self) -> bool {
-        !self.held.is_empty()
+    /// The undecided parts that clients have prepared, with or without a vote.
+    fn of_clients(&self) -> impl Iterator<Item = (&TxnId, &Prepared)> {
+        let committing =
+            self.voted.iter().filter(|(_, it)| it.part().hold.is_some() && it.commit.is_none());
+        self.held.iter().chain(committing)
+    }
+
+    /// Whether `guard_of` may find a part.
+    pub fn has_guards(&self) -> bool {
+        self.of_clients().next().is_some()
     }
 
     /// Whether an undecided part writes into a read set.
@@ -235,13 +243,7 @@ impl PreparedParts {
         keys: &(impl Iterator<Item = &'a Vec<u8>> + Clone),
         intent_keys: &KeySpans,
     ) -> Option<TxnId> {
-        let committing =
-            self.voted.iter().filter(|(_, it)| it.part().hold.is_some() && it.commit.is_none());
-        let found = self
-            .held
-            .iter()
-            .chain(committing)
-            .find(|(_, it)| it.has_read(keys.clone(), intent_keys));
+        let found = self.of_clients().find(|(_, it)| it.has_read(keys.clone(), intent_keys));
         found.map(|(txn, _)| *txn)
     }
 
@@ -268,5 +270,27 @@ impl PreparedParts {
     fn has_lock_on_any(&self, admissions: &Admissions, keys: &[(Vec<u8>, Mode)]) -> bool {
         self.undecided()
             .any(|it| keys.iter().any(|(key, _)| admissions.holds(it.owner, key, Mode::KeyShare)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::commit_records::Hold;
+
+    #[test]
+    fn a_statement_meets_a_guard_as_long_as_its_commit_would() {
+        for has_voted in [false, true] {
+            let hold = Hold { has_voted, reads: vec![(vec![1; 9], vec![2; 9])], ..Hold::default() };
+            let (rows, locks, intents) = Default::default();
+            let part = Part { is_serializable: true, rows, locks, intents, hold: Some(hold) };
+            let record =
+                Record { stamp: Timestamp(1), participants: Default::default(), part: Some(part) };
+            let mut parts = PreparedParts::default();
+            parts.insert(TxnId::default(), Prepared::new(1, Arc::new(record), None));
+
+            assert!(parts.guard_of(&[vec![1; 9]].iter(), &KeySpans::default()).is_some());
+            assert!(parts.has_guards(), "has_voted = {has_voted}");
+        }
     }
 }
