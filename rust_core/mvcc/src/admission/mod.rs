@@ -8,7 +8,8 @@
 //! locks that outlast it. Such *companions* never block each other, and deadlock detection treats
 //! them as one.
 //!
-//! A request skips the queue if its mode conflicts with neither the holders nor the waiters.
+//! A request skips the queue if its mode conflicts with neither the holders nor the waiters, or if
+//! that avoids a deadlock (`cycles`).
 //!
 //! An owner whose entry has been proposed has a commit timestamp. Reads at or above it wait until
 //! the entry is applied or rejected. Reads take no locks.
@@ -24,6 +25,7 @@
 //! ```
 
 mod bulk;
+mod cycles;
 mod removals;
 mod undo;
 
@@ -108,6 +110,8 @@ pub struct Admissions {
     /// timestamps wait.
     wide: Set<Owner>,
     bulk: BulkLatches,
+    /// The waiters that `lock` has granted their keys out of turn. The caller resumes them.
+    pub overtaking: Vec<RequestId>,
     /// The keys that their holders have deleted.
     pub removals: removals::Removals,
 }
@@ -262,12 +266,7 @@ impl Admissions {
         self.waits.insert(request, Wait { owner, missing });
         // A new owner without locks blocks no one, so it cannot close a cycle.
         let may_be_awaited = had_any || holds_any || !companions.is_empty();
-        if may_be_awaited && self.is_in_a_circle(request) {
-            let freed = self.leave_queues(request);
-            assert!(freed.is_empty(), "a new request cannot have blocked others");
-            return LockOutcome::Deadlock;
-        }
-        LockOutcome::Waits
+        if may_be_awaited { cycles::resolve(self, request) } else { LockOutcome::Waits }
     }
 
     /// Takes a bulk latch (`bulk`) for a registered owner, in place of any earlier one. Returns false, and
@@ -421,24 +420,6 @@ impl Admissions {
             found.remove(companion);
         }
         found
-    }
-
-    /// Whether a request is in a cycle of the wait-for graph.
-    fn is_in_a_circle(&self, request: RequestId) -> bool {
-        let owner = self.waits.get(&request).expect("the request is waiting").owner;
-        let (mut seen, mut next) = (Set::new(), vec![request]);
-        while let Some(request) = next.pop() {
-            for other in self.in_the_way_of(request) {
-                if other == owner || self.companions(owner).contains(&other) {
-                    return true;
-                }
-                if seen.insert(other) {
-                    let all = self.companions(other).iter().chain([&other]);
-                    next.extend(all.filter_map(|it| self.owners.get(it)?.waiting));
-                }
-            }
-        }
-        false
     }
 
     /// Records that an owner's entry was proposed with a commit timestamp. The owner must not be

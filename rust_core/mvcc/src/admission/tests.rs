@@ -228,6 +228,32 @@ fn a_write_of_two_keys_can_be_part_of_a_deadlock() {
     assert_eq!(locks.finish(101), [2]);
 }
 
+#[test]
+fn a_waiter_overtakes_its_queue_if_that_avoids_a_deadlock() {
+    for is_last in [false, true] {
+        let mut locks = Admissions::default();
+        assert_eq!(locks.lock_all(1, 101, keys(&["table"]), Mode::Share), LockOutcome::Held);
+        assert_eq!(locks.lock_all(2, 102, keys(&["row"]), Mode::Update), LockOutcome::Held);
+        assert!(!locks.write(3, keys(&["table"])));
+        let ask_for_row =
+            |locks: &mut Admissions| locks.lock_all(4, 101, keys(&["row"]), Mode::Update);
+        let ask_for_table =
+            |locks: &mut Admissions| locks.lock_all(5, 102, keys(&["table"]), Mode::Share);
+
+        if is_last {
+            assert_eq!(ask_for_row(&mut locks), LockOutcome::Waits);
+            assert_eq!(ask_for_table(&mut locks), LockOutcome::Held);
+            assert!(locks.overtaking.is_empty());
+        } else {
+            assert_eq!(ask_for_table(&mut locks), LockOutcome::Waits);
+            assert_eq!(ask_for_row(&mut locks), LockOutcome::Waits);
+            assert_eq!(locks.overtaking, [5]);
+        }
+        assert_eq!(locks.finish(102), [4]);
+        assert_eq!(locks.finish(101), [3]);
+    }
+}
+
 /// Whether the wait-for graph has a cycle, by an independent search.
 fn has_a_circle(locks: &Admissions) -> bool {
     let waits: Map<Owner, Set<Owner>> =
@@ -245,7 +271,7 @@ fn has_a_circle(locks: &Admissions) -> bool {
 #[test]
 fn random_transactions_always_make_progress() {
     const OWNERS: u64 = 6;
-    let (mut waits, mut circles) = (0, 0);
+    let (mut waits, mut circles, mut overtakers) = (0, 0, 0);
     for seed in 0..400 {
         let mut random = SeededRandom::new(seed);
         let mut locks = Admissions::default();
@@ -278,7 +304,8 @@ fn random_transactions_always_make_progress() {
                 let must_wait = wanted.iter().any(is_taken);
                 assert_eq!(must_wait, wanted.iter().any(|key| locks.is_taken(owner, key, mode)));
                 match locks.lock_all(request, owner, wanted, mode) {
-                    LockOutcome::Held => assert!(!must_wait, "seed {seed}: it was taken"),
+                    LockOutcome::Held if must_wait => overtakers += 1,
+                    LockOutcome::Held => {}
                     LockOutcome::Waits => {
                         assert!(must_wait, "seed {seed}: nobody had it");
                         waits += 1;
@@ -286,6 +313,7 @@ fn random_transactions_always_make_progress() {
                     }
                     LockOutcome::Deadlock => circles += 1,
                 }
+                ready = std::mem::take(&mut locks.overtaking);
             }
             for request in ready {
                 assert!(waiting.remove(&request).is_some(), "seed {seed}: {request} did not wait");
@@ -303,6 +331,7 @@ fn random_transactions_always_make_progress() {
         }
         assert!(waiting.is_empty() && locks.is_empty(), "seed {seed} left requests behind");
     }
+    assert!((10..waits / 20).contains(&overtakers), "{overtakers} have overtaken others");
     assert!(waits > 10_000 && circles > 1_000, "{waits} waited, {circles} would have for ever");
 }
 

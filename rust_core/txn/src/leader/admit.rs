@@ -448,7 +448,9 @@ impl GroupLeader {
             wanted.extend(self.advisory_locks_of(held));
         }
         self.watches.note_locks(&wanted);
-        match self.admissions.lock(request, owner, wanted) {
+        let asked = self.admissions.lock(request, owner, wanted);
+        self.freed.extend(self.admissions.overtaking.drain(..));
+        match asked {
             LockOutcome::Held => self.latched(context, request),
             LockOutcome::Waits if is_prepare => self.fail(context, request, lost_registration()),
             LockOutcome::Waits => self.begin_to_wait(context, request),

@@ -203,6 +203,7 @@ impl GroupLeader {
     ) -> bool {
         let owner = self.active[request].scope.owner;
         let asked = self.admissions.lock(request, owner, locks);
+        self.freed.extend(self.admissions.overtaking.drain(..));
         match asked {
             LockOutcome::Held => self.freed.push_back(request),
             LockOutcome::Waits => self.begin_to_wait(context, request),
