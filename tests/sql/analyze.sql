@@ -124,6 +124,12 @@ ANALYZE (VERBOSE maybe) analysed_too
 
 ANALYZE (VERBOSE off, SKIP_LOCKED) analysed_too
 
+DELETE FROM analysed_too WHERE id = (SELECT min(id) FROM analysed_too)
+
+VACUUM analysed_too
+
+SELECT reltuples FROM pg_class WHERE relname = 'analysed_too'
+
 ANALYZE pg_class
 
 ANALYZE information_schema.tables

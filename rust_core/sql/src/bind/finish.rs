@@ -54,7 +54,7 @@ impl Binder<'_> {
         if let Body::Lock(lock) = &body {
             needs = lock.needs();
         }
-        names::refuse_system_writes(&body)?;
+        names::refuse_system_writes(&self, &body)?;
         temporary::refuse_others(&body, context)?;
         temporary::refuse_defaults(&body, &self.dependencies.named, context)?;
         let own = context.settings.temporary_schema();

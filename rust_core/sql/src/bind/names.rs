@@ -30,8 +30,8 @@ pub(super) fn refuse_system_catalog(schema: &str, name: &str) -> Result<()> {
 /// Refuses writes and locks on system catalogs.
 ///
 /// # Errors
-/// `42501`; `0A000` for row locks.
-pub(super) fn refuse_system_writes(body: &Body) -> Result<()> {
+/// `42501`; `0A000` for row locks and a superuser's writes, which PostgreSQL allows.
+pub(super) fn refuse_system_writes(binder: &Binder<'_>, body: &Body) -> Result<()> {
     let refused = |name: &str| {
         let message = format!("permission denied: \"{name}\" is a system catalog");
         Err(Error::new(sqlstate::INSUFFICIENT_PRIVILEGE, message))
@@ -40,6 +40,14 @@ pub(super) fn refuse_system_writes(body: &Body) -> Result<()> {
         Body::Query(planned) => {
             let is_systems = |table: &&Arc<Table>| table.colocation == NO_COLOCATION;
             if let Some(table) = planned.written_tables().find(is_systems) {
+                let catalog = binder.context.catalog;
+                if catalog.role(binder.context.role).is_some_and(|it| catalog.is_superuser(it.oid))
+                {
+                    return Err(Error::unsupported(format!(
+                        "writing system catalog {}",
+                        table.name
+                    )));
+                }
                 return refused(&table.name);
             }
             let mut locked = planned.locks.iter();

@@ -1,7 +1,7 @@
 //! VACUUM and ANALYZE: resolves the tables, and warns about skipped ones.
 //!
-//! Nodes collect garbage automatically, so VACUUM only checks that it could run. ANALYZE runs one
-//! statement per table, which names the table by OID (`analyzing`).
+//! Nodes collect garbage automatically, so VACUUM only refreshes existing statistics. ANALYZE
+//! runs one statement per table, which names the table by OID (`analyzing`).
 
 use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, VacuumStmt};
@@ -20,10 +20,12 @@ const WORKERS_MAX: i32 = 1024;
 
 /// The parsed options of VACUUM or ANALYZE.
 #[derive(Default)]
+#[expect(clippy::struct_excessive_bools, reason = "each is an option of the statement")]
 struct Options {
     vacuums: bool,
     analyzes: bool,
     is_verbose: bool,
+    skips_locked: bool,
 }
 
 impl Options {
@@ -60,7 +62,7 @@ pub(super) fn vacuum(binder: &mut Binder<'_>, vacuum: &VacuumStmt) -> Result<Bou
         for table in binder.context.catalog.tables() {
             let has_rows = table.sequence.is_none() && !table.is_view();
             if has_rows && may_maintain(binder, table, &options, &mut meant) {
-                meant.maintain(table, &[], &options);
+                meant.maintain(binder, table, &[], &options);
             }
         }
     }
@@ -120,7 +122,7 @@ fn maintain_named(
     for member in members {
         let numbers: Vec<u16> =
             numbers.iter().filter_map(|it| member.column_like(&table, *it)).collect();
-        meant.maintain(member, &numbers, options);
+        meant.maintain(binder, member, &numbers, options);
     }
     Ok(())
 }
@@ -194,7 +196,8 @@ fn vacuum_options(binder: &Binder<'_>, vacuum: &VacuumStmt) -> Result<Options> {
             "disable_page_skipping" => reads_all = switch(option)?,
             "process_toast" => no_toast = !switch(option)?,
             "index_cleanup" if word(option).as_deref() == Some("auto") => {}
-            "skip_locked" | "freeze" | "truncate" | "index_cleanup" => drop(switch(option)?),
+            "skip_locked" => options.skips_locked = switch(option)?,
+            "freeze" | "truncate" | "index_cleanup" => drop(switch(option)?),
             "parallel" => workers = worker_count(binder, option)?,
             _ => return Err(unrecognized(binder, "VACUUM", option)),
         }
@@ -234,13 +237,15 @@ impl MaintenancePlan {
     }
 
     /// Adds the steps that the options require for one table.
-    fn maintain(&mut self, table: &Table, columns: &[u16], options: &Options) {
+    fn maintain(&mut self, binder: &Binder<'_>, table: &Table, columns: &[u16], options: &Options) {
         // System relations are computed from the catalog, and have no rows to analyze.
         let has_rows = table.colocation != NO_COLOCATION;
-        if !options.analyzes || !has_rows {
+        // PostgreSQL's VACUUM updates `reltuples`. An analysis may wait for a lock.
+        let refreshes = !options.skips_locked && binder.context.catalog.statistics(table).is_some();
+        if !(options.analyzes || refreshes) || !has_rows {
             return;
         }
-        if options.is_verbose {
+        if options.is_verbose && options.analyzes {
             let message = format!("analyzing \"{}.{}\"", table.schema, table.name);
             let notice = Error::new(sqlstate::SUCCESSFUL_COMPLETION, message);
             self.notices.push(notice.with_severity(Severity::Info));

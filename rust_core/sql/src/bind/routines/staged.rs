@@ -50,7 +50,7 @@ fn part(binder: &mut Binder<'_>, query: Query, inputs: Vec<u16>) -> Result<Part>
     let columns = query.visible_targets().map(column).collect();
     let (planned, plan_error) = binder.planned(query)?;
     let body = Body::Query(Arc::new(planned));
-    names::refuse_system_writes(&body)?;
+    names::refuse_system_writes(binder, &body)?;
     temporary::refuse_others(&body, binder.context)?;
     let statement = Prepared {
         plan_error,
