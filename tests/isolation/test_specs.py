@@ -63,4 +63,4 @@ def test_a_spec_has_only_its_listed_differences(quiet_node, oracle, name):
     reason = listed.pop("why", "")
     assert found == listed, f"see {report}"
     assert found or name not in LISTED, "the spec no longer differs"
-    assert reason or not found.keys() & {"other", "notices"}, "the entry needs a reason"
+    assert reason or not found.keys() & {"unwitnessed", "notices"}, "the entry needs a reason"

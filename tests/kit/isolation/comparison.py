@@ -14,6 +14,7 @@ from kit.isolation.runner import Run, Runner, SetupFailed
 from kit.isolation.specs import Spec, Step
 
 UNSUPPORTED, SERIALIZATION_FAILURE = "0A000", "40001"
+TIMEOUTS = {"55P03", "57014"}
 #: A spec ends after this many refused permutations.
 REFUSALS_MAX = 30
 #: Serial orders are tried for up to this many sessions.
@@ -56,7 +57,7 @@ class Comparison:
         entry = dict(sorted(self._counts.items()))
         if self._refusals:
             entry["refusals"] = sorted(self._refusals)
-        if "other" in entry:
+        if "unwitnessed" in entry:
             entry["digest"] = self._unwitnessed.hexdigest()[:12]
         return entry
 
@@ -68,7 +69,6 @@ class Comparison:
 
     def _compare(self, steps: dict[int, Step], found: Run, oracle: Runner) -> None:
         wanted = oracle.run(steps)
-        failures = {it.sqlstate for run in (found, wanted) for it in run.results.values()}
         refusals = {
             re.sub(r"\d{3,}", "N", message)
             for at, message in found.errors.items()
@@ -81,26 +81,31 @@ class Comparison:
             if (found.waits, found.notices) == (wanted.waits, wanted.notices):
                 return
             kind = "notices" if found.waits == wanted.waits else "waiting"
-        elif SERIALIZATION_FAILURE in failures and self._has_witness(steps, found, oracle):
-            kind = SERIALIZATION_FAILURE
-        elif found.waits != wanted.waits and self._has_witness(steps, found, oracle):
-            kind = "waiting"
+        elif (cause := _cause(found, wanted)) and self._has_witness(steps, found, wanted, oracle):
+            kind = cause
         else:
-            kind = "other"
+            kind = "unwitnessed"
             outcome = sorted(found.results.items()), sorted(found.tables.items())
             self._unwitnessed.update(repr(outcome).encode())
         self._counts[kind] += 1
         self.report.append("\n".join(_describe(kind, steps, found, wanted)))
 
-    def _has_witness(self, steps: dict[int, Step], found: Run, oracle: Runner) -> bool:
-        """Try the order in which the steps have ended, and the sessions one after another."""
+    def _has_witness(self, steps: dict[int, Step], found: Run, wanted: Run, oracle: Runner) -> bool:
+        """Try the order in which the steps have ended, and the sessions one after another.
+
+        A step that waits only in PostgreSQL is also tried before those of all other sessions.
+        """
         results = found.results
         failed = {
             steps[at].session for at in steps if results[at].sqlstate == SERIALIZATION_FAILURE
         }
         survivors = [name for name in self._spec.sessions if name not in failed]
         orders = [[at for at in results if steps[at].session in survivors]]
-        if len(survivors) <= SERIAL_SESSIONS_MAX:
+        for passing in wanted.waits.keys() - found.waits.keys():
+            session = steps[passing].session
+            first = [at for at in orders[0] if steps[at].session == session and at <= passing]
+            orders.append(first + [at for at in orders[0] if at not in first])
+        if len(survivors) <= SERIAL_SESSIONS_MAX and _cause(found, wanted) != "restart":
             orders += [
                 [at for name in names for at in steps if steps[at].session == name]
                 for names in itertools.permutations(survivors)
@@ -116,6 +121,16 @@ class Comparison:
             if (replay.results, replay.tables) == (expected, found.tables):
                 return True
         return False
+
+
+def _cause(found: Run, wanted: Run) -> str | None:
+    """Return the kind that other results have, provided that they have a witness."""
+    failures = {it.sqlstate for run in (found, wanted) for it in run.results.values()}
+    if SERIALIZATION_FAILURE in failures:
+        return SERIALIZATION_FAILURE
+    if found.waits != wanted.waits or failures & TIMEOUTS:
+        return "waiting"
+    return "restart" if found.waits else None
 
 
 def _describe(kind: str, steps: dict[int, Step], found: Run, wanted: Run):

@@ -96,6 +96,15 @@ class Runner:
                 self._require(self._control, f"TABLE ONLY {table}"), key=repr
             )
 
+        # A failed transaction skips the spec's own DEALLOCATE.
+        for at in run.errors:
+            if steps[at].sql.strip().upper().startswith("DEALLOCATE"):
+                self._query(self._sessions[steps[at].session], steps[at].sql)
+
+        # A spec with one permutation may keep its locks, but its witness is a second run.
+        for name in {it.session for it in steps.values() if "pg_advisory_lock" in it.sql}:
+            self._query(self._sessions[name], "SELECT pg_advisory_unlock_all()")
+
         # If the teardown leaves something behind, the next setup fails.
         for sql in self._spec.control.teardown:
             self._control.query(sql)
