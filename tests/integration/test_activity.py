@@ -170,3 +170,11 @@ def test_sizes_grow_with_what_is_stored(node: NodeProcess) -> None:
             assert value(db, "SELECT pg_table_size(1::oid)") is None
         finally:
             db.execute("DROP TABLE sized")
+
+
+def test_a_session_shows_the_text_of_its_client_and_not_of_an_internal_step(node):
+    with session(node) as db, session(node) as other:
+        db.execute("CREATE TEMPORARY TABLE shown (k int)")
+        db.execute("ANALYZE shown")
+        query = "SELECT query FROM pg_stat_activity WHERE pid = $1"
+        assert value(other, query, db.info.backend_pid) == "ANALYZE shown"

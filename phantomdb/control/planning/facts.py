@@ -41,6 +41,8 @@ class Table:
     #: The calls that its inverted indexes serve: the function, the position of the indexed
     #: argument, and that argument's column, which is 0 for an expression.
     searches: frozenset[tuple[int, int, int]] = frozenset()
+    #: The columns of its primary key and of each unique index, with 0 for an expression.
+    unique_keys: tuple[frozenset[int], ...] = ()
 
     @property
     def colocation(self) -> tuple[tuple[int, int] | None, int]:

@@ -18,8 +18,9 @@ def distribute(encoded: bytes) -> bytes:
         Table(
             *(name, rows, shards and tuple(shards), key, key_name, type_),
             *(frozenset(indexed), frozenset(unique), frozenset(map(tuple, searches))),
+            tuple(map(frozenset, keys)),
         )
-        for name, rows, shards, key, key_name, type_, indexed, unique, searches in raw_tables
+        for name, rows, shards, key, key_name, type_, indexed, unique, keys, searches in raw_tables
     )
     facts = Facts(tables, *map(frozenset, functions))
     try:
@@ -45,4 +46,6 @@ def _encode(plan: Plan) -> bytes:
         ]
         for it in plan.fragments
     ]
-    return cbor2.dumps([plan.gateway and codec.encode(plan.gateway), plan.reason, pins, fragments])
+    gateway = plan.gateway and codec.encode(plan.gateway)
+    sizes = plan.reads_few_shards, plan.reads_many_rows
+    return cbor2.dumps([gateway, plan.reason, pins, fragments, *sizes])

@@ -3,12 +3,12 @@
 A statement that stays in one shard goes there whole. Otherwise the outermost query that can be
 split is cut, and the same is tried for the queries that remain. Whatever is not cut *spans*: the
 gateway reads it from all shards, which is always right. A statement that writes or locks rows is
-only pruned.
+only pruned, except for the source of a large INSERT.
 """
 
 from dataclasses import dataclass, replace
 
-from phantomdb.control.planning import cuts, pruning, strategies
+from phantomdb.control.planning import cuts, lookups, pruning, strategies
 from phantomdb.control.planning.bound.tree import (
     Common,
     Derived,
@@ -37,6 +37,10 @@ FRAGMENTS_MAX = 16
 _LAST_NUMBER = 0xFFFE
 #: A table with an index is probed, not gathered, by a relation that is so many times smaller.
 _PROBE_RATIO = 100
+#: A follower reads so many rows itself. For fewer, a read barrier saves the leader little.
+_MANY_ROWS = 100
+#: The source of an INSERT is cut if it reads so many rows of all shards.
+_INSERT_ROWS_MIN = 1_000
 
 
 @dataclass(frozen=True, slots=True)
@@ -66,15 +70,56 @@ class Plan:
     reason: str
     pins: tuple[tuple[int, Values], ...] = ()
     fragments: tuple[Fragment, ...] = ()
+    #: Whether the gateway asks each shard only at its first use.
+    reads_few_shards: bool = False
+    #: Whether a follower should run a query of local tables itself.
+    reads_many_rows: bool = False
 
 
 def plan(query: Query, facts: Facts) -> Plan:
     """Return the distributed plan of a statement."""
     if len(query.tables()) > SCANS_MAX:
         return Plan(None, f"the statement has more than {SCANS_MAX} scans")
+    scans = pruning.analyze(query, facts)
+    is_small = lookups.reads_few_shards(query, facts, scans)
+    if (source := _large_source(query, facts, scans)) and _only_joins(source):
+        cut = _Planner(source, facts, scans).plan()
+        if cut.gateway and _only_joins(cut.gateway):
+            return replace(cut, pins=())  # The checks of the new rows may need any shard.
     if any(it.takes_locks for it in query.walk()):
-        return Plan(None, "the statement locks rows", _pins(pruning.analyze(query, facts)))
-    return _Planner(query, facts).plan()
+        return Plan(None, "the statement locks rows", _pins(scans), reads_few_shards=is_small)
+    if is_small and any(facts.tables[it].shards and it not in scans.pins for it in query.tables()):
+        return Plan(None, "unique keys lead to a few shards", _pins(scans), reads_few_shards=True)
+    return _Planner(query, facts, scans).plan()
+
+
+def _large_source(query: Query, facts: Facts, scans: pruning.Scans) -> Query | None:
+    """Return the SELECT that computes the rows of an INSERT, if that reads much of all shards."""
+    spread = (it for it in scans.rows if facts.tables[it].shards and it not in scans.pins)
+    if not query.inserted or sum(scans.rows[it] for it in spread) < _INSERT_ROWS_MIN:
+        return None
+
+    # Only the new row's values may depend on the source, but MERGE can return its columns.
+    returned, values = query.targets[: -query.inserted], query.targets[-query.inserted :]
+    read = {it.column[0] for target in returned for it in target.expr.walk() if it.column}
+    if any(not isinstance(it, Join) and it.relation in read for it in query.nodes()):
+        return None
+    targets = tuple(Target(it.expr) for it in values)
+    source = replace(query, targets=targets, takes_locks=False, inserted=0)
+    return None if any(it.takes_locks for it in source.walk()) else source
+
+
+def _only_joins(query: Query) -> bool:
+    """Whether a query has no clause that an INSERT lacks."""
+    return query == Query(query.items, query.targets, query.filter, commons=query.commons)
+
+
+def _reads_many_rows(query: Query, facts: Facts, scans: pruning.Scans) -> bool:
+    """Whether a query scans a table, or a range without a limit."""
+    if facts.distances:
+        return False  # Each replica's vector index may find other neighbours.
+    ranges = 0 if query.limit else sum(facts.tables[it].rows for it in scans.ranges)
+    return sum(scans.rows.values()) + ranges >= _MANY_ROWS
 
 
 def _pins(scans: pruning.Scans) -> tuple[tuple[int, Values], ...]:
@@ -84,10 +129,10 @@ def _pins(scans: pruning.Scans) -> tuple[tuple[int, Values], ...]:
 class _Planner:
     """Collects the fragments of one statement."""
 
-    def __init__(self, query: Query, facts: Facts) -> None:
+    def __init__(self, query: Query, facts: Facts, scans: pruning.Scans) -> None:
         self._query = query
         self._facts = facts
-        self._scans = pruning.analyze(query, facts)
+        self._scans = scans
         self._splitter = Splitter(facts, self._scans)
         self._fragments: list[Fragment] = []
         #: Queries of WITH that keep gathered rows for readers that run more than once.
@@ -102,6 +147,7 @@ class _Planner:
             next(iter(self._reasons), "no part of the query can be divided"),
             _pins(self._scans),
             tuple(self._fragments),
+            reads_many_rows=_reads_many_rows(self._query, self._facts, self._scans),
         )
 
     @property

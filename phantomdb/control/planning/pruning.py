@@ -48,6 +48,8 @@ class Scans:
     rows: dict[int, int] = field(default_factory=dict)
     #: Scans that must see all shards: they use a global index, or occur in several places.
     undivided: set[int] = field(default_factory=set)
+    #: Scans of a range of an index, whose size only the parameters tell.
+    ranges: set[int] = field(default_factory=set)
 
 
 def analyze(query: Query, facts: Facts) -> Scans:
@@ -145,6 +147,7 @@ def _note_scan(source: Source, known: dict[Column, Values], facts: Facts, scans:
         rows = rows * min(len(values), table.shards[1]) // table.shards[1]
     bounds = (it for it in source.constraints if it.is_bound and it.column[1] in table.indexed)
     if any(_is_constant(it.values[0].expr, facts) for it in bounds):
+        scans.ranges.add(relation)
         # A local table keeps its single worker then, which is right for the usual small range.
         rows = rows // _RANGE_SHARE if table.shards else 0
     scans.rows[relation] = rows

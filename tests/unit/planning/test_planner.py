@@ -124,7 +124,7 @@ def test_a_statement_that_is_nested_too_deeply_spans():
     negation = codec.encode_expr(Expr(Tag.NOT, BOOL, operands=(marker,)))
     leaf = codec.encode_expr(marker)
     deep = encoded.replace(leaf, negation.removesuffix(leaf) * 990 + leaf)
-    facts = [deep, [["t", 10, SHARDS, 1, "k", INT8, [], [], []]], [], [], [], []]
-    gateway, reason, _, fragments = cbor2.loads(messages.distribute(cbor2.dumps(facts)))
+    facts = [deep, [["t", 10, SHARDS, 1, "k", INT8, [], [], [], []]], [], [], [], []]
+    gateway, reason, _, fragments, *_ = cbor2.loads(messages.distribute(cbor2.dumps(facts)))
     assert (gateway, fragments) == (None, [])
     assert "too deeply" in reason

@@ -153,6 +153,7 @@ def _query(raw: Raw) -> Query:
         commons=tuple(map(_common, commons)),
         with_ties=len(raw) > _WITH_TIES and raw[_WITH_TIES],
         takes_locks=command != _SELECT or bool(locks),
+        inserted=len(command[1][0]) if command[0] == _INSERT and items and not locks else 0,
     )
 
 

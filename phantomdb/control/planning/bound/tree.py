@@ -250,6 +250,8 @@ class Query:
     with_ties: bool = False
     #: Whether it writes or locks the rows that it finds. Such a query is never cut.
     takes_locks: bool = False
+    #: Of an `INSERT .. SELECT`: how many of its last targets are the values of the new row.
+    inserted: int = 0
 
     def nodes(self) -> Iterator[Item]:
         """Yield all joins and relations of its FROM."""

@@ -6,7 +6,7 @@
 
 use std::collections::VecDeque;
 
-use phantom_base::{Error, GroupId, Map, Nanos};
+use phantom_base::{Error, GroupId, Map, Nanos, sqlstate};
 use phantom_raft::{BarrierAnswer, BarrierOutcome};
 use phantom_replication::{Refused, Replication};
 use phantom_txn::gateway::LEADER_WAIT_NS;
@@ -18,6 +18,9 @@ use crate::session::CatalogWait;
 const FIRST: u64 = 1 << 61;
 /// The retry interval of a barrier while its group has no leader.
 pub const ASK_AGAIN_NS: Nanos = 20_000_000;
+
+/// A read that the leader can serve as well waits no longer for a replica.
+const PATIENCE_NS: Nanos = 250_000_000;
 
 /// The reason for a barrier.
 pub enum Purpose {
@@ -38,7 +41,8 @@ pub enum Purpose {
 struct Barrier {
     group: GroupId,
     give_up: Nanos,
-    purpose: Purpose,
+    /// `None` once its reader has stopped waiting.
+    purpose: Option<Purpose>,
 }
 
 /// The node's own barriers.
@@ -47,12 +51,23 @@ pub struct OwnBarriers {
     next: u64,
     /// Barriers to request again, because their group had no leader.
     again: Vec<u64>,
+    /// The barriers of `ask_briefly` with their deadlines, oldest first.
+    brief: VecDeque<(Nanos, u64)>,
+    /// For each group, the last of them that was late. Its replica lags while that is open.
+    late: Map<GroupId, u64>,
     ended: VecDeque<(Purpose, Result<(), Error>)>,
 }
 
 impl OwnBarriers {
     pub fn new() -> Self {
-        Self { open: Map::new(), next: FIRST, again: Vec::new(), ended: VecDeque::new() }
+        Self {
+            open: Map::new(),
+            next: FIRST,
+            again: Vec::new(),
+            brief: VecDeque::new(),
+            late: Map::new(),
+            ended: VecDeque::new(),
+        }
     }
 
     /// Whether a barrier with that token was asked for here.
@@ -70,8 +85,39 @@ impl OwnBarriers {
     ) {
         let token = self.next;
         self.next += 1;
-        self.open.insert(token, Barrier { group, give_up: now + LEADER_WAIT_NS, purpose });
+        self.open.insert(
+            token,
+            Barrier { group, give_up: now + LEADER_WAIT_NS, purpose: Some(purpose) },
+        );
         self.put(replication, token);
+    }
+
+    /// Like `ask`, but fails soon if the local replica lags, and at once if that is known.
+    pub fn ask_briefly(
+        &mut self,
+        replication: &mut Replication,
+        group: GroupId,
+        now: Nanos,
+        purpose: Purpose,
+    ) {
+        if self.late.get(&group).is_some_and(|token| self.open.contains_key(token)) {
+            return self.ended.push_back((purpose, Err(lagging())));
+        }
+        self.brief.push_back((now + PATIENCE_NS, self.next));
+        self.ask(replication, group, now, purpose);
+    }
+
+    fn fail_late(&mut self, now: Nanos) {
+        while let Some((deadline, token)) = self.brief.front().copied() {
+            if let Some(barrier) = self.open.get_mut(&token) {
+                if now < deadline {
+                    return;
+                }
+                self.late.insert(barrier.group, token);
+                self.ended.extend(barrier.purpose.take().map(|it| (it, Err(lagging()))));
+            }
+            self.brief.pop_front();
+        }
     }
 
     fn put(&mut self, replication: &mut Replication, token: u64) {
@@ -94,6 +140,7 @@ impl OwnBarriers {
 
     /// Retries the barriers that found no leader, or fails them after their deadline.
     pub fn ask_again(&mut self, replication: &mut Replication, now: Nanos) {
+        self.fail_late(now);
         for token in std::mem::take(&mut self.again) {
             let Some(barrier) = self.open.get(&token) else { continue };
             if now >= barrier.give_up {
@@ -105,9 +152,9 @@ impl OwnBarriers {
         }
     }
 
-    /// Whether any barrier awaits a retry.
+    /// Whether any barrier awaits a retry or a deadline.
     pub fn has_waiting(&self) -> bool {
-        !self.again.is_empty()
+        !self.again.is_empty() || !self.brief.is_empty()
     }
 
     /// Takes a group's answer.
@@ -120,11 +167,15 @@ impl OwnBarriers {
 
     fn end(&mut self, token: u64, result: Result<(), Error>) {
         let Some(barrier) = self.open.remove(&token) else { return };
-        self.ended.push_back((barrier.purpose, result));
+        self.ended.extend(barrier.purpose.map(|it| (it, result)));
     }
 
     /// Takes the purpose and outcome of the next finished barrier.
     pub fn next_ended(&mut self) -> Option<(Purpose, Result<(), Error>)> {
         self.ended.pop_front()
     }
+}
+
+fn lagging() -> Error {
+    Error::new(sqlstate::CANNOT_CONNECT_NOW, "this node's replica is behind")
 }

@@ -25,13 +25,19 @@ impl NodeCore {
     ) {
         let Staleness { max_ns, seen } = staleness;
         let asked = self.current.get(&group).copied();
-        let is_young = max_ns.is_none_or(|max| asked.is_some_and(|at| at + max >= now));
+        let is_young = max_ns.is_none_or(|max| {
+            asked.is_some_and(|at| at + max > now || mutant!("read_after_an_earlier_barrier"))
+        });
         let newest = self.leaders.horizon().newest_applied(group);
         let has_it =
             newest.is_some_and(|newest| newest >= seen) || mutant!("session_token_ignored");
         if is_young && has_it {
             mark!("a_replica_is_read_without_a_question");
             self.open_replica(group, request);
+        } else if max_ns == Some(0) && !mutant!("read_waits_for_a_lagging_replica") {
+            let purpose = Purpose::Replica(group, request, now);
+            self.barriers.ask_briefly(&mut self.replication, group, now, purpose);
+            self.report_barriers();
         } else {
             self.ask_barrier(group, now, Purpose::Replica(group, request, now));
         }

@@ -123,6 +123,8 @@ pub struct Running {
     pub sets: Vec<(u32, i64, bool)>,
     /// The query's distributed plan, if it runs by one.
     pub plan: Option<Arc<phantom_txn::span::Plan>>,
+    /// Whether the query reads so many rows that this node's replica should serve it, after a read barrier.
+    pub prefers_replica: bool,
     /// The values of sequences that were drawn before the query was sent.
     pub values: Vec<phantom_types::SequenceValues>,
     /// Whether the query must run at this node over all its shards, because a narrower attempt has failed.
@@ -272,6 +274,7 @@ impl Running {
             rebound: 0,
             sets: Vec::new(),
             plan: None,
+            prefers_replica: false,
             values: Vec::new(),
             spans: false,
             call_result: None,
@@ -387,6 +390,9 @@ impl Session {
     /// The staleness bound for an autocommit read. Returns `None` if the work must go to the leader.
     pub fn staleness(&self, work: &Work) -> Option<Staleness> {
         let max_ns = match self.pg.settings().freshness() {
+            Freshness::Newest if self.running.as_ref().is_some_and(|it| it.prefers_replica) => {
+                Some(0)
+            }
             Freshness::Newest => return None,
             Freshness::Within(ms) => Some(ms.saturating_mul(1_000_000)),
             Freshness::Any => None,
@@ -443,11 +449,13 @@ impl Session {
         self.pg.cancel(error);
     }
 
-    /// Starts timing a text that is about to be parsed, and shows it in `pg_stat_activity`.
+    /// Starts timing a text that is about to be parsed, and shows it in `pg_stat_activity` if it is the client's.
     pub fn time_text(&mut self, now: Nanos, text: &Arc<str>) {
         self.timing.begin(now, text);
-        let shown = cut(text);
-        self.text = if shown.len() < text.len() { shown.into() } else { Arc::clone(text) };
+        if !phantom_wire::pg::runs_steps(&self.pg) {
+            let shown = cut(text);
+            self.text = if shown.len() < text.len() { shown.into() } else { Arc::clone(text) };
+        }
         self.timing.wait(now, Some(Wait::Text));
     }
 }

@@ -267,7 +267,7 @@ impl Control {
 /// The answer to a session's event: the whole query to the one group of rows, or to the gateway.
 pub fn plan(body: &[u8]) -> Vec<u8> {
     let mut input = Decoder::new(body);
-    input.array().unwrap();
+    let has_facts = input.array().unwrap() == Some(5);
     assert_eq!(input.u32().unwrap(), FORMAT);
     let catalog_version = input.u64().unwrap();
     input.skip().unwrap();
@@ -275,8 +275,20 @@ pub fn plan(body: &[u8]) -> Vec<u8> {
     let group = if reads_tables { GroupId::ROWS.0 } else { 0 };
     let mut plan = Vec::new();
     let mut out = Encoder::new(&mut plan);
-    out.array(3).unwrap().u32(FORMAT).unwrap().u64(catalog_version).unwrap().array(1).unwrap();
+    out.array(3 + u64::from(has_facts))
+        .unwrap()
+        .u32(FORMAT)
+        .unwrap()
+        .u64(catalog_version)
+        .unwrap()
+        .array(1)
+        .unwrap();
     out.array(2).unwrap().u64(group).unwrap().u8(0).unwrap();
+    if has_facts {
+        // No guess may change a result, so all queries fence on demand, and prefer their replica.
+        let none: [u8; 0] = [];
+        out.bytes(&minicbor::to_vec((None::<u8>, "", none, none, true, true)).unwrap()).unwrap();
+    }
     let mut answer = Vec::new();
     Encoder::new(&mut answer).array(2).unwrap().u8(0).unwrap().bytes(&plan).unwrap();
     answer

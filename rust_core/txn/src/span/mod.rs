@@ -10,10 +10,12 @@
 //! fragments  runs parts of a query in parallel      references  keeps reference tables current for shards
 //! tables     locks tables in all their groups   load        parses and writes the chunks of a COPY
 //! backfill   fills the new storage of a schema change
+//! demand     fences only the shards that a small statement needs
 //! ```
 
 mod backfill;
 mod clock;
+mod demand;
 mod fragments;
 mod load;
 mod parents;
@@ -108,6 +110,8 @@ pub struct Query {
     pub former_locks: Option<FlowId>,
     /// How often conflicts have given its view a new timestamp.
     pub renewals: u32,
+    /// Set if it probably needs few shards: those that are known already. It fences the others on demand.
+    pub first_sets: Option<Set<u32>>,
 }
 
 /// A transaction's writes as a statement's view shows them.

@@ -22,6 +22,7 @@ use phantom_replication::entry::BoundTable;
 use phantom_replication::features::{KEY_LISTS, MEMBERS};
 use phantom_types::{EvalContext, Meter};
 
+use super::demand::Misses;
 use super::fragments::{Bundles, TaskEvent};
 use super::remote::{Fetcher, Pages, RemoteStorage};
 use super::storage::{SetStorage, ShardedStorage};
@@ -64,6 +65,8 @@ struct OpenSets {
 pub struct Fences {
     /// The timestamp at which the newest rows are read.
     at: Timestamp,
+    /// The groups that were fenced on demand; `None` if all were fenced at once.
+    demanded: Option<Set<GroupId>>,
     /// The indexes that the local replicas have not applied yet.
     missing: Map<GroupId, LogIndex>,
     /// The leaders' answers.
@@ -82,6 +85,20 @@ impl Fences {
     /// Fences all groups of a statement at this node's clock.
     pub fn send(query: &Query, flows: &mut Flows<'_, '_>) -> Self {
         let mut fences = Self::none(flows.context);
+        fences.add(groups_of(query), query, flows);
+        fences
+    }
+
+    /// Fences some of a statement's groups, at the same timestamp as the earlier ones. Only these can be read.
+    pub fn demand(&mut self, groups: Set<GroupId>, query: &Query, flows: &mut Flows<'_, '_>) {
+        self.demanded.get_or_insert_default().extend(&groups);
+        if mutant!("later_shard_unfenced") && !self.indexes.is_empty() {
+            return;
+        }
+        self.add(groups, query, flows);
+    }
+
+    fn add(&mut self, groups: Set<GroupId>, query: &Query, flows: &mut Flows<'_, '_>) {
         let mut plain = Vec::new();
         let is_serializable = query.level() == Level::Serializable;
         let checks_reads = is_serializable
@@ -92,16 +109,16 @@ impl Fences {
             .transaction
             .as_ref()
             .filter(|_| is_serializable && level >= ReleaseLevel::CURRENT);
-        fences.reads =
+        self.reads =
             recording.map(|it| it.reads.clone()).or_else(|| query.pushdown.as_ref()?.reads());
-        for group in groups_of(query) {
-            let mut fence = fence_of(query, set_of_group(group), fences.at, level);
+        for group in groups {
+            let mut fence = fence_of(query, set_of_group(group), self.at, level);
             fence.records_reads = recording.is_some();
             // A serializable transaction's commit checks that these tables are unchanged.
             let notes_tables =
                 is_serializable && flows.context.cluster.common_features() & MEMBERS != 0;
-            if notes_tables || fences.may_be_remote(group, flows.context) {
-                fence.tables = committed_tables(query, group);
+            if notes_tables || self.may_be_remote(group, flows.context) {
+                fence.tables = committed_tables(query, group, self.demanded.is_some());
             }
             let only_reads = fence.skips.is_empty();
             let work = ShardWork::Fence(Box::new(fence));
@@ -117,8 +134,7 @@ impl Fences {
         }
 
         // Fences that only read travel in bundles.
-        fences.bundles = Bundles::send(plain, flows);
-        fences
+        self.bundles = Bundles::send(plain, flows);
     }
 
     /// The fences of a peer's fragment, if its gateway has sent the answers for all groups.
@@ -157,6 +173,7 @@ impl Fences {
         let (indexes, bundles) = Default::default();
         Self {
             at,
+            demanded: None,
             missing: Map::new(),
             indexes,
             bundles,
@@ -264,6 +281,9 @@ impl Fences {
         if let Some((earlier, view)) = earlier.zip(query.view.as_ref()) {
             storage.show_view(earlier.sets, view.written_by_routines.clone());
         }
+        if self.demanded.as_ref().is_some_and(|it| it.len() < groups_of(query).len()) {
+            storage.note_misses_in(&Misses::of(query));
+        }
         Ok((storage, current.check))
     }
 
@@ -283,7 +303,7 @@ impl Fences {
         let is_bulk = matches!(&query.planned.query.command, Command::Insert(it) if it.rows.len() >= BULK_ROWS);
 
         // Read each group from the local replica if possible, and otherwise from its leader.
-        for group in groups_of(query) {
+        for group in self.demanded.clone().unwrap_or_else(|| groups_of(query)) {
             let Written { overlay, intents, .. } =
                 written.and_then(|all| all.get(&group)).cloned().unwrap_or_default();
             let is_fenced = self.taken.contains_key(&group);
@@ -369,12 +389,15 @@ pub fn check_schemas(query: &Query, fences: &Fences, context: &Context<'_>) -> R
     Ok(())
 }
 
-/// The tables of which this group is the first group read, except those that the transaction has changed.
-fn committed_tables(query: &Query, group: GroupId) -> Vec<BoundTable> {
+/// The tables of which this group may be the first group read, except those that the transaction has changed.
+fn committed_tables(query: &Query, group: GroupId, is_on_demand: bool) -> Vec<BoundTable> {
     let (set, (overlay, _)) = (set_of_group(group), query.written_in(group));
     let tables = query.planned.tables.iter().filter(|table| {
         table.colocation != NO_COLOCATION
-            && table.read_sets().next() == Some(set)
+            && (table.read_sets().next() == Some(set)
+                || is_on_demand
+                    && table.reads_set(set)
+                    && !mutant!("schema_checked_in_the_first_shard"))
             && overlay.get(&schema_key_in(set, table.oid)).is_none()
     });
     tables.map(|table| bound_table(table)).collect()

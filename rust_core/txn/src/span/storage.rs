@@ -16,6 +16,7 @@ use phantom_query::bound::LockStrength;
 use phantom_query::catalog::Table;
 use phantom_runtime::{Mailbox, Runtime, Steps};
 
+use super::demand::Misses;
 use super::remote::{Fetcher, RemoteStorage, RequestedSpans};
 use crate::leader::{GroupStorage, Running, Stepped, leaves_its_shard};
 use crate::read_set::ReadSet;
@@ -50,6 +51,8 @@ pub struct ShardedStorage {
     pub sees_newer_parents: bool,
     /// The read set in which its sets record their reads.
     pub reads: Option<ReadSet>,
+    /// Present if some of the statement's sets are not fenced yet.
+    pub(super) misses: Option<Arc<Misses>>,
 }
 
 impl ShardedStorage {
@@ -68,6 +71,7 @@ impl ShardedStorage {
             written_by_routines: Set::new(),
             sees_newer_parents: false,
             reads: None,
+            misses: None,
         }
     }
 
@@ -76,6 +80,20 @@ impl ShardedStorage {
         let current = std::mem::replace(&mut self.sets, sets);
         self.current = Some(Box::new(Self::new(current, Map::new(), None)));
         self.written_by_routines = written_by_routines;
+    }
+
+    /// Makes all its views note the sets that they lack.
+    pub(super) fn note_misses_in(&mut self, misses: &Arc<Misses>) {
+        self.misses = Some(Arc::clone(misses));
+        self.newest.iter_mut().chain(&mut self.current).for_each(|it| it.note_misses_in(misses));
+    }
+
+    /// Fails if one of these sets of a table must be fenced first.
+    fn require(&self, table: &Table, sets: impl IntoIterator<Item = u32>) -> Result<()> {
+        let Some(misses) = &self.misses else { return Ok(()) };
+        misses.note(
+            sets.into_iter().filter(|set| table.reads_set(*set) && !self.sets.contains_key(set)),
+        )
     }
 
     /// The same rows for another reader that runs at the same time. Remote reads serve one at a time.
@@ -142,6 +160,7 @@ impl ShardedStorage {
         if !table.reads_set(set) {
             return Err(leaves_its_shard());
         }
+        self.require(table, [set])?;
         let unfenced = || Error::internal(format!("set {set} of {} is not fenced", table.name));
         self.sets.get(&set).map(SetStorage::rows).ok_or_else(unfenced)
     }
@@ -170,6 +189,7 @@ impl ShardedStorage {
         if sets.len() == 1 {
             return open(sets.start);
         }
+        self.require(table, sets.clone())?;
         let (mut heads, mut skipped) = (BinaryHeap::with_capacity(sets.len()), 0);
         // All are opened before the first is read, so that remote shards answer side by side.
         let sets = sets.filter(|set| table.reads_set(*set));
@@ -213,7 +233,7 @@ impl Storage for ShardedStorage {
 
     fn prefetch(&self, table: &Table, places: &[Place]) -> Result<()> {
         let asks_peers = self.fetcher.as_ref().is_some_and(|fetcher| fetcher.reads_many_spans);
-        if !asks_peers && !self.has_disk_bound_set() {
+        if !asks_peers && !self.has_disk_bound_set() && self.misses.is_none() {
             return Ok(());
         }
         let mut by_set: Map<u32, Vec<&Place>> = Map::new();
@@ -226,11 +246,15 @@ impl Storage for ShardedStorage {
                 by_set.entry(set).or_default().push(place);
             }
         }
+        self.require(table, by_set.keys().copied())?;
+
         // All are requested before the first is awaited, so that the shards answer side by side.
         let request = |(set, places): (u32, Vec<&Place>)| match self.sets.get(&set)? {
             SetStorage::Remote(remote) => asks_peers.then(|| remote.request(table, &places))?,
             SetStorage::Local(local) => {
-                local.prefetch_blocks(table, places);
+                if asks_peers || local.is_disk_bound() {
+                    local.prefetch_blocks(table, places);
+                }
                 None
             }
         };
@@ -252,15 +276,20 @@ impl Storage for ShardedStorage {
 
     fn is_as_new_as(&self, table: &Table) -> Result<bool> {
         // One commit changes the schema keys of all shards. A task may read none of a table's shards.
+        // A run in which none of them is fenced is discarded.
         table
             .read_sets()
-            .next()
+            .find(|set| self.misses.is_none() || self.sets.contains_key(set))
             .map_or(Ok(true), |set| self.of_set(table, set)?.is_as_new_as(table))
     }
 
     fn written(&self, table: &Table) -> Option<Vec<Vec<u8>>> {
         let mut keys = Vec::new();
-        for set in table.sets() {
+        for set in table
+            .sets()
+            .filter(|set| self.misses.as_ref().is_none_or(|it| it.written.contains(set)))
+        {
+            self.require(table, [set]).ok()?;
             keys.extend(self.sets.get(&set)?.rows().written(table)?);
         }
         keys.sort_unstable();

@@ -47,6 +47,7 @@ pub use portals::unfetched_cursor_with_calls;
 pub use refusal::Refusal;
 pub use session::{Identity, PgSession};
 pub use startup::Admission;
+pub use steps::runs_steps;
 pub use transaction::{has_deferred_check, owes_unique_check, tables_of_deferred_triggers};
 pub use two_phase::cannot_prepare;
 pub use utility::Notified;

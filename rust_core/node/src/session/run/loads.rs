@@ -77,6 +77,7 @@ impl Sessions {
             pushdown: None,
             view: None,
             former_locks: None,
+            first_sets: None,
             renewals: 0,
             values: Vec::new(),
         };

@@ -4,6 +4,7 @@
 //! the distribution columns. Only scans must be right: the leader checks every lookup, write and lock, and
 //! returns a statement that leaves its shard.
 
+use phantom_base::Set;
 use phantom_base::panics::contain;
 use phantom_base::sync::Arc;
 use phantom_exec::ForeignKeyChecks;
@@ -15,26 +16,68 @@ use phantom_txn::leader::work::Query;
 use phantom_txn::span::Plan;
 use phantom_types::{Datum, EvalContext, Meter};
 
+/// An INSERT of more rows fences all its shards at once.
+const FEW_ROWS: usize = 2;
+
 /// The one set that holds all keys of a statement by key, if there is one. The leader evaluates the
 /// keys again, so they must not depend on anything that is drawn.
 pub fn set_of_keys(planned: &Planned, parameters: &[Datum], eval: &EvalContext) -> Option<u32> {
-    let point = planned.point.as_ref()?;
+    planned.point.as_ref()?;
     if let [table] = planned.tables.as_slice()
         && table.sets().len() == 1
     {
         return Some(table.sets().start);
     }
-    let rows =
-        if let Command::Insert(insert) = &planned.query.command { insert.rows.len() } else { 0 };
+    let (mut first, mut is_only) = (None, true);
+    for_sets_of_keys(planned, parameters, eval, |set| is_only &= *first.get_or_insert(set) == set)?;
+    let set = first.or_else(|| Some(planned.tables.first()?.sets().start))?;
+    let is_here = |table: &Arc<Table>| table.is_distributed() && table.sets().contains(&set);
+    (is_only && planned.tables.iter().all(is_here)).then_some(set)
+}
+
+/// Visits the set of each key of a statement by key; `None` if the keys cannot be computed at once.
+fn for_sets_of_keys(
+    planned: &Planned,
+    parameters: &[Datum],
+    eval: &EvalContext,
+    visit: impl FnMut(u32),
+) -> Option<()> {
+    let point = planned.point.as_ref()?;
     let eval = EvalContext { meter: Meter::brief(), ..eval.clone() };
     // The shard of a row without a key does not depend on its row id.
-    let find_keys = || point.run(parameters, &eval).touches(&vec![[0; 12]; rows], false);
+    let find_keys =
+        || point.run(parameters, &eval).touches(&vec![[0; 12]; listed_rows(planned)], false);
     let touched = contain("routing", find_keys).ok()?;
-    let mut sets = point.places(&touched).map(|(table, key, _)| table.set_of(key));
-    let set = sets.next().or_else(|| Some(planned.tables.first()?.sets().start))?;
-    let is_here = |table: &Arc<Table>| table.is_distributed() && table.sets().contains(&set);
-    let is_only = sets.all(|other| other == set) && planned.tables.iter().all(is_here);
-    (is_only && !eval.meter.ran_out()).then_some(set)
+    point.places(&touched).map(|(table, key, _)| table.set_of(key)).for_each(visit);
+    (!eval.meter.ran_out()).then_some(())
+}
+
+fn listed_rows(planned: &Planned) -> usize {
+    if let Command::Insert(insert) = &planned.query.command { insert.rows.len() } else { 0 }
+}
+
+/// For a spanning statement that probably needs few shards and can be run repeatedly: those that its keys name.
+pub fn first_sets(
+    planned: &Planned,
+    plan: Option<&Plan>,
+    parameters: &[Datum],
+    eval: &EvalContext,
+) -> Option<Set<u32>> {
+    let query = &planned.query;
+    let is_repeatable =
+        !(query.pauses() || query.draws() || planned.signals_sessions) && query.analysis.is_none();
+    let is_small = match (plan, &query.command) {
+        (Some(plan), _) => plan.reads_few_shards,
+        (None, Command::Settle(_)) => true,
+        (None, Command::Insert(_)) => query.from.is_empty() && !has_scans_to_pin(planned),
+        (None, _) => planned.point.is_some(),
+    };
+    if !is_repeatable || !is_small || listed_rows(planned) > FEW_ROWS {
+        return None;
+    }
+    let mut sets = Set::new();
+    for_sets_of_keys(planned, parameters, eval, |set| _ = sets.insert(set));
+    Some(sets)
 }
 
 /// The one set in which a statement scans and inserts rows of distributed tables, if there is one.

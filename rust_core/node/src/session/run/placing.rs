@@ -125,7 +125,13 @@ impl Session {
         let running = self.running.as_ref().expect("a statement is running");
         let defers = running.is_part;
         let is_prunable = !planned.takes_locks() || !running.spans && pins::may_narrow(&planned);
-        let plan = running.plan.clone().filter(|_| is_prunable);
+        // A write that pauses changes its storage as it goes, and tasks could not follow.
+        let may_cut =
+            !planned.takes_locks() || !planned.query.pauses() && planned.query.analysis.is_none();
+        let plan = running
+            .plan
+            .clone()
+            .filter(|it| if it.has_fragments() { may_cut } else { is_prunable });
         if planned.takes_locks() {
             self.begin_implicit_transaction(services);
         }
@@ -146,13 +152,19 @@ impl Session {
 
         // Prune the shards that the parameters rule out.
         let (eval, values) = (query.eval, query.values);
+        // Leaders cannot check the tables that the transaction has changed.
+        let first_sets = (is_distributed(&planned)
+            && self.transaction.as_ref().is_none_or(|it| !it.changes_catalog))
+        .then(|| pins::first_sets(&planned, running.plan.as_deref(), &parameters, &eval))
+        .flatten();
         let narrowed = match &plan {
             Some(plan) => Some(plan.bind(&planned, &parameters, &eval)),
             None => pruned_by_keys(&planned, &parameters, &eval),
         };
-        // The storage of a plan hides the rows of other shards. A write must fail if it needs them.
+        // The storage of a plan hides the rows of other shards. A write must fail if it needs them,
+        // so one with fragments has no pins.
         let plan = plan.or_else(|| narrowed.is_some().then(|| Arc::new(Plan::spanning(""))));
-        let plan = plan.filter(|_| !planned.takes_locks());
+        let plan = plan.filter(|it| !planned.takes_locks() || it.has_fragments());
         let (planned, pushdown) = (narrowed.map_or(planned, Arc::new), plan.map(Pushdown::new));
 
         let query = span::Query {
@@ -165,6 +177,7 @@ impl Session {
             pushdown,
             values,
             view,
+            first_sets,
             former_locks: running.view.as_ref().and_then(|view| view.former_locks),
             renewals: running.view.as_ref().map_or(0, |view| view.renewals),
         };

@@ -1,9 +1,10 @@
 //! Obtains the distributed plan of a query, from the cache or from the control plane.
 //!
 //! The planner sees queries that only read stored rows, if they have a distributed table or a large
-//! local one. A query of local tables uses its plan only to run on several workers. Of a query that writes
-//! or locks rows of distributed tables, it only finds the shards.
+//! local one. A query of local tables uses its plan only to run on several workers, or on a follower. Of a query that writes
+//! or locks rows of distributed tables, the planner only finds the shards, and cuts the source of an INSERT.
 
+use phantom_base::GroupId;
 use phantom_base::sync::Arc;
 use phantom_query::catalog::NO_COLOCATION;
 use phantom_replication::features::FRAGMENTS;
@@ -21,6 +22,8 @@ use crate::session::{SessionId, Sessions, TxnServices};
 
 /// Local tables with fewer rows are not worth several workers.
 const PARALLEL_ROWS_MIN: u64 = 50_000;
+/// Local tables with fewer rows are not worth a read barrier.
+const REPLICA_ROWS_MIN: u64 = 100;
 /// A query with a larger tree is not planned: that would hold up the control plane.
 const TREE_BYTES_MAX: usize = 64 << 10;
 
@@ -46,6 +49,14 @@ impl Session {
     fn plans_are_shared(&self) -> bool {
         let transaction = self.transaction.as_ref();
         transaction.is_none_or(|transaction| !transaction.changes_catalog)
+    }
+
+    /// Whether the session's query of local tables may relieve their leader by running on this node's replica.
+    fn may_use_replica(&self, services: &TxnServices<'_>) -> bool {
+        let settings = self.pg.settings();
+        services.leaders.leader(GroupId::ROWS) != services.gateway.node()
+            && settings.freshness() == Freshness::Newest
+            && settings.has_pushdown()
     }
 
     /// Whether the session's query of local tables may run on this node's workers instead of at the leader.
@@ -78,13 +89,14 @@ impl Sessions {
     ) -> bool {
         let Some(query) = plannable(planned) else { return false };
 
-        // A query on local tables needs a plan only to run in parallel.
+        // A query on local tables needs a plan only to run in parallel, or on a follower.
         let session = &mut self.live[id];
         let (is_distributed, is_too_large) =
             (is_distributed(query), query.encoded.len() > TREE_BYTES_MAX);
-        if !is_distributed
-            && (is_too_large || !session.may_use_workers(services, self.runtime.sql_workers()))
-        {
+        let may_use_replica = session.may_use_replica(services);
+        let may_gain =
+            may_use_replica || session.may_use_workers(services, self.runtime.sql_workers());
+        if !is_distributed && (is_too_large || !may_gain) {
             return false;
         }
 
@@ -103,16 +115,20 @@ impl Sessions {
         let cached = session
             .plans_are_shared()
             .then(|| self.routes.plan(query, &catalog, services.now, rows));
-        if let Some(plan) = cached.flatten() {
+        if let Some(plan) =
+            cached.flatten().filter(|it| it.reads_many_rows.is_some() || !may_use_replica)
+        {
             return self.run_plan(services, id, query, plan);
         }
 
-        // Small local tables are not worth parallel work. Cache that decision too.
+        // Small local tables gain nothing. Cache that decision too.
         let rows = rows();
-        if !is_distributed && rows.iter().all(|rows| *rows < PARALLEL_ROWS_MIN) {
+        let rows_min = if may_use_replica { REPLICA_ROWS_MIN } else { PARALLEL_ROWS_MIN };
+        if !is_distributed && rows.iter().all(|rows| *rows < rows_min) {
             if session.plans_are_shared() {
-                let plan = Arc::new(Plan::spanning(""));
-                self.routes.keep_plan(query, &catalog, services.now, rows, (plan, 0));
+                let mut plan = Plan::spanning("");
+                plan.reads_many_rows = may_use_replica.then_some(false);
+                self.routes.keep_plan(query, &catalog, services.now, rows, (Arc::new(plan), 0));
             }
             return false;
         }
@@ -171,11 +187,17 @@ impl Sessions {
         query: &Planned,
         plan: Arc<Plan>,
     ) -> bool {
-        if !is_distributed(query) && !plan.has_fragments() {
+        let session = &mut self.live[id];
+        let is_used = is_distributed(query)
+            || plan.has_fragments()
+                && session.may_use_workers(services, self.runtime.sql_workers());
+        let may_use_replica = session.may_use_replica(services);
+        let running = session.running.as_mut().expect("a statement is running");
+        if !is_used {
+            running.prefers_replica = may_use_replica && plan.reads_many_rows == Some(true);
             return false;
         }
-        let running = self.live.running_mut(id);
-        running.expect("a statement is running").plan = Some(plan);
+        running.plan = Some(plan);
         self.start_flow(services, id, self.catalog.group(), false);
         true
     }

@@ -16,9 +16,11 @@ mod bank;
 mod budgets;
 mod commits;
 mod decisions;
+mod demand;
 mod idle;
 mod read_sets;
 mod references;
+mod replica_reads;
 pub mod transactions;
 
 use std::ops::Range;

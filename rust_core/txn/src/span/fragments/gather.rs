@@ -7,6 +7,7 @@
 use phantom_base::sync::{Arc, AtomicBool, Ordering};
 use phantom_base::{Error, GroupId, LogIndex, Map, Nanos, NodeId, Set, Timestamp, mark, sqlstate};
 use phantom_exec::{FragmentInput, NodeMeasurements, NodeReport, PlanReport};
+use phantom_mvcc::key::{RelationId, set_of_group};
 use phantom_query::bound::AnalysisMode;
 use phantom_query::catalog::Table;
 use phantom_replication::features::{FRAGMENTS, PINNED};
@@ -20,8 +21,9 @@ use super::plan::{FragmentPlan, Plan};
 use super::storage::{KeyRange, TaskStorage};
 use super::wire::{Order, Reply, Request};
 use super::{Outgoing, Pushdown, TaskEvent, is_about_node, report};
+use crate::catalog::number_key;
 use crate::gateway::wire::encode_values;
-use crate::gateway::{Owner, TaskId, Written};
+use crate::gateway::{Owner, TaskId};
 use crate::leader::work::Rows;
 use crate::leader::{CREDIT_BYTES, Progress, Running, Stepped};
 use crate::span::storage::ShardedStorage;
@@ -79,18 +81,45 @@ impl Drop for Gather {
 }
 
 /// The reason, if any, why no task of a statement can run on another node.
-fn reason_to_stay(query: &Query, flows: &Flows<'_, '_>) -> Option<&'static str> {
-    let mut written = query.caller.transaction.iter().flat_map(|it| it.groups.values());
+fn reason_to_stay(query: &Query, plan: &Plan, flows: &Flows<'_, '_>) -> Option<&'static str> {
     let parameter_bytes: usize = query.parameters.iter().map(Datum::heap_bytes).sum();
     if flows.context.cluster.common_features() & FRAGMENTS == 0 {
         Some("a node of the cluster runs an older release")
-    } else if written.any(Written::has_rows) {
+    } else if plan.has_fragments() && needs_own_writes(query, plan) {
         Some("the transaction has uncommitted writes")
     } else if !query.changed_tables.is_empty() {
         Some("a table was altered after the transaction's snapshot")
     } else {
         (parameter_bytes > PARAMETER_BYTES_MAX).then_some("the parameters are too large to send")
     }
+}
+
+/// Whether a fragment may read rows or descriptors that its transaction has written, which no peer can see.
+fn needs_own_writes(query: &Query, plan: &Plan) -> bool {
+    let planned = &query.planned;
+    let scanned = plan.fragments.iter().flat_map(|it| it.query.scanned());
+    let scanned: Vec<_> = scanned.filter_map(|it| planned.tables.get(usize::from(it))).collect();
+    let target = planned
+        .written_tables()
+        .next()
+        .filter(|target| planned.tables.iter().filter(|it| it.oid == target.oid).count() == 1);
+    let target_key = target.map(|it| RelationId::TABLES.key(&number_key(it.oid)));
+
+    let of_view = query.view.iter().flat_map(|it| &it.groups);
+    query.caller.transaction.iter().flat_map(|it| &it.groups).chain(of_view).any(
+        |(group, written)| {
+            let has_key_in = |relation: RelationId| {
+                written
+                    .overlay
+                    .span(&relation.prefix(), &relation.end())
+                    .any(|(key, _)| Some(key) != target_key.as_ref())
+            };
+            let set = set_of_group(*group);
+            !written.intents.is_empty()
+                || has_key_in(RelationId::TABLES)
+                || scanned.iter().any(|it| has_key_in(RelationId { set, number: it.storage_id }))
+        },
+    )
 }
 
 impl Gather {
@@ -102,7 +131,7 @@ impl Gather {
         flows: &mut Flows<'_, '_>,
     ) -> (Self, Arc<TaskStorage>) {
         let Pushdown { plan, served, lost } = pushdown;
-        let staying = reason_to_stay(query, flows);
+        let staying = reason_to_stay(query, plan, flows);
         let is_explained = input.query.analysis.is_some()
             || plan.fragments.iter().any(|fragment| fragment.query.analysis.is_some());
         let report = if is_explained {

@@ -193,6 +193,7 @@ fn serve(order: Order, catalog: &Catalog) -> Result<Query> {
         values,
         view: None,
         former_locks: None,
+        first_sets: None,
         renewals: 0,
     })
 }

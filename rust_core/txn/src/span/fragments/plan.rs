@@ -4,9 +4,9 @@
 //! facts     [query, [table..], [equality..], [comparison..], [volatile function..],
 //!            [listing aggregate..], [min or max..]]
 //! table     [name, rows, [first set, count] | null, key column, its name, its type,
-//!            [indexed column..], [globally indexed column..], [search..]]
+//!            [indexed column..], [globally indexed column..], [[column of a unique key..]..], [search..]]
 //! search    [function, its argument that an inverted index has, that column or 0 for an expression]
-//! plan      [gateway's query | null, reason, [pin..], [fragment..]]
+//! plan      [gateway's query | null, reason, [pin..], [fragment..], reads few shards, reads many rows]
 //! pin       [relation, [[value, is an array of values]..]]
 //! fragment  [query, gathered relation, driving relation, [split relation..], tasks, workers,
 //!            strategy, reason]
@@ -21,7 +21,8 @@ use phantom_base::Set;
 use phantom_base::panics::contain;
 use phantom_base::sync::Arc;
 use phantom_query::bound::{
-    AnalysisMode, Expr, ExprKind, Query, Rows, codec, extreme_aggregates, listing_aggregates,
+    AnalysisMode, Command, Expr, ExprKind, Query, Rows, codec, extreme_aggregates,
+    listing_aggregates,
 };
 use phantom_query::catalog::{Index, Table};
 use phantom_query::equality::same_keys;
@@ -35,13 +36,17 @@ use crate::cbor::{Out, Read, WRITES, Written, expect_fields, list, maybe, write_
 
 /// A query, cut into fragments and the rest. It holds no descriptors.
 pub struct Plan {
-    /// The query that the gateway runs; `None` means the statement itself.
+    /// The query that the gateway runs; `None` means the statement itself. For an INSERT, it selects the new rows.
     pub(super) gateway: Option<Arc<Query>>,
     /// Why the gateway reads distributed tables itself, if it does.
     pub(super) reason: String,
     /// Relations whose distribution column can only have certain values.
     pub(super) pins: Vec<(u16, Vec<(Expr, bool)>)>,
     pub(super) fragments: Vec<FragmentPlan>,
+    /// Whether unique keys lead to all shards that the statement reads.
+    pub reads_few_shards: bool,
+    /// Whether a follower should run the statement itself; `None` if nobody has judged that.
+    pub reads_many_rows: Option<bool>,
 }
 
 /// A query that runs once for each share of its split relations.
@@ -64,7 +69,14 @@ pub(super) struct FragmentPlan {
 impl Plan {
     /// The plan that runs a whole statement on its gateway.
     pub fn spanning(reason: &str) -> Self {
-        Self { gateway: None, reason: reason.to_owned(), pins: Vec::new(), fragments: Vec::new() }
+        Self {
+            gateway: None,
+            reason: reason.to_owned(),
+            pins: Vec::new(),
+            fragments: Vec::new(),
+            reads_few_shards: false,
+            reads_many_rows: Some(false),
+        }
     }
 
     /// Whether any part of the statement runs in tasks.
@@ -78,7 +90,7 @@ impl Plan {
     /// Fails if the bytes are not a plan of that statement.
     pub fn decode(bytes: &[u8], statement: &Query) -> Read<Self> {
         let input = &mut Decoder::new(bytes);
-        expect_fields(input, 4)?;
+        expect_fields(input, 6)?;
         let gateway = maybe(input, |input| read_query(input, statement))?.map(Arc::new);
         let reason = input.str()?.to_owned();
         let pins = list(input, |input| {
@@ -86,7 +98,14 @@ impl Plan {
             Ok((read_relation(input, statement)?, list(input, read_pinned)?))
         })?;
         let fragments = list(input, |input| read_fragment(input, statement))?;
-        Ok(Self { gateway, reason, pins, fragments })
+        Ok(Self {
+            gateway,
+            reason,
+            pins,
+            fragments,
+            reads_few_shards: input.bool()?,
+            reads_many_rows: Some(input.bool()?),
+        })
     }
 
     /// The gateway's part of a statement, with tables narrowed to the shards that these parameters
@@ -94,7 +113,7 @@ impl Plan {
     pub fn bind(&self, planned: &Planned, parameters: &[Datum], eval: &EvalContext) -> Planned {
         let mut planned = planned.clone();
         if let Some(query) = &self.gateway {
-            (planned.query, planned.prefixes) = (Arc::clone(query), None);
+            (planned.query, planned.prefixes) = (with_source(&planned.query, query), None);
         }
         let eval = EvalContext { meter: Meter::brief(), ..eval.clone() };
         let scope = Scope::new(parameters, &eval);
@@ -120,6 +139,15 @@ impl Plan {
         }
         only
     }
+}
+
+/// An INSERT of the rows of the gateway's query, or that query if the statement is no INSERT.
+fn with_source(statement: &Query, source: &Arc<Query>) -> Arc<Query> {
+    let Command::Insert(insert) = &statement.command else { return Arc::clone(source) };
+    let mut insert = insert.clone();
+    insert.rows = vec![source.visible_targets().map(|it| it.expr.clone()).collect()];
+    let (with, from, filter) = (source.with.clone(), source.from.clone(), source.filter.clone());
+    Arc::new(Query { command: Command::Insert(insert), with, from, filter, ..statement.clone() })
 }
 
 /// The sets that hold rows with these values in the distribution column; at least one.
@@ -184,11 +212,19 @@ fn read_fragment(input: &mut Decoder<'_>, statement: &Query) -> Read<FragmentPla
     if let Some(analysis) = &mut query.analysis {
         analysis.mode = AnalysisMode::Task;
     }
+    let (relation, driver) = (input.u16()?, read_relation(input, statement)?);
+
+    // A peer may not know the table that the statement fills, which only the gateway needs.
+    let mut sent = query.clone();
+    if statement.is_write() {
+        sent.relations[usize::from(statement.target)] =
+            statement.relations[usize::from(driver)].clone();
+    }
     Ok(FragmentPlan {
-        encoded: codec::encode(&query),
+        encoded: codec::encode(&sent),
         query: Arc::new(query),
-        relation: input.u16()?,
-        driver: read_relation(input, statement)?,
+        relation,
+        driver,
         split: list(input, |input| read_relation(input, statement))?,
         tasks_max: input.u16()?.max(1).into(),
         workers_max: input.u16()?.max(1).into(),
@@ -239,7 +275,7 @@ pub fn encode_facts(planned: &Planned, rows: &[u64]) -> Vec<u8> {
 
 /// Writes all fields of a table but its searches.
 fn write_table(table: &Table, rows: u64, out: &mut Out<'_>) -> Written {
-    out.array(9)?.str(&table.name)?.u64(rows)?;
+    out.array(10)?.str(&table.name)?.u64(rows)?;
     match table.sharding() {
         Some(sharding) => out.array(2)?.u32(sharding.first_set)?.u32(sharding.count)?,
         None => out.null()?,
@@ -254,7 +290,11 @@ fn write_table(table: &Table, rows: u64, out: &mut Out<'_>) -> Written {
     let global = table.indexes.iter().filter(|index| index.is_global(table));
     let global: Vec<u16> = global.filter_map(leading).collect();
     write_list(&indexed, out, |column, out| out.u16(*column).map(drop))?;
-    write_list(&global, out, |column, out| out.u16(*column).map(drop))
+    write_list(&global, out, |column, out| out.u16(*column).map(drop))?;
+    let unique = table.indexes.iter().filter(|it| it.is_unique).map(|it| it.columns().collect());
+    let keys: Vec<Vec<u16>> =
+        unique.chain([table.primary_key.clone()]).filter(|it| !it.is_empty()).collect();
+    out.encode(keys).map(drop)
 }
 
 /// The uses of the called functions that a table's inverted indexes serve.

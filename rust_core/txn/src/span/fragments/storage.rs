@@ -5,11 +5,12 @@
 //! show different rows, so a range belongs to a copy of the descriptor, recognised by its address.
 
 use phantom_base::sync::Arc;
-use phantom_base::{Error, Result};
+use phantom_base::{Error, Result, Timestamp};
 use phantom_exec::{
     Exchange, Fetch, Gathered, KeySpan, Neighbours, Place, PlanReport, RowSource, ScannedRow,
-    Storage, StoredRow, VectorSearch,
+    SinceView, Storage, StoredRow, VectorSearch,
 };
+use phantom_query::bound::LockStrength;
 use phantom_query::catalog::Table;
 use phantom_types::TypeId;
 
@@ -97,6 +98,34 @@ impl Storage for TaskStorage {
 
     fn prefetch(&self, table: &Table, places: &[Place]) -> Result<()> {
         self.shards.prefetch(table, places)
+    }
+
+    fn newest(&self) -> Option<&dyn Storage> {
+        self.shards.newest()
+    }
+
+    fn since_view(&self) -> Option<SinceView<'_>> {
+        self.shards.since_view()
+    }
+
+    fn may_be_removed(&self, table: &Table, key: &[u8]) -> bool {
+        self.shards.may_be_removed(table, key)
+    }
+
+    fn is_taken(&self, table: &Table, key: &[u8], strength: LockStrength) -> bool {
+        self.shards.is_taken(table, key, strength)
+    }
+
+    fn written(&self, table: &Table) -> Option<Vec<Vec<u8>>> {
+        self.shards.written(table)
+    }
+
+    fn before(&self, table: &Table, key: &[u8]) -> Result<Option<StoredRow>> {
+        self.shards.before(table, key)
+    }
+
+    fn is_own(&self, version: Timestamp) -> bool {
+        self.shards.is_own(version)
     }
 
     fn records_reads(&self) -> bool {

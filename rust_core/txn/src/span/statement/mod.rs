@@ -30,6 +30,7 @@ use phantom_query::catalog::NO_COLOCATION;
 use phantom_replication::features::TABLE_QUEUES;
 use phantom_types::{SequenceValues, has_used_up_values};
 
+use super::demand::Demand;
 use super::fragments::{Gather, TaskEvent};
 use super::run::{
     Run, UncheckedRun, applies_of, delivery_of, input_of, is_plain_insert, part_bytes_of,
@@ -82,6 +83,8 @@ pub struct Statement {
     run: Run,
     /// Whether this run reads the replicas without a snapshot.
     is_unfenced: bool,
+    /// Set while it fences only the shards that it needs.
+    demand: Option<Demand>,
     /// The values of sequences that each run starts with.
     values: Vec<SequenceValues>,
     /// The size of the next request for sequence values, as a multiple of one row's needs.
@@ -122,6 +125,7 @@ impl Statement {
             values: std::mem::take(&mut query.values),
             is_unfenced: is_plain_insert(&query),
             query,
+            demand: None,
             stage: Stage::Values,
             run: Run::default(),
             values_factor: 1,
@@ -146,6 +150,7 @@ impl Statement {
 
     /// Starts the statement.
     pub fn start(&mut self, flows: &mut Flows<'_, '_>) -> Result<()> {
+        self.demand = Demand::of(&self.query, flows.context);
         if self.query.planned.sequences.is_empty() || !self.values.is_empty() {
             return self.begin_run(flows);
         }
@@ -171,7 +176,7 @@ impl Statement {
         } else if let Some(fences) = Fences::of_gateway(&self.query, flows.context) {
             self.stage = Stage::Fences(fences);
         } else if self.query.read_ts().is_some() && !self.query.planned.query.is_write() {
-            self.stage = Stage::Fences(Fences::send(&self.query, flows));
+            self.stage = Stage::Fences(Demand::fence(self.demand.as_ref(), &self.query, flows));
         } else {
             self.run.has_round = true;
             self.stage = Stage::Clock;
@@ -184,7 +189,11 @@ impl Statement {
     /// Continues after a clock round, or rechecks the replicas and the clock.
     pub fn resume(&mut self, flows: &mut Flows<'_, '_>) -> Result<()> {
         match self.stage {
-            Stage::Clock => self.stage = Stage::Fences(Fences::send(&self.query, flows)),
+            Stage::Clock => {
+                // After a partial round, any leader may still raise the timestamp.
+                self.demand.take_if(|_| flows.has_partial_round());
+                self.stage = Stage::Fences(Demand::fence(self.demand.as_ref(), &self.query, flows));
+            }
             Stage::Failover => return self.run_again(flows),
             _ => {}
         }
@@ -245,7 +254,7 @@ impl Statement {
         let (storage, check) = fences.open(&self.query, snapshot, None, flows.context)?;
         let is_incremental =
             self.query.planned.query.pauses_for_effects() && self.unchecked.is_none();
-        self.run.fences = is_incremental.then_some(fences);
+        self.run.fences = (is_incremental || storage.misses.is_some()).then_some(fences);
         let input =
             input_of(&self.query, hidden_keys, self.values.clone(), &self.is_cancelled, flows);
         let storage = Arc::clone(self.run.storage.insert(Arc::new(storage)));
@@ -325,6 +334,16 @@ impl Statement {
 
     /// Handles the result of a worker's step.
     pub fn stepped(&mut self, stepped: Stepped, flows: &mut Flows<'_, '_>) -> Result<()> {
+        let needed =
+            self.demand.as_mut().map(|it| it.grow(&self.query, &self.run, &stepped.result));
+        if let Some(groups) = needed.filter(|it| !it.is_empty()) {
+            let mut fences =
+                std::mem::take(&mut self.run).fences.expect("the run has kept its fences");
+            fences.demand(groups, &self.query, flows);
+            self.stage = Stage::Fences(fences);
+            return self.resume(flows);
+        }
+
         flows.report_rows_read(stepped.rows_read());
         if let Some(counts) = stepped.counts(GroupId(0)) {
             flows.notify(FlowEvent::Progress(counts));
@@ -410,7 +429,9 @@ impl Statement {
 
     fn send_rows(&mut self, rows: Vec<Rows>, flows: &mut Flows<'_, '_>) -> Result<()> {
         let planned = &self.query.planned;
-        let may_run_again = planned.takes_locks() || !planned.sequences.is_empty();
+        let may_run_again = planned.takes_locks()
+            || !planned.sequences.is_empty()
+            || self.run.storage.as_ref().is_some_and(|it| it.misses.is_some());
         for rows in rows {
             let delivery = delivery_of(rows, flows)?;
             if may_run_again {

@@ -45,6 +45,11 @@ pub(super) struct Steps {
     variables: Option<(Arc<NestedUse>, Vec<Datum>)>,
 }
 
+/// Whether a session runs the internal steps of its client's statement.
+pub fn runs_steps(session: &PgSession) -> bool {
+    session.steps.is_some()
+}
+
 impl Steps {
     /// The steps of a statement, if it is a schema change that may have some.
     fn of_change(statement: &Prepared, parameters: &[Datum]) -> Option<Box<Self>> {

@@ -1,0 +1,70 @@
+"""Finds the statements that unique keys lead to a few shards.
+
+Those shards are known only while the statement runs: an entry of a global index names the shard of
+its row, and a row that of its parent. The core then asks each shard at its first use. A wrong
+guess only costs time.
+"""
+
+from phantomdb.control.planning.bound.tree import (
+    Column,
+    Derived,
+    Expr,
+    Query,
+    Rows,
+    Scan,
+    outer_values,
+)
+from phantomdb.control.planning.facts import Facts
+from phantomdb.control.planning.pruning import Scans
+from phantomdb.control.planning.sources import Source, sources_of
+
+#: A statement runs again for each further shard, so it may scan only small local tables.
+_LOCAL_ROWS_MAX = 1_000
+
+
+def reads_few_shards(query: Query, facts: Facts, scans: Scans) -> bool:
+    """Whether each scan of a distributed table stays in one shard, and all others are small."""
+    return not facts.has_volatile_call(query) and _visit(query, set(), facts, scans)
+
+
+def _visit(query: Query, given: set[Column], facts: Facts, scans: Scans) -> bool:
+    """Judge one query, whose `given` outer columns have one value in the whole statement."""
+    tables = {it.item.relation: it for it in sources_of(query, facts) if isinstance(it.item, Scan)}
+    of_one_row: set[int] = set()
+
+    def has_one_value(expr: Expr) -> bool:
+        columns = (it.column for it in expr.walk() if it.column)
+        return all(it in given or it[0] in of_one_row for it in columns)
+
+    def fixed_columns(source: Source) -> set[int]:
+        return {
+            it.column[1]
+            for it in source.constraints
+            if len(it.values) == 1 and not (it.is_bound or it.values[0].is_array)
+            if has_one_value(it.values[0].expr)
+        }
+
+    def is_confined(relation: int) -> bool:
+        table = facts.tables[relation]
+        if table.shards is None:
+            return scans.rows[relation] <= _LOCAL_ROWS_MAX
+        is_fixed = table.key in fixed_columns(tables[relation])
+        return is_fixed and (relation in scans.pins or table.key in table.indexed)
+
+    while found := {
+        relation
+        for relation in tables.keys() - of_one_row
+        if any(key <= fixed_columns(tables[relation]) for key in facts.tables[relation].unique_keys)
+    }:
+        of_one_row |= found
+
+    derived = (it for it in query.nodes() if isinstance(it, Derived) and it.rows == Rows.QUERY)
+    subqueries = [*query.subqueries(), *((it.queries[0], outer_values(it)) for it in derived)]
+    return (
+        all(map(is_confined, tables.keys() - of_one_row))
+        and all(_visit(part, given, facts, scans) for part in query.parts())
+        and all(
+            _visit(inner, {name for name, it in outer.items() if has_one_value(it)}, facts, scans)
+            for inner, outer in subqueries
+        )
+    )
