@@ -66,7 +66,9 @@ class Database:
 
 
 @contextmanager
-def fresh_database(port: int, name: str = "fresh", host: str = "127.0.0.1") -> Iterator[Database]:
+def fresh_database(
+    port: int, name: str = "fresh", host: str = "127.0.0.1", *, has_home: bool = False
+) -> Iterator[Database]:
     """Make an empty database; afterwards it is dropped, whoever is still in it."""
     name = f"{TARGET.prefix}_{name}" if TARGET else name
 
@@ -76,7 +78,8 @@ def fresh_database(port: int, name: str = "fresh", host: str = "127.0.0.1") -> I
                 db.execute(sql)
 
     drop = f"DROP DATABASE IF EXISTS {name} WITH (FORCE)"
-    settled(lambda: run(drop, f"CREATE DATABASE {name}"))
+    settings = ["SET phantom.database_homes = on"] if has_home else []
+    settled(lambda: run(drop, *settings, f"CREATE DATABASE {name}"))
     try:
         yield Database(port, name, host)
     finally:

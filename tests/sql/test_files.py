@@ -166,6 +166,17 @@ def test_distributed_tables_on_three_nodes_have_postgresqls_answer(
         run_file(name, "simple", wanted, found, is_distributed=True)
 
 
+@pytest.mark.parametrize("name", slow_except(FILES, QUICK_IN_DISGUISE))
+def test_tables_in_a_home_have_postgresqls_answer(oracle, file_node, name):
+    with (
+        fresh_database(oracle, "homed"),
+        fresh_database(file_node.pg.port, "homed", has_home=True),
+        Frontend.connect(oracle, database="homed") as wanted,
+        Frontend.connect(file_node.pg.port, database="homed") as found,
+    ):
+        run_file(name, "simple", wanted, found)
+
+
 @pytest.fixture(scope="module")
 def empty_node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[NodeProcess]:
     """Run a cluster of two, and give the node that holds no shards."""

@@ -43,6 +43,7 @@ from phantomdb.control.catalog.descriptors import (
     UserType,
 )
 from phantomdb.control.catalog.distribution import tables as distribution
+from phantomdb.control.catalog.distribution.homes import WithHome
 from phantomdb.control.catalog.foreign_keys import (
     MANY,
     Draft,
@@ -354,6 +355,9 @@ def decode(encoded: bytes, check_syntax: SyntaxCheck | None = None) -> Change:
     statement's error.
     """
     message = cbor2.loads(encoded)
+    if "home" in message:
+        creation = decode(message["creation"], check_syntax)
+        return WithHome(creation, call(distribution.ShardRequest, message["home"]))
     if "tree" in message:
         return statements.interpret(message)
     request = call(Request, message)

@@ -511,8 +511,8 @@ class Table:
 
     def is_placed_by_its_key(self, index: Index) -> bool:
         """Whether an index's entries may lie in other shards than their rows."""
-        sharding = self.sharding
-        return index.is_unique and bool(sharding and sharding.column not in dict(index.keys))
+        column = self.sharding and self.sharding.column
+        return index.is_unique and bool(column and column not in dict(index.keys))
 
     def find(self, name: str) -> int | None:
         """Return the index of the column with this name, ignoring dropped columns."""
@@ -662,6 +662,8 @@ class Namespace:
     is_dropped: bool = False
     #: `None` means the default owner and privileges.
     access: Access | None = None
+    #: The set that holds its new tables.
+    home: int | None = None
 
     @classmethod
     def first(cls, oid: int, version: int, name: str) -> "Namespace":
@@ -672,14 +674,15 @@ class Namespace:
         """Return the descriptor as CBOR."""
         head = [FORMAT, self.oid, self.version, 0, FIRST_SET, NAMESPACE, "", self.name]
         access = self.access and self.access.write()
-        return cbor2.dumps([*head, self.comment, self.is_dropped, access])
+        more = [None, self.home] if self.home else []
+        return cbor2.dumps([*head, self.comment, self.is_dropped, access, *more])
 
     @classmethod
     def decode(cls, encoded: bytes) -> "Namespace":
         """Decode a descriptor, ignoring fields that a newer release has appended."""
-        _, oid, version, _, _, _, _, name, *own = cbor2.loads(encoded)[:11]
-        comment, is_dropped, access = own
-        return cls(oid, version, name, comment, is_dropped, access and Access.read(access))
+        _, oid, version, _, _, _, _, name, *own = cbor2.loads(encoded)
+        comment, is_dropped, access, _, home = [*own, None, None][:5]
+        return cls(oid, version, name, comment, is_dropped, access and Access.read(access), home)
 
 
 @dataclass(frozen=True, slots=True)

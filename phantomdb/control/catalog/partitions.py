@@ -48,7 +48,7 @@ def check_inheriting(table: Table) -> None:
         return
     if table.partitioning or table.partition:
         raise WrongObjectType(f'table "{table.name}" cannot use both partitioning and inheritance')
-    if table.distribution:
+    if table.distribution and not (table.sharding and table.sharding.is_home):
         raise NotSupported(f'inheritance of distributed table "{table.name}" is not supported')
     if table.inheritance.children and (any(table.prefixes) or table.search_mapping):
         what = f'a key prefix or search mapping on parent table "{table.name}"'

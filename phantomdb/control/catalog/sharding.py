@@ -4,6 +4,8 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any
 
+_HOME = 3
+
 
 @dataclass(frozen=True, slots=True)
 class Reference:
@@ -18,9 +20,15 @@ class Reference:
 class Sharding:
     """The shards of a distributed table: shard `i` is set `first_set + i`."""
 
+    #: 0 for a table in a home, which has one shard.
     column: int
     first_set: int
     count: int
+
+    @property
+    def is_home(self) -> bool:
+        """Whether the whole table is in one set, and has no distribution column."""
+        return not self.column
 
     @property
     def groups(self) -> range:
@@ -29,6 +37,8 @@ class Sharding:
 
     def fields(self) -> list[Any]:
         """Return the stored form."""
+        if self.is_home:
+            return [_HOME, self.first_set]
         return [2, self.column, self.first_set, self.count]
 
 
@@ -36,4 +46,6 @@ def read_distribution(fields: Sequence[Any] | None) -> Reference | Sharding | No
     """Decode the stored form, which is `None` for a local table."""
     if fields is None:
         return None
+    if fields[0] == _HOME:
+        return Sharding(0, fields[1], 1)
     return Reference() if fields[0] == 1 else Sharding(*fields[1:4])

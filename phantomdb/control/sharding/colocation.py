@@ -8,6 +8,7 @@ Two transactions may pick the same unused sets at once. Their tables then share 
 safe, since every table has its own keys within a set.
 """
 
+from collections import Counter
 from collections.abc import Collection
 
 from phantomdb.base.errors import LimitExceeded
@@ -16,6 +17,8 @@ from phantomdb.control.catalog.keys import FIRST_SHARD_SET
 
 #: The most shard groups of a cluster.
 SHARDS_MAX = 1_024
+#: Further schemas and databases share these groups, since each costs heartbeats and reports.
+HOMES_MAX = 64
 
 
 class TooManyShards(LimitExceeded):
@@ -36,6 +39,10 @@ def _existing(request: ShardRequest, unfit: Collection[int]) -> int | None:
         return request.colocate_with
     if request.colocate_with == "none":
         return None
+    if request.colocate_with == "home":
+        tenants = Counter(it for it in request.homes if it not in unfit)
+        return min(sorted(tenants), key=tenants.__getitem__) if len(tenants) >= HOMES_MAX else None
+    unfit = {*unfit, *request.homes}
     wanted = request.count, request.type_oid
     alike = (it.first_set for it in request.in_use if (it.count, it.type_oid) == wanted)
     return min((first for first in alike if first not in unfit), default=None)
@@ -44,7 +51,8 @@ def _existing(request: ShardRequest, unfit: Collection[int]) -> int | None:
 def _unused(request: ShardRequest, unfit: Collection[int]) -> int:
     """Return the start of the first run of unused sets that is long enough."""
     first = FIRST_SHARD_SET
-    taken = [(it.first_set, it.count) for it in request.in_use] + [(it, 1) for it in unfit]
+    taken = [(it.first_set, it.count) for it in request.in_use]
+    taken += [(it, 1) for it in (*unfit, *request.homes)]
     for start, count in sorted(taken):
         if first + request.count <= start:
             break

@@ -23,7 +23,7 @@ async def _list_shards(call: Call) -> Response:
                 "database": database,
                 "table": f"{table.schema}.{table.name}",
                 "type": "distributed" if table.sharding else "reference",
-                "column": table.sharding and table.columns[table.sharding.column - 1].name,
+                "column": _column(table),
                 "shard": table.oid * SHARD_ID_FACTOR + index,
                 "group": group,
                 "leader": leaders.get(group),
@@ -34,6 +34,11 @@ async def _list_shards(call: Call) -> Response:
             for index, group in enumerate(_groups(table))
         ]
     )
+
+
+def _column(table: Table) -> str | None:
+    number = table.sharding and table.sharding.column
+    return table.columns[number - 1].name if number else None
 
 
 def _groups(table: Table) -> range:

@@ -174,5 +174,7 @@ def _placed(database: str, descriptor: bytes) -> PlacedTable:
     sharding = table.sharding
     first, count = (sharding.first_set, sharding.count) if sharding else (table.colocation, 1)
     name = table.name if table.schema == "public" else f"{table.schema}.{table.name}"
-    column = table.columns[sharding.column - 1].name if sharding else None
+    column = None
+    if sharding:
+        column = "<none>" if sharding.is_home else table.columns[sharding.column - 1].name
     return PlacedTable(database, table.oid, name, column, range(first + 1, first + 1 + count))

@@ -66,7 +66,7 @@ pub(crate) fn check_row(
 /// Refuses NULL in the distribution column, whether or not that is declared NOT NULL.
 fn check_distribution_value(table: &Table, row: &[Datum], eval: &EvalContext) -> Result<()> {
     let is_null = |attnum: &u16| row.get(usize::from(*attnum) - 1).is_some_and(Datum::is_null);
-    let attnum = table.sharding().map(|sharding| sharding.column).filter(is_null);
+    let attnum = table.hashing().map(|sharding| sharding.column).filter(is_null);
     let Some(column) = attnum.and_then(|attnum| table.column(attnum)) else { return Ok(()) };
     let message = format!(
         "null value in distribution column \"{}\" of relation \"{}\"",

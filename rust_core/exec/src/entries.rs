@@ -196,7 +196,7 @@ impl Indexes {
         assigned: impl Fn(u16) -> bool,
     ) -> Self {
         // Every entry contains the row's key.
-        let distribution_column = table.sharding().map(|sharding| sharding.column);
+        let distribution_column = table.hashing().map(|sharding| sharding.column);
         let changes_key =
             table.primary_key.iter().copied().chain(distribution_column).any(&assigned);
         Self::of(table, formulas, |index| changes_key || index.reads().into_iter().any(&assigned))

@@ -82,7 +82,7 @@ impl PlanReport {
         };
         let (strategy, reason) = (strategy.to_owned(), reason.to_owned());
         let placement = Placement { strategy, reason, task_count: 1, ..Placement::default() };
-        let is_distributed = tables.iter().any(|table| table.is_distributed());
+        let is_distributed = tables.iter().any(|table| table.hashing().is_some());
         Self { gateway: is_distributed.then_some(placement), fragments: Vec::new() }
     }
 }

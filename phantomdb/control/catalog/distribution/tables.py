@@ -1,6 +1,6 @@
 """The descriptors that `create_distributed_table` and its siblings produce.
 
-The core has checked the arguments (`rust_core/statements/src/schema/distribution.rs`). A table
+The core has checked the arguments (`rust_core/statements/src/schema/distribution`). A table
 whose rows move gets empty storage for itself and its indexes. An online move fills that storage
 before the descriptors are written. Otherwise a hidden table keeps the old rows under the old
 distribution until the statement's steps have copied them.
@@ -11,8 +11,8 @@ from dataclasses import dataclass, replace
 from typing import Any, Literal
 
 from phantomdb.base.errors import Notice, NotSupported
-from phantomdb.control.catalog.decisions import WARNING, Decision
-from phantomdb.control.catalog.descriptors import Descriptor, Table
+from phantomdb.control.catalog.decisions import WARNING, Decision, updated
+from phantomdb.control.catalog.descriptors import Descriptor, Namespace, Table
 from phantomdb.control.catalog.messages import call
 from phantomdb.control.catalog.sharding import Reference, Sharding
 
@@ -36,14 +36,17 @@ class Colocation:
 class ShardRequest:
     """The shards that a table needs, and the colocations `in_use` in all databases.
 
-    `colocate_with` is Citus's keyword, or the first set of the table that the user named.
+    `colocate_with` is Citus's keyword, `home` for a schema or a database, or the first set of the
+    table that the user named.
     """
 
     count: int
     type_oid: int
-    colocate_with: Literal["default", "none"] | int
+    colocate_with: Literal["default", "none", "home"] | int
     in_use: tuple[Colocation, ...] = ()
     copies: int = _COPIES
+    #: The set of each schema and database with a home.
+    homes: tuple[int, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -72,6 +75,8 @@ class Distribute:
     first_set: int | None = None
     #: Tables that only get a new version, so that the change waits for their writers.
     children: tuple[Table, ...] = ()
+    #: The schema that gains or loses its home.
+    schema: Namespace | None = None
 
     @property
     def oids_needed(self) -> int:
@@ -98,10 +103,15 @@ class Distribute:
             objects[table.oid] = replace(
                 table, version=table.version + 1, distribution=distribution
             )
+        if schema := self.schema:
+            home = None if schema.home else self.first_set
+            objects |= updated(replace(schema, home=home)).objects
         return Decision(objects, self._warnings())
 
     def _warnings(self) -> tuple[Notice, ...]:
         if not isinstance(self.target, ShardRequest) or self.target.copies >= _COPIES:
+            return ()
+        if not self.tables:
             return ()
         is_single = self.target.copies == 1
         copies = "only one copy" if is_single else "only two copies"
@@ -125,11 +135,12 @@ def distribute(
     moves: tuple[Mapping[str, Any], ...],
     target: ShardRequest | Reference | None,
     existing: tuple[Table, ...],
+    schema: Namespace | None = None,
 ) -> Distribute:
     """Return the change of the first tables of `existing`, each with the fields of its move."""
     pairs = zip(moves, existing, strict=False)
     tables = tuple(call(Redistributed, move, table=table) for move, table in pairs)
-    return Distribute(tables, target, children=existing[len(moves) :])
+    return Distribute(tables, target, children=existing[len(moves) :], schema=schema)
 
 
 def old_rows(table: Table, name: str, oid: int) -> Table:
@@ -177,7 +188,7 @@ def check_new_type(table: Table, attnum: int, type_oid: int) -> None:
 
 def check_primary_key(table: Table, key: Sequence[int]) -> None:
     """Raise `NotSupported` for a primary key without the distribution column."""
-    if table.sharding and table.sharding.column not in key:
+    if table.sharding and not table.sharding.is_home and table.sharding.column not in key:
         name = table.columns[table.sharding.column - 1].name
         raise NotSupported(
             f'cannot add this primary key to distributed table "{table.name}"',

@@ -107,20 +107,30 @@ class Database:
     #: The initial settings of sessions: the role, or 0 for all, then the name and the value.
     settings: tuple[tuple[int, str, str], ...] = ()
     default_access: tuple[DefaultAccess, ...] = ()
+    #: The set that holds its new tables, unless their schemas have homes.
+    home: int | None = None
 
     def encode(self) -> bytes:
         """Return the descriptor as CBOR."""
         head = [FORMAT, self.oid, self.version, 0, FIRST_SET, DATABASE, "", self.name]
         defaults = [[it.oid, it.schema, it.kind, it.access.write()] for it in self.default_access]
-        more = [self.settings, defaults] if self.settings or defaults else []
-        return cbor2.dumps([*head, self.comment, self.access.write(), *more])
+        more = [self.settings, defaults] if self.settings or defaults or self.home else []
+        home = [self.home] if self.home else []
+        return cbor2.dumps([*head, self.comment, self.access.write(), *more, *home])
 
     @classmethod
     def decode(cls, encoded: bytes) -> "Database":
         """Decode a descriptor, ignoring fields that a newer release has appended."""
-        _, oid, version, _, _, _, _, name, comment, access, *more = cbor2.loads(encoded)[:12]
-        settings, stored = more or ((), ())
+        _, oid, version, _, _, _, _, name, comment, access, *more = cbor2.loads(encoded)[:13]
+        settings, stored, *home = more or [(), ()]
         defaults = tuple(DefaultAccess(it[0], it[1], it[2], Access.read(it[3])) for it in stored)
         return cls(
-            oid, version, name, comment, Access.read(access), tuple(map(tuple, settings)), defaults
+            oid,
+            version,
+            name,
+            comment,
+            Access.read(access),
+            tuple(map(tuple, settings)),
+            defaults,
+            *home,
         )

@@ -15,6 +15,7 @@ import trio
 from phantomdb.base.errors import PhantomError
 from phantomdb.control.catalog import changes
 from phantomdb.control.catalog.decisions import Change, Decision
+from phantomdb.control.catalog.distribution.homes import WithHome
 from phantomdb.control.catalog.distribution.tables import Distribute, ShardRequest
 from phantomdb.control.catalog.statements.context import LookupsNeeded
 from phantomdb.control.planning import messages, route
@@ -132,7 +133,9 @@ class Decisions:
     async def _change(self, session: int, event: int, encoded: bytes) -> None:
         try:
             change = changes.decode(encoded, check_syntax)
-            if isinstance(change, Distribute) and isinstance(change.target, ShardRequest):
+            if isinstance(change, Distribute | WithHome) and isinstance(
+                change.target, ShardRequest
+            ):
                 first_set, copies = await self._place(change.target)
                 target = replace(change.target, copies=copies)
                 change = replace(change, target=target, first_set=first_set)

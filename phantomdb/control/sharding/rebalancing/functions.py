@@ -25,7 +25,7 @@ from phantomdb.control.cluster.activity.statements import Statements
 from phantomdb.control.cluster.availability.configuration import check_parameters
 from phantomdb.control.cluster.journal import Journal
 from phantomdb.control.sharding.jobs import ClusterState, Progress
-from phantomdb.control.sharding.planner import THRESHOLD, Move, Rules
+from phantomdb.control.sharding.planner import THRESHOLD, Kind, Move, Rules
 from phantomdb.control.sharding.rebalancing.display import describe_job, describe_move
 from phantomdb.control.sharding.rebalancing.operations import Operations, single_move
 from phantomdb.control.transactions.prepared.service import PreparedTransactions
@@ -81,6 +81,7 @@ class ClusterFunctions:
             "rebalance_table_shards": self._rebalance,
             "get_rebalance_table_shards_plan": self._plan,
             "citus_move_shard_placement": self._move,
+            "citus_schema_move": self._move_schema,
             "citus_stat_activity": self._list_sessions,
             "citus_drain_node": self._drain,
             "citus_remove_node": self._drain,
@@ -226,6 +227,29 @@ class ClusterFunctions:
             if not {source, target} <= cluster.hosts.keys():
                 raise Refused("one of the nodes has been removed")
             return single_move(cluster, group, source, target)
+
+        await self._operations.run(call.role, choose)
+        return Result()
+
+    async def _move_schema(self, call: CallWanted) -> Result:
+        await self._node.barrier(ROWS_GROUP)
+        groups = {oid: group for oid, group, _ in await self._node.shard_sizes()}
+        if (group := groups.get(int(call.arguments.get("schema_id", 0)))) is None:
+            raise Refused("the schema is not distributed", hint="See citus_schemas.")
+        await self._survey.membership.learn()
+        target = self._node_of(call, "target_node_")
+
+        def choose(cluster: ClusterState) -> list[Move]:
+            placement = cluster.placements[group]
+            if target not in cluster.hosts or not cluster.hosts[target].can_lead:
+                raise Refused("the target node cannot lead a group")
+            if target == placement.leader:
+                return []
+            moves = []
+            if target not in placement.voters:
+                moves = single_move(cluster, group, placement.leader, target)
+            lead = Move(group, Kind.LEAD, placement.leader, target, f"{call.role} has asked for it")
+            return [*(it for it in moves if it.kind is not Kind.LEAD), lead]
 
         await self._operations.run(call.role, choose)
         return Result()

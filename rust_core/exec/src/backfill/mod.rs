@@ -104,7 +104,7 @@ struct RowMapping {
 
 impl RowMapping {
     fn new(fill: Fill, indexes: &Indexes) -> Self {
-        let sharding = fill.target.sharding().filter(|_| fill.target.primary_key.is_empty());
+        let sharding = fill.target.hashing().filter(|_| fill.target.primary_key.is_empty());
         let read = indexes.iter().flat_map(|kept| kept.index.reads());
         let read = read.chain(sharding.map(|it| it.column));
         let columns = read.map(|attnum| usize::from(attnum) - 1).collect();
@@ -130,7 +130,7 @@ impl RowMapping {
         if !target.primary_key.is_empty() {
             return key.into();
         }
-        let id = key.split_last_chunk::<2>().filter(|_| source.is_distributed());
+        let id = key.split_last_chunk::<2>().filter(|_| source.hashing().is_some());
         target.hidden_key(id.map_or(key, |(id, _)| id).to_vec(), values).into()
     }
 }

@@ -56,7 +56,7 @@ impl Restriction {
         let whole = is_unique.then_some(parts.len());
         let places = regions.iter().flat_map(|region| places_of(region, whole)).collect();
         // A span across shards costs a seek in each.
-        let places = disjoint(places, !scope.table.is_distributed());
+        let places = disjoint(places, scope.table.hashing().is_none());
         Self { places, regions, equal, prefix }
     }
 

@@ -6,6 +6,7 @@ use minicbor::{Decoder, Encoder};
 
 use super::Access;
 use super::descriptor::{counted, skip};
+use super::distribution::read_home;
 
 /// The colocation set of the catalog, which is also that of objects without rows.
 pub const CATALOG_SET: u32 = 1;
@@ -28,6 +29,8 @@ pub struct Namespace {
     pub access: Option<Access>,
     /// The database of a temporary schema, unless an earlier release created it.
     pub database: Option<u32>,
+    /// The set that holds its new tables.
+    pub home: Option<u32>,
 }
 
 impl Namespace {
@@ -38,7 +41,8 @@ impl Namespace {
         &self,
         out: &mut Encoder<&mut Vec<u8>>,
     ) -> Result<(), minicbor::encode::Error<std::convert::Infallible>> {
-        let fields = 8 + Self::OWN_FIELDS + u64::from(self.database.is_some());
+        let appended = if self.home.is_some() { 2 } else { u64::from(self.database.is_some()) };
+        let fields = 8 + Self::OWN_FIELDS + appended;
         out.array(fields)?.u32(1)?.u32(self.oid)?.u32(self.version)?.u32(0)?;
         out.u32(CATALOG_SET)?.u8(super::object::NAMESPACE)?.str("")?.str(&self.name)?;
         match &self.comment {
@@ -46,7 +50,9 @@ impl Namespace {
             None => out.null()?,
         };
         out.bool(self.is_dropped)?.encode(&self.access)?;
-        self.database.map_or(Ok(()), |oid| out.u32(oid).map(drop))
+        (0..appended)
+            .zip([self.database, self.home])
+            .try_for_each(|(_, it)| out.encode(it).map(drop))
     }
 
     pub(super) fn read(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
@@ -67,8 +73,10 @@ impl Namespace {
         };
         let is_dropped = input.bool()?;
         let access = input.decode()?;
-        let database = (fields > 8 + Self::OWN_FIELDS).then(|| input.u32()).transpose()?;
-        skip(input, fields, 8 + Self::OWN_FIELDS + u64::from(database.is_some()))?;
-        Ok(Self { oid, version, name, comment, is_dropped, access, database })
+        let database =
+            (fields > 8 + Self::OWN_FIELDS).then(|| input.decode()).transpose()?.flatten();
+        let home = (fields > 9 + Self::OWN_FIELDS).then(|| read_home(input)).transpose()?;
+        skip(input, fields, 10 + Self::OWN_FIELDS)?;
+        Ok(Self { oid, version, name, comment, is_dropped, access, database, home })
     }
 }

@@ -225,9 +225,11 @@ mod tests {
             is_dropped: false,
             access: None,
             database: None,
+            home: Some(7),
         };
         let access = Some(Access::of(20_000));
-        let silent = Namespace { comment: None, is_dropped: true, access, ..namespace.clone() };
+        let silent =
+            Namespace { comment: None, is_dropped: true, access, home: None, ..namespace.clone() };
         let membership = Membership { role: 10, is_admin: true, grantor: 10 };
         let text = |text: &str| Some(text.to_owned());
         let role = Role {
@@ -258,6 +260,7 @@ mod tests {
             version: 2,
             name,
             comment: text("all"),
+            home: Some(8),
             access,
             ..Database::clone(Database::first())
         };

@@ -28,6 +28,8 @@ pub enum Term {
     DefaultsFrom(u32),
     /// It is a distributed table or a reference table.
     NotLocal,
+    /// It is a schema or a database with a home.
+    HasHome,
     /// The table has row security enabled.
     RowSecurity,
     /// The table is bound to Redis keys.
@@ -87,9 +89,15 @@ fn terms_of(object: &Object) -> Vec<Term> {
         }
         Object::Namespace(schema) => {
             let owner = schema.access.iter().map(|it| Term::Owner(it.owner));
-            return owner.chain([Term::name("", &schema.name)]).collect();
+            return owner
+                .chain([Term::name("", &schema.name)])
+                .chain(schema.home.map(|_| Term::HasHome))
+                .collect();
         }
-        Object::Database(database) => return vec![Term::Owner(database.access.owner)],
+        Object::Database(database) => {
+            let owner = Term::Owner(database.access.owner);
+            return [owner].into_iter().chain(database.home.map(|_| Term::HasHome)).collect();
+        }
         Object::Role(_) => return Vec::new(),
     };
 

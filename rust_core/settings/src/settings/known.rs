@@ -97,6 +97,12 @@ pub(super) const THRESHOLDS: [&str; 3] = [
 /// Whether queries are split into fragments.
 const PUSHDOWN: &str = "phantom.pushdown";
 
+/// Whether new schemas get homes.
+const SCHEMA_HOMES: &str = "citus.enable_schema_based_sharding";
+
+/// Whether new databases get homes.
+const DATABASE_HOMES: &str = "phantom.database_homes";
+
 /// How many copies each shard gets when a table is distributed.
 const SHARD_COPIES: &str = "phantom.shard_copies";
 
@@ -161,6 +167,16 @@ impl super::Settings {
         let name = self.values.get(TEXT_CONFIG).and_then(|it| it.strip_prefix("pg_catalog."));
         let config = name.and_then(|name| TextConfig::named(name).ok());
         TextSettings { config: config.map_or(settings.config, |it| it.oid), ..settings }
+    }
+
+    /// The value of `citus.enable_schema_based_sharding`.
+    pub fn has_schema_homes(&self) -> bool {
+        self.values.get(SCHEMA_HOMES).is_some_and(|value| value == "on")
+    }
+
+    /// The value of `phantom.database_homes`.
+    pub fn has_database_homes(&self) -> bool {
+        self.values.get(DATABASE_HOMES).is_some_and(|value| value == "on")
     }
 
     /// The value of `phantom.pushdown`.
@@ -302,6 +318,8 @@ pub(super) static SETTINGS: &[Setting] = &[
     hidden(setting(IDEMPOTENCY_KEY, Kind::Short(64), "")),
     hidden(setting(LOGIN_FROM, Kind::Networks, "")),
     hidden(setting(super::routines::APPLIES_CHANGES, Kind::Bool, "off")),
+    hidden(setting(SCHEMA_HOMES, Kind::Bool, "off")),
+    hidden(setting(DATABASE_HOMES, Kind::Bool, "off")),
     hidden(setting(PUSHDOWN, Kind::Bool, "on")),
     hidden(setting(READ_STALENESS, Kind::Integer(0, INT_MAX, Unit::Milliseconds), READ_STALENESS_DEFAULT)),
     hidden(setting(REPAIR_AFTER, Kind::Integer(1_000, INT_MAX, Unit::Milliseconds), "300000")),

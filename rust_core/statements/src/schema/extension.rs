@@ -3,7 +3,7 @@
 //! Their types, functions and views are built in, and most work without them. Creating an extension only records it, as a
 //! schema with a reserved name, so that `pg_extension` and dumps show it.
 
-use phantom_query::catalog::{CatalogSnapshot, Distribution, Index, InvertedKind, Table};
+use phantom_query::catalog::{CatalogSnapshot, Index, InvertedKind, Table};
 use phantom_types::functions::extensions::{
     BTREE_GIN_MARKER, CITEXT_MARKER, HSTORE_MARKER, PG_TRGM_MARKER, PGCRYPTO_MARKER,
     UNACCENT_MARKER, UUID_OSSP_MARKER, marker_of_type,
@@ -104,7 +104,7 @@ impl Extension {
             let mut columns = table.columns.iter().filter(|column| !column.is_dropped);
             table.schema == self.marker
                 || table.indexes.iter().any(|index| self.has_class_of(index, table))
-                || self.marker == CITUS_SCHEMA && table.distribution != Distribution::Local
+                || self.marker == CITUS_SCHEMA && !table.is_plain()
                 || columns.any(|it| {
                     if it.ty.has_vectors() {
                         is_last_of_vectors

@@ -8,6 +8,9 @@ use phantom_query::catalog::{CatalogSnapshot, Table};
 /// The provider of these labels.
 pub const PROVIDER: &str = "phantom";
 
+/// The label of a schema with a home.
+pub const HOME: &str = "home";
+
 /// How a table is distributed.
 pub enum Label<'a> {
     /// A reference table.
@@ -18,7 +21,7 @@ pub enum Label<'a> {
         count: u16,
         /// Counts from 1 among the `colocations` of this many shards.
         colocation: usize,
-        /// The distribution column.
+        /// The distribution column; empty for a table in a home other than its schema's.
         column: &'a str,
     },
 }
@@ -52,11 +55,18 @@ impl fmt::Display for Label<'_> {
 
 /// The first table of each colocation of `count` shards, in the order of a dump.
 pub fn colocations(catalog: &CatalogSnapshot, count: u32) -> Vec<&Table> {
-    let has_count = |table: &&Table| table.sharding().is_some_and(|it| it.count == count);
+    let has_count = |table: &&Table| {
+        table.sharding().is_some_and(|it| it.count == count) && !is_at_home(catalog, table)
+    };
     let mut tables: Vec<&Table> =
         catalog.tables().map(|table| &**table).filter(has_count).collect();
     tables.sort_by(|a, b| (&a.schema, &a.name).cmp(&(&b.schema, &b.name)));
     let mut seen = Set::new();
     tables.retain(|table| seen.insert(table.sharding().map(|it| it.first_set)));
     tables
+}
+
+/// Whether a table is in the home of its schema or database, and so needs no label.
+pub fn is_at_home(catalog: &CatalogSnapshot, table: &Table) -> bool {
+    table.home().is_some() && table.home() == catalog.home_in(&table.schema)
 }

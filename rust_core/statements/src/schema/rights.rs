@@ -132,6 +132,7 @@ impl SchemaChange {
                 names.iter().try_for_each(|name| asked.may_drop(name, *kind))
             }
             Self::Distribution(change) => {
+                change.schema().map_or(Ok(()), |name| asked.owns_schema(name))?;
                 change.names().iter().try_for_each(|name| asked.owns(Some(name), Kind::Table))
             }
             Self::Namespace(NamespaceChange::Create { .. }) => asked.may_make_schemas(),

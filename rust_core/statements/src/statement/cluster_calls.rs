@@ -58,6 +58,7 @@ const fn inquiry(name: &'static str, parameters: &'static [Parameter]) -> Cluste
 /// `bigint[]`
 const BIGINTS: TypeId = TypeId(1016);
 const RELATION: Parameter = ("relation", TypeId::REGCLASS);
+const SCHEMA: Parameter = ("schema_id", TypeId::REGNAMESPACE);
 const THRESHOLD: Parameter = ("threshold", TypeId::FLOAT4);
 const MOVES_MAX: Parameter = ("max_shard_moves", TypeId::INT4);
 const EXCLUDED: Parameter = ("excluded_shard_list", BIGINTS);
@@ -85,7 +86,7 @@ pub static SUBSCRIPTIONS: ClusterFunction = inquiry("pg_subscription", &[]);
 
 /// A call means the first function of its name whose parameters fit its arguments.
 #[rustfmt::skip] // A line a function.
-static FUNCTIONS: [ClusterFunction; 15] = [
+static FUNCTIONS: [ClusterFunction; 17] = [
     action("citus_rebalance_start", &[STRATEGY, DRAIN_ONLY, MODE], 0),
     inquiry("citus_rebalance_status", &[("raw", TypeId::BOOL)]),
     inquiry("citus_rebalance_wait", &[]),
@@ -94,6 +95,8 @@ static FUNCTIONS: [ClusterFunction; 15] = [
     inquiry("get_rebalance_table_shards_plan", &[RELATION, THRESHOLD, MOVES_MAX, EXCLUDED, DRAIN_ONLY, STRATEGY]),
     action("citus_move_shard_placement", &[SHARD, ("source_node_name", TypeId::TEXT), ("source_node_port", TypeId::INT4), ("target_node_name", TypeId::TEXT), ("target_node_port", TypeId::INT4), MODE], 5),
     action("citus_move_shard_placement", &[SHARD, ("source_node_id", TypeId::INT4), ("target_node_id", TypeId::INT4), MODE], 3),
+    action("citus_schema_move", &[SCHEMA, ("target_node_name", TypeId::TEXT), ("target_node_port", TypeId::INT4), MODE], 3),
+    action("citus_schema_move", &[SCHEMA, ("target_node_id", TypeId::INT4), MODE], 2),
     action("citus_drain_node", &[HOST, PORT, MODE, STRATEGY], 2),
     action("citus_remove_node", &[HOST, PORT], 2),
     action("pg_reload_conf", &[], 0),
@@ -153,8 +156,10 @@ impl ClusterCall {
         let mut given = Vec::new();
         for (argument, (name, ty)) in self.arguments.iter().zip(self.function.parameters) {
             let mut value = scope.value(argument, &NoColumns)?;
-            if let Some(table) = value.as_str().filter(|_| *ty == TypeId::REGCLASS) {
-                value = format::read_text(TypeId::REGCLASS, NO_TYPMOD, table, eval)?;
+            if let Some(name) =
+                value.as_str().filter(|_| matches!(*ty, TypeId::REGCLASS | TypeId::REGNAMESPACE))
+            {
+                value = format::read_text(*ty, NO_TYPMOD, name, eval)?;
             }
             let mut text = String::new();
             match value {

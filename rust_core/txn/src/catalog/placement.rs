@@ -110,6 +110,8 @@ impl Catalog {
         {
             sizes.extend(table.sets().map(|set| (table.oid, set, self.shard_bytes(table, set))));
         }
+        // A home is in use even without tables.
+        sizes.extend(self.snapshot().homes().map(|(oid, set)| (oid, set, 0)));
         let mut bytes = Vec::new();
         Encoder::new(&mut bytes).encode(sizes).expect(WRITES);
         bytes

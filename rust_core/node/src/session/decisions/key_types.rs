@@ -36,7 +36,7 @@ fn unsupported_key(table: &Table, types: &CatalogView) -> Option<&'static str> {
     let partition_keys = table.partitioning.iter().flat_map(|it| &it.keys);
     let columns = (unique.clone().flat_map(phantom_query::catalog::Index::columns))
         .chain(table.primary_key.iter().copied())
-        .chain(table.sharding().map(|it| it.column));
+        .chain(table.hashing().map(|it| it.column));
     let expressions = unique.flat_map(|it| &it.expressions).chain(partition_keys.clone());
     let mut compared =
         columns.filter_map(|it| Some(table.column(it)?.ty)).chain(expressions.map(|it| it.ty));

@@ -15,6 +15,7 @@ mod calls;
 pub mod change;
 mod cursors;
 mod distribution;
+pub(super) mod homes;
 mod key_casts;
 mod key_types;
 pub(super) mod lookups;

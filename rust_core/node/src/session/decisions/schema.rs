@@ -125,6 +125,7 @@ impl Sessions {
             session.pg.use_temporary();
         }
         running.procedure = Procedure::SchemaChange(Box::new(Change::deciding(catalog, database)));
+        let body = super::homes::request(body, session, &self.catalogs);
         self.ask(id, "schema", body);
     }
 
@@ -219,13 +220,14 @@ impl Session {
         applied: &Catalog,
         decision: Decision,
     ) -> Result<Option<ChangeStep>> {
-        let Decision { objects, notices, steps } = decision;
+        let Decision { mut objects, notices, steps } = decision;
         let filling = Filling::of(applied, services, self);
         let Some(running) = self.running.as_mut() else { return Ok(None) };
         let body = running.statement.as_ref().map(|statement| &statement.body);
         let empties = matches!(body, Some(Body::Schema(SchemaChange::Truncate(_))));
         let Some(change) = running.procedure.change_mut() else { return Ok(None) };
         let Some((catalog, database)) = change.basis() else { return Ok(None) };
+        super::homes::inherit(&catalog, &mut objects);
 
         // Refuse a change that an open cursor or an older member forbids.
         if let Some(Body::Schema(bound)) = body {
@@ -356,6 +358,7 @@ fn check_features(
 ) -> Result<()> {
     let needed = needs(objects)
         | statement.map_or(0, |statement| statement.additions)
+        | super::homes::needs(objects)
         | super::key_casts::needs(catalog, objects)
         | super::stored_texts::needs(catalog, objects);
     require_features(needed, features).map_err(|refused| refused.to_client_error())

@@ -434,7 +434,10 @@ impl Sessions {
             }
             Answer::Change(decision) => self.write_change(services, id, decision),
             Answer::Lookups(wanted) => match super::decisions::lookups::answer(session, &wanted) {
-                Ok(body) => self.ask(id, "schema", body),
+                Ok(body) => {
+                    let body = super::decisions::homes::request(body, session, &self.catalogs);
+                    self.ask(id, "schema", body);
+                }
                 Err(error) => self.fail_running(services, id, error),
             },
             Answer::Called(rows, notices) => {

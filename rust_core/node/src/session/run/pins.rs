@@ -91,6 +91,9 @@ pub fn set_of_pins(
     if !has_values || !can_run_in_a_shard(planned) {
         return None;
     }
+    if let Some(set) = home_of(planned) {
+        return Some(set);
+    }
     let eval = EvalContext { meter: Meter::brief(), ..query.eval.clone() };
     eval.draws.add(query.values.clone());
     let scope = Scope::new(parameters, &eval);
@@ -101,6 +104,13 @@ pub fn set_of_pins(
     };
     let mut distributed = planned.tables.iter().filter(|table| table.is_distributed());
     (distributed.all(|table| table.sets().contains(&set)) && !eval.meter.ran_out()).then_some(set)
+}
+
+/// The home of all distributed tables of a statement, if they share one.
+pub fn home_of(planned: &Planned) -> Option<u32> {
+    let mut homes = planned.tables.iter().filter(|it| it.is_distributed()).map(|it| it.home());
+    let first = homes.next()??;
+    homes.all(|it| it == Some(first)).then_some(first)
 }
 
 /// Whether an INSERT by key has parents in local or reference tables, which only the executor can read in a shard.
@@ -119,7 +129,7 @@ pub fn has_scans_to_pin(planned: &Planned) -> bool {
 pub fn may_narrow(planned: &Planned) -> bool {
     // A statement with effects could not run again once a row has left those shards.
     let keeps_shard = |write: &bound::Query| {
-        let column = planned.tables[usize::from(write.target)].sharding().map(|it| it.column);
+        let column = planned.tables[usize::from(write.target)].hashing().map(|it| it.column);
         match &write.command {
             Command::Update { assignments } => {
                 assignments.iter().all(|(attnum, _)| Some(*attnum) != column)
@@ -162,7 +172,7 @@ fn is_ordinary(query: &bound::Query) -> bool {
 /// The one set of the rows that an INSERT lists.
 fn set_of_rows(planned: &Planned, scope: &Scope<'_>) -> Option<u32> {
     let Command::Insert(insert) = &planned.query.command else { return None };
-    let sharding = planned.tables.first()?.sharding()?;
+    let sharding = planned.tables.first()?.hashing()?;
     let mut sets = insert.rows.iter().map(|row| {
         let value = row.get(usize::from(sharding.column) - 1)?;
         let is_known = is_next_value(value) || !value.draws() && !value.reads_columns();
@@ -210,7 +220,7 @@ fn has_colocated_keys(planned: &Planned) -> bool {
         })
     };
     let has_local_duplicates = |table: &Arc<Table>| {
-        let column = table.sharding().map(|it| it.column);
+        let column = table.hashing().map(|it| it.column);
         column.is_none_or(|column| {
             table.deferrable_keys().all(|key| key.columns().any(|it| it == column))
         })

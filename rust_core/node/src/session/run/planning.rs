@@ -12,7 +12,7 @@ use phantom_sql::settings::Freshness;
 use phantom_sql::statement::Planned;
 use phantom_txn::span::{Plan, encode_facts};
 
-use super::pins::has_scans_to_pin;
+use super::pins::{has_scans_to_pin, home_of};
 use super::placing::is_distributed;
 use crate::session::decisions::encode_query;
 use crate::session::decisions::routes::Route;
@@ -33,7 +33,11 @@ fn plannable(planned: &Arc<Planned>) -> Option<&Arc<Planned>> {
     let has_stored_rows = !query.asks.catalog
         && !query.signals_sessions
         && query.tables.iter().all(|table| table.colocation != NO_COLOCATION);
-    if query.point.is_some() || query.tables.is_empty() || !has_stored_rows {
+    if query.point.is_some()
+        || query.tables.is_empty()
+        || !has_stored_rows
+        || home_of(query).is_some()
+    {
         return None;
     }
     let gains = if query.takes_locks() {

@@ -13,6 +13,8 @@
 //! ```
 //!
 //! So every entry lies in the shard of its row, except those of a global index.
+//!
+//! A table in a *home* has one shard and no distribution column. Its keys are those of a local table.
 
 #[cfg(test)]
 mod tests;
@@ -27,7 +29,7 @@ use phantom_types::codec::key;
 use phantom_types::{Datum, TypeId};
 
 use super::descriptor::{counted, skip};
-use super::{ForeignKey, Index, Table};
+use super::{CatalogSnapshot, ForeignKey, Index, Table, Term};
 use crate::equality::same_keys;
 
 /// The first set that holds a shard.
@@ -37,6 +39,7 @@ pub const SHARD_COUNT_MAX: u32 = 256;
 
 const REFERENCE: u8 = 1;
 const HASH: u8 = 2;
+const HOME: u8 = 3;
 
 /// Where the rows of a table are.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -46,14 +49,14 @@ pub enum Distribution {
     Local,
     /// The same, marked by `create_reference_table`. Every node has a replica of that set.
     Reference,
-    /// Spread over shards by the hash of a column.
+    /// Spread over shards by the hash of a column, or whole in a home.
     Hash(Sharding),
 }
 
 /// The shards of a distributed table.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Sharding {
-    /// The number of the distribution column.
+    /// The number of the distribution column; 0 in a home.
     pub column: u16,
     /// The set of shard 0.
     pub first_set: u32,
@@ -114,9 +117,14 @@ impl Sharding {
 }
 
 impl Distribution {
+    /// A whole table in one set.
+    pub fn home(set: u32) -> Self {
+        Self::Hash(Sharding::new(0, set, 1))
+    }
+
     /// The distribution of the relation that holds the entries of an index.
     pub(super) fn of_index(index: &Index, table: &Table) -> Self {
-        let Some(sharding) = table.sharding() else { return table.distribution.clone() };
+        let Some(sharding) = table.hashing() else { return table.distribution.clone() };
         let types = index.parts().map(|(key, expression)| {
             expression.map_or_else(|| table.column_type(key.column), |expression| expression.ty)
         });
@@ -135,11 +143,14 @@ impl Distribution {
         Self::Hash(Sharding { entries: Some(route), ..sharding.clone() })
     }
 
-    /// Writes null, [1] for a reference table, or [2, column, first set, count].
+    /// Writes null, [1] for a reference table, [2, column, first set, count], or [3, set] for a home.
     pub fn write<W: Write>(&self, out: &mut Encoder<W>) -> Result<(), EncodeError<W::Error>> {
         match self {
             Self::Local => out.null(),
             Self::Reference => out.array(1)?.u8(REFERENCE),
+            Self::Hash(Sharding { column: 0, first_set, .. }) => {
+                out.array(2)?.u8(HOME)?.u32(*first_set)
+            }
             Self::Hash(Sharding { column, first_set, count, .. }) => {
                 out.array(4)?.u8(HASH)?.u16(*column)?.u32(*first_set)?.u32(*count)
             }
@@ -152,6 +163,10 @@ impl Distribution {
         let fields = counted(input)?;
         match input.u8()? {
             REFERENCE => skip(input, fields, 1).map(|()| Self::Reference),
+            HOME => {
+                let set = read_home(input)?;
+                skip(input, fields, 2).map(|()| Self::home(set))
+            }
             HASH => {
                 let (column, first_set, count) = (input.u16()?, input.u32()?, input.u32()?);
                 skip(input, fields, 4)?;
@@ -167,12 +182,27 @@ impl Distribution {
     }
 }
 
+impl CatalogSnapshot {
+    /// The OID and the set of each schema and database with a home.
+    pub fn homes(&self) -> impl Iterator<Item = (u32, u32)> {
+        self.find(Term::HasHome).filter_map(|oid| {
+            let of_schema = self.namespace_by_oid(oid).and_then(|it| it.home);
+            Some((oid, of_schema.or_else(|| self.database_by_oid(oid)?.home)?))
+        })
+    }
+
+    /// The home of a schema's new tables.
+    pub fn home_in(&self, schema: &str) -> Option<u32> {
+        self.namespace(schema).and_then(|it| it.home).or(self.database().home)
+    }
+}
+
 impl Index {
     /// Whether its entries may lie in other shards than their rows: it is unique, the table is distributed, and
     /// the distribution column is none of its key columns.
     pub fn is_global(&self, table: &Table) -> bool {
         let lacks = |sharding: &Sharding| self.columns().all(|column| column != sharding.column);
-        self.is_unique && table.sharding().is_some_and(lacks)
+        self.is_unique && table.hashing().is_some_and(lacks)
     }
 }
 
@@ -191,7 +221,22 @@ impl Table {
         }
     }
 
-    /// Whether it is spread over shards. A reference table is not.
+    /// Its shards, if it has a distribution column.
+    pub fn hashing(&self) -> Option<&Sharding> {
+        self.sharding().filter(|it| it.column != 0)
+    }
+
+    /// The set that holds the whole table, if it is in a home.
+    pub fn home(&self) -> Option<u32> {
+        self.sharding().filter(|it| it.column == 0).map(|it| it.first_set)
+    }
+
+    /// Whether it is local or in a home, so that none of the rules for shards and reference tables apply.
+    pub fn is_plain(&self) -> bool {
+        self.hashing().is_none() && !self.is_reference()
+    }
+
+    /// Whether its rows are in shards or in a home. Those of a reference table are not.
     pub fn is_distributed(&self) -> bool {
         self.sharding().is_some()
     }
@@ -208,7 +253,10 @@ impl Table {
 
     /// Whether each row lies in the shard of its parent under one of its foreign keys.
     pub fn is_colocated_by(&self, key: &ForeignKey, parent: &Self) -> bool {
-        self.sharding().zip(parent.sharding()).is_some_and(|(own, other)| {
+        if self.home().is_some() {
+            return self.home() == parent.home();
+        }
+        self.hashing().zip(parent.hashing()).is_some_and(|(own, other)| {
             let mut pairs = key.columns.iter().zip(&key.parent_columns);
             own.sets() == other.sets()
                 && same_keys(self.column_type(own.column), parent.column_type(other.column))
@@ -259,7 +307,7 @@ impl Table {
 
     /// The set that holds a key. Bytes that are no key of it get some set of the table.
     pub fn set_of(&self, key: &[u8]) -> u32 {
-        let Some(sharding) = self.sharding() else { return self.colocation };
+        let Some(sharding) = self.hashing() else { return self.sets().start };
         let is_hidden = match &sharding.entries {
             None => self.primary_key.is_empty(),
             Some(route) => *route == EntryRoute::HiddenId,
@@ -275,7 +323,7 @@ impl Table {
     /// have the same distribution value, else all.
     pub fn sets_of_span(&self, start: Option<&[u8]>, end: Option<&[u8]>) -> Range<u32> {
         let only = || {
-            let (sharding, start, end) = (self.sharding()?, start?, end?);
+            let (sharding, start, end) = (self.hashing()?, start?, end?);
             let hashed = match &sharding.entries {
                 Some(EntryRoute::Global(types)) => 0..unique_key_len(types, start)?,
                 _ => self.routing_column(sharding, start)?,
@@ -288,13 +336,13 @@ impl Table {
 
     /// Whether assigning a column may give a row another key.
     pub fn is_key_column(&self, attnum: u16) -> bool {
-        self.primary_key.contains(&attnum) || self.sharding().is_some_and(|it| it.column == attnum)
+        self.primary_key.contains(&attnum) || self.hashing().is_some_and(|it| it.column == attnum)
     }
 
     /// The key of a new row of a table without a primary key: its id, and the hash bits if it is distributed.
     #[inline]
     pub fn hidden_key(&self, mut id: Vec<u8>, row: &[Datum]) -> Vec<u8> {
-        if let Some(sharding) = self.sharding() {
+        if let Some(sharding) = self.hashing() {
             let value = row.get(usize::from(sharding.column) - 1).expect("a row has all columns");
             id.extend(high_bits(key::hash(value)).to_be_bytes());
         }
@@ -304,7 +352,7 @@ impl Table {
     /// The key of such a row after an update: the same id, with the hash bits of the new values.
     #[inline]
     pub fn updated_hidden_key(&self, key: &[u8], row: &[Datum]) -> Vec<u8> {
-        let id = key.split_last_chunk::<2>().filter(|_| self.is_distributed());
+        let id = key.split_last_chunk::<2>().filter(|_| self.hashing().is_some());
         self.hidden_key(id.map_or(key, |(id, _)| id).to_vec(), row)
     }
 
@@ -327,6 +375,13 @@ impl Table {
     fn column_type(&self, attnum: u16) -> TypeId {
         self.column(attnum).expect("a descriptor's keys name its columns").ty
     }
+}
+
+/// Reads the set of a home.
+pub(super) fn read_home(input: &mut Decoder<'_>) -> Result<u32, DecodeError> {
+    let set =
+        Some(input.u32()?).filter(|it| (FIRST_SHARD_SET..u32::MAX - SHARD_COUNT_MAX).contains(it));
+    set.ok_or_else(|| DecodeError::message("invalid home"))
 }
 
 fn high_bits(hash: u64) -> u16 {

@@ -40,6 +40,8 @@ pub struct Database {
     pub settings: Vec<(u32, String, String)>,
     /// The privileges on new objects.
     pub default_access: Vec<DefaultAccess>,
+    /// The set that holds its new tables, unless their schemas have homes.
+    pub home: Option<u32>,
 }
 
 /// The result of ALTER DEFAULT PRIVILEGES for one creating role, schema and kind of object.
@@ -108,6 +110,7 @@ impl Database {
                 access,
                 settings,
                 default_access,
+                home: None,
             })
         });
         &FIRST
@@ -161,7 +164,10 @@ impl Database {
         &self,
         out: &mut Encoder<&mut Vec<u8>>,
     ) -> Result<(), minicbor::encode::Error<std::convert::Infallible>> {
-        out.array(8 + Self::OWN_FIELDS + 2 * u64::from(self.has_defaults()))?;
+        let writes_defaults = self.has_defaults() || self.home.is_some();
+        out.array(
+            8 + Self::OWN_FIELDS + 2 * u64::from(writes_defaults) + u64::from(self.home.is_some()),
+        )?;
         out.u32(1)?.u32(self.oid)?.u32(self.version)?.u32(0)?;
         out.u32(CATALOG_SET)?.u8(DATABASE)?.str("")?.str(&self.name)?;
         match &self.comment {
@@ -169,10 +175,10 @@ impl Database {
             None => out.null()?,
         };
         out.encode(&self.access)?;
-        if self.has_defaults() {
+        if writes_defaults {
             out.encode(&self.settings)?.encode(&self.default_access)?;
         }
-        Ok(())
+        self.home.map_or(Ok(()), |set| out.u32(set).map(drop))
     }
 
     pub(in crate::catalog) fn read(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
@@ -196,8 +202,11 @@ impl Database {
             settings = input.decode()?;
             default_access = input.decode()?;
         }
-        skip(input, fields, 10 + Self::OWN_FIELDS)?;
-        Ok(Self { oid, version, name, comment, access, settings, default_access })
+        let home = (fields > 10 + Self::OWN_FIELDS)
+            .then(|| crate::catalog::distribution::read_home(input))
+            .transpose()?;
+        skip(input, fields, 11 + Self::OWN_FIELDS)?;
+        Ok(Self { oid, version, name, comment, access, settings, default_access, home })
     }
 }
 

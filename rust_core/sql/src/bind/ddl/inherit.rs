@@ -90,14 +90,14 @@ pub(super) fn altering(table: &Table, commands: Vec<AlterTableCmd>) -> Result<St
 
 /// The step that distributes a local partition like its parent, unless that is local too.
 fn distributing(table: &Table, parent: &Table) -> Option<Step> {
-    if table.is_distributed() || table.is_reference() {
+    if !table.is_plain() {
         return None;
     }
     let [own, of] = [table, parent].map(|it| name_of(it).replace('\'', "''"));
     let call = if parent.is_reference() {
         format!("create_reference_table('{own}')")
     } else {
-        let column = parent.column(parent.sharding()?.column)?.name.replace('\'', "''");
+        let column = parent.column(parent.hashing()?.column)?.name.replace('\'', "''");
         format!("create_distributed_table('{own}', '{column}', colocate_with => '{of}')")
     };
     Some(Step::of(format!("SELECT pg_catalog.{call}")))

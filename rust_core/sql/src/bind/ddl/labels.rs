@@ -1,4 +1,4 @@
-//! `SECURITY LABEL FOR phantom ON TABLE`, which distributes a table. `schema::labels` has the form of the label.
+//! `SECURITY LABEL FOR phantom`, which distributes a table or a schema. `schema::labels` has the form of the label.
 
 use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, ObjectType};
@@ -8,7 +8,7 @@ use phantom_query::catalog::Table;
 use phantom_types::{Datum, TypeId, quoted};
 
 use crate::bind::{Binder, inner, objects, strings_of};
-use crate::schema::labels::{Label, PROVIDER, colocations};
+use crate::schema::labels::{HOME, Label, PROVIDER, colocations};
 use crate::schema::{DistributionChange, DistributionFunction, SchemaChange};
 use crate::statement::Body;
 
@@ -16,6 +16,12 @@ pub(in crate::bind) fn security_label(
     binder: &mut Binder<'_>,
     statement: &protobuf::SecLabelStmt,
 ) -> Result<Body> {
+    if statement.provider == PROVIDER
+        && statement.objtype() == ObjectType::ObjectSchema
+        && let Some(Node::String(name)) = inner(statement.object.as_deref())
+    {
+        return schema_label(&name.sval, &statement.label);
+    }
     let is_ours = statement.provider == PROVIDER && statement.objtype() == ObjectType::ObjectTable;
     let (true, Some(Node::List(names))) = (is_ours, inner(statement.object.as_deref())) else {
         return Err(Error::unsupported("SECURITY LABEL"));
@@ -37,9 +43,13 @@ pub(in crate::bind) fn security_label(
             Label::Hash { count, colocation, column } => {
                 let peer = colocate_with(binder, &table, column, (count, colocation));
                 // A table to be colocated with decides the count.
-                let count =
-                    if peer.contains('.') { Datum::Null } else { Datum::Int4(count.into()) };
-                values.extend([Datum::text(column), Datum::Null, Datum::text(&peer), count]);
+                let count = if peer.contains('.') || column.is_empty() {
+                    Datum::Null
+                } else {
+                    Datum::Int4(count.into())
+                };
+                let column = if column.is_empty() { Datum::Null } else { Datum::text(column) };
+                values.extend([column, Datum::Null, Datum::text(&peer), count]);
                 DistributionFunction::Distribute
             }
         },
@@ -51,6 +61,24 @@ pub(in crate::bind) fn security_label(
     Ok(Body::Schema(SchemaChange::Distribution(Box::new(change))))
 }
 
+fn schema_label(name: &str, label: &str) -> Result<Body> {
+    let function = match label {
+        HOME => DistributionFunction::DistributeSchema,
+        "" => DistributionFunction::UndistributeSchema,
+        _ => {
+            let message = format!("invalid security label \"{label}\"");
+            return Err(
+                Error::new(sqlstate::INVALID_PARAMETER_VALUE, message).with_hint("Use 'home'.")
+            );
+        }
+    };
+    let change = DistributionChange::new(
+        function,
+        vec![Expr::constant(Datum::text(&quoted(name)), TypeId::TEXT)],
+    );
+    Ok(Body::Schema(SchemaChange::Distribution(Box::new(change))))
+}
+
 /// The `colocate_with` argument that adds a table to the colocation group with this number, or
 /// starts that group.
 fn colocate_with(
@@ -59,12 +87,10 @@ fn colocate_with(
     column: &str,
     (count, number): (u16, usize),
 ) -> String {
-    let Some(own) = table.attnum(column).and_then(|attnum| table.column(attnum)) else {
-        return "default".to_owned();
-    };
+    let own = table.attnum(column).and_then(|attnum| table.column(attnum));
     let fits = |other: &&Table| {
         let column = other.sharding().and_then(|sharding| other.column(sharding.column));
-        column.is_some_and(|it| it.ty == own.ty)
+        column.map(|it| it.ty) == own.map(|it| it.ty)
     };
     let known = colocations(binder.context.catalog, count.into());
     match known.get(number - 1).copied().filter(fits) {

@@ -6,8 +6,7 @@ use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, Set, sqlstate};
 use phantom_query::bound::{Expr, ExprKind};
 use phantom_query::catalog::{
-    BoundValue, Distribution, Hint, KeyExpression, Partition, PartitionBound, Partitioning,
-    Strategy, Table,
+    BoundValue, Hint, KeyExpression, Partition, PartitionBound, Partitioning, Strategy, Table,
 };
 use phantom_query::partition_map::PartitionMap;
 use phantom_query::scalar::{NoColumns, Scope};
@@ -355,7 +354,7 @@ fn check_attachable(child: &Table, parent: &Table) -> Result<()> {
     let shards = |it: &Table| {
         (
             it.is_reference(),
-            it.sharding().map(|of| (of.sets(), it.column(of.column).map(|it| it.name.clone()))),
+            it.hashing().map(|of| (of.sets(), it.column(of.column).map(|it| it.name.clone()))),
         )
     };
     let message = match () {
@@ -372,7 +371,7 @@ fn check_attachable(child: &Table, parent: &Table) -> Result<()> {
                 lifetime(parent)
             )
         }
-        () if child.distribution != Distribution::Local && shards(child) != shards(parent) => {
+        () if !child.is_plain() && shards(child) != shards(parent) => {
             return Err(invalid_bound(format!("table \"{name}\" is not distributed like \"{of}\""))
                 .with_hint("Call undistribute_table() first. A local table is distributed when it is attached."));
         }

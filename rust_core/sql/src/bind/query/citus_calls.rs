@@ -161,7 +161,7 @@ fn distribution_argument(
         return Err(binder.unsupported(location, what));
     }
     // A table's name is looked up when the call runs, in the newest catalog.
-    let is_name = ty == TypeId::REGCLASS && value.ty.is_text();
+    let is_name = matches!(ty, TypeId::REGCLASS | TypeId::REGNAMESPACE) && value.ty.is_text();
     let ty = if is_name { TypeId::TEXT } else { ty };
     let value = binder.coerce(value, ty, NO_TYPMOD, Context::Assignment, location)?;
     Ok(formulas::settled(binder, value)?.0)

@@ -28,7 +28,7 @@ pub fn encode(message: &impl Serialize) -> Vec<u8> {
 }
 
 /// A byte string in a message. Most hold a descriptor, or a part of one, in its stored form.
-struct Bytes(Vec<u8>);
+pub(super) struct Bytes(pub Vec<u8>);
 
 impl Serialize for Bytes {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
@@ -57,7 +57,7 @@ impl Bytes {
         Self::written(|out| check.write(out))
     }
 
-    fn descriptor(object: &(impl Clone + Into<Object>)) -> Self {
+    pub fn descriptor(object: &(impl Clone + Into<Object>)) -> Self {
         Self(object.clone().into().encode())
     }
 }

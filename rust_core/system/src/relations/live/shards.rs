@@ -8,7 +8,8 @@ use std::ops::RangeInclusive;
 use phantom_base::{Error, Map, Result, sqlstate};
 use phantom_query::catalog::system::relation;
 use phantom_query::catalog::system::rows::Rows;
-use phantom_query::catalog::{CatalogSnapshot, Distribution, Table};
+use phantom_query::catalog::{CatalogSnapshot, Distribution, Table, Term};
+use phantom_sql::schema::labels::is_at_home;
 use phantom_sql::statement::cluster_calls::{PREPARED_XACTS, SUBSCRIPTION_VIEWS};
 use phantom_types::{Datum, EncodedRows, EvalContext, NO_TYPMOD, format, quoted, size_pretty};
 
@@ -83,7 +84,10 @@ fn shards(catalog: &CatalogSnapshot) -> impl Iterator<Item = Shard<'_>> {
     tables(catalog).flat_map(|table| table.sets().map(move |set| Shard { table, set }))
 }
 
-fn kind(table: &Table) -> &'static str {
+fn kind(catalog: &CatalogSnapshot, table: &Table) -> &'static str {
+    if is_at_home(catalog, table) {
+        return "schema";
+    }
     if table.is_distributed() { "distributed" } else { "reference" }
 }
 
@@ -105,6 +109,7 @@ fn column_name(table: &Table) -> Option<&str> {
 pub fn shard_id(table: &Table, value: &Datum, eval: &EvalContext) -> Result<Option<i64>> {
     let set = match &table.distribution {
         Distribution::Reference => table.colocation,
+        Distribution::Hash(sharding) if table.home().is_some() => sharding.first_set,
         Distribution::Hash(sharding) if !value.is_null() => {
             let ty = table.column(sharding.column).expect("a descriptor has the column").ty;
             let mut text = String::new();
@@ -134,7 +139,8 @@ pub(crate) fn pg_dist_colocation(catalog: &CatalogSnapshot, rows: &mut Rows) -> 
 
 pub(crate) fn pg_dist_partition(catalog: &CatalogSnapshot, rows: &mut Rows) -> Result<()> {
     tables(catalog).try_for_each(|table| {
-        let (method, model) = if table.is_distributed() { ("h", "s") } else { ("n", "t") };
+        let method = if table.hashing().is_some() { "h" } else { "n" };
+        let model = if table.is_distributed() { "s" } else { "t" };
         rows.add(&[
             ("logicalrelid", table.oid.into()),
             ("partmethod", method.into()),
@@ -149,7 +155,7 @@ pub(crate) fn pg_dist_shard(catalog: &CatalogSnapshot, rows: &mut Rows) -> Resul
     shards(catalog).try_for_each(|shard| {
         // Citus shows hashes as signed numbers of 32 bits.
         let hash = |bits: u32| (i64::from(bits) << 16) + i64::from(i32::MIN);
-        let bits = shard.table.sharding().map(|sharding| sharding.bits_of_shard(shard.index()));
+        let bits = shard.table.hashing().map(|sharding| sharding.bits_of_shard(shard.index()));
         let min = bits.as_ref().map(|bits| hash(bits.start).to_string());
         let max = bits.as_ref().map(|bits| (hash(bits.end) - 1).to_string());
         rows.add(&[
@@ -173,6 +179,7 @@ impl Cluster<'_> {
             "pg_dist_node" => self.pg_dist_node(&mut rows),
             "pg_dist_placement" => self.pg_dist_placement(&mut rows),
             "citus_tables" => self.citus_tables(&mut rows),
+            "citus_schemas" => self.citus_schemas(&mut rows),
             "citus_shards" => self.citus_shards(&mut rows),
             "citus_shard_sizes" => self.citus_shard_sizes(&mut rows),
             "citus_get_active_worker_nodes" => self.active_nodes(&mut rows),
@@ -237,7 +244,7 @@ impl Cluster<'_> {
             let owner = self.catalog.role_by_oid(table.access.owner);
             rows.add(&[
                 ("table_name", table.oid.into()),
-                ("citus_table_type", kind(table).into()),
+                ("citus_table_type", kind(self.catalog, table).into()),
                 ("distribution_column", column_name(table).unwrap_or("<none>").into()),
                 ("colocation_id", colocation_id(table).into()),
                 ("table_size", size_pretty(size.into()).as_str().into()),
@@ -245,6 +252,25 @@ impl Cluster<'_> {
                 ("table_owner", owner.map(|role| &role.name).into()),
             ])
         })
+    }
+
+    fn citus_schemas(&self, rows: &mut Rows) -> Result<()> {
+        for (oid, set) in self.catalog.homes() {
+            let Some(schema) = self.catalog.namespace_by_oid(oid) else { continue };
+            let tables = self
+                .catalog
+                .tables_with(Term::Schema(schema.name.clone()))
+                .filter(|it| it.home() == Some(set));
+            let size: i64 = tables.map(|table| self.size_of(&Shard { table, set })).sum();
+            let owner = schema.access.as_ref().and_then(|it| self.catalog.role_by_oid(it.owner));
+            rows.add(&[
+                ("schema_name", oid.into()),
+                ("colocation_id", (i64::from(set) * ID_FACTOR + 1).into()),
+                ("schema_size", size_pretty(size.into()).as_str().into()),
+                ("schema_owner", owner.map(|role| &role.name).into()),
+            ])?;
+        }
+        Ok(())
     }
 
     fn citus_shards(&self, rows: &mut Rows) -> Result<()> {
@@ -259,7 +285,7 @@ impl Cluster<'_> {
                     ("table_name", table.oid.into()),
                     ("shardid", shard.id().into()),
                     ("shard_name", (&name).into()),
-                    ("citus_table_type", kind(table).into()),
+                    ("citus_table_type", kind(self.catalog, table).into()),
                     ("colocation_id", colocation_id(table).into()),
                     ("nodename", (&node.host).into()),
                     ("nodeport", node.port.into()),

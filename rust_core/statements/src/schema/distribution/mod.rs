@@ -9,102 +9,26 @@
 //! fills it before the descriptors are written. Otherwise the old rows are a hidden table with the old
 //! distribution until the steps have copied and dropped them.
 
+mod functions;
+mod request;
+mod schemas;
+
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Result, Set, sqlstate};
 use phantom_query::bound::Expr;
 use phantom_query::catalog::{
-    CatalogSnapshot, Column, Distribution, NO_COLOCATION, Parameter, SHARD_COUNT_MAX, Sharding,
-    Table,
+    CatalogSnapshot, Column, Distribution, NO_COLOCATION, Namespace, Parameter, SHARD_COUNT_MAX,
+    Sharding, Table,
 };
 use phantom_query::scalar::{NoColumns, Scope};
 use phantom_types::{Datum, EvalContext, NO_TYPMOD, TypeId, format, is_temporary, quoted};
 use serde::Serialize;
 
+pub use self::functions::DistributionFunction;
+pub use self::request::with_home;
+use self::request::{Colocation, NO_COLUMN, ShardRequest, column_type};
+use super::message::Bytes;
 use super::{Step, TableName};
-
-/// A function of Citus that changes a distribution.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum DistributionFunction {
-    /// `create_distributed_table`
-    Distribute,
-    /// `create_distributed_table_concurrently`
-    DistributeConcurrently,
-    /// `create_reference_table`
-    Reference,
-    /// `undistribute_table`
-    Undistribute,
-    /// `alter_distributed_table`
-    Alter,
-    /// `citus_add_local_table_to_metadata`. Every node already serves local tables, so it only checks.
-    AddLocal,
-    /// `truncate_local_data_after_distributing_table`. Distributing leaves no local rows, so it only checks.
-    TruncateLocal,
-    /// `create_distributed_function`. Every node already has all routines, so it only checks.
-    Function,
-}
-
-impl DistributionFunction {
-    /// The function of this name.
-    pub fn named(name: &str) -> Option<Self> {
-        let all = [
-            Self::Distribute,
-            Self::DistributeConcurrently,
-            Self::Reference,
-            Self::Undistribute,
-            Self::Alter,
-            Self::AddLocal,
-            Self::TruncateLocal,
-            Self::Function,
-        ];
-        all.into_iter().find(|function| function.tag().strip_suffix("()") == Some(name))
-    }
-
-    /// Its name in messages.
-    pub fn tag(self) -> &'static str {
-        match self {
-            Self::Distribute => "create_distributed_table()",
-            Self::DistributeConcurrently => "create_distributed_table_concurrently()",
-            Self::Reference => "create_reference_table()",
-            Self::Undistribute => "undistribute_table()",
-            Self::Alter => "alter_distributed_table()",
-            Self::AddLocal => "citus_add_local_table_to_metadata()",
-            Self::TruncateLocal => "truncate_local_data_after_distributing_table()",
-            Self::Function => "create_distributed_function()",
-        }
-    }
-
-    /// The names and types of its parameters.
-    pub fn parameters(self) -> &'static [(&'static str, TypeId)] {
-        const TABLE: (&str, TypeId) = ("table_name", TypeId::REGCLASS);
-        const COLUMN: (&str, TypeId) = ("distribution_column", TypeId::TEXT);
-        const COLOCATE: (&str, TypeId) = ("colocate_with", TypeId::TEXT);
-        const COUNT: (&str, TypeId) = ("shard_count", TypeId::INT4);
-        match self {
-            Self::Distribute | Self::DistributeConcurrently => {
-                &[TABLE, COLUMN, ("distribution_type", TypeId::TEXT), COLOCATE, COUNT]
-            }
-            Self::Reference => &[TABLE],
-            Self::Function => &[
-                ("function_name", TypeId::REGPROCEDURE),
-                ("distribution_arg_name", TypeId::TEXT),
-                COLOCATE,
-                ("force_delegation", TypeId::BOOL),
-            ],
-            Self::TruncateLocal => &[("function_name", TypeId::REGCLASS)],
-            Self::Undistribute | Self::AddLocal => {
-                &[TABLE, ("cascade_via_foreign_keys", TypeId::BOOL)]
-            }
-            Self::Alter => {
-                &[TABLE, COLUMN, COUNT, COLOCATE, ("cascade_to_colocated", TypeId::BOOL)]
-            }
-        }
-    }
-
-    /// How many leading parameters have no default.
-    pub fn required(self) -> usize {
-        if matches!(self, Self::Distribute | Self::DistributeConcurrently) { 2 } else { 1 }
-    }
-}
 
 /// A call of such a function.
 #[derive(Clone, Debug, PartialEq)]
@@ -144,9 +68,9 @@ struct Plan {
     /// of their parents, so the change must wait for them.
     children: Vec<Arc<Table>>,
     target: Target,
-    /// First set, shard count and column type of every colocation in the cluster.
-    in_use: Set<(u32, u32, u32)>,
-    shard_copies: u32,
+    request: Option<ShardRequest>,
+    /// The schema that gains or loses its home.
+    schema: Option<Arc<Namespace>>,
     is_online: bool,
     steps: Vec<Step>,
 }
@@ -158,23 +82,11 @@ enum Target {
     Hash { count: u32, ty: TypeId, colocation: Colocation },
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Serialize)]
-#[serde(rename_all = "snake_case")]
-enum Colocation {
-    /// With other tables of the same shard count and column type.
-    Default,
-    /// With no other table.
-    #[serde(rename = "none")]
-    Alone,
-    /// In the shards that begin at this set.
-    #[serde(untagged)]
-    At(u32),
-}
-
 #[derive(Serialize)]
 pub(super) struct DistributionMessage {
     moves: Vec<MoveMessage>,
     target: Option<TargetMessage>,
+    schema: Option<Bytes>,
 }
 
 #[derive(Serialize)]
@@ -187,20 +99,7 @@ struct MoveMessage {
 #[derive(Serialize)]
 enum TargetMessage {
     Reference,
-    ShardRequest {
-        count: u32,
-        type_oid: u32,
-        colocate_with: Colocation,
-        in_use: Vec<ColocationMessage>,
-        copies: u32,
-    },
-}
-
-#[derive(Serialize)]
-struct ColocationMessage {
-    first_set: u32,
-    count: u32,
-    type_oid: u32,
+    ShardRequest(ShardRequest),
 }
 
 type Changed = (Vec<(Arc<Table>, u16)>, Target);
@@ -224,7 +123,15 @@ impl DistributionChange {
         let first = call.required(self.function.parameters()[0].0)?;
 
         // Find the tables to change, and their new distribution.
+        let mut schema = None;
         let (tables, target) = match self.function {
+            DistributionFunction::DistributeSchema | DistributionFunction::UndistributeSchema => {
+                schemas::moved(
+                    schema.insert(schemas::find(first, context)?),
+                    self.function,
+                    context.catalog,
+                )
+            }
             DistributionFunction::Distribute | DistributionFunction::DistributeConcurrently => {
                 call.distribute(call.table(first)?)?
             }
@@ -251,33 +158,40 @@ impl DistributionChange {
                 (Vec::new(), Target::Local)
             }
         };
-        let tables = with_partitions(tables, target, context.catalog)?;
+        let tables = if schema.is_some() {
+            tables
+        } else {
+            with_partitions(tables, target, context.catalog)?
+        };
 
         // Rows move online if possible, and otherwise in steps of this statement.
         let moved = tables.iter().filter(|(table, _)| target.moves_rows_of(table));
         let moved: Vec<_> = moved.map(|(table, _)| Arc::clone(table)).collect();
         let is_online = (context.moves_online)(&moved);
-        let steps = moved.iter().filter(|_| !is_online).flat_map(|table| copying(table)).collect();
+        let steps = moved.iter().filter(|_| !is_online).flat_map(|table| copying(table));
+        let repetition = schema.as_ref().and_then(|it| schemas::repetition(it, self.function));
+        let schema = schema.filter(|_| repetition.is_some());
+        let steps = steps.chain(repetition).collect();
 
-        // Collect the colocation groups in use, and the distributed children of reference tables.
-        let colocation = |table: &Arc<Table>| {
-            let sharding = table.sharding()?;
-            Some((sharding.first_set, sharding.count, column_type(table, sharding).0))
-        };
-        let in_use = context.cluster.tables().filter_map(colocation).collect();
+        // Collect the distributed children of reference tables.
         let parents = tables.iter().filter(|(table, _)| table.is_reference());
         let children: Set<u32> = parents.flat_map(|(it, _)| &it.referenced_by).copied().collect();
         let children = children.into_iter().filter_map(|oid| context.catalog.table_by_oid(oid));
         let stays = |child: &&Arc<Table>| tables.iter().all(|(it, _)| it.oid != child.oid);
         let children = children.filter(|it| it.is_distributed()).filter(stays).cloned().collect();
 
-        let shard_copies = context.shard_copies;
-        let plan = Plan { tables, children, target, in_use, shard_copies, is_online, steps };
+        let request = target.request(context);
+        let plan = Plan { tables, children, target, request, schema, is_online, steps };
         Ok(Self { plan: Some(plan), ..self.clone() })
     }
 
     pub(super) fn steps(&self) -> &[Step] {
         self.plan.as_ref().map_or(&[], |plan| &plan.steps)
+    }
+
+    /// The name of the schema that gains or loses its home.
+    pub(super) fn schema(&self) -> Option<&str> {
+        Some(&self.plan.as_ref()?.schema.as_ref()?.name)
     }
 
     pub(super) fn names(&self) -> Vec<TableName> {
@@ -294,27 +208,28 @@ impl DistributionChange {
             let hidden = (moves_rows && !plan.is_online).then(|| hidden_name(table));
             MoveMessage { column: *column, hidden, is_online: moves_rows && plan.is_online }
         });
-        let in_use = plan.in_use.iter().map(|&(first_set, count, type_oid)| ColocationMessage {
-            first_set,
-            count,
-            type_oid,
-        });
-        let target = match plan.target {
-            Target::Local => None,
-            Target::Reference => Some(TargetMessage::Reference),
-            Target::Hash { count, ty, colocation } => Some(TargetMessage::ShardRequest {
-                count,
-                type_oid: ty.0,
-                colocate_with: colocation,
-                in_use: in_use.collect(),
-                copies: plan.shard_copies,
-            }),
-        };
-        DistributionMessage { moves: moves.collect(), target }
+        let reference = (plan.target == Target::Reference).then_some(TargetMessage::Reference);
+        let target = plan.request.clone().map(TargetMessage::ShardRequest).or(reference);
+        let schema = plan.schema.as_deref().map(Bytes::descriptor);
+        DistributionMessage { moves: moves.collect(), target, schema }
     }
 }
 
 impl Target {
+    fn home(colocation: Colocation) -> Self {
+        Self::Hash { count: 1, ty: NO_COLUMN, colocation }
+    }
+
+    /// See `Table::is_plain`.
+    fn is_plain(self) -> bool {
+        matches!(self, Self::Local | Self::Hash { ty: NO_COLUMN, .. })
+    }
+
+    fn request(self, context: CallContext<'_>) -> Option<ShardRequest> {
+        let Self::Hash { count, ty, colocation } = self else { return None };
+        Some(ShardRequest::new(count, ty, colocation, context.shard_copies, context.cluster))
+    }
+
     /// Local and reference tables have their rows in the same place.
     fn moves_rows_of(self, table: &Table) -> bool {
         table.is_distributed() || matches!(self, Self::Hash { .. })
@@ -407,7 +322,9 @@ impl Call<'_> {
 
     fn distribute(&self, table: Arc<Table>) -> Result<Changed> {
         refuse_distributed(&table)?;
-        let column = distribution_column(&table, self.required("distribution_column")?)?;
+        let column = self
+            .given("distribution_column")
+            .map_or(Ok(0), |it| distribution_column(&table, it))?;
         match self.given("distribution_type").and_then(Datum::as_str) {
             None | Some("hash") => {}
             Some(other @ ("range" | "append")) => {
@@ -425,6 +342,10 @@ impl Call<'_> {
 
     fn alter(&self, table: Arc<Table>) -> Result<Changed> {
         let old = sharding_of(&table, "alter the distribution of")?;
+        if table.home().is_some() {
+            let message = format!("table \"{}\" has no distribution column", table.name);
+            return Err(invalid(message).with_hint("Call create_distributed_table()."));
+        }
         let column = self.given("distribution_column").map(|it| distribution_column(&table, it));
         let column = column.transpose()?.unwrap_or(old.column);
         let mut target = self.shards(&table, column, old.count)?;
@@ -478,9 +399,15 @@ impl Call<'_> {
 
     /// The shards that `shard_count` and `colocate_with` ask for.
     fn shards(&self, table: &Table, column: u16, default_count: u32) -> Result<Target> {
-        let ty = table.column(column).expect("the column exists").ty;
+        let ty = table.column(column).map_or(NO_COLUMN, |it| it.ty);
         let count =
             self.given("shard_count").and_then(Datum::as_i64).map(shard_count).transpose()?;
+        if ty == NO_COLUMN && count.is_some() {
+            return Err(invalid(
+                "shard_count cannot be given without a distribution column".to_owned(),
+            ));
+        }
+        let default_count = if ty == NO_COLUMN { 1 } else { default_count };
         let with = self.given("colocate_with");
         let colocation = match with.and_then(Datum::as_str).unwrap_or("default") {
             word if word.eq_ignore_ascii_case("default") => Colocation::Default,
@@ -503,6 +430,9 @@ impl Call<'_> {
         let sharding = sharding_of(other, "colocate with")?;
         let (own, theirs) = (&table.name, &other.name);
         let message = format!("cannot colocate tables \"{own}\" and \"{theirs}\"");
+        if (ty == NO_COLUMN) != other.home().is_some() {
+            return Err(invalid(message).with_detail("Only one of them has a distribution column."));
+        }
         if ty != column_type(other, sharding) {
             let [own, theirs] =
                 [ty, column_type(other, sharding)].map(|ty| self.context.catalog.type_name(ty));
@@ -538,7 +468,7 @@ fn shard_count(count: i64) -> Result<u32> {
 
 fn refuse_distributed(table: &Table) -> Result<()> {
     let (what, hint) = match table.distribution {
-        Distribution::Local => return Ok(()),
+        Distribution::Local | Distribution::Hash(Sharding { column: 0, .. }) => return Ok(()),
         Distribution::Reference => ("a reference table", "Call undistribute_table() first."),
         Distribution::Hash(_) => {
             ("distributed", "Use alter_distributed_table() or undistribute_table().")
@@ -553,10 +483,6 @@ fn sharding_of<'t>(table: &'t Table, action: &str) -> Result<&'t Sharding> {
         let message = format!("cannot {action} table \"{}\": it is not distributed", table.name);
         Error::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
     })
-}
-
-fn column_type(table: &Table, sharding: &Sharding) -> TypeId {
-    table.column(sharding.column).expect("a descriptor has its distribution column").ty
 }
 
 /// The number of the column of this name, if the table can be distributed by it.
@@ -617,7 +543,7 @@ fn with_partitions(
 ) -> Result<Vec<(Arc<Table>, u16)>> {
     let (oids, mut all): (Set<u32>, _) = (named.iter().map(|(it, _)| it.oid).collect(), Vec::new());
     for (table, column) in named {
-        if table.has_inheritance() {
+        if table.has_inheritance() && !target.is_plain() {
             return Err(Error::unsupported(format!(
                 "distributing \"{}\", which has parents or children,",
                 table.name
@@ -625,12 +551,10 @@ fn with_partitions(
         }
         match catalog.parent_of(&table) {
             Some(parent) if oids.contains(&parent.oid) => continue,
+            // Whole tables can be partitions of each other, wherever they are.
+            Some(parent) if parent.is_plain() && target.is_plain() => {}
             // Only a table that is being attached is local under a parent that is not.
-            Some(parent)
-                if table.distribution != Distribution::Local
-                    || parent.distribution == Distribution::Local
-                    || target == Target::Local =>
-            {
+            Some(parent) if !table.is_plain() || parent.is_plain() || target.is_plain() => {
                 let what =
                     format!("changing the distribution of partition \"{}\" alone", table.name);
                 return Err(Error::unsupported(what)

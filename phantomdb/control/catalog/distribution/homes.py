@@ -1,0 +1,34 @@
+"""Gives a new schema or database a home: a shard group that holds its tables whole."""
+
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+
+from phantomdb.control.catalog.decisions import Change, Decision
+from phantomdb.control.catalog.descriptors import Namespace
+from phantomdb.control.catalog.distribution.tables import ShardRequest
+from phantomdb.control.catalog.roles.descriptor import Database
+
+
+@dataclass(frozen=True, slots=True)
+class WithHome:
+    """CREATE SCHEMA or CREATE DATABASE with a home. It needs `first_set` before `decide`."""
+
+    creation: Change
+    target: ShardRequest
+    first_set: int | None = None
+
+    @property
+    def oids_needed(self) -> int:
+        """The OIDs needed: those of the creation."""
+        return self.creation.oids_needed
+
+    def decide(self, numbers: Sequence[int]) -> Decision:
+        """Return the new descriptor."""
+        assert self.first_set is not None, "a home is placed before the change is decided"
+        decision = self.creation.decide(numbers)
+        homed = {
+            oid: replace(it, home=self.first_set)
+            for oid, it in decision.objects.items()
+            if isinstance(it, Namespace | Database)
+        }
+        return replace(decision, objects=decision.objects | homed)

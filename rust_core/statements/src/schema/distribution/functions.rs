@@ -1,0 +1,98 @@
+//! The names and parameters of the functions that change distributions.
+
+use phantom_types::TypeId;
+
+/// A function of Citus that changes a distribution.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum DistributionFunction {
+    /// `create_distributed_table`
+    Distribute,
+    /// `create_distributed_table_concurrently`
+    DistributeConcurrently,
+    /// `create_reference_table`
+    Reference,
+    /// `undistribute_table`
+    Undistribute,
+    /// `alter_distributed_table`
+    Alter,
+    /// `citus_schema_distribute`
+    DistributeSchema,
+    /// `citus_schema_undistribute`
+    UndistributeSchema,
+    /// `citus_add_local_table_to_metadata`. Every node already serves local tables, so it only checks.
+    AddLocal,
+    /// `truncate_local_data_after_distributing_table`. Distributing leaves no local rows, so it only checks.
+    TruncateLocal,
+    /// `create_distributed_function`. Every node already has all routines, so it only checks.
+    Function,
+}
+
+impl DistributionFunction {
+    /// The function of this name.
+    pub fn named(name: &str) -> Option<Self> {
+        let all = [
+            Self::Distribute,
+            Self::DistributeConcurrently,
+            Self::Reference,
+            Self::Undistribute,
+            Self::Alter,
+            Self::DistributeSchema,
+            Self::UndistributeSchema,
+            Self::AddLocal,
+            Self::TruncateLocal,
+            Self::Function,
+        ];
+        all.into_iter().find(|function| function.tag().strip_suffix("()") == Some(name))
+    }
+
+    /// Its name in messages.
+    pub fn tag(self) -> &'static str {
+        match self {
+            Self::Distribute => "create_distributed_table()",
+            Self::DistributeConcurrently => "create_distributed_table_concurrently()",
+            Self::Reference => "create_reference_table()",
+            Self::Undistribute => "undistribute_table()",
+            Self::Alter => "alter_distributed_table()",
+            Self::DistributeSchema => "citus_schema_distribute()",
+            Self::UndistributeSchema => "citus_schema_undistribute()",
+            Self::AddLocal => "citus_add_local_table_to_metadata()",
+            Self::TruncateLocal => "truncate_local_data_after_distributing_table()",
+            Self::Function => "create_distributed_function()",
+        }
+    }
+
+    /// The names and types of its parameters.
+    pub fn parameters(self) -> &'static [(&'static str, TypeId)] {
+        const TABLE: (&str, TypeId) = ("table_name", TypeId::REGCLASS);
+        const COLUMN: (&str, TypeId) = ("distribution_column", TypeId::TEXT);
+        const COLOCATE: (&str, TypeId) = ("colocate_with", TypeId::TEXT);
+        const COUNT: (&str, TypeId) = ("shard_count", TypeId::INT4);
+        match self {
+            Self::Distribute | Self::DistributeConcurrently => {
+                &[TABLE, COLUMN, ("distribution_type", TypeId::TEXT), COLOCATE, COUNT]
+            }
+            Self::Reference => &[TABLE],
+            Self::DistributeSchema | Self::UndistributeSchema => {
+                &[("schemaname", TypeId::REGNAMESPACE)]
+            }
+            Self::Function => &[
+                ("function_name", TypeId::REGPROCEDURE),
+                ("distribution_arg_name", TypeId::TEXT),
+                COLOCATE,
+                ("force_delegation", TypeId::BOOL),
+            ],
+            Self::TruncateLocal => &[("function_name", TypeId::REGCLASS)],
+            Self::Undistribute | Self::AddLocal => {
+                &[TABLE, ("cascade_via_foreign_keys", TypeId::BOOL)]
+            }
+            Self::Alter => {
+                &[TABLE, COLUMN, COUNT, COLOCATE, ("cascade_to_colocated", TypeId::BOOL)]
+            }
+        }
+    }
+
+    /// How many leading parameters have no default.
+    pub fn required(self) -> usize {
+        if matches!(self, Self::Distribute | Self::DistributeConcurrently) { 2 } else { 1 }
+    }
+}
