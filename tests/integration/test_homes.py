@@ -1,6 +1,7 @@
 """Schemas and databases whose tables live whole in a shard group of their own."""
 
 import pytest
+from kit.cluster import running_cluster, session
 from kit.databases import fresh_database
 from kit.gauges import metric
 from kit.waiting import blocked, result
@@ -35,8 +36,8 @@ def database(quiet_node):
 
 @pytest.fixture
 def db(database):
-    with database.connect() as session:
-        yield session
+    with database.connect() as opened:
+        yield opened
 
 
 def test_new_schemas_get_homes_of_their_own_even_without_tables(db):
@@ -85,7 +86,7 @@ def test_a_schema_moves_into_a_home_and_out_again(db, padding):
     contents = result(db, CONTENTS)
 
     for call, groups in [("distribute", (TABLES, 1)), ("undistribute", (0, 0))]:
-        db.execute(f"SELECT citus_schema_{call}($1)", ["shop"])
+        db.execute(f"SELECT citus_schema_{call}(%s)", ["shop"])
         assert result(db, GROUPS) == [groups]
         assert result(db, SCHEMAS) == [("shop",)] * groups[1]
         assert result(db, CONTENTS) == contents
@@ -149,3 +150,15 @@ def test_labels_carry_homes_through_a_dump(db):
     db.execute(f"CREATE TABLE t (); SECURITY LABEL FOR phantom ON TABLE t IS '{label}'")
     assert result(db, GROUPS) == [(TABLES + 1, 2)]
     assert result(db, "SELECT label FROM pg_seclabel ORDER BY 1") == [("home",), (label,)]
+
+
+@pytest.mark.slow
+def test_a_schema_moves_to_each_node_that_is_asked_for(tmp_path):
+    with running_cluster(tmp_path, nodes=4) as cluster, session(cluster.nodes[0]) as db:
+        db.execute(f"SET citus.enable_schema_based_sharding = on; CREATE SCHEMA shop; {SHOP}")
+        contents = result(db, CONTENTS)
+        for node in cluster.nodes:
+            db.execute("SELECT citus_rebalance_wait()")
+            db.execute("SELECT citus_schema_move('shop', 'localhost', $1)", [node.pg.port])
+            assert result(db, CONTENTS) == contents
+            assert result(db, "SELECT DISTINCT leader FROM phantom_shards") == [(node.name,)]

@@ -99,3 +99,25 @@ def test_a_write_that_finds_no_row_waits_for_a_table_lock(sessions, email, tag):
     finish = blocked(second, f"UPDATE people SET visits = 3 WHERE email = {email}", observer=third)
     first.execute("COMMIT")
     assert finish() == tag
+
+
+def test_a_long_statement_is_not_repeated_for_each_shard(quiet_node, sessions):
+    db = sessions[0]
+    db.execute("INSERT INTO notes SELECT 600, generate_series(1, 300)")
+    count = "SELECT count(*) FROM notes WHERE person = 600 AND n + g > 0"
+    slow = f"SELECT sum(({count})) FROM generate_series(1, 600) g"
+    lookups = ", ".join(f"({BOSS} a.email = 'e{n}')" for n in range(3))
+
+    def keys_read(query):
+        before = metric(quiet_node, "phantomdb_keys_read_total")
+        assert result(db, query)[0][0] == 180_000
+        return metric(quiet_node, "phantomdb_keys_read_total") - before
+
+    assert keys_read(f"SELECT ({slow}), {lookups}") < 1.5 * keys_read(slow)
+
+
+def test_a_cursor_returns_the_rows_before_an_error(sessions):
+    query = "SELECT 1 / (9000 - g) FROM people, generate_series(1, 10000) g WHERE email = 'e5'"
+    with sessions[0].transaction():
+        sessions[0].execute(f"DECLARE c CURSOR FOR {query}")
+        assert result(sessions[0], "FETCH c") == [(0,)]

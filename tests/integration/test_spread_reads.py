@@ -106,3 +106,11 @@ def test_a_serializable_insert_has_read_the_rows_of_its_tasks(sessions):
         first.execute(f"BEGIN ISOLATION LEVEL SERIALIZABLE; INSERT INTO totals {ROLLUP}")
         second.execute(f"UPDATE visits SET ms = 1 WHERE site = {n} AND n = {n}")
         assert result(first, "COMMIT") == "40001"
+
+
+def test_the_source_knows_the_name_of_an_uncommitted_target(sessions):
+    db, name = sessions[0], "('fresh'::regclass::oid::int + ms - 1)::regclass::text"
+    with db.transaction(force_rollback=True):
+        db.execute("CREATE TABLE fresh (name text)")
+        db.execute(f"INSERT INTO fresh SELECT max({name}) FROM visits GROUP BY site")
+        assert result(db, "SELECT DISTINCT name FROM fresh") == [("fresh",)]

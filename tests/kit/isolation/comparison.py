@@ -30,7 +30,7 @@ class Comparison:
         self._spec = spec
         self._counts = Counter()
         self._refusals = set()
-        self._unwitnessed = hashlib.sha256()
+        self._pinned = b""
         self._replays = {}
         #: The differing permutations, for a reader.
         self.report: list[str] = []
@@ -57,8 +57,8 @@ class Comparison:
         entry = dict(sorted(self._counts.items()))
         if self._refusals:
             entry["refusals"] = sorted(self._refusals)
-        if "unwitnessed" in entry:
-            entry["digest"] = self._unwitnessed.hexdigest()[:12]
+        if self._pinned:
+            entry["digest"] = hashlib.sha256(self._pinned).hexdigest()[:12]
         return entry
 
     def _last_steps(self):
@@ -85,8 +85,11 @@ class Comparison:
             kind = cause
         else:
             kind = "unwitnessed"
+        if kind in {"unwitnessed", "restart"} or (
+            kind == "waiting" and _has_timeout(found, wanted)
+        ):
             outcome = sorted(found.results.items()), sorted(found.tables.items())
-            self._unwitnessed.update(repr(outcome).encode())
+            self._pinned += repr(outcome).encode()
         self._counts[kind] += 1
         self.report.append("\n".join(_describe(kind, steps, found, wanted)))
 
@@ -123,12 +126,16 @@ class Comparison:
         return False
 
 
+def _has_timeout(*runs: Run) -> bool:
+    return any(it.sqlstate in TIMEOUTS for run in runs for it in run.results.values())
+
+
 def _cause(found: Run, wanted: Run) -> str | None:
     """Return the kind that other results have, provided that they have a witness."""
     failures = {it.sqlstate for run in (found, wanted) for it in run.results.values()}
     if SERIALIZATION_FAILURE in failures:
         return SERIALIZATION_FAILURE
-    if found.waits != wanted.waits or failures & TIMEOUTS:
+    if found.waits != wanted.waits or _has_timeout(found, wanted):
         return "waiting"
     return "restart" if found.waits else None
 

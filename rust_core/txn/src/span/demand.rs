@@ -18,6 +18,8 @@ use crate::leader::{CREDIT_BYTES, Progress};
 
 /// Each round costs a round trip and a run. Changing a unique value that has found the row takes three.
 const ROUNDS_MAX: u32 = 4;
+/// A run that takes this many steps without a result is too long to be repeated for each shard.
+pub(super) const YIELDS_MAX: u32 = 4;
 
 /// The groups that a statement has needed so far.
 pub(super) struct Demand {
@@ -89,7 +91,7 @@ impl Demand {
         let is_large = match result {
             Ok(Progress::Rows(rows)) => {
                 let bytes = run.held_bytes + rows.iter().map(|it| it.size_bytes()).sum::<usize>();
-                bytes as u64 > CREDIT_BYTES.cast_unsigned()
+                rows.is_empty() || bytes as u64 > CREDIT_BYTES.cast_unsigned()
             }
             Ok(Progress::Writes(_) | Progress::Paused(_) | Progress::Run(_)) => true,
             Ok(Progress::Done(_)) | Err(_) => {

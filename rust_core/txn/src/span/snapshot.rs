@@ -14,7 +14,7 @@ use phantom_base::{
     Error, GroupId, LogIndex, Map, Nanos, Result, Set, Timestamp, mutant, sqlstate,
 };
 use phantom_mvcc::key::{RelationId, group_of_set, set_of_group};
-use phantom_mvcc::{Mode, Reader, View};
+use phantom_mvcc::{Mode, Reader, Reading, View};
 use phantom_query::bound::{Command, WaitPolicy};
 use phantom_query::catalog::{NO_COLOCATION, Table};
 use phantom_query::scalar::Scope;
@@ -67,6 +67,8 @@ pub struct Fences {
     at: Timestamp,
     /// The groups that were fenced on demand; `None` if all were fenced at once.
     demanded: Option<Set<GroupId>>,
+    /// Keeps the versions at `at` for the groups that are fenced later.
+    reading: Option<Reading>,
     /// The indexes that the local replicas have not applied yet.
     missing: Map<GroupId, LogIndex>,
     /// The leaders' answers.
@@ -91,6 +93,8 @@ impl Fences {
 
     /// Fences some of a statement's groups, at the same timestamp as the earlier ones. Only these can be read.
     pub fn demand(&mut self, groups: Set<GroupId>, query: &Query, flows: &mut Flows<'_, '_>) {
+        self.reading =
+            self.reading.take().or_else(|| flows.context.node.horizon.read_elsewhere(self.at));
         self.demanded.get_or_insert_default().extend(&groups);
         if mutant!("later_shard_unfenced") && !self.indexes.is_empty() {
             return;
@@ -174,6 +178,7 @@ impl Fences {
         Self {
             at,
             demanded: None,
+            reading: None,
             missing: Map::new(),
             indexes,
             bundles,

@@ -59,6 +59,8 @@ impl Session {
     fn may_use_replica(&self, services: &TxnServices<'_>) -> bool {
         let settings = self.pg.settings();
         services.leaders.leader(GroupId::ROWS) != services.gateway.node()
+            && !self.needs_transaction(Some(GroupId::ROWS))
+            && self.held().is_none()
             && settings.freshness() == Freshness::Newest
             && settings.has_pushdown()
     }

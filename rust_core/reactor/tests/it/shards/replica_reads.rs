@@ -1,7 +1,7 @@
 //! A follower serves the large reads of its clients only while its replica is current.
 
 use phantom_base::{GroupId, marks};
-use phantom_replication::link::STREAM_BULK;
+use phantom_replication::link::STREAM_CONTROL;
 use phantom_sim::Simulation;
 
 use super::bank::{Bank, balances};
@@ -20,19 +20,16 @@ fn a_lagging_replica_passes_a_large_read_on() {
         bank.session(leader, "INSERT INTO rates SELECT generate_series(1, 200), 0; ANALYZE rates");
     bank.cluster.steps(200);
     let mut reader = bank.session(follower, COUNT);
-    bank.cluster.keep((leader, follower, STREAM_BULK), true);
-    assert_eq!(
-        bank.run(&mut writer, "INSERT INTO rates SELECT generate_series(201, 4000), 0"),
-        None
-    );
+    bank.cluster.keep((leader, follower, STREAM_CONTROL), true);
+    assert_eq!(bank.run(&mut writer, "INSERT INTO rates VALUES (0, 0)"), None);
     let passed_on = marks::count(PASSED_ON);
 
     reader.query(COUNT);
-    let early = small_steps(&mut bank.cluster, &mut reader, 10);
-    bank.cluster.steps(400);
+    let early = small_steps(&mut bank.cluster, &mut reader, 20);
+    bank.cluster.steps(280);
 
     assert_eq!(early, None);
     assert!(marks::count(PASSED_ON) > passed_on);
-    bank.cluster.keep((leader, follower, STREAM_BULK), false);
-    assert_eq!(balances(&bank.answer(&mut reader)), [4000]);
+    bank.cluster.keep((leader, follower, STREAM_CONTROL), false);
+    assert_eq!(balances(&bank.answer(&mut reader)), [201]);
 }

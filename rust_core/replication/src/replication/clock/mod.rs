@@ -99,6 +99,7 @@ pub enum ClockEvent {
 
 /// The clock and its durable bound.
 #[derive(Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "each is an independent fact")]
 pub struct Stamps {
     shared: Arc<SharedClock>,
     physical: Physical,
@@ -107,6 +108,8 @@ pub struct Stamps {
     next_judgement: Nanos,
     /// Since when the majority that this node hears has been behind by more than the maximum offset.
     far_ahead_since: Option<Nanos>,
+    /// Whether it was ahead, and waits for a majority.
+    is_waiting: bool,
     /// No bound is stored, and the time of a majority has not been received yet.
     is_new: bool,
     /// Whether no majority has been seen yet at the time that this node began with.
@@ -143,6 +146,7 @@ impl Stamps {
             peers: PeerClocks::default(),
             next_judgement: 0,
             far_ahead_since: None,
+            is_waiting: false,
             is_new: bound.is_none(),
             is_unconfirmed: bound.is_none(),
             was_down: bound.is_some(),
@@ -165,6 +169,7 @@ impl Stamps {
         let physical_ms = physical / MS;
         if self.former.is_some_and(|former| physical_ms > former.ms()) {
             self.former = None;
+            self.is_waiting = false;
             self.events.push(ClockEvent::Settled);
         }
         if let Some((_, bound)) = self.pending.take_if(|(end, _)| *end <= durable) {
@@ -366,7 +371,12 @@ impl Stamps {
             self.put_forward(own, led);
         }
         let own = self.physical.look(clock, self.slew);
-        if let Some(reached) = self.peers.reached(own, now).filter(|reached| *reached > own) {
+        let mut reached = self.peers.reached(own, now);
+        if self.is_waiting {
+            // If silent voters counted as ahead, another fast node could lead this one away again.
+            reached = reached.min(self.peers.first(own, now));
+        }
+        if let Some(reached) = reached.filter(|reached| *reached > own) {
             mark!("physical_time_goes_forward");
             self.put_forward(own, reached);
         }
@@ -407,6 +417,7 @@ impl Stamps {
         mark!("waits_for_the_time_of_a_majority");
         let last = self.shared.hlc.last();
         self.former = Some(last);
+        self.is_waiting = true;
         self.slew = Slew::Hold;
         self.physical.put(reached);
         let wait_ns = last.ms().saturating_mul(MS).saturating_sub(reached);

@@ -333,3 +333,19 @@ fn a_node_waits_for_the_only_peer_that_it_hears_if_that_does_not_follow() {
     hear_only_one_peer(&mut stamps, &clock, &mut peer_ms, 8_000);
     assert!(stamps.tick(&clock).expect("the peer has caught up").ms() <= peer_ms + 60);
 }
+
+#[test]
+fn another_fast_node_of_five_does_not_end_a_wait() {
+    let clock = Set::at(0, 0);
+    let mut stamps = settled(&clock);
+    stamps.peers().set_voters(Voters::of(NodeId(1), (1..=5).map(NodeId)));
+    let mut slow_ms = physical_ms(&mut stamps, &clock) - 8_000;
+
+    for _ in 0..60 {
+        let ahead = physical_ms(&mut stamps, &clock).cast_signed() - slow_ms.cast_signed();
+        stamps.hear(NodeId(3), report(slow_ms + 8_000, ahead - 8_000), &clock);
+        hear_only_one_peer(&mut stamps, &clock, &mut slow_ms, 100);
+    }
+
+    assert!(physical_ms(&mut stamps, &clock) <= slow_ms + 60);
+}

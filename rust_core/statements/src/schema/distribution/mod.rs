@@ -528,8 +528,9 @@ fn copying(table: &Table) -> [Step; 2] {
     let columns = columns.map(|column| quoted(&column.name)).collect::<Vec<_>>().join(", ");
     let (schema, name) = (quoted(&table.schema), quoted(&table.name));
     let hidden = format!("{schema}.{}", quoted(&hidden_name(table)));
+    let listed = if columns.is_empty() { String::new() } else { format!("({columns})") };
     let copy = format!(
-        "INSERT INTO {schema}.{name} ({columns}) OVERRIDING SYSTEM VALUE SELECT {columns} FROM {hidden}"
+        "INSERT INTO {schema}.{name} {listed} OVERRIDING SYSTEM VALUE SELECT {columns} FROM {hidden}"
     );
     let untouched = table.foreign_keys.iter().map(|key| key.oid).collect();
     [Step { untouched, is_copy: true, ..Step::of(copy) }, Step::of(format!("DROP TABLE {hidden}"))]

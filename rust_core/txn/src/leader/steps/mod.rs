@@ -387,6 +387,7 @@ impl GroupLeader {
             is_cancelled,
             ticket: context.shared.ticket(self.group, request),
             peeks: running::LookaheadSteps::default(),
+            yields_left: None,
         });
         self.give_to_worker(context, request, Task::Step(running));
     }

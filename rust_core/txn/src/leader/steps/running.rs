@@ -64,6 +64,8 @@ pub struct Running {
     pub(super) is_cancelled: Arc<AtomicBool>,
     pub(super) ticket: Ticket,
     pub(super) peeks: LookaheadSteps,
+    /// How many more steps may end without a result, before each returns an empty list of rows.
+    pub yields_left: Option<u32>,
     pub(super) tally: Option<Tally>,
 }
 
@@ -136,6 +138,7 @@ impl Running {
             is_cancelled,
             ticket,
             peeks: LookaheadSteps::default(),
+            yields_left: None,
         })
     }
 
@@ -262,7 +265,7 @@ impl Running {
             {
                 Some(Progress::Rows(Vec::new()))
             }
-            Step::Yield => None,
+            Step::Yield => self.note_yield(),
             Step::Paused(pause) => Some(Progress::Paused(pause)),
             Step::Done(mut finished) => {
                 if self.is_pinned {
@@ -277,6 +280,12 @@ impl Running {
                 self.next_part()
             }
         })
+    }
+
+    fn note_yield(&mut self) -> Option<Progress> {
+        let left = self.yields_left.as_mut()?;
+        *left = left.saturating_sub(1);
+        (*left == 0).then(|| Progress::Rows(Vec::new()))
     }
 
     /// The next part of the writes or, after the last part, the final result.

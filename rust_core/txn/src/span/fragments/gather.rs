@@ -8,7 +8,7 @@ use phantom_base::sync::{Arc, AtomicBool, Ordering};
 use phantom_base::{Error, GroupId, LogIndex, Map, Nanos, NodeId, Set, Timestamp, mark, sqlstate};
 use phantom_exec::{FragmentInput, NodeMeasurements, NodeReport, PlanReport};
 use phantom_mvcc::key::{RelationId, set_of_group};
-use phantom_query::bound::AnalysisMode;
+use phantom_query::bound::{self, AnalysisMode};
 use phantom_query::catalog::Table;
 use phantom_replication::features::{FRAGMENTS, PINNED};
 use phantom_replication::frame::Section;
@@ -103,6 +103,7 @@ fn needs_own_writes(query: &Query, plan: &Plan) -> bool {
         .written_tables()
         .next()
         .filter(|target| planned.tables.iter().filter(|it| it.oid == target.oid).count() == 1);
+    let target = target.filter(|_| !plan.fragments.iter().any(|it| resolves_names(&it.query)));
     let target_key = target.map(|it| RelationId::TABLES.key(&number_key(it.oid)));
 
     let of_view = query.view.iter().flat_map(|it| &it.groups);
@@ -120,6 +121,16 @@ fn needs_own_writes(query: &Query, plan: &Plan) -> bool {
                 || scanned.iter().any(|it| has_key_in(RelationId { set, number: it.storage_id }))
         },
     )
+}
+
+/// Whether a query has a value such as a `regclass`, whose text depends on the catalog.
+fn resolves_names(query: &bound::Query) -> bool {
+    let mut found = false;
+    query.for_each_expr(&mut |expr| {
+        found |= expr.any(&mut |it| it.ty.element().unwrap_or(it.ty).is_registered())
+    });
+    query.for_each_query(&mut |inner| found |= resolves_names(inner));
+    found
 }
 
 impl Gather {

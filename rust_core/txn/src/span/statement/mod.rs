@@ -270,6 +270,7 @@ impl Statement {
         let mut running =
             Running::spanning(input, rows, check, part_bytes, cancelled, flows.ticket());
         running.is_local = !matches!(flows.job.owner, Owner::Peer(..));
+        running.yields_left = storage.misses.as_ref().map(|_| super::demand::YIELDS_MAX);
         running.unchecked = self.unchecked.as_ref().map(|it| Arc::clone(&it.changes));
         flows.work(running, &storage);
         Ok(())
@@ -391,6 +392,9 @@ impl Statement {
             Err(_) if self.is_unfenced => self.run_again(flows),
             Err(error) => {
                 flows.report_sequences(stepped.running.drawn());
+                if self.demand.is_some() && !self.query.planned.takes_locks() {
+                    self.run.release_rows(flows);
+                }
                 Err(self.run.conflict_or(&self.query, error))
             }
         }
