@@ -1,11 +1,13 @@
 """Which sets a table's shards get."""
 
+from collections import Counter
+
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
 from phantomdb.control.catalog.distribution.tables import Colocation, ShardRequest
-from phantomdb.control.sharding.colocation import SHARDS_MAX, TooManyShards, choose
+from phantomdb.control.sharding.colocation import HOMES_MAX, SHARDS_MAX, TooManyShards, choose
 
 INT, TEXT = 23, 25
 IN_USE = (Colocation(42, 8, INT), Colocation(2, 32, TEXT), Colocation(50, 8, INT))
@@ -46,3 +48,12 @@ def test_a_new_colocation_shares_no_set_with_another(used, count):
     taken = {number for first, size in used for number in range(first, first + size)}
     assert taken.isdisjoint(sets)
     assert sets.start == 2 or sets.start - 1 in taken
+
+
+def test_units_get_homes_of_their_own_and_then_share_the_emptiest():
+    homes = []
+    for _ in range(2 * HOMES_MAX):
+        homes += choose(ShardRequest(1, 0, "home", IN_USE, homes=tuple(homes)))
+    assert set(Counter(homes).values()) == {2}
+    assert homes[:9] == [*range(34, 42), 58]
+    assert choose(ShardRequest(1, 0, "default", IN_USE, homes=tuple(homes))).start not in homes
