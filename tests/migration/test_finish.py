@@ -7,8 +7,8 @@ import pytest
 from kit.databases import Database
 from kit.migrating import objects, run
 
-from phantomdb.base.errors import Refused
-from phantomdb.tools.migration import stream
+from phantomdb.base.errors import PhantomError, Refused
+from phantomdb.tools.migration import endpoints, stream
 from phantomdb.tools.migration.finishing import CutOver
 
 pytestmark = pytest.mark.slow
@@ -78,6 +78,16 @@ def test_finish_waits_for_the_last_commit(started):
         run(started.source, "UPDATE t SET n = 9")
         with pytest.raises(Refused, match="the last commit has not arrived"):
             started.finish(timeout_s=2)
+    started.finish()
+    started.assert_moved()
+
+
+def test_an_idle_transaction_in_the_cluster_does_not_hang_finish(started, monkeypatch):
+    with started.target.begun() as blocker, monkeypatch.context() as patch:
+        patch.setattr(endpoints, "ATTEMPTS_MAX", 2)
+        blocker.execute("SELECT * FROM t FOR UPDATE")
+        with pytest.raises(PhantomError, match=r"cluster: .* lock timeout"):
+            started.finish()
     started.finish()
     started.assert_moved()
 

@@ -49,7 +49,8 @@ _SETTINGS = FORMATS | {
     "default_transaction_isolation": "read committed",
     "default_transaction_read_only": "off",
     "statement_timeout": "0",
-    "lock_timeout": "0",
+    # An idle transaction must not hold up a cut-over for good.
+    "lock_timeout": "2s",
     "transaction_timeout": "0",
     "idle_session_timeout": "0",
     "idle_in_transaction_session_timeout": "0",
@@ -264,6 +265,8 @@ class Endpoint:
         except psycopg.Error as error:
             message = f"{self.label}: {error.diag.message_primary or str(error).strip()}"
             hint = error.diag.message_hint or ""
+            if error.sqlstate in LOCK_TIMEOUT:
+                hint = "End the open transactions in that database, and run this command again."
             converted = by_sqlstate(error.sqlstate or "08006", message, hint=hint)
             converted.detail = error.diag.message_detail or ""
             converted.context = self.label

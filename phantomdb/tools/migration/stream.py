@@ -127,7 +127,7 @@ def publish(publisher: Endpoint, name: str, tables: Sequence[Table]) -> None:
 def unpublish(publisher: Endpoint, name: str, identities: Mapping[str, str]) -> None:
     """Drop the slot and the publication. Only then is it safe to restore the identities."""
     drop_slot(publisher, name)
-    publisher.run(f"DROP PUBLICATION IF EXISTS {quote_identifier(name)}")
+    publisher.read(f"DROP PUBLICATION IF EXISTS {quote_identifier(name)}")
     for oid, clause in identities.items():
         for (table,) in publisher.run(_UNPUBLISHED_NAME, oid):
             set_identity(publisher, table, clause)
