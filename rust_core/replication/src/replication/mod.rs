@@ -287,8 +287,7 @@ impl Replication {
         let log = Arc::clone(engine.log());
         let formation = own_formation(&log, settings.cluster)?;
         let incarnation = count_start(&log)?;
-        let bound = read_bound(&log)?;
-        let mut stamps = Stamps::restore(bound, &*clock);
+        let mut stamps = Stamps::restore(read_bound(&log)?, &*clock);
         stamps.set_network(settings.limits.network);
 
         let identity = Identity { node: formation.node, incarnation };
@@ -302,14 +301,13 @@ impl Replication {
         let (log_moved, reports) = (runtime.mailbox(), runtime.mailbox());
         let observer = std::mem::replace(&mut settings.observer, Box::new(NoObserver));
         let applier = Applier::new(engine.clone(), reports.clone(), marks.clone(), observer)?;
-        let applier = Arc::new(applier);
         let peers = Peers::read(&log, &formation)?;
         let ceiling = Ceiling::read(&log)?;
         let frontiers = Frontiers::read(&log)?;
 
         // Nothing may fail from here on, since only `drop` stops the services.
         runtime.serve("log", 1, Arc::new(LogWorker::new(Arc::clone(&log), log_moved.clone())));
-        let (engine_worker, snapshots) = serve(&runtime, &settings, &engine, &applier, &reports);
+        let workers = serve(&runtime, &settings, &engine, applier, &reports);
 
         let mut opened = Self {
             peers,
@@ -328,8 +326,8 @@ impl Replication {
             traffic: Traffic::default(),
             features,
             barriers: Barriers::default(),
-            applier,
-            engine_worker,
+            applier: workers.applier,
+            engine_worker: workers.engine,
             log_moved,
             reports,
             marks,
@@ -338,7 +336,7 @@ impl Replication {
             replaced: Set::new(),
             quarantined: Set::new(),
             dropped,
-            snapshots,
+            snapshots: workers.snapshots,
             routes: Routes::default(),
             pending: Effects::default(),
             received_bytes: 0,
@@ -381,24 +379,32 @@ fn compactions_max(settings: &Settings) -> usize {
     (settings.cores / 2).clamp(2, 4)
 }
 
-/// Starts the workers that write to the engine.
+/// The workers that write to the engine.
+struct Workers {
+    applier: Arc<Applier>,
+    engine: Arc<EngineWorker>,
+    snapshots: Snapshots,
+}
+
+/// Starts those workers.
 fn serve(
     runtime: &Runtime,
     settings: &Settings,
     engine: &Arc<Engine>,
-    applier: &Arc<Applier>,
+    applier: Applier,
     reports: &Mailbox<Report>,
-) -> (Arc<EngineWorker>, Snapshots) {
+) -> Workers {
+    let applier = Arc::new(applier);
     let engine_worker = Arc::new(EngineWorker::new(Arc::clone(engine)));
-    runtime.serve("apply", 1, Arc::clone(applier) as _);
+    runtime.serve("apply", 1, Arc::clone(&applier) as _);
     // One thread is always free for a flush.
     let engine_threads = 1 + compactions_max(settings);
     runtime.serve("flush", engine_threads, Arc::clone(&engine_worker) as _);
     let storage = (Arc::clone(engine), Arc::clone(&engine_worker));
-    let worker = Worker::new(storage, Arc::clone(applier), reports.clone(), settings.chunk_bytes);
+    let worker = Worker::new(storage, Arc::clone(&applier), reports.clone(), settings.chunk_bytes);
     let worker = Arc::new(worker);
     runtime.serve("snapshots", 1, Arc::clone(&worker) as _);
-    (engine_worker, Snapshots::new(worker))
+    Workers { applier, engine: engine_worker, snapshots: Snapshots::new(worker) }
 }
 
 /// Opens the engine of a formed directory; never creates a database.
