@@ -43,6 +43,7 @@ SELECT n = 'ab', n || 'x', length(n), n::text, 'abc'::name, 'a'::name < 'b', n L
 SELECT q = 'a', q::text, 97::"char", 'a'::"char"::int4, 'abc'::"char", q < 'b' FROM fixed ORDER BY o
 
 SELECT 300::"char"
+SELECT '\377'::"char", t::"char"::int4, t::bpchar::"char"::int4 FROM unnest(ARRAY['\377', '\101', '\777', '\38', '\3771', '\']) t
 
 SELECT true::char(3), 12::char(1), NULL::char(3)
 

@@ -22,6 +22,7 @@ _CORRECTED = rf"""
     | \bregexp_(match|matches|replace)\b
     | \bsubstring\b(?!"?\s*\(\s*[$\w]+(\s*,|\s+from)\s*\d+\s*([,)]|for\b))
     | \bkeyvalue\b
+    | "char"
     | \bto_(char|date|timestamp)\b"""
 
 

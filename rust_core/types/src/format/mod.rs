@@ -16,5 +16,5 @@ pub use crate::float::{parse_float, write_float};
 pub use binary::{read_binary, receive, send, write_binary};
 pub(crate) use bytes::{read_escaped, read_hex, write_hex};
 pub use stored::{depends_on_session, read_stored, show_stored};
-pub(crate) use text::write_char;
+pub(crate) use text::{parse_char, write_char};
 pub use text::{read_literal, read_text, validate_utf8, write_text};

@@ -134,7 +134,7 @@ fn read_with(
             Datum::Interval(read_interval(text, typmod, cx.format.interval_output)?)
         }
         TypeId::BPCHAR => Datum::Padded(fit_bpchar(text, typmod, false)?.into()),
-        TypeId::CHAR => Datum::Char(text.bytes().next().unwrap_or(0)),
+        TypeId::CHAR => Datum::Char(parse_char(text)),
         TypeId::OID => Datum::Oid(parse_oid(text)?),
         TypeId::JSON => {
             json::check(text)?;
@@ -203,6 +203,17 @@ pub(crate) fn write_char(value: u8, out: &mut String) {
         0 => {}
         1..=0x7F => out.push(char::from(value)),
         _ => write!(out, "\\{value:03o}").expect(TO_STRING),
+    }
+}
+
+/// Reads a `"char"`: an octal escape, or else the text's first byte.
+pub(crate) fn parse_char(text: &str) -> u8 {
+    match *text.as_bytes() {
+        [b'\\', high @ b'0'..=b'7', middle @ b'0'..=b'7', low @ b'0'..=b'7'] => {
+            ((high & 7) << 6) | ((middle & 7) << 3) | (low & 7)
+        }
+        [first, ..] => first,
+        [] => 0,
     }
 }
 
