@@ -261,6 +261,22 @@ groups:
         annotations:
           summary: "Link {{ $labels.link }} is {{ $value | humanizeDuration }} behind"
           runbook: runbooks.md#a-link-is-not-running
+      - alert: PhantomDBSubscriptionDown
+        expr: >-
+          max by (job, subscription, database) (phantomdb_subscription_state{state!~"streaming|copying"})
+          unless max by (job, subscription, database) (phantomdb_subscription_state{state=~"streaming|copying"})
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "Subscription {{ $labels.subscription }} is not running, and its source's log grows"
+          runbook: runbooks.md#a-subscription-is-not-running
+      - alert: PhantomDBSubscriptionLag
+        expr: min by (job, subscription, database) (phantomdb_subscription_lag_bytes) > 2^30
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "Subscription {{ $labels.subscription }} is {{ $value | humanize1024 }}B behind"
+          runbook: runbooks.md#a-subscription-is-behind
       - alert: PhantomDBCertificateExpires
         expr: phantomdb_certificate_left_seconds < 14 * 86400
         for: 5m

@@ -152,7 +152,7 @@ def test_every_kind_of_index_is_clean_until_a_row_is_lost_and_after_reindex(node
 def test_indexes_and_keys_of_all_types_are_clean(node, db, request):
     db.execute("CREATE DATABASE typed")
     request.addfinalizer(lambda: db.execute("DROP DATABASE typed WITH (FORCE)"))
-    bases = [it for it in typed_tables.SAMPLES if it not in (*typed_tables.UNORDERED, "tsquery")]
+    bases = [it for it in typed_tables.SAMPLES if it not in typed_tables.UNORDERED]
     with psycopg.connect(db.info.dsn, dbname="typed", autocommit=True) as typed:
         typed.execute(typed_tables.PRELUDE)
         for at, base in enumerate(bases):

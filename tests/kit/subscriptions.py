@@ -1,6 +1,8 @@
 """A PostgreSQL database that publishes, and a database of a cluster that subscribes to it."""
 
 import io
+import time
+from collections import Counter
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
@@ -75,6 +77,7 @@ class Pair:
             if holds():
                 return True
             assert status.state != "paused", status.error
+            time.sleep(0.1)  # A read of the view costs several statements.
             return False
 
         wait_until(self.node, what, has_happened, seconds=seconds)
@@ -91,8 +94,12 @@ class Pair:
 
     def assert_equal(self, *tables: str) -> None:
         self.catch_up()
+        differences = []
         for table in tables:
-            assert lines(self.target, table) == lines(self.source, table), table
+            found, wanted = (Counter(lines(db, table)) for db in (self.target, self.source))
+            differences += [f"{table} lacks {it[:200]}" for it in list(wanted - found)[:3]]
+            differences += [f"{table} adds {it[:200]}" for it in list(found - wanted)[:3]]
+        assert not differences, "\n".join(differences)
 
     def slots(self) -> list[str]:
         query = "SELECT slot_name FROM pg_replication_slots WHERE database = current_database()"

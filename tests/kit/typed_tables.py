@@ -51,8 +51,8 @@ SPELLINGS = {
     "vector(2)": ("[0,7]", "[-0,7]"),
     "halfvec": ("[0,7]", "[-0,7]"),
 }
-#: The types without an order, which no key can have.
-UNORDERED = ("json", "jsonpath")
+#: The types that no key can have.
+UNORDERED = ("json", "jsonpath", "tsquery")
 WITHOUT_ARRAYS = ("int2vector", "oidvector")
 
 
@@ -149,7 +149,10 @@ def change(db, base):
     for form in key_forms(base):
         table, last = form.key_table, literal(form.samples[-1])
         db.execute(f"UPDATE {table} SET n = 1")
-        assert db.execute(f"DELETE FROM {table} WHERE k = {last}::{form.type}").rowcount == 1, table
+        # PostgreSQL has no `=` for a domain over an enumerated type.
+        cast = f"::{ENUM}" if (base, form.kind) == (ENUM, "domain") else ""
+        delete = f"DELETE FROM {table} WHERE k{cast} = {last}::{form.type}{cast}"
+        assert db.execute(delete).rowcount == 1, table
         if form.spellings:
             old, new = (f"{literal(it)}::{form.type}" for it in form.spellings)
             assert db.execute(f"UPDATE {table} SET k = {new} WHERE k = {old}").rowcount == 1, table

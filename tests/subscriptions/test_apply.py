@@ -39,7 +39,7 @@ def test_local_partitioned_and_distributed_tables_are_copied_and_followed(pair):
         # An unchanged large value is not sent, and must not become NULL.
         """UPDATE @ SET "v ""1" = E'\\\\N\\t"\\n' || nullif(k, 3); UPDATE @ SET k = k""",
         "UPDATE @ SET k = 100 WHERE k = 1",
-        f"INSERT INTO @ SELECT k, 'NULL', {LARGE} FROM generate_series(31, 40) k;"
+        f"INSERT INTO @ SELECT k, 'NULL', {LARGE} FROM generate_series(31, 40) k",
         """UPDATE @ SET "v ""1" = E'\\\\\\r' WHERE k > 35; DELETE FROM @ WHERE k % 3 = 0""",
         "INSERT INTO @ VALUES (3); TRUNCATE @; INSERT INTO @ VALUES (2, '', NULL)",
     ):
@@ -50,7 +50,9 @@ def test_local_partitioned_and_distributed_tables_are_copied_and_followed(pair):
 def test_cascades_identities_and_generated_columns_arrive_as_the_source_has_them(pair):
     # The child has the lower OID, so it is copied before its parent.
     pair.both("""
-        CREATE TABLE child (k int PRIMARY KEY, parent int, twice int GENERATED ALWAYS AS (2 * k) STORED);
+        CREATE TABLE child (
+            k int PRIMARY KEY, parent int, twice int GENERATED ALWAYS AS (2 * k) STORED
+        );
         CREATE TABLE parent (
             k int GENERATED ALWAYS AS IDENTITY PRIMARY KEY, n int GENERATED ALWAYS AS IDENTITY
         );
@@ -188,7 +190,8 @@ def test_filters_column_lists_partitions_and_children_are_published_once(pair, v
             WITH (publish_via_partition_root = {via_root});
         CREATE PUBLICATION "q's ""x" FOR TABLE t (k, a) WHERE (k > 8), parted_low;
         INSERT INTO t SELECT k, k, k FROM generate_series(1, 9) k;
-        INSERT INTO parted VALUES (1), (30); INSERT INTO elder VALUES (1); INSERT INTO heir VALUES (1)
+        INSERT INTO parted VALUES (1), (30);
+        INSERT INTO elder VALUES (1); INSERT INTO heir VALUES (1)
     """)
     pair.create(publications='''p, "q's ""x"''')
     pair.wait_for("streaming")
@@ -240,7 +243,15 @@ def test_every_type_is_copied_and_applied_as_a_value_and_as_an_identity(pair):
         for table, like in keyless.items():
             pair.source.execute(f"INSERT INTO {table} TABLE {like}; UPDATE {table} SET k = -k")
     pair.catch_up(300)
-    pair.source.execute("UPDATE vectors SET v = '[0.1,2]', h = '[3]'")
+    pair.assert_equal(*tables)
+
+    # Each table's description has ended a batch. Now the changes of all tables are merged.
+    with pair.source.transaction():
+        pair.source.execute("UPDATE vectors SET v = '[0.1,2]', h = '[3]'")
+        for table in tables:
+            if table.startswith(("key_", "value_")):
+                pair.source.execute(f"UPDATE {table} SET k = k")
+    pair.catch_up(300)
     pair.assert_equal(*tables)
 
 

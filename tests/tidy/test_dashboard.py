@@ -46,6 +46,13 @@ ALERTS = [
     ),
     ('phantomdb_region_link_state{state="paused"}', "1+0x20", "PhantomDBLinkDown", "_x18 1 1"),
     ("phantomdb_region_link_lag_seconds", "0+60x20", "PhantomDBLinkLag", "1+0x20"),
+    (
+        'phantomdb_subscription_state{state="paused"}',
+        "1+0x20",
+        "PhantomDBSubscriptionDown",
+        "_x18 1 1",
+    ),
+    ("phantomdb_subscription_lag_bytes", "0+1e9x20", "PhantomDBSubscriptionLag", "1e6+0x20"),
     ("phantomdb_certificate_left_seconds", "600-60x20", "PhantomDBCertificateExpires", "3e6+0x20"),
     ('phantomdb_sagas{state="stuck"}', "1+0x20", "PhantomDBSagasStuck", "_x20 1"),
     ("phantomdb_saga_wait_seconds", "0+60x20", "PhantomDBSagasWait", "2+0x20"),

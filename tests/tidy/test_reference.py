@@ -172,7 +172,9 @@ def metrics_page() -> list[str]:
         Distributions(empty, empty, {}),
         [a_group(1, leader=1)],
         replace(health.cluster(), members=(own, replace(own, name="n2"))),
-        reported=Reported(links=[link], prepared_ages_s={"a": 60}),
+        reported=Reported(
+            links=[link], prepared_ages_s={"a": 60}, subscriptions=[link | {"lag_bytes": 0}]
+        ),
         certificate_left_s=0,
     )
     sagas = Exporter(lambda: [("order", "running", 1, 0)]).text()

@@ -11,6 +11,7 @@ from enum import Enum
 from typing import Any
 
 from phantomdb.base.errors import (
+    Conflict,
     LimitExceeded,
     Notice,
     PhantomError,
@@ -172,7 +173,11 @@ class Statement:
 
         await self._positions.add(new.oid)
         await self._positions.set_tables(new.oid, tables, copies=copies)
-        stored = await self.store.add(replace(new, failure=_UNFINISHED), self.database_name)
+        try:
+            stored = await self.store.add(replace(new, failure=_UNFINISHED), self.database_name)
+        except Conflict:
+            await self._positions.remove(new.oid)
+            raise DuplicateObject(f'subscription "{new.name}" already exists') from None
         if options.is_on("create_slot"):
             await self._create_slot(stored)
         await self.store.change(stored, replace(new, is_enabled=options.is_on("enabled")))

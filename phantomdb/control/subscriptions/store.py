@@ -63,7 +63,6 @@ class Stored:
             "database": self.report.database or str(self.subscription.database),
             "state": self.state(now_s),
             "lag_bytes": self.lag_bytes(now_s),
-            "error_table": failure and failure.table,
             "error_lsn": format_lsn(failure.lsn) if failure and failure.lsn else None,
         }
 

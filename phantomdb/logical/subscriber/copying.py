@@ -12,10 +12,17 @@ from phantomdb.base.errors import Refused
 from phantomdb.logical.jobs import Progress, Subscription
 from phantomdb.logical.pgoutput import parse_lsn
 from phantomdb.logical.subscriber.conflicts import attributed
-from phantomdb.logical.subscriber.connection import Connection
+from phantomdb.logical.subscriber.connection import Connection, SqlError
 from phantomdb.logical.subscriber.position import Position
 from phantomdb.logical.subscriber.source import published_tables
 from phantomdb.logical.subscriber.tables import LocalTable
+
+#: A table that is rewritten or truncated after a snapshot looks empty to it. The snapshot then
+#: sees the table's former file in `pg_class`.
+_REWRITTEN = """
+    SELECT FROM pg_class WHERE relfilenode <> pg_relation_filenode(oid)
+        AND oid IN (SELECT $1::regclass UNION SELECT relid FROM pg_partition_tree($1::regclass))
+"""
 
 
 def copy_tables(
@@ -42,6 +49,8 @@ def copy_tables(
                 chunks = _counted(source.copy_out(original.query(columns)), progress)
                 local.run("BEGIN")
                 rows = local.copy_in(table.with_columns(columns), chunks)
+                if source.query(_REWRITTEN, original.name):
+                    raise SqlError(f"{table.shown} was rewritten on the publisher", "40001")
                 position.mark_copied(oid, lsn, rows)
                 local.run("COMMIT")
     progress.copying_table = 0

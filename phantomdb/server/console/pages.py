@@ -68,6 +68,7 @@ class Page:
             yield from advisor.of_cluster()
             for name, (_, find) in _STATUS.items():
                 yield from find(advisor, status[name]) if status[name] else ()
+            yield from advisor.of_subscriptions(sources.subscriptions)
             yield from advisor.of_cache(sources.cache_stats)
             yield from status.get("problems", ())
 
@@ -158,7 +159,7 @@ async def _replication(sources: Sources, _: Advisor) -> Json:
         return group["leader"] is None, max((it["lag"] for it in group["replicas"]), default=0)
 
     groups = sorted(sources.cluster["groups"], key=urgency, reverse=True)
-    return await _trends(sources) | {"groups": groups}
+    return await _trends(sources) | {"groups": groups, "subscriptions": sources.subscriptions}
 
 
 async def _shards(sources: Sources, _: Advisor) -> Json:

@@ -219,6 +219,18 @@ class Advisor:
                 steps = [("Check the other cluster", other)]
                 yield Problem("warning", f"The link {name} {how}", link["reason"], steps)
 
+    def of_subscriptions(self, subscriptions: Sequence[Json]) -> Iterator[Problem]:
+        """Yield the subscriptions that have stopped by themselves."""
+        detail = "Its source keeps all changes meanwhile, which fills the disk there."
+        query = "SELECT subname, error FROM phantom_subscription_status"
+        for it in subscriptions:
+            title = f"The subscription {it['name']} is {it['state']}"
+            steps = [(f"Read the reason in the database {it['database']}", query)]
+            if it["state"] == "paused":
+                yield Problem("critical", title, detail, steps)
+            elif it["state"] == "retrying":
+                yield Problem("warning", title, detail, steps)
+
     def of_activity(self, sessions: Sequence[Json]) -> Iterator[Problem]:
         """Yield the sessions that block others, or that sit in an open transaction."""
         waits: dict[int, list[float]] = {}

@@ -124,6 +124,7 @@ class Sources:
         self.stats: dict[str, int] = visit["stats"]
         #: The age of the newest backup of each kind; `None` until the node has read the reports.
         self.backup_ages_s: dict[str, float] | None = visit["backup_ages_s"]
+        self.subscriptions: list[Json] = visit["subscriptions"]
 
     def require_quorum(self) -> None:
         """Raise `NoLeader` at once, instead of waiting for the system group or the catalog."""

@@ -6,6 +6,7 @@
 //! - `values` reads long lists of constant rows without the grammar.
 //! - `literals` replaces literals with parameters, so that similar texts share a plan.
 //! - `thread` lets SQL workers parse, to print views.
+//! - `words` names the kinds of syntax node, for errors.
 //! - `ffi` calls the grammar and keeps the position of an error.
 //! - Parsing and everything that walks the tree (binding, dropping it) belong on a thread with
 //!   `STACK_BYTES` of stack: the parse pool. The pool is fixed, for each thread that ever parses
@@ -20,6 +21,7 @@ mod literals;
 mod thread;
 mod tokens;
 mod values;
+pub mod words;
 
 pub use chunk::{CHUNK_BYTES, chunk_end};
 pub use guard::DEPTH_MAX;

@@ -48,6 +48,12 @@ class Frames:
         """Close the socket."""
         self._socket.close()
 
+    def limit_sends(self, timeout_s: int) -> None:
+        """Make `send` raise `BlockingIOError` once a few frames stay unread for this long."""
+        self._socket.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, 4096)
+        timeout = struct.pack("ll", timeout_s, 0)
+        self._socket.setsockopt(socket.SOL_SOCKET, socket.SO_SNDTIMEO, timeout)
+
     def send(self, *parts: bytes) -> None:
         """Send one frame, and block while the socket is full. Raises `EOFError`."""
         try:

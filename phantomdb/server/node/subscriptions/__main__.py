@@ -20,6 +20,8 @@ from phantomdb.server.node.logs import to_stderr
 from phantomdb.server.node.serving import system
 
 _REPORT_S = 0.2
+#: The child of a frozen node exits after this long, so that another node can take its slot.
+_UNREAD_S = 10
 
 
 def _answer(request: dict[str, Any], progress: Progress) -> object:
@@ -46,11 +48,13 @@ def _serve(node: system.Frames) -> None:
             node.send(json.dumps(message).encode())
 
     def report() -> None:
-        with suppress(EOFError):
+        with suppress(EOFError, BlockingIOError):
             while True:
                 time.sleep(_REPORT_S)
                 send()
+        os._exit(1)
 
+    node.limit_sends(_UNREAD_S)
     threading.Thread(target=report, daemon=True).start()
     while True:
         request = json.loads(node.read())

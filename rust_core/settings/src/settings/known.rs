@@ -103,6 +103,9 @@ const SCHEMA_HOMES: &str = "citus.enable_schema_based_sharding";
 /// Whether new databases get homes.
 const DATABASE_HOMES: &str = "phantom.database_homes";
 
+/// The switch of a subscription's worker.
+pub(super) const APPLIES_CHANGES: &str = "phantom.applies_changes";
+
 /// How many copies each shard gets when a table is distributed.
 const SHARD_COPIES: &str = "phantom.shard_copies";
 
@@ -317,9 +320,10 @@ pub(super) static SETTINGS: &[Setting] = &[
     hidden(setting(FOLLOWER_READS, Kind::Word(&["off", "bounded", "nearest"]), "off")),
     hidden(setting(IDEMPOTENCY_KEY, Kind::Short(64), "")),
     hidden(setting(LOGIN_FROM, Kind::Networks, "")),
-    hidden(setting(super::routines::APPLIES_CHANGES, Kind::Bool, "off")),
     hidden(setting(SCHEMA_HOMES, Kind::Bool, "off")),
     hidden(setting(DATABASE_HOMES, Kind::Bool, "off")),
+
+    hidden(setting(APPLIES_CHANGES, Kind::Bool, "off")),
     hidden(setting(PUSHDOWN, Kind::Bool, "on")),
     hidden(setting(READ_STALENESS, Kind::Integer(0, INT_MAX, Unit::Milliseconds), READ_STALENESS_DEFAULT)),
     hidden(setting(REPAIR_AFTER, Kind::Integer(1_000, INT_MAX, Unit::Milliseconds), "300000")),

@@ -3,11 +3,10 @@
 use phantom_base::{Error, Result, sqlstate};
 
 use super::Settings;
+use super::known::APPLIES_CHANGES;
 
 /// The name of the setting that chooses which triggers fire.
 pub(super) const REPLICATION_ROLE: &str = "session_replication_role";
-/// The switch of a subscription's worker.
-pub(super) const APPLIES_CHANGES: &str = "phantom.applies_changes";
 
 /// The values to restore when a routine ends.
 #[derive(Clone, Debug, Default)]

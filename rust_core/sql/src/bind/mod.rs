@@ -39,13 +39,13 @@ mod user_types;
 mod utility;
 mod vacuum;
 mod view;
-mod words;
 
 use std::cell::RefCell;
 
 use pg_query::protobuf::node::Node;
 use phantom_base::sync::Arc;
 use phantom_base::{Error, Map, Result, Set, sqlstate};
+use phantom_parser::words;
 use phantom_query::bound::{CursorLocks, Expr, ExprKind, Query, Relation};
 use phantom_query::catalog::{CatalogSnapshot, Table, ViewTable};
 use phantom_types::{EvalContext, Meter, TypeId};

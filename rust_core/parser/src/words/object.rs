@@ -4,7 +4,7 @@
 use pg_query::protobuf::{ConstrType, ObjectType};
 
 /// The SQL name of an object kind.
-pub(in crate::bind) fn object(ty: ObjectType) -> &'static str {
+pub fn object(ty: ObjectType) -> &'static str {
     use ObjectType as O;
     match ty {
         O::Undefined => "an object",
@@ -60,7 +60,7 @@ pub(in crate::bind) fn object(ty: ObjectType) -> &'static str {
 }
 
 /// The name of a constraint kind.
-pub(in crate::bind) fn constraint(kind: ConstrType) -> &'static str {
+pub fn constraint(kind: ConstrType) -> &'static str {
     match kind {
         ConstrType::Undefined => "a constraint",
         ConstrType::ConstrNull => "NULL constraint",

@@ -11,7 +11,7 @@ use pg_query::protobuf::{
     SetOperation, XmlExprOp,
 };
 
-pub(super) use object::{constraint, object};
+pub use object::{constraint, object};
 
 /// Generates the match and, for tests, the list of its names.
 macro_rules! words {
@@ -230,7 +230,7 @@ words! {
 }
 
 /// A node's name, refined by its content.
-pub(super) fn of(node: Option<&Node>) -> &'static str {
+pub fn of(node: Option<&Node>) -> &'static str {
     match node {
         None => "an empty clause",
         Some(Node::XmlExpr(expr)) => match expr.op() {
@@ -267,7 +267,7 @@ pub(super) fn of(node: Option<&Node>) -> &'static str {
 }
 
 /// A statement's name: PostgreSQL's command tag, or its leading keywords.
-pub(super) fn statement(node: &Node) -> String {
+pub fn statement(node: &Node) -> String {
     let of_object = |verb: &str, ty: ObjectType| format!("{verb} {}", object(ty));
     let named = match node {
         Node::DropStmt(stmt) => return of_object("DROP", stmt.remove_type()),
@@ -319,7 +319,7 @@ fn grant_or_revoke(is_grant: bool) -> &'static str {
 }
 
 /// The name of a join type.
-pub(super) fn join(ty: JoinType) -> &'static str {
+pub fn join(ty: JoinType) -> &'static str {
     match ty {
         JoinType::JoinInner | JoinType::Undefined => "JOIN",
         JoinType::JoinLeft => "LEFT JOIN",
@@ -332,7 +332,7 @@ pub(super) fn join(ty: JoinType) -> &'static str {
 }
 
 /// The keyword of a set operation; `None` for a plain SELECT.
-pub(super) fn set_operation(op: SetOperation) -> Option<&'static str> {
+pub fn set_operation(op: SetOperation) -> Option<&'static str> {
     match op {
         SetOperation::Undefined | SetOperation::SetopNone => None,
         SetOperation::SetopUnion => Some("UNION"),
