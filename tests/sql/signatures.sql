@@ -36,6 +36,7 @@ SELECT ARRAY[23, 25]::oidvector::text, ARRAY[1, 2]::int2vector::text
 
 # Names of types, and names with a database.
 SELECT format_type(1042, -1), format_type(1042, NULL), format_type(1014, -1), format_type(1042, 7), format_type(869, NULL)
+SELECT format_type(1560, -1), format_type(1560, NULL), format_type(1561, -1), '101'::text::"bit"
 
 SELECT 'inet[]'::regtype, 'inet[]'::regtype::oid, '"pg_catalog"."int4"'::regtype, '"pg_catalog"."_text"'::regtype
 

@@ -61,12 +61,13 @@ const FORMAT_TYPE: Kernel = Kernel::scalar(|arguments, cx| {
     }
     let oid = Oid::of(&arguments[0]);
     let typmod = if arguments[1].is_null() { -1 } else { Int4::of(&arguments[1]) };
-    // `character` would mean `character(1)`.
+    // `character` and `bit` would mean a length of 1.
+    let is_unbounded = typmod < 0 && !arguments[1].is_null();
     let name = match TypeId::from_oid(oid) {
-        Some(TypeId::BPCHAR) if typmod < 0 && !arguments[1].is_null() => Some("bpchar".to_owned()),
-        Some(TypeId::BPCHAR_ARRAY) if typmod < 0 && !arguments[1].is_null() => {
-            Some("bpchar[]".to_owned())
-        }
+        Some(TypeId::BPCHAR) if is_unbounded => Some("bpchar".to_owned()),
+        Some(TypeId::BPCHAR_ARRAY) if is_unbounded => Some("bpchar[]".to_owned()),
+        Some(TypeId::BIT) if is_unbounded => Some("\"bit\"".to_owned()),
+        Some(TypeId::BIT_ARRAY) if is_unbounded => Some("\"bit\"[]".to_owned()),
         ty => ty.and_then(|ty| cx.format.names.type_name(ty, typmod)),
     };
     let name = name.or_else(|| cx.format.names.any_type_name(oid)).map(|it| cx.format.requoted(it));
