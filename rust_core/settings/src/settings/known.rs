@@ -322,7 +322,6 @@ pub(super) static SETTINGS: &[Setting] = &[
     hidden(setting(LOGIN_FROM, Kind::Networks, "")),
     hidden(setting(SCHEMA_HOMES, Kind::Bool, "off")),
     hidden(setting(DATABASE_HOMES, Kind::Bool, "off")),
-
     hidden(setting(APPLIES_CHANGES, Kind::Bool, "off")),
     hidden(setting(PUSHDOWN, Kind::Bool, "on")),
     hidden(setting(READ_STALENESS, Kind::Integer(0, INT_MAX, Unit::Milliseconds), READ_STALENESS_DEFAULT)),
