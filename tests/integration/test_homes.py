@@ -138,6 +138,20 @@ def test_a_wrong_call_is_refused(db, call, sqlstate):
     assert result(db, f"SELECT {call}") == sqlstate
 
 
+@pytest.mark.parametrize(
+    "statement",
+    [
+        "SET citus.enable_schema_based_sharding = on; CREATE SCHEMA shop",
+        "CREATE SCHEMA shop; SELECT citus_schema_distribute('shop')",
+    ],
+)
+def test_an_empty_home_with_few_copies_gets_a_warning(db, statement):
+    notices = []
+    db.add_notice_handler(lambda it: notices.append(it.message_primary))
+    db.execute(f"SET phantom.shard_copies = 1; {statement}")
+    assert notices == ['the home of "shop" has only one copy']
+
+
 def test_only_its_owner_moves_a_schema(db):
     with db.transaction(force_rollback=True):
         db.execute("CREATE SCHEMA shop; CREATE ROLE lodger; SET LOCAL ROLE lodger")

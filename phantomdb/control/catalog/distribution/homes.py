@@ -31,4 +31,7 @@ class WithHome:
             for oid, it in decision.objects.items()
             if isinstance(it, Namespace | Database)
         }
-        return replace(decision, objects=decision.objects | homed)
+        notices = decision.notices
+        for unit in homed.values():
+            notices += self.target.warnings(f'the home of "{unit.name}"')
+        return replace(decision, objects={**decision.objects, **homed}, notices=notices)

@@ -48,6 +48,21 @@ class ShardRequest:
     #: The set of each schema and database with a home.
     homes: tuple[int, ...] = ()
 
+    def warnings(self, subject: str) -> tuple[Notice, ...]:
+        """Return a warning if `subject` has too few copies to survive the loss of a node."""
+        if self.copies >= _COPIES:
+            return ()
+        is_single = self.copies == 1
+        copies = "only one copy" if is_single else "only two copies"
+        risk = "If its disk fails, their rows are lost." if is_single else ""
+        warning = Notice(
+            WARNING,
+            f"{subject} has {copies}",
+            hint="Set phantom.shard_copies to 3 to survive the loss of a node.",
+            detail=f"While a node is down, its shards are unavailable. {risk}".strip(),
+        )
+        return (warning,)
+
 
 @dataclass(frozen=True, slots=True)
 class Redistributed:
@@ -109,20 +124,13 @@ class Distribute:
         return Decision(objects, self._warnings())
 
     def _warnings(self) -> tuple[Notice, ...]:
-        if not isinstance(self.target, ShardRequest) or self.target.copies >= _COPIES:
+        if not isinstance(self.target, ShardRequest):
             return ()
-        if not self.tables:
-            return ()
-        is_single = self.target.copies == 1
-        copies = "only one copy" if is_single else "only two copies"
-        risk = "If its disk fails, their rows are lost." if is_single else ""
-        warning = Notice(
-            WARNING,
-            f'each shard of table "{self.tables[0].table.name}" has {copies}',
-            hint="Set phantom.shard_copies to 3 to survive the loss of a node.",
-            detail=f"While a node is down, its shards are unavailable. {risk}".strip(),
-        )
-        return (warning,)
+        if self.schema:
+            return self.target.warnings(f'the home of "{self.schema.name}"')
+        if self.tables:
+            return self.target.warnings(f'each shard of table "{self.tables[0].table.name}"')
+        return ()
 
     def _distribution(self, column: int) -> Sharding | Reference | None:
         if not isinstance(self.target, ShardRequest):
