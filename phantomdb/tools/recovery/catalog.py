@@ -6,7 +6,15 @@ from typing import Self
 import cbor2
 
 from phantomdb.control.catalog import keys
-from phantomdb.control.catalog.descriptors import SEQUENCE, TABLE, SequenceOptions, Table
+from phantomdb.control.catalog.descriptors import (
+    NAMESPACE,
+    SEQUENCE,
+    TABLE,
+    Namespace,
+    SequenceOptions,
+    Table,
+)
+from phantomdb.control.catalog.roles.descriptor import DATABASE, Database
 from phantomdb.core.changes.survivor import Survivor
 from phantomdb.core.rows import RowWrite
 
@@ -23,15 +31,23 @@ class Catalog:
 
     tables: list[Table]
     sequences: list[Table]
+    #: The groups of all homes, including those without tables.
+    homes: frozenset[int] = frozenset()
 
     @classmethod
     def read(cls, survivor: Survivor, at: int) -> Self:
         """Read the survivor's replica of the catalog's group."""
         found: dict[int, list[Table]] = {TABLE: [], SEQUENCE: []}
+        units: list[Namespace | Database] = []
         for _, encoded, _ in survivor.rows(keys.TABLES, at):
             if (kind := cbor2.loads(encoded)[_KIND]) in found:
                 found[kind].append(Table.decode(encoded))
-        return cls(found[TABLE], found[SEQUENCE])
+            elif kind == NAMESPACE:
+                units.append(Namespace.decode(encoded))
+            elif kind == DATABASE:
+                units.append(Database.decode(encoded))
+        homes = frozenset(it.home + 1 for it in units if it.home)
+        return cls(found[TABLE], found[SEQUENCE], homes)
 
     def shards(self) -> dict[int, list[Table]]:
         """Return the tables of each shard group that has any."""

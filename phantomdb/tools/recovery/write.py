@@ -56,8 +56,8 @@ def _counters(plan: Plan) -> list[RowWrite]:
 
 
 def _missing_range(plan: Plan) -> list[RowWrite]:
-    """Return the range of the groups that tables use, if the system group lags behind them."""
+    """Return the range of the groups in use, if the system group lags behind them."""
     ranges = (cbor2.loads(it[1]) for it in plan.survivor_of(SYSTEM_GROUP).rows(keys.SHARD_RANGES))
     end = max((first + count for first, count, *_ in ranges), default=keys.FIRST_SHARD_SET)
-    count = max(plan.catalog.shards(), default=0) - end
+    count = max([*plan.catalog.shards(), *plan.catalog.homes], default=0) - end
     return [RowWrite(keys.SHARD_RANGES, [end], cbor2.dumps([end, count]), None)] * (count > 0)
