@@ -19,6 +19,7 @@ pytestmark = pytest.mark.slow
 TABLE = "CREATE TABLE t (k int PRIMARY KEY, n int, s text)"
 FILL = "INSERT INTO t SELECT k, k + 1000, 'W' || k FROM generate_series(1, 600) k"
 DISTRIBUTE = "SELECT create_distributed_table('t', 'k', shard_count => 2)"
+INTO_HOME = "SELECT create_distributed_table('t', NULL)"
 UNCHECKED = "BEGIN; SET LOCAL session_replication_role = replica; {}; COMMIT".format
 
 
@@ -47,7 +48,9 @@ def problems(node, **options):
     return dict(re.match(r"(.*?) of .*?: (.*?)\. ", it).groups() for it in report["problems"])
 
 
-@pytest.mark.parametrize("placing", ["SELECT", DISTRIBUTE], ids=["local", "distributed"])
+@pytest.mark.parametrize(
+    "placing", ["SELECT", DISTRIBUTE, INTO_HOME], ids=["local", "distributed", "home"]
+)
 @pytest.mark.parametrize(
     ("index", "entry", "stray"),
     [

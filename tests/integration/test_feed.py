@@ -160,6 +160,24 @@ def test_a_change_that_leaves_no_versions_resets_the_table(db, source, statement
     assert rows_of(copy, "fed.t") == sorted(db.execute("TABLE fed.t"))
 
 
+@pytest.mark.slow
+def test_a_feed_follows_a_schema_into_a_home_and_out(db, source):
+    db.execute("CREATE TABLE fed.keyless (k int, v text)")
+    tables, copy, after = ["fed.t", "fed.keyless"], {}, None
+    for number, move in enumerate([None, "distribute", None, "undistribute", None]):
+        if move:
+            db.execute(f"SELECT citus_schema_{move}('fed')")
+        for table in tables:
+            db.execute(f"INSERT INTO {table} VALUES ({number}, ''); UPDATE {table} SET v = v || k")
+            db.execute(f"DELETE FROM {table} WHERE k = {number - 2}")
+        window = source.window(tables, after)
+        if after:
+            assert {it.is_reset for it in window.tables} == {bool(move)}
+        copy, after = apply_lines(printed(window), copy), window.upto
+        for table in tables:
+            assert rows_of(copy, table) == sorted(db.execute(f"TABLE {table}"))
+
+
 @pytest.mark.parametrize(
     ("other", "swap"),
     [

@@ -71,6 +71,21 @@ def test_a_link_copies_replicates_resumes_and_keeps_both_versions(pair, tmp_path
 
 
 @pytest.mark.slow
+def test_a_link_copies_and_replicates_between_homes(pair, tmp_path):
+    eu, us = pair
+    query = "SELECT * FROM tenant.people ORDER BY k"
+    run_sql(pair, "SET citus.enable_schema_based_sharding = on; CREATE SCHEMA tenant")
+    run_sql(pair, "CREATE TABLE tenant.people (k int PRIMARY KEY, email text UNIQUE)")
+    run_sql([eu], "INSERT INTO tenant.people VALUES (1, 'a'), (2, 'b')")
+    with linked("tenant", pair, "tenant.people", tmp_path) as link:
+        link.start("--repair")
+        assert wait_equal(link, pair, query) == [(1, "a"), (2, "b")]
+        run_sql([us], "UPDATE tenant.people SET k = 3 WHERE k = 1")
+        run_sql([eu], "DELETE FROM tenant.people WHERE k = 2")
+        assert wait_equal(link, pair, query) == [(3, "a")]
+
+
+@pytest.mark.slow
 def test_all_types_odd_names_and_keys_of_several_columns_arrive_unchanged(pair, tmp_path):
     table = '"Odd, ""one"" %s $1"'
     columns = [

@@ -176,6 +176,7 @@ def test_the_same_renames_in_both_clusters_need_no_copy(shop):
         ("ALTER TABLE {t} ALTER n TYPE int USING n * 10", 10),
         ("ALTER TABLE {t} ADD w int DEFAULT 5", 1),
         ("SELECT create_distributed_table('{t}', 'k', shard_count => 2)", 1),
+        ("SELECT create_distributed_table('{t}', NULL)", 1),
     ],
 )
 def test_a_new_copy_keeps_the_writes_before_between_and_after_two_rewrites(shop, rewrite, factor):
