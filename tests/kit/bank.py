@@ -102,18 +102,23 @@ class Tellers(Clients):
                 self._books.sums_read += 2
 
 
+def open_accounts(db: psycopg.Connection) -> None:
+    """Create and fill the tables, without distributing them."""
+    for sql in (
+        "CREATE TABLE IF NOT EXISTS accounts (id int PRIMARY KEY, balance bigint NOT NULL)",
+        "CREATE TABLE IF NOT EXISTS transfers (number int PRIMARY KEY)",
+        (
+            f"INSERT INTO accounts SELECT id, {BALANCE}"
+            f" FROM generate_series(0, {ACCOUNTS - 1}) id ON CONFLICT DO NOTHING"
+        ),
+    ):
+        settled(partial(db.execute, sql))
+
+
 def open_bank(cluster: Cluster, *, shards: int = SHARDS) -> None:
     """Create the distributed tables, with leaders on all nodes."""
     with session(cluster.nodes[0]) as db:
-        for sql in (
-            "CREATE TABLE IF NOT EXISTS accounts (id int PRIMARY KEY, balance bigint NOT NULL)",
-            "CREATE TABLE IF NOT EXISTS transfers (number int PRIMARY KEY)",
-            (
-                f"INSERT INTO accounts SELECT id, {BALANCE}"
-                f" FROM generate_series(0, {ACCOUNTS - 1}) id ON CONFLICT DO NOTHING"
-            ),
-        ):
-            settled(partial(db.execute, sql))
+        open_accounts(db)
         distribute(db, "accounts", "id", shards=shards)
         distribute(db, "transfers", "number", shards=shards)
     wait_spread(cluster)

@@ -9,6 +9,7 @@ transfer   connections, and the runs of PostgreSQL's programs
 databases  a database, which gets its name once it is whole
 tables     a table, which arrives in one transaction
 staging    the private schemas that keep default privileges off such a table
+homes      the home of a restored table or database
 grants     the rights on an object
 ```
 """

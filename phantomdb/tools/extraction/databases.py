@@ -8,7 +8,7 @@ import re
 from dataclasses import dataclass
 
 from phantomdb.base.quoting import quote_identifier
-from phantomdb.tools.extraction import grants
+from phantomdb.tools.extraction import grants, homes
 from phantomdb.tools.extraction.transfer import (
     Connection,
     Server,
@@ -60,12 +60,14 @@ class DatabaseRestore:
             if self.old == _INITIAL:
                 remove_prefixes(db)
             owner, properties = self._properties(db, keeps_owners=transfer.keeps_owners)
+        with transfer.source.database(self.old).session() as db:
+            has_home = homes.database_has_home(db)
         transfer.dump(self.old)
 
         rename = f"ALTER DATABASE {self.staging} RENAME TO {quote_identifier(self.new)}"
         drop = f"DROP DATABASE IF EXISTS {self.staging} WITH (FORCE)"
         with discarded_on_failure(self.target, drop):
-            self._create(owner)
+            self._create(owner, has_home=has_home)
             transfer.load(self.target.database(self.staging))
             with self.target.session() as db:
                 # A superuser needs no CONNECT, and any session would prevent the renaming.
@@ -78,7 +80,7 @@ class DatabaseRestore:
             return []
         return ["only the copy's owner has CONNECT, since its grants were left out"]
 
-    def _create(self, owner: str) -> None:
+    def _create(self, owner: str, *, has_home: bool) -> None:
         database = f"DATABASE {self.staging}"
         closing = (
             f"ALTER {database} OWNER TO {owner}",
@@ -87,6 +89,8 @@ class DatabaseRestore:
             f"GRANT CONNECT ON {database} TO CURRENT_USER",
         )
         with self.target.session() as db:
+            if has_home:
+                db.execute("SET phantom.database_homes = on")
             # CREATE DATABASE commits by itself, so a client could connect before the next commit.
             db.execute(f"CREATE {database}")
             db.execute("; ".join(closing))

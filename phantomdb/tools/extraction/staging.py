@@ -19,6 +19,8 @@ _DEFAULTS = """
 _SCHEMA_ITEMS = """
     SELECT item::text, pg_get_userbyid(nspowner)::text
     FROM pg_namespace, unnest(nspacl) item WHERE nspname = $1"""
+#: An earlier release may lack the setting.
+_TURN_OFF = "SELECT set_config($1, 'off', true) WHERE current_setting($1, true) = 'on'"
 _OWNER = "SELECT pg_get_userbyid(relowner)::text FROM pg_class WHERE oid = to_regclass($1)"
 
 
@@ -62,20 +64,24 @@ class Staging:
         for relation in (it for it in relations if it.kind != "INDEX"):
             self._granted[relation] = grants.read(source, self._staged_name(relation))
 
-    def load(self, transfer: Transfer) -> None:
-        """Load the dump, and publish its tables with the rights of the backup."""
+    def load(self, transfer: Transfer, moves: Sequence[str]) -> None:
+        """Load the dump, and publish its tables with the rights of the backup.
+
+        The statements `moves` run in the same transaction, once the tables have their names.
+        """
         drop = f"DROP SCHEMA IF EXISTS {', '.join(self._schemas.values())} CASCADE"
         with discarded_on_failure(self.target, drop):
             self._create_schemas()
             transfer.load(self.target, "--single-transaction")
             with self.target.session() as db:
-                db.execute("; ".join([*self._publishing(db), drop]))
+                db.execute("; ".join([*self._publishing(db), *moves, drop]))
 
     def _staged_name(self, relation: Relation) -> str:
         return quote_identifier(self._schemas[relation.schema], relation.name)
 
     def _create_schemas(self) -> None:
         with self.target.session() as db, db.transaction():
+            db.execute(_TURN_OFF, ["citus.enable_schema_based_sharding"])
             for schema in self._schemas.values():
                 db.execute(f"CREATE SCHEMA {schema}")
                 added = grants.of_others(db.execute(_SCHEMA_ITEMS, [schema]))

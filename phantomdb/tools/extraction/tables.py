@@ -14,6 +14,7 @@ from typing import NamedTuple, Self
 
 from phantomdb.base.errors import PhantomError, UsageError
 from phantomdb.base.quoting import quote_identifier
+from phantomdb.tools.extraction import homes
 from phantomdb.tools.extraction.staging import Relation, Staging, has_default_privileges
 from phantomdb.tools.extraction.transfer import (
     NAME_BYTES_MAX,
@@ -139,6 +140,7 @@ class TableRestore:
                 raise absent(f"table {self.old}")
             warnings = self._detach(db, found[0])
             oids = [found[0], *(oid for (oid,) in db.execute(_PARTITIONS, found))]
+            follows_schema = homes.follow_their_schemas(db, oids)
             warnings += self._adopt_sequences(db, oids)
             self._rename(db, oids)
             ties = db.execute(_TIES, [oids]).fetchall()
@@ -149,9 +151,13 @@ class TableRestore:
                 staging.prepare(db, _relations(db, oids))
             names = [Name(it.schema, it.name) for it in _relations(db, oids) if it.kind == "TABLE"]
 
-        transfer.dump(database, ["--strict-names", *(f"--table={it}" for it in names)])
+        # A table that has left its schema's home gets a label, which would ask for another shard.
+        labels = ["--no-security-labels"] if follows_schema else []
+        transfer.dump(database, ["--strict-names", *labels, *(f"--table={it}" for it in names)])
         if staging:
-            staging.load(transfer)
+            with self.target.session() as db:
+                moves = homes.joining(db, *self.new, self.staging) if follows_schema else []
+            staging.load(transfer, moves)
         else:
             transfer.load(self.target, "--single-transaction")
         return warnings + [it for create in creates if (it := self._add_tie(create))]
