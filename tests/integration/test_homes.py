@@ -53,6 +53,13 @@ def test_new_schemas_get_homes_of_their_own_even_without_tables(db):
     assert result(db, CONTENTS) == [(20, 7, 1, 6, 1)]
 
 
+def test_schemas_of_overlapping_transactions_get_different_homes(database, db):
+    with database.connect() as other, db.transaction():
+        for name, creator in ("one", db), ("two", other):
+            creator.execute(f"SET citus.enable_schema_based_sharding = on; CREATE SCHEMA {name}")
+    assert result(db, "SELECT count(DISTINCT colocation_id) FROM citus_schemas") == [(2,)]
+
+
 def test_statements_in_a_home_cost_the_requests_of_local_tables(quiet_node):
     statements = [
         "INSERT INTO shop.people VALUES (100 + {n}, 'new{n}')",
@@ -61,12 +68,14 @@ def test_statements_in_a_home_cost_the_requests_of_local_tables(quiet_node):
         "UPDATE shop.orders SET n = n + 1 WHERE person = {n}",
         "BEGIN; UPDATE shop.people SET email = 'x{n}' WHERE id = {n}; TABLE shop.log; COMMIT",
         "DELETE FROM shop.people WHERE email = 'new{n}'",
+        "BEGIN; INSERT INTO shop.notes VALUES ({n}); COMMIT",
     ]
     names = "phantomdb_leader_requests_total", 'phantomdb_group_commit{group="2"}'
 
     def costs(*, has_home):
         with fresh_database(quiet_node.pg.port, has_home=has_home) as it, it.connect() as db:
             db.execute(f"CREATE SCHEMA shop; {SHOP}")
+            db.execute("CREATE TABLE shop.notes (id int REFERENCES shop.people INITIALLY DEFERRED)")
             before = [metric(quiet_node, name) for name in names]
             for n in range(1, 21):
                 for statement in statements:
@@ -158,12 +167,12 @@ def test_only_its_owner_moves_a_schema(db):
         assert result(db, "SELECT citus_schema_distribute('shop')") == "42501"
 
 
-def test_labels_carry_homes_through_a_dump(db):
+def test_labels_set_and_show_homes(db):
     db.execute(f"CREATE SCHEMA shop; SECURITY LABEL FOR phantom ON SCHEMA shop IS 'home'; {SHOP}")
     label = "shard_count=1, colocation=1, distribution_column="
     db.execute(f"CREATE TABLE t (); SECURITY LABEL FOR phantom ON TABLE t IS '{label}'")
     assert result(db, GROUPS) == [(TABLES + 1, 2)]
-    assert result(db, "SELECT label FROM pg_seclabel ORDER BY 1") == [("home",), (label,)]
+    assert result(db, "SELECT label FROM pg_seclabels ORDER BY 1") == [("home",), (label,)]
 
 
 @pytest.mark.slow

@@ -357,6 +357,8 @@ def decode(encoded: bytes, check_syntax: SyntaxCheck | None = None) -> Change:
     message = cbor2.loads(encoded)
     if "home" in message:
         creation = decode(message["creation"], check_syntax)
+        if isinstance(creation, namespaces.CreateSchema) and creation.existing:
+            return creation
         return WithHome(creation, call(distribution.ShardRequest, message["home"]))
     if "tree" in message:
         return statements.interpret(message)

@@ -37,6 +37,8 @@ LEADERS_WAIT_S = 10.0
 #: The first and the longest interval between checks.
 LEADERS_CHECK_S = 0.01
 LEADERS_CHECK_S_MAX = 0.1
+#: A chosen home counts as used for this long, since its transaction may not have committed yet.
+RESERVED_S = 60.0
 
 
 class ClusterFacts(Protocol):
@@ -64,6 +66,8 @@ class ShardGroups:
         self._cluster = cluster
         #: The groups that this process need not found any more, each with its `additions`.
         self._considered: set[tuple[int, int]] = set()
+        #: The homes that this node has chosen lately, each with its expiry.
+        self._reserved: dict[int, float] = {}
 
     async def place(self, request: ShardRequest) -> tuple[int, int]:
         """Return the first set of a table's shards and their copies, once they have leaders.
@@ -95,8 +99,10 @@ class ShardGroups:
             hosts = self._cluster.hosts()
             shards = [it for it in store.placements.values() if it.is_shard]
             unfit = {it.group - 1 for it in shards if not _fits(it, request.copies, hosts)}
-            sets = colocation.choose(request, unfit)
+            sets = colocation.choose(self._with_reserved(request), unfit)
             if sets.stop <= store.end:
+                if request.colocate_with == "home":
+                    self._reserved[sets.start] = trio.current_time() + RESERVED_S
                 return sets
             placed = self._founded(range(store.end + 1, sets.stop + 1), request.copies, hosts)
             # A node that gets no share now is given one once it is up again.
@@ -113,6 +119,13 @@ class ShardGroups:
             with suppress(Conflict, UnknownOutcome):
                 await self._node.write_rows(SYSTEM_GROUP, rows)
         raise Conflict("too many nodes allocate shards at once")
+
+    def _with_reserved(self, request: ShardRequest) -> ShardRequest:
+        if request.colocate_with != "home":
+            return request
+        now = trio.current_time()
+        self._reserved = {it: end for it, end in self._reserved.items() if now < end}
+        return replace(request, homes=(*request.homes, *self._reserved.keys() - set(request.homes)))
 
     def _founded(self, groups: range, copies: int, hosts: Hosts) -> list[Placement]:
         if not self._cluster.can_move_copies():

@@ -232,8 +232,8 @@ class ClusterFunctions:
         return Result()
 
     async def _move_schema(self, call: CallWanted) -> Result:
-        await self._node.barrier(ROWS_GROUP)
-        groups = {oid: group for oid, group, _ in await self._node.shard_sizes()}
+        tables = await self._tables(call.database)
+        groups = {oid: it for oid, it, _ in await self._node.shard_sizes() if oid not in tables}
         if (group := groups.get(int(call.arguments.get("schema_id", 0)))) is None:
             raise Refused("the schema is not distributed", hint="See citus_schemas.")
         await self._survey.membership.learn()

@@ -259,6 +259,7 @@ impl<C> Decode<'_, C> for Declared {
 }
 
 fn qualified(schema: &str, name: &str) -> String {
+    let schema = crate::catalog::schema_shown(schema);
     if schema == "public" { quoted(name) } else { format!("{}.{}", quoted(schema), quoted(name)) }
 }
 

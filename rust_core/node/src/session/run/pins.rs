@@ -87,6 +87,10 @@ pub fn set_of_pins(
     parameters: &[Datum],
     query: &Query,
 ) -> Option<u32> {
+    if matches!(planned.query.command, Command::Settle(_)) {
+        // Only a home has all the writes from which the deferred checks are derived.
+        return home_of(planned).filter(|_| planned.tables.iter().all(|it| it.is_distributed()));
+    }
     let has_values = planned.sequences.is_empty() || !query.values.is_empty();
     if !has_values || !can_run_in_a_shard(planned) {
         return None;

@@ -270,8 +270,9 @@ impl Storage for PinnedStorage {
         self.of_table(table)?.is_as_new_as(table)
     }
 
-    fn written(&self, _table: &Table) -> Option<Vec<Vec<u8>>> {
-        None // The transaction may have written in other shards too.
+    fn written(&self, table: &Table) -> Option<Vec<Vec<u8>>> {
+        // Of any other table, the transaction may have written other shards too.
+        table.home().and_then(|_| self.own.written(table))
     }
 
     fn before(&self, table: &Table, key: &[u8]) -> Result<Option<StoredRow>> {

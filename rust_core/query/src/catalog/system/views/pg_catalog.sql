@@ -67,20 +67,20 @@ FROM pg_policy p
 JOIN pg_class c ON c.oid = p.polrelid
 JOIN pg_namespace n ON n.oid = c.relnamespace;
 
--- Only tables have labels.
+-- Only tables and schemas have labels.
 CREATE VIEW pg_catalog.pg_seclabels WITH (oid = 12099) AS
 SELECT
     l.objoid::oid AS objoid,
     l.classoid::oid AS classoid,
     l.objsubid::int4 AS objsubid,
-    'table'::text AS objtype,
+    CASE WHEN c.oid IS NULL THEN 'schema' ELSE 'table' END::text AS objtype,
     n.oid::oid AS objnamespace,
-    format('%I.%I', n.nspname, c.relname)::text AS objname,
+    concat_ws('.', quote_ident(n.nspname), quote_ident(c.relname))::text AS objname,
     l.provider::text AS provider,
     l.label::text AS label
 FROM pg_seclabel l
-JOIN pg_class c ON c.oid = l.objoid
-JOIN pg_namespace n ON n.oid = c.relnamespace;
+LEFT JOIN pg_class c ON c.oid = l.objoid
+JOIN pg_namespace n ON n.oid = coalesce(c.relnamespace, l.objoid);
 
 CREATE VIEW pg_catalog.pg_roles WITH (oid = 12000) AS
 SELECT
