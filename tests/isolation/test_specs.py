@@ -25,8 +25,6 @@ EDITS = {
     r"(PRIMARY KEY \(\w+\)) INCLUDE \(\w+\)": r"\1",
     r"generate_series\(1, 1000000\)": "generate_series(0, 1000000, 500) UNION SELECT 1",
     r"(table bigt as .*), 10000\)": r"\1, 100)",
-    # Every 25th of the 1,432 permutations of prepared-transactions.
-    r"(permutation .* p3 .*check\n)(?:permutation .*\n){0,24}": r"\1",
     # On a busy machine, it would also cancel statements that do not wait.
     "statement_timeout = '10ms'": "statement_timeout = '2s'",
     # A known difference that cannot be pinned: PhantomDB drops an ended session's temporary tables
