@@ -101,6 +101,7 @@ pub struct SessionOut {
 }
 
 /// A running statement.
+#[expect(clippy::struct_excessive_bools, reason = "each is an independent fact")]
 pub struct Running {
     /// A number unique on its front. A statement that is bound again gets a new one.
     pub number: u64,

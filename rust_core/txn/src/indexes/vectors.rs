@@ -61,6 +61,7 @@ impl Published {
 }
 
 /// The result of a job. A job identifies its index by an `Arc`, so closing the index ends the job.
+#[expect(clippy::large_enum_variant, reason = "a job returns one, and none is stored")]
 enum Done {
     Refresh(Arc<Id>, Reader, Result<Generation<VectorBody>>),
     Maintenance(Arc<Id>, Result<Replacement<VectorBody>>),

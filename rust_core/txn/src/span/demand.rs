@@ -14,6 +14,7 @@ use phantom_query::catalog::{NO_COLOCATION, Table};
 use super::run::Run;
 use super::snapshot::{Fences, groups_of};
 use super::{Context, Flows, Query};
+use crate::leader::work::Rows;
 use crate::leader::{CREDIT_BYTES, Progress};
 
 /// Each round costs a round trip and a run. Changing a unique value that has found the row takes three.
@@ -90,7 +91,7 @@ impl Demand {
             misses.sets.lock().iter().copied().map(group_of_set).collect();
         let is_large = match result {
             Ok(Progress::Rows(rows)) => {
-                let bytes = run.held_bytes + rows.iter().map(|it| it.size_bytes()).sum::<usize>();
+                let bytes = run.held_bytes + rows.iter().map(Rows::size_bytes).sum::<usize>();
                 rows.is_empty() || bytes as u64 > CREDIT_BYTES.cast_unsigned()
             }
             Ok(Progress::Writes(_) | Progress::Paused(_) | Progress::Run(_)) => true,

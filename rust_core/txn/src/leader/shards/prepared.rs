@@ -284,8 +284,7 @@ mod tests {
             let hold = Hold { has_voted, reads: vec![(vec![1; 9], vec![2; 9])], ..Hold::default() };
             let (rows, locks, intents) = Default::default();
             let part = Part { is_serializable: true, rows, locks, intents, hold: Some(hold) };
-            let record =
-                Record { stamp: Timestamp(1), participants: Default::default(), part: Some(part) };
+            let record = Record { stamp: Timestamp(1), participants: Vec::new(), part: Some(part) };
             let mut parts = PreparedParts::default();
             parts.insert(TxnId::default(), Prepared::new(1, Arc::new(record), None));
 

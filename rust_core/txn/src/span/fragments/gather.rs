@@ -127,7 +127,7 @@ fn needs_own_writes(query: &Query, plan: &Plan) -> bool {
 fn resolves_names(query: &bound::Query) -> bool {
     let mut found = false;
     query.for_each_expr(&mut |expr| {
-        found |= expr.any(&mut |it| it.ty.element().unwrap_or(it.ty).is_registered())
+        found |= expr.any(&mut |it| it.ty.element().unwrap_or(it.ty).is_registered());
     });
     query.for_each_query(&mut |inner| found |= resolves_names(inner));
     found
