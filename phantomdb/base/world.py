@@ -123,6 +123,14 @@ class Listener(Protocol):
         ...
 
 
+class LateListener(Listener, Protocol):
+    """A bound socket that refuses all connections until `listen`."""
+
+    def listen(self) -> Address:
+        """Accept connections from now on, also after `detach`. Returns the address."""
+        ...
+
+
 class Multicast(Protocol):
     """A UDP socket for the beacons' multicast group."""
 
@@ -142,8 +150,8 @@ class Network(Protocol):
         """Listen on an address. Raises `OSError` if it is in use or not local."""
         ...
 
-    def bind_for_children(self) -> Listener:
-        """Listen on a new abstract Unix socket, whose address is libpq's host and port."""
+    def bind_for_children(self) -> LateListener:
+        """Bind a new abstract Unix socket, whose address is libpq's host and port."""
         ...
 
     def bind_path(self, path: Path) -> Listener:

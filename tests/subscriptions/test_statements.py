@@ -208,9 +208,26 @@ def test_a_worker_needs_no_password_on_a_node_that_trusts_no_client(pair, tmp_pa
             wait_until(node, "the row has arrived", lambda: lines(db, "t") == [b"1"])
 
 
-def test_the_socket_of_workers_refuses_other_processes(node):
+def connect_as_worker(node):
+    """Return libpq's error for a login at the socket of a node's workers."""
     sockets = psutil.Process(node.pid).net_connections("unix")
     [name] = {it.laddr for it in sockets if it.laddr.startswith("@phantomdb-")}
     login = f"host={name.partition('/')[0]} port=1 user=postgres connect_timeout=30"
-    refused = psycopg.pq.PGconn.connect(login.encode())
-    assert b"only for the node's own processes" in refused.error_message
+    return psycopg.pq.PGconn.connect(login.encode()).error_message
+
+
+def test_a_node_without_workers_does_not_listen_for_them(tmp_path):
+    with running_cluster(tmp_path, nodes=1) as cluster:
+        assert b"Connection refused" in connect_as_worker(cluster.nodes[0])
+
+
+def test_the_socket_of_workers_closes_on_other_processes(pair):
+    pair.both(TABLE)
+    pair.subscribe()
+    assert b"server closed the connection" in connect_as_worker(pair.node)
+
+
+@pytest.mark.parametrize("form", ["SELECT 1; {}", "DO $$ BEGIN {}; END $$"])
+def test_a_subscription_statement_runs_alone(node, form):
+    with session(node) as db, pytest.raises(errors.ActiveSqlTransaction):
+        db.execute(form.format("DROP SUBSCRIPTION IF EXISTS s"))

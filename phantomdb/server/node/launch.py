@@ -211,7 +211,7 @@ class Launcher:
             listeners.resp[0].address.port if listeners.resp else 0,
             _reachable(listeners.resp[0].address, own.pg).host if listeners.resp else "",
             str(_reachable(listeners.search[0].address, own.pg)) if listeners.search else "",
-            listeners.children.address,
+            listeners.children.listen,
         )
 
     def _open_admin(self, admin: AdminApi, parts: Parts, nursery: trio.Nursery) -> None:

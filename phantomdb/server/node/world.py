@@ -17,7 +17,7 @@ from typing import NoReturn, Self
 
 import trio
 
-from phantomdb.base.world import Address, Listener, Multicast, Request
+from phantomdb.base.world import Address, LateListener, Listener, Multicast, Request
 
 #: Connections that may wait for `accept`.
 _BACKLOG = 1024
@@ -115,6 +115,22 @@ class RealListener:
             self._path.unlink(missing_ok=True)
 
 
+class RealLateListener(RealListener):
+    """A bound socket that refuses all connections until `listen`."""
+
+    def detach(self) -> int:
+        """Return a copy of the file descriptor."""
+        return os.dup(self._socket.fileno())
+
+    def listen(self) -> Address:
+        """Accept connections from now on. Returns the address."""
+        if self._socket.fileno() >= 0:
+            self._socket.listen(_BACKLOG)
+            # Only the reactor's copy stays open, so that its close ends the listening.
+            self._socket.close()
+        return self._address
+
+
 class RealMulticast:
     """A UDP socket for the beacons' multicast group."""
 
@@ -140,16 +156,15 @@ class RealNetwork:
         host, port = listening.getsockname()[:2]
         return RealListener(listening, Address(host, port))
 
-    def bind_for_children(self) -> Listener:
-        """Listen on a new abstract Unix socket, whose address is libpq's host and port.
+    def bind_for_children(self) -> LateListener:
+        """Bind a new abstract Unix socket, whose address is libpq's host and port.
 
         On such a socket, the reactor admits only the children of this process.
         """
         name = f"phantomdb-{os.urandom(8).hex()}"
         listening = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
         listening.bind(f"\0{name}/.s.PGSQL.1")
-        listening.listen(_BACKLOG)
-        return RealListener(listening, Address(f"@{name}", 1))
+        return RealLateListener(listening, Address(f"@{name}", 1))
 
     def bind_path(self, path: Path) -> Listener:
         """Listen on a private Unix socket, creating its directory if needed.

@@ -15,7 +15,7 @@ from typing import Self
 
 from phantomdb.base.errors import InUse, UsageError
 from phantomdb.base.settings import NodeSettings, Slots
-from phantomdb.base.world import Address, Listener, World
+from phantomdb.base.world import Address, LateListener, Listener, World
 from phantomdb.core.events import AcceptFailed, ListenerFull
 
 logger = logging.getLogger("phantomdb.node.listeners.listening")
@@ -34,7 +34,7 @@ class Listeners:
     readers: tuple[Listener, ...]
     admin: Listener
     #: For the SQL sessions of subscription workers.
-    children: Listener
+    children: LateListener
     resp: tuple[Listener, ...] = ()
     search: tuple[Listener, ...] = ()
 

@@ -52,8 +52,8 @@ class Listening:
     resp_host: str
     #: The advertised address; empty without a search listener.
     search_address: str
-    #: The SQL listener for the node's own children.
-    children: Address
+    #: Opens the SQL listener for the node's own children.
+    children: Callable[[], Address]
 
     @property
     def modules(self) -> list[str]:

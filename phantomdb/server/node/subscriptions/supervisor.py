@@ -5,6 +5,7 @@ commit.
 """
 
 import logging
+from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import replace
 
@@ -34,12 +35,12 @@ _LOGIN = """
 class Supervisor:
     """Starts and ends this node's workers."""
 
-    def __init__(self, node: Node, name: str, store: Store, socket: Address) -> None:
-        """`socket` is the node's listener for its children."""
+    def __init__(self, node: Node, name: str, store: Store, listen: Callable[[], Address]) -> None:
+        """`listen` opens the node's listener for its children, and returns its address."""
         self.node = node
         self.name = name
         self.store = store
-        self.socket = socket
+        self.listen = listen
         #: The running workers, by OID and generation.
         self._running: dict[tuple[int, int], trio.CancelScope] = {}
 
@@ -110,9 +111,10 @@ class _Supervised:
         if not rows:
             raise Refused("no superuser can log in to the subscription's database")
         [[self._database, role]] = rows
+        address = self._supervisor.listen()
         return {
-            "host": self._supervisor.socket.host,
-            "port": str(self._supervisor.socket.port),
+            "host": address.host,
+            "port": str(address.port),
             "dbname": self._database,
             "user": role,
             "application_name": "phantomdb subscription",

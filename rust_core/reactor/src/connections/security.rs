@@ -15,7 +15,7 @@ use phantom_wire::pg::Admission;
 use super::entrance::Kind;
 use super::socket::Socket;
 use crate::filter::{Certificates, Filter};
-use crate::net::children::{CHILD, STRANGER};
+use crate::net::children::CHILD;
 
 /// The encryption and authentication policy for connections.
 #[derive(Clone, Debug, Default)]
@@ -54,10 +54,6 @@ impl Security {
         let own = self.certificates.as_ref().map(|it| it.own());
         match shown {
             _ if socket.address == CHILD => Admission::Anyone,
-            _ if socket.address == STRANGER => refused(
-                "this socket is only for the node's own processes".to_owned(),
-                "Connect to an address of --listen-pg.",
-            ),
             Some(it) if it.is_node => refused(
                 format!("the certificate of node \"{}\" is not a client certificate", it.name),
                 CLIENT,

@@ -6,8 +6,6 @@ use std::os::fd::{AsRawFd, BorrowedFd};
 
 /// The address of such a client. It needs no password.
 pub const CHILD: &str = "child";
-/// The address of any other client of that socket. It is refused.
-pub const STRANGER: &str = "stranger";
 
 /// Whether the peer of a Unix socket is a child of this process, and runs as the same user.
 pub(super) fn is_child(socket: BorrowedFd<'_>) -> bool {

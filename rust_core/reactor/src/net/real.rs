@@ -268,13 +268,17 @@ impl Net for RealNet {
                 (Socket::Tcp(stream), from.to_string())
             }
             Some(Listener::Unix(listener)) => {
+                // The socket for children listens only once the node has a worker.
+                if !sockopt::socket_acceptconn(listener)? {
+                    return Err(io::ErrorKind::WouldBlock.into());
+                }
                 let (stream, _) = listener.accept()?;
                 let from = if listener.local_addr()?.as_pathname().is_some() {
                     "local"
                 } else if children::is_child(stream.as_fd()) {
                     children::CHILD
                 } else {
-                    children::STRANGER
+                    return Err(rustix::io::Errno::CONNABORTED.into());
                 };
                 (Socket::Unix(stream), from.to_owned())
             }

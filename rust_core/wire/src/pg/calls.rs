@@ -499,15 +499,15 @@ fn check_nested(statement: &Prepared) -> Result<()> {
                 statement.tag(0)
             )));
         }
-        Body::Schema(change) if change.forbids_transaction_block() => (
-            sqlstate::ACTIVE_SQL_TRANSACTION,
-            format!("{} cannot be executed from a function", change.command_name()),
-        ),
+
         Body::Utility(Utility::Vacuum { tag: "VACUUM", .. } | Utility::Discard(Discard::All)) => (
             sqlstate::ACTIVE_SQL_TRANSACTION,
             format!("{} cannot be executed from a function", statement.tag(0)),
         ),
-        _ => return Ok(()),
+        _ => {
+            let Some(name) = super::transaction::lone_command(statement) else { return Ok(()) };
+            (sqlstate::ACTIVE_SQL_TRANSACTION, format!("{name} cannot be executed from a function"))
+        }
     };
     Err(Error::new(code, message))
 }

@@ -281,14 +281,6 @@ impl PgSession {
         if let Some(error) = self.transaction.refusal_of_failed(Some(statement)) {
             return Some(error);
         }
-        if let Body::Schema(change) = &statement.body
-            && change.forbids_transaction_block()
-            && self.transaction.block != Block::None
-        {
-            let message =
-                format!("{} cannot run inside a transaction block", change.command_name());
-            return Some(Error::new(sqlstate::ACTIVE_SQL_TRANSACTION, message));
-        }
         if matches!(statement.body, Body::Lock(_)) && self.transaction.block == Block::None {
             return Some(outside_block("LOCK TABLE"));
         }
@@ -297,12 +289,15 @@ impl PgSession {
         {
             return Some(error);
         }
-        if !self.settings.is_read_only() {
-            return None;
+        if self.settings.is_read_only()
+            && let Some(name) = statement.name_of_write()
+        {
+            let message = format!("cannot execute {name} in a read-only transaction");
+            return Some(Error::new(sqlstate::READ_ONLY_SQL_TRANSACTION, message));
         }
-        let name = statement.name_of_write()?;
-        let message = format!("cannot execute {name} in a read-only transaction");
-        Some(Error::new(sqlstate::READ_ONLY_SQL_TRANSACTION, message))
+        let name = lone_command(statement).filter(|_| self.transaction.block != Block::None)?;
+        let message = format!("{name} cannot run inside a transaction block");
+        Some(Error::new(sqlstate::ACTIVE_SQL_TRANSACTION, message))
     }
 
     /// Carries a transaction command out.
@@ -583,4 +578,13 @@ pub fn has_deferred_check(session: &PgSession, key: &ForeignKey) -> bool {
 /// Whether a session's transaction may have left the check of a unique key to its commit.
 pub fn owes_unique_check(session: &PgSession, index: u32) -> bool {
     session.transaction.owed.contains(&index)
+}
+
+/// The name of a change that no rollback can undo, and that must therefore run alone.
+pub(super) fn lone_command(statement: &Prepared) -> Option<String> {
+    if let Body::Schema(change) = &statement.body {
+        return change.forbids_transaction_block().then(|| change.command_name());
+    }
+    let call = statement.cluster_call.as_ref()?;
+    call.function.name.ends_with(" SUBSCRIPTION").then(|| call.function.shown())
 }
