@@ -104,6 +104,58 @@ def test_a_change_of_a_keyless_table_reaches_one_of_several_equal_rows(pair):
 
 
 @pytest.mark.slow
+def test_an_empty_value_of_a_keyless_table_does_not_match_null(pair):
+    pair.both("CREATE TABLE t (v tsvector, b varbit); ALTER TABLE t REPLICA IDENTITY FULL")
+    pair.subscribe()
+    pair.source.execute("""
+        INSERT INTO t VALUES (NULL, NULL), ('', NULL), (NULL, ''), (NULL, NULL);
+        DELETE FROM t WHERE v = ''; UPDATE t SET v = 'a' WHERE b = ''
+    """)
+    pair.assert_equal("t")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("rows", [1, 20])
+def test_a_value_is_not_rounded_to_the_former_type_of_its_column(pair, rows):
+    pair.source.execute("CREATE TABLE t (k int PRIMARY KEY, v float8)")
+    pair.target.execute("CREATE TABLE t (k int PRIMARY KEY, v real)")
+    pair.subscribe()
+    pair.source.execute(f"INSERT INTO t SELECT generate_series(1, {rows})")
+    pair.catch_up()
+    pair.target.execute("ALTER TABLE t ALTER v TYPE float8")
+    pair.source.execute("UPDATE t SET v = pi()")
+    pair.assert_equal("t")
+
+
+@pytest.mark.slow
+def test_a_truncate_arrives_although_it_names_only_the_partitions_of_a_referencing_table(pair):
+    pair.both("CREATE TABLE parent (k int PRIMARY KEY)")
+    pair.both(PARTITIONED("child", "k int PRIMARY KEY REFERENCES parent"))
+    pair.subscribe()
+    pair.source.execute("""
+        INSERT INTO parent VALUES (1), (30); INSERT INTO child TABLE parent;
+        TRUNCATE parent CASCADE; INSERT INTO parent VALUES (1)
+    """)
+    pair.assert_equal("parent", "child")
+
+
+@pytest.mark.slow
+def test_a_worker_has_its_databases_time_zone_but_not_its_idempotency_key(pair):
+    pair.source.execute("CREATE TABLE t (at timestamp); INSERT INTO t VALUES ('2020-01-01 09:00')")
+    pair.target.execute("CREATE TABLE t (at timestamptz)")
+    pair.target.execute("ALTER DATABASE subscriber SET TimeZone = 'Asia/Tokyo'")
+    pair.subscribe()
+    assert lines(pair.target, "t") == [b"2020-01-01 00:00:00+00"]
+
+    pair.alter("DISABLE")
+    pair.target.execute("ALTER DATABASE subscriber SET phantom.idempotency_key = 'once'")
+    pair.alter("ENABLE")
+    pair.source.execute("INSERT INTO t TABLE t")
+    pair.catch_up()
+    assert lines(pair.target, "t") == [b"2020-01-01 00:00:00+00"] * 2
+
+
+@pytest.mark.slow
 def test_merged_changes_have_the_effect_of_the_sources_order(pair):
     columns = "k int, part text DEFAULT 'a', u int NOT NULL UNIQUE, large text"
     pair.both(f"""

@@ -197,6 +197,26 @@ def test_passwords_appear_nowhere_and_only_superusers_subscribe(source_port, tmp
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize("grantee", ["PUBLIC", '"an app"'])
+def test_default_privileges_do_not_reach_the_positions(pair, grantee):
+    pair.target.execute(f"""
+        CREATE ROLE "an app";
+        ALTER DEFAULT PRIVILEGES GRANT ALL ON SCHEMAS TO {grantee};
+        ALTER DEFAULT PRIVILEGES GRANT ALL ON TABLES TO {grantee}
+    """)
+    pair.create("connect = false")
+    try:
+        with pytest.raises(errors.InsufficientPrivilege):
+            pair.target.execute('SET LOCAL ROLE "an app"; DELETE FROM phantom_subscription.tables')
+    finally:
+        pair.target.execute("""
+            ALTER DEFAULT PRIVILEGES REVOKE ALL ON SCHEMAS FROM "an app";
+            ALTER DEFAULT PRIVILEGES REVOKE ALL ON TABLES FROM "an app";
+            DROP ROLE "an app"
+        """)
+
+
+@pytest.mark.slow
 def test_a_worker_needs_no_password_on_a_node_that_trusts_no_client(pair, tmp_path):
     pair.source.execute(f"{TABLE}; INSERT INTO t VALUES (1); CREATE PUBLICATION p FOR TABLE t")
     made = made_certificates(tmp_path / "certs")

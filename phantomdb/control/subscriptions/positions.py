@@ -12,6 +12,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 
 from phantomdb.base.errors import Refused
+from phantomdb.base.quoting import quote_identifier
 from phantomdb.control.catalog.decisions import (
     DependentObjectsExist,
     UndefinedTable,
@@ -107,11 +108,20 @@ class Positions:
 
     async def add(self, oid: int) -> None:
         """Add a subscription. A restored dump may have left another cluster's rows with its OID."""
-        created = () if await self.exists() else _CREATE
+        created = () if await self.exists() else (*_CREATE, *await self._revocations())
         insert = "INSERT INTO phantom_subscription.positions (subscription) VALUES ($1)"
         await self._db.execute_many(
             [*((it, ()) for it in created), *((it, [oid]) for it in (*_DELETE, insert))]
         )
+
+    async def _revocations(self) -> list[str]:
+        """Return the statements that undo the default privileges of the new schema."""
+        roles = await self._db.execute("SELECT rolname FROM pg_roles WHERE NOT rolsuper")
+        grantees = ["PUBLIC", *(quote_identifier(name) for [name] in roles.rows)]
+        return [
+            f"REVOKE ALL ON {objects} phantom_subscription FROM {', '.join(grantees)}"
+            for objects in ("SCHEMA", "ALL TABLES IN SCHEMA")
+        ]
 
     async def start_at(self, oid: int, lsn: int) -> None:
         """Record the position of a new slot."""

@@ -15,14 +15,15 @@ from phantomdb.base.retries import TRANSIENT_SQL, SqlStates
 #: Both sides write and read values alike, and neither ends a long copy.
 _SETTINGS = """
     SET search_path = pg_catalog; SET DateStyle = ISO; SET IntervalStyle = postgres;
-    SET TimeZone = 'UTC'; SET extra_float_digits = 3; SET bytea_output = hex;
+    SET extra_float_digits = 3; SET bytea_output = hex;
     SET row_security = off; SET statement_timeout = 0; SET lock_timeout = 0;
     SET idle_in_transaction_session_timeout = 0; SET idle_session_timeout = 0
 """
+#: The time zone stays the database's, since its checks, defaults and triggers may rely on that.
 _LOCAL_SETTINGS = """
     SET ROLE NONE; SET session_replication_role = replica; SET phantom.applies_changes = on;
     SET default_transaction_isolation = 'read committed'; SET default_transaction_read_only = off;
-    SET phantom.follower_reads = off
+    SET phantom.follower_reads = off; SET phantom.idempotency_key = ''
 """
 #: A connection string may override these.
 _DEFAULTS = {
@@ -104,7 +105,7 @@ class Connection:
             raise SqlError(message, "08006", is_at_source=True) from None
         if connection.version < _POSTGRES_15:
             raise SqlError("a publisher older than PostgreSQL 15 is not supported", "0A000")
-        connection.run(_SETTINGS)
+        connection.run(f"{_SETTINGS}; SET TimeZone = 'UTC'")
         if connection.version >= _POSTGRES_17:
             connection.run("SET transaction_timeout = 0")
         return connection

@@ -14,7 +14,7 @@ _TABLE = """
 """
 _COLUMNS = """
     SELECT a.attnum, a.attname, format_type(a.atttypid, a.atttypmod), format_type(a.atttypid, -1),
-        t.typbasetype, a.attgenerated, a.attnotnull
+        t.oid, t.typbasetype, a.attgenerated, a.attnotnull
     FROM pg_attribute a JOIN pg_type t ON t.oid = a.atttypid
     WHERE a.attrelid = $1 AND a.attnum > 0 AND NOT a.attisdropped
 """
@@ -34,6 +34,7 @@ class LocalColumn:
 
     name: str
     type: str
+    type_oid: int
     #: Its type without domains and limits. A cast to a limited type would cut a long value.
     unbounded_type: str
     is_generated: bool
@@ -61,9 +62,12 @@ class LocalTable:
 
         columns = {}
         not_null = {}
-        for number, name, exact, plain, base, generated, is_not_null in db.query(_COLUMNS, oid):
+        for row in db.query(_COLUMNS, oid):
+            number, name, exact, plain, type_oid, base, generated, is_not_null = row
             unbounded = plain if base == "0" else _base_type(db, base)
-            columns[name] = LocalColumn(quote_identifier(name), exact, unbounded, bool(generated))
+            columns[name] = LocalColumn(
+                quote_identifier(name), exact, int(type_oid), unbounded, bool(generated)
+            )
             if is_not_null == "t":
                 not_null[number] = name
 

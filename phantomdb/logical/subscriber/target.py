@@ -46,6 +46,13 @@ class Target:
         self._columns = [table.columns[it] for it in self._names]
         self._written = [at for at, it in enumerate(self._columns) if not it.is_generated]
         self._copy_target = table.with_columns(writable)
+        #: More terms for an UPDATE's condition. A cast to a column's former type could round a
+        #: value, so it then finds no row, and the worker tries again with the new definition.
+        self._type_checks = "".join(
+            f" AND pg_typeof(t.{ours.name})::oid = {ours.type_oid}"
+            for ours, theirs in zip(self._columns, relation.columns, strict=True)
+            if ours.type_oid != theirs.type_oid
+        )
 
         identity = [it.name for it in relation.columns if it.is_key]
         unique = next((key for key in table.keys if set(key) <= set(identity)), None)
@@ -88,7 +95,8 @@ class Target:
             self._write_many(
                 f"UPDATE {self.table.own_rows} t"
                 f" SET {self._assignments({at: f'u.c{at}' for at in sent})}"
-                f" FROM ({self._unnested(used)}) u WHERE {join} AND {self._any_key()}",
+                f" FROM ({self._unnested(used)}) u"
+                f" WHERE {join} AND {self._any_key()}{self._type_checks}",
                 used,
                 group,
             )
@@ -111,6 +119,7 @@ class Target:
         key_parameters = parameters.copy()
         statement = f"DELETE FROM {self.table.own_rows} t"
         if change.verb == "UPDATE":
+            condition += self._type_checks
             values = {}
             for at in self._written:
                 if new[at] != UNCHANGED and (at not in self._key or new[at] != old[at]):
@@ -140,6 +149,8 @@ class Target:
             if not self.key_of:
                 # Some types have no `=`, and others ignore differences, as in 1.0 and 1.00.
                 terms.append(f"concat(t.{column.name}) = concat({value})")
+                # `concat` turns NULL into an empty text, which a value can have too.
+                terms.append(f"t.{column.name}::text IS NOT NULL")
         condition = " AND ".join(terms)
         if self.key_of:
             return condition
