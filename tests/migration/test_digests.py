@@ -52,5 +52,4 @@ def test_equal_values_of_every_type_have_equal_digests(node, monkeypatch):
             contents.copy_table(*both, table)
         assert len(tables) == len(typed_tables.SAMPLES)
         differing = [it.name for it in tables if len(set(contents.digests(*both, it))) > 1]
-    # This difference is real: PhantomDB reads the "char" \377 as a backslash.
-    assert differing == ["public.value__char_"]
+    assert differing == []

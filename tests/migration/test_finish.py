@@ -120,6 +120,48 @@ def test_a_schema_change_must_be_repeated_and_accepted(started):
     started.assert_moved()
 
 
+def test_rows_that_a_parent_shows_at_only_one_server_are_refused(pair):
+    run(
+        pair.source,
+        """CREATE TABLE t (k int PRIMARY KEY) PARTITION BY LIST (k);
+        CREATE TABLE dropped PARTITION OF t FOR VALUES IN (1);
+        CREATE TABLE detached PARTITION OF t FOR VALUES IN (2);
+        CREATE TABLE attached (k int PRIMARY KEY);
+        INSERT INTO t VALUES (1), (2); INSERT INTO attached VALUES (3)""",
+    )
+    pair.start()
+    change = """DROP TABLE dropped; ALTER TABLE t DETACH PARTITION detached;
+        ALTER TABLE t ATTACH PARTITION attached FOR VALUES IN (3)"""
+    run(pair.source, change)
+    result = pair.command("finish", "--json", "--accept-schema-changes", code=3)
+    assert objects(result, "refused") == {
+        f"table public.{it}" for it in ("dropped", "detached", "attached")
+    }
+    run(pair.target, change)
+    pair.command("finish", "--accept-schema-changes")
+    pair.assert_moved()
+
+
+def test_a_table_that_finish_could_not_compare_is_refused_before_the_copy(pair):
+    run(pair.source, "CREATE TABLE t (k int PRIMARY KEY)")
+    pair.command("start", "--schema-only")
+    run(pair.target, "DROP TABLE t; CREATE TABLE t (k int PRIMARY KEY) PARTITION BY LIST (k)")
+    assert objects(pair.command("start", "--json", code=3), "refused") == {"table public.t"}
+
+
+def test_checks_run_in_the_databases_time_zone(pair):
+    run(pair.source, "ALTER DATABASE moved SET TimeZone = 'Asia/Tokyo'")
+    run(
+        pair.source,
+        """CREATE TABLE t (at timestamptz PRIMARY KEY, day date CHECK (day = at::date));
+        CREATE UNLOGGED TABLE u (LIKE t INCLUDING ALL);
+        INSERT INTO t VALUES ('2020-01-01', '2020-01-01'); INSERT INTO u TABLE t""",
+    )
+    pair.start()
+    pair.finish()
+    pair.assert_moved()
+
+
 def test_a_write_after_an_interrupted_finish_is_not_taken_for_moved(started, monkeypatch):
     def fail(*_):
         raise Refused("interrupted")
@@ -128,7 +170,22 @@ def test_a_write_after_an_interrupted_finish_is_not_taken_for_moved(started, mon
         patch.setattr(stream, "unpublish", fail)
         with pytest.raises(Refused, match="interrupted"):
             started.finish()
-    run(started.source, "UPDATE t SET n = 7")
+
+    with started.source.begun() as writer:
+        writer.execute("UPDATE t SET n = n")
+        with pytest.raises(Refused, match="uncommitted changes"):
+            started.finish()
+
+    compare = CutOver._compare
+
+    def compare_and_write(self):
+        findings = compare(self)
+        run(started.source, "UPDATE t SET n = 7")
+        return findings
+
+    monkeypatch.setattr(CutOver, "_compare", compare_and_write)
+    with pytest.raises(Refused, match=r"table public\.t has changed"):
+        started.finish()
     with pytest.raises(Refused, match="diverged"):
         started.finish()
 

@@ -10,17 +10,22 @@ from contextlib import closing
 from dataclasses import dataclass
 from functools import partial
 
+from phantomdb.base.quoting import quote_identifier
 from phantomdb.tools.migration.endpoints import FORMATS, Endpoint
 from phantomdb.tools.migration.findings import Finding, Progress, differs, refused
-from phantomdb.tools.migration.inventory import NAME, RELATIONS, Sequences, Table
+from phantomdb.tools.migration.inventory import KIND, NAME, RELATIONS, Sequences, Table
 
 _POPULATED = f"SELECT {NAME} FROM {RELATIONS} AND relkind = 'm' AND relispopulated ORDER BY c.oid"
-_KIND = "SELECT relkind::text FROM pg_class WHERE oid = to_regclass($1)"
+_PARENTS = """
+    SELECT n.nspname::text, c.relname::text, pn.nspname::text, p.relname::text FROM pg_inherits
+    JOIN pg_class c ON c.oid = inhrelid JOIN pg_namespace n ON n.oid = c.relnamespace
+    JOIN pg_class p ON p.oid = inhparent JOIN pg_namespace pn ON pn.oid = p.relnamespace
+    WHERE c.relkind IN ('r', 'p') AND c.relpersistence <> 't'"""
 _FOREIGN_KEYS = """
     SELECT conrelid::regclass::text, conname::text, pg_get_constraintdef(oid) FROM pg_constraint
     WHERE contype = 'f' AND convalidated AND conparentid = 0 ORDER BY 1, 2"""
 #: Routines in views and constraints may rely on the database's defaults.
-_OWN_PATH = "SET LOCAL search_path TO DEFAULT"
+_OWN_PATH_AND_ZONE = "SET LOCAL search_path TO DEFAULT; SET LOCAL TimeZone TO DEFAULT"
 _OWN_SETTINGS = "; ".join(
     f"SET LOCAL {name} TO DEFAULT" for name in (*FORMATS, "search_path", "row_security")
 )
@@ -54,12 +59,25 @@ def digests(source: Endpoint, target: Endpoint, table: Table) -> tuple[Digest, D
             raise
 
 
+def compare_parents(source: Endpoint, target: Endpoint) -> Iterator[Finding]:
+    """Refuse rows that a parent shows at only one server. A digest covers no child's rows."""
+    theirs = set(source.run(_PARENTS))
+    for link in sorted(theirs ^ set(target.read(_PARENTS))):
+        child = quote_identifier(*link[:2])
+        parent = quote_identifier(*link[2:])
+        is_shared = source.run(KIND, parent) and target.read(KIND, parent)
+        if is_shared and target.read(KIND, child) and target.read(f"SELECT 1 FROM {child} LIMIT 1"):
+            place = "at the source" if link in theirs else "in the cluster"
+            message = f"its rows belong to {'.'.join(link[2:])} only {place}"
+            yield refused(f"table {'.'.join(link[:2])}", message)
+
+
 def copy_table(source: Endpoint, target: Endpoint, table: Table) -> None:
     """Replace a table's rows by the source's, without triggers and foreign keys."""
     columns = f"({', '.join(table.written_columns)})" if table.written_columns else ""
     copy = f"COPY {table.name} {columns}"
     with target.transaction(), closing(source.copy_out(f"{copy} TO STDOUT")) as data:
-        target.run(f"{_OWN_PATH}; SET LOCAL session_replication_role = replica")
+        target.run(f"{_OWN_PATH_AND_ZONE}; SET LOCAL session_replication_role = replica")
         target.run(f"DELETE FROM ONLY {table.name}")
         target.copy_in(f"{copy} FROM STDIN", data)
 
@@ -67,7 +85,7 @@ def copy_table(source: Endpoint, target: Endpoint, table: Table) -> None:
 def copy_sequences(target: Endpoint, sequences: Sequences) -> Iterator[Finding]:
     """Set the target's sequences."""
     for name, (value, is_called) in sequences.items():
-        if target.read(_KIND, name):
+        if target.read(KIND, name):
             target.read("SELECT setval($1::regclass, $2::int8, $3)", name, value, is_called)
         else:
             yield differs(f"sequence {name}", "the cluster lacks it")
@@ -79,7 +97,7 @@ def refresh_views(source: Endpoint, target: Endpoint, progress: Progress) -> Ite
     A view may read another through a routine, which no catalog shows. So all are emptied, and a
     view whose refresh fails is tried again after the others.
     """
-    views = [name for (name,) in source.run(_POPULATED) if target.read(_KIND, name) == [("m",)]]
+    views = [name for (name,) in source.run(_POPULATED) if target.read(KIND, name) == [("m",)]]
     for view in views:
         target.read(f"REFRESH MATERIALIZED VIEW {view} WITH NO DATA")
 

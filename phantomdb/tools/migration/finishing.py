@@ -31,7 +31,7 @@ from phantomdb.tools.migration.findings import (
     refused,
 )
 from phantomdb.tools.migration.inventory import Table
-from phantomdb.tools.migration.quiescence import Watch, written
+from phantomdb.tools.migration.quiescence import Watch, require_no_writers, written
 from phantomdb.tools.migration.record import Move
 
 #: Reading the status costs the cluster several queries, while it applies the backlog.
@@ -113,9 +113,7 @@ class CutOver:
         # A late write explains a difference, so it is reported first.
         for name, _ in script.changes(fingerprints, script.dump(source)):
             raise written(f"the definition of {name} has changed since finish began")
-        for table in unpublished:
-            if contents.digest(source, table) != self._digests[table.name]:
-                raise written(f"table {table.name} has changed since finish began")
+        self._require_unchanged(unpublished)
         watch.require_quiet()
         if has_refusal(findings):
             hint = "The move goes on. Keep the application on the source."
@@ -131,7 +129,16 @@ class CutOver:
                 findings,
                 hint="phantomdb migrate abandon completes the cleanup, and keeps both databases.",
             )
+        # The slot may be gone, so no log shows a write during the comparison.
+        self._require_unchanged(self._tables)
         return list(contents.copy_sequences(self._target, inventory.sequences(self._source)))
+
+    def _require_unchanged(self, tables: Sequence[Table]) -> None:
+        """Refuse a write to these tables since their comparison, by reading them again."""
+        require_no_writers(self._source, tables)
+        for table in tables:
+            if contents.digest(self._source, table) != self._digests[table.name]:
+                raise written(f"table {table.name} has changed since finish began")
 
     def _check_schema(self) -> dict[str, str]:
         """Refuse a schema that has changed, and return the present fingerprints."""
@@ -177,7 +184,7 @@ class CutOver:
                 )
 
     def _compare(self) -> list[Finding]:
-        findings = []
+        findings = list(contents.compare_parents(self._source, self._target))
         with self._progress.gauge("tables") as show:
             for done, table in enumerate(self._tables):
                 show(done, len(self._tables), f"comparing {table.name}")

@@ -13,6 +13,7 @@ RELATIONS = """
         SELECT FROM pg_depend
         WHERE classid = 'pg_class'::regclass AND objid = c.oid AND deptype = 'e')"""
 NAME = "format('%I.%I', n.nspname, c.relname)"
+KIND = "SELECT relkind::text FROM pg_class WHERE oid = to_regclass($1)"
 _COLUMNS = "FROM pg_attribute WHERE attrelid = c.oid AND attnum > 0 AND NOT attisdropped"
 _IDENTITY_INDEX = """
     FROM pg_index WHERE indrelid = c.oid AND indisvalid AND indimmediate

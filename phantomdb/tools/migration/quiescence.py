@@ -35,6 +35,13 @@ def written(evidence: str) -> Refused:
     return Refused(f"the source is still being written: {evidence}", hint=hint)
 
 
+def require_no_writers(source: Endpoint, tables: Sequence[Table]) -> None:
+    """Raise `Refused` if one of the tables has uncommitted changes."""
+    for table, process in source.run(_WRITERS, [it.oid for it in tables]):
+        writer = f"process {process}" if process else "a prepared transaction"
+        raise written(f"{writer} has uncommitted changes in table {table}")
+
+
 class Watch:
     """Watches the source from now until its session ends. `stream` names the move's slot."""
 
@@ -42,7 +49,7 @@ class Watch:
         self._source = source
         self._stream = stream
         self._slot = f"{stream}_watch"
-        self._oids = [it.oid for it in tables]
+        self._tables = tables
         self.sequences = inventory.sequences(source)
 
         # A new slot would wait for the open transactions of all databases.
@@ -54,9 +61,7 @@ class Watch:
     def require_quiet(self) -> None:
         """Raise `Refused` after a write to a published table or a sequence, or during any write."""
         # Locks come first, so that a transaction which commits in between is in the log.
-        for table, process in self._source.run(_WRITERS, self._oids):
-            writer = f"process {process}" if process else "a prepared transaction"
-            raise written(f"{writer} has uncommitted changes in table {table}")
+        require_no_writers(self._source, self._tables)
         self._mark()
         for (table,) in self._source.run(_CHANGED, self._slot, self._stream):
             raise written(f"table {table} has changed since finish began")

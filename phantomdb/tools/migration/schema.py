@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 from phantomdb.tools.migration import roles, script
 from phantomdb.tools.migration.endpoints import Endpoint
 from phantomdb.tools.migration.findings import Finding, Progress, differs, refused
-from phantomdb.tools.migration.inventory import Table
+from phantomdb.tools.migration.inventory import KIND, Table
 from phantomdb.tools.migration.script import Statement
 
 _ROUTINE = re.compile(r"CREATE (?:OR REPLACE )?(?=FUNCTION|PROCEDURE)")
@@ -19,7 +19,7 @@ _COLUMNS = """
 
 def create_roles(source: Endpoint, target: Endpoint) -> Iterator[Finding]:
     """Create the missing roles, and set the database's properties."""
-    existing = dict(target.run("SELECT rolname::text, rolsuper FROM pg_roles"))
+    existing: dict[str, bool] = dict(target.run("SELECT rolname::text, rolsuper FROM pg_roles"))
     for item in roles.definitions(source, target.database, existing):
         if isinstance(item, Finding):
             yield item
@@ -85,8 +85,9 @@ def check_columns(target: Endpoint, tables: Sequence[Table]) -> Iterator[Finding
     """Check that the target has a place for all values, since users may edit its schema."""
     for table in tables:
         subject = f"table {table.name}"
-        if not target.holds("SELECT to_regclass($1) IS NOT NULL", table.name):
-            yield refused(subject, "the cluster lacks it")
+        if (kind := target.run(KIND, table.name)) != [("r",)]:
+            message = "it is not a plain table in the cluster" if kind else "the cluster lacks it"
+            yield refused(subject, message)
             continue
         # The servers' versions have different keywords, and so quote different names.
         present = {it for name, quoted in target.run(_COLUMNS, table.name) for it in (name, quoted)}
