@@ -11,6 +11,7 @@ _GAUGES = {
     "scrub_age_seconds": "Time since the last scrub has ended, or else since the first start.",
     "compaction_debt_bytes": "Estimated bytes that compactions must write to catch up.",
     "level0_sublevels": "Depth of overlapping files in level 0. Writes slow down above 8.",
+    "tables_set_aside": "Table files that are never compacted, because they were found damaged.",
     "read_amplification": "The most table files that a lookup may consult.",
     "writes_waiting": "Writes that wait at this node's leaders for compactions.",
     "open_table_files": "Table files that are kept open.",

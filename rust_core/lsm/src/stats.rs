@@ -26,6 +26,8 @@ pub struct Stats {
     pub levels: Vec<(usize, u64)>,
     /// The most sublevels of level 0 in any keyspace.
     pub sublevels: usize,
+    /// The tables that are set aside, whether or not they are still damaged.
+    pub tables_set_aside: usize,
     /// The most tables that a look-up may consult: one for each sublevel and deeper level in use.
     pub read_amplification: usize,
     /// An estimate of the bytes that compactions must write until no level is over its target.

@@ -238,12 +238,8 @@ impl Inner {
         let deeper = deeper.into_iter().map(RunPosition::new).collect();
 
         // Cached filters let the merge drop more tombstones. A failed read marks its table as damaged.
-        let (first, last) = choice.bounds();
-        for AsideTable { table, .. } in aside.iter().filter(|it| it.table.overlaps(first, last)) {
-            match table.preload() {
-                Ok(()) | Err(Error::Corruption { .. }) => {}
-                Err(error) => return Err(error),
-            }
+        for table in &aside {
+            table.cache_filters(choice.bounds())?;
         }
 
         let runs = [&choice.upper, &choice.lower].into_iter().flat_map(|it| stack(it.clone()));

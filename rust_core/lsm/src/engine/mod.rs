@@ -371,6 +371,7 @@ impl Inner {
             levels,
             memtable_bytes: view.memtables().map(|m| m.bytes() as u64).sum(),
             frozen: view.frozen.len(),
+            tables_set_aside: keyspaces().map(|it| it.aside.len()).sum(),
             sublevels: keyspaces().map(|it| it.sublevels().len()).max().unwrap_or(0),
             read_amplification: keyspaces().map(|it| it.runs().count()).max().unwrap_or(0),
             debt_bytes: keyspaces().map(debt).sum(),

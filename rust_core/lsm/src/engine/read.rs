@@ -21,8 +21,8 @@ use crate::iter::{
 use crate::key::{self, Target};
 use crate::memtable::{MemCursor, Memtable, Position};
 use crate::table::{Access, Block, Found, Table, TableCursor, Version};
-use crate::version::{Levels, Run, View};
-use crate::{Direction, Error, Keyspace, Result, Span, Visibility};
+use crate::version::{AsideTable, Levels, Run, View};
+use crate::{Direction, Error, FilterPrefix, Keyspace, Result, Span, Visibility};
 
 /// The bytes of a value, pinned in a cached block or a memtable.
 #[derive(Clone)]
@@ -231,7 +231,7 @@ impl Engine {
             sources.push(Source::Level(LevelCursor::uncached(run.slice(span), above)));
         }
         let span = Span { start: Some(span.0), end: Some(span.1) };
-        add_aside(&mut sources, &view.levels[keyspace], span, |run| {
+        add_aside(&mut sources, view.levels[keyspace].aside.iter(), span, |run| {
             LevelCursor::uncached(run, above)
         });
         sources
@@ -239,16 +239,22 @@ impl Engine {
 }
 
 /// Adds cursors over the tables that are set aside, except for their purged spans.
-fn add_aside(
+fn add_aside<'a>(
     sources: &mut Vec<Source>,
-    levels: &Levels,
+    tables: impl Iterator<Item = &'a AsideTable>,
     span: Span<'_>,
     open: impl Fn(Run) -> LevelCursor,
 ) {
-    for aside in &levels.aside {
+    for aside in tables {
         let cursors = aside.gaps_within(span).map(|gap| open(aside.run()).limited_to(gap));
         sources.extend(cursors.map(Source::Level));
     }
+}
+
+/// The filter hash of the prefix that all keys of a span share, if there is one.
+fn prefix_hash(prefix_of: Option<FilterPrefix>, span: Span<'_>) -> Option<u64> {
+    let prefix = prefix_of?(span.start.unwrap_or_default())?;
+    key::ends_under(prefix, span.end?).then(|| key::filter_hash(prefix))
 }
 
 /// The tables that a look-up consults, each with whether it is set aside.
@@ -294,10 +300,7 @@ impl Inner {
         access: Access,
     ) -> impl Iterator<Item = (&'a Run, Range<usize>)> {
         let start = span.start.unwrap_or_default();
-        let prefix = self.options.filter_prefix.and_then(|prefix_of| prefix_of(start));
-        let hash = prefix
-            .filter(|it| span.end.is_some_and(|end| key::ends_under(it, end)))
-            .map(key::filter_hash);
+        let hash = prefix_hash(self.options.filter_prefix, span);
         levels.runs().map(move |(_, run)| (run, run.within(span))).filter(move |(run, inside)| {
             match hash {
                 Some(hash) if inside.len() == 1 => {
@@ -504,7 +507,13 @@ impl Tree for Inner {
         for (run, inside) in self.runs_within(&view.levels[keyspace], span, Access::Fill) {
             sources.push(Source::Level(LevelCursor::cached(run.clone(), inside)));
         }
-        add_aside(&mut sources, &view.levels[keyspace], span, |run| LevelCursor::cached(run, 0..1));
+        let start = span.start.unwrap_or_default();
+        let aside = view.levels[keyspace].aside.iter().filter(|it| {
+            let passes = |hash| it.table.may_have_prefix(start, hash, Access::Fill);
+            it.gaps_within(span).next().is_some()
+                && prefix_hash(self.options.filter_prefix, span).is_none_or(passes)
+        });
+        add_aside(&mut sources, aside, span, |run| LevelCursor::cached(run, 0..1));
         (Merge::new(sources, direction), view)
     }
 }

@@ -74,8 +74,14 @@ impl Engine {
             .flat_map(|memtable| memtable.lists[keyspace].marks_between(span.0, span.1))
             .map(|(key, bytes)| (key::logical(key, options.versioned).to_vec(), bytes))
             .collect();
+        let count = MARKS_PER_PIECE * pieces.max(1);
         for (_, run) in view.levels[keyspace].runs() {
-            marks.extend(marks_of_run(run, span, MARKS_PER_PIECE * pieces.max(1), access)?);
+            marks.extend(marks_of_run(run, span, count, access)?);
+        }
+        for aside in &view.levels[keyspace].aside {
+            for part in aside.parts_of(span.0, span.1) {
+                marks.extend(aside.table.marks_between(part, count, Access::CachedOnly)?);
+            }
         }
         Ok(marks)
     }

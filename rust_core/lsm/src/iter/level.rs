@@ -41,7 +41,9 @@ impl LevelCursor {
         Self { range: 0..run.len(), run, above, access: Access::Pass, open: None, limits: None }
     }
 
-    /// Hides all entries outside a span.
+    /// Hides all entries outside a span, and reads no block that the index places outside it.
+    ///
+    /// An index has only last keys, so the first block that ends beyond the span is still read.
     pub fn limited_to(self, span: Span<'_>) -> Self {
         let start = span.start.unwrap_or_default().to_vec();
         let end = span.end.map(<[u8]>::to_vec);
@@ -68,7 +70,11 @@ impl LevelCursor {
             self.open = None;
             if let Some(at) = at {
                 let table = self.run.get(at).expect("the position is within the run");
-                self.open = Some((at, TableCursor::open(table.clone(), self.access)?));
+                let mut cursor = TableCursor::open(table.clone(), self.access)?;
+                if let Some(limits) = &self.limits {
+                    cursor.set_floor(&limits.start);
+                }
+                self.open = Some((at, cursor));
             }
         }
         Ok(self.open.as_mut().map(|(_, cursor)| cursor))
@@ -110,6 +116,10 @@ impl LevelCursor {
         {
             return self.seek(&limits.start.clone(), u64::MAX);
         }
+        if self.limits.as_ref().is_some_and(|it| !it.has(target)) {
+            self.open = None;
+            return Ok(());
+        }
         // Comparing user keys is enough: among equal ones, the table's last has the smallest tag.
         let at = self.run.partition_point(|it| key::order(&it.properties.largest, target).is_lt());
         if let Some(cursor) = self.open_from(at)? {
@@ -124,6 +134,12 @@ impl LevelCursor {
         let end = self.limits.as_ref().and_then(|it| it.end.as_ref());
         if let Some(end) = end.filter(|end| key::compare((end, u64::MAX), (target, tag)).is_lt()) {
             return self.seek_before(&end.clone(), u64::MAX);
+        }
+        if let Some(limits) = &self.limits
+            && key::compare((target, tag), (&limits.start, u64::MAX)).is_le()
+        {
+            self.open = None;
+            return Ok(());
         }
         let at = self.run.partition_point(|table| {
             key::compare((&table.properties.smallest, u64::MAX), (target, tag)).is_lt()

@@ -23,6 +23,8 @@ pub(crate) struct TableCursor {
     block: Option<(usize, Arc<Block>)>,
     place: Place,
     valid: bool,
+    /// Going backward, the cursor ends before a block that has only smaller keys.
+    floor: Vec<u8>,
 }
 
 /// An entry of a block.
@@ -74,7 +76,13 @@ impl TableCursor {
             block: None,
             place,
             valid: false,
+            floor: Vec::new(),
         })
+    }
+
+    /// Keeps backward steps from reading the blocks and partitions that end below a key.
+    pub fn set_floor(&mut self, floor: &[u8]) {
+        self.floor = floor.to_vec();
     }
 
     /// The current entry: key, tag and value.
@@ -168,6 +176,9 @@ impl TableCursor {
         if i == 0 {
             return self.enter_before_partition(self.partition_number());
         }
+        if *self.index().key(i - 1) < *self.floor {
+            return Ok(());
+        }
         let block = self.open_block(i - 1)?;
         let restart = block.restart_before_offset(block.end()).ok_or_else(|| self.corrupt())?;
         self.read_up_to(&block, restart, block.end())
@@ -182,7 +193,8 @@ impl TableCursor {
     }
 
     fn enter_before_partition(&mut self, at: usize) -> Result<()> {
-        if at == 0 {
+        self.valid = false;
+        if at == 0 || *self.directory.top.key(at - 1) < *self.floor {
             return Ok(());
         }
         self.open_partition(at - 1)?;

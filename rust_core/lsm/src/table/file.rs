@@ -188,6 +188,21 @@ impl Table {
         Ok(())
     }
 
+    /// Reads the partitions of a span that are not cached, and skips the damaged ones.
+    pub fn cache_partitions(&self, (start, end): (&[u8], &[u8])) -> Result<()> {
+        let directory = match self.directory(Access::Fill) {
+            Err(Error::Corruption { .. }) => return Ok(()),
+            read => read?.expect("only CachedOnly may miss"),
+        };
+        for at in directory.seek(start, u64::MAX)..=directory.seek(end, u64::MAX) {
+            match self.partition(&directory, at, Access::Fill) {
+                Ok(_) | Err(Error::Corruption { .. }) => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(())
+    }
+
     /// A data block, if it is in the block cache.
     pub(super) fn cached_block(&self, at: BlockAt, access: Access) -> Option<Arc<Block>> {
         if access == Access::Pass {

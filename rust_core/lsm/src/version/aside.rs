@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use super::{LEVELS, Run};
 use crate::table::{Access, Found, Table};
-use crate::{KeySpan, Span, key};
+use crate::{KeySpan, Result, Span, key};
 
 /// The level under which the manifest lists these tables.
 pub(crate) const ASIDE: usize = LEVELS;
@@ -66,9 +66,26 @@ impl AsideTable {
         })
     }
 
+    /// The parts of `start..end` in which it may have keys.
+    pub fn parts_of<'a>(
+        &'a self,
+        start: &'a [u8],
+        end: &'a [u8],
+    ) -> impl Iterator<Item = (&'a [u8], &'a [u8])> {
+        self.gaps_within(Span { start: Some(start), end: Some(end) }).map(move |gap| {
+            (start.max(gap.start.unwrap_or(start)), end.min(gap.end.unwrap_or(end)))
+        })
+    }
+
+    /// Caches the filters that `may_have` needs for the logical keys in `first..=last`.
+    pub fn cache_filters(&self, (first, last): (&[u8], &[u8])) -> Result<()> {
+        let end = key::Target::versioned(last, u64::MAX);
+        self.parts_of(first, end.as_bytes()).try_for_each(|part| self.table.cache_partitions(part))
+    }
+
     /// Whether it may have keys in `start..end`.
     pub fn reaches_into(&self, start: &[u8], end: &[u8]) -> bool {
-        self.gaps_within(Span { start: Some(start), end: Some(end) }).next().is_some()
+        self.parts_of(start, end).next().is_some()
     }
 
     /// Whether a span overlaps its bounds, and is not recorded whole. Repair goes by that record.

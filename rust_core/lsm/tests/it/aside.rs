@@ -145,3 +145,79 @@ fn a_purge_is_recorded_even_if_its_rows_were_dropped_before() {
     purge(&engine, DATA, &start, &end);
     assert_eq!(engine.integrity().table(1).unwrap().purged, [(start, end)]);
 }
+
+/// An engine whose only table is set aside, and has lost the block of one row. The relations 2, 4
+/// and 6 have 48 rows each, and share no block.
+fn with_lost_block(relation: u64, row: u64) -> Engine {
+    let options = || EngineOptions { filter_prefix: Some(|key| key.get(..8)), ..options() };
+    let fs = SimFs::new(1);
+    let engine = open(&fs, options()).unwrap();
+    apply(&engine, &puts((0..144).map(|it| (2 + it / 48 * 2, it % 48)), 1));
+    engine.flush().unwrap();
+    engine.integrity().set_aside(1).unwrap().run().unwrap();
+
+    let found = engine.get_at(&engine.snapshot(), DATA, &key(relation, row), &everything());
+    let (_, value) = found.unwrap().unwrap();
+    let fs = fs.crash(1, Crash::LoseAll);
+    let path = Path::new(DIR).join("tables/0000000001.tbl");
+    let offset = fs.content(&path).unwrap().windows(16).position(|it| *it == value[16..32]);
+    fs.flip(&path, offset.unwrap() as u64, 1).unwrap();
+    open(&fs, options()).unwrap()
+}
+
+#[test]
+fn a_scan_reads_no_block_that_the_index_places_in_a_purged_span() {
+    for lost_row in (3..48).step_by(3) {
+        let engine = with_lost_block(4, lost_row);
+        purge_relation(&engine, 4);
+        apply(&engine, &puts((0..48).map(|row| (4, row)), 2));
+        for direction in [Direction::Forward, Direction::Backward] {
+            let counts = [2..3, 6..7, 2..7].map(|it| count(scan(&engine, it, direction)));
+            assert_eq!(counts, [48, 48, 144]);
+        }
+    }
+}
+
+#[test]
+fn a_seek_into_a_purged_span_reads_none_of_its_blocks() {
+    let engine = with_lost_block(4, 25);
+    purge_relation(&engine, 4);
+    // With so many versions, a scan seeks past the key.
+    for at in 2..80 {
+        apply(&engine, &puts([(4, 25)], at));
+    }
+    for direction in [Direction::Forward, Direction::Backward] {
+        assert_eq!(count(scan(&engine, 2..7, direction)), 97);
+    }
+}
+
+#[test]
+fn a_scan_of_a_prefix_skips_a_table_whose_filter_lacks_it() {
+    let engine = with_lost_block(4, 0);
+    apply(&engine, &puts([(3, 0)], 2));
+    for direction in [Direction::Forward, Direction::Backward] {
+        assert_eq!(count(scan(&engine, 3..4, direction)), 1);
+    }
+}
+
+#[test]
+fn the_keys_of_the_table_are_sampled() {
+    let engine = with_one_table(&SimFs::new(1));
+    let keys = engine.keys_between(DATA, (&key(1, 0), &key(4, 0)), 2).unwrap();
+    assert_eq!(keys.len(), 1);
+    assert!((key(2, 0)..key(3, 0)).contains(&keys[0]));
+}
+
+#[test]
+fn a_merge_reads_no_cached_partition_of_the_table() {
+    let reads_of_merges = |relation| {
+        let engine = with_one_table(&SimFs::new(1));
+        for at in 2..10 {
+            apply(&engine, &puts([(relation, 1)], at));
+            engine.flush().unwrap();
+            engine.run_jobs().unwrap();
+        }
+        engine.stats().metadata_reads
+    };
+    assert_eq!(reads_of_merges(2), reads_of_merges(9));
+}

@@ -46,6 +46,7 @@ fn engine_numbers(engine: &Stats, writes: &WriteQueue) -> Vec<(&'static str, u64
         ("writes_waiting", writes.waiting() as u64),
         ("compaction_debt_bytes", engine.debt_bytes),
         ("level0_sublevels", engine.sublevels as u64),
+        ("tables_set_aside", engine.tables_set_aside as u64),
         ("read_amplification", engine.read_amplification as u64),
         ("open_table_files", engine.open_tables),
         ("table_metadata_bytes", engine.metadata_bytes),
