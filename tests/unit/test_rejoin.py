@@ -149,3 +149,14 @@ def test_only_a_removal_by_its_own_rejoin_makes_a_node_rejoin(tmp_path):
     assert node.allows_restart()
     with pytest.raises(Corrupted, match="has taken effect"):
         started(tmp_path).check_current()
+
+
+@pytest.mark.usefixtures("joiner")
+@pytest.mark.parametrize("earlier", [1, REPAIRS_MAX])
+async def test_an_admitted_rejoin_counts_once_and_is_not_refused(tmp_path, earlier):
+    node = started(tmp_path, node=3, next_uuid="ab" * 16, repairs=[int(time.time())] * earlier)
+    with pytest.raises(Corrupted):
+        node.check_not_admitted(Mock(live={4: Mock(uuid=b"\xab" * 16)}))
+    assert node.allows_restart()
+    await started(tmp_path).rejoin(DAMAGE, OWN, None)
+    assert len(started(tmp_path).record.repairs) == min(earlier + 1, REPAIRS_MAX)

@@ -62,6 +62,7 @@ class Replacement:
         self._directory = Path(settings.directory)
         self._joiner: Joiner | None = None
         self._is_record_unreadable = False
+        self._is_newly_admitted = False
         self.record = self._read()
 
     @property
@@ -91,14 +92,21 @@ class Replacement:
         pending = self.record.next_uuid
         if pending and any(it.uuid.hex() == pending for it in nodes.live.values()):
             self.record.is_admitted = True
+            self._is_newly_admitted = True
             raise Corrupted(_ADMITTED)
 
     def allows_restart(self) -> bool:
-        """Whether a node that damage has stopped may start again. That counts as a repair."""
-        if not self.record.peers or blames_disk(self.record.repairs, RealWorld.unix_s()):
+        """Whether a node that damage has stopped may start again.
+
+        That counts as a repair, unless it only finishes a rejoin.
+        """
+        counts = not self._is_newly_admitted
+        is_blamed = counts and blames_disk(self.record.repairs, RealWorld.unix_s())
+        if not self.record.peers or is_blamed:
             return False
         try:
-            self._count_repair()
+            if counts:
+                self._count_repair()
             self._save()
         except OSError:
             logger.exception("cannot record the restart")
@@ -142,7 +150,8 @@ class Replacement:
         if not record.node:
             why = "some members may run an older release"
             raise Corrupted(damage.message, hint=f"It is not repaired: {why}. {_RUNBOOK}")
-        if not record.is_repairing and blames_disk(record.repairs, RealWorld.unix_s()):
+        has_begun = record.is_repairing or record.is_admitted
+        if not has_begun and blames_disk(record.repairs, RealWorld.unix_s()):
             raise Corrupted(damage.message, hint=f"It is not repaired: {BAD_DISK}. {_RUNBOOK}")
 
         # The answer to an admission may be lost, so a repeated request has the same UUID.
