@@ -114,7 +114,13 @@ async def test_an_operator_ends_a_dispute_whose_other_witness_is_lost(after, kep
 
 
 @pytest.mark.parametrize(
-    ("after", "why"), [("abc ?bX", "no majority agrees"), ("?bc ?bc", "cannot be compared")]
+    ("after", "why"),
+    [
+        ("abc ?bX", "no majority agrees"),
+        ("?bc ?bc", "cannot be compared"),
+        ("?bc -", "are damaged"),
+        ("ab? -", "are damaged"),
+    ],
 )
 async def test_an_operator_ends_no_dispute_unless_the_readable_copies_agree(
     autojump_clock, after, why

@@ -10,6 +10,7 @@ from phantomdb.control.repair.claims import CLAIM_S, Claims
 from phantomdb.control.repair.faults import Faults
 from phantomdb.control.repair.files import Files, Step
 from phantomdb.control.repair.plan import (
+    BAD_DISK,
     REPAIRS_MAX,
     REPAIRS_WINDOW_S,
     Fault,
@@ -88,6 +89,36 @@ def test_a_last_copy_is_set_aside_and_its_other_groups_are_then_repaired():
     assert planned(aside, replicas={3: ONLY, 4: replace(ONLY, learners=(2,))}).withheld == {3}
 
 
+@pytest.mark.parametrize("obstacle", [{"peers": {2: Peer()}}, {"hindrance": BAD_DISK}])
+def test_a_file_whose_repair_waits_is_set_aside_before_writes_slow_down(obstacle):
+    assert planned(FILE, is_compaction_behind=True, **obstacle).to_set_aside == [7]
+    assert not planned(FILE, has_lasted=True, **obstacle).to_set_aside
+    assert not planned(FILE, is_compaction_behind=True).to_set_aside
+    assert not planned(FILE, is_compaction_behind=True, hindrance="no").to_set_aside
+
+
+def test_a_node_without_peers_sets_no_file_aside_for_a_passing_error():
+    seen = Situation(1, [FILE], {3: ONLY, 4: ONLY}, {})
+    assert not plan(seen).to_set_aside
+    assert plan(replace(seen, has_lasted=True)).to_set_aside == [7]
+
+
+def test_a_file_that_has_counted_against_the_disk_is_repaired_to_its_end():
+    begun = replace(FILE, is_set_aside=True, is_partly_repaired=True)
+    assert planned(begun, hindrance=BAD_DISK).sources
+    assert not planned(begun, hindrance="no").sources
+    assert not planned(FILE, hindrance=BAD_DISK).sources
+
+
+def test_no_damaged_group_is_handed_to_a_disputed_copy():
+    fault, replicas = Fault("", frozenset({2}), 7), {1: LEADS, 2: LEADS}
+    rejected = Peer(disputed=frozenset({2}))
+    assert not planned(fault, replicas=replicas, disputed={2}).transfers
+    assert not planned(fault, replicas=replicas, peers={2: rejected}).transfers
+    assert not planned(fault, replicas=replicas, peers={2: Peer(has_reported=False)}).transfers
+    assert planned(fault, replicas=replicas, peers={2: rejected, 3: Peer()}).transfers[2] == 3
+
+
 def test_one_of_two_voters_is_repaired():
     assert planned(FILE, replicas={3: Replica(2, (1, 2))}).sources
 
@@ -113,8 +144,14 @@ def test_a_whole_learner_is_reported():
 
 @pytest.mark.parametrize(
     "obstacle",
-    [{"hindrance": "no"}, {"disputed": {2}}, {"peers": {2: Peer(is_eligible=False)}}],
-    ids=["hindered", "disputed", "nofailover"],
+    [
+        {"hindrance": "no"},
+        {"disputed": {2}},
+        {"peers": {2: Peer(is_eligible=False)}},
+        {"peers": {2: Peer(disputed=frozenset({2}))}},
+        {"peers": {2: Peer(has_reported=False)}},
+    ],
+    ids=["hindered", "disputed", "nofailover", "rejected", "unreported"],
 )
 def test_a_learner_that_no_repair_can_use_neither_votes_nor_counts_as_a_copy(obstacle):
     fault = Fault("", frozenset({2}), 7)

@@ -113,6 +113,8 @@ class Comparison:
         #: All ranges that differ. A dispute outvotes no node, so it covers them all.
         self.differing: list[Span] = []
         self._range_bytes = RANGE_BYTES
+        #: The scan ends when fewer replicas are left.
+        self._nodes_min = 2
         self._tables: set[str] = set()
         #: The replicas that could not read some range, and the fewest that read any one range.
         self._damaged: set[int] = set()
@@ -162,6 +164,7 @@ class Comparison:
         part = Comparison(self._peers, self._group, self._members)
         part._nodes = list(self._nodes)
         part._range_bytes = range_bytes
+        part._nodes_min = 1  # Even the last replica counts only for rows that it can read.
         keys = KeyRange(self._group, bytes.fromhex(span.start), bytes.fromhex(span.end))
         await part._scan(keys, unpaced)
         return part
@@ -216,12 +219,12 @@ class Comparison:
         return sorted(readers)
 
     async def check_agreement(self) -> None:
-        """Raise `Refused` if replicas differ, or one was left out that could have been read."""
+        """Raise `Refused` if replicas differ, none has read a range, or a whole one is left out."""
         if finding := self._finding():
             raise Refused(finding, hint="Rewrite those rows, then run `phantomdb verify`.")
         failed = filter(self._peers.reaches, self._failed)
         progress, errors = await self._peers.call_all(failed, "progress", self._group)
-        if not self._has_ended or errors or not all(map(any, progress.values())):
+        if not (self._has_ended and self._nodes) or errors or not all(map(any, progress.values())):
             why = "; ".join(self.failures)
             raise Refused(f"the replicas of group {self._group} cannot be compared: {why}")
 
@@ -256,9 +259,9 @@ class Comparison:
         return f"{rows} on {names} differ from those of the majority"
 
     async def _compare(self, keys: KeyRange) -> Digest | None:
-        """Compare the first range of `keys`; `None` if fewer than two replicas are left."""
+        """Compare the first range of `keys`; `None` if too few replicas are left."""
         attempts = 0
-        while len(self._nodes) > 1:
+        while len(self._nodes) >= self._nodes_min:
             attempts += 1
             try:
                 digests, errors = await self._digests(keys)

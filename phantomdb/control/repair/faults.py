@@ -44,7 +44,14 @@ class Faults:
         for number, (table, message) in self._tables.items():
             if table.is_replaceable:
                 groups = frozenset(it.id for it in self._node.status() if table.file.holds(it.id))
-                faults.append(Fault(message, groups, number, is_set_aside=table.file.is_set_aside))
+                fault = Fault(
+                    message,
+                    groups,
+                    number,
+                    is_set_aside=table.file.is_set_aside,
+                    is_partly_repaired=bool(table.file.purged_groups),
+                )
+                faults.append(fault)
             else:
                 faults.append(Fault(message, is_of_node=True))
         for group, message in self._record.diverged.items():

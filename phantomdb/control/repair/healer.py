@@ -45,6 +45,8 @@ LOOK_S = 0.25
 #: How often damaged files are read again, and for how long a leader's verification counts.
 VERIFY_AGAIN_S = 30.0
 VERIFIED_S = 600.0
+#: The depth of level 0 at which compactions count as held up. Writes slow down above it.
+BEHIND_SUBLEVELS = 8
 #: The most faults that a node describes to the others.
 REPORTED_MAX = 5
 #: Stands for the node's own files among its damaged groups.
@@ -92,6 +94,11 @@ class Healer:
         self._verified: tuple[Mapping[int, int], float] = ({}, 0.0)
         self._quarantine: tuple[set[int], set[int] | None] = (set(), None)
         self._obstacles: set[str] = set()
+        #: How often the present damage was read again.
+        self._recheck_count = 0
+        # Even the first report must name the disputes, or a peer could trust these rows.
+        disputed = stored.record.disputed
+        roster.set_damage(list(disputed.values())[:REPORTED_MAX], (), set(map(int, disputed)))
 
     def _plan(self) -> Plan:
         return plan(self._situation()) if self._faults.current() else Plan()
@@ -107,6 +114,8 @@ class Healer:
                 it.damaged_groups,
                 is_eligible=it.state == "running" and not it.is_nofailover,
                 can_append=it.state not in ("degraded", "stalled"),
+                disputed=it.disputed_groups,
+                has_reported=it.report is not None,
             )
             for it in self._roster.members()
             if it.node != node.id and it.state not in (*AWAY, "stopping")
@@ -117,9 +126,11 @@ class Healer:
             self._faults.current(),
             replicas,
             peers,
-            hindrance=BAD_DISK if is_blamed else self.hindrance(),
+            hindrance=self.hindrance() or (BAD_DISK if is_blamed else ""),
             disputed=set(map(int, record.disputed)),
             has_room=stats["disk_free_bytes"] - stats["disk_reserve_bytes"] > stats["table_bytes"],
+            is_compaction_behind=stats["level0_sublevels"] >= BEHIND_SUBLEVELS,
+            has_lasted=self._recheck_count > 1,
         )
 
     async def look(self) -> None:
@@ -146,8 +157,9 @@ class Healer:
             groups |= fault.groups or {_OWN_FILES}
         if self._emptied and not faults:
             lines.append("snapshots are replacing its damaged replicas")
-        lines += self._stored.record.disputed.values()
-        self._roster.set_damage(lines[:REPORTED_MAX], groups)
+        disputed = self._stored.record.disputed
+        lines += disputed.values()
+        self._roster.set_damage(lines[:REPORTED_MAX], groups, set(map(int, disputed)))
         if (groups, steps.withheld) != self._announced:
             self._announced = groups, steps.withheld
             self.on_damage(steps.withheld)
@@ -166,10 +178,12 @@ class Healer:
             await self._stored.save()
             if trio.current_time() >= self._verify_again_at:
                 await self._faults.verify_again()
+                self._recheck_count += 1
                 self._verify_again_at = trio.current_time() + VERIFY_AGAIN_S
             for table in self._plan().to_set_aside:
                 await self._core.set_aside(table)
         else:
+            self._recheck_count = 0
             self._verify_again_at = float("-inf")
             self._verified = {}, 0.0
         sources = self._plan().sources

@@ -27,6 +27,8 @@ class Fault:
     is_of_node: bool = False
     #: Whether the table is set aside, so that each group can be repaired without the others.
     is_set_aside: bool = False
+    #: Whether some of them are repaired, so that the file has already counted against the disk.
+    is_partly_repaired: bool = False
 
     def parts(self) -> list["Fault"]:
         """Return the parts that are repaired independently."""
@@ -56,6 +58,10 @@ class Peer:
     is_eligible: bool = True
     #: Whether its disk is neither full nor stalled.
     can_append: bool = True
+    #: The groups in which it reports a dispute.
+    disputed: frozenset[int] = frozenset()
+    #: Whether its report has arrived. Until then it gets no vote and no leadership.
+    has_reported: bool = True
 
 
 @dataclass(frozen=True, slots=True)
@@ -66,16 +72,34 @@ class Situation:
     faults: Sequence[Fault]
     replicas: Mapping[int, Replica]
     peers: Mapping[int, Peer]
-    #: Why no new repair may begin; empty if one may.
+    #: Why no new repair may begin; empty if one may. `BAD_DISK` only if nothing else applies.
     hindrance: str = ""
     #: The groups whose replicas differ without a majority.
     disputed: Collection[int] = ()
     #: Whether the disk can hold the node's data twice, as it must after a rejoin.
     has_room: bool = True
+    #: Whether writes are about to slow down for lack of compactions.
+    is_compaction_behind: bool = False
+    #: Whether the damage was still there when it was read again after a pause.
+    has_lasted: bool = False
 
     def is_whole(self, node: int, group: int) -> bool:
-        """Whether another node is reachable, and reports no damage in a group."""
-        return node in self.peers and group not in self.peers[node].damaged
+        """Whether another node is reachable, and reports no damage in a group.
+
+        A dispute that has ended here, but not there, may have ended against that node's rows.
+        """
+        peer = self.peers.get(node)
+        if peer is None or group in peer.damaged:
+            return False
+        return group in self.disputed or group not in peer.disputed
+
+    def is_disputed(self, group: int) -> bool:
+        """Whether this node or a reachable one has recorded a dispute in a group."""
+        return group in self.disputed or any(group in it.disputed for it in self.peers.values())
+
+    def successors(self, nodes: Iterable[int], group: int) -> list[int]:
+        """Return those of some nodes whose reports allow them to take over a group."""
+        return [it for it in nodes if self.is_whole(it, group) and self.peers[it].has_reported]
 
     def whole_voters(self, group: int) -> list[int]:
         """Return the other voters that may have a whole copy of a group."""
@@ -89,7 +113,7 @@ class Situation:
         """Return the situation once `sharding.stand_ins` has promoted learners in other groups."""
         replicas = dict(self.replicas)
         for group, replica in self.replicas.items():
-            whole = [it for it in replica.learners if self.is_whole(it, group)]
+            whole = self.successors(replica.learners, group)
             eligible = [it for it in whole if self.peers[it].is_eligible]
             if eligible and len(replica.voters) == 1 and group not in withheld:
                 replicas[group] = replace(replica, voters=(*replica.voters, min(eligible)))
@@ -125,7 +149,7 @@ class Plan:
     rejoins: bool = False
     #: The damaged tables whose replicas have all been emptied.
     discards: list[int] = field(default_factory=list)
-    #: The damaged tables that must stay for a group, and would hold up the rest of the node.
+    #: The damaged tables that must stay for now, and would hold up the rest of the node.
     to_set_aside: list[int] = field(default_factory=list)
     #: Why parts of faults cannot be repaired now.
     obstacles: dict[Fault, str] = field(default_factory=dict)
@@ -157,7 +181,9 @@ def plan(seen: Situation) -> Plan:
             steps.last_copies.add(fault.table)
         if all(seen.replicas[group].is_installing for group in fault.groups):
             steps.discards.append(fault.table)
-        elif served != fault.groups and not (fault.is_set_aside or seen.hindrance):
+        elif _must_set_aside(
+            seen, fault, is_last_copy=served != fault.groups, waits=fault in steps.obstacles
+        ):
             steps.to_set_aside.append(fault.table)
     steps.quarantine -= {group for group, it in seen.replicas.items() if it.leader == seen.node}
 
@@ -182,6 +208,16 @@ def status_line(fault: Fault, steps: Plan, has_two_voters: Callable[[int], bool]
     return line
 
 
+def _must_set_aside(seen: Situation, fault: Fault, *, is_last_copy: bool, waits: bool) -> bool:
+    """Whether a damaged table holds up enough to leave its level, which cannot be undone."""
+    if fault.is_set_aside or seen.hindrance not in ("", BAD_DISK):
+        return False
+    if waits and seen.is_compaction_behind:
+        return True
+    # A last copy holds up the repair of its other groups, and the removal of dropped rows.
+    return is_last_copy and (seen.has_lasted or bool(seen.peers and len(fault.groups) > 1))
+
+
 def _withheld(seen: Situation) -> set[int]:
     """Return the groups that a second voter would only make depend on a second node."""
     stuck = _obstacles(seen.after_promotions())
@@ -190,6 +226,7 @@ def _withheld(seen: Situation) -> set[int]:
     # A damaged catalog calls for stand-ins in the node's other groups too.
     if any(it <= ROWS_GROUP for it in groups) and all(it > ROWS_GROUP for it in repairable):
         groups = seen.replicas.keys() - repairable
+    groups |= {it for it in seen.replicas if seen.is_disputed(it) and it not in seen.disputed}
     return {group for group in groups if len(seen.replicas[group].voters) == 1}
 
 
@@ -203,10 +240,18 @@ def _transfers(seen: Situation) -> dict[int, int]:
     """Choose leaders for the affected groups. The catalog and the node's own files affect all."""
     affected = {group for fault in seen.faults for group in fault.groups}
     leaves_all = any(it.is_of_node for it in seen.faults) or any(g <= ROWS_GROUP for g in affected)
+    # A failed read is better than a disputed row. Groups 1 and 2 keep one leader.
+    kept = {
+        max(group, ROWS_GROUP)
+        for group in affected
+        if seen.is_disputed(group) and not seen.has_whole_copy(group)
+    }
     transfers = {}
     for group, replica in seen.replicas.items():
+        if max(group, ROWS_GROUP) in kept:
+            continue
         if replica.leader == seen.node and (leaves_all or group in affected):
-            whole = seen.whole_voters(group)
+            whole = seen.successors(replica.voters, group)
             eligible = [it for it in whole if seen.peers[it].is_eligible]
             # Two damaged nodes must not pass an unaffected group back and forth.
             if targets := eligible or (whole if group in affected else []):
@@ -229,13 +274,15 @@ def _obstacles(seen: Situation) -> dict[Fault, str]:
 
 def _obstacle(seen: Situation, fault: Fault) -> str:
     groups = _to_replace(seen, fault)
+    is_exempt = seen.hindrance == BAD_DISK and fault.is_partly_repaired
+    hindrance = "" if is_exempt else seen.hindrance
+    if disputed := list(filter(seen.is_disputed, groups)):
+        return f"the replicas of group {disputed[0]} differ, and no majority agrees"
     if lost := [group for group in groups if not seen.whole_voters(group)]:
         group = min(reversed(lost), key=seen.has_whole_learner)
         if seen.has_whole_learner(group):
-            return seen.hindrance or f"only a learner has a whole copy of group {group}"
+            return hindrance or f"only a learner has a whole copy of group {group}"
         return f"no other node has a whole copy of group {group}"
-    if disputed := [group for group in groups if group in seen.disputed]:
-        return f"the replicas of group {disputed[0]} differ, and no majority agrees"
     if len(groups) < len(fault.groups):
         return ""  # An emptied replica is waiting for the end of this repair.
     for group in groups:
@@ -246,7 +293,7 @@ def _obstacle(seen: Situation, fault: Fault) -> str:
             return f"group {group} would have no majority without this node"
     if fault.is_of_node and not seen.has_room:
         return NO_ROOM
-    return seen.hindrance
+    return hindrance
 
 
 def outvoted(digests: Mapping[int, Hashable], copies: int) -> set[int] | None:
