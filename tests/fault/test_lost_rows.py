@@ -5,7 +5,7 @@ import os
 import psycopg
 import pytest
 from kit import damage
-from kit.backups import attempt
+from kit.backups import attempt, back_up, restored
 from kit.cluster import session, wait_until
 from kit.damage import (
     CLEAN,
@@ -142,3 +142,83 @@ def test_status_says_that_a_stand_in_keeps_its_vote_while_the_repair_waits(two):
     verify(learner, "--only", "files")
     wait_metric(voter, "repairs_total", 1)
     assert wait_voters(two, 1) == [voter]
+
+
+def test_a_copy_that_the_operator_has_rejected_does_not_take_over(two):
+    voter, learner = two
+    place = needle_of(voter)
+    damage.plant(learner, b"BAD")
+    verify(voter, "--only", "replicas")
+    learner.kill()
+    command = command_of(TITLE, "verify --end-dispute", address=voter.admin, GROUP=2)
+    assert attempt(*command, "--yes").returncode == 0
+
+    flip(*place)
+    damage.restart(voter)
+    verify(voter, "--only", "files")
+    learner.start()
+    wait_problem(voter, "not repaired: the replicas of group 2 differ")
+    with pytest.raises(psycopg.errors.DataCorrupted):
+        rows(voter, NEEDLE_ROW)
+    assert wait_voters(two, 1) == [voter]
+
+
+def test_a_node_goes_on_compacting_while_its_repair_waits_for_a_third_voter(tmp_path):
+    with running(tmp_path) as cluster:
+        whole, node, absent = cluster.nodes
+        fill(cluster.nodes)
+        absent.kill()
+        wait_problem(node, "unreachable")
+        flip(*needle_of(node))
+        verify(node, "--only", "files")
+        wait_problem(whole, "no majority without this node")
+        with session(whole) as db:
+            for _ in range(60):
+                settled(lambda: db.execute("UPDATE cold SET v = v WHERE k < 600"))
+        wait_metric(node, "tables_set_aside", 1)
+        depth = "phantomdb_level0_sublevels"
+        wait_until(node, "level 0 is compacted", lambda: damage.metric(node, depth) < 8)
+
+        absent.start()
+        wait_healthy(cluster.nodes)
+        assert own_rows(node, NEEDLE_ROW) == [(NEEDLE,)]
+
+
+def lose_row_of_b(node, lost):
+    """Write the tables a, b and c to one file, with a block for each row, and damage one of b."""
+    with session(node) as db:
+        for table in "abc":
+            db.execute(f"CREATE TABLE {table} (k int PRIMARY KEY, v bytea)")
+            for k in range(5):
+                value = NEEDLE * ((table, k) == ("b", lost)) + os.urandom(9_000)
+                db.execute(f"INSERT INTO {table} VALUES ($1, $2)", [k, value])
+    damage.flush([node])
+    flip(*needle_of(node))
+    damage.restart(node)
+    assert verify(node, "--only", "files")[0] == 1
+
+
+@pytest.mark.parametrize("lost", [0, 2])
+def test_a_full_backup_passes_a_dropped_table_that_a_hold_keeps(tmp_path, lost):
+    folder = tmp_path / "backups"
+    with running(tmp_path, nodes=1) as cluster:
+        [node] = cluster.nodes
+        back_up(node, folder)
+        lose_row_of_b(node, lost)
+        assert "XX001" in attempt("backup", "create", folder, "--address", node.admin).stderr
+        with session(node) as db:
+            db.execute("DROP TABLE b")
+            if lost == 0:
+                # The index cannot show that the first block of b has no row of a.
+                with pytest.raises(psycopg.errors.DataCorrupted, match=r"public\.a"):
+                    db.execute("TABLE a")
+                db.execute("CREATE TABLE saved (k int PRIMARY KEY, v bytea)")
+                for k in range(5):
+                    db.execute("INSERT INTO saved SELECT * FROM a WHERE k = $1", [k])
+                db.execute("DROP TABLE a")
+                db.execute("ALTER TABLE saved RENAME TO a")
+        back_up(node, folder)
+
+    with restored(folder, tmp_path / "restored") as cluster:
+        for table, count in {"a": 5, "c": 5, "filler": 30}.items():
+            assert rows(cluster.nodes[0], f"SELECT count(*) FROM {table}") == [(count,)]

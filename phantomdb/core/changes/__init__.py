@@ -44,11 +44,11 @@ class KeyRange:
 class Page:
     """Packed versions, and the keys that remain to be read, if any."""
 
-    versions: Payload
+    versions: Payload | bytes
     rest: KeyRange | None
 
     def rows(self) -> Iterator[bytes]:
-        """Yield the rows of an uncompressed page that was read at one timestamp."""
+        """Yield the rows of an uncompressed page. That of a deletion is empty."""
         versions = bytes(self.versions)
         end = 0
         while end < len(versions):

@@ -15,6 +15,7 @@ from phantomdb.control.sharding.placement import Condition
 from phantomdb.control.sharding.rebalancing.survey import Survey
 from phantomdb.core.changes import Changes, KeyRange
 from phantomdb.server.admin.calls import Call, Response, taken
+from phantomdb.server.admin.changes.dropped import read_rows
 from phantomdb.server.admin.changes.timestamps import now_from, timestamp, window
 
 #: The size of a page before compression.
@@ -113,7 +114,10 @@ async def read_page(call: Call) -> Response:
         raise UsageError('"part" ends before it begins')
     after, upto = await window(node, body)
     await _audit(call, after, upto)
-    page = await Changes(node.reactor).read(keys, after, upto, _PAGE_BYTES, for_text=False)
+    if after is None:
+        page = await read_rows(node, keys, upto, _PAGE_BYTES)
+    else:
+        page = await Changes(node.reactor).read(keys, after, upto, _PAGE_BYTES, for_text=False)
     _check_not_emptied(
         call.services.rebalancing.survey, keys.group, upto if after is None else after
     )

@@ -1,0 +1,75 @@
+"""Lets a full backup pass the damaged rows of dropped relations, which a retention hold keeps.
+
+A relation counts as dropped only if a descriptor has named it before. Storage that is still being
+filled has no descriptor either, and the later backups of changes need its rows.
+"""
+
+from dataclasses import replace
+
+from phantomdb.base.errors import Corrupted, PhantomError
+from phantomdb.base.groups import ROWS_GROUP
+from phantomdb.control.catalog.descriptors import Table, decode_any
+from phantomdb.control.catalog.keys import TABLES
+from phantomdb.core import Node
+from phantomdb.core.changes import Changes, KeyRange, Page
+from phantomdb.core.pacing import Pacer
+from phantomdb.server.admin.changes.holds import list_holds
+
+_CATALOG_PAGE_BYTES = 1 << 20
+_SNAPSHOT_TOO_OLD = "72000"
+
+
+async def read_rows(node: Node, keys: KeyRange, at: int, size_bytes: int) -> Page:
+    """Return the first page of a full backup's part. Dropped relations may be left out."""
+    changes = Changes(node.reactor)
+    try:
+        return await changes.read(keys, None, at, size_bytes, for_text=False)
+    except PhantomError as error:
+        if error.sqlstate != Corrupted.sqlstate:
+            raise
+
+    for number in sorted(await _dropped(node, at)):
+        dropped = KeyRange.of_relation(keys.group, number)
+        if dropped.end <= keys.start or keys.end <= dropped.start:
+            continue
+        rest = replace(keys, start=dropped.end) if dropped.end < keys.end else None
+        if keys.start < dropped.start:
+            before = replace(keys, end=dropped.start)
+            page = await changes.read(before, None, at, size_bytes, for_text=False)
+            if page.rest:
+                return Page(page.versions, replace(page.rest, end=keys.end))
+            if bytes(page.versions):
+                return Page(page.versions, rest)
+        if rest is None:
+            return Page(b"", None)
+        keys = rest
+    return await changes.read(keys, None, at, size_bytes, for_text=False)
+
+
+async def _dropped(node: Node, at: int) -> set[int]:
+    """Return the relations that were dropped between the oldest usable hold and a timestamp."""
+    for hold in await list_holds(node):
+        try:
+            return await _named(node, min(int(hold["ts"]), at), at) - await _named(node, None, at)
+        except PhantomError as error:
+            if error.sqlstate != _SNAPSHOT_TOO_OLD:
+                raise
+    return set()
+
+
+async def _named(node: Node, after: int | None, upto: int) -> set[int]:
+    """Return the relations of the descriptors at `upto`, or of all versions of the changed ones."""
+    changes, pacer = Changes(node.reactor), Pacer()
+    numbers: set[int] = set()
+    rest: KeyRange | None = KeyRange.of_relation(ROWS_GROUP, TABLES & 0xFFFF_FFFF)
+    while rest:
+        page = await changes.read(rest, after, upto, _CATALOG_PAGE_BYTES, for_text=True)
+        for table in map(decode_any, filter(None, page.rows())):
+            if isinstance(table, Table):
+                # An OID has no rows, but a read of its empty range would load the next block.
+                numbers.update((table.oid, table.storage_id))
+                for index in table.indexes:
+                    numbers.update((index.oid, index.storage_id))
+            await pacer.pause()
+        rest = page.rest
+    return numbers
