@@ -3,12 +3,15 @@
 import re
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
-from typing import Any
+from typing import Any, TypeAlias
 
 from phantomdb.base.errors import UsageError
 from phantomdb.control.catalog.decisions import InvalidSyntax, unsupported
 from phantomdb.control.catalog.statements.databases import InvalidName
 from phantomdb.logical.jobs import Subscription
+
+#: The fields of a syntax node, as CBOR has decoded them.
+Fields: TypeAlias = Mapping[str, Any]  # type: ignore[explicit-any]
 
 #: The options that have only one supported value.
 _FIXED = {
@@ -31,7 +34,7 @@ SETTABLE = ("slot_name", *_CHOICES, *_FIXED)
 OF_CREATE = ("connect", "enabled", "create_slot", "copy_data", *SETTABLE)
 
 
-def word_of(node: Mapping[str, Any]) -> str:
+def word_of(node: Fields) -> str:
     """Return the text of a syntax node that is a name or a constant."""
     [(kind, fields)] = node["node"].items()
     if kind == "TypeName":  # The grammar reads a bare word as a type.
@@ -43,7 +46,7 @@ def word_of(node: Mapping[str, Any]) -> str:
 class Options:
     """A statement's options."""
 
-    def __init__(self, nodes: Sequence[Mapping[str, Any]], known: Collection[str]) -> None:
+    def __init__(self, nodes: Sequence[Fields], known: Collection[str]) -> None:
         """Raises `InvalidSyntax` for an option that is repeated, or not among `known`."""
         self.words: dict[str, str] = {}
         for option in (it["node"]["DefElem"] for it in nodes):
@@ -72,7 +75,7 @@ class Options:
 
     def applied_to(self, subscription: Subscription) -> Subscription:
         """Return a definition with the `SETTABLE` options."""
-        changes: dict[str, Any] = {}
+        chosen: dict[str, str] = {}
         for name, word in self.words.items():
             if name in _FIXED and (word == "parallel" or self.is_on(name) != _FIXED[name]):
                 hint = f"Its only value is {str(_FIXED[name]).lower()}."
@@ -80,11 +83,15 @@ class Options:
             if name in _CHOICES:
                 if word.lower() not in _CHOICES[name]:
                     raise UsageError(f'invalid value for parameter "{name}": "{word}"')
-                changes[name] = word.lower()
-        if "slot_name" in self.words:
-            changes["slot"] = None if self.words["slot_name"] == "none" else self.words["slot_name"]
+                chosen[name] = word.lower()
 
-        changed = replace(subscription, **changes)
+        changed = replace(
+            subscription,
+            origin=chosen.get("origin", subscription.origin),
+            synchronous_commit=chosen.get("synchronous_commit", subscription.synchronous_commit),
+        )
+        if (slot := self.words.get("slot_name")) is not None:
+            changed = replace(changed, slot=None if slot == "none" else slot)
         if changed.slot is not None and not re.fullmatch(r"[a-z0-9_]{1,63}", changed.slot):
             raise InvalidName(
                 f'replication slot name "{changed.slot}" is invalid',

@@ -5,10 +5,10 @@ definition is stored before its slot is created, and removed after its slot is d
 interrupts a statement, DROP SUBSCRIPTION can clean up.
 """
 
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, field, replace
 from enum import Enum
-from typing import Any
+from typing import cast
 
 from phantomdb.base.errors import (
     Conflict,
@@ -30,7 +30,7 @@ from phantomdb.control.catalog.decisions import (
 )
 from phantomdb.control.catalog.roles.changes import Denied
 from phantomdb.control.catalog.statements.syntax import RoleSpecType
-from phantomdb.control.subscriptions.options import OF_CREATE, SETTABLE, Options, word_of
+from phantomdb.control.subscriptions.options import OF_CREATE, SETTABLE, Fields, Options, word_of
 from phantomdb.control.subscriptions.positions import Positions
 from phantomdb.control.subscriptions.store import Store, Stored
 from phantomdb.core.sql import SqlSession
@@ -42,9 +42,6 @@ SUBSCRIPTIONS_MAX = 32
 _UNFINISHED = Failure(
     "CREATE SUBSCRIPTION has not finished; if it has failed, drop the subscription"
 )
-
-#: The fields of a syntax node.
-Fields = Mapping[str, Any]
 
 
 class _Alter(Enum):
@@ -68,7 +65,7 @@ class Statement:
     #: A superuser's session in the statement's database.
     db: SqlSession
     #: Makes one of `logical.subscriber.requests`.
-    ask: Callable[[str, Subscription], Awaitable[Any]]
+    ask: Callable[[str, Subscription], Awaitable[object]]
     take_oids: Callable[[int], Awaitable[Sequence[int]]]
     cluster: int
     database: int
@@ -127,10 +124,13 @@ class Statement:
 
     async def _with_conninfo(self, subscription: Subscription, conninfo: str) -> Subscription:
         changed = replace(subscription, conninfo=conninfo)
-        return replace(changed, shown_conninfo=await self.ask("show_conninfo", changed))
+        return replace(
+            changed, shown_conninfo=cast("str", await self.ask("show_conninfo", changed))
+        )
 
     async def _published(self, subscription: Subscription) -> list[int]:
-        return await self._positions.resolve(await self.ask("list_tables", subscription))
+        names = cast("list[list[str]]", await self.ask("list_tables", subscription))
+        return await self._positions.resolve(names)
 
     async def _defined(self, node: Fields, options: Options) -> Subscription:
         """Return a new definition, which is disabled."""
@@ -188,7 +188,7 @@ class Statement:
     async def _create_slot(self, stored: Stored) -> None:
         new = stored.subscription
         try:
-            lsn = await self.ask("create_slot", new)
+            lsn = cast("int", await self.ask("create_slot", new))
         except PhantomError as error:
             if error.sqlstate in CONNECTION_FAILED | SESSION_ENDED | SERVER_FAULT:
                 error.hint = "It is unknown whether the slot exists. DROP SUBSCRIPTION removes it."

@@ -5,7 +5,6 @@ No SQL reaches those rows, so a password is stored only there and in backups.
 
 import json
 from dataclasses import asdict, dataclass, field, replace
-from typing import Any
 
 from phantomdb.base.errors import InUse
 from phantomdb.base.groups import SYSTEM_GROUP
@@ -55,7 +54,7 @@ class Stored:
             return None
         return max(0, progress.source_lsn - progress.applied_lsn) if progress.source_lsn else None
 
-    def summary(self, now_s: float) -> dict[str, Any]:
+    def summary(self, now_s: float) -> dict[str, str | int | None]:
         """Return its status for monitoring, which quotes no rows and no connection string."""
         failure = self.subscription.failure
         return {

@@ -130,7 +130,7 @@ def of_server(source: Endpoint) -> Iterator[Finding]:
 
 def of_defaults(source: Endpoint, target: Endpoint) -> Iterator[Finding]:
     """Compare the servers' default settings, since postgresql.conf is not copied."""
-    ours = dict(target.run(_DEFAULTS))
+    ours: dict[str, str] = dict(target.run(_DEFAULTS))
     for name, value in source.run(_DEFAULTS):
         if ours.get(name, value) != value:
             message = f"it is '{value}' at the source, and '{ours[name]}' in PhantomDB"

@@ -70,7 +70,7 @@ def statements(source: Endpoint, database: str) -> list[Statement]:
 
 
 def _roles(source: Endpoint, existing: Mapping[str, bool]) -> Iterator[Statement | Finding]:
-    verifiers = {}
+    verifiers: dict[str, str | None] = {}
     hint = "Set it with psql's \\password."
     if source.holds("SELECT has_table_privilege('pg_authid', 'SELECT')"):
         verifiers = dict(source.run("SELECT rolname, rolpassword FROM pg_authid"))
