@@ -103,6 +103,20 @@ def test_a_schema_moves_into_a_home_and_out_again(db, padding):
         assert result(db, "DELETE FROM shop.people") == "23503"
 
 
+def test_deferred_keys_of_a_home_are_checked_at_commit_as_savepoints_left_them(db):
+    db.execute(f"SET citus.enable_schema_based_sharding = on; CREATE SCHEMA shop; {SHOP}")
+    db.execute("CREATE TABLE shop.notes (id int REFERENCES shop.people INITIALLY DEFERRED)")
+    note, person = "INSERT INTO shop.notes VALUES (50)", "INSERT INTO shop.people VALUES (50)"
+
+    for steps in note, f"{note}; SAVEPOINT s; {person}; ROLLBACK TO s":
+        db.execute(f"BEGIN; {steps}")
+        assert result(db, "COMMIT") == "23503"
+    db.execute(f"BEGIN; SAVEPOINT s; {note}; ROLLBACK TO s; COMMIT")
+    db.execute(f"BEGIN; {note}; {person}; COMMIT")
+    assert result(db, "DELETE FROM shop.people WHERE id = 50") == "23503"
+    assert result(db, "TABLE shop.notes") == [(50,)]
+
+
 def test_a_move_takes_the_tables_that_appear_meanwhile(database, db):
     db.execute(f"CREATE SCHEMA shop; {SHOP}")
     with database.connect() as creator, database.connect() as observer:
