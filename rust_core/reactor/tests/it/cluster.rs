@@ -87,6 +87,8 @@ pub struct Cluster {
     pub shards: u32,
     /// The feature bits that the nodes announce to each other.
     pub features: u64,
+    /// Whether queries fence on demand, and prefer their gateway's replica to the leader.
+    pub spreads_reads: bool,
     /// Whether nodes route silent links through each other.
     pub has_detours: bool,
     /// The longest delay of lazy output. It is drawn from the seed.
@@ -168,6 +170,7 @@ impl Cluster {
             limits: Limits::default(),
             shards: 0,
             features: FEATURES,
+            spreads_reads: true,
             lazy_ns: [0, 2, 10, 40][draws.below(4) as usize] * MS / (1 + draws.below(2)),
             has_detours: false,
             keeps_plans: false,
@@ -419,6 +422,7 @@ impl Simulation for Cluster {
         let mut control =
             Control::new(n, self.plan.nodes, incarnation, self.shards, random.fork(3));
         control.features = self.features;
+        control.spreads_reads = self.spreads_reads;
         let groups = shards::sets(self.shards).map(shards::group_of);
         let commands = groups.map(Command::AddGroup).chain([Command::OpenClients]).collect();
         let (wakes_at, written) = (self.now(), Map::new());

@@ -91,6 +91,8 @@ pub struct Control {
     pub transactions: Transactions,
     /// The feature bits that it takes all peers to have announced.
     pub features: u64,
+    /// See `Cluster::spreads_reads`.
+    pub spreads_reads: bool,
 }
 
 impl Control {
@@ -116,6 +118,7 @@ impl Control {
             changes: Changes::new(node, incarnation, shards),
             transactions: Transactions::default(),
             features: FEATURES,
+            spreads_reads: true,
         }
     }
 
@@ -256,7 +259,11 @@ impl Control {
             }
             Event::Session(session, event, kind, body) => {
                 let is_plan = *kind == "plan";
-                let answer = if is_plan { plan(body) } else { self.changes.decide(body) };
+                let answer = if is_plan {
+                    plan_with(body, self.spreads_reads)
+                } else {
+                    self.changes.decide(body)
+                };
                 commands.push(Command::Resume(*session, *event, answer));
             }
             _ => {}
@@ -266,8 +273,13 @@ impl Control {
 
 /// The answer to a session's event: the whole query to the one group of rows, or to the gateway.
 pub fn plan(body: &[u8]) -> Vec<u8> {
+    plan_with(body, true)
+}
+
+fn plan_with(body: &[u8], spreads_reads: bool) -> Vec<u8> {
     let mut input = Decoder::new(body);
     let has_facts = input.array().unwrap() == Some(5);
+    let has_guesses = has_facts && spreads_reads;
     assert_eq!(input.u32().unwrap(), FORMAT);
     let catalog_version = input.u64().unwrap();
     input.skip().unwrap();
@@ -275,7 +287,7 @@ pub fn plan(body: &[u8]) -> Vec<u8> {
     let group = if reads_tables { GroupId::ROWS.0 } else { 0 };
     let mut plan = Vec::new();
     let mut out = Encoder::new(&mut plan);
-    out.array(3 + u64::from(has_facts))
+    out.array(3 + u64::from(has_guesses))
         .unwrap()
         .u32(FORMAT)
         .unwrap()
@@ -284,7 +296,7 @@ pub fn plan(body: &[u8]) -> Vec<u8> {
         .array(1)
         .unwrap();
     out.array(2).unwrap().u64(group).unwrap().u8(0).unwrap();
-    if has_facts {
+    if has_guesses {
         // No guess may change a result, so all queries fence on demand, and prefer their replica.
         let none: [u8; 0] = [];
         out.bytes(&minicbor::to_vec((None::<u8>, "", none, none, true, true)).unwrap()).unwrap();

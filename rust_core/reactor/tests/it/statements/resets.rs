@@ -46,6 +46,8 @@ fn started_with(seed: u64) -> Cluster {
 }
 
 fn start(mut cluster: Cluster) -> Cluster {
+    // These tests follow statements on their way to the leader and back.
+    cluster.spreads_reads = false;
     (0..3).for_each(|n| cluster.start(n));
     prepare(&mut cluster);
     cluster
