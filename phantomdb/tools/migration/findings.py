@@ -1,4 +1,4 @@
-"""What a move reports: its refusals, the differences in behaviour, and its progress."""
+"""The reports of a migration: its refusals, the differences in behaviour, and its progress."""
 
 from collections.abc import Callable, Iterable
 from contextlib import AbstractContextManager

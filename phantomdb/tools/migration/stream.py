@@ -63,7 +63,7 @@ class Status:
 
     @property
     def remedy(self) -> str:
-        """What a person must do, if the stream cannot go on by itself."""
+        """The instruction for the operator, if the stream cannot go on by itself."""
         if self.state in ("paused", "disabled"):
             return f"Remove the cause, and run: ALTER SUBSCRIPTION {self.subscription} ENABLE"
         return START_OVER if self.state == "lost" else ""
