@@ -89,6 +89,8 @@ class Group:
     leader: str | None
     term: int
     replicas: tuple[Replica, ...]
+    #: The node that leads a shard group whenever it is fit to.
+    planned_leader: str | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -250,6 +252,7 @@ def _view(body: bytes) -> ClusterView:
             replicas=tuple(
                 Replica(str(r["node"]), int(r["applied"]), int(r["lag"])) for r in g["replicas"]
             ),
+            planned_leader=g.get("planned_leader"),
         )
         for g in answer["groups"]
     )

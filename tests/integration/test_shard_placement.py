@@ -5,6 +5,7 @@ from collections import Counter
 
 import psycopg
 import pytest
+from kit import spread
 from kit.availability import command, get, settled, switch
 from kit.cluster import LOOK_S, running_cluster, session, wait_until
 from kit.gauges import metric
@@ -208,3 +209,15 @@ def test_a_node_adds_the_groups_that_were_allocated_while_it_was_down(tmp_path):
         wait_spread(cluster.nodes)
         with session(away) as db:
             assert db.execute("SELECT sum(k) FROM t").fetchall() == [(5050,)]
+
+
+@pytest.mark.slow
+def test_shards_with_one_copy_leave_the_planned_shares_unequal(tmp_path):
+    with running_cluster(tmp_path) as three, session(settled(three.nodes)[0]) as db:
+        for number, copies in enumerate([1, 3, 1]):
+            db.execute(f"SET phantom.shard_copies = {copies}; CREATE TABLE t{number} (k int)")
+            options = "shard_count => 2, colocate_with => 'none'"
+            db.execute(f"SELECT create_distributed_table('t{number}', 'k', {options})")
+        spread.wait_spread(three)
+        shards = view.ask(three.nodes[0].admin, LOOK_S).groups[2:]
+        assert sorted(Counter(it.planned_leader for it in shards).values()) == [1, 2, 3]

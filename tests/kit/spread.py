@@ -36,20 +36,30 @@ def start_shard_groups(cluster: Cluster, count: int) -> None:
 
 
 def wait_spread(cluster: Cluster) -> None:
-    """Wait until the nodes lead equal shares of the shards, and the primary leads group 2."""
+    """Wait until the nodes lead equal shares of the shards, and the primary leads group 2.
+
+    A shard with one copy has no choice of leader, so the shares may stay unequal. Beside such
+    shards, this waits until every shard has its planned leader.
+    """
     asked = cluster.nodes[0]
 
     def is_spread() -> bool:
-        leaders = {group.id: group.leader for group in view.ask(asked.admin, LOOK_S).groups}
-        led = Counter(leader for group, leader in leaders.items() if group > ROWS_GROUP)
+        groups = view.ask(asked.admin, LOOK_S).groups
+        leaders = {group.id: group.leader for group in groups}
+        if None in leaders.values() or leaders[SYSTEM_GROUP] != leaders[ROWS_GROUP]:
+            return False
+        shards = [group for group in groups if group.id > ROWS_GROUP]
+        if any(len(shard.replicas) == 1 for shard in shards):
+            return all(shard.leader == shard.planned_leader for shard in shards)
+        led = Counter(shard.leader for shard in shards)
         shares = [led[node.name] for node in cluster.nodes]
-        return (
-            None not in leaders.values()
-            and leaders[SYSTEM_GROUP] == leaders[ROWS_GROUP]
-            and max(shares) - min(shares) <= 1
-        )
+        return max(shares) - min(shares) <= 1
 
-    wait_until(asked, "the leaders have spread", is_spread)
+    try:
+        wait_until(asked, "the leaders have spread", is_spread)
+    except AssertionError as error:
+        error.add_note("\n".join(map(str, view.ask(asked.admin, LOOK_S).groups)))
+        raise
 
 
 def shard_of(db: Connection, table: str, value: object) -> int:

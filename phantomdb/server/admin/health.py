@@ -76,6 +76,8 @@ class GroupHealth:
     leader: str | None
     term: int
     replicas: tuple[ReplicaHealth, ...]
+    #: The node that leads a shard group whenever it is fit to.
+    planned_leader: str | None = None
 
 
 @dataclass(frozen=True, slots=True)

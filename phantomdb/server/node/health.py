@@ -277,14 +277,17 @@ class NodeHealth:
         names = {number: member.name for number, member in self._membership.members.items()}
         local = {group.id for group in self._node.status()}
         leaders, groups = self._survey.leaders(), []
-        for number in sorted(local | self._survey.store.placements.keys()):
+        placements = self._survey.store.placements
+        planned = {it.group: names.get(it.leader) for it in placements.values() if it.is_shard}
+        for number in sorted(local | placements.keys()):
             term, commit, applied = self._survey.reports.replicas(number)
             replicas = tuple(
                 ReplicaHealth(names[node], index, max(0, commit - index))
                 for node, index in applied.items()
                 if node in names
             )
-            groups.append(GroupHealth(number, names.get(leaders.get(number, 0)), term, replicas))
+            leader = names.get(leaders.get(number, 0))
+            groups.append(GroupHealth(number, leader, term, replicas, planned.get(number)))
         return tuple(groups)
 
 
