@@ -4,6 +4,7 @@
 //! A state goes through `accumulate` (rows), `combine` (states of other nodes, serialized or not)
 //! and `finish` (the value). The result does not depend on how rows were spread over states, or on
 //! the order in which states were combined: sums are exact until `finish`, even for floats.
+//! In `Phase::Whole`, whose states are never combined, floats round as PostgreSQL's do.
 //!
 //! - `AGGREGATES` lists them under PostgreSQL's OIDs, with its result types. The executor handles
 //!   DISTINCT, FILTER and ORDER BY.
@@ -44,6 +45,7 @@ mod lists;
 mod pieces;
 mod registry;
 mod regression;
+mod rounded;
 mod squares;
 mod states;
 mod sums;

@@ -43,53 +43,30 @@ impl Pairs {
 
     /// The result; NULL where it is undefined. Fails with 22003 if it overflows.
     pub fn finish(&self, function: Function) -> Result<Datum> {
-        let Function::Regression(of) = function else {
-            unreachable!("{function:?} is not a regression aggregate")
-        };
         let [x, y, xx, yy, xy] = &self.0;
-        match of {
-            Regression::Count => return Ok(Datum::Int8(x.count)),
-            _ if x.count == 0 => return Ok(Datum::Null),
-            _ => {}
-        }
-
-        // Derive means and co-moments from the exact sums.
         let n = x.count as f64;
-        let mean = |of: &FloatSum| match of.sum.round() {
+        let sum = |of: &FloatSum| match of.sum.round() {
             sum if sum.is_infinite() && of.sum.is_finite() => {
                 Err(out_of_range("value out of range: overflow"))
             }
-            sum => Ok((sum + 0.0) / n),
+            sum => Ok(sum + 0.0),
         };
         // Squares below the smallest float are not exact, and may leave a little less than 0.
         let squares = |of, squares: &FloatSum| {
             scaled_comoment((of, of), &squares.sum).map(|it| if it < 0.0 { 0.0 } else { it / n })
         };
-        let products = || scaled_comoment((x, y), &xy.sum).map(|it| it / n);
-
-        Ok(Datum::Float8(match of {
-            Regression::Count => n,
-            Regression::AverageOfX => mean(x)?,
-            Regression::AverageOfY => mean(y)?,
-            Regression::SquaresOfX => squares(x, xx)?,
-            Regression::SquaresOfY => squares(y, yy)?,
-            Regression::Products => products()?,
-            Regression::PopulationCovariance => products()? / n,
-            Regression::SampleCovariance if x.count < 2 => return Ok(Datum::Null),
-            Regression::SampleCovariance => products()? / (n - 1.0),
-            _ => {
-                let (sxx, syy, sxy) = (squares(x, xx)?, squares(y, yy)?, products()?);
-                match of {
-                    _ if sxx == 0.0 => return Ok(Datum::Null),
-                    Regression::Slope => sxy / sxx,
-                    Regression::Intercept => (y.sum.round() - x.sum.round() * sxy / sxx) / n,
-                    Regression::Determination if syy == 0.0 => 1.0,
-                    Regression::Determination => sxy * sxy / (sxx * syy),
-                    _ if syy == 0.0 => return Ok(Datum::Null),
-                    _ => (sxy / (sxx * syy).sqrt()).clamp(-1.0, 1.0),
-                }
+        let moments = Moments {
+            count: x.count,
+            sums: [sum(x), sum(y)],
+            squares: [squares(x, xx), squares(y, yy)],
+            products: scaled_comoment((x, y), &xy.sum).map(|it| it / n),
+        };
+        Ok(match (moments.finish(function)?, function) {
+            (Datum::Float8(it), Function::Regression(Regression::Correlation)) => {
+                Datum::Float8(it.clamp(-1.0, 1.0))
             }
-        }))
+            (value, _) => value,
+        })
     }
 
     /// Appends the sums, each with its length.
@@ -109,5 +86,49 @@ impl Pairs {
             *sum = FloatSum::read(&mut Reader::new(reader.take(length as usize).map_err(short)?))?;
         }
         Ok(pairs)
+    }
+}
+
+/// The sums of x and y, and the sums of the squares and products of their deviations. One that has overflowed fails
+/// only the results that need it.
+pub(crate) struct Moments {
+    pub count: i64,
+    pub sums: [Result<f64>; 2],
+    pub squares: [Result<f64>; 2],
+    pub products: Result<f64>,
+}
+
+impl Moments {
+    /// The result of an aggregate; NULL where it is undefined.
+    pub fn finish(self, function: Function) -> Result<Datum> {
+        let Function::Regression(of) = function else {
+            unreachable!("{function:?} is not a regression aggregate")
+        };
+        let Self { count, sums: [sx, sy], squares: [sxx, syy], products: sxy } = self;
+        let n = count as f64;
+        Ok(Datum::Float8(match of {
+            Regression::Count => return Ok(Datum::Int8(count)),
+            _ if count == 0 => return Ok(Datum::Null),
+            Regression::AverageOfX => sx? / n,
+            Regression::AverageOfY => sy? / n,
+            Regression::SquaresOfX => sxx?,
+            Regression::SquaresOfY => syy?,
+            Regression::Products => sxy?,
+            Regression::PopulationCovariance => sxy? / n,
+            Regression::SampleCovariance if count < 2 => return Ok(Datum::Null),
+            Regression::SampleCovariance => sxy? / (n - 1.0),
+            _ => {
+                let (sxx, syy, sxy) = (sxx?, syy?, sxy?);
+                match of {
+                    _ if sxx == 0.0 => return Ok(Datum::Null),
+                    Regression::Slope => sxy / sxx,
+                    Regression::Intercept => (sy? - sx? * sxy / sxx) / n,
+                    Regression::Determination if syy == 0.0 => 1.0,
+                    Regression::Determination => sxy * sxy / (sxx * syy),
+                    _ if syy == 0.0 => return Ok(Datum::Null),
+                    _ => sxy / (sxx * syy).sqrt(),
+                }
+            }
+        }))
     }
 }

@@ -10,6 +10,7 @@ use crate::lists::List;
 use crate::pieces::Pieces;
 use crate::registry::{Aggregate, Function};
 use crate::regression::Pairs;
+use crate::rounded::Rounded;
 use crate::squares::Squares;
 use crate::sums::{FloatSum, IntegerSum, LengthSum, NumericSum};
 use crate::vectors::VectorSum;
@@ -47,6 +48,8 @@ enum Vectors {
     Dimensions(Vec<VectorSum>),
     Squares(Vec<Squares>),
     Pairs(Vec<Pairs>),
+    /// The state of no rows, and those of the groups.
+    Rounded(Rounded, Vec<Rounded>),
     Extremes(Vec<Datum>),
     Booleans(Vec<Option<bool>>),
     Bits(Vec<Option<i64>>),
@@ -66,13 +69,19 @@ pub struct States {
 }
 
 impl States {
-    /// Creates states without any group.
-    pub fn new(aggregate: &'static Aggregate) -> Self {
-        Self::returning(aggregate, aggregate.ret)
-    }
-
-    /// Like `new`, for a polymorphic aggregate whose result type is `ty`.
-    pub fn returning(aggregate: &'static Aggregate, ty: TypeId) -> Self {
+    /// Creates states without any group. `ty` is the result type, which a polymorphic aggregate does not fix.
+    pub fn new(aggregate: &'static Aggregate, ty: TypeId, phase: Phase) -> Self {
+        if phase == Phase::Whole
+            && let Some(empty) = Rounded::new(aggregate.function, ty)
+        {
+            return Self {
+                aggregate,
+                ty,
+                phase,
+                vectors: Vectors::Rounded(empty, Vec::new()),
+                heap_bytes: 0,
+            };
+        }
         let vectors = match aggregate.function {
             Function::CountRows | Function::Count => Vectors::Counts(Vec::new()),
             Function::SumIntegers | Function::AverageIntegers => Vectors::Integers(Vec::new()),
@@ -90,18 +99,12 @@ impl States {
                 Vectors::Pieces(Vec::new())
             }
         };
-        Self { aggregate, ty, phase: Phase::Whole, vectors, heap_bytes: 0 }
-    }
-
-    /// The same states, for one phase of a distributed aggregation.
-    #[must_use]
-    pub fn in_phase(self, phase: Phase) -> Self {
-        Self { phase, ..self }
+        Self { aggregate, ty, phase, vectors, heap_bytes: 0 }
     }
 
     /// Drops all groups.
     pub fn clear(&mut self) {
-        (self.vectors, self.heap_bytes) = (Self::new(self.aggregate).vectors, 0);
+        *self = Self::new(self.aggregate, self.ty, self.phase);
     }
 
     /// The aggregate.
@@ -125,6 +128,7 @@ impl States {
             Vectors::Dimensions(states) => states.len(),
             Vectors::Squares(states) => states.len(),
             Vectors::Pairs(states) => states.len(),
+            Vectors::Rounded(_, states) => states.len(),
             Vectors::Extremes(states) => states.len(),
             Vectors::Booleans(states) => states.len(),
             Vectors::Bits(states) => states.len(),
@@ -147,6 +151,7 @@ impl States {
             Vectors::Dimensions(states) => states.resize(groups, VectorSum::default()),
             Vectors::Squares(states) => states.resize(groups, Squares::new(self.ty)),
             Vectors::Pairs(states) => states.resize(groups, Pairs::default()),
+            Vectors::Rounded(empty, states) => states.resize(groups, empty.clone()),
             Vectors::Extremes(states) => states.resize(groups, Datum::Null),
             Vectors::Booleans(states) => states.resize(groups, None),
             Vectors::Bits(states) => states.resize(groups, None),
@@ -181,6 +186,10 @@ impl States {
         let function = self.aggregate.function;
         if function.shows_order() {
             return self.list(groups, arguments, selection, format);
+        }
+        if let Vectors::Rounded(_, states) = &mut self.vectors {
+            self.heap_bytes += Rounded::accumulate(states, function, groups, arguments, selection)?;
+            return Ok(());
         }
         if let Vectors::Dimensions(states) = &mut self.vectors {
             for (at, row) in selection.iter().enumerate().filter(|(_, row)| !column.is_null(*row)) {
@@ -372,6 +381,7 @@ impl States {
             }
             Vectors::Numerics(states) => states[group].write(out),
             Vectors::Squares(states) => states[group].write(out),
+            Vectors::Rounded(..) => unreachable!("a whole aggregation exchanges no states"),
             Vectors::Pairs(states) => states[group].write(out),
             Vectors::Floats(states) => states[group].write(out),
             Vectors::Dimensions(states) => states[group].write(out),
@@ -400,7 +410,7 @@ impl States {
     /// Merges a serialized state of the same aggregate into a group. Fails with XX001 for malformed
     /// bytes, and with 22003 on overflow.
     pub fn combine_bytes(&mut self, group: usize, bytes: &[u8]) -> Result<()> {
-        let mut one = Self::returning(self.aggregate, self.ty);
+        let mut one = Self::new(self.aggregate, self.ty, Phase::Final);
         one.grow(1);
         one.read(bytes)?;
         self.combine(group, &one, 0)
@@ -441,6 +451,7 @@ impl States {
             Vectors::Floats(states) => states[group].finish(average, self.ty),
             Vectors::Lengths(states) => states[group].finish(average),
             Vectors::Dimensions(states) => states[group].finish(average, self.ty),
+            Vectors::Rounded(_, states) => states[group].finish(self.aggregate.function, self.ty),
             Vectors::Pairs(states) => states[group].finish(self.aggregate.function),
             Vectors::Squares(states) => match self.aggregate.function {
                 Function::Spread(spread) => states[group].finish(spread),
@@ -477,6 +488,7 @@ impl States {
             Vectors::Lengths(_) => size_of::<LengthSum>(),
             Vectors::Dimensions(_) => size_of::<VectorSum>(),
             Vectors::Squares(_) => size_of::<Squares>(),
+            Vectors::Rounded(empty, _) => size_of::<Rounded>() + empty.heap_bytes(),
             Vectors::Pairs(_) => size_of::<Pairs>(),
             Vectors::Extremes(_) => size_of::<Datum>(),
             Vectors::Booleans(_) => size_of::<Option<bool>>(),
@@ -516,6 +528,7 @@ impl States {
             }
             Vectors::Numerics(states) => states[0] = NumericSum::read(&mut reader)?,
             Vectors::Squares(states) => states[0].read(&mut reader)?,
+            Vectors::Rounded(..) => unreachable!("a whole aggregation exchanges no states"),
             Vectors::Pairs(states) => states[0] = Pairs::read(&mut reader)?,
             Vectors::Floats(states) => states[0] = FloatSum::read(&mut reader)?,
             Vectors::Dimensions(states) => states[0] = VectorSum::read(&mut reader)?,
@@ -568,7 +581,7 @@ fn resizing(
 
 impl Groups<'_> {
     /// The group of the selected row at position `place`.
-    fn at(self, place: usize) -> usize {
+    pub(crate) fn at(self, place: usize) -> usize {
         match self {
             Self::One(group) => group as usize,
             Self::Each(groups) => groups[place] as usize,

@@ -6,7 +6,7 @@
     reason = "tests may end where they stand"
 )]
 
-use phantom_agg::{AGGREGATES, Aggregate, Function, Groups, States, aggregate};
+use phantom_agg::{AGGREGATES, Aggregate, Function, Groups, Phase, States, aggregate};
 use phantom_base::{Random, SeededRandom};
 use phantom_types::{Array, Column, Datum, Interval, Numeric, Selection, SessionFormat, TypeId};
 use proptest::prelude::*;
@@ -21,7 +21,29 @@ fn concrete(ty: TypeId) -> TypeId {
 }
 
 fn states(aggregate: &'static Aggregate) -> States {
-    States::returning(aggregate, concrete(aggregate.ret))
+    in_phase(aggregate, Phase::Whole)
+}
+
+fn in_phase(aggregate: &'static Aggregate, phase: Phase) -> States {
+    States::new(aggregate, concrete(aggregate.ret), phase)
+}
+
+/// The value of these rows, if they all lie in one shard.
+fn merged_value_of(oid: u32, rows: &[Datum]) -> Result<Datum, String> {
+    let aggregate = aggregate(oid).unwrap();
+    let [mut partial, mut merged] =
+        [Phase::Partial, Phase::Final].map(|it| in_phase(aggregate, it));
+    partial.grow(1);
+    merged.grow(1);
+    accumulate(&mut partial, Groups::One(0), aggregate, rows)?;
+    merged.combine(0, &partial, 0).unwrap();
+    merged.finish(0).map_err(|error| error.to_string())
+}
+
+/// Whether a whole aggregation rounds after each row.
+fn adds_floats(aggregate: &Aggregate) -> bool {
+    let floats = [TypeId::FLOAT4, TypeId::FLOAT8, TypeId::VECTOR, TypeId::HALFVEC];
+    floats.contains(&aggregate.ret) && !matches!(aggregate.function, Function::Min | Function::Max)
 }
 
 /// The value of one group of these rows.
@@ -29,16 +51,21 @@ fn value_of(oid: u32, rows: &[Datum]) -> Result<Datum, String> {
     let aggregate = aggregate(oid).unwrap();
     let mut states = states(aggregate);
     states.grow(1);
-    accumulate(&mut states, Groups::One(0), aggregate, rows);
+    accumulate(&mut states, Groups::One(0), aggregate, rows)?;
     states.finish(0).map_err(|error| error.to_string())
 }
 
-fn accumulate(states: &mut States, groups: Groups<'_>, aggregate: &Aggregate, rows: &[Datum]) {
+fn accumulate(
+    states: &mut States,
+    groups: Groups<'_>,
+    aggregate: &Aggregate,
+    rows: &[Datum],
+) -> Result<(), String> {
     // An aggregate with two arguments gets each value as both.
     let column = |ty: &TypeId| Column::from_datums(concrete(*ty), rows);
     let arguments: Vec<Column> = aggregate.args.iter().map(column).collect();
     let (all, format) = (Selection::All(rows.len()), SessionFormat::default());
-    states.accumulate(groups, &arguments, all, &format).unwrap();
+    states.accumulate(groups, &arguments, all, &format).map_err(|error| error.to_string())
 }
 
 fn numeric(text: &str) -> Datum {
@@ -85,10 +112,27 @@ fn values_and_their_scales_are_those_of_postgresql_15() {
 }
 
 #[test]
+fn a_merged_correlation_stays_within_its_range() {
+    let corr = AGGREGATES.iter().find(|it| it.name == "corr").unwrap();
+    for tenths in 2..200 {
+        let [mut partial, mut merged] = [Phase::Partial, Phase::Final].map(|it| in_phase(corr, it));
+        partial.grow(1);
+        merged.grow(1);
+        let values = [[0.1, f64::from(tenths) / 10.0], [0.3, 0.9]];
+        let columns = values.map(|it| Column::from_datums(TypeId::FLOAT8, &floats(&it)));
+        partial
+            .accumulate(Groups::One(0), &columns, Selection::All(2), &SessionFormat::default())
+            .unwrap();
+        merged.combine(0, &partial, 0).unwrap();
+        assert!(matches!(merged.finish(0), Ok(Datum::Float8(0.99..=1.0))));
+    }
+}
+
+#[test]
 fn sums_that_fit_no_type_are_refused() {
     let overflow = value_of(2111, &floats(&[1e308, 1e308])).unwrap_err();
     assert_eq!(overflow, "22003: value out of range: overflow");
-    let mut states = States::new(aggregate(2108).unwrap());
+    let mut states = in_phase(aggregate(2108).unwrap(), Phase::Final);
     states.grow(1);
     // Forge a state with more rows than a test could accumulate.
     let mut bytes = vec![1];
@@ -193,7 +237,8 @@ fn same(a: &Result<Datum, String>, b: &Result<Datum, String>) -> bool {
 proptest! {
     #[test]
     fn neither_order_nor_placement_changes_a_value((aggregate, mut rows, seed) in case()) {
-        let expected = value_of(aggregate.oid, &rows);
+        let expected = merged_value_of(aggregate.oid, &rows);
+        prop_assert!(adds_floats(aggregate) || same(&value_of(aggregate.oid, &rows), &expected));
         let mut random = SeededRandom::new(seed);
         let shows_order = aggregate.function.shows_order();
         if !shows_order {
@@ -206,10 +251,10 @@ proptest! {
         if shows_order {
             groups.sort_unstable();
         }
-        let mut spread = states(aggregate);
+        let mut spread = in_phase(aggregate, Phase::Partial);
         spread.grow(4);
-        accumulate(&mut spread, Groups::Each(&groups), aggregate, &rows);
-        let mut joined = states(aggregate);
+        accumulate(&mut spread, Groups::Each(&groups), aggregate, &rows).unwrap();
+        let mut joined = in_phase(aggregate, Phase::Final);
         joined.grow(1);
         for group in if shows_order { [0, 1, 2, 3] } else { [2, 0, 3, 1] } {
             let mut bytes = Vec::new();
@@ -222,10 +267,10 @@ proptest! {
         // Value by value.
         let mut single = states(aggregate);
         single.grow(1);
-        for row in &rows {
-            accumulate(&mut single, Groups::One(0), aggregate, std::slice::from_ref(row));
-        }
-        prop_assert!(same(&single.finish(0).map_err(|error| error.to_string()), &expected));
+        let add = |row| accumulate(&mut single, Groups::One(0), aggregate, row);
+        let added = rows.chunks(1).try_for_each(add);
+        let actual = added.and_then(|()| single.finish(0).map_err(|error| error.to_string()));
+        prop_assert!(same(&actual, &value_of(aggregate.oid, &rows)));
     }
 
     #[test]
@@ -236,7 +281,7 @@ proptest! {
         let rows: Vec<Datum> =
             wholes.iter().map(|&whole| Datum::Float8(whole as f64 / unit)).collect();
         let exact: i64 = wholes.iter().sum();
-        prop_assert_eq!(value_of(2111, &rows), Ok(Datum::Float8(exact as f64 / unit)));
+        prop_assert_eq!(merged_value_of(2111, &rows), Ok(Datum::Float8(exact as f64 / unit)));
     }
 
     #[test]
@@ -248,7 +293,7 @@ proptest! {
         if formatted && let Some(first) = bytes.first_mut() {
             *first = phantom_agg::STATE_FORMAT;
         }
-        let mut states = states(aggregate);
+        let mut states = in_phase(aggregate, Phase::Final);
         states.grow(1);
         if states.combine_bytes(0, &bytes).is_ok() {
             let _ = states.finish(0);
@@ -268,7 +313,7 @@ proptest! {
         let empty = states.size_bytes();
         for length in &lengths {
             let text = Datum::text(&"x".repeat(*length));
-            accumulate(&mut states, Groups::One(0), aggregate, &[text]);
+            accumulate(&mut states, Groups::One(0), aggregate, &[text]).unwrap();
             let Datum::Text(kept) = states.finish(0).unwrap() else { panic!("a text is kept") };
             prop_assert_eq!(states.size_bytes() - empty, kept.len());
         }
@@ -281,7 +326,7 @@ proptest! {
         let datums: Vec<Datum> = values.iter().copied().map(Datum::Int4).collect();
         let column = Column::from_datums(TypeId::INT4, &datums);
         let rows: Vec<u32> = (0..values.len() as u32).step_by(2).collect();
-        let mut states = States::new(aggregate(2108).unwrap());
+        let mut states = in_phase(aggregate(2108).unwrap(), Phase::Final);
         states.grow(1);
         let selection = Selection::Rows { rows: &rows, of: values.len() };
         let format = SessionFormat::default();

@@ -482,11 +482,13 @@ impl Builder<'_> {
             None => None,
             Some(filter) => Some(self.compiler().condition(filter, shape)?),
         };
-        let sort = taken_order(aggregate, row.function.shows_order());
+        let rounds = matches!(aggregate.ty, TypeId::FLOAT4 | TypeId::FLOAT8)
+            && aggregate.phase == phantom_agg::Phase::Whole;
+        let sort = taken_order(aggregate, row.function.shows_order() || rounds);
         if sort.iter().any(|key| usize::from(key.target) >= operands.len()) {
             return Err(Error::internal("aggregate sort key is out of range"));
         }
-        let states = States::returning(row, aggregate.ty).in_phase(aggregate.phase);
+        let states = States::new(row, aggregate.ty, aggregate.phase);
         let distinct = aggregate.distinct;
         Ok(Aggregator::new(states, (operands, aggregate.arguments.len()), filter, (distinct, sort)))
     }

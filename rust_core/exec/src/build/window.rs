@@ -1,6 +1,6 @@
 //! The operators of OVER: each window adds a column for each of its calls.
 
-use phantom_agg::States;
+use phantom_agg::{Phase, States};
 use phantom_base::{Error, Result, sqlstate};
 use phantom_query::bound::{Expr, FrameEnd, SortKey, Window, WindowCall};
 use phantom_query::equality::same_form;
@@ -106,7 +106,7 @@ const INVALID_PRECEDING_OR_FOLLOWING_SIZE: phantom_base::SqlState =
 fn over(call: &WindowCall) -> Result<Over> {
     if phantom_agg::aggregate(call.procedure).is_some() {
         let row = aggregate_row(call.procedure, &call.arguments, call.ty)?;
-        return Ok(Over::Rows(States::returning(row, call.ty)));
+        return Ok(Over::Rows(States::new(row, call.ty, Phase::Whole)));
     }
     let row = WINDOW_FUNCTIONS.iter().find(|row| row.oid == call.procedure);
     let row = row.filter(|row| {

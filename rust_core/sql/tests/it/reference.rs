@@ -171,7 +171,7 @@ fn groups(
 
 fn aggregate(aggregate: &Aggregate, scope: Scope<'_>, rows: &[Joined]) -> Result<Datum> {
     let row = phantom_agg::aggregate(aggregate.procedure).unwrap();
-    let mut states = States::returning(row, aggregate.ty);
+    let mut states = States::new(row, aggregate.ty, phantom_agg::Phase::Whole);
     states.grow(1);
     let mut seen: Vec<Vec<Datum>> = Vec::new();
     for row in rows {
