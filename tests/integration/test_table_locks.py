@@ -173,3 +173,54 @@ def test_reindexing_a_schema_fails_no_writer_of_two_tables(three: Three) -> None
     a.execute(f"SET phantom.idempotency_key = 'reindex {schema}'")
     assert [result(a, f"REINDEX SCHEMA {schema}") for _ in range(2)] == ["REINDEX", "PH010"]
     a.execute("RESET phantom.idempotency_key")
+
+
+@pytest.mark.parametrize(("first", "second"), [("t", "child"), ("child", "t")])
+def test_a_new_foreign_key_gives_way_to_a_transaction_that_needs_both_tables(three, first, second):
+    a, b, observer = three
+    a.execute("CREATE TABLE child (k int); INSERT INTO child VALUES (1)")
+    a.execute(f"BEGIN; SELECT FROM {first} FOR UPDATE")
+    change = blocked(b, "ALTER TABLE child ADD FOREIGN KEY (k) REFERENCES t", observer=observer)
+    assert result(a, f"SELECT k FROM {second} FOR UPDATE") == [(1,)]
+    a.execute("INSERT INTO child VALUES (2); COMMIT")
+    assert change() == "23503"
+
+
+def warnings_of(db):
+    found = []
+    db.add_notice_handler(lambda notice: found.append(notice.message_primary))
+    return found
+
+
+@pytest.mark.parametrize(
+    ("verb", "text"),
+    [
+        ("vacuum", "VACUUM (ANALYZE, SKIP_LOCKED) t, other"),
+        ("analyze", "ANALYZE (SKIP_LOCKED) t, other"),
+        ("analyze", "BEGIN; ANALYZE (SKIP_LOCKED) t, other; COMMIT"),
+        ("analyze", "DO $$BEGIN ANALYZE (SKIP_LOCKED) t, other; END$$"),
+    ],
+)
+def test_skip_locked_passes_over_a_locked_table(three, verb, text):
+    a, b, observer = three
+    a.execute("CREATE MATERIALIZED VIEW other AS SELECT 1 AS k")
+    b.execute("BEGIN; LOCK t IN SHARE MODE")
+    warnings = warnings_of(a)
+    a.execute("SET lock_timeout = '20s'")
+    a.execute(text)
+    assert warnings == [f'skipping {verb} of "t" --- lock not available']
+    analyzed = "SELECT tablename FROM pg_stats WHERE schemaname = current_schema"
+    assert result(a, analyzed) == [("other",)]
+    b.execute("COMMIT")
+    assert result(observer, "DROP MATERIALIZED VIEW other") == "DROP MATERIALIZED VIEW"
+
+
+def test_analyze_warns_of_a_table_that_was_dropped_meanwhile(three):
+    _, a, b = three
+    a.execute("CREATE TABLE other (k int)")
+    b.execute("BEGIN; LOCK t IN SHARE MODE")
+    warnings = warnings_of(a)
+    analysis = blocked(a, "ANALYZE t, other", observer=b)
+    b.execute("DROP TABLE other; COMMIT")
+    assert analysis() == "ANALYZE"
+    assert warnings == ['skipping analyze of "other" --- relation no longer exists']

@@ -1,11 +1,14 @@
 //! Finds the cycles that a new wait closes, and breaks them.
 //!
 //! A request that conflicts with no holder waits only for its turn. If it is in a cycle, it overtakes the waiters
-//! before it, as in PostgreSQL. It then waits for nobody, so no new cycle can arise. Any other cycle is a deadlock.
+//! before it, as in PostgreSQL. It then waits for nobody, so no new cycle can arise.
+//!
+//! It also overtakes a schema change that has got one of its tables and still waits for another, since that change has
+//! done nothing yet. Any other cycle is a deadlock.
 
 use phantom_base::Map;
 
-use super::{Admissions, LockOutcome, RequestId};
+use super::{Admissions, LockOutcome, Mode, RequestId};
 
 /// Breaks all cycles through a request that has just been queued, and returns its outcome.
 pub(super) fn resolve(locks: &mut Admissions, request: RequestId) -> LockOutcome {
@@ -54,16 +57,42 @@ fn waits_only_for_its_turn(locks: &Admissions, request: RequestId) -> bool {
         let queue = &locks.queues[key];
         let mut own = queue.behind.iter().filter(|(it, _)| *it == request);
         own.all(|(_, mode)| !queue.is_closed_to(wait.owner, companions, *mode))
+            || unused_lock(locks, key).is_some()
     })
+}
+
+/// The waiting request that would hand a key back, and the lock's position among those of its owner.
+fn unused_lock(locks: &Admissions, key: &[u8]) -> Option<(RequestId, usize)> {
+    let queue = &locks.queues[key];
+    let ((holder, Mode::Update), []) = (queue.holder, queue.beside.as_slice()) else { return None };
+    let state = &locks.owners[&holder];
+    let request = state.waiting?;
+    let mark = locks.waits[&request].gives_way_since?;
+    let at =
+        state.taken.iter().skip(mark).position(|(it, before)| it == key && before.is_none())?;
+    Some((request, mark + at))
 }
 
 /// Moves a request to the front of its queues. Returns the requests that are now unblocked.
 fn overtake(locks: &mut Admissions, request: RequestId) -> Vec<RequestId> {
     let mut freed = Vec::new();
     for key in locks.waits[&request].missing.clone() {
+        let unused = unused_lock(locks, &key);
         let queue = locks.queues.get_mut(&key).expect("a waiter is in its queues");
+        if let Some((holder, _)) = unused {
+            queue.behind.push_front((holder, Mode::Update));
+        }
         queue.behind.make_contiguous().sort_by_key(|(it, _)| *it != request);
-        locks.promote(&key, &mut freed);
+
+        let Some((holder, at)) = unused else {
+            locks.promote(&key, &mut freed);
+            continue;
+        };
+        let wait = locks.waits.get_mut(&holder).expect("the holder is waiting");
+        wait.missing.push(key.clone());
+        let owner = wait.owner;
+        locks.owners.get_mut(&owner).expect("a waiter is a known owner").taken.remove(at);
+        locks.leave(&key, owner, &mut freed);
     }
     freed
 }

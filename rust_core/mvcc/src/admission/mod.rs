@@ -149,6 +149,8 @@ struct Wait {
     owner: Owner,
     /// The keys that have not been granted yet.
     missing: Vec<Vec<u8>>,
+    /// If it gives way in a deadlock (`cycles`): the owner's `mark` before the request.
+    gives_way_since: Option<usize>,
 }
 
 impl Queue {
@@ -263,7 +265,7 @@ impl Admissions {
         // Record the wait, unless it would deadlock.
         let holds_any = !holding.taken.is_empty();
         holding.waiting = Some(request);
-        self.waits.insert(request, Wait { owner, missing });
+        self.waits.insert(request, Wait { owner, missing, gives_way_since: None });
         // A new owner without locks blocks no one, so it cannot close a cycle.
         let may_be_awaited = had_any || holds_any || !companions.is_empty();
         if may_be_awaited { cycles::resolve(self, request) } else { LockOutcome::Waits }
@@ -320,6 +322,11 @@ impl Admissions {
     /// Lets later requests pass one that waits for `key`, if they conflict with no holder.
     pub fn let_pass(&mut self, request: RequestId, key: &[u8]) {
         self.queues.get_mut(key).expect("the key has a queue").yielding = Some(request);
+    }
+
+    /// Lets a waiting request hand back the keys that it has got since `mark`, if that avoids a deadlock.
+    pub fn let_give_way(&mut self, request: RequestId, mark: usize) {
+        self.waits.get_mut(&request).expect("the request is waiting").gives_way_since = Some(mark);
     }
 
     /// Whether an owner would wait for a lock.

@@ -303,11 +303,15 @@ fn random_transactions_always_make_progress() {
                 let is_taken = |key: &Vec<u8>| taken.get(key).is_some_and(|of| *of <= mode);
                 let must_wait = wanted.iter().any(is_taken);
                 assert_eq!(must_wait, wanted.iter().any(|key| locks.is_taken(owner, key, mode)));
+                let mark = locks.mark(owner);
                 match locks.lock_all(request, owner, wanted, mode) {
                     LockOutcome::Held if must_wait => overtakers += 1,
                     LockOutcome::Held => {}
                     LockOutcome::Waits => {
                         assert!(must_wait, "seed {seed}: nobody had it");
+                        if owner % OWNERS == 0 {
+                            locks.let_give_way(request, mark);
+                        }
                         waits += 1;
                         waiting.insert(request, owner);
                     }

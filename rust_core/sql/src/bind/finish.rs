@@ -51,7 +51,8 @@ impl Binder<'_> {
                 self.with_truncate_triggers(*body)
             }
         };
-        if let Body::Lock(lock) = &body {
+        // The step of a VACUUM has checked ownership instead.
+        if let (Body::Lock(lock), None) = (&body, self.step_kind()) {
             needs = lock.needs();
         }
         names::refuse_system_writes(&self, &body)?;

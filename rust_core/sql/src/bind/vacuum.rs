@@ -1,7 +1,8 @@
 //! VACUUM and ANALYZE: resolves the tables, and warns about skipped ones.
 //!
 //! Nodes collect garbage automatically, so VACUUM only refreshes existing statistics. ANALYZE
-//! runs one statement per table, which names the table by OID (`analyzing`).
+//! runs one statement per table, which names the table by OID (`analyzing`). With `SKIP_LOCKED`, another one
+//! tries the table's lock first.
 
 use pg_query::protobuf::node::Node;
 use pg_query::protobuf::{self, VacuumStmt};
@@ -12,8 +13,8 @@ use phantom_query::catalog::{BY_OID, NO_COLOCATION, Table};
 use phantom_types::is_temporary;
 
 use super::{Binder, Bound, BoundStatement, constraints, inner, strings_of};
-use crate::schema::Step;
-use crate::statement::{Body, Utility};
+use crate::schema::{Skip, Step};
+use crate::statement::{Body, LockTables, TableLockMode, Utility};
 
 /// The limit on VACUUM's PARALLEL option.
 const WORKERS_MAX: i32 = 1024;
@@ -54,7 +55,7 @@ pub(super) fn vacuum(binder: &mut Binder<'_>, vacuum: &VacuumStmt) -> Result<Bou
         }
         let Some(range) = &relation.relation else { continue };
         if range.schemaname == BY_OID {
-            return Ok(analyze(binder, range, &columns));
+            return Ok(analyze(binder, range, &columns, &options));
         }
         maintain_named(binder, range, &columns, &options, &mut meant)?;
     }
@@ -62,7 +63,7 @@ pub(super) fn vacuum(binder: &mut Binder<'_>, vacuum: &VacuumStmt) -> Result<Bou
         for table in binder.context.catalog.tables() {
             let has_rows = table.sequence.is_none() && !table.is_view();
             if has_rows && may_maintain(binder, table, &options, &mut meant) {
-                meant.maintain(binder, table, &[], &options);
+                meant.maintain(binder, table, &[], &options, false);
             }
         }
     }
@@ -122,7 +123,7 @@ fn maintain_named(
     for member in members {
         let numbers: Vec<u16> =
             numbers.iter().filter_map(|it| member.column_like(&table, *it)).collect();
-        meant.maintain(binder, member, &numbers, options);
+        meant.maintain(binder, member, &numbers, options, member.oid == table.oid);
     }
     Ok(())
 }
@@ -155,16 +156,26 @@ fn analyze(
     binder: &mut Binder<'_>,
     range: &protobuf::RangeVar,
     columns: &[&str],
+    options: &Options,
 ) -> BoundStatement {
     let catalog = binder.context.catalog;
     let table = range.relname.parse().ok().and_then(|oid| catalog.table_by_oid(oid)).cloned();
-    let (options, mut unreported) = (Options::default(), MaintenancePlan::default());
+    let mut unreported = MaintenancePlan::default();
     let table: Option<Arc<Table>> =
-        table.filter(|table| may_maintain(binder, table, &options, &mut unreported));
+        table.filter(|table| may_maintain(binder, table, options, &mut unreported));
     let Some(table) = table else {
         binder.dependencies.is_single_use = true;
         return (Bound::Other(Box::new(Body::Empty)), Vec::new());
     };
+    if options.skips_locked {
+        binder.dependencies.is_single_use = true;
+        let lock = LockTables {
+            tables: vec![table],
+            mode: TableLockMode::ShareUpdateExclusive,
+            waits: false,
+        };
+        return (Bound::Other(Box::new(Body::Lock(lock))), Vec::new());
+    }
     for member in catalog.partition_tree(&table) {
         constraints::connect_table(binder, member);
     }
@@ -237,12 +248,30 @@ impl MaintenancePlan {
     }
 
     /// Adds the steps that the options require for one table.
-    fn maintain(&mut self, binder: &Binder<'_>, table: &Table, columns: &[u16], options: &Options) {
+    fn maintain(
+        &mut self,
+        binder: &Binder<'_>,
+        table: &Table,
+        columns: &[u16],
+        options: &Options,
+        is_named: bool,
+    ) {
         // System relations are computed from the catalog, and have no rows to analyze.
-        let has_rows = table.colocation != NO_COLOCATION;
-        // PostgreSQL's VACUUM updates `reltuples`. An analysis may wait for a lock.
+        if table.colocation == NO_COLOCATION {
+            return;
+        }
+        let subject =
+            is_named.then(|| format!("skipping {} of \"{}\"", options.verb(), table.name));
+        let skip =
+            |tries_lock| Some(Skip { table: table.oid, tries_lock, subject: subject.clone() });
+        if options.skips_locked {
+            let text = format!("ANALYZE (SKIP_LOCKED) {BY_OID}.\"{}\"", table.oid);
+            self.steps.push(Step { commits: true, skip: skip(true), ..Step::of(text) });
+        }
+
+        // PostgreSQL's VACUUM updates `reltuples`. The analysis of a parent would wait for its partitions.
         let refreshes = !options.skips_locked && binder.context.catalog.statistics(table).is_some();
-        if !(options.analyzes || refreshes) || !has_rows {
+        if !(options.analyzes || refreshes) {
             return;
         }
         if options.is_verbose && options.analyzes {
@@ -250,7 +279,7 @@ impl MaintenancePlan {
             let notice = Error::new(sqlstate::SUCCESSFUL_COMPLETION, message);
             self.notices.push(notice.with_severity(Severity::Info));
         }
-        self.steps.push(analyzing(table, columns));
+        self.steps.push(Step { skip: skip(false), ..analyzing(table, columns) });
     }
 }
 

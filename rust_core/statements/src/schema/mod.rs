@@ -38,7 +38,7 @@ pub use extension::{CITUS_SCHEMA, EXTENSIONS, Extension, PLPGSQL};
 pub use namespace::NamespaceChange;
 pub use rights::Privilege;
 pub use routine::{RoutineAction, RoutineChange, RoutineOption, callers, index_calls, indexed_by};
-pub use step::{Exemptions, Step, StepKind, emptied_table_error};
+pub use step::{Exemptions, Skip, Step, StepKind, emptied_table_error};
 pub use trigger::{TriggerAction, TriggerChange};
 pub use user_type::{UserTypeAction, UserTypeChange};
 

@@ -3,7 +3,7 @@
 //! Exemptions travel with the step's own statement and its parts. They are never state of the session, so a
 //! routine that a step calls obeys every rule.
 
-use phantom_base::Error;
+use phantom_base::{Error, Severity, sqlstate};
 
 /// A statement that is part of a schema change. It runs in the same transaction, and sees the new
 /// descriptors.
@@ -25,6 +25,32 @@ pub struct Step {
     pub owner: Option<String>,
     /// Whether it is maintenance that commits by itself, unless its statement is part of a larger transaction.
     pub commits: bool,
+    /// Set if its statement goes on without it when its table is missing.
+    pub skip: Option<Skip>,
+}
+
+/// How VACUUM and ANALYZE pass over a table that is dropped or locked.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Skip {
+    /// The table. All of its steps are skipped together.
+    pub table: u32,
+    /// Whether the step only tries the table's lock.
+    pub tries_lock: bool,
+    /// The start of the warning, if the statement has named the table.
+    pub subject: Option<String>,
+}
+
+impl Skip {
+    /// The warning for a table that is locked, or else dropped.
+    pub fn warning(&self, is_locked: bool) -> Option<Error> {
+        let (code, reason) = if is_locked {
+            (sqlstate::LOCK_NOT_AVAILABLE, "lock not available")
+        } else {
+            (sqlstate::UNDEFINED_TABLE, "relation no longer exists")
+        };
+        let message = format!("{} --- {reason}", self.subject.as_ref()?);
+        Some(Error::new(code, message).with_severity(Severity::Warning))
+    }
 }
 
 impl Step {
@@ -38,6 +64,7 @@ impl Step {
             is_copy: false,
             owner: None,
             commits: false,
+            skip: None,
         }
     }
 

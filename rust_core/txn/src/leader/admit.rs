@@ -448,7 +448,11 @@ impl GroupLeader {
             wanted.extend(self.advisory_locks_of(held));
         }
         self.watches.note_locks(&wanted);
+        let mark = self.admissions.mark(owner);
         let asked = self.admissions.lock(request, owner, wanted);
+        if asked == LockOutcome::Waits && matches!(self.active[request].job, Job::WriteRows(_)) {
+            self.admissions.let_give_way(request, mark);
+        }
         self.freed.extend(self.admissions.overtaking.drain(..));
         match asked {
             LockOutcome::Held => self.latched(context, request),

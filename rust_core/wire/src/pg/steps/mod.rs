@@ -88,6 +88,30 @@ impl Steps {
         self.are_alone && self.left.front_mut().is_some_and(|it| std::mem::take(&mut it.commits))
     }
 
+    /// Drops the steps of a table that an outcome shows to be locked or gone, if they allow it. Returns whether it did.
+    fn skip_table(&mut self, outcome: &Outcome) -> bool {
+        let Some(skip) = self.left.front().and_then(|it| it.skip.clone()) else { return false };
+        let is_locked = match outcome {
+            Outcome::Failed(error)
+                if skip.tries_lock && error.sqlstate == sqlstate::LOCK_NOT_AVAILABLE =>
+            {
+                true
+            }
+            Outcome::Prepared(statement, _) if matches!(statement.body, Body::Empty) => false,
+            _ => return false,
+        };
+        self.notices.extend(skip.warning(is_locked));
+        while self
+            .left
+            .front()
+            .and_then(|it| it.skip.as_ref())
+            .is_some_and(|it| it.table == skip.table)
+        {
+            self.left.pop_front();
+        }
+        true
+    }
+
     /// Refuses a statement that a routine may not run while the current step calls it.
     pub(super) fn check_nested(&self, statement: &Prepared, settings: &Settings) -> Result<()> {
         let Some(step) = self.left.front() else { return Ok(()) };
@@ -175,6 +199,13 @@ impl Steps {
     }
 }
 
+/// Checks the step that an outcome has bound, if any.
+fn check_bound(session: &PgSession, outcome: &Outcome) -> Result<()> {
+    let Outcome::Prepared(step, _) = outcome else { return Ok(()) };
+    session.calls.check_under_steps(step, &session.settings)?;
+    check_concurrent(session, step)
+}
+
 /// Refuses a step of REINDEX CONCURRENTLY that could not commit by itself.
 fn check_concurrent(session: &PgSession, step: &Prepared) -> Result<()> {
     let Body::Schema(change) = &step.body else { return Ok(()) };
@@ -225,15 +256,10 @@ impl PgSession {
             }
             outcome => outcome,
         };
-        let outcome = match &outcome {
-            Outcome::Prepared(statement, _) => {
-                let checked = self.calls.check_under_steps(statement, &self.settings);
-                checked
-                    .and_then(|()| check_concurrent(self, statement))
-                    .map_or_else(Outcome::Failed, |()| outcome)
-            }
-            _ => outcome,
-        };
+        let outcome = check_bound(self, &outcome).map_or_else(Outcome::Failed, |()| outcome);
+        if is_step && steps.skip_table(&outcome) {
+            return self.next_step(steps, 0);
+        }
         let failure = match outcome {
             Outcome::Failed(error) if is_step => steps.failure(&error),
             Outcome::Done { rows, notices } => {
