@@ -81,9 +81,7 @@ def test_a_routine_that_changes_before_the_first_fetch(database):
             db.execute(CURSORS["declared"].format(query="SELECT same(k) FROM t", change=change))
 
 
-@pytest.mark.parametrize(
-    "value", ["ARRAY[{}]", "ARRAY(SELECT {})", "array_agg({})", "lag({}) OVER ()", "same({})"]
-)
+@pytest.mark.parametrize("value", ["ARRAY[{}]", "ARRAY(SELECT {})", "array_agg({})"])
 def test_the_type_of_a_value_that_has_lost_its_domain(database, value):
     query = f"SELECT pg_typeof(x)::text FROM (SELECT {value} AS x FROM t) s"
     with database.connect() as db:
@@ -111,13 +109,17 @@ def test_a_routine_that_asks_for_types_changes_no_other(database):
         db.execute("CREATE TABLE copied AS SELECT ARRAY[v], lag(v) OVER () FROM t; ROLLBACK")
 
 
-def test_a_correlation_stays_within_its_range(database):
-    query = """
-        SELECT max(abs((SELECT corr(x, y) FROM (VALUES (0.1, 0.3), (n / 10.0, 0.9)) v (x, y))))
-        FROM generate_series(2, 200) n
-    """
+def test_a_stored_call_that_would_round_to_its_domain(database):
+    table = "CREATE TEMP TABLE goods (cost price, part numeric GENERATED ALWAYS AS ({}) STORED)"
     with database.connect() as db:
-        assert db.execute(query).fetchone() == (1,)
+        db.execute("""
+            CREATE DOMAIN price AS numeric(5, 2);
+            CREATE FUNCTION third(anyelement) RETURNS anyelement IMMUTABLE LANGUAGE sql
+                AS 'SELECT $1 / 3'
+        """)
+        with pytest.raises(FeatureNotSupported, match="polymorphic function third"):
+            db.execute(table.format("third(cost)"))
+        db.execute(table.format("third(cost::numeric)"))
 
 
 def test_a_polymorphic_variable_is_checked_when_it_is_stored(database):

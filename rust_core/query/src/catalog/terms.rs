@@ -36,8 +36,8 @@ pub enum Term {
     KeyPrefixes,
     /// The table has a vector index.
     VectorIndex,
-    /// The routine may call `pg_typeof` on a polymorphic parameter.
-    AsksForType,
+    /// The routine has a polymorphic parameter.
+    Polymorphic,
 }
 
 impl Term {
@@ -105,8 +105,8 @@ fn terms_of(object: &Object) -> Vec<Term> {
     let mut terms = vec![Term::Schema(schema.to_owned()), Term::Owner(owner)];
     terms.extend(names.into_iter().map(|name| Term::name(schema, name)));
     terms.extend(dependencies.into_iter().map(Term::DependsOn));
-    if matches!(object, Object::Routine(routine) if routine.asks_for_type()) {
-        terms.push(Term::AsksForType);
+    if matches!(object, Object::Routine(routine) if routine.is_polymorphic()) {
+        terms.push(Term::Polymorphic);
     }
     if let Some(table) = object.table() {
         terms.push(Term::DefaultsFrom(default_of(table.oid, 0)));

@@ -210,7 +210,7 @@ impl Body {
                 Err(Stop::Return(rows)) if !code.loaded.result_domains.is_empty() => {
                     // The routine's own handlers do not catch a violation.
                     self.release(cx);
-                    return result::checked(&code.loaded, rows, cx)
+                    return result::checked(&code.loaded, &self.variables, rows, cx)
                         .map_or_else(|stop| stop, Stop::Return);
                 }
                 Err(stop) => return stop,

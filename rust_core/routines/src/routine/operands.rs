@@ -156,7 +156,7 @@ impl Operands {
                 let environment = Environment {
                     names,
                     shapes,
-                    domains: loaded.shown_domains.clone(),
+                    domains: loaded.domains.clone(),
                     positional: loaded.positional,
                     conflict,
                     tables: Vec::new(),

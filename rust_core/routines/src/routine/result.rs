@@ -84,11 +84,16 @@ pub(super) fn row_of(
 }
 
 /// Checks a result against the domains of its columns.
-pub(super) fn checked(loaded: &Loaded, mut rows: Rows, cx: &mut Context<'_>) -> Step<Rows> {
+pub(super) fn checked(
+    loaded: &Loaded,
+    variables: &super::variables::Variables,
+    mut rows: Rows,
+    cx: &mut Context<'_>,
+) -> Step<Rows> {
     let mut checked = Rows::default();
     while let Some(mut row) = rows.pop() {
         for (at, domain) in &loaded.result_domains {
-            row[*at] = cx.cast(row[*at].clone(), domain)?;
+            row[*at] = variables.cast_to_domain(row[*at].clone(), domain, cx)?;
         }
         checked.push(row);
     }

@@ -4,6 +4,7 @@
 
 use phantom_base::sync::Arc;
 use phantom_base::{Error, sqlstate};
+use phantom_query::bound::Expr;
 use phantom_statements::routine::program::Target;
 use phantom_statements::routine::{Fields, Loaded, Shape, field, no_field, not_assigned};
 use phantom_statements::statement::ResultColumn;
@@ -182,6 +183,9 @@ pub(super) fn converted(
 pub(super) struct Variables {
     loaded: Arc<Loaded>,
     pub values: Vec<Value>,
+    /// The arguments that had their domains already, by slot. They are not checked again, even as a result:
+    /// an outer join gives NULL, and a constraint can be NOT VALID.
+    given: Vec<(usize, Datum)>,
 }
 
 /// A converted value with its destination: a slot, and the position of a field.
@@ -197,7 +201,11 @@ impl Words for Variables {
 impl Variables {
     /// All variables with the value NULL.
     pub fn new(loaded: Arc<Loaded>) -> Self {
-        Self { values: loaded.declared.iter().map(|it| Value::null(it.as_ref())).collect(), loaded }
+        Self {
+            values: loaded.declared.iter().map(|it| Value::null(it.as_ref())).collect(),
+            loaded,
+            given: Vec::new(),
+        }
     }
 
     /// The type of each variable: the declared one, or else that of its value.
@@ -350,15 +358,36 @@ impl Variables {
     #[inline]
     fn checked(&self, slot: usize, value: Value, cx: &mut Context<'_>) -> Step<Value> {
         Ok(match (self.loaded.domains.get(&slot), value) {
-            (Some(domain), Value::Scalar(value, ty)) => Value::Scalar(cx.cast(value, domain)?, ty),
+            (Some(domain), Value::Scalar(value, ty)) => {
+                Value::Scalar(self.cast_to_domain(value, domain, cx)?, ty)
+            }
             (_, value) => value,
         })
     }
 
     /// Sets an input parameter. The value has its declared type, or the base type of its domain.
     pub fn pass(&mut self, slot: usize, value: Value, cx: &mut Context<'_>) -> Step {
-        self.values[slot] = self.checked(slot, value, cx)?;
+        self.values[slot] = match &value {
+            Value::Scalar(datum, _)
+                if !self.loaded.callee.domains.is_empty() && self.loaded.is_given_domain(slot) =>
+            {
+                self.given.push((slot, datum.clone()));
+                value
+            }
+            _ => self.checked(slot, value, cx)?,
+        };
         Ok(())
+    }
+
+    /// Casts a value to a domain. An argument that had this domain already is not refused.
+    pub fn cast_to_domain(&self, value: Datum, domain: &Expr, cx: &mut Context<'_>) -> Step<Datum> {
+        let is_same = |(slot, given): &&(usize, Datum)| {
+            *given == value && self.loaded.domains.get(slot) == Some(domain)
+        };
+        match self.given.iter().find(is_same) {
+            Some((_, given)) => Ok(given.clone()),
+            None => cx.cast(value, domain),
+        }
     }
 
     /// Gives a variable its default, or NULL if it has none.

@@ -10,16 +10,18 @@ use phantom_query::catalog::{
     CatalogSnapshot, Declared, Mode, Routine, Table, Term, may_ask_for_type,
 };
 use phantom_types::catalog::{DOMAIN_CAST, DOMAIN_TEST, is_polymorphic, signature};
-use phantom_types::{Datum, TypeId};
+use phantom_types::{Datum, NO_TYPMOD, TypeId};
 
 use crate::bind::Binder;
+use crate::bind::routines::load::program_of;
+use crate::bind::stored::constants::is_stored;
 use crate::routine::{Callee, Environment, Shape, Source};
 use crate::schema::StepKind;
 
-/// Whether a statement may reach `pg_typeof`, itself or through a polymorphic routine. Its subqueries are bound before
+/// Whether a statement may call `pg_typeof` or a polymorphic routine. Its subqueries are bound before
 /// that call, and must track domains already.
 pub(in crate::bind) fn is_type_observed(text: &str, catalog: &CatalogSnapshot) -> bool {
-    may_ask_for_type(text) || catalog.find(Term::AsksForType).next().is_some()
+    may_ask_for_type(text) || catalog.find(Term::Polymorphic).next().is_some()
 }
 
 /// Whether a parameter takes the type of its argument even if that is a domain.
@@ -55,9 +57,14 @@ pub(in crate::bind) fn of_aggregate(
     name: &str,
     arguments: &[Expr],
 ) -> Option<u32> {
-    domain_of(binder, arguments.first()?)?;
-    matches!(name, "array_agg" | "lag" | "lead" | "first_value" | "last_value" | "nth_value")
-        .then_some(LOST)
+    let domain = domain_of(binder, arguments.first()?)?;
+    match name {
+        "array_agg" => Some(LOST),
+        // The third argument is the default, and the second an offset.
+        "lag" | "lead" => common_domain(binder, arguments.iter().step_by(2)),
+        "first_value" | "last_value" | "nth_value" => Some(domain),
+        _ => None,
+    }
 }
 
 /// Refuses to reveal the type of a value that has lost a domain.
@@ -69,11 +76,11 @@ pub(in crate::bind) fn check_type_is_known(binder: &Binder<'_>, value: &Expr) ->
     Err(error.with_hint("Cast the value to its base type first."))
 }
 
-/// Whether a routine may ask for the type of a polymorphic parameter, itself or through those that it names.
-fn reaches_type(catalog: &CatalogSnapshot, routine: &Routine) -> bool {
+/// Whether a test holds for a routine, or for a polymorphic one that it may call.
+fn reaches(catalog: &CatalogSnapshot, routine: &Routine, test: fn(&Routine) -> bool) -> bool {
     let (mut pending, mut seen) = (vec![routine], Set::from([routine.oid]));
     while let Some(routine) = pending.pop() {
-        if routine.asks_for_type() {
+        if test(routine) {
             return true;
         }
         let words = routine.source.split(|it: char| !it.is_alphanumeric() && it != '_');
@@ -89,31 +96,99 @@ fn reaches_type(catalog: &CatalogSnapshot, routine: &Routine) -> bool {
     false
 }
 
-/// The domain of each polymorphic parameter, by its position, if the routine may ask for it. `given` has the
+/// Whether a routine may convert a value to the type of a polymorphic parameter: its result, or a variable.
+fn may_convert(routine: &Routine) -> bool {
+    let mut results = routine.outputs().map(|it| it.declared).chain([routine.result]);
+    let is_polymorphic = |slot: usize| {
+        routine.parameters.get(slot).is_some_and(|it| takes_domain(TypeId(it.declared.oid())))
+    };
+    results.any(|it| takes_domain(TypeId(it.oid())))
+        || program_of(routine).is_ok_and(|program| {
+            let mut assigned = program.code.iter().flat_map(|it| it.op.targets());
+            assigned.any(|it| is_polymorphic(it.slot))
+                || routine.source.to_ascii_lowercase().contains("%type")
+        })
+}
+
+/// Whether a routine may call one that converts values to the domains of its arguments.
+pub(in crate::bind) fn reaches_conversion(catalog: &CatalogSnapshot, routine: &Routine) -> bool {
+    reaches(catalog, routine, |it| it.is_polymorphic() && may_convert(it))
+}
+
+/// Whether a cast to a domain can change a value, and not only refuse it.
+fn rounds(catalog: &CatalogSnapshot, domain: u32) -> bool {
+    let base = catalog.user_type_by_oid(domain).and_then(|it| it.base());
+    base.is_some_and(|it| it.typmod != NO_TYPMOD && it.ty != TypeId::VARCHAR)
+}
+
+/// The domain of each polymorphic input, by its position, if it can matter to the routine. `given` has the
 /// position, the declared type and the value of each argument.
 pub(in crate::bind) fn parameter_domains(
     binder: &Binder<'_>,
     routine: &Routine,
     given: &[(usize, TypeId, &Expr)],
 ) -> Result<Map<usize, u32>> {
-    let mut domains = Map::new();
+    let (catalog, mut domains) = (binder.context.catalog, Map::new());
     let polymorphic = given.iter().filter(|it| is_polymorphic(it.1));
-    if polymorphic.clone().all(|it| domain_of(binder, it.2).is_none())
-        || !reaches_type(binder.context.catalog, routine)
-    {
+    if polymorphic.clone().all(|it| domain_of(binder, it.2).is_none()) {
         return Ok(domains);
     }
+    let is_asked = reaches(catalog, routine, Routine::asks_for_type);
+    let converts = reaches_conversion(catalog, routine);
+    if !is_asked && !converts {
+        return Ok(domains);
+    }
+
     for &(place, declared, value) in polymorphic {
-        check_type_is_known(binder, value)?;
-        let family = given.iter().filter(|it| it.1 == declared && it.2.ty != TypeId::UNKNOWN);
-        let domain =
-            common_domain(binder, family.map(|it| it.2)).filter(|_| takes_domain(declared));
-        if domain.is_some() && routine.parameters[place].mode == Mode::Variadic {
+        if is_asked {
+            check_type_is_known(binder, value)?;
+        }
+        let family =
+            given.iter().filter(|it| is_same_family(it.1, declared) && it.2.ty != TypeId::UNKNOWN);
+        let domain = common_domain(binder, family.map(|it| it.2)).filter(|it| *it != LOST);
+        let is_array = routine.parameters[place].mode == Mode::Variadic;
+        if domain.is_some() && is_array && is_asked {
             return Err(Error::unsupported("pg_typeof of a variadic array over a domain"));
         }
-        domains.extend(domain.map(|it| (place, it)));
+        domains.extend(
+            domain.filter(|_| !is_array && value.ty != TypeId::UNKNOWN).map(|it| (place, it)),
+        );
+    }
+
+    // Only the interpreter knows these domains, and it cannot run the expressions that a table stores.
+    if binder.is_kept() {
+        if !is_stored(binder) && converts && domains.values().any(|it| rounds(catalog, *it)) {
+            let what = format!(
+                "storing a call of polymorphic function {} on a domain with a precision",
+                routine.name
+            );
+            return Err(
+                Error::unsupported(what).with_hint("Cast the value to its base type first.")
+            );
+        }
+        domains.clear();
     }
     Ok(domains)
+}
+
+/// Whether two declared types take the same domain from a call's arguments.
+fn is_same_family(a: TypeId, b: TypeId) -> bool {
+    takes_domain(a)
+        && takes_domain(b)
+        && (a == TypeId::ANYCOMPATIBLE) == (b == TypeId::ANYCOMPATIBLE)
+}
+
+/// A type of a routine's declaration, or the domain that a call gives it.
+pub(in crate::bind) fn resolved(callee: &Callee, declared: Declared) -> Declared {
+    let (Declared::Polymorphic(_), Some(routine)) = (declared, callee.routine()) else {
+        return declared;
+    };
+    let type_at = |place: usize| TypeId(routine.parameters[place].declared.oid());
+    let found = callee
+        .domains
+        .iter()
+        .find(|(place, _)| is_same_family(type_at(**place), TypeId(declared.oid())));
+    found.map_or(declared, |(_, domain)| Declared::Domain(*domain))
 }
 
 /// Records the domains of the parameters that stand for a routine's variables.
@@ -203,7 +278,7 @@ pub(in crate::bind) fn result_domain(
 ) -> Option<u32> {
     let routine = callee.routine()?;
     let output = routine.parameters.iter().filter(|it| it.mode.is_output()).nth(at);
-    match output.map_or(routine.result, |it| it.declared) {
+    match resolved(callee, output.map_or(routine.result, |it| it.declared)) {
         Declared::Domain(oid) => Some(oid),
         Declared::Row(table) => {
             catalog.table_by_oid(table)?.column(callee.columns.get(at)?.attnum)?.domain
@@ -230,7 +305,7 @@ pub(in crate::bind) fn trust_domain_values(binder: &Binder<'_>, table: &Table, w
             Command::Update { assignments } => assignments.iter().all(|(at, _)| *at != attnum),
             Command::Insert(insert) if insert.update.is_none() && !write.from.is_empty() => {
                 let values = insert.rows.iter().map(|row| &row[usize::from(attnum) - 1]);
-                // Routines do not check the fields of the rows that they return, nor polymorphic variables.
+                // Routines do not check the fields of the rows that they return, nor polymorphic inputs.
                 !binder.routines.is_used
                     && binder.routines.parameter_domains.iter().all(Option::is_none)
                     && common_domain(binder, values) == column.domain

@@ -12,11 +12,13 @@ use phantom_query::window_functions;
 use phantom_types::{NO_TYPMOD, TypeId};
 
 use super::aggregate::choose_aggregate;
+use super::domains::{LOST, domain_of, of_aggregate};
 use super::location_of;
 use crate::bind::calls::CallSite;
 use crate::bind::calls::builtin::{self, Overload};
 use crate::bind::query::select::{self, order_of};
 use crate::bind::scope::{Range, RangeColumn};
+use crate::bind::stored::domain_rules::as_domain;
 use crate::bind::{Binder, inner, words};
 
 /// The marker in `no_windows_in` while the arguments of a window function are bound.
@@ -49,14 +51,24 @@ impl Binder<'_> {
         let around = self.level.no_windows_in.replace(ANOTHER);
         let operands = self.aggregate_operands(call);
         self.level.no_windows_in = around;
-        let (arguments, filter) = operands?;
+        let (mut arguments, filter) = operands?;
+        if let ("lag" | "lead", [value, _, default]) = (name, &mut arguments[..])
+            && default.ty == TypeId::UNKNOWN
+        {
+            self.tracks_domains = true;
+            if let Some(domain) = domain_of(self, value).filter(|it| *it != LOST) {
+                *default = as_domain(self, Some(default.clone()), domain)?;
+            }
+        }
         let (procedure, arguments, ty) = self.window_function(name, arguments, call)?;
         let window = self.window(over)?;
+        let domain = of_aggregate(self, name, &arguments).filter(|it| *it != LOST);
+        let typmod = domain.map_or(NO_TYPMOD, |_| arguments[0].typmod);
         let call_of = WindowCall { procedure, arguments, filter, ty };
         let (relation, attnum) = self.add_window_call(window, call_of, name).ok_or_else(|| {
             self.error(sqlstate::PROGRAM_LIMIT_EXCEEDED, call.location, "too many window functions")
         })?;
-        let expr = Expr { kind: ExprKind::Column { relation, attnum }, ty, typmod: NO_TYPMOD };
+        let expr = Expr { kind: ExprKind::Column { relation, attnum }, ty, typmod };
         self.note_use(&expr, call.location);
         Ok(expr)
     }
@@ -141,7 +153,7 @@ impl Binder<'_> {
         });
 
         // Each distinct call is one of its columns.
-        let domain = super::domains::of_aggregate(self, name, &call.arguments);
+        let domain = of_aggregate(self, name, &call.arguments);
         let window = self.level.windows.get_mut(at)?;
         let known = window.calls.iter().position(|known| *known == call);
         if known.is_none() {

@@ -9,6 +9,7 @@ use phantom_query::catalog::{Declared, Language, Mode, Routine, Table};
 use phantom_types::TypeId;
 
 use crate::bind::access::check_usage;
+use crate::bind::expr::domains;
 use crate::bind::names::qualified;
 use crate::bind::stored::{domain_rules, parsed};
 use crate::bind::{Binder, strings_of};
@@ -62,7 +63,7 @@ fn discarding(query: Query) -> Op {
 }
 
 /// The stored program of a routine in PL/pgSQL.
-pub(super) fn program_of(routine: &Routine) -> Result<Program> {
+pub(in crate::bind) fn program_of(routine: &Routine) -> Result<Program> {
     let json = routine.program.as_deref().ok_or_else(|| {
         let message = format!("the body of {} {} has a syntax error", routine.kind(), routine.name);
         Error::new(sqlstate::SYNTAX_ERROR, message)
@@ -96,17 +97,13 @@ impl Binder<'_> {
         };
         // A body in SQL has no variables for its outputs.
         let all = routine.into_iter().flat_map(|it| &it.parameters).zip(&callee.parameters);
-        let (places, parameters): (Vec<_>, Vec<_>) =
-            all.enumerate().filter(|(_, (it, _))| !is_sql || it.mode.is_input()).unzip();
-        let types = places.iter().zip(&parameters).map(|(place, (it, _))| {
-            callee.domains.get(place).copied().map_or(it.declared, Declared::Domain)
-        });
-        let mut shown_domains = self.domain_casts(types)?;
+        let parameters: Vec<_> = all.filter(|(it, _)| !is_sql || it.mode.is_input()).collect();
         let slots = |is: fn(Mode) -> bool| -> Vec<usize> {
             (0..parameters.len()).filter(|at| is(parameters[*at].0.mode)).collect()
         };
         let mut declared: Vec<Option<Shape>> = Vec::with_capacity(program.variables.len());
-        let mut domains = self.domain_casts(parameters.iter().map(|(it, _)| it.declared))?;
+        let mut domains =
+            self.domain_casts(callee, parameters.iter().map(|(it, _)| it.declared))?;
         for (slot, variable) in program.variables.iter().enumerate() {
             let domain = self.declared_domain(variable, &domains)?;
             domains.extend(domain.map(|cast| (slot, cast)));
@@ -126,11 +123,9 @@ impl Binder<'_> {
         let mut results: Vec<Declared> =
             routine.into_iter().flat_map(|it| it.outputs()).map(|it| it.declared).collect();
         results.extend(routine.filter(|_| results.is_empty()).map(|it| it.result));
-        shown_domains.extend(domains.clone());
         Ok(Loaded {
-            shown_domains,
             domains,
-            result_domains: self.domain_casts(results.into_iter())?,
+            result_domains: self.domain_casts(callee, results.into_iter())?,
             callee: Arc::clone(callee),
             inputs: slots(Mode::is_input),
             outputs: slots(Mode::is_output).into_iter().filter(|_| !is_sql).collect(),
@@ -143,11 +138,18 @@ impl Binder<'_> {
     }
 
     /// The casts to those of some types that are domains, by position.
-    fn domain_casts(&mut self, types: impl Iterator<Item = Declared>) -> Result<Map<usize, Expr>> {
-        let domains = types.enumerate().filter(|(_, it)| matches!(it, Declared::Domain(_)));
-        domains
-            .map(|(at, it)| Ok((at, domain_rules::parameter_as_domain(self, it.oid())?)))
-            .collect()
+    fn domain_casts(
+        &mut self,
+        callee: &Callee,
+        types: impl Iterator<Item = Declared>,
+    ) -> Result<Map<usize, Expr>> {
+        let mut casts = Map::new();
+        for (at, declared) in types.enumerate() {
+            if let Declared::Domain(oid) = domains::resolved(callee, declared) {
+                casts.insert(at, domain_rules::parameter_as_domain(self, oid)?);
+            }
+        }
+        Ok(casts)
     }
 
     /// The cast to a variable's type, if that is a domain. `declared_shape` reports unknown types.

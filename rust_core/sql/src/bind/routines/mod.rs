@@ -19,7 +19,7 @@ pub(super) mod bound_names;
 mod cascades;
 mod inline;
 mod inputs;
-mod load;
+pub(super) mod load;
 pub(super) mod nested;
 pub(super) mod once;
 mod pauses;

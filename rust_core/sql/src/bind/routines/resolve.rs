@@ -327,7 +327,7 @@ impl Binder<'_> {
             return Ok(None);
         }
         // Only the interpreter knows the domains of polymorphic parameters.
-        if !callee.domains.is_empty() && clause.is_none() && !self.is_default() {
+        if !callee.domains.is_empty() {
             return Ok(None);
         }
         // The session reports better errors, so it runs the calls that a statement makes only once.

@@ -311,7 +311,11 @@ impl Binder<'_> {
             firing
                 .callee
                 .routine()
-                .filter(|it| it.settings.is_empty() && !may_ask_for_type(&it.source))?;
+                .filter(|it| it.settings.is_empty() && !may_ask_for_type(&it.source))
+                .filter(|it| {
+                    watched.table.columns.iter().all(|it| it.domain.is_none())
+                        || !crate::bind::expr::domains::reaches_conversion(self.context.catalog, it)
+                })?;
             let values = self.try_inlining(&firing.callee, |binder, loaded| {
                 let mut body = Symbolic::new(loaded);
                 for (slot, variable) in loaded.program.variables.iter().enumerate() {

@@ -111,18 +111,27 @@ pub(in crate::bind) fn domain_cast(
     Ok(Some(Expr { kind, ty, typmod }))
 }
 
-/// The cast of the first parameter from a domain's base type to the domain, ready to run.
-pub(in crate::bind) fn parameter_as_domain(binder: &mut Binder<'_>, oid: u32) -> Result<Expr> {
+/// Converts a literal to a domain, or without one, the first parameter of its base type.
+pub(in crate::bind) fn as_domain(
+    binder: &mut Binder<'_>,
+    literal: Option<Expr>,
+    oid: u32,
+) -> Result<Expr> {
     let found = binder.context.catalog.user_type_by_oid(oid).and_then(|it| Some((it, it.base()?)));
     let (domain, &Column { ty, typmod, .. }) =
         found.ok_or_else(|| Error::internal(format!("domain {oid} does not exist")))?;
-    let value = Expr { kind: ExprKind::Param(0), ty, typmod: NO_TYPMOD };
+    let value = literal.unwrap_or(Expr { kind: ExprKind::Param(0), ty, typmod: NO_TYPMOD });
     let value = binder.coerce(value, ty, typmod, Context::Assignment, -1)?;
-    let mut cast = Expr {
+    Ok(Expr {
         kind: ExprKind::Call(DOMAIN_CAST, domain_arguments(binder, value, domain)?),
         ty,
         typmod,
-    };
+    })
+}
+
+/// The cast of the first parameter from a domain's base type to the domain, ready to run.
+pub(in crate::bind) fn parameter_as_domain(binder: &mut Binder<'_>, oid: u32) -> Result<Expr> {
+    let mut cast = as_domain(binder, None, oid)?;
     binder.assign_each([&mut cast])?;
     crate::bind::expr::collation::strip_from(&mut cast);
     phantom_query::bound::depth::bound_alone(&mut cast)?;

@@ -165,8 +165,6 @@ pub struct Loaded {
     pub declared: Vec<Option<Shape>>,
     /// For the variables of a domain, by slot: the cast of the first parameter to that domain.
     pub domains: Map<usize, Expr>,
-    /// Like `domains`, with those of `Callee::domains`. Only `pg_typeof` uses these.
-    pub shown_domains: Map<usize, Expr>,
     /// Like `domains`, for the columns of its result by position.
     pub result_domains: Map<usize, Expr>,
     /// The slots of the input parameters, in the order of a call's arguments.
@@ -182,6 +180,14 @@ pub struct Loaded {
 }
 
 impl Loaded {
+    /// Whether a slot is that of a polymorphic parameter whose argument has a domain already.
+    pub fn is_given_domain(&self, slot: usize) -> bool {
+        let all = self.callee.routine().into_iter().flat_map(|it| &it.parameters);
+        let parameter =
+            all.enumerate().filter(|(_, it)| !self.is_sql || it.mode.is_input()).nth(slot);
+        parameter.is_some_and(|(place, _)| self.callee.domains.contains_key(&place))
+    }
+
     /// Whether a variable or the result has a domain. Only the interpreter checks those.
     pub fn has_domains(&self) -> bool {
         !self.domains.is_empty() || !self.result_domains.is_empty()
