@@ -211,3 +211,19 @@ def test_a_restored_cluster_neither_skips_ahead_nor_drops_the_slot(source_port, 
             assert not lines(db, "t")
         pair.alter("ENABLE")
         pair.assert_equal("t")
+
+
+@pytest.mark.slow
+def test_a_statement_trigger_pauses_instead_of_firing_for_each_row(pair):
+    pair.both(TABLE)
+    pair.target.execute("""
+        CREATE FUNCTION pass() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NULL; END';
+        CREATE TRIGGER once AFTER INSERT ON t EXECUTE FUNCTION pass();
+        ALTER TABLE t ENABLE ALWAYS TRIGGER once
+    """)
+    pair.subscribe()
+    pair.source.execute("INSERT INTO t VALUES (1), (2)")
+    assert 'statement trigger "once"' in pair.wait_for("paused").error
+    pair.target.execute("ALTER TABLE t ENABLE TRIGGER once")
+    pair.alter("ENABLE")
+    pair.assert_equal("t")

@@ -26,6 +26,11 @@ _KEYS = """
 """
 _PARTITIONS = "SELECT relid::oid FROM pg_partition_tree($1::oid::regclass)"
 _TRIGGERS = "SELECT 1 FROM pg_trigger WHERE tgrelid = ANY ($1::oid[]) AND tgenabled IN ('R', 'A')"
+#: In `tgtype`, 1 is FOR EACH ROW, and 28 is INSERT, DELETE or UPDATE.
+_STATEMENT_TRIGGERS = """
+    SELECT tgname FROM pg_trigger
+    WHERE tgrelid = $1 AND tgenabled IN ('R', 'A') AND tgtype & 1 = 0 AND tgtype & 28 <> 0
+"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -52,6 +57,8 @@ class LocalTable:
     keys: list[list[str]]
     #: Whether it has triggers that fire for replicated changes.
     has_triggers: bool
+    #: The names of those that fire once for a statement, other than TRUNCATE.
+    statement_triggers: list[str]
 
     @classmethod
     def read(cls, db: Connection, oid: int) -> Self | None:
@@ -75,7 +82,8 @@ class LocalTable:
         keys = [[not_null[it] for it in key] for key in unique if set(key) <= not_null.keys()]
         family = [it for [it] in db.query(_PARTITIONS, oid)] if kind == "p" else [str(oid)]
         has_triggers = bool(db.query(_TRIGGERS, "{" + ",".join(family) + "}"))
-        return cls(schema, table, kind == "p", columns, keys, has_triggers)
+        of_statements = [it for [it] in db.query(_STATEMENT_TRIGGERS, oid)] if has_triggers else []
+        return cls(schema, table, kind == "p", columns, keys, has_triggers, of_statements)
 
     @property
     def shown(self) -> str:

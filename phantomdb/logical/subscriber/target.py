@@ -7,6 +7,8 @@ column. A statement that does not find all of its rows raises `SqlError`.
 from collections.abc import Callable, Hashable, Sequence
 from operator import itemgetter
 
+from phantomdb.base.errors import Refused
+from phantomdb.base.quoting import quote_identifier
 from phantomdb.logical.pgoutput import NULL, UNCHANGED, Change, Relation, Row
 from phantomdb.logical.subscriber.connection import Connection, SqlError
 from phantomdb.logical.subscriber.tables import LocalTable
@@ -38,7 +40,13 @@ class Target:
     """A local table, with its columns in the source's order."""
 
     def __init__(self, db: Connection, table: LocalTable, relation: Relation) -> None:
-        """Raises `Refused` if the table lacks a published column."""
+        """Raises `Refused` if the table lacks a published column, or has a statement trigger."""
+        if table.statement_triggers:
+            # PostgreSQL applies changes without statements. Ours would fire it for each row.
+            name = quote_identifier(table.statement_triggers[0])
+            raise Refused(
+                f"statement trigger {name} is not supported with ENABLE REPLICA or ALWAYS"
+            )
         self._db = db
         self.table = table
         self._names = [it.name for it in relation.columns]
