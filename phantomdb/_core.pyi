@@ -306,6 +306,9 @@ class Reactor:
     def churn(self, token: int, of_all: bool) -> None:
         """List the writes since the last ANALYZE, of the written tables or of all."""
 
+    def leader_loads(self, token: int) -> None:
+        """Answer with the group, term, requests and keys of each leader, as big-endian u64."""
+
     def shard_sizes(self, token: int) -> None:
         """List the estimated size of each shard of each distributed table."""
 

@@ -27,6 +27,8 @@ os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
 # Statistics that arrive in the middle of a test would change its plans and counts. Tests of
 # automatic ANALYZE, and all of `tests/fault`, turn it on again.
 os.environ.setdefault("PHANTOMDB_AUTO_ANALYZE_S", "0")
+# Nor may the load of earlier tests move the leaders of a shared cluster.
+os.environ.setdefault("PHANTOMDB_BALANCE_AFTER_S", "0")
 
 # The same examples in each run, however long the machine takes over one of them.
 hypothesis.settings.register_profile(

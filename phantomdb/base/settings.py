@@ -47,6 +47,8 @@ _SMALL_MACHINE_CORES = 4
 _SESSION_THREADS_DEFAULT_MAX = 16
 #: How often, by default, tables are checked for stale statistics.
 AUTO_ANALYZE_S_DEFAULT = 10.0
+#: How long, by default, a node must be hot before shards move away from it.
+BALANCE_AFTER_S_DEFAULT = 300.0
 
 
 def memory_bytes(machine_bytes: int) -> int:
@@ -200,6 +202,8 @@ class NodeSettings:
     slow_statement_ms: int = SLOW_STATEMENT_MS_DEFAULT
     #: The seconds between checks for stale statistics; 0 turns automatic ANALYZE off.
     auto_analyze_s: float = AUTO_ANALYZE_S_DEFAULT
+    #: The seconds for which a node must be hot; 0 turns balancing by load off.
+    balance_after_s: float = field(default=BALANCE_AFTER_S_DEFAULT, kw_only=True)
     #: How much of the log is kept for absent members.
     log_bytes: int = LOG_BYTES_DEFAULT
     #: The highest rate of all snapshots in each direction.

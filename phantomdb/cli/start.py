@@ -12,6 +12,7 @@ import trio
 from phantomdb.base.errors import PhantomError
 from phantomdb.base.settings import (
     AUTO_ANALYZE_S_DEFAULT,
+    BALANCE_AFTER_S_DEFAULT,
     LABELS_MAX,
     LOG_BYTES_MIN,
     MEMORY_BYTES_MIN,
@@ -297,6 +298,13 @@ def _join_entry(text: str) -> Address | Source:
     help="Seconds between checks for tables that need ANALYZE; 0 turns automatic ANALYZE off.",
 )
 @click.option(
+    "--balance-after-s",
+    type=click.FloatRange(0, 86_400),
+    default=BALANCE_AFTER_S_DEFAULT,
+    show_default=True,
+    help="Seconds of high load on a node before shards move away; 0 turns balancing by load off.",
+)
+@click.option(
     "--join",
     type=_Text(),
     default="",
@@ -450,6 +458,7 @@ def start(
     slow_statement_ms: int,
     tracked_statements: int,
     auto_analyze_s: float,
+    balance_after_s: float,
     scrub_interval_s: int,
     join: tuple[Address | Source, ...],
     replace: bool,
@@ -519,6 +528,7 @@ def start(
         slow_statement_ms=slow_statement_ms,
         tracked_statements=tracked_statements,
         auto_analyze_s=auto_analyze_s,
+        balance_after_s=balance_after_s,
         scrub_interval_s=scrub_interval_s,
         session_threads=session_threads,
         log_bytes=log_retention,

@@ -21,6 +21,8 @@ _DEFAULT_ADDRESS = "127.0.0.1:5434"
 UNHEALTHY, REFUSED, INTERRUPTED = 1, 3, 130
 #: The refresh interval of --watch.
 WATCH_S = 1.0
+#: How many of the busiest groups are listed. `--json` has all.
+_BUSIEST_GROUPS = 10
 
 
 @click.command(
@@ -115,6 +117,14 @@ def _usage(member: Member) -> tuple[object, ...]:
     )
 
 
+def _show_loads(cluster: ClusterView, output: TerminalOutput) -> None:
+    busy = [(group.id, group.leader, group.load) for group in cluster.groups if group.load]
+    if busy:
+        busy.sort(key=lambda it: -it[2])
+        output.table(("busiest groups", "leader", "load %"), busy[:_BUSIEST_GROUPS])
+        output.say("")
+
+
 def _show(cluster: ClusterView, problems: list[str], output: TerminalOutput) -> None:
     # Members and their load.
     output.table(
@@ -162,6 +172,7 @@ def _show(cluster: ClusterView, problems: list[str], output: TerminalOutput) -> 
             [(name, f"{led[name]} of {len(shards)}", cluster.lag(name)) for name in names],
         )
         output.say("")
+    _show_loads(cluster, output)
 
     # Notices and the verdict.
     for notice in cluster.notices():

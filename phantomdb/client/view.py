@@ -91,6 +91,8 @@ class Group:
     replicas: tuple[Replica, ...]
     #: The node that leads a shard group whenever it is fit to.
     planned_leader: str | None = None
+    #: The estimated load on its leader, in percent of a processor; `None` while it is unknown.
+    load: float | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -253,6 +255,7 @@ def _view(body: bytes) -> ClusterView:
                 Replica(str(r["node"]), int(r["applied"]), int(r["lag"])) for r in g["replicas"]
             ),
             planned_leader=g.get("planned_leader"),
+            load=g.get("load"),
         )
         for g in answer["groups"]
     )
@@ -277,7 +280,10 @@ def _usage(reported: dict[str, float] | None) -> dict[str, float] | None:
     if reported is None:
         return None
     rates = {name: float(reported[name]) for name in ("cpu", "disk", "statements")}
-    return rates | {"connections": int(reported["connections"])}
+    return rates | {
+        "connections": int(reported["connections"]),
+        "load": float(reported.get("load", 0)),
+    }
 
 
 def _address(url: str) -> Address:

@@ -29,7 +29,7 @@ FOLDER_BYTES_MAX = 512 << 10
 
 Row = tuple[Any, ...]
 #: Messages that release 0.1 did not have.
-NEWER = {messages.DiskReport, messages.NodeReport, messages.HandOver}
+NEWER = {messages.DiskReport, messages.NodeReport, messages.HandOver, messages.LoadReport}
 NEWER |= {membership.Join, membership.Welcome, membership.NodeListUpdate, membership.Beacon}
 NEWER |= {cache.CacheRequest, cache.CacheAnswer, search.SearchPart}
 NEWER |= {*get_args(SnapshotMessage), *get_args(catalog.CatalogMessage)}

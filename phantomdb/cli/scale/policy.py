@@ -36,7 +36,7 @@ def policy() -> None:
     "--metric",
     type=click.Choice([metric.value for metric in Metric]),
     required=True,
-    help="Percent of processors or of the disk, open connections, or statements per second.",
+    help="Percent of processors or disk, connections, statements per second, or shards' load.",
 )
 @click.option("--target", type=float, required=True, help="The wanted mean for each node.")
 @click.option(

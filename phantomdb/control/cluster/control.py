@@ -14,7 +14,14 @@ from phantomdb.control.cluster.reports import Reports
 from phantomdb.control.consensus.snapshots import Snapshots
 from phantomdb.core import messages
 from phantomdb.core.events import ControlReceived
-from phantomdb.core.messages import DiskReport, GroupReport, HandOver, MalformedMessage, NodeReport
+from phantomdb.core.messages import (
+    DiskReport,
+    GroupReport,
+    HandOver,
+    LoadReport,
+    MalformedMessage,
+    NodeReport,
+)
 from phantomdb.core.messages.activity import ActivityMessage, ActivityPart, ActivityWanted
 from phantomdb.core.messages.cache import CacheAnswer, CacheRequest
 from phantomdb.core.messages.catalog import CatalogApplied, CatalogMessage, CatalogWanted
@@ -52,6 +59,7 @@ class Control:
         self.on_activity_message: Callable[[int, ActivityMessage], None] = lambda *_: None
         self.on_repair_message: Callable[[int, RepairMessage], None] = lambda *_: None
         self.on_link_report: Callable[[int, LinkReport], None] = lambda *_: None
+        self.on_load_report: Callable[[int, LoadReport], None] = lambda *_: None
         self.on_search_message: Callable[[int, SearchPart], None] = lambda *_: None
 
     def received(self, event: ControlReceived) -> None:
@@ -71,6 +79,8 @@ class Control:
                 self._roster.heard(peer, report)
             case LinkReport() as report:
                 self.on_link_report(peer, report)
+            case LoadReport() as report:
+                self.on_load_report(peer, report)
             case HandOver() as wish:
                 self._switcher.heard(wish)
             case DiskReport() as report:

@@ -18,6 +18,7 @@ class Metric(StrEnum):
     DISK = "disk"
     CONNECTIONS = "connections"
     STATEMENTS = "statements"
+    LOAD = "load"
 
     @property
     def is_percent(self) -> bool:
@@ -42,6 +43,8 @@ class Usage:
     connections: int
     #: Statements per second.
     statements: float
+    #: The estimated load of the node's replicas, in percent of one processor.
+    load: float = 0
 
     def of(self, metric: Metric) -> float:
         """Return one of the figures."""
@@ -56,6 +59,7 @@ class Usage:
             sum(it.disk for it in listed),
             sum(it.connections for it in listed),
             sum(it.statements for it in listed),
+            sum(it.load for it in listed),
         )
 
     def to_wire(self) -> list[int]:
@@ -65,10 +69,13 @@ class Usage:
     @classmethod
     def from_wire(cls, numbers: Sequence[int]) -> Self | None:
         """Read the result of `to_wire`. Returns `None` if the node has reported no figures."""
+        numbers = [*numbers, 0]  # Older releases report no load.
         if len(numbers) < len(Metric):
             return None
-        cpu, disk, connections, statements, *_ = numbers
-        return cls(cpu / _PARTS, disk / _PARTS, connections // _PARTS, statements / _PARTS)
+        cpu, disk, connections, statements, load, *_ = numbers
+        return cls(
+            cpu / _PARTS, disk / _PARTS, connections // _PARTS, statements / _PARTS, load / _PARTS
+        )
 
 
 @dataclass(frozen=True, slots=True)

@@ -60,6 +60,7 @@ class Monitor:
             disk=100 * max(size - free, 0) / size if size else 0,
             connections=stats["sessions"] + self.other_clients(),
             statements=statements / span_s if span_s else 0,
+            load=self.survey.loads.of_own_replicas(),
         )
 
     def members(self) -> list[tuple[NodeEntry, MemberView]]:

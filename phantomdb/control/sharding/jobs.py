@@ -12,6 +12,7 @@ from enum import StrEnum
 
 from phantomdb.base.groups import ROWS_GROUP
 from phantomdb.control.consensus.members import Actual
+from phantomdb.control.sharding.load import Load
 from phantomdb.control.sharding.placement import Condition, Hosts, Placement, has_quorum
 from phantomdb.control.sharding.planner import Move, Rules, apply, plan
 from phantomdb.control.sharding.policy import DEFAULT_POLICY, Policy
@@ -98,6 +99,8 @@ class Rebalancing:
     #: The nodes whose drains are under way, each with whether it is then removed.
     leaving: Mapping[int, bool] = field(default_factory=dict)
     policy: Policy = DEFAULT_POLICY
+    #: The groups that an operator has moved since the last `rebalance start`. Load moves none.
+    pinned: frozenset[int] = frozenset()
 
     @property
     def running(self) -> Job | None:
@@ -119,6 +122,8 @@ class ClusterState:
     #: The unavailable nodes that may only be restarting. A running job waits for them.
     excused: frozenset[int] = frozenset()
     policy: Policy = DEFAULT_POLICY
+    #: The last known load of each group.
+    loads: Mapping[int, Load] = field(default_factory=dict)
 
     @property
     def basis(self) -> str:
@@ -127,7 +132,8 @@ class ClusterState:
 
     def plan(self, rules: Rules) -> list[Move]:
         """Return the moves from the wanted placements."""
-        return plan(self.hosts, list(self.placements.values()), self.sizes, rules, self.policy)
+        placements = list(self.placements.values())
+        return plan(self.hosts, placements, self.sizes, rules, self.policy, loads=self.loads)
 
     def needed(self) -> list[Placement]:
         """Return the placements, but for groups that no table uses and that have no quorum."""

@@ -2,7 +2,8 @@
 
 The plan is greedy. It first restores missing copies, then empties leaving nodes, then spreads
 copies over regions and zones, then evens out bytes, and last leaders. It starts from the wanted
-placements, so running moves count as done.
+placements, so running moves count as done. Evening out never overloads a node, so it does not undo
+the moves of `relief.py`.
 """
 
 from collections import Counter
@@ -12,6 +13,7 @@ from enum import StrEnum
 from functools import cache
 
 from phantomdb.control.consensus.elections import succession
+from phantomdb.control.sharding.load import Load, NodeLoads
 from phantomdb.control.sharding.placement import Condition, Host, Hosts, Placement, has_quorum
 from phantomdb.control.sharding.policy import DEFAULT_POLICY, Policy, members
 
@@ -78,13 +80,15 @@ def plan(
     sizes: Mapping[int, int],
     rules: Rules,
     policy: Policy = DEFAULT_POLICY,
+    *,
+    loads: Mapping[int, Load] | None = None,
 ) -> list[Move]:
     """Return the moves, the most urgent first. `hosts` must have every node that holds a copy.
 
     Groups without a quorum cannot change. While half the nodes are unreachable, the fault may be
     this node's, so only drains and removals are planned.
     """
-    board = _Board(hosts, placements, sizes, policy)
+    board = _Board(hosts, placements, sizes, policy, loads or {})
     listed = [host.id for host in hosts.values() if host.condition is not Condition.REMOVED]
     is_calm = has_quorum(listed, hosts)
     movable = [it.group for it in placements if has_quorum(it.voters, hosts)]
@@ -125,7 +129,7 @@ def found(
     ]
     count = policy.copies(copies, (hosts[node] for node in up))
     spare = down[: max(0, min(count - len(up), len(up) - 1))]
-    board = _Board(hosts, placements, {}, policy)
+    board = _Board(hosts, placements, {}, policy, {})
     for group in groups:
         order = succession(group, up)
         order.sort(key=lambda node: (board.held[groups.start, node], board.load[node]))
@@ -148,6 +152,7 @@ class _Board:
         placements: Sequence[Placement],
         sizes: Mapping[int, int],
         policy: Policy,
+        loads: Mapping[int, Load],
     ) -> None:
         self.hosts = hosts
         self.policy = policy
@@ -166,6 +171,7 @@ class _Board:
         #: The number of copies and of leaderships by family and node.
         self.held: Counter[tuple[int, int]] = Counter()
         self.led: Counter[tuple[int, int]] = Counter()
+        self.measured = NodeLoads(hosts, placements, loads)
         self._sizes = sizes
         self._before = {it.group: it for it in placements}
         #: By group, in the order of planning: why each node gains or loses its copy.
@@ -186,7 +192,9 @@ class _Board:
 
     def put(self, placement: Placement) -> None:
         """Replace a group's placement."""
-        for counted, sign in ((self.placements.get(placement.group), -1), (placement, 1)):
+        if old := self.placements.get(placement.group):
+            self.measured.change(old, placement)
+        for counted, sign in ((old, -1), (placement, 1)):
             if counted is None or not counted.is_shard:
                 continue
             for node in counted.nodes:
@@ -223,10 +231,13 @@ class _Board:
         others = (node for node in candidates if node not in nodes)
         return sorted(others, key=lambda node: self.crowding(nodes | {node}))
 
-    def crowds(self, group: int, source: int, target: int) -> bool:
-        """Whether moving a copy would rank worse with the policy."""
-        nodes = self.placements[group].nodes
-        return self.crowding(nodes - {source} | {target}) > self.crowding(nodes)
+    def _may_move(self, group: int, source: int, target: int) -> bool:
+        """Whether moving a copy neither ranks worse with the policy nor overloads a node."""
+        old = self.placements[group]
+        if self.crowding(old.nodes - {source} | {target}) > self.crowding(old.nodes):
+            return False
+        is_busy = self.measured.is_busy(group)
+        return not (is_busy and self.measured.overloads(old, self._shifted(group, source, target)))
 
     def choose(self, groups: set[int], source: int, target: int, weight_max: float) -> int:
         """Return the group that should move between two nodes, or 0 if none may.
@@ -240,7 +251,7 @@ class _Board:
 
         for kind in sorted(self._alike, key=rank):
             for group in sorted(self._alike[kind] & groups):
-                if self.weight(group) <= weight_max and not self.crowds(group, source, target):
+                if self.weight(group) <= weight_max and self._may_move(group, source, target):
                     return group
         return 0
 
@@ -254,15 +265,18 @@ class _Board:
         """Return the voter that should take over a group."""
         return max(self.by_leaderships(placement), key=lambda node: self.hosts[node].can_lead)
 
-    def shift(self, group: int, source: int, target: int, reason: str) -> None:
-        """Move a copy. A `source` of 0 adds one, and a `target` of 0 drops one."""
+    def _shifted(self, group: int, source: int, target: int) -> Placement:
         old = self.placements[group]
         nodes = (old.nodes - {source}) | ({target} - {0})
         # Roles follow from the final nodes alone, as in `apply`.
         new = replace(self._before[group], leader=old.leader).on(nodes)
         if new.leader != old.leader and new.is_shard:
             new = replace(new, leader=self.least_leading(new))
-        self.put(new)
+        return new
+
+    def shift(self, group: int, source: int, target: int, reason: str) -> None:
+        """Move a copy. A `source` of 0 adds one, and a `target` of 0 drops one."""
+        self.put(self._shifted(group, source, target))
         reasons = self._reasons.setdefault(group, {})
         reasons.setdefault(source, reason)
         reasons.setdefault(target, reason)
@@ -456,4 +470,5 @@ def _is_better_leader(board: _Board, placement: Placement, node: int) -> bool:
     if (node in board.preferred) != (leader in board.preferred):
         return node in board.preferred
     gap = board.led[placement.family, leader] - board.led[placement.family, node]
-    return gap > 1 or (gap == 1 and board.leads[leader] - board.leads[node] > 1)
+    is_more_even = gap > 1 or (gap == 1 and board.leads[leader] - board.leads[node] > 1)
+    return is_more_even and not board.measured.overloads(placement, replace(placement, leader=node))

@@ -97,14 +97,18 @@ def encode(state: Rebalancing) -> bytes:
     """Encode the `REBALANCING` row."""
     job = state.job and _job_to_wire(state.job)
     fields = [job, state.is_paused, _listed(state.balanced), dict(state.leaving)]
-    return cbor2.dumps([*fields, [str(state.policy.survive), state.policy.prefer]])
+    fields.append([str(state.policy.survive), state.policy.prefer])
+    return cbor2.dumps([*fields, sorted(state.pinned)] if state.pinned else fields)
 
 
 def decode(value: bytes) -> Rebalancing:
     """Decode the `REBALANCING` row. A newer node may have appended fields to any of its arrays."""
     job, is_paused, balanced, leaving, *rest = cbor2.loads(value)
     policy = Policy(Survive(rest[0][0]), rest[0][1]) if rest else DEFAULT_POLICY
-    return Rebalancing(job and _job_from_wire(job), is_paused, _set_of(balanced), leaving, policy)
+    pinned = frozenset(rest[1] if len(rest) > 1 else ())
+    return Rebalancing(
+        job and _job_from_wire(job), is_paused, _set_of(balanced), leaving, policy, pinned
+    )
 
 
 def _job_to_wire(job: Job) -> list[Any]:

@@ -341,3 +341,15 @@ class HandOver(Message):
     group: int
     term: int
     target: int
+
+
+@message(tag=16)
+class LoadReport(Message):
+    """A leader's groups, each as [group, term, requests, keys read, bytes written] per second."""
+
+    groups: list[Any]
+
+    def __post_init__(self) -> None:
+        """Reject anything but counts."""
+        if not all(type(it) is int and 0 <= it <= _NUMBER_MAX for row in self.groups for it in row):
+            raise ValueError("a load must fit in 64 bits")

@@ -78,6 +78,8 @@ class GroupHealth:
     replicas: tuple[ReplicaHealth, ...]
     #: The node that leads a shard group whenever it is fit to.
     planned_leader: str | None = None
+    #: The estimated load on its leader, in percent of a processor; `None` while it is unknown.
+    load: float | None = None
 
 
 @dataclass(frozen=True, slots=True)

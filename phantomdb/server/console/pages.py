@@ -232,7 +232,7 @@ async def _balancing(sources: Sources, _: Advisor) -> Json:
         "plan": partial(sources.route, "/v1/scale/plan"),
         "decisions": partial(sources.route, "/v1/decisions"),
     }
-    return await gather(reads) | {"job": sources.job()}
+    return await gather(reads) | {"job": sources.job(), "groups": sources.cluster["groups"]}
 
 
 async def _sagas(sources: Sources, advisor: Advisor) -> Json:

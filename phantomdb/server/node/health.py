@@ -287,7 +287,9 @@ class NodeHealth:
                 if node in names
             )
             leader = names.get(leaders.get(number, 0))
-            groups.append(GroupHealth(number, leader, term, replicas, planned.get(number)))
+            load = self._survey.loads.current(number)
+            percent = round(load.of_leader, 1) if load else None
+            groups.append(GroupHealth(number, leader, term, replicas, planned.get(number), percent))
         return tuple(groups)
 
 

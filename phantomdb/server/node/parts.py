@@ -43,7 +43,7 @@ from phantomdb.control.transactions.prepared.service import PreparedTransactions
 from phantomdb.control.transactions.service import TransactionService
 from phantomdb.core import Node, Reactor
 from phantomdb.core.events import LinkDown, LinkUp
-from phantomdb.core.messages import RECOVERY, NodeReport
+from phantomdb.core.messages import LEVEL_1, RECOVERY, NodeReport
 from phantomdb.core.messages.catalog import CATALOG_BARRIERS
 from phantomdb.core.messages.search import SEARCH
 from phantomdb.server.admin.changes.recent import read_recent
@@ -122,7 +122,13 @@ class Parts:
         self.switcher = Switcher(node, roster, self.configured)
         self.event_history = EventHistory(node, roster)
         survey = Survey(
-            node, self.membership, self._reports, roster, self.configured, links=self.links
+            node,
+            self.membership,
+            self._reports,
+            roster,
+            self.configured,
+            links=self.links,
+            balance_after_s=settings.balance_after_s,
         )
         self.shards = ShardServices(survey, roster, self._publish)
         self._primary_region = PrimaryRegion(survey, self.switcher)
@@ -251,6 +257,7 @@ class Parts:
         )
         functions.add(SubscriptionCalls(self._subscriptions, self.membership.has_feature).handlers)
         control.on_repair_message = partial(self.repairs.peers.on_message, nursery)
+        control.on_load_report = self.shards.loads.heard
         control.on_link_report = self._detours.on_report
         control.on_activity_message = partial(self._activity.on_message, nursery)
         control.on_search_message = partial(self._search_peers.on_message, nursery)
@@ -291,6 +298,7 @@ class Parts:
         nursery.start_soon(self.links.run)
         nursery.start_soon(self._detours.run)
         nursery.start_soon(self._reports.run, lambda: self.links.connected)
+        nursery.start_soon(self.shards.loads.run, partial(self.links.reading, LEVEL_1))
         nursery.start_soon(self.scaling.monitor.run)
         self.shards.start_replicas(nursery)
         house = Housekeeper(self.membership, self._orphaned_schemas)

@@ -63,6 +63,7 @@ class ShardServices:
         self._roster = roster
         self._publish = publish
         self.groups = ShardGroups(node, store, survey)
+        self.loads = survey.loads
         self.operations = Operations(survey)
         self._reconciler = Reconciler(node, store, survey.hosts, roster.is_stopping, survey.damage)
         self._rows, self._founding, self._replicas = _Wakeup(), _Wakeup(), _Wakeup()

@@ -52,7 +52,7 @@ pub use incidents::{Incident, IncidentCounts, Incidents};
 pub use iter::{History, Iter, Version, VersionIter, Writes};
 pub use key::{KeySpan, OpKind};
 pub use options::{EngineOptions, FilterPrefix, Keyspace, KeyspaceOptions, Source, disk_reserve};
-pub use stats::Stats;
+pub use stats::{Stats, keys_read_by_thread};
 pub use visibility::Visibility;
 
 /// A key range: `start` is inclusive, `end` exclusive, and `None` unbounded. In a versioned

@@ -1,7 +1,18 @@
 //! The engine's counters, and the statistics that `Engine::stats`
 //! returns.
 
+use std::cell::Cell;
+
 use phantom_base::sync::AtomicU64;
+
+thread_local! {
+    pub(crate) static KEYS_READ: Cell<u64> = const { Cell::new(0) };
+}
+
+/// The calling thread's share of `Stats::keys_read`, over all engines. A scan counts when it is dropped.
+pub fn keys_read_by_thread() -> u64 {
+    KEYS_READ.get()
+}
 
 #[derive(Default)]
 pub(crate) struct Counters {

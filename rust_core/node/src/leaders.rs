@@ -15,7 +15,7 @@ use phantom_replication::{Refused, Replication};
 use phantom_runtime::Mailbox;
 use phantom_txn::leader::work::{Fragment, Origin};
 use phantom_txn::leader::{
-    Context, Effect, GroupLeader, Input, Replica, RequestId, Shared, TaskOutput,
+    Context, Effect, GroupLeader, Input, Load, Replica, RequestId, Shared, Task, TaskOutput, Turn,
 };
 
 /// A worker's result, with its group and request.
@@ -52,6 +52,38 @@ impl Leaders {
     /// The leader state of a group, if there is any, and the state that all leaders share.
     pub fn get(&self, group: GroupId) -> Option<(&GroupLeader, &Shared)> {
         Some((self.groups.get(&group)?, &self.shared))
+    }
+
+    /// `Load::of` for each group that is led here, as big-endian numbers.
+    pub fn loads(&self) -> Vec<u8> {
+        self.groups
+            .all()
+            .values()
+            .filter_map(Load::of)
+            .flatten()
+            .flat_map(u64::to_be_bytes)
+            .collect()
+    }
+
+    /// Wraps a leader's task for a worker. Each call runs a turn, and returns whether another must follow.
+    pub fn turns_of(
+        &self,
+        group: GroupId,
+        request: RequestId,
+        task: Task,
+    ) -> impl FnMut() -> bool + use<> {
+        let keys = self.groups.get(&group).map(|it| it.load.keys.clone()).unwrap_or_default();
+        let (worked, mut task) = (self.worked.clone(), Some(task));
+        move || {
+            let before = phantom_lsm::keys_read_by_thread();
+            let turn = task.take().expect("the job has not ended").turn();
+            keys.add_since(before);
+            match turn {
+                Turn::Again(rest) => task = Some(rest),
+                Turn::Done(done) => worked.post((group, request, done)),
+            }
+            task.is_some()
+        }
     }
 
     /// How often the state of a leader has been looked up or iterated over.
@@ -110,7 +142,9 @@ impl Leaders {
             return;
         };
         let (was_busy, before) = (leader.count() > 0, leader.next_deadline());
+        let keys = phantom_lsm::keys_read_by_thread();
         leader.step(input, &mut context);
+        leader.load.keys.add_since(keys);
         let after = leader.next_deadline().filter(|_| !leader.is_idle());
         if after != before {
             if let Some(at) = before {

@@ -221,6 +221,10 @@ impl Reactor {
         self.say(Command::ShardSizes(token));
     }
 
+    fn leader_loads(&self, token: u64) {
+        self.say(Command::LeaderLoads(token));
+    }
+
     fn statement_statistics(&self, token: u64, resets: bool) {
         self.say(Command::StatementStatistics(token, resets));
     }

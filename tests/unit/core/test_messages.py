@@ -74,6 +74,7 @@ def test_message_tags_are_stable() -> None:
         "LinkProbe": 13,
         "Splice": 14,
         "Spliced": 15,
+        "LoadReport": 16,
         "Join": 30,
         "Welcome": 31,
         "NodeListUpdate": 32,

@@ -2,7 +2,7 @@
 
 Every decision is a conditional write of the job's row, so a deposed leader changes nothing, and a
 new one continues from the row. Repairs, missing copies and balancing for a new node start by
-themselves, once the nodes' conditions have settled.
+themselves, once the nodes' conditions have settled. So does the relief of a node that stays hot.
 """
 
 import logging
@@ -19,8 +19,9 @@ from phantomdb.control.cluster.nodes import NodeState
 from phantomdb.control.sharding import jobs
 from phantomdb.control.sharding.jobs import ClusterState, Job, Progress, Rebalancing
 from phantomdb.control.sharding.placement import Condition, Hosts, has_quorum
-from phantomdb.control.sharding.planner import Rules
+from phantomdb.control.sharding.planner import Move, Rules
 from phantomdb.control.sharding.rebalancing.survey import Survey
+from phantomdb.control.sharding.relief import HotNodes, relieve
 
 logger = logging.getLogger("phantomdb.cluster.rebalancing.controller")
 
@@ -58,12 +59,15 @@ class Controller:
         self._declined: object = None
         #: The nodes' last conditions, and when they last changed and first changed.
         self._basis, self._changed_at, self._unsettled_at = "", 0.0, 0.0
+        self._hot = HotNodes(survey.loads.balance_after_s)
+        self._load_round = 0
 
     async def step(self) -> None:
         """Decide once, if this node leads. Raises as `Node.write_rows` does."""
         survey = self._survey
         # Every node notes the changes, so that a new leader does not start the wait again.
         is_settled = self._is_settled(survey.hosts())
+        due = self._due_for_relief()
         if survey.node.group(SYSTEM_GROUP).leader != survey.node.id or not survey.can_move_copies():
             return
         state, is_held = survey.store.state, survey.configured.known.is_paused
@@ -72,6 +76,8 @@ class Controller:
         inputs = self._basis, labelled, shards, is_held
         may_start = is_settled and inputs != self._declined and not (state.is_paused or is_held)
         if not (state.running or state.leaving or may_start):
+            if due and is_settled and not (state.is_paused or is_held):
+                await self._relieve(due)
             return
         cluster = await survey.look()
         state = survey.store.state
@@ -82,6 +88,33 @@ class Controller:
                 await self._advance(state, job, cluster)
             elif not await self._start(state, cluster, may_balance=may_start) and may_start:
                 self._declined = inputs
+
+    def _due_for_relief(self) -> set[int]:
+        """Return the nodes that have stayed hot, once for each round of load reports."""
+        survey = self._survey
+        if survey.store.state.running:
+            # The loads are about to change, so the wait starts again.
+            return self._hot.observe((), trio.current_time())
+        if not survey.loads.balance_after_s or survey.loads.rounds == self._load_round:
+            return set()
+        self._load_round = survey.loads.rounds
+        return self._hot.observe(survey.hot_nodes(), trio.current_time())
+
+    async def _relieve(self, due: set[int]) -> None:
+        cluster = await self._survey.look()
+        state = self._survey.store.state
+        staying = state.pinned.union(*self._survey.damage().values())
+        if not (state.running or state.is_paused) and (moves := relieve(cluster, due, staying)):
+            with suppress(Conflict):
+                await self._begin(state, cluster, moves, None)
+
+    async def _begin(
+        self, state: Rebalancing, cluster: ClusterState, moves: list[Move], rules: Rules | None
+    ) -> None:
+        state = jobs.begin(state, cluster, moves, rules, AUTOMATIC)
+        assert state.job is not None, "begin() creates a job"
+        await self._survey.commit(self._survey.store.writes(state), decision_of(state.job))
+        logger.info("job_started %s", [state.job.id, state.job.kind, len(moves)])
 
     def _is_settled(self, hosts: Hosts) -> bool:
         now = trio.current_time()
@@ -131,10 +164,7 @@ class Controller:
         balances = may_balance and not state.is_paused and not up <= self._balanced(state)
         rules = Rules(balances=balances)
         if moves := cluster.plan(rules):
-            state = jobs.begin(state, cluster, moves, rules, AUTOMATIC)
-            assert state.job is not None, "begin() creates a job"
-            await self._survey.commit(self._survey.store.writes(state), decision_of(state.job))
-            logger.info("job_started %s", [state.job.id, state.job.kind, len(moves)])
+            await self._begin(state, cluster, moves, rules)
             return True
         if balances and has_quorum(self._survey.membership.nodes.live, hosts):
             state = self._noting_balance(state, cluster, is_balanced=True)

@@ -6,6 +6,7 @@ from dataclasses import replace
 
 from phantomdb.base.groups import ROWS_GROUP
 from phantomdb.control.sharding.jobs import ClusterState, Job, Progress
+from phantomdb.control.sharding.load import NodeLoads
 from phantomdb.control.sharding.placement import Condition
 from phantomdb.control.sharding.planner import Move, apply
 from phantomdb.control.sharding.policy import members
@@ -41,6 +42,7 @@ def describe_nodes(survey: Survey, cluster: ClusterState, moves: Sequence[Move])
             sizes[node] += cluster.sizes.get(placement.group, 0)
     leaders = survey.leaders()
     leads = Counter(leaders.get(it.group) for it in shards)
+    loads = NodeLoads(cluster.hosts, shards, survey.loads.last).by_node if survey.loads.last else {}
     return [
         {
             "name": host.name,
@@ -50,6 +52,7 @@ def describe_nodes(survey: Survey, cluster: ClusterState, moves: Sequence[Move])
             "leaders": leads[host.id],
             "size_bytes": sizes[host.id],
             "planned_copies": planned[host.id],
+            "load": round(loads[host.id], 1) if host.id in loads else None,
         }
         for host in cluster.hosts.values()
         if host.condition is not Condition.REMOVED or copies[host.id]

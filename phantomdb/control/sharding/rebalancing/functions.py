@@ -228,7 +228,7 @@ class ClusterFunctions:
                 raise Refused("one of the nodes has been removed")
             return single_move(cluster, group, source, target)
 
-        await self._operations.run(call.role, choose)
+        await self._operations.run(call.role, choose, pins=True)
         return Result()
 
     async def _move_schema(self, call: CallWanted) -> Result:
@@ -251,7 +251,7 @@ class ClusterFunctions:
             lead = Move(group, Kind.LEAD, placement.leader, target, f"{call.role} has asked for it")
             return [*(it for it in moves if it.kind is not Kind.LEAD), lead]
 
-        await self._operations.run(call.role, choose)
+        await self._operations.run(call.role, choose, pins=True)
         return Result()
 
     async def _drain(self, call: CallWanted) -> Result:

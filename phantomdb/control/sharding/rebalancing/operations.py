@@ -69,7 +69,8 @@ class Operations:
         """
 
         async def act(state: Rebalancing, cluster: ClusterState) -> Job | None:
-            resumed = replace(state, is_paused=False)
+            pinned = frozenset() if rules.balances else state.pinned
+            resumed = replace(state, is_paused=False, pinned=pinned)
             if job := state.running:
                 if job.rules and rules.balances and job.rules != rules:
                     resumed = replace(resumed, job=replace(job, rules=rules, basis=""))
@@ -84,14 +85,21 @@ class Operations:
 
         return await self._attempt(act)
 
-    async def run(self, author: str, choose: Callable[[ClusterState], list[Move]]) -> list[Move]:
-        """Carry out and return the moves that `choose` returns, after any running job."""
+    async def run(
+        self, author: str, choose: Callable[[ClusterState], list[Move]], *, pins: bool = False
+    ) -> list[Move]:
+        """Carry out and return the moves that `choose` returns, after any running job.
+
+        With `pins`, balancing by load then leaves their groups where they are.
+        """
 
         async def act(state: Rebalancing, cluster: ClusterState) -> Job | None:
             if job := state.running:
                 hint = "Wait with citus_rebalance_wait(), or cancel it with citus_rebalance_stop()."
                 raise Refused(f"job {job.id} is moving shards", hint=hint)
             moves = choose(cluster)
+            if pins:
+                state = replace(state, pinned=state.pinned | {it.group for it in moves})
             return (
                 await self._begin(jobs.begin(state, cluster, moves, None, author))
                 if moves

@@ -21,8 +21,10 @@ from phantomdb.control.cluster.membership import Membership
 from phantomdb.control.cluster.nodes import NodeEntry, NodeState
 from phantomdb.control.cluster.reports import Reports
 from phantomdb.control.sharding.jobs import ClusterState
+from phantomdb.control.sharding.load import HOT, NodeLoads
 from phantomdb.control.sharding.placement import Condition, Host, Hosts
 from phantomdb.control.sharding.policy import catalog_copies, spare_voters
+from phantomdb.control.sharding.rebalancing.loads import Loads
 from phantomdb.control.sharding.store import PlacementStore
 from phantomdb.core import Node, messages
 from phantomdb.core.profile import check_setting
@@ -47,11 +49,13 @@ class Survey:
         configured: Configured,
         *,
         links: Links,
+        balance_after_s: float = 0,
     ) -> None:
         self.node = node
         self.store = PlacementStore(node)
         self.membership = membership
         self.reports = reports
+        self.loads = Loads(node, reports, balance_after_s)
         self.configured = configured
         self._roster = roster
         self._links = links
@@ -97,6 +101,12 @@ class Survey:
                 return None
             spare.append(spare_voters(reported.members.voters, working))
         return max(0, min(spare))
+
+    def hot_nodes(self) -> set[int]:
+        """Return the nodes whose load is well above the mean; none while any load is unknown."""
+        if self.used is None or not all(map(self.loads.current, (ROWS_GROUP, *self.used))):
+            return set()
+        return NodeLoads(self.hosts(), self.store.placements.values(), self.loads.last).above(HOT)
 
     def can_move_copies(self) -> bool:
         """Whether every member's release can change a group's members."""
@@ -204,6 +214,7 @@ class Survey:
             dict(sizes),
             self.excused(),
             self.store.state.policy,
+            dict(self.loads.last) if self.loads.balance_after_s else {},
         )
 
     async def commit(

@@ -6,7 +6,7 @@
 //!
 //! A reader notes the table's version, and then takes its timestamp and its snapshot. A slot at or
 //! below that version has had no commit in flight since, and all its earlier commits are in the
-//! snapshot. So a snapshot serves any number of reads, and readers write nothing here.
+//! snapshot. So a snapshot serves any number of reads, and readers write only a sampled count here.
 //!
 //! Each group has a `Gate`, with the end of its lease and one slot that stands for all of its keys.
 
@@ -102,13 +102,15 @@ pub struct Gate {
     /// Reads need a clock below this timestamp; 0 while the gate is closed.
     until: AtomicU64,
     all_keys: Slot,
+    /// An estimate of the reads that have passed.
+    pub reads: AtomicU64,
 }
 
 impl Gate {
     /// A closed gate.
     pub fn new(table: &Arc<KeyTable>) -> Arc<Self> {
         let (table, all_keys) = (Arc::clone(table), Slot::default());
-        Arc::new(Self { table, until: AtomicU64::new(0), all_keys })
+        Arc::new(Self { table, until: AtomicU64::new(0), all_keys, reads: AtomicU64::new(0) })
     }
 
     /// Admits reads while the clock is below `until`. All commits that are not applied must be raised.

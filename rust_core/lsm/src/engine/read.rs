@@ -484,6 +484,7 @@ impl Tree for Inner {
 
     fn count_keys(&self, keys: u64) {
         self.counters.keys_read.fetch_add(keys, Ordering::Relaxed);
+        crate::stats::KEYS_READ.with(|count| count.set(count.get() + keys));
     }
 
     fn is_detached(&self, seq: u64) -> bool {

@@ -120,6 +120,11 @@ impl NodeCore {
         self.catalog.encode_shard_sizes()
     }
 
+    /// The counts of work of the groups that this node leads.
+    pub fn leader_loads(&self) -> Vec<u8> {
+        self.leaders.loads()
+    }
+
     /// The age of the oldest pending disk call; 0 if there is none.
     pub fn disk_waits_ns(&self) -> Nanos {
         self.disk.pending.oldest()

@@ -14,7 +14,7 @@
 
 use phantom_base::panics::contain;
 use phantom_base::read_gate::{Gate, KeyTable, Raised, Version};
-use phantom_base::sync::Arc;
+use phantom_base::sync::{Arc, Ordering};
 use phantom_base::{Clock, GroupId, Map, SecureRandom, Term, Timestamp, mark, mutant};
 use phantom_exec::StoredRow;
 use phantom_lsm::{Cached, Engine};
@@ -32,6 +32,9 @@ use crate::catalog::Catalog;
 
 /// The slots for the keys of commits in flight. A thousand such keys send one read in 16 to a leader.
 pub const KEY_SLOTS: usize = 1 << 14;
+/// Only every so many reads are counted, so that threads seldom write to a gate. It is prime, because clients often
+/// visit shards in turn.
+const READS_PER_COUNT: u64 = 61;
 
 impl GroupLeader {
     /// The gate, if this node has session threads and leads the group in `term`, ready for reads.
@@ -72,6 +75,7 @@ pub struct LeaseReads {
     clock: Option<Arc<dyn Clock>>,
     random: SecureRandom,
     snapshot: Option<Snapshot>,
+    reads: u64,
 }
 
 /// The rows as of one moment. Reads share it, so that they seldom take the node's locks.
@@ -94,6 +98,7 @@ impl LeaseReads {
             clock: leaders.clock.clone(),
             random: SecureRandom::drawn(&mut leaders.random),
             snapshot: None,
+            reads: 0,
         })
     }
 
@@ -134,6 +139,10 @@ impl LeaseReads {
         if !self.keys.is_current(key, *version) || !gate.admits(now, *version) {
             mark!("a_gate_refuses_a_read");
             return None;
+        }
+        self.reads += 1;
+        if self.reads.is_multiple_of(READS_PER_COUNT) {
+            gate.reads.fetch_add(READS_PER_COUNT, Ordering::Relaxed);
         }
         let name = (group, table.oid, table.version);
         let known = readers.iter().position(|(of, _)| *of == name);

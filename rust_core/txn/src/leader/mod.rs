@@ -49,6 +49,7 @@ mod free_space;
 mod inputs;
 mod large_rows;
 mod lease_reads;
+mod load;
 mod pieces;
 mod point;
 pub(crate) mod proxies;
@@ -83,6 +84,7 @@ pub use commit::{ENTRY_BYTES_MAX, unknown_outcome};
 pub use free_space::{FullDisk, NoSpace};
 pub use inputs::{Context, Effect, Input, Refusal, Replica};
 pub use lease_reads::{KEY_SLOTS, LeaseReads, ReadClock};
+pub use load::{KeyCount, Load};
 pub(crate) use query_inputs::{hidden_keys, read_parameters, use_local_names};
 use requests::Requests;
 use shards::Shards;
@@ -161,6 +163,8 @@ pub struct GroupLeader {
     shards: Shards,
     /// Set from the first term on, if the node has session threads.
     read_gate: Option<Arc<Gate>>,
+    /// The work that it has done.
+    pub load: Load,
 }
 
 impl GroupLeader {
@@ -188,6 +192,7 @@ impl GroupLeader {
             may_have_pieces: false,
             shards: Shards::default(),
             read_gate: None,
+            load: Load::default(),
         }
     }
 
@@ -293,6 +298,7 @@ impl GroupLeader {
         if !self.leads() && staleness.is_none() {
             return self.not_leader(context, origin);
         }
+        self.load.requests += 1;
         if self.try_answer_at_once(context, origin, &fragment) {
             return;
         }

@@ -19,7 +19,7 @@ use phantom_txn::gateway::wire::{self, envelope};
 use phantom_txn::gateway::{FlowEvent, message_bytes_max};
 use phantom_txn::heavy::Waiter;
 use phantom_txn::leader::work::{FlowId, Origin, PartState, Reply, ShardReply, ToLeader};
-use phantom_txn::leader::{self, Input, RequestId, Turn};
+use phantom_txn::leader::{self, Input, RequestId};
 use phantom_txn::span::is_fragment_message;
 
 pub use self::announcements::Announcements;
@@ -77,15 +77,8 @@ impl NodeCore {
             leader::Effect::Resolve(group) => _ = self.leaders.propose(replication, group, None),
             leader::Effect::Hurry(group) => replication.hurry(group),
             leader::Effect::Work(group, request, task) => {
-                let worked = self.leaders.worked.clone();
-                let (pool, mut task) = (task.pool(), Some(task));
-                let mut turns = move || {
-                    match task.take().expect("the job has not ended").turn() {
-                        Turn::Again(rest) => task = Some(rest),
-                        Turn::Done(done) => worked.post((group, request, done)),
-                    }
-                    task.is_some()
-                };
+                let pool = task.pool();
+                let mut turns = self.leaders.turns_of(group, request, task);
                 match pool {
                     Some(pool) => self.runtime.submit_turns_to(pool, Box::new(turns)),
                     None => while turns() {},

@@ -1,0 +1,105 @@
+"""Measures the groups that this node leads, and keeps the loads that all leaders report.
+
+Loads have a message of their own, because the reports of groups are cheap only while they repeat.
+"""
+
+from collections import deque
+from collections.abc import Callable, Collection, Mapping
+
+import trio
+
+from phantomdb.control.cluster.reports import Reports
+from phantomdb.control.sharding.load import Load
+from phantomdb.core import Node, messages
+from phantomdb.core.messages import LoadReport
+
+#: The interval between reports. A short `--balance-after-s` lowers it, down to the next.
+REPORT_S = 10.0
+_REPORT_S_MIN = 0.5
+#: A load is the mean over this many intervals.
+_INTERVALS = 6
+_STALE_S = 3 * REPORT_S
+
+#: A group's requests, keys read and bytes written so far.
+Counts = tuple[int, int, int]
+
+
+class Rates:
+    """Turns the counts of leaders into rates. A new term has none until its second reading."""
+
+    def __init__(self) -> None:
+        self._readings: dict[tuple[int, int], deque[tuple[float, Counts]]] = {}
+
+    def report(self, counts: Mapping[tuple[int, int], Counts], now: float) -> LoadReport:
+        """Take the counts by group and term, and return their rates."""
+        self._readings = {it: self._readings.get(it, deque(maxlen=_INTERVALS)) for it in counts}
+        groups = []
+        for leader, readings in self._readings.items():
+            if readings:
+                then, before = readings[0]
+                pairs = zip(before, counts[leader], strict=True)
+                rates = (round(max(new - old, 0) / (now - then)) for old, new in pairs)
+                groups.append([*leader, *rates])
+            readings.append((now, counts[leader]))
+        return LoadReport(groups)
+
+
+class Loads:
+    """One node's knowledge of all groups' loads."""
+
+    def __init__(self, node: Node, reports: Reports, balance_after_s: float) -> None:
+        self._node = node
+        self._reports = reports
+        #: How long a node must be hot before it is relieved; 0 if loads decide no placement.
+        self.balance_after_s = balance_after_s
+        #: The last load of each group, even from a former leader.
+        self.last: dict[int, Load] = {}
+        #: The term of that load, and when it came.
+        self._heard: dict[int, tuple[int, float]] = {}
+        #: The number of this node's reports.
+        self.rounds = 0
+
+    async def run(self, peers: Callable[[], Collection[int]]) -> None:
+        """Report to `peers` until cancelled."""
+        node, rates = self._node, Rates()
+        interval_s = min(self.balance_after_s / _INTERVALS, REPORT_S) or REPORT_S
+        while True:
+            counts = {
+                (group, term): (requests, keys, status.position)
+                for group, term, requests, keys in await node.leader_loads()
+                if (status := node.find_group(group))
+            }
+            report = rates.report(counts, trio.current_time())
+            self.heard(node.id, report)
+            self.rounds += 1
+            encoded = messages.encode(report)
+            for peer in peers() if report.groups else ():
+                node.send_control(peer, encoded)
+            await trio.sleep(max(interval_s, _REPORT_S_MIN))
+
+    def heard(self, leader: int, report: LoadReport) -> None:
+        """Store a leader's loads. Raises `ValueError` if they are invalid."""
+        for group, term, requests, keys, written_bytes, *_ in report.groups:
+            if self._is_leader(group, term):
+                self.last[group] = Load(leader, requests, keys, written_bytes)
+                self._heard[group] = term, trio.current_time()
+
+    def _is_leader(self, group: int, term: int) -> bool:
+        reported = self._reports.groups.get(group)
+        return reported is not None and reported.led.term == term
+
+    def current(self, group: int) -> Load | None:
+        """Return a group's load, unless its leader is new, is silent, or runs an older release."""
+        if group not in self._heard:
+            return None
+        term, heard_at = self._heard[group]
+        is_current = self._is_leader(group, term) and trio.current_time() - heard_at < _STALE_S
+        return self.last[group] if is_current else None
+
+    def of_own_replicas(self) -> float:
+        """Return this node's load."""
+        return sum(
+            load.of_leader if group.leader == self._node.id else load.of_follower
+            for group in self._node.status()
+            if (load := self.last.get(group.id))
+        )

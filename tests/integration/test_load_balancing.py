@@ -1,0 +1,67 @@
+"""Real nodes measure the load of their groups, and move hot leaders apart."""
+
+import os
+
+import pytest
+from kit.availability import command
+from kit.cluster import LOOK_S, ROWS_GROUP, running_cluster, session, wait_until
+from kit.console import fetch
+from kit.rebalancing import wait_moved
+from kit.spread import distribute, shard_of, wait_spread
+from kit.steady import settled
+
+from phantomdb.client import view
+from phantomdb.tools.processes import COMMAND
+
+EAGER = (*COMMAND, "--balance-after-s", "3")
+pytestmark = pytest.mark.slow
+
+
+def busiest(node):
+    return sorted(view.ask(node.admin, LOOK_S).groups, key=lambda it: -(it.load or 0))
+
+
+def test_three_hot_shards_of_one_node_end_on_three(tmp_path):
+    with running_cluster(tmp_path, command=EAGER) as cluster, session(cluster.nodes[0]) as db:
+        node = cluster.nodes[0]
+        db.execute("CREATE TABLE t (k int PRIMARY KEY, v bytea)")
+        distribute(db, "t", "k", shards=9)
+        wait_spread(cluster)
+        keys = sorted({shard_of(db, "t", key): key for key in range(100)}.items())
+        shards = view.ask(node.admin, LOOK_S).shard_groups
+        hot = {it.id: key for it, (_, key) in zip(shards, keys, strict=True) if it.leader == "n2"}
+        upsert = "INSERT INTO t VALUES ($1, $2) ON CONFLICT (k) DO UPDATE SET v = excluded.v"
+
+        def has_spread():
+            for key in hot.values():
+                settled(lambda key=key: db.execute(upsert, (key, os.urandom(300_000))))
+            return len({it.leader for it in busiest(node)[:3] if it.id in hot and it.load}) == 3
+
+        wait_until(node, "the hot shards have three leaders", has_spread, seconds=120)
+        page = fetch(node, "/ui/balancing")[1]
+        assert "No group is under load" not in page
+        assert "the load of n2 is" in page
+        assert {it["action"] for it in wait_moved(node)["job"]["moves"]} == {"lead"}
+
+
+@pytest.mark.timed
+@pytest.mark.parametrize("threads", ["0", "2"])
+@pytest.mark.parametrize(("condition", "repeats"), [("k = 7", 200), ("k % 2 = 7", 1)])
+def test_reads_by_key_and_scans_both_count(tmp_path, threads, condition, repeats):
+    options = (*COMMAND, "--balance-after-s", "12", "--session-threads", threads)
+    with running_cluster(tmp_path, nodes=1, command=options) as cluster:
+        [node] = cluster.nodes
+        with session(node) as db:
+            db.execute("CREATE TABLE t (k int PRIMARY KEY)")
+            db.execute("INSERT INTO t SELECT generate_series(1, 30000)")
+            wait_until(node, "the insert counts", lambda: busiest(node)[0].load)
+            wait_until(node, "the insert no longer counts", lambda: not busiest(node)[0].load)
+
+            def is_loaded():
+                for _ in range(repeats):
+                    db.execute(f"SELECT k FROM t WHERE {condition}", prepare=True)
+                return busiest(node)[0].load > 0.5
+
+            wait_until(node, "the reads count", is_loaded)
+            assert busiest(node)[0].id == ROWS_GROUP
+            assert "busiest groups" in command(node, "status").stdout
