@@ -20,6 +20,7 @@ from typing import Any
 import psycopg
 import pytest
 from kit.cluster import ROWS_GROUP, leader_of, running_cluster, session, wait_caught_up, wait_until
+from kit.damage import verify
 from kit.steady import settled
 
 from phantomdb.server.node.world import RealWorld
@@ -112,12 +113,16 @@ class Patient:
         try:
             node.wait_ready()
             with session(node) as db:
-                return ask(db, damaged)
+                outcome = ask(db, damaged)
+            # Only a scrub reads the blocks of relations that no question needs.
+            is_found = outcome == "right" and names(str(verify(node, "--only", "files")), damaged)
         except (NodeFailed, psycopg.OperationalError):
             # The node exited by itself, during startup or during the query.
             assert node.wait_stopped() == EXIT_DAMAGED, node.log_tail()
             assert names(node.log_tail(), damaged), node.log_tail()
             return "refused"
+        else:
+            return "scrubbed" if is_found else outcome
         finally:
             node.stop()
 

@@ -190,7 +190,8 @@ def table(data: bytes, file: int) -> None:
         crc,
     ) = fields
     assert form in (1, 2)
-    assert (flags, number, zero) == (0, file, 0)
+    assert flags in (0, 1)
+    assert (number, zero) == (file, 0)
     assert crc == crc32c(footer[:60])
     assert filter_at + filter_len == index_at
     assert index_at + index_len == last_at

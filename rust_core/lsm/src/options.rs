@@ -81,6 +81,10 @@ pub struct EngineOptions {
     pub prefix_bytes: usize,
     /// Lets scans of versioned keyspaces skip the tables that lack their prefix.
     pub filter_prefix: Option<FilterPrefix>,
+    /// Whether versioned keys that differ in their first eight bytes, their *section*, never share
+    /// a data block. A lost block then fails only the reads of its own section. Logical keys
+    /// must be at least that long.
+    pub has_sections: bool,
     /// The target size in bytes of the base level, the first in use below level 0. Each further
     /// level is up to ten times as large.
     pub level_bytes: u64,
@@ -138,6 +142,7 @@ impl EngineOptions {
             ingest_bytes: 256 << 10,
             prefix_bytes: 8,
             filter_prefix: None,
+            has_sections: false,
             level_bytes: 64 << 20,
             l0_compact: 4,
             l0_max: 24,

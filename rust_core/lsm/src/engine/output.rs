@@ -125,6 +125,7 @@ impl Inner {
             self.options.block_bytes,
         )
         .map(|it| it.with_prefixes(self.options.filter_prefix.filter(|_| options.versioned)))
+        .map(|it| it.with_sections(self.options.has_sections && options.versioned))
         .map_err(|e| write_failed(&e))
     }
 

@@ -227,10 +227,11 @@ impl Engine {
         let memtables = memtables.filter(|it| is_new(it.lists[keyspace].newest()));
         let mut sources: Vec<_> =
             memtables.map(|it| Source::Mem(MemCursor::new(it.clone(), keyspace))).collect();
-        for (_, run) in view.levels[keyspace].runs() {
-            sources.push(Source::Level(LevelCursor::uncached(run.slice(span), above)));
-        }
+        let runs = view.levels[keyspace].runs().map(move |(_, run)| run.slice(span));
         let span = Span { start: Some(span.0), end: Some(span.1) };
+        for run in runs {
+            sources.push(Source::Level(LevelCursor::uncached(run, above).for_span(span)));
+        }
         add_aside(&mut sources, view.levels[keyspace].aside.iter(), span, |run| {
             LevelCursor::uncached(run, above)
         });
@@ -246,7 +247,8 @@ fn add_aside<'a>(
     open: impl Fn(Run) -> LevelCursor,
 ) {
     for aside in tables {
-        let cursors = aside.gaps_within(span).map(|gap| open(aside.run()).limited_to(gap));
+        let cursors =
+            aside.gaps_within(span).map(|gap| open(aside.run()).for_span(span).limited_to(gap));
         sources.extend(cursors.map(Source::Level));
     }
 }
@@ -506,7 +508,7 @@ impl Tree for Inner {
         }
 
         for (run, inside) in self.runs_within(&view.levels[keyspace], span, Access::Fill) {
-            sources.push(Source::Level(LevelCursor::cached(run.clone(), inside)));
+            sources.push(Source::Level(LevelCursor::cached(run.clone(), inside).for_span(span)));
         }
         let start = span.start.unwrap_or_default();
         let aside = view.levels[keyspace].aside.iter().filter(|it| {

@@ -3,7 +3,7 @@
 
 use std::ops::Range;
 
-use crate::table::{Access, TableCursor};
+use crate::table::{Access, Sections, TableCursor};
 use crate::version::Run;
 use crate::{Result, Span, key};
 
@@ -16,6 +16,7 @@ pub(crate) struct LevelCursor {
     access: Access,
     open: Option<(usize, TableCursor)>,
     limits: Option<Box<Limits>>,
+    sections: Sections,
 }
 
 /// The span that a cursor stays in.
@@ -33,21 +34,41 @@ impl Limits {
 impl LevelCursor {
     /// A cursor over some tables of a run, which fills the caches.
     pub fn cached(run: Run, range: Range<usize>) -> Self {
-        Self { run, range, above: None, access: Access::Fill, open: None, limits: None }
+        Self {
+            run,
+            range,
+            above: None,
+            access: Access::Fill,
+            open: None,
+            limits: None,
+            sections: Sections::ALL,
+        }
     }
 
     /// A cursor over a whole run, which leaves the caches unchanged.
     pub fn uncached(run: Run, above: Option<u64>) -> Self {
-        Self { range: 0..run.len(), run, above, access: Access::Pass, open: None, limits: None }
+        Self {
+            range: 0..run.len(),
+            run,
+            above,
+            access: Access::Pass,
+            open: None,
+            limits: None,
+            sections: Sections::ALL,
+        }
+    }
+
+    /// Lets the cursor end at the blocks of sections outside a span. It hides no other entries.
+    pub fn for_span(mut self, span: Span<'_>) -> Self {
+        self.sections = self.sections.within(span);
+        self
     }
 
     /// Hides all entries outside a span, and reads no block that the index places outside it.
-    ///
-    /// An index has only last keys, so the first block that ends beyond the span is still read.
     pub fn limited_to(self, span: Span<'_>) -> Self {
         let start = span.start.unwrap_or_default().to_vec();
         let end = span.end.map(<[u8]>::to_vec);
-        Self { limits: Some(Box::new(Limits { start, end })), ..self }
+        Self { limits: Some(Box::new(Limits { start, end })), ..self.for_span(span) }
     }
 
     #[inline]
@@ -71,6 +92,7 @@ impl LevelCursor {
             if let Some(at) = at {
                 let table = self.run.get(at).expect("the position is within the run");
                 let mut cursor = TableCursor::open(table.clone(), self.access)?;
+                cursor.set_sections(self.sections)?;
                 if let Some(limits) = &self.limits {
                     cursor.set_floor(&limits.start);
                 }

@@ -17,6 +17,7 @@ use super::bloom;
 use super::footer::{Footer, Properties};
 use super::index::{self, BlockAt};
 use super::partition::PartitionAt;
+use super::sections::section_of;
 use crate::{FilterPrefix, key};
 
 /// Bytes that are collected before they are written.
@@ -34,6 +35,7 @@ pub(crate) struct TableBuilder {
     block_bytes: usize,
     block: BlockBuilder,
     filter_prefix: Option<FilterPrefix>,
+    has_sections: bool,
     /// The index, the keys' hashes and the first data offset of the open partition.
     index: Vec<u8>,
     hashes: Vec<u64>,
@@ -72,6 +74,7 @@ impl TableBuilder {
             block_bytes,
             block: BlockBuilder::default(),
             filter_prefix: None,
+            has_sections: false,
             index: Vec::new(),
             hashes: Vec::new(),
             partition_start: 0,
@@ -91,6 +94,11 @@ impl TableBuilder {
         self.properties.has_prefixes = filter_prefix.is_some();
         self.filter_prefix = filter_prefix;
         self
+    }
+
+    /// See `EngineOptions::has_sections`.
+    pub fn with_sections(self, has_sections: bool) -> Self {
+        Self { has_sections, ..self }
     }
 
     /// Adds a key to the open partition's filter, and its prefix unless the last key has added that.
@@ -122,8 +130,9 @@ impl TableBuilder {
             "table entries are out of order"
         );
 
-        // A large value gets its own block, so that reads of its neighbours do not load it.
-        if value.len() > LARGE_VALUE_BLOCKS * self.block_bytes {
+        // A section or a large value begins a block, so that reads of its neighbours do not load it.
+        let begins_section = self.has_sections && section_of(key) != section_of(&self.last.0);
+        if begins_section || value.len() > LARGE_VALUE_BLOCKS * self.block_bytes {
             self.end_block()?;
         }
 
@@ -235,7 +244,14 @@ impl TableBuilder {
         let [filter, index] = roots;
         let properties = self.properties.encode();
         let properties = self.part(&properties);
-        let footer = Footer { file: self.file, is_partitioned, filter, index, properties };
+        let footer = Footer {
+            file: self.file,
+            is_partitioned,
+            has_sections: self.has_sections,
+            filter,
+            index,
+            properties,
+        };
         self.pending.extend_from_slice(&footer.encode());
         self.write()?;
         self.out.sync_data()?;

@@ -10,6 +10,7 @@ use super::block::Block;
 use super::index::Index;
 use super::partition::{Directory, Partition};
 use super::read_ahead::ReadAhead;
+use super::sections::{Sections, section_of};
 use super::{Access, Table};
 use crate::{Error, Result, key};
 
@@ -25,6 +26,10 @@ pub(crate) struct TableCursor {
     valid: bool,
     /// Going backward, the cursor ends before a block that has only smaller keys.
     floor: Vec<u8>,
+    /// In both directions, the cursor ends before a block of any other section.
+    sections: Sections,
+    /// The block of the open partition before which the last seek has ended for that reason.
+    stopped_at: Option<usize>,
 }
 
 /// An entry of a block.
@@ -77,12 +82,33 @@ impl TableCursor {
             place,
             valid: false,
             floor: Vec::new(),
+            sections: Sections::ALL,
+            stopped_at: None,
         })
     }
 
     /// Keeps backward steps from reading the blocks and partitions that end below a key.
     pub fn set_floor(&mut self, floor: &[u8]) {
         self.floor = floor.to_vec();
+    }
+
+    /// Keeps the cursor from reading the blocks of other sections, if the table separates them.
+    pub fn set_sections(&mut self, sections: Sections) -> Result<()> {
+        if self.table.footer()?.has_sections {
+            self.sections = sections;
+        }
+        Ok(())
+    }
+
+    /// Whether a block or a partition with this last key has nothing for a backward step.
+    fn is_below_floor(&self, last_key: &[u8]) -> bool {
+        *last_key < *self.floor || section_of(last_key) < self.sections.first
+    }
+
+    /// Ends a forward move if a block lies beyond the last section; returns whether it does.
+    fn stop_before(&mut self, i: usize) -> bool {
+        self.stopped_at = (section_of(self.index().key(i)) > self.sections.last).then_some(i);
+        self.stopped_at.is_some()
     }
 
     /// The current entry: key, tag and value.
@@ -165,6 +191,9 @@ impl TableCursor {
         if i == self.index().len() {
             return self.enter_partition(self.partition_number() + 1);
         }
+        if self.stop_before(i) {
+            return Ok(());
+        }
         let block = self.open_block(i)?;
         self.place.key.clear();
         self.read(&block, 0)
@@ -176,7 +205,7 @@ impl TableCursor {
         if i == 0 {
             return self.enter_before_partition(self.partition_number());
         }
-        if *self.index().key(i - 1) < *self.floor {
+        if self.is_below_floor(self.index().key(i - 1)) {
             return Ok(());
         }
         let block = self.open_block(i - 1)?;
@@ -194,7 +223,7 @@ impl TableCursor {
 
     fn enter_before_partition(&mut self, at: usize) -> Result<()> {
         self.valid = false;
-        if at == 0 || *self.directory.top.key(at - 1) < *self.floor {
+        if at == 0 || self.is_below_floor(self.directory.top.key(at - 1)) {
             return Ok(());
         }
         self.open_partition(at - 1)?;
@@ -213,7 +242,7 @@ impl TableCursor {
     pub fn seek(&mut self, target: &[u8], tag: u64) -> Result<()> {
         self.open_partition(self.directory.seek(target, tag))?;
         let i = self.index().seek(target, tag);
-        if i == self.index().len() {
+        if i == self.index().len() || self.stop_before(i) {
             return Ok(());
         }
         let block = self.open_block(i)?;
@@ -231,8 +260,13 @@ impl TableCursor {
 
     /// Seeks to the last entry before an internal key.
     pub fn seek_before(&mut self, target: &[u8], tag: u64) -> Result<()> {
+        self.stopped_at = None;
         self.seek(target, tag)?;
-        if self.valid { self.prev() } else { self.seek_last() }
+        match self.stopped_at {
+            Some(i) => self.enter_before(i),
+            None if self.valid => self.prev(),
+            None => self.seek_last(),
+        }
     }
 
     #[inline]

@@ -81,7 +81,7 @@ impl Table {
         TableFile { store: &self.store, number: self.file, size: self.size }
     }
 
-    fn footer(&self) -> Result<&Footer> {
+    pub(super) fn footer(&self) -> Result<&Footer> {
         if let Some(footer) = self.footer.get() {
             return Ok(footer);
         }

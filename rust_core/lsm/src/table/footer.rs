@@ -28,6 +28,8 @@ pub(crate) struct Footer {
     pub file: u64,
     /// If so, `filter` points to the places of the partitions, and `index` to the top index.
     pub is_partitioned: bool,
+    /// Whether each data block has keys of only one section. This is bit 0 of the flags.
+    pub has_sections: bool,
     pub filter: (u64, u32),
     pub index: (u64, u32),
     pub properties: (u64, u32),
@@ -57,6 +59,7 @@ impl Footer {
         put(0, &MAGIC);
         let format = if self.is_partitioned { FORMAT_PARTITIONED } else { FORMAT };
         put(8, &format.to_le_bytes());
+        put(10, &u16::from(self.has_sections).to_le_bytes());
         put(12, &self.filter.1.to_le_bytes());
         put(16, &self.filter.0.to_le_bytes());
         put(24, &self.index.0.to_le_bytes());
@@ -84,7 +87,7 @@ impl Footer {
         let mut reader = Reader::new(covered);
         let magic: [u8; 8] = reader.array()?;
         let format = reader.u16()?;
-        reader.u16()?;
+        let has_sections = reader.u16()? & 1 != 0;
         let filter_len = reader.u32()?;
         let filter = (reader.u64()?, filter_len);
         let index_at = reader.u64()?;
@@ -92,7 +95,8 @@ impl Footer {
         let properties_len = reader.u32()?;
         let properties = (reader.u64()?, properties_len);
         let is_partitioned = format == FORMAT_PARTITIONED;
-        let footer = Self { file: reader.u64()?, is_partitioned, filter, index, properties };
+        let footer =
+            Self { file: reader.u64()?, is_partitioned, has_sections, filter, index, properties };
         Ok((magic == MAGIC && format <= FORMAT_PARTITIONED).then_some(footer))
     }
 }
@@ -146,6 +150,7 @@ mod tests {
         let footer = Footer {
             file: 3,
             is_partitioned: true,
+            has_sections: true,
             filter: (10, 20),
             index: (30, 40),
             properties: (50, 60),

@@ -17,6 +17,7 @@ mod index;
 mod partition;
 mod prefetch;
 mod read_ahead;
+mod sections;
 mod shortcuts;
 mod sizes;
 mod store;
@@ -32,6 +33,7 @@ pub(crate) use builder::TableBuilder;
 pub(crate) use cursor::TableCursor;
 pub(crate) use footer::Properties;
 pub(crate) use prefetch::{Prefetch, Prefetched};
+pub(crate) use sections::Sections;
 pub(crate) use sizes::Mark;
 pub(crate) use store::TableStore;
 

@@ -25,7 +25,8 @@ fn reads_answer_as_the_oracle_whichever_tables_are_set_aside_and_purged() {
     for seed in 0..8 {
         let mut random = SeededRandom::new(seed);
         let mut fs = SimFs::new(seed);
-        let mut engine = open(&fs, tiny()).unwrap();
+        let options = || EngineOptions { has_sections: seed >= 4, ..tiny() };
+        let mut engine = open(&fs, options()).unwrap();
         let mut oracle = Oracle::default();
         let mut held = None;
         for _ in 0..400 {
@@ -50,7 +51,7 @@ fn reads_answer_as_the_oracle_whichever_tables_are_set_aside_and_purged() {
                 9 => {
                     held = None;
                     fs = fs.crash(seed, Crash::LoseAll);
-                    engine = open(&fs, tiny()).unwrap();
+                    engine = open(&fs, options()).unwrap();
                 }
                 10..12 => match held.take() {
                     Some((at, then)) => compare(&engine, &at, &then, &mut random),
@@ -155,14 +156,18 @@ fn with_lost_block(relation: u64, row: u64) -> Engine {
     apply(&engine, &puts((0..144).map(|it| (2 + it / 48 * 2, it % 48)), 1));
     engine.flush().unwrap();
     engine.integrity().set_aside(1).unwrap().run().unwrap();
+    open(&after_loss(&fs, &engine, &key(relation, row)), options()).unwrap()
+}
 
-    let found = engine.get_at(&engine.snapshot(), DATA, &key(relation, row), &everything());
+/// The disk after a crash, with a flipped bit in one row of the first table.
+fn after_loss(fs: &SimFs, engine: &Engine, key: &[u8]) -> SimFs {
+    let found = engine.get_at(&engine.snapshot(), DATA, key, &everything());
     let (_, value) = found.unwrap().unwrap();
     let fs = fs.crash(1, Crash::LoseAll);
     let path = Path::new(DIR).join("tables/0000000001.tbl");
     let offset = fs.content(&path).unwrap().windows(16).position(|it| *it == value[16..32]);
     fs.flip(&path, offset.unwrap() as u64, 1).unwrap();
-    open(&fs, options()).unwrap()
+    fs
 }
 
 #[test]
@@ -220,4 +225,29 @@ fn a_merge_reads_no_cached_partition_of_the_table() {
         engine.stats().metadata_reads
     };
     assert_eq!(reads_of_merges(2), reads_of_merges(9));
+}
+
+#[test]
+fn a_lost_block_fails_no_scan_of_another_section() {
+    let options = || EngineOptions { has_sections: true, ..options() };
+    for lost_row in [0, 49] {
+        let fs = SimFs::new(1);
+        let engine = open(&fs, options()).unwrap();
+        apply(&engine, &puts((0..150).map(|it| (2 + it / 50 * 2, it % 50)), 1));
+        engine.flush().unwrap();
+        let engine = open(&after_loss(&fs, &engine, &key(4, lost_row)), options()).unwrap();
+        let at = engine.snapshot();
+        assert!(engine.get_at(&at, DATA, &key(4, lost_row), &everything()).is_err());
+        drop(at);
+
+        for direction in [Direction::Forward, Direction::Backward] {
+            let counts = [2..3, 3..4, 5..6, 6..7].map(|it| count(scan(&engine, it, direction)));
+            assert_eq!(counts, [50, 0, 0, 50]);
+        }
+        engine.integrity().set_aside(1).unwrap().run().unwrap();
+        purge_relation(&engine, 4);
+        for direction in [Direction::Forward, Direction::Backward] {
+            assert_eq!(count(scan(&engine, 2..7, direction)), 100);
+        }
+    }
 }

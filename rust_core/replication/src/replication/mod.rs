@@ -423,6 +423,7 @@ fn open_engine(
     // Each apply replaces its group's mark, and a commit record lives for milliseconds.
     options.deferred = vec![phantom_lsm::Keyspace::APPLIED, phantom_lsm::Keyspace::PREPARED];
     options.filter_prefix = Some(phantom_mvcc::key::filter_prefix);
+    options.has_sections = true;
     options.memory_bytes = settings.memory_bytes;
     options.memtable_bytes = settings.memtable_bytes;
     options.table_bytes = settings.table_bytes;

@@ -73,12 +73,14 @@ fn ask_all(fs: SimFs) -> Result<Vec<Answer>, Error> {
                     Some(question) => client.query(&question),
                     None if answers.iter().any(|it| it.error.is_some()) => return Ok(answers),
                     None => {
-                        // The start has marked a table that no question needs.
-                        let marked =
-                            cluster.core(0).replication().engine().integrity().damaged().pop();
-                        return marked.map_or(Ok(answers), |(_, it)| {
-                            Err(Error::new(it.sqlstate(), it.to_string()))
-                        });
+                        // Only a scrub reads the blocks of relations that no question needs.
+                        let integrity = cluster.core(0).replication().engine().integrity();
+                        for table in integrity.tables() {
+                            integrity
+                                .verify_table(table.file)
+                                .map_err(|it| Error::new(it.sqlstate(), it.to_string()))?;
+                        }
+                        return Ok(answers);
                     }
                 }
             }
