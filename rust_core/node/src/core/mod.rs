@@ -214,7 +214,7 @@ impl NodeCore {
         let node = replication.node();
         let engine = Arc::clone(replication.engine());
         catalog.place(groups::placement(&replication));
-        catalog.load(&engine)?;
+        catalog.load(&engine, |group| replication.voters(group) == [node])?;
         intent_records::begin(&replication, &horizon, &commits, &parts)?;
         let collection = Collection::new(settings.keep_versions_ns, &replication, &horizon);
         let spills = Box::new(disk.spills.clone());

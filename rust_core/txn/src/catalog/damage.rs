@@ -1,10 +1,12 @@
 //! Names the tables that have rows or index entries in a range of relations, for reports of damage.
+//! Also records the shards whose lists of tables are damaged.
 
 use std::ops::RangeInclusive;
 
-use phantom_base::{Error, Set};
+use phantom_base::{Error, Result, Set, sqlstate};
+use phantom_lsm::Engine;
 use phantom_mvcc::damage::lost_relations;
-use phantom_mvcc::key::RelationId;
+use phantom_mvcc::key::{RelationId, group_of_set};
 use phantom_query::catalog::{CatalogSnapshot, NO_COLOCATION};
 
 use super::Catalog;
@@ -14,6 +16,28 @@ const NAMED_MAX: usize = 20;
 /// A client must not learn the names in other databases.
 const NO_TABLES: &str =
     "The file holds no table of this database. `phantomdb status` names those of all databases.";
+
+impl Catalog {
+    /// Lets a node start without the damaged schema keys of a shard, which no rejoin could replace.
+    /// Returns any other error.
+    pub(super) fn lose_shard(&self, engine: &Engine, set: u32, error: Error) -> Result<()> {
+        if error.sqlstate != sqlstate::DATA_CORRUPTED {
+            return Err(error);
+        }
+        let group = group_of_set(set).0;
+        let message = format!("group {group} has lost its list of tables: {}", error.message);
+        engine.incidents().report_damage(&message);
+        let lost =
+            Error::new(error.sqlstate, message).with_detail(&error.detail).with_hint(&error.hint);
+        self.lost_shards.lock().insert(set, lost);
+        Ok(())
+    }
+
+    /// The error of a set whose schema keys were damaged at the start. Its tables all seem stale.
+    pub(crate) fn loss_of(&self, set: u32) -> Option<Error> {
+        self.lost_shards.lock().get(&set).cloned()
+    }
+}
 
 /// The number of each named relation in a range, with the name of its table.
 fn tables_in(catalog: &CatalogSnapshot, range: &RangeInclusive<RelationId>) -> Vec<(u32, String)> {

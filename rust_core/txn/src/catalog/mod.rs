@@ -61,6 +61,8 @@ pub struct Catalog {
     schema: Arc<Mutex<Map<u32, u32>>>,
     /// The versions in the schema keys of shards, by set and OID.
     shard_schemas: Arc<Mutex<Map<(u32, u32), u32>>>,
+    /// The errors of the shards whose schema keys were damaged at the start, by set.
+    lost_shards: Arc<Mutex<Map<u32, phantom_base::Error>>>,
     former: Arc<Mutex<FormerTables>>,
     holds: Holds,
     churn: Arc<Mutex<Churn>>,
@@ -362,12 +364,21 @@ impl Catalog {
     /// applied.
     ///
     /// # Errors
-    /// `XX001` for rows that do not decode.
-    pub fn load(&self, engine: &Arc<Engine>) -> phantom_base::Result<()> {
+    /// `XX001` for damaged rows, except in a shard of which this node is the only voter.
+    pub fn load(
+        &self,
+        engine: &Arc<Engine>,
+        is_only_voter: impl Fn(GroupId) -> bool,
+    ) -> phantom_base::Result<()> {
         self.engine.get_or_init(|| Arc::clone(engine));
         let reader = Reader::newest(engine.clone(), Visibility::up_to(u64::MAX));
         for set in self.sets().into_iter().filter(|set| *set > FIRST_SET) {
-            self.load_shard(&reader, set)?;
+            match self.load_shard(&reader, set) {
+                Err(error) if is_only_voter(group_of_set(set)) => {
+                    self.lose_shard(engine, set, error)?
+                }
+                loaded => loaded?,
+            }
         }
         self.load_objects(&reader, engine.position(self.group().0))
     }
@@ -450,6 +461,7 @@ struct CatalogWatcher {
 impl Observer for CatalogWatcher {
     fn forget(&mut self, gid: GroupId) {
         self.is_partial |= gid == self.catalog.group();
+        self.catalog.lost_shards.lock().remove(&set_of_group(gid));
         self.catalog.shard_schemas.lock().retain(|(set, _), _| group_of_set(*set) != gid);
     }
 

@@ -420,7 +420,7 @@ impl GroupLeader {
         }
         self.release(request);
         let active = self.end(request);
-        reply_failed(context, &active, error);
+        reply_failed(context, self.set(), &active, error);
     }
 
     /// Returns a request unexecuted to its gateway, which then looks for the leader.
@@ -477,7 +477,7 @@ impl GroupLeader {
                 };
                 context.reply(origin, end);
             }
-            Err(error) => reply_failed(context, &active, error),
+            Err(error) => reply_failed(context, self.set(), &active, error),
         }
     }
 
@@ -534,7 +534,9 @@ impl GroupLeader {
 }
 
 /// Reports a failure, after the values that the statement has drawn from sequences: `currval` keeps those.
-fn reply_failed(context: &mut Context<'_>, active: &Active, error: Error) {
+fn reply_failed(context: &mut Context<'_>, set: u32, active: &Active, error: Error) {
+    let loss = if is_stale_schema(&error) { context.shared.catalog.loss_of(set) } else { None };
+    let error = loss.unwrap_or(error);
     if let Some(drawn) = active.job.drawn().filter(|drawn| !drawn.is_empty()) {
         context.reply(active.origin, Reply::Sequences(drawn));
     }

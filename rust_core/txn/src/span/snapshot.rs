@@ -388,7 +388,7 @@ pub fn check_schemas(query: &Query, fences: &Fences, context: &Context<'_>) -> R
             continue; // The leader has checked it.
         }
         if context.node.catalog.schema_version(set, table.oid, &overlay) != Some(table.version) {
-            return Err(stale_schema());
+            return Err(context.node.catalog.loss_of(set).unwrap_or_else(stale_schema));
         }
     }
     Ok(())
