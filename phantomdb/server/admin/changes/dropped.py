@@ -1,4 +1,4 @@
-"""Lets a full backup pass the damaged rows of dropped relations, which a retention hold keeps.
+"""Lets a full backup pass the damaged rows of dropped relations that are not collected yet.
 
 A relation counts as dropped only if a descriptor has named it before. Storage that is still being
 filled has no descriptor either, and the later backups of changes need its rows.
@@ -13,8 +13,9 @@ from phantomdb.control.catalog.keys import TABLES
 from phantomdb.core import Node
 from phantomdb.core.changes import Changes, KeyRange, Page
 from phantomdb.core.pacing import Pacer
-from phantomdb.server.admin.changes.holds import list_holds
+from phantomdb.server.admin.changes.timestamps import COUNTER_BITS
 
+_DESCRIPTORS = KeyRange.of_relation(ROWS_GROUP, TABLES & 0xFFFF_FFFF)
 _CATALOG_PAGE_BYTES = 1 << 20
 _SNAPSHOT_TOO_OLD = "72000"
 
@@ -47,26 +48,44 @@ async def read_rows(node: Node, keys: KeyRange, at: int, size_bytes: int) -> Pag
 
 
 async def _dropped(node: Node, at: int) -> set[int]:
-    """Return the relations that were dropped between the oldest usable hold and a timestamp."""
-    for hold in await list_holds(node):
+    """Return the relations that were dropped within the catalog's history, up to a timestamp."""
+    while True:
+        floor = await _floor(node, at)
         try:
-            return await _named(node, min(int(hold["ts"]), at), at) - await _named(node, None, at)
+            return await _named(node, floor, at) - await _named(node, None, at)
+        except PhantomError as error:
+            # The floor may have risen meanwhile.
+            if error.sqlstate != _SNAPSHOT_TOO_OLD or floor == at:
+                raise
+
+
+async def _floor(node: Node, at: int) -> int:
+    """Find by bisection, to a millisecond, where the history at the catalog's leader begins."""
+    changes = Changes(node.reactor)
+    no_keys = replace(_DESCRIPTORS, end=_DESCRIPTORS.start)
+    gone, kept = 0, at
+    while kept - gone > 1 << COUNTER_BITS:
+        middle = (gone + kept) // 2
+        try:
+            await changes.read(no_keys, middle, at, 1, for_text=False)
+            kept = middle
         except PhantomError as error:
             if error.sqlstate != _SNAPSHOT_TOO_OLD:
                 raise
-    return set()
+            gone = middle
+    return kept
 
 
 async def _named(node: Node, after: int | None, upto: int) -> set[int]:
     """Return the relations of the descriptors at `upto`, or of all versions of the changed ones."""
     changes, pacer = Changes(node.reactor), Pacer()
     numbers: set[int] = set()
-    rest: KeyRange | None = KeyRange.of_relation(ROWS_GROUP, TABLES & 0xFFFF_FFFF)
+    rest: KeyRange | None = _DESCRIPTORS
     while rest:
         page = await changes.read(rest, after, upto, _CATALOG_PAGE_BYTES, for_text=True)
         for table in map(decode_any, filter(None, page.rows())):
             if isinstance(table, Table):
-                # An OID has no rows, but a read of its empty range would load the next block.
+                # An OID has no rows, but a read of its empty range may load the next block.
                 numbers.update((table.oid, table.storage_id))
                 for index in table.indexes:
                     numbers.update((index.oid, index.storage_id))
