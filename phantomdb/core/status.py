@@ -29,6 +29,8 @@ class Step(StrEnum):
     PROMOTE = "promote"
     DEMOTE = "demote"
     REMOVE = "remove"
+    #: Keeps the list, but lets the replica pass this change only by a snapshot.
+    REJECT = "reject"
 
 
 def node_of(replica: int) -> int:

@@ -97,15 +97,120 @@ def test_the_other_groups_of_a_file_heal_around_the_lost_block_of_a_single_copy(
         assert rows(node, "TABLE beside") == [(7,)]
 
 
-def test_a_node_that_has_lost_the_first_block_of_a_single_copy_cannot_start_again(tmp_path):
+def test_a_node_starts_without_the_first_blocks_of_a_single_copy(tmp_path):
     with running(tmp_path) as cluster:
         node, other, path = lose_single_copy(cluster, [NEEDLE])
-        assert verify(other, "--only", "replicas") == CLEAN
-        node.kill()
-        node.start()
-        wait_said(node, quoted_in(TITLE, "has the last copy of group"))
-        assert path.exists()
-        assert rows(other, "SELECT count(*) FROM kept") == [(30,)]
+        damage.restart(node)
+        assert rows(other, "TABLE beside") == [(7,)]
+        with pytest.raises(psycopg.errors.DataCorrupted):
+            rows(other, "TABLE single")
+
+        # The block before the rows lists the shard's tables.
+        _, needle_at = needle_of(node, NEEDLE[1:])
+        blocks = damage.data_blocks(path.read_bytes(), int(path.stem))
+        place = path, max(start for start, size in blocks if start + size <= needle_at)
+        flip(*place)
+        damage.restart(node)
+        wait_said(node, quoted_in(TITLE, "has lost its list of tables"))
+        assert own_rows(node, "SELECT count(*) FROM kept") == [(30,)]
+        for statement in (
+            "TABLE beside",
+            "SELECT count(*) FROM beside JOIN kept USING (k)",
+            "SELECT v FROM single WHERE k = 5",
+            "INSERT INTO beside VALUES (8)",
+            "INSERT INTO single VALUES (5)",
+            "DROP TABLE single",
+        ):
+            for gateway in (node, other):
+                with pytest.raises(psycopg.errors.DataCorrupted, match=TITLE):
+                    rows(gateway, statement)
+
+        flip(*place)
+        damage.restart(node)
+        assert rows(other, "TABLE beside") == [(7,)]
+
+
+def end_dispute(node):
+    command = command_of(TITLE, "verify --end-dispute", address=node.admin, GROUP=2)
+    return attempt(*command, "--yes")
+
+
+@pytest.mark.parametrize("ended_by", ["operator", "majority"])
+def test_a_voter_that_missed_the_end_of_a_dispute_never_serves_its_rows(tmp_path, ended_by):
+    with running(tmp_path) as cluster:
+        first, second, absent = cluster.nodes
+        fill(cluster.nodes)
+        damage.plant(absent, b"BAD")
+        second.kill()
+        wait_problem(first, "unreachable")
+        rows(first, "SELECT count(*) FROM filler")
+        assert "no majority agrees" in verify(first, "--only", "replicas")[1][0]
+        second.start()
+        second.wait_ready()
+        absent.kill()
+        wait_problem(first, f"{absent.name} is unreachable")
+        rows(first, NEEDLE_ROW)
+        if ended_by == "operator":
+            assert end_dispute(first).returncode == 0
+        else:
+            verify(first, "--only", "replicas")
+        assert not record_of(first).disputed
+
+        # The election that follows needs the vote of the rejected replica.
+        first.kill()
+        absent.start()
+        absent.wait_ready()
+        assert rows(second, NEEDLE_ROW) == [(NEEDLE,)]
+        assert own_rows(absent, NEEDLE_ROW) == [(NEEDLE,)]
+        first.start()
+        wait_healthy(cluster.nodes)
+        assert verify(first, "--only", "replicas") == CLEAN
+
+
+def test_a_follower_that_misses_the_end_of_a_dispute_stops_reading_its_rows(two):
+    voter, learner = two
+    damage.plant(learner, b"BAD")
+    verify(voter, "--only", "replicas")
+    assert own_rows(learner, NEEDLE_ROW) == [(b"BAD needle",)]
+
+    # Damage elsewhere in the remaining copy delays the snapshot.
+    path, offset = needle_of(voter)
+    flip(path, offset + 300_000)
+    with session(learner) as db:
+        db.execute("SET phantom.follower_reads = nearest")
+        learner.pause()
+        try:
+            wait_problem(voter, learner.name + " is ")
+            assert end_dispute(voter).returncode == 0
+        finally:
+            learner.resume()
+        wait_said(learner, "is damaged too")
+        wait_problem(voter, "has not caught up")
+        assert settled(lambda: db.execute(NEEDLE_ROW).fetchall()) == [(NEEDLE,)]
+
+    flip(path, offset + 300_000)
+    verify(voter, "--only", "files")
+    wait_healthy(two)
+    assert own_rows(learner, NEEDLE_ROW) == [(NEEDLE,)]
+
+
+def test_a_dispute_ends_although_the_leader_cannot_read_its_rows(two):
+    voter, learner = two
+    path, offset = needle_of(voter)
+    damage.plant(voter, b"BAD")
+    verify(voter, "--only", "replicas")
+    # The disputed span begins up to 64 KiB before the wrong row.
+    for start, _ in damage.data_blocks(path.read_bytes(), int(path.stem)):
+        if offset - 80_000 < start <= offset:
+            flip(path, start)
+    damage.restart(voter)
+    verify(voter, "--only", "files")
+    wait_problem(voter, "not repaired: the replicas of group 2 differ")
+
+    ended = end_dispute(voter)
+    assert f"the rows on {learner.name} count" in ended.stdout, ended.stderr
+    wait_healthy(two)
+    assert own_rows(voter, NEEDLE_ROW) == [(NEEDLE,)]
 
 
 def test_an_operator_ends_a_dispute_over_rows_that_one_copy_cannot_read(two):
@@ -113,8 +218,7 @@ def test_an_operator_ends_a_dispute_over_rows_that_one_copy_cannot_read(two):
     place = needle_of(learner)
     damage.plant(learner, b"BAD")
     assert "no majority agrees" in verify(voter, "--only", "replicas")[1][0]
-    command = command_of(TITLE, "verify --end-dispute", address=voter.admin, GROUP=2)
-    refused = attempt(*command, "--yes")
+    refused = end_dispute(voter)
     assert refused.returncode == 3
     assert "Rewrite those rows" in refused.stderr
 
@@ -122,7 +226,7 @@ def test_an_operator_ends_a_dispute_over_rows_that_one_copy_cannot_read(two):
     damage.restart(learner)
     verify(voter, "--only", "replicas")
     wait_problem(voter, "not repaired: the replicas of group 2 differ")
-    assert f"the rows on {voter.name} count" in attempt(*command, "--yes").stdout
+    assert f"the rows on {voter.name} count" in end_dispute(voter).stdout
     wait_healthy(two)
     assert own_rows(learner, NEEDLE_ROW) == [(NEEDLE,)]
     assert verify(voter) == CLEAN
@@ -150,16 +254,23 @@ def test_a_copy_that_the_operator_has_rejected_does_not_take_over(two):
     damage.plant(learner, b"BAD")
     verify(voter, "--only", "replicas")
     learner.kill()
-    command = command_of(TITLE, "verify --end-dispute", address=voter.admin, GROUP=2)
-    assert attempt(*command, "--yes").returncode == 0
+    assert end_dispute(voter).returncode == 0
 
     flip(*place)
     damage.restart(voter)
     verify(voter, "--only", "files")
     learner.start()
-    wait_problem(voter, "not repaired: the replicas of group 2 differ")
+    wait_problem(voter, quoted_in(TITLE, "has not caught up"))
+    assert "cannot be compared" in end_dispute(voter).stderr
     with pytest.raises(psycopg.errors.DataCorrupted):
         rows(voter, NEEDLE_ROW)
+
+    # The rejected copy stays until a whole one can replace it.
+    assert needle_of(learner, b"BAD needle")
+    flip(*place)
+    verify(voter, "--only", "files")
+    wait_healthy(two)
+    assert own_rows(learner, NEEDLE_ROW) == [(NEEDLE,)]
     assert wait_voters(two, 1) == [voter]
 
 
@@ -198,25 +309,20 @@ def lose_row_of_b(node, lost):
     assert verify(node, "--only", "files")[0] == 1
 
 
-@pytest.mark.parametrize("lost", [0, 2])
-def test_a_full_backup_passes_a_dropped_table_that_a_hold_keeps(tmp_path, lost):
+@pytest.mark.parametrize(("lost", "is_held"), [(0, True), (2, False)])
+def test_scans_and_full_backups_pass_the_lost_block_of_a_dropped_table(tmp_path, lost, is_held):
     folder = tmp_path / "backups"
     with running(tmp_path, nodes=1) as cluster:
         [node] = cluster.nodes
-        back_up(node, folder)
+        if is_held:
+            back_up(node, folder)
         lose_row_of_b(node, lost)
-        assert "XX001" in attempt("backup", "create", folder, "--address", node.admin).stderr
+        if is_held:
+            assert "XX001" in attempt("backup", "create", folder, "--address", node.admin).stderr
         with session(node) as db:
             db.execute("DROP TABLE b")
-            if lost == 0:
-                # The index cannot show that the first block of b has no row of a.
-                with pytest.raises(psycopg.errors.DataCorrupted, match=r"public\.a"):
-                    db.execute("TABLE a")
-                db.execute("CREATE TABLE saved (k int PRIMARY KEY, v bytea)")
-                for k in range(5):
-                    db.execute("INSERT INTO saved SELECT * FROM a WHERE k = $1", [k])
-                db.execute("DROP TABLE a")
-                db.execute("ALTER TABLE saved RENAME TO a")
+            for order in ("ASC", "DESC"):
+                assert len(db.execute(f"TABLE a ORDER BY k {order}").fetchall()) == 5
         back_up(node, folder)
 
     with restored(folder, tmp_path / "restored") as cluster:

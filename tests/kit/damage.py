@@ -76,10 +76,10 @@ def table_files(node):
     return found
 
 
-def needle_of(node):
+def needle_of(node, needle=NEEDLE):
     """Return the table file that has the needle, and its offset."""
     return next(
-        (it, data.index(NEEDLE)) for it, data in table_files(node).items() if NEEDLE in data
+        (it, data.index(needle)) for it, data in table_files(node).items() if needle in data
     )
 
 

@@ -29,6 +29,8 @@ class Replicas(Peers):
         super().__init__(Mock(id=1, incarnation=1, members={}), self._running)
         self.rows = {}
         self.records = {}
+        self.rejected = []
+        self.leader = 1
 
     def _running(self):
         return [node for node, rows in self.rows.items() if rows != "-"]
@@ -48,8 +50,12 @@ class Replicas(Peers):
             return self._digest(node, *arguments)
         if name == "tables":
             return []
+        if name == "reject":
+            self.rejected += arguments[1] if node == self.leader else []
+            return [node == self.leader]
         stored = RecordFile(AsyncMock(), self.records.setdefault(node, Record()))
-        return await getattr(Faults(Mock(id=node), None, stored), PROCEDURES[name])(*arguments)
+        faults = Faults(Mock(id=node, hlc=lambda: 1), None, stored)
+        return await getattr(faults, PROCEDURES[name])(*arguments)
 
     def _digest(self, node, span, _at, bytes_max):
         _, start, end = span
@@ -85,6 +91,24 @@ async def test_a_dispute_ends_once_its_witnesses_or_a_majority_agree(before, aft
     assert bool(replicas.records[1].disputed) != ends
 
 
+@pytest.mark.parametrize(("after", "rejected"), [("abc abc -", [3]), ("abc ab? -", [])])
+async def test_absent_replicas_are_rejected_once_all_of_a_dispute_is_settled(after, rejected):
+    replicas = Replicas()
+    await replicas.compare("abc XbX YbY")
+    await replicas.compare(after)
+    assert replicas.rejected == rejected
+
+
+async def test_a_dispute_stays_until_a_leader_has_rejected_the_absent_replicas():
+    replicas = Replicas()
+    await replicas.compare("a X Y")
+    replicas.leader = 0
+    await replicas.compare("a a -")
+    with pytest.raises(Refused, match="no leader"):
+        await replicas.end_dispute()
+    assert replicas.records[1].disputed
+
+
 async def test_a_replica_that_still_differs_is_outvoted_when_the_dispute_ends():
     replicas = Replicas()
     await replicas.compare("a a X - -")
@@ -108,6 +132,8 @@ async def test_an_operator_ends_a_dispute_whose_other_witness_is_lost(after, kep
     await replicas.compare("abc aXc")
     await replicas.compare(after)
     assert await replicas.end_dispute() == kept
+    outvoted = [node for node, record in replicas.records.items() if record.diverged]
+    assert sorted(kept + outvoted + replicas.rejected) == [1, 2]
     assert not replicas.records[1].disputed
     with pytest.raises(Refused, match="no reachable replica"):
         await replicas.end_dispute()

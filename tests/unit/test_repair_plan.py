@@ -112,7 +112,7 @@ def test_a_file_that_has_counted_against_the_disk_is_repaired_to_its_end():
 
 def test_no_damaged_group_is_handed_to_a_disputed_copy():
     fault, replicas = Fault("", frozenset({2}), 7), {1: LEADS, 2: LEADS}
-    rejected = Peer(disputed=frozenset({2}))
+    rejected = Peer(damaged=frozenset({2}), is_eligible=False)
     assert not planned(fault, replicas=replicas, disputed={2}).transfers
     assert not planned(fault, replicas=replicas, peers={2: rejected}).transfers
     assert not planned(fault, replicas=replicas, peers={2: Peer(has_reported=False)}).transfers
@@ -148,7 +148,7 @@ def test_a_whole_learner_is_reported():
         {"hindrance": "no"},
         {"disputed": {2}},
         {"peers": {2: Peer(is_eligible=False)}},
-        {"peers": {2: Peer(disputed=frozenset({2}))}},
+        {"peers": {2: Peer(damaged=frozenset({2}))}},
         {"peers": {2: Peer(has_reported=False)}},
     ],
     ids=["hindered", "disputed", "nofailover", "rejected", "unreported"],

@@ -5,7 +5,7 @@ comparison keeps no old versions. The first replica ends the range, and the othe
 A replica with a damaged file votes only on the ranges that it can read.
 """
 
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Collection, Sequence
 from dataclasses import dataclass, replace
 
 import trio
@@ -117,7 +117,7 @@ class Comparison:
         self._nodes_min = 2
         self._tables: set[str] = set()
         #: The replicas that could not read some range, and the fewest that read any one range.
-        self._damaged: set[int] = set()
+        self.damaged: set[int] = set()
         self._votes_min = self._copies
         self._has_ended = False
         self._failed: list[int] = []
@@ -144,7 +144,7 @@ class Comparison:
             self.failures += [it.message for it in errors.values()]
         if not (is_conclusive or self._is_disputed or errors):
             await self._settle()
-        for name in map(self._peers.name_of, sorted(self._damaged)):
+        for name in map(self._peers.name_of, sorted(self.damaged)):
             self.failures.append(f"{name}: some rows are in a damaged file")
         return finding
 
@@ -182,8 +182,9 @@ class Comparison:
         """End the recorded disputes whose rows agree now, although others were not compared."""
         reached = filter(self._peers.reaches, self._members())
         recorded, _ = await self._peers.call_all(reached, "spans", self._group)
+        spans = read_spans(it for spans in recorded.values() for it in spans)
         settled = []
-        for span in read_spans(it for spans in recorded.values() for it in spans):
+        for span in spans:
             part = await self._rescan(span, RANGE_BYTES)
             agreeing = {
                 it for it in self._nodes if part.has_covered(it) and not part.is_suspect(it)
@@ -191,9 +192,27 @@ class Comparison:
             # A replica that still differs must have received that verdict.
             if part.outvoted <= self.outvoted and span.is_settled_by(agreeing, self._copies):
                 settled.append(span)
-        if settled:
-            _, errors = await self._peers.call_all(recorded, "settled", self._group, settled)
-            self.failures += [it.message for it in errors.values()]
+        if not settled:
+            return
+        has_ended = settled == spans
+        try:
+            if has_ended:
+                await self._reject_all_but(recorded)
+        except PhantomError as error:
+            self.failures.append(error.message)
+            return
+        _, errors = await self._peers.call_all(recorded, "settled", self._group, settled, has_ended)
+        self.failures += [it.message for it in errors.values()]
+
+    async def _reject_all_but(self, present: Collection[int]) -> None:
+        """Have the leader reject the replicas that will miss the end of the dispute."""
+        absent = [it for it in self._members() if it not in present]
+        if not absent:
+            return
+        results, errors = await self._peers.call_all(present, "reject", self._group, absent)
+        if not any(is_done for [is_done] in results.values()):
+            why = errors[min(errors)].message if errors else "the group has no leader"
+            raise Refused(f"the dispute cannot end without the absent replicas: {why}")
 
     async def end_dispute(self) -> list[int]:
         """End a dispute without the witnesses that are absent, or cannot read its rows.
@@ -207,12 +226,19 @@ class Comparison:
             raise Refused(f"no reachable replica of group {self._group} reports a dispute")
 
         readers = set(reached)
+        damaged: set[int] = set()
         for span in spans:
             part = await self._rescan(span, RANGE_BYTES)
             await part.check_agreement()
             readers = set(filter(part.has_covered, readers))
+            damaged |= part.damaged
 
-        _, errors = await self._peers.call_all(reached, "settled", self._group, spans)
+        await self._reject_all_but(reached)
+        # The damage may pass, and the rejected rows would then be read again.
+        finding = f"the dispute in group {self._group} has ended against its rows"
+        for node in sorted(damaged) if readers else ():
+            await self._peers.call(node, "verdict", self._group, finding, [node], 0)
+        _, errors = await self._peers.call_all(reached, "settled", self._group, spans, 1)
         if errors:
             why = errors[min(errors)].message
             raise UnknownOutcome(f"some nodes may keep the dispute: {why}", hint="Try again.")
@@ -247,7 +273,7 @@ class Comparison:
 
     def has_covered(self, node: int) -> bool:
         """Whether a node's replica took part in every range that was compared."""
-        return self._has_ended and node in self._nodes and node not in self._damaged
+        return self._has_ended and node in self._nodes and node not in self.damaged
 
     def _finding(self) -> str:
         if not self._tables:
@@ -271,7 +297,7 @@ class Comparison:
             else:
                 if not errors:
                     await self._judge(keys, digests)
-                    self._damaged |= set(self._nodes) - digests.keys()
+                    self.damaged |= set(self._nodes) - digests.keys()
                     self._votes_min = min(self._votes_min, len(digests))
                     return next(iter(digests.values()))
                 if self._leave_out(errors, is_final=attempts >= ATTEMPTS):
@@ -293,9 +319,10 @@ class Comparison:
 
     async def _digests(self, keys: KeyRange) -> tuple[dict[int, Digest], dict[int, PhantomError]]:
         # The leader answers a read once nothing more can commit at or below its timestamp.
+        # The window is empty, so it reads no older file, which may be damaged.
         changes = Changes(self._peers.node.reactor)
         at, _ = await changes.now()
-        await changes.read(keys, None, at, 1, for_text=False)
+        await changes.read(keys, at, at, 1, for_text=False)
 
         span = [keys.group, keys.start, keys.end]
         for count, first in enumerate(self._nodes, 1):

@@ -74,7 +74,8 @@ class Faults:
         if count != self._incident_count or self._record.tables:
             self._incident_count = count
             await self.read_core()
-        for findings in (self._record.diverged, self._record.disputed, self._record.spans):
+        record = self._record
+        for findings in (record.diverged, record.disputed, record.spans, record.judged_at):
             for group in [it for it in findings if not self._node.find_group(int(it))]:
                 del findings[group]
 
@@ -137,13 +138,20 @@ class Faults:
         """Return the recorded spans of a group's dispute."""
         return list(self._record.spans.get(str(group), ()))
 
-    async def on_settled(self, group: int, settled: Sequence[SpanFields]) -> list[object]:
-        """Forget some spans of a dispute, which ends with the last of them."""
+    async def ended_at(self, group: int) -> list[object]:
+        """Return the hybrid time at which a group's last dispute has ended, or 0."""
+        record, key = self._record, str(group)
+        return [0 if key in record.disputed else record.judged_at.get(key, 0)]
+
+    async def on_settled(
+        self, group: int, settled: Sequence[SpanFields], has_ended: int
+    ) -> list[object]:
+        """Forget some spans of a dispute. It `has_ended` if no reachable replica has others."""
         record, key = self._record, str(int(group))
         if left := set(read_spans(record.spans.get(key, ()))) - set(read_spans(settled)):
             record.spans[key] = sorted(left)
-        elif record.spans.pop(key, None):
-            record.disputed.pop(key, None)
+        else:
+            record.end_dispute(group, self._node.hlc() if has_ended else 0)
         await self._stored.save()
         return []
 
@@ -159,9 +167,9 @@ class Faults:
         record, key = self._record, str(int(group))
         known = record.disputed.get(key) or record.diverged.get(key)
         if is_conclusive:
-            record.disputed.pop(key, None)
-            record.spans.pop(key, None)
+            record.end_dispute(group)
         if spans:
+            record.judged_at[key] = self._node.hlc()
             record.spans[key] = bounded(read_spans([*record.spans.get(key, ()), *spans]))
         if not finding:
             # The wrong rows may be in a range that this replica could not read.

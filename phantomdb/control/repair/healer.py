@@ -33,6 +33,7 @@ from phantomdb.control.repair.plan import (
     status_line,
 )
 from phantomdb.control.repair.record import RecordFile
+from phantomdb.control.repair.rejections import DisputedReplicas
 from phantomdb.control.repair.sources import Source, verify_sources
 from phantomdb.core import GroupStatus
 from phantomdb.core.integrity import Integrity
@@ -96,9 +97,14 @@ class Healer:
         self._obstacles: set[str] = set()
         #: How often the present damage was read again.
         self._recheck_count = 0
-        # Even the first report must name the disputes, or a peer could trust these rows.
-        disputed = stored.record.disputed
-        roster.set_damage(list(disputed.values())[:REPORTED_MAX], (), set(map(int, disputed)))
+        self.disputed = DisputedReplicas(peers, roster, stored)
+        # Even the first report must name the suspects, or a peer could trust their rows.
+        roster.set_damage(self._dispute_lines()[:REPORTED_MAX], self.disputed.suspects())
+
+    def _dispute_lines(self) -> list[str]:
+        suspects = sorted(self.disputed.suspects())
+        lines = [f"its disputed replica of group {it} has not caught up" for it in suspects]
+        return [*self._stored.record.disputed.values(), *lines]
 
     def _plan(self) -> Plan:
         return plan(self._situation()) if self._faults.current() else Plan()
@@ -114,7 +120,6 @@ class Healer:
                 it.damaged_groups,
                 is_eligible=it.state == "running" and not it.is_nofailover,
                 can_append=it.state not in ("degraded", "stalled"),
-                disputed=it.disputed_groups,
                 has_reported=it.report is not None,
             )
             for it in self._roster.members()
@@ -138,6 +143,7 @@ class Healer:
         await self._faults.refresh()
         steps = self._plan()
         self._report(self._faults.current(), steps)
+        steps.quarantine |= self.disputed.suspects()
         quarantine = steps.quarantine, steps.last_copies if len(self._node.members) > 1 else None
         if quarantine != self._quarantine:
             await self._core.quarantine(*quarantine)
@@ -151,15 +157,14 @@ class Healer:
                 await self._core.discard(table)
 
     def _report(self, faults: list[Fault], steps: Plan) -> None:
-        lines, groups = [], set(self._emptied)
+        lines, groups = [], self._emptied | self.disputed.suspects()
         for fault in faults:
             lines.append(status_line(fault, steps, self._has_two_voters))
             groups |= fault.groups or {_OWN_FILES}
         if self._emptied and not faults:
             lines.append("snapshots are replacing its damaged replicas")
-        disputed = self._stored.record.disputed
-        lines += disputed.values()
-        self._roster.set_damage(lines[:REPORTED_MAX], groups, set(map(int, disputed)))
+        lines += self._dispute_lines()
+        self._roster.set_damage(lines[:REPORTED_MAX], groups)
         if (groups, steps.withheld) != self._announced:
             self._announced = groups, steps.withheld
             self.on_damage(steps.withheld)

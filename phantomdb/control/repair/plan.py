@@ -58,8 +58,6 @@ class Peer:
     is_eligible: bool = True
     #: Whether its disk is neither full nor stalled.
     can_append: bool = True
-    #: The groups in which it reports a dispute.
-    disputed: frozenset[int] = frozenset()
     #: Whether its report has arrived. Until then it gets no vote and no leadership.
     has_reported: bool = True
 
@@ -84,18 +82,8 @@ class Situation:
     has_lasted: bool = False
 
     def is_whole(self, node: int, group: int) -> bool:
-        """Whether another node is reachable, and reports no damage in a group.
-
-        A dispute that has ended here, but not there, may have ended against that node's rows.
-        """
-        peer = self.peers.get(node)
-        if peer is None or group in peer.damaged:
-            return False
-        return group in self.disputed or group not in peer.disputed
-
-    def is_disputed(self, group: int) -> bool:
-        """Whether this node or a reachable one has recorded a dispute in a group."""
-        return group in self.disputed or any(group in it.disputed for it in self.peers.values())
+        """Whether another node is reachable, and reports no damage in a group."""
+        return node in self.peers and group not in self.peers[node].damaged
 
     def successors(self, nodes: Iterable[int], group: int) -> list[int]:
         """Return those of some nodes whose reports allow them to take over a group."""
@@ -226,7 +214,6 @@ def _withheld(seen: Situation) -> set[int]:
     # A damaged catalog calls for stand-ins in the node's other groups too.
     if any(it <= ROWS_GROUP for it in groups) and all(it > ROWS_GROUP for it in repairable):
         groups = seen.replicas.keys() - repairable
-    groups |= {it for it in seen.replicas if seen.is_disputed(it) and it not in seen.disputed}
     return {group for group in groups if len(seen.replicas[group].voters) == 1}
 
 
@@ -241,11 +228,7 @@ def _transfers(seen: Situation) -> dict[int, int]:
     affected = {group for fault in seen.faults for group in fault.groups}
     leaves_all = any(it.is_of_node for it in seen.faults) or any(g <= ROWS_GROUP for g in affected)
     # A failed read is better than a disputed row. Groups 1 and 2 keep one leader.
-    kept = {
-        max(group, ROWS_GROUP)
-        for group in affected
-        if seen.is_disputed(group) and not seen.has_whole_copy(group)
-    }
+    kept = {max(group, ROWS_GROUP) for group in affected if group in seen.disputed}
     transfers = {}
     for group, replica in seen.replicas.items():
         if max(group, ROWS_GROUP) in kept:
@@ -276,7 +259,7 @@ def _obstacle(seen: Situation, fault: Fault) -> str:
     groups = _to_replace(seen, fault)
     is_exempt = seen.hindrance == BAD_DISK and fault.is_partly_repaired
     hindrance = "" if is_exempt else seen.hindrance
-    if disputed := list(filter(seen.is_disputed, groups)):
+    if disputed := [group for group in groups if group in seen.disputed]:
         return f"the replicas of group {disputed[0]} differ, and no majority agrees"
     if lost := [group for group in groups if not seen.whole_voters(group)]:
         group = min(reversed(lost), key=seen.has_whole_learner)

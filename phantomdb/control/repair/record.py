@@ -46,6 +46,8 @@ class Record:
     disputed: dict[str, str] = field(default_factory=dict)
     #: The fields of each dispute's `disputes.Span`s, by group.
     spans: dict[str, Sequence[SpanFields]] = field(default_factory=dict)
+    #: The hybrid time at which a group's dispute was last recorded, or else its end.
+    judged_at: dict[str, int] = field(default_factory=dict)
     #: When the latest repairs began.
     repairs: list[int] = field(default_factory=list)
     #: Whether the last of them is still going on, so that its rejoin does not count again.
@@ -55,6 +57,13 @@ class Record:
     #: The last file that a running scrub has read, and then the next group that it compares.
     scrub_file: list[str | int] = field(default_factory=list)
     scrub_group: int = 0
+
+    def end_dispute(self, group: int, at: int = 0) -> None:
+        """Forget a dispute. `at` is the hybrid time, if the absent replicas have been rejected."""
+        key = str(int(group))
+        self.spans.pop(key, None)
+        if self.disputed.pop(key, None) or at:
+            self.judged_at[key] = at
 
     def encode(self) -> bytes:
         """Return a line with a checksum, and a line of JSON."""

@@ -30,12 +30,13 @@ async def verify_sources(peers: Peers, sources: Sequence[Source]) -> None:
     The affected nodes record the finding, so a damaged or outvoted leader then gives way.
     """
     for leader in sorted({it.leader for it in sources}):
-        await _verify_files(peers, leader, [it.group for it in sources if it.leader == leader])
+        await verify_files(peers, leader, [it.group for it in sources if it.leader == leader])
     for source in sources:
         await _verify_rows(peers, source)
 
 
-async def _verify_files(peers: Peers, leader: int, groups: Sequence[int]) -> None:
+async def verify_files(peers: Peers, leader: int, groups: Sequence[int]) -> None:
+    """Raise `PhantomError` unless a leader can read all its files of some groups."""
     name, position = peers.name_of(leader), None
     while position != []:
         step = await read_files(peers, leader, position or [], groups)

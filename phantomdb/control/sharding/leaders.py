@@ -51,13 +51,12 @@ def plan(
     eligible = {it.node for it in members if it.is_eligible}
     ready = {it.node for it in members if it.is_eligible and it.has_caught_up} - {node}
     preferred = {it.node for it in members if it.is_preferred}
-    disputed = {it.node: it.disputed for it in members}
     moves: dict[int, list[int]] = {}
     for group in led:
         target = primary if group == ROWS_GROUP else None
         if group > ROWS_GROUP and group in placements:
             target = preferred_leader(placements[group], eligible, preferred)
-        if target is not None and target in ready and group not in disputed[target]:
+        if target is not None and target in ready:
             moves.setdefault(target, []).append(group)
     return moves
 

@@ -4,6 +4,7 @@ from functools import partial
 
 import trio
 
+from phantomdb.base.errors import Refused
 from phantomdb.base.groups import SYSTEM_GROUP
 from phantomdb.base.world import Random
 from phantomdb.control.cluster.availability.roster import AWAY, Roster
@@ -15,6 +16,7 @@ from phantomdb.control.repair.files import Files
 from phantomdb.control.repair.healer import LOOK_S, Healer
 from phantomdb.control.repair.peers import Peers
 from phantomdb.control.repair.record import Record, RecordFile
+from phantomdb.control.repair.rejections import reject
 from phantomdb.control.repair.rejoins import Rejoins
 from phantomdb.control.repair.scrub import Scrub
 from phantomdb.control.sharding.rebalancing.survey import Survey
@@ -25,6 +27,7 @@ from phantomdb.server.node.housekeeping import Housekeeper
 
 #: The interval at which a changed record is written.
 RECORD_S = 2.0
+_OLDER_RELEASE = "some members run an older release"
 
 
 class RepairServices:
@@ -63,6 +66,8 @@ class RepairServices:
             "audit": partial(local_audit, core),
             "dispute": self._faults.dispute_of,
             "spans": self._faults.spans_of,
+            "ended_at": self._faults.ended_at,
+            "reject": self._reject,
             "settled": self._faults.on_settled,
             "verdict": self._faults.on_verdict,
             "claim": self.healer.on_claim,
@@ -73,6 +78,7 @@ class RepairServices:
         """Start the tasks that a node may need before it can serve."""
         nursery.start_soon(house.keep, "watch for damage", self.healer.look, LOOK_S)
         nursery.start_soon(house.keep, "repair this node", self.healer.repair)
+        nursery.start_soon(house.keep, "replace a rejected replica", self.healer.disputed.step)
         nursery.start_soon(house.keep, "record the peers", self._update_record, RECORD_S)
         nursery.start_soon(house.keep, "check a rejoin", self.rejoins.verify_pending)
         nursery.start_soon(self.verifier.run)
@@ -100,8 +106,13 @@ class RepairServices:
 
     def _hindrance(self) -> str:
         if not self._survey.membership.has_feature(LEVEL_1):
-            return "some members run an older release"
+            return _OLDER_RELEASE
         return "maintenance mode is on" if self._survey.configured.known.is_paused else ""
+
+    async def _reject(self, group: int, absent: list[int]) -> list[object]:
+        if not self._survey.membership.has_feature(LEVEL_1):
+            raise Refused(_OLDER_RELEASE)
+        return [await reject(self._node, group, absent)]
 
     async def _update_record(self) -> None:
         """Record all that this node needs in order to rejoin without its log."""

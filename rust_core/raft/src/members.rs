@@ -3,7 +3,7 @@
 //! ```text
 //! list     count u16 of voter | count u16 of learner | index u64 | additions u32
 //! member   node u32 | replica u32
-//! entry    kind u8 (4) | 15 zero bytes | list
+//! entry    kind u8 (4) | 15 zero bytes | list | rejected replica u32, if any
 //! ```
 //!
 //! Little endian. A founding list without learners ends after its voters, as in releases whose
@@ -57,6 +57,8 @@ pub enum Step {
     Demote,
     /// Removes a voter or a learner.
     Remove,
+    /// Keeps the list, but lets a replica pass this entry only by a snapshot, as its rows may be wrong.
+    Reject,
 }
 
 /// The reason why bytes are not a valid member list.
@@ -152,8 +154,12 @@ impl Members {
                 let replica = ReplicaId(next.additions << NODE_BITS | node.0);
                 next.learners.push(Member { node, replica });
             }
-            (Step::Promote, Some(member), false) => next.voters.push(member),
-            (Step::Demote, Some(member), true) => next.learners.push(member),
+            (Step::Promote, Some(member), false) | (Step::Reject, Some(member), true) => {
+                next.voters.push(member);
+            }
+            (Step::Demote, Some(member), true) | (Step::Reject, Some(member), false) => {
+                next.learners.push(member);
+            }
             (Step::Remove, Some(_), _) => {}
             _ => return Err(ChangeRefused::Misfit { step, node }),
         }
@@ -224,11 +230,18 @@ impl Members {
     }
 
     /// The payload of the entry that holds this list.
-    pub(crate) fn to_entry(&self) -> Arc<[u8]> {
+    pub(crate) fn to_entry(&self, rejected: Option<Member>) -> Arc<[u8]> {
         let mut bytes = vec![0; HEADER_BYTES];
         bytes[0] = MEMBERS_KIND;
         bytes.extend(self.encode());
+        bytes.extend(rejected.into_iter().flat_map(|it| it.replica.0.to_le_bytes()));
         bytes.into()
+    }
+
+    /// The replica that an entry of `Step::Reject` names.
+    pub(crate) fn rejected_by(entry: &Entry) -> Option<ReplicaId> {
+        let list_bytes = Self::of_entry(entry)?.encode().len();
+        Reader::new(entry.data.get(HEADER_BYTES + list_bytes..)?).u32().ok().map(ReplicaId)
     }
 
     /// The list that an entry holds. The caller checks a peer's entries before the machine sees them.

@@ -1,9 +1,7 @@
 """The choice of the next primary, and the reasons given for the other members."""
 
-from dataclasses import replace
-
-from phantomdb.control.cluster.availability.candidates import as_leader, choose
-from phantomdb.control.cluster.availability.roster import MemberView, _pack_groups
+from phantomdb.control.cluster.availability.candidates import choose
+from phantomdb.control.cluster.availability.roster import MemberView
 from phantomdb.core.messages import NodeReport
 
 
@@ -40,18 +38,3 @@ def test_the_least_lagging_member_is_chosen_and_the_others_get_a_reason() -> Non
 def test_a_requested_member_is_never_substituted() -> None:
     assert choose(MEMBERS, 1, wanted="n2", lag_bytes_max=10).chosen is MEMBERS[1]
     assert choose(MEMBERS, 1, wanted="n4", lag_bytes_max=10).chosen is None
-
-
-def disputing(node: int, group: int) -> MemberView:
-    view = member(node)
-    return replace(view, report=replace(view.report, disputed_groups=_pack_groups([group])))
-
-
-def test_a_member_that_missed_the_end_of_a_dispute_does_not_become_the_primary() -> None:
-    def rejected(*members: MemberView) -> dict[str, str]:
-        return choose(members, 1, wanted="n2", lag_bytes_max=10).rejected
-
-    assert rejected(member(1), disputing(2, 2)) == {"n2": "its rows of group 2 are disputed"}
-    assert rejected(disputing(1, 2), disputing(2, 2)) == {}
-    assert rejected(member(1), disputing(2, 3)) == {}
-    assert as_leader(disputing(2, 3), 10).disputed == {3}

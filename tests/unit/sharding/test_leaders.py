@@ -153,9 +153,3 @@ async def test_a_move_pauses_ever_longer_for_open_transactions_and_then_happens_
     assert len(pauses) == PATIENCE_S
     assert pauses == sorted(set(pauses))
     assert (pauses[0], max(*pauses, PAUSE_S_MAX)) == (PAUSE_S, PAUSE_S_MAX)
-
-
-def test_no_group_moves_to_a_member_that_disputes_its_rows():
-    one, two, three = members()
-    disputing = replace(two, disputed=frozenset({2, 4}))
-    assert plan([2, 4, 5, 7], 1, [one, disputing, three], primary=2) == {2: [7], 3: [5]}

@@ -7,7 +7,6 @@ up. A poor choice only delays writes while the target catches up.
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from phantomdb.base.groups import ROWS_GROUP, SYSTEM_GROUP
 from phantomdb.control.cluster.availability.roster import MemberView
 
 #: A member with more lag than this has lost contact with its leaders.
@@ -33,8 +32,6 @@ class Candidate:
     has_caught_up: bool
     #: Whether it is in the preferred region.
     is_preferred: bool = False
-    #: The groups in which it reports a dispute. The others may have ended it against its rows.
-    disputed: frozenset[int] = frozenset()
 
 
 def choose(
@@ -46,11 +43,6 @@ def choose(
         it.name: _objection(it, wanted, lag_bytes_max) if it.is_voter else "it does not vote"
         for it in others
     }
-    # A dispute that has ended at the primary, but not at a member, may have ended against its rows.
-    still_open = {group for it in members if it.node == former for group in it.disputed_groups}
-    for member in others:
-        if missed := (member.disputed_groups - still_open) & {SYSTEM_GROUP, ROWS_GROUP}:
-            against[member.name] = f"its rows of group {min(missed)} are disputed"
     fit = [member for member in others if not against[member.name]]
     chosen = min(fit, key=lambda it: (it.lag, it.node), default=None)
     rest = [member.name for member in others if member is not chosen]
@@ -63,8 +55,7 @@ def choose(
 def as_leader(member: MemberView, lag_bytes_max: int) -> Candidate:
     """Return what the spreading of shard leaders needs to know about a member."""
     is_eligible = member.state == "running" and not member.is_nofailover
-    has_caught_up = not _objection(member, "", lag_bytes_max)
-    return Candidate(member.node, is_eligible, has_caught_up, disputed=member.disputed_groups)
+    return Candidate(member.node, is_eligible, not _objection(member, "", lag_bytes_max))
 
 
 def _objection(member: MemberView, wanted: str, lag_bytes_max: int) -> str:

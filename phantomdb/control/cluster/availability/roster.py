@@ -64,25 +64,13 @@ class MemberView:
     @property
     def damaged_groups(self) -> frozenset[int]:
         """The groups of which it has no whole copy."""
-        return _unpack_groups(self.report.damaged_groups if self.report else b"")
-
-    @property
-    def disputed_groups(self) -> frozenset[int]:
-        """The groups in which it has recorded a difference without a majority."""
-        return _unpack_groups(self.report.disputed_groups if self.report else b"")
+        packed = self.report.damaged_groups if self.report else b""
+        return frozenset(group for (group,) in struct.iter_unpack(">I", packed))
 
     @property
     def is_nofailover(self) -> bool:
         """Whether the member is tagged `nofailover`."""
         return self.report is not None and self.report.tags.get("nofailover") == "true"
-
-
-def _pack_groups(groups: Collection[int]) -> bytes:
-    return struct.pack(f">{len(groups)}I", *sorted(groups))
-
-
-def _unpack_groups(packed: bytes) -> frozenset[int]:
-    return frozenset(group for (group,) in struct.iter_unpack(">I", packed))
 
 
 class Roster:
@@ -115,17 +103,11 @@ class Roster:
         """Set the usage that this node reports from now on."""
         self._own = replace(self._own, usage=usage.to_wire())
 
-    def set_damage(
-        self, lines: Sequence[str], groups: Collection[int], disputed: Collection[int]
-    ) -> None:
+    def set_damage(self, lines: Sequence[str], groups: Collection[int]) -> None:
         """Set the damage that this node reports from now on."""
         if lines or self._own.damage:
-            self._own = replace(
-                self._own,
-                damage="\n".join(lines),
-                damaged_groups=_pack_groups(groups),
-                disputed_groups=_pack_groups(disputed),
-            )
+            packed = struct.pack(f">{len(groups)}I", *sorted(groups))
+            self._own = replace(self._own, damage="\n".join(lines), damaged_groups=packed)
 
     def on_group_reports(self, groups: Sequence[Reported]) -> None:
         """Record a leader's commit indexes, unless they are from another term."""

@@ -205,6 +205,7 @@ fn read_step(input: &mut Decoder<'_>) -> Read<Step> {
         "add_learner" => Step::AddLearner,
         "promote" => Step::Promote,
         "demote" => Step::Demote,
+        "reject" => Step::Reject,
         "remove" => Step::Remove,
         other => return Err(DecodeError::message(format!("unknown step {other}"))),
     })

@@ -32,6 +32,9 @@ impl Group {
             let hint = self.log.last_at_or_below(prev.index, prev.term).unwrap_or_default();
             return self.answer(from, Body::Rejected { prev: prev.index, hint }, cx);
         }
+        if self.stop_at_rejection(entries, commit) {
+            return;
+        }
         let matched = entries.last().map_or(prev.index, |entry| entry.index);
         let is_new = |e: &Entry| self.log.term_at(e.index) != Some(e.term);
         if cx.free_space == FreeSpace::None && self.spares_full && entries.iter().any(is_new) {

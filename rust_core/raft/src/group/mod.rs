@@ -121,6 +121,8 @@ pub struct Group {
     barriers: Barriers,
     /// The last entry that the leader has released, if this replica lacks it.
     lacks: Option<Position>,
+    /// Whether a committed entry rejects this replica's state. After a restart, it arrives again.
+    is_rejected: bool,
     is_installing: bool,
     spares_full: bool,
 }
@@ -162,6 +164,7 @@ impl Group {
             proposals_until: 0,
             barriers: Barriers::default(),
             lacks: None,
+            is_rejected: false,
             is_installing,
             spares_full,
         };

@@ -19,7 +19,7 @@
 //! free_space n none|short|enough
 //! transfer_targets n          shows them
 //! nodes N founders=K          only the first K have replicas; join n a makes n's from a's list
-//! change n add|promote|demote|remove a [INDEX]         members n      all_have n
+//! change n add|promote|demote|remove|reject a [INDEX]  members n      all_have n
 //! install n                   begins an installation; snapshot a n ends it with a's state
 //! overtake a->b               delivers the newest message first; quiet drops the output so far
 //! ```
@@ -66,6 +66,7 @@ fn step(word: &str) -> Step {
         "promote" => Step::Promote,
         "demote" => Step::Demote,
         "remove" => Step::Remove,
+        "reject" => Step::Reject,
         other => panic!("{other} is no step"),
     }
 }

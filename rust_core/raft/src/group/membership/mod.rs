@@ -145,7 +145,7 @@ impl Group {
         if current.index != expected && !mutant!("stale_change_accepted") {
             return Err(ChangeRefused::Stale { expected, current: current.index }.into());
         }
-        let is_loss = matches!(step, Step::Demote | Step::Remove);
+        let is_loss = matches!(step, Step::Demote | Step::Remove | Step::Reject);
         if is_loss && node == self.me.node && !mutant!("leader_gives_up_its_own_vote") {
             return Err(ChangeRefused::OwnVote.into());
         }
@@ -163,15 +163,19 @@ impl Group {
         }
 
         // The new list must have a live majority, or the change could never commit.
-        let counts =
-            |it: &&Progress| next.has_vote(it.member.replica) && it.is_active(cx.now, cx.limits);
+        let rejected = next.on(node).filter(|_| step == Step::Reject);
+        let counts = |it: &&Progress| {
+            next.has_vote(it.member.replica)
+                && Some(it.member) != rejected
+                && it.is_active(cx.now, cx.limits)
+        };
         let active = 1 + self.followers().iter().filter(counts).count();
         if active < majority(next.voters.len()) && !mutant!("change_without_a_live_majority") {
             return Err(ChangeRefused::NoMajority.into());
         }
 
         mark!("members_changed");
-        Ok(self.append_own(next.to_entry(), cx))
+        Ok(self.append_own(next.to_entry(rejected), cx))
     }
 
     /// Updates the member lists after entries were appended or truncated.

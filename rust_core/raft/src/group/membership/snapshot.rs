@@ -7,16 +7,30 @@
 //!
 //! A snapshot needs no quorum, since the quorum may depend on it. Any replica that is not installing
 //! may send one, once it has applied all that the receiver knows to be committed.
+//!
+//! A replica never appends an entry that rejects it (`Step::Reject`). Without that committed entry
+//! it wins no election and passes no barrier, until a snapshot has replaced its state.
 
 use phantom_base::{LogIndex, ReplicaId, Term, mark, mutant};
 
 use super::super::{Context, Group, Role};
 use crate::progress::State;
-use crate::{Body, Event, LogRecord, Members, Position, Refused, StepDownCause};
+use crate::{Body, Entry, Event, LogRecord, Members, Position, Refused, StepDownCause};
 
 impl Group {
     pub(in crate::group) fn is_too_far_behind(&self) -> bool {
-        self.lacks.is_some() || self.is_installing
+        self.lacks.is_some() || self.is_rejected || self.is_installing
+    }
+
+    /// Records a committed rejection of this replica; returns whether to drop the append.
+    pub(in crate::group) fn stop_at_rejection(
+        &mut self,
+        entries: &[Entry],
+        commit: LogIndex,
+    ) -> bool {
+        let rejection = entries.iter().find(|it| Members::rejected_by(it) == Some(self.me.replica));
+        self.is_rejected |= rejection.is_some_and(|it| it.index <= commit);
+        self.is_rejected || rejection.is_some()
     }
 
     /// The last entry that is known to be committed.
@@ -71,7 +85,8 @@ impl Group {
     /// Begins an installation, after which the caller may discard the replica's applied state.
     pub fn begin_install(&mut self, cx: &mut Context<'_>) -> Result<(), Refused> {
         // A leader of an older release names no term, so its claim cannot be checked.
-        if self.is_installing || self.lacks.is_none_or(|entry| entry.term == Term(0)) {
+        let lacks_entries = self.lacks.is_some_and(|entry| entry.term != Term(0));
+        if self.is_installing || !(lacks_entries || self.is_rejected) {
             return Err(Refused::NeedsNoSnapshot);
         }
         self.enter_install(cx);
@@ -94,6 +109,7 @@ impl Group {
             self.become_follower(self.term, None, StepDownCause::Asked, cx);
         }
         (self.lacks, self.is_installing, self.handed) = (None, true, self.applied);
+        self.is_rejected = false;
         self.give_up_proposals(cx);
         self.stop_barriers(cx);
         cx.out.record(LogRecord::Installing { gid: self.gid });
@@ -108,7 +124,7 @@ impl Group {
         committed: Position,
         cx: &mut Context<'_>,
     ) -> Result<(), Refused> {
-        if self.is_installing {
+        if self.is_installing || self.is_rejected {
             return Err(Refused::NoSnapshot);
         }
         if term > self.term && !mutant!("snapshot_terms_ignored") {

@@ -1,0 +1,116 @@
+"""Ends a dispute for the replicas that are absent, whose rows may be the wrong ones.
+
+The leader logs a *rejection* for each. Raft lets no replica pass its own rejection, so that replica
+wins no election and passes no barrier until a snapshot has replaced its rows.
+"""
+
+from contextlib import suppress
+
+import trio
+
+from phantomdb.base.errors import PhantomError, Refused
+from phantomdb.control.cluster.availability.roster import Roster
+from phantomdb.control.repair.peers import Peers
+from phantomdb.control.repair.record import RecordFile
+from phantomdb.control.repair.sources import verify_files
+from phantomdb.core import GroupStatus, Node
+from phantomdb.core.integrity import Integrity
+from phantomdb.core.status import Step
+
+#: How long a leader waits for the commit of a rejection, and how often it looks.
+COMMIT_S = 10.0
+COMMIT_LOOK_S = 0.02
+#: A disputed replica that passes no barrier for this long may have been rejected.
+BARRIER_S = 3.0
+
+
+async def reject(node: Node, group: int, absent: list[int]) -> bool:
+    """Commit the rejections of some replicas; return false if this node does not lead the group."""
+    status = node.find_group(group)
+    if status is None or status.leader != node.id:
+        return False
+    status = await _wait_for_commit(node, group, status.term, 0)
+    for member in sorted(set(absent) & set(status.committed.nodes)):
+        index = await node.change_members(group, status.committed.index, Step.REJECT, member)
+        status = await _wait_for_commit(node, group, status.term, index)
+    return True
+
+
+async def _wait_for_commit(node: Node, group: int, term: int, index: int) -> GroupStatus:
+    """Wait until this leader has committed an entry of its term, and may change the members."""
+    with trio.move_on_after(COMMIT_S):
+        await node.look()
+        while (status := node.find_group(group)) and status.term == term:
+            if status.can_change and status.committed.index >= index:
+                return status
+            await trio.sleep(COMMIT_LOOK_S)
+            await node.look()
+    raise Refused(f"group {group} has lost its leader or its majority")
+
+
+class DisputedReplicas:
+    """Finds out whether the disputes of this node have ended in its absence."""
+
+    def __init__(self, peers: Peers, roster: Roster, stored: RecordFile) -> None:
+        self._node = peers.node
+        self._peers = peers
+        self._roster = roster
+        self._stored = stored
+        #: The groups that were disputed, and have passed no recent barrier.
+        self._unconfirmed = set(map(int, stored.record.disputed))
+
+    def suspects(self) -> set[int]:
+        """Return the groups whose local replicas may have been rejected, which no sole voter is."""
+        replicas = filter(None, map(self._node.find_group, self._unconfirmed))
+        return {it.id for it in replicas if it.voters != (self._node.id,)}
+
+    async def step(self) -> None:
+        """Check each disputed replica. Raises `PhantomError` if a rejected one must wait."""
+        groups = self._unconfirmed.union(map(int, self._stored.record.disputed))
+        async with trio.open_nursery() as nursery:
+            for group in sorted(groups):
+                nursery.start_soon(self._confirm, group)
+        for status in filter(None, map(self._node.find_group, sorted(groups))):
+            if status.too_far_behind and not status.is_installing:
+                await self._give_up(status)
+
+    async def _confirm(self, group: int) -> None:
+        status = self._node.find_group(group)
+        if status is None:
+            self._unconfirmed.discard(group)
+        elif status.too_far_behind or not await self._passes_barrier(group):
+            self._unconfirmed.add(group)
+        else:
+            self._unconfirmed.discard(group)
+            record = self._stored.record
+            judged_at = record.judged_at.get(str(group))
+            # Only a barrier that follows the end proves that this replica is past its rejection.
+            is_over = await self._has_ended(status) and await self._passes_barrier(group)
+            if is_over and record.judged_at.get(str(group)) == judged_at:
+                record.end_dispute(group, self._node.hlc())
+                await self._stored.save()
+
+    async def _passes_barrier(self, group: int) -> bool:
+        with trio.move_on_after(BARRIER_S), suppress(PhantomError):
+            await self._node.barrier(group)
+            return True
+        return False
+
+    async def _has_ended(self, status: GroupStatus) -> bool:
+        """Whether a peer has recorded an end since this node recorded the dispute."""
+        record, key = self._stored.record, str(status.id)
+        if key not in record.disputed:
+            return False
+        reached = filter(self._peers.reaches, {status.leader, *status.membership.nodes})
+        ends, _ = await self._peers.call_all(reached, "ended_at", status.id)
+        return any(at > record.judged_at.get(key, 0) for [at] in ends.values())
+
+    async def _give_up(self, status: GroupStatus) -> None:
+        """Empty a rejected replica, once the leader has a whole copy to replace it."""
+        leader, group = status.leader, status.id
+        if not self._peers.reaches(leader) or group in self._roster.member(leader).damaged_groups:
+            return
+        [newer_dispute] = await self._peers.call(leader, "dispute", group)
+        if not newer_dispute and await self._has_ended(status):
+            await verify_files(self._peers, leader, [group])
+            await Integrity(self._node.reactor).empty(group)
