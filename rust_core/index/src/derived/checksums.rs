@@ -33,7 +33,15 @@ struct MappedFile {
     incidents: Arc<Incidents>,
 }
 
+#[cfg(test)]
+thread_local! {
+    /// The blocks that this thread has hashed.
+    static HASHED: std::cell::Cell<usize> = const { std::cell::Cell::new(0) };
+}
+
 fn sum(block: &[u8]) -> u32 {
+    #[cfg(test)]
+    HASHED.set(HASHED.get() + 1);
     xxh3_64(block) as u32
 }
 
@@ -48,6 +56,12 @@ impl Checksums {
     pub fn file(&self) -> Option<(u64, u64)> {
         let MappedFile { path, bytes, .. } = self.file.as_ref()?;
         Some((xxh3_64(path.as_os_str().as_encoded_bytes()), bytes.len() as u64))
+    }
+
+    /// The number of blocks that this thread has hashed since the last call.
+    #[cfg(test)]
+    pub(crate) fn take_hashed() -> usize {
+        HASHED.take()
     }
 
     /// The first failed check.

@@ -110,12 +110,15 @@ mod tests {
             let (values, links) = file.as_chunks::<4>().0.split_at(NODES);
             let graph =
                 Graph { metric, dimensions: 1, shape, values, links, checks: Some(&checks) };
+            Checksums::take_hashed();
             let found = graph.search(&[QUERY], (graph.descend(&[QUERY], 0), 0), 3, |_| true);
             (found, checks.checksums.damage().is_some())
         };
 
         // A vector that equals the query is in the result if the search compares it at all.
         let (right, _) = search(&whole);
+        let link_blocks = Checksums::take_hashed();
+        assert!((1..NODES / 20).contains(&link_blocks), "{link_blocks}");
         let mut verified = 0;
         for node in 0..NODES {
             let mut damaged = whole.clone();

@@ -182,3 +182,51 @@ impl Directory for InMemory {
         Ok(WatchHandle::empty())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::path::PathBuf;
+
+    use tantivy::query::{EnableScoring, Query, TermQuery};
+    use tantivy::schema::{IndexRecordOption, Schema, TEXT};
+    use tantivy::{Index, Term, doc};
+
+    use super::*;
+
+    #[test]
+    fn a_repeated_search_verifies_only_the_postings_of_its_term() {
+        let mut schema = Schema::builder();
+        let field = schema.add_text_field("body", TEXT);
+        let written = InMemory::default();
+        let builder = Index::builder().schema(schema.build());
+        let mut writer = builder.single_segment_index_writer(written.clone(), 16 << 20).unwrap();
+        for row in 0..5_000 {
+            writer.add_document(doc!(field => format!("all w{row}"))).unwrap();
+        }
+        writer.finalize().unwrap();
+
+        // Pack the files into one, as a stored segment has them.
+        let files = written.take();
+        let packed = Bytes::new(files.values().flat_map(|it| it.to_vec()).collect::<Vec<_>>());
+        let lengths = files.into_iter().map(|(name, bytes)| (name, bytes.len())).collect();
+        let checksums = Checksums::of_file(PathBuf::new(), packed.clone(), Arc::default());
+        let blocks = Checksums::take_hashed();
+        let index = Index::open(InMemory::split(&packed, lengths, &Arc::new(checksums)).unwrap());
+        let searcher = index.unwrap().reader().unwrap().searcher();
+
+        let hashed_by_search = |word| {
+            let query =
+                TermQuery::new(Term::from_field_text(field, word), IndexRecordOption::WithFreqs);
+            let weight = query.weight(EnableScoring::enabled_from_searcher(&searcher)).unwrap();
+            let mut hits = 0;
+            weight.for_each(searcher.segment_reader(0), &mut |_, _| hits += 1).unwrap();
+            assert_eq!(hits, 1);
+            Checksums::take_hashed()
+        };
+        let first = hashed_by_search("w7");
+        assert!((10..blocks).contains(&first), "{first} of {blocks}");
+        for word in ["w7", "w4000"] {
+            assert!((1..=2).contains(&hashed_by_search(word)));
+        }
+    }
+}
