@@ -163,7 +163,8 @@ impl NodeCore {
             }
             let mut ops = Batch::new();
             intents::forget(group, at, &mut ops);
-            if let Ok(Some(_)) = engine.try_apply(&[ops.bytes()], &[], Lsn(0)) {
+            let applied = engine.try_apply(&[ops.bytes()], &[], Lsn(0));
+            if engine.incidents().ok("forget aborted intents", applied).flatten().is_some() {
                 mark!("aborted_intents_are_forgotten");
                 self.leaders.horizon().forget_aborted(group, at);
                 self.collection.void.remove(&(group, at));
