@@ -211,7 +211,10 @@ def table(data: bytes, file: int) -> None:
         for key, tag, offset, size in indexed(unpacked(data, at + filter_size, index_size, file)):
             assert offset == behind
             behind = offset + size
-            found += entries(unpacked(data, offset, size, file))
+            block = entries(unpacked(data, offset, size, file))
+            sections = {it[:8].ljust(8, b"\0") for it, _ in block}
+            assert flags == 0 or len(sections) == 1, "a block mixes sections"
+            found += block
             assert found[-1] == (key, tag)
         top.append((*found[-1], start, behind - start))
     assert form == 1 or top == list(indexed(unpacked(data, index_at, index_len, file)))
@@ -284,6 +287,18 @@ def test_control_messages_have_the_documented_format(release: Path) -> None:
             assert (len(fields[4]), len(fields[7])) == (8, 16)
     assert set(tags) <= set(range(1, 10))
     assert 5 in tags
+
+
+def test_a_table_that_mixes_sections_in_a_block_may_not_have_the_flag() -> None:
+    def read_with_flags(directory: Path) -> None:
+        for path in (directory / "tables").iterdir():
+            data = bytearray(path.read_bytes())
+            data[-54] = 1
+            data[-4:] = crc32c(data[-64:-4]).to_bytes(4, "little")
+            table(bytes(data), int(path.stem))
+
+    with pytest.raises(AssertionError, match="mixes sections"):
+        read_with_flags(DIRECTORIES[0])
 
 
 def test_the_checksum_is_crc32c() -> None:
