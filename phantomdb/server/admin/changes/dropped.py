@@ -5,6 +5,9 @@ filled has no descriptor either, and the later backups of changes need its rows.
 """
 
 from dataclasses import replace
+from functools import lru_cache
+
+import trio
 
 from phantomdb.base.errors import Corrupted, PhantomError
 from phantomdb.base.groups import ROWS_GROUP
@@ -18,6 +21,8 @@ from phantomdb.server.admin.changes.timestamps import COUNTER_BITS
 _DESCRIPTORS = KeyRange.of_relation(ROWS_GROUP, TABLES & 0xFFFF_FFFF)
 _CATALOG_PAGE_BYTES = 1 << 20
 _SNAPSHOT_TOO_OLD = "72000"
+#: How many backups keep their lists of dropped relations.
+_BACKUPS_MAX = 8
 
 
 async def read_rows(node: Node, keys: KeyRange, at: int, size_bytes: int) -> Page:
@@ -29,7 +34,7 @@ async def read_rows(node: Node, keys: KeyRange, at: int, size_bytes: int) -> Pag
         if error.sqlstate != Corrupted.sqlstate:
             raise
 
-    for number in sorted(await _dropped(node, at)):
+    for number in await _dropped_at(node, at).numbers():
         dropped = KeyRange.of_relation(keys.group, number)
         if dropped.end <= keys.start or keys.end <= dropped.start:
             continue
@@ -45,6 +50,26 @@ async def read_rows(node: Node, keys: KeyRange, at: int, size_bytes: int) -> Pag
             return Page(b"", None)
         keys = rest
     return await changes.read(keys, None, at, size_bytes, for_text=False)
+
+
+class _DroppedRelations:
+    """The dropped relations of one backup, which all its parts and pages share."""
+
+    def __init__(self, node: Node, at: int) -> None:
+        self._node = node
+        self._at = at
+        self._turn = trio.Lock()
+        self._numbers: list[int] | None = None
+
+    async def numbers(self) -> list[int]:
+        """Return them in order. Only the first successful call reads the catalog."""
+        async with self._turn:
+            if self._numbers is None:
+                self._numbers = sorted(await _dropped(self._node, self._at))
+            return self._numbers
+
+
+_dropped_at = lru_cache(_BACKUPS_MAX)(_DroppedRelations)
 
 
 async def _dropped(node: Node, at: int) -> set[int]:
