@@ -8,8 +8,8 @@ import logging
 
 import trio
 
-from phantomdb.base.errors import PhantomError
 from phantomdb.base.groups import ROWS_GROUP
+from phantomdb.base.troubles import Troubles
 from phantomdb.control.cluster.churn import Churn, due, pause_s
 from phantomdb.core import Node
 
@@ -29,6 +29,7 @@ class Analyzer:
         self._node = node
         self._interval_s = interval_s
         self._last_oid = 0
+        self._troubles = Troubles(logger)
 
     async def run(self) -> None:
         """Analyse stale tables until cancelled."""
@@ -50,11 +51,9 @@ class Analyzer:
             if not self._is_in_charge():
                 return
             began, self._last_oid = trio.current_time(), table.oid
-            try:
+            # After a failure it is still due in the next round.
+            with self._troubles.logged(f"analyze table {table.oid}"):
                 await self._analyze(table)
-            except PhantomError as error:
-                # It is still due in the next round.
-                logger.debug("cannot analyze table %d yet: %s", table.oid, error.message)
             await trio.sleep(min(pause_s(trio.current_time() - began), ANALYZE_S))
 
     async def _analyze(self, table: Churn) -> None:

@@ -16,6 +16,7 @@ import trio
 from phantomdb.base.errors import Conflict, PhantomError
 from phantomdb.base.groups import ROWS_GROUP, SYSTEM_GROUP
 from phantomdb.base.quoting import quote_identifier
+from phantomdb.base.troubles import Troubles
 from phantomdb.base.world import Random
 from phantomdb.control.catalog import keys
 from phantomdb.control.catalog.decisions import Change, Decision
@@ -70,6 +71,7 @@ class Migration:
         self._retries: dict[_Task, tuple[float, float]] = {}
         #: The OIDs of the partitioned tables that the log has warned of.
         self._reported: set[int] = set()
+        self._troubles = Troubles(logger)
 
     def decide(self, change: Change, numbers: Sequence[int]) -> Decision:
         """Decide any schema change of this node's sessions. Raises as the change does."""
@@ -80,15 +82,10 @@ class Migration:
 
     async def run(self) -> None:
         """Migrate whenever this node is in charge, and return once the cluster is up to date."""
-        trouble = ""
         while True:
-            try:
+            with self._troubles.logged("check for outdated indexes"):
                 if self._is_in_charge() and await self._round():
                     return
-            except PhantomError as error:
-                if error.message != trouble:
-                    logger.info("cannot check for outdated indexes yet: %s", error.message)
-                trouble = error.message
             await trio.sleep(POLL_S)
 
     def _is_in_charge(self) -> bool:

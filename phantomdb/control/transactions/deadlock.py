@@ -14,7 +14,7 @@ from graphlib import CycleError, TopologicalSorter
 
 import trio
 
-from phantomdb.base.errors import PhantomError
+from phantomdb.base.troubles import Troubles
 from phantomdb.core import Node
 from phantomdb.core.status import LockWait
 
@@ -67,6 +67,7 @@ class DeadlockDetector:
 
     def __init__(self, node: Node) -> None:
         self._node = node
+        self._troubles = Troubles(logger)
         self._wanted = trio.Event()
 
     def on_long_wait(self) -> None:
@@ -78,12 +79,9 @@ class DeadlockDetector:
         while True:
             await self._wanted.wait()
             self._wanted = trio.Event()
-            try:
-                with trio.move_on_after(COLLECT_S):
-                    await self._look()
-            except PhantomError as error:
-                # The core reports a lasting wait again each second.
-                logger.info("cannot look for deadlocks: %s", error.message)
+            # The core reports a lasting wait again each second.
+            with trio.move_on_after(COLLECT_S), self._troubles.logged("look for deadlocks"):
+                await self._look()
 
     async def _look(self) -> None:
         first = await self._node.lock_waits()

@@ -9,7 +9,7 @@ from functools import partial
 
 import trio
 
-from phantomdb.base.errors import PhantomError
+from phantomdb.base.troubles import Troubles
 from phantomdb.control.cluster.membership import Membership
 from phantomdb.control.cluster.orphaned_schemas import OrphanedSchemas
 
@@ -31,8 +31,7 @@ class Housekeeper:
     def __init__(self, membership: Membership, orphaned_schemas: OrphanedSchemas) -> None:
         self._membership = membership
         self._orphaned_schemas = orphaned_schemas
-        #: The last failure of each task.
-        self._trouble: dict[str, str] = {}
+        self._troubles = Troubles(logger)
 
     async def announce(self) -> None:
         """Publish this node's addresses, retrying until that succeeds."""
@@ -77,14 +76,7 @@ class Housekeeper:
 
     async def _tried(self, what: str, act: Callable[[], Awaitable[None]]) -> bool:
         """Run a task once, and return whether it succeeded."""
-        try:
+        with self._troubles.logged(what):
             await act()
-        except PhantomError as error:
-            trouble = f"{error.sqlstate}: {error.message}"
-            if self._trouble.get(what) != trouble:
-                logger.warning("cannot %s yet: %s", what, trouble)
-            self._trouble[what] = trouble
-            return False
-        if self._trouble.pop(what, None) is not None:
-            logger.info("can %s again", what)
-        return True
+            return True
+        return False

@@ -1,7 +1,6 @@
 """Runs the statements of two-phase commit for sessions, and finishes those of dead nodes."""
 
 import logging
-from contextlib import suppress
 from datetime import UTC, datetime
 
 import trio
@@ -16,6 +15,7 @@ from phantomdb.base.errors import (
     by_sqlstate,
 )
 from phantomdb.base.groups import SYSTEM_GROUP
+from phantomdb.base.troubles import Troubles
 from phantomdb.control.transactions.prepared import protocol
 from phantomdb.control.transactions.prepared.protocol import Command, End, Round, Stage, Swap
 from phantomdb.control.transactions.prepared.store import Entry, Store
@@ -38,6 +38,7 @@ class PreparedTransactions:
     def __init__(self, node: Node) -> None:
         self._node = node
         self._store = Store(node)
+        self._troubles = Troubles(logger)
         #: A recent copy of the entries, oldest first.
         self.known: list[Entry] = []
         self._applied: int | None = None
@@ -121,10 +122,8 @@ class PreparedTransactions:
                     nursery.start_soon(self._sweep_one, entry)
 
     async def _sweep_one(self, entry: Entry) -> None:
-        try:
+        with self._troubles.logged(f"finish the transaction {entry.name!r}"):
             await self._run(entry, protocol.sweep(entry.stage))
-        except PhantomError as error:
-            logger.info("cannot finish the transaction %r yet: %s", entry.name, error.message)
 
     async def _refresh(self) -> None:
         reserved = self._reserved
@@ -162,7 +161,7 @@ class PreparedTransactions:
         command = protocol.step(Round.HOLD, has_succeeded=is_held)
         if not is_held:
             # The session reports the participant's error, and the sweeper finishes the rollback.
-            with suppress(PhantomError):
+            with self._troubles.logged("roll back a refused PREPARE TRANSACTION"):
                 await self._run(entry, command)
         elif (await self._run(entry, command))[0] is not End.PREPARED:
             raise Conflict(
@@ -213,7 +212,7 @@ class PreparedTransactions:
                     logger.warning("no shard confirms the commit of the transaction %r", entry.name)
             elif command.new is Stage.ABSENT:
                 # The transaction has ended, even if its entry is left to the sweeper.
-                with suppress(PhantomError):
+                with self._troubles.logged("remove the entry of a finished transaction"):
                     await self._store.swap(entry, command)
             else:
                 has_succeeded = await self._store.swap(entry, command)

@@ -1,7 +1,8 @@
 """Reads descriptors and pages of rows at one timestamp, for as long as that takes."""
 
+import logging
 from collections.abc import AsyncIterator, Awaitable, Callable
-from contextlib import asynccontextmanager, suppress
+from contextlib import asynccontextmanager
 from functools import partial
 from typing import TypeVar
 
@@ -10,6 +11,7 @@ import trio
 from phantomdb.base.errors import PhantomError
 from phantomdb.base.groups import ROWS_GROUP
 from phantomdb.base.retries import TRANSIENT_SQL
+from phantomdb.base.troubles import Troubles
 from phantomdb.control.catalog.descriptors import Table
 from phantomdb.control.catalog.holds import encode_hold
 from phantomdb.control.catalog.keys import HOLDS
@@ -18,6 +20,8 @@ from phantomdb.core.changes import Changes, KeyRange, Page
 from phantomdb.core.rows import RowWrite
 from phantomdb.server.admin.changes.partitions import descriptor
 from phantomdb.server.admin.changes.timestamps import COUNTER_BITS
+
+logger = logging.getLogger("phantomdb.repair")
 
 _T = TypeVar("_T")
 
@@ -55,6 +59,7 @@ class Snapshot:
         self._hold_name = f"verify-{node.id}"
         self._renew_at = trio.current_time() + RENEW_S
         self._may_hold = False
+        self._troubles = Troubles(logger)
 
     async def descriptor(self, oid: int) -> bytes | None:
         """Return an object's descriptor, if it exists."""
@@ -86,7 +91,7 @@ class Snapshot:
         expiry = self._node.hlc() + (_HOLD_S * 1_000 << COUNTER_BITS)
         row = RowWrite(HOLDS, [self._hold_name], encode_hold(fields, self._at, expiry), None)
         # Without the hold a later read may fail, but it cannot be wrong.
-        with suppress(PhantomError):
+        with self._troubles.logged("renew the hold of a verification"):
             await self._node.write_rows(ROWS_GROUP, [row])
         self._renew_at = trio.current_time() + RENEW_S
 
@@ -94,7 +99,10 @@ class Snapshot:
         """Release the hold, even if the task is cancelled. After a failure it expires by itself."""
         if self._may_hold:
             row = RowWrite(HOLDS, [self._hold_name], None, None)
-            with trio.move_on_after(_RELEASE_S, shield=True), suppress(PhantomError):
+            with (
+                trio.move_on_after(_RELEASE_S, shield=True),
+                self._troubles.logged("release the hold of a verification"),
+            ):
                 await self._node.write_rows(ROWS_GROUP, [row])
 
 

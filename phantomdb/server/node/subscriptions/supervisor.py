@@ -6,13 +6,13 @@ commit.
 
 import logging
 from collections.abc import Callable
-from contextlib import suppress
 from dataclasses import replace
 
 import trio
 
 from phantomdb.base.errors import PhantomError, Refused
 from phantomdb.base.groups import ROWS_GROUP
+from phantomdb.base.troubles import Troubles
 from phantomdb.base.world import Address
 from phantomdb.control.subscriptions.store import Report, Store, Stored
 from phantomdb.core import Node
@@ -72,6 +72,7 @@ class _Supervised:
     def __init__(self, supervisor: Supervisor, stored: Stored) -> None:
         self._supervisor = supervisor
         self._stored = stored
+        self._troubles = Troubles(logger)
         self._subscription = stored.subscription
         self._database = stored.report.database
         self._progress = Progress()
@@ -162,5 +163,5 @@ class _Supervised:
                 self._database,
                 self._progress,
             )
-            with suppress(PhantomError):
+            with self._troubles.logged(f"report on subscription {self._subscription.name}"):
                 await supervisor.store.report(report)
