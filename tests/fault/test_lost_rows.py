@@ -125,7 +125,12 @@ def test_a_node_starts_without_the_first_blocks_of_a_single_copy(tmp_path):
                 with pytest.raises(psycopg.errors.DataCorrupted, match=TITLE):
                     rows(gateway, statement)
 
+        # The restored file helps only after a restart.
         flip(*place)
+        flip(path, needle_at - 1)
+        verify(other, "--only", "files")
+        wait_until(node, "the file is whole", lambda: not record_of(node).tables)
+        wait_problem(other, "has lost its list of tables")
         damage.restart(node)
         assert rows(other, "TABLE beside") == [(7,)]
 
@@ -165,6 +170,32 @@ def test_a_voter_that_missed_the_end_of_a_dispute_never_serves_its_rows(tmp_path
         first.start()
         wait_healthy(cluster.nodes)
         assert verify(first, "--only", "replicas") == CLEAN
+
+
+def test_a_voter_that_missed_a_whole_dispute_keeps_the_last_whole_copy(tmp_path):
+    with running(tmp_path) as cluster:
+        first, second, absent = cluster.nodes
+        fill(cluster.nodes)
+        damage.plant(second, b"BAD")
+        absent.kill()
+        wait_problem(first, "unreachable")
+        rows(first, "SELECT count(*) FROM filler")
+        assert "no majority agrees" in verify(first, "--only", "replicas")[1][0]
+        rows(first, "UPDATE cold SET v = repeat('x', 1000)::bytea WHERE k = 700 RETURNING k")
+        verify(first, "--only", "replicas")
+        assert not record_of(first).disputed
+
+        for node, distance in ((first, 300_000), (second, 200_000)):
+            path, offset = needle_of(node, NEEDLE[3:])
+            flip(path, offset + distance)
+        seen = len(absent.log.read_text())
+        absent.start()
+        absent.wait_ready()
+        assert own_rows(absent, damage.SUM) == damage.RIGHT
+        verify(first, "--only", "files")
+        wait_healthy(cluster.nodes)
+        assert own_rows(first, damage.SUM) == damage.RIGHT
+        assert "snapshot_begun of group 2" not in absent.log.read_text()[seen:]
 
 
 def test_a_follower_that_misses_the_end_of_a_dispute_stops_reading_its_rows(two):

@@ -31,6 +31,7 @@ class Replicas(Peers):
         self.records = {}
         self.rejected = []
         self.leader = 1
+        self.failing = None
 
     def _running(self):
         return [node for node, rows in self.rows.items() if rows != "-"]
@@ -44,7 +45,7 @@ class Replicas(Peers):
         return await compare.Comparison(self, 2, lambda: list(self.rows)).end_dispute()
 
     async def call(self, node, name, *arguments):
-        if not self.reaches(node):
+        if not self.reaches(node) or (node, name) == self.failing:
             raise Refused("unreachable")
         if name == "digest":
             return self._digest(node, *arguments)
@@ -97,6 +98,29 @@ async def test_absent_replicas_are_rejected_once_all_of_a_dispute_is_settled(aft
     await replicas.compare("abc XbX YbY")
     await replicas.compare(after)
     assert replicas.rejected == rejected
+
+
+async def test_an_absent_replica_that_was_no_witness_is_not_rejected():
+    replicas = Replicas()
+    await replicas.compare("a X -")
+    await replicas.compare("a a -")
+    assert (replicas.records[1].disputed, replicas.rejected) == ({}, [])
+
+
+async def test_the_absent_witness_of_a_span_that_is_settled_early_is_rejected_at_the_end():
+    replicas = Replicas()
+    for rows in ("abc Xbc Ybc", "abc abX -", "abc ab? -", "abc abc -"):
+        await replicas.compare(rows)
+    assert replicas.rejected == [3]
+
+
+async def test_a_failed_call_rejects_no_replica():
+    replicas = Replicas()
+    await replicas.compare("a a X Y -")
+    replicas.failing = 4, "spans"
+    await replicas.compare("a a a a -")
+    assert replicas.records[1].disputed
+    assert not replicas.rejected
 
 
 async def test_a_dispute_stays_until_a_leader_has_rejected_the_absent_replicas():

@@ -72,7 +72,11 @@ def test_a_last_copy_stays_and_so_do_the_files_that_share_its_replicas():
     assert (steps.last_copies, steps.quarantine, steps.sources) == ({7}, {4, 5, 6}, {6: 2})
 
 
-@pytest.mark.parametrize("third", [{}, {3: Peer(can_append=False)}], ids=["absent", "full"])
+@pytest.mark.parametrize(
+    "third",
+    [{}, {3: Peer(can_append=False)}, {3: Peer(suspect=frozenset({3}))}],
+    ids=["absent", "full", "rejected"],
+)
 def test_a_repair_that_would_stop_writes_waits_for_the_third_voter(third):
     steps = planned(FILE, peers={2: Peer()} | third)
     assert not steps.sources

@@ -10,7 +10,7 @@ costs time but no data.
 """
 
 import logging
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Awaitable, Callable, Collection, Iterator
 from contextlib import contextmanager, suppress
 from itertools import count
 
@@ -45,7 +45,7 @@ OPEN_AGAIN_S = 0.02
 #: The pause after a failed attempt doubles from the first to the second.
 RETRY_S = (0.1, 2.0)
 
-_DISPUTED = "the replicas differ, and no majority agrees"
+DISPUTED = "the replicas differ, and no majority agrees"
 _Inbox = trio.MemoryReceiveChannel[SnapshotMessage]
 
 
@@ -96,6 +96,8 @@ class Snapshots:
         #: Returns whether a group's replicas differ without a majority. Any of them may be the
         #: right one, so none is copied or emptied.
         self.is_disputed: Callable[[int], bool] = lambda _: False
+        #: Receives a replica and its sender, and raises `PhantomError` if its rows must stay.
+        self.before_purge: Callable[[GroupStatus, int], Awaitable[None]] | None = None
         self._is_due = trio.Event()
         self._nursery: trio.Nursery | None = None
         #: The groups that a task is bringing up to date.
@@ -163,17 +165,24 @@ class Snapshots:
                 pause_s = min(2 * pause_s, RETRY_S[1])
         self._healing.discard(group)
 
+    def _sender(self, group: int, attempt: int) -> int:
+        status = self._node.find_group(group)
+        peer = choose_sender(status, self._node.id, self._linked(), attempt) if status else 0
+        if not peer:
+            raise Refused("no other node is reachable")
+        return peer
+
     async def _install(self, group: int, attempt: int) -> None:
         node = self._node
         status = node.find_group(group)
+        if self.before_purge and status and not status.is_installing:
+            await self.before_purge(status, self._sender(group, attempt))
+            status = node.find_group(group)
         if self.is_disputed(group) and not (status and status.is_installing):
-            raise Refused(_DISPUTED)
+            raise Refused(DISPUTED)
         request = await node.prepare_install(group)
         async with self._installs:
-            status = node.find_group(group)
-            peer = choose_sender(status, node.id, self._linked(), attempt) if status else 0
-            if not peer:
-                raise Refused("no other node is reachable")
+            peer = self._sender(group, attempt)
             wanted = SnapshotWanted(next(self._numbers), group, *request)
             began = trio.current_time()
             with _inbox(self._incoming, peer, wanted.transfer) as inbox:
@@ -229,7 +238,7 @@ class Snapshots:
         elif self.is_outvoted(wanted.group):
             self._refuse(peer, wanted, "its rows differ from those of the majority")
         elif self.is_disputed(wanted.group):
-            self._refuse(peer, wanted, _DISPUTED)
+            self._refuse(peer, wanted, DISPUTED)
         elif self._nursery is None or len(self._sending) >= TRANSFERS_MAX:
             self._refuse(peer, wanted, "it is sending other snapshots")
         else:

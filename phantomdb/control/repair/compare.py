@@ -12,7 +12,7 @@ import trio
 
 from phantomdb.base.errors import PhantomError, Refused, UnknownOutcome
 from phantomdb.base.groups import ROWS_GROUP
-from phantomdb.control.repair.disputes import Span, bounded, read_spans
+from phantomdb.control.repair.disputes import Span, bounded, read_spans, witnesses_of
 from phantomdb.control.repair.peers import Peers
 from phantomdb.control.repair.plan import outvoted
 from phantomdb.core import Node
@@ -181,7 +181,10 @@ class Comparison:
     async def _settle(self) -> None:
         """End the recorded disputes whose rows agree now, although others were not compared."""
         reached = filter(self._peers.reaches, self._members())
-        recorded, _ = await self._peers.call_all(reached, "spans", self._group)
+        recorded, errors = await self._peers.call_all(reached, "spans", self._group)
+        if errors:
+            self.failures += [it.message for it in errors.values()]
+            return
         spans = read_spans(it for spans in recorded.values() for it in spans)
         settled = []
         for span in spans:
@@ -192,21 +195,25 @@ class Comparison:
             # A replica that still differs must have received that verdict.
             if part.outvoted <= self.outvoted and span.is_settled_by(agreeing, self._copies):
                 settled.append(span)
+        has_ended = settled == spans
+        if not has_ended:
+            # Some span must name each absent witness until the end, which rejects it.
+            known = witnesses_of(set(spans) - set(settled)).union(recorded)
+            settled = [it for it in settled if known.issuperset(it.witnesses)]
         if not settled:
             return
-        has_ended = settled == spans
         try:
             if has_ended:
-                await self._reject_all_but(recorded)
+                await self._reject_absent(spans, recorded)
         except PhantomError as error:
             self.failures.append(error.message)
             return
         _, errors = await self._peers.call_all(recorded, "settled", self._group, settled, has_ended)
         self.failures += [it.message for it in errors.values()]
 
-    async def _reject_all_but(self, present: Collection[int]) -> None:
-        """Have the leader reject the replicas that will miss the end of the dispute."""
-        absent = [it for it in self._members() if it not in present]
+    async def _reject_absent(self, spans: list[Span], present: Collection[int]) -> None:
+        """Have the leader reject the witnesses that will miss the end of the dispute."""
+        absent = sorted(witnesses_of(spans).intersection(self._members()).difference(present))
         if not absent:
             return
         results, errors = await self._peers.call_all(present, "reject", self._group, absent)
@@ -233,7 +240,7 @@ class Comparison:
             readers = set(filter(part.has_covered, readers))
             damaged |= part.damaged
 
-        await self._reject_all_but(reached)
+        await self._reject_absent(spans, reached)
         # The damage may pass, and the rejected rows would then be read again.
         finding = f"the dispute in group {self._group} has ended against its rows"
         for node in sorted(damaged) if readers else ():

@@ -26,9 +26,14 @@ def read_spans(stored: Iterable[SpanFields]) -> list[Span]:
     return sorted({Span(start, end, tuple(witnesses)) for start, end, witnesses in stored})
 
 
+def witnesses_of(spans: Iterable[Span]) -> set[int]:
+    """Return the nodes that were compared in any of some spans."""
+    return {node for it in spans for node in it.witnesses}
+
+
 def bounded(spans: list[Span]) -> list[Span]:
     """Return at most `SPANS_MAX` spans that cover these."""
     if len(spans) <= SPANS_MAX:
         return spans
-    witnesses = tuple(sorted({node for it in spans for node in it.witnesses}))
+    witnesses = tuple(sorted(witnesses_of(spans)))
     return [Span(min(it.start for it in spans), max(it.end for it in spans), witnesses)]

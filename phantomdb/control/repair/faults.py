@@ -1,6 +1,7 @@
 """Collects and logs a node's damage: from its core, its checks of files, and comparisons."""
 
 import logging
+import re
 from collections.abc import Sequence
 
 import trio
@@ -20,6 +21,8 @@ FAILURE_AGAIN_S = 60.0
 #: How long a node waits for the release of a damaged log segment, and how often it looks.
 RELEASE_S = 10.0
 RELEASE_LOOK_S = 0.5
+#: The incident of `Catalog::lose_shard` in the core.
+_LOST_SHARD = re.compile(r"group (\d+) has lost its list of tables")
 
 
 class Faults:
@@ -36,6 +39,9 @@ class Faults:
         #: The damaged tables by number, each with a message that names its SQL tables.
         self._tables: dict[int, tuple[DamagedTable, str]] = {}
         self._incident_count = 0
+        #: The shards that started without their lists of tables. A restored file does not help
+        #: them before the next start.
+        self.lost_shards: set[int] = set()
         self._failure_logged_at: dict[str, float] = {}
 
     def current(self) -> list[Fault]:
@@ -78,6 +84,8 @@ class Faults:
         for findings in (record.diverged, record.disputed, record.spans, record.judged_at):
             for group in [it for it in findings if not self._node.find_group(int(it))]:
                 del findings[group]
+        lost = filter(None, map(self._node.find_group, self.lost_shards))
+        self.lost_shards = {it.id for it in lost if not it.is_installing}
 
     async def verify_again(self) -> None:
         """Read the damaged files again. The error may have been transient, or the file restored."""
@@ -110,6 +118,8 @@ class Faults:
         for job, message in await self._core.take_incidents():
             if job is None:
                 log_damage(message)
+                if lost := _LOST_SHARD.match(message):
+                    self.lost_shards.add(int(lost[1]))
             else:
                 self._log_failure(job, message)
         messages = {number: message for number, (_, message) in self._tables.items()}
@@ -137,6 +147,10 @@ class Faults:
     async def spans_of(self, group: int) -> list[object]:
         """Return the recorded spans of a group's dispute."""
         return list(self._record.spans.get(str(group), ()))
+
+    async def was_disputed(self, group: int) -> list[object]:
+        """Return whether this node has ever recorded a dispute in a group, or the end of one."""
+        return [str(group) in self._record.judged_at]
 
     async def ended_at(self, group: int) -> list[object]:
         """Return the hybrid time at which a group's last dispute has ended, or 0."""

@@ -76,6 +76,8 @@ class Healer:
         self._stored = stored
         self._random = random
         self._claims = Claims()
+        #: Each claim replaces the node's last one, so only one task at a time may claim and empty.
+        self._turn = trio.Lock()
         #: Returns why the cluster allows no repair now, if it does not.
         self.hindrance: Callable[[], str] = str
         #: Restarts the process, which then finds its files damaged, and rejoins.
@@ -99,7 +101,8 @@ class Healer:
         self._recheck_count = 0
         self.disputed = DisputedReplicas(peers, roster, stored)
         # Even the first report must name the suspects, or a peer could trust their rows.
-        roster.set_damage(self._dispute_lines()[:REPORTED_MAX], self.disputed.suspects())
+        suspects = self.disputed.suspects()
+        roster.set_damage(self._dispute_lines()[:REPORTED_MAX], suspects, suspects)
 
     def _dispute_lines(self) -> list[str]:
         suspects = sorted(self.disputed.suspects())
@@ -121,6 +124,7 @@ class Healer:
                 is_eligible=it.state == "running" and not it.is_nofailover,
                 can_append=it.state not in ("degraded", "stalled"),
                 has_reported=it.report is not None,
+                suspect=it.suspect_groups,
             )
             for it in self._roster.members()
             if it.node != node.id and it.state not in (*AWAY, "stopping")
@@ -164,7 +168,9 @@ class Healer:
         if self._emptied and not faults:
             lines.append("snapshots are replacing its damaged replicas")
         lines += self._dispute_lines()
-        self._roster.set_damage(lines[:REPORTED_MAX], groups)
+        for group in sorted(self._faults.lost_shards):
+            lines.append(f"group {group} has lost its list of tables")
+        self._roster.set_damage(lines[:REPORTED_MAX], groups, self.disputed.suspects())
         if (groups, steps.withheld) != self._announced:
             self._announced = groups, steps.withheld
             self.on_damage(steps.withheld)
@@ -178,7 +184,8 @@ class Healer:
     async def repair(self) -> None:
         """Replace the replicas that the plan names. Raises `PhantomError` if a peer objects."""
         if self._emptied:
-            await self._follow_installs()
+            async with self._turn:
+                await self._follow_installs()
         if self._faults.current():
             await self._stored.save()
             if trio.current_time() >= self._verify_again_at:
@@ -196,6 +203,26 @@ class Healer:
             return
 
         await self._verify_sources(sources)
+        async with self._turn:
+            await self._replace(sources)
+
+    async def before_purge(self, status: GroupStatus, sender: int) -> None:
+        """Raise `PhantomError` if a replica that awaits a snapshot must stay. Empty a suspect."""
+        if not await self.disputed.verify_sender(status, sender):
+            return
+        async with self._turn:
+            await self.disputed.check_hindrance(sender)
+            # The claim names no source, or two rejected replicas would refuse each other.
+            await self._claim({}, rejected=[status.id])
+            now = self._node.find_group(status.id)
+            if now is None or now.leader != sender or not now.too_far_behind:
+                await self._renew_claim()
+                raise Refused("the group has changed while its leader's files were verified")
+            await self._core.empty(status.id)
+            self._emptied.add(status.id)
+            await self._node.look()
+
+    async def _replace(self, sources: Mapping[int, int]) -> None:
         await self._claim(sources)
         steps = self._plan()
         if steps.sources != sources:
@@ -236,9 +263,9 @@ class Healer:
         await verify_sources(self._peers, wanted)
         self._verified = sources, trio.current_time() + VERIFIED_S
 
-    async def _claim(self, sources: Mapping[int, int]) -> None:
+    async def _claim(self, sources: Mapping[int, int], rejected: Collection[int] = ()) -> None:
         nodes = {*filter(self._peers.reaches, self._node.members), *sources.values()}
-        claim = self._node.id, sorted(self._emptied), dict(sources)
+        claim = self._node.id, sorted(self._emptied.union(rejected)), dict(sources)
         _, errors = await self._peers.call_all(nodes, "claim", *claim)
         if errors:
             await self._renew_claim()
@@ -298,6 +325,7 @@ class Healer:
         for group in installed:
             self._stored.record.diverged.pop(str(group), None)
         self._emptied -= installed
+        self._faults.lost_shards -= installed
         if not self._emptied:
             self.repair_count += 1
             logger.info("the repair has ended", extra=_EVENT)

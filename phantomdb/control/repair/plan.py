@@ -60,6 +60,8 @@ class Peer:
     can_append: bool = True
     #: Whether its report has arrived. Until then it gets no vote and no leadership.
     has_reported: bool = True
+    #: The groups in which its replica may be rejected, and then acknowledges no writes.
+    suspect: frozenset[int] = frozenset()
 
 
 @dataclass(frozen=True, slots=True)
@@ -111,14 +113,15 @@ class Situation:
         """Whether another node can serve a group, with rows that no replica contradicts."""
         return bool(self.whole_voters(group)) and group not in self.disputed
 
-    def can_append(self, node: int) -> bool:
-        """Whether another node can acknowledge writes."""
-        return node in self.peers and self.peers[node].can_append
+    def can_append(self, node: int, group: int) -> bool:
+        """Whether another node can acknowledge the writes of a group."""
+        peer = self.peers.get(node)
+        return peer is not None and peer.can_append and group not in peer.suspect
 
     def can_spare(self, group: int) -> bool:
         """Whether a group has a majority without this node."""
         voters = self.replicas[group].voters
-        return 2 * sum(map(self.can_append, voters)) > len(voters)
+        return 2 * sum(self.can_append(it, group) for it in voters) > len(voters)
 
 
 @dataclass(slots=True)
@@ -271,7 +274,7 @@ def _obstacle(seen: Situation, fault: Fault) -> str:
     for group in groups:
         voters = seen.replicas[group].voters
         # A group of two voters can never spare one, so its writes pause during the repair.
-        awaits_voter = any(it != seen.node and not seen.can_append(it) for it in voters)
+        awaits_voter = any(it != seen.node and not seen.can_append(it, group) for it in voters)
         if (fault.is_of_node or awaits_voter) and not seen.can_spare(group):
             return f"group {group} would have no majority without this node"
     if fault.is_of_node and not seen.has_room:

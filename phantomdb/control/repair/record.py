@@ -48,6 +48,8 @@ class Record:
     spans: dict[str, Sequence[SpanFields]] = field(default_factory=dict)
     #: The hybrid time at which a group's dispute was last recorded, or else its end.
     judged_at: dict[str, int] = field(default_factory=dict)
+    #: The groups that were disputed, and have passed no recent barrier. No verdict clears them.
+    unconfirmed: list[int] = field(default_factory=list)
     #: When the latest repairs began.
     repairs: list[int] = field(default_factory=list)
     #: Whether the last of them is still going on, so that its rejoin does not count again.

@@ -1,20 +1,21 @@
-"""Ends a dispute for the replicas that are absent, whose rows may be the wrong ones.
+"""Ends a dispute for the witnesses that are absent, whose rows may be the wrong ones.
 
 The leader logs a *rejection* for each. Raft lets no replica pass its own rejection, so that replica
 wins no election and passes no barrier until a snapshot has replaced its rows.
 """
 
+from collections.abc import Callable
 from contextlib import suppress
 
 import trio
 
 from phantomdb.base.errors import PhantomError, Refused
 from phantomdb.control.cluster.availability.roster import Roster
+from phantomdb.control.consensus.snapshots import DISPUTED
 from phantomdb.control.repair.peers import Peers
 from phantomdb.control.repair.record import RecordFile
 from phantomdb.control.repair.sources import verify_files
 from phantomdb.core import GroupStatus, Node
-from phantomdb.core.integrity import Integrity
 from phantomdb.core.status import Step
 
 #: How long a leader waits for the commit of a rejection, and how often it looks.
@@ -56,32 +57,42 @@ class DisputedReplicas:
         self._peers = peers
         self._roster = roster
         self._stored = stored
-        #: The groups that were disputed, and have passed no recent barrier.
-        self._unconfirmed = set(map(int, stored.record.disputed))
+        #: Returns whether a linked peer's release has the procedures of repairs.
+        self.reads_calls: Callable[[int], bool] = lambda _: True
+        for group in stored.record.disputed:
+            self._suspect(int(group))
+
+    def _suspect(self, group: int) -> None:
+        record = self._stored.record
+        record.unconfirmed = sorted({*record.unconfirmed, group})
+
+    def _trust(self, group: int) -> None:
+        record = self._stored.record
+        record.unconfirmed = [it for it in record.unconfirmed if it != group]
+
+    def _watched(self) -> set[int]:
+        record = self._stored.record
+        return {*record.unconfirmed, *map(int, record.disputed)}
 
     def suspects(self) -> set[int]:
         """Return the groups whose local replicas may have been rejected, which no sole voter is."""
-        replicas = filter(None, map(self._node.find_group, self._unconfirmed))
+        replicas = filter(None, map(self._node.find_group, self._stored.record.unconfirmed))
         return {it.id for it in replicas if it.voters != (self._node.id,)}
 
     async def step(self) -> None:
-        """Check each disputed replica. Raises `PhantomError` if a rejected one must wait."""
-        groups = self._unconfirmed.union(map(int, self._stored.record.disputed))
+        """Check each disputed replica."""
         async with trio.open_nursery() as nursery:
-            for group in sorted(groups):
+            for group in sorted(self._watched()):
                 nursery.start_soon(self._confirm, group)
-        for status in filter(None, map(self._node.find_group, sorted(groups))):
-            if status.too_far_behind and not status.is_installing:
-                await self._give_up(status)
 
     async def _confirm(self, group: int) -> None:
         status = self._node.find_group(group)
         if status is None:
-            self._unconfirmed.discard(group)
+            self._trust(group)
         elif status.too_far_behind or not await self._passes_barrier(group):
-            self._unconfirmed.add(group)
+            self._suspect(group)
         else:
-            self._unconfirmed.discard(group)
+            self._trust(group)
             record = self._stored.record
             judged_at = record.judged_at.get(str(group))
             # Only a barrier that follows the end proves that this replica is past its rejection.
@@ -105,12 +116,43 @@ class DisputedReplicas:
         ends, _ = await self._peers.call_all(reached, "ended_at", status.id)
         return any(at > record.judged_at.get(key, 0) for [at] in ends.values())
 
-    async def _give_up(self, status: GroupStatus) -> None:
-        """Empty a rejected replica, once the leader has a whole copy to replace it."""
-        leader, group = status.leader, status.id
-        if not self._peers.reaches(leader) or group in self._roster.member(leader).damaged_groups:
-            return
-        [newer_dispute] = await self._peers.call(leader, "dispute", group)
-        if not newer_dispute and await self._has_ended(status):
-            await verify_files(self._peers, leader, [group])
-            await Integrity(self._node.reactor).empty(group)
+    async def verify_sender(self, status: GroupStatus, sender: int) -> bool:
+        """Raise `PhantomError` if a replica that awaits a snapshot must keep its rows for now.
+
+        Returns whether its replacement is a repair, since it has missed the end of a dispute.
+        """
+        group, name = status.id, self._peers.name_of(sender)
+        is_disputed = str(group) in self._stored.record.disputed
+        if is_disputed and not await self._has_ended(status):
+            raise Refused(DISPUTED)
+        if not (is_disputed or status.applied):
+            return False
+        is_repair = group in self._watched()
+        if is_repair:
+            if sender != status.leader:
+                raise Refused("the group has no reachable leader")
+            await self.check_hindrance(sender)
+        elif not await self._was_disputed(status, sender):
+            return False
+
+        if group in self._roster.member(sender).damaged_groups:
+            raise Refused(f"the copy on {name} is damaged too")
+        [newer_dispute] = await self._peers.call(sender, "dispute", group)
+        if newer_dispute:
+            raise Refused(DISPUTED)
+        await verify_files(self._peers, sender, [group])
+        return is_repair
+
+    async def check_hindrance(self, leader: int) -> None:
+        """Raise `Refused` if no repair may begin. A rejected replica's own settings may be old."""
+        [hindrance] = await self._peers.call(leader, "hindrance")
+        if hindrance:
+            raise Refused(hindrance)
+
+    async def _was_disputed(self, status: GroupStatus, sender: int) -> bool:
+        """Ask the members, since a witness may have stopped before it recorded the dispute."""
+        asked = {sender, *filter(self._peers.reaches, status.membership.nodes)}
+        answers, errors = await self._peers.call_all(asked, "was_disputed", status.id)
+        if sender in errors and self.reads_calls(sender):
+            raise errors[sender]
+        return any(was_disputed for [was_disputed] in answers.values())

@@ -318,6 +318,8 @@ class NodeReport(Message):
     #: A line for each of its damaged files and replicas, and their groups as big-endian u32.
     damage: str = ""
     damaged_groups: bytes = b""
+    #: Those of the groups in which its replica may be rejected, in the same form.
+    suspect_groups: bytes = b""
 
     def __post_init__(self) -> None:
         """Reject values that could not be displayed."""
@@ -326,7 +328,7 @@ class NodeReport(Message):
             raise ValueError("a node id must fit in 32 bits")
         if not all(type(it) is int and 0 <= it <= _NUMBER_MAX for it in self.usage):
             raise ValueError("a usage figure must fit in 64 bits")
-        if len(self.damaged_groups) % 4:
+        if len(self.damaged_groups) % 4 or len(self.suspect_groups) % 4:
             raise ValueError("a group number must have 32 bits")
         if self.position > _NUMBER_MAX >> 1 or self.lag_ms > _NUMBER_MAX >> 11:
             raise ValueError("a position and a lag in microseconds must fit in 63 bits")

@@ -210,6 +210,7 @@ class Parts:
         self.health.repair_stats = repairs.stats
         self._snapshots.is_outvoted = lambda group: str(group) in record.diverged
         self._snapshots.is_disputed = lambda group: str(group) in record.disputed
+        self._snapshots.before_purge = repairs.healer.before_purge
         return repairs
 
     def _make_scaling(self, survey: Survey, world: World) -> ScalingOperations:

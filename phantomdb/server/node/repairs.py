@@ -54,6 +54,7 @@ class RepairServices:
         self.peers = Peers(node, self._responsive)
         self.healer = Healer(self.peers, roster, self._faults, self._stored, random)
         self.healer.hindrance = self._hindrance
+        self.healer.disputed.reads_calls = lambda peer: peer in links.reading(LEVEL_1)
         self.rejoins = Rejoins(self.peers, survey, roster, self._hindrance)
         self._scrub = Scrub(self.peers, record, scrub_interval_s)
         self.verifier = Verifier(self.peers, survey)
@@ -67,6 +68,8 @@ class RepairServices:
             "dispute": self._faults.dispute_of,
             "spans": self._faults.spans_of,
             "ended_at": self._faults.ended_at,
+            "was_disputed": self._faults.was_disputed,
+            "hindrance": self._on_hindrance,
             "reject": self._reject,
             "settled": self._faults.on_settled,
             "verdict": self._faults.on_verdict,
@@ -78,7 +81,7 @@ class RepairServices:
         """Start the tasks that a node may need before it can serve."""
         nursery.start_soon(house.keep, "watch for damage", self.healer.look, LOOK_S)
         nursery.start_soon(house.keep, "repair this node", self.healer.repair)
-        nursery.start_soon(house.keep, "replace a rejected replica", self.healer.disputed.step)
+        nursery.start_soon(house.keep, "check the disputed replicas", self.healer.disputed.step)
         nursery.start_soon(house.keep, "record the peers", self._update_record, RECORD_S)
         nursery.start_soon(house.keep, "check a rejoin", self.rejoins.verify_pending)
         nursery.start_soon(self.verifier.run)
@@ -91,8 +94,9 @@ class RepairServices:
         """Return the counts for `/metrics`."""
         day_ago_s = self._node.now().timestamp() - 86_400
         found = self._node.stats().get("damaged_files_found", 0) + self._files.segments_found
+        unrepaired = self._faults.current(), self._faults.lost_shards, self._stored.record.disputed
         return {
-            "unrepaired_damage": len(self._faults.current()) + len(self._stored.record.disputed),
+            "unrepaired_damage": sum(map(len, unrepaired)),
             "damaged_files_found": found,
             "repairs": self.healer.repair_count,
             "recent_repairs": sum(at > day_ago_s for at in self._stored.record.repairs),
@@ -108,6 +112,9 @@ class RepairServices:
         if not self._survey.membership.has_feature(LEVEL_1):
             return _OLDER_RELEASE
         return "maintenance mode is on" if self._survey.configured.known.is_paused else ""
+
+    async def _on_hindrance(self) -> list[object]:
+        return [self._hindrance()]
 
     async def _reject(self, group: int, absent: list[int]) -> list[object]:
         if not self._survey.membership.has_feature(LEVEL_1):

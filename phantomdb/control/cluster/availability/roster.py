@@ -27,6 +27,14 @@ SILENT_S = 5.0
 AWAY = ("unreachable", "stopped", "silent")
 
 
+def _packed(groups: Collection[int]) -> bytes:
+    return struct.pack(f">{len(groups)}I", *sorted(groups))
+
+
+def _unpacked(packed: bytes) -> frozenset[int]:
+    return frozenset(group for (group,) in struct.iter_unpack(">I", packed))
+
+
 @dataclass(frozen=True, slots=True)
 class MemberView:
     """A member with its latest `report`.
@@ -64,8 +72,12 @@ class MemberView:
     @property
     def damaged_groups(self) -> frozenset[int]:
         """The groups of which it has no whole copy."""
-        packed = self.report.damaged_groups if self.report else b""
-        return frozenset(group for (group,) in struct.iter_unpack(">I", packed))
+        return _unpacked(self.report.damaged_groups if self.report else b"")
+
+    @property
+    def suspect_groups(self) -> frozenset[int]:
+        """The groups in which its replica may be rejected."""
+        return _unpacked(self.report.suspect_groups if self.report else b"")
 
     @property
     def is_nofailover(self) -> bool:
@@ -103,11 +115,17 @@ class Roster:
         """Set the usage that this node reports from now on."""
         self._own = replace(self._own, usage=usage.to_wire())
 
-    def set_damage(self, lines: Sequence[str], groups: Collection[int]) -> None:
+    def set_damage(
+        self, lines: Sequence[str], groups: Collection[int], suspects: Collection[int]
+    ) -> None:
         """Set the damage that this node reports from now on."""
         if lines or self._own.damage:
-            packed = struct.pack(f">{len(groups)}I", *sorted(groups))
-            self._own = replace(self._own, damage="\n".join(lines), damaged_groups=packed)
+            self._own = replace(
+                self._own,
+                damage="\n".join(lines),
+                damaged_groups=_packed(groups),
+                suspect_groups=_packed(suspects),
+            )
 
     def on_group_reports(self, groups: Sequence[Reported]) -> None:
         """Record a leader's commit indexes, unless they are from another term."""

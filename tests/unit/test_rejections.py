@@ -1,0 +1,138 @@
+"""A replica that may be rejected keeps its rows until a whole copy can replace them."""
+
+from dataclasses import astuple
+from unittest.mock import AsyncMock, Mock
+
+import pytest
+import trio
+
+from phantomdb.base.errors import Refused
+from phantomdb.control.consensus.snapshots import Snapshots
+from phantomdb.control.repair.faults import Faults
+from phantomdb.control.repair.files import Step
+from phantomdb.control.repair.healer import Healer
+from phantomdb.control.repair.peers import Peers
+from phantomdb.control.repair.record import Record, RecordFile
+
+DAMAGED = astuple(Step([], damage=["a block"]))
+
+
+class Follower(Peers):
+    """Node 1, whose replicas of groups 3 and 4 await snapshots from node 2."""
+
+    def __init__(self):
+        self.groups = {
+            it: Mock(id=it, leader=2, is_installing=False, membership=Mock(nodes=(1, 2)))
+            for it in (3, 4)
+        }
+        node = AsyncMock(id=1, incarnation=1, members={2: ("n2", "")})
+        node.status, node.find_group = self.groups.values, self.groups.get
+        node.stats = lambda: {"damaged_files_found": 1}
+        node.prepare_install = self._purge
+        super().__init__(node, lambda: [2])
+        self.core = AsyncMock(empty=self._empty)
+        self.roster = Mock(member=lambda _: Mock(damaged_groups=()))
+        self.stuck = None
+        self.answers = {
+            "ended_at": [9],
+            "was_disputed": [True],
+            "hindrance": [""],
+            "dispute": [""],
+            "files": astuple(Step([])),
+            "claim": [],
+        }
+
+    async def _empty(self, group):
+        self.groups[group].is_installing = True
+
+    async def _purge(self, group):
+        await self._empty(group)
+        await trio.sleep_forever()
+
+    async def call(self, _node, name, *arguments):
+        if name == "files" and self.stuck in arguments[1]:
+            await trio.sleep_forever()
+        if self.answers[name] is None:
+            raise Refused("no")
+        return self.answers[name]
+
+    def healer(self, record):
+        stored = RecordFile(self.core, record)
+        faults = Faults(self.node, None, stored)
+        return Healer(self, self.roster, faults, stored, Mock(random=lambda: 0.5))
+
+    async def purged(self, record):
+        snapshots = Snapshots(self.node, lambda: [2], 1)
+        snapshots.before_purge = self.healer(record).before_purge
+        with trio.move_on_after(5):
+            await snapshots.run()
+        return [it.id for it in self.groups.values() if it.is_installing]
+
+
+@pytest.fixture
+def follower(monkeypatch):
+    follower = Follower()
+    for module in ("healer", "faults"):
+        monkeypatch.setattr(f"phantomdb.control.repair.{module}.Integrity", lambda _: follower.core)
+    return follower
+
+
+def disputed():
+    return Record(disputed={"3": "differs", "4": "differs"})
+
+
+@pytest.mark.parametrize(
+    ("record", "name", "answer"),
+    [
+        (disputed, "files", DAMAGED),
+        (disputed, "ended_at", [0]),
+        (disputed, "dispute", ["differs again"]),
+        (disputed, "hindrance", ["maintenance mode is on"]),
+        (disputed, "claim", None),
+        (Record, "files", DAMAGED),
+        (Record, "was_disputed", None),
+    ],
+)
+async def test_a_replica_stays_while_its_leader_objects(
+    follower, record, name, answer, autojump_clock
+):
+    del autojump_clock
+    consent = follower.answers
+    follower.answers = consent | {name: answer}
+    assert await follower.purged(record()) == []
+    follower.answers = consent
+    assert await follower.purged(record()) == [3, 4]
+
+
+async def test_a_suspicion_outlasts_a_verdict_and_a_restart(follower, autojump_clock):
+    del autojump_clock
+    record = disputed()
+    follower.healer(record)
+    record.end_dispute(3)
+    record = Record.decode(record.encode())
+    assert follower.healer(record).disputed.suspects() == {3, 4}
+    follower.answers |= {"files": DAMAGED, "was_disputed": [False]}
+    assert await follower.purged(record) == []
+
+
+async def test_no_files_are_verified_in_a_group_that_never_had_a_dispute(follower, autojump_clock):
+    del autojump_clock
+    follower.answers = {"was_disputed": [False]}
+    assert await follower.purged(Record()) == [3, 4]
+
+
+async def test_a_long_verification_holds_up_no_other_group(follower, autojump_clock):
+    del autojump_clock
+    follower.stuck = 3
+    assert await follower.purged(disputed()) == [4]
+
+
+async def test_a_lost_list_of_tables_is_reported_until_its_replica_is_gone(follower):
+    line = "group 3 has lost its list of tables"
+    follower.core.take_incidents.return_value = [(None, f"{line}: a block")]
+    healer = follower.healer(Record())
+    await healer.look()
+    follower.roster.set_damage.assert_called_with([line], set(), set())
+    del follower.groups[3]
+    await healer.look()
+    follower.roster.set_damage.assert_called_with([], set(), set())
