@@ -198,6 +198,31 @@ def test_a_voter_that_missed_a_whole_dispute_keeps_the_last_whole_copy(tmp_path)
         assert "snapshot_begun of group 2" not in absent.log.read_text()[seen:]
 
 
+def test_a_rejected_copy_stays_after_a_second_end_has_cleared_its_dispute(two):
+    voter, learner = two
+    damage.plant(learner, b"BAD")
+    verify(voter, "--only", "replicas")
+    learner.kill()
+    assert end_dispute(voter).returncode == 0
+    path, offset = needle_of(voter)
+    flip(path, offset + 300_000)
+    learner.start()
+    wait_said(learner, "is damaged too")
+    assert end_dispute(voter).returncode == 0
+    assert not record_of(learner).disputed
+
+    learner.kill()
+    seen = len(learner.log.read_text())
+    learner.start()
+    wait_until(learner, "it waits", lambda: "is damaged too" in learner.log.read_text()[seen:])
+    assert needle_of(learner, b"BAD needle")
+
+    flip(path, offset + 300_000)
+    verify(voter, "--only", "files")
+    wait_healthy(two)
+    assert own_rows(learner, NEEDLE_ROW) == [(NEEDLE,)]
+
+
 def test_a_follower_that_misses_the_end_of_a_dispute_stops_reading_its_rows(two):
     voter, learner = two
     damage.plant(learner, b"BAD")
