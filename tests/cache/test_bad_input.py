@@ -11,7 +11,8 @@ LONG_KEY = b"k" * (limits.KEY_BYTES_MAX + 1)
 @pytest.mark.slow
 def test_the_largest_keys_fields_and_values_are_stored(raw):
     key, value = bytes(limits.KEY_BYTES_MAX), bytes(limits.VALUE_BYTES_MAX)
-    assert (raw("SET", key, value), raw("GET", key) == value) == ("+OK", True)
+    string = bytes(limits.STRING_BYTES_MAX)
+    assert (raw("SET", key, string), raw("GET", key) == string) == ("+OK", True)
     assert raw("APPEND", key, "x").startswith("-ERR string exceeds")
     assert (raw("HSET", "h", key[1:], value), raw("HSTRLEN", "h", key[1:])) == (
         ":1",
@@ -26,14 +27,14 @@ def test_the_largest_keys_fields_and_values_are_stored(raw):
     [
         (["GET", LONG_KEY], "key is longer"),
         (["MSET", "a", 1, LONG_KEY, 1], "key is longer"),
-        (["MSET", "a", 1, "b", bytes(limits.VALUE_BYTES_MAX + 1)], "string exceeds"),
+        (["MSET", "a", 1, "b", bytes(limits.STRING_BYTES_MAX + 1)], "string exceeds"),
         (["RPUSH", "a", 1, bytes(limits.VALUE_BYTES_MAX + 1)], "string exceeds"),
         (["SETRANGE", "a", 2**62, "x"], "string exceeds"),
         (["SADD", "a", 1, bytes(limits.VALUE_BYTES_MAX + 1)], "string exceeds"),
         (["HSET", "a", bytes(2_000_001), bytes(2_000_000)], "string exceeds"),
         (["XADD", "a", "*", "f", bytes(limits.VALUE_BYTES_MAX)], "string exceeds"),
         (["XGROUP", "CREATE", "a", LONG_KEY, 0, "MKSTREAM"], "name is longer"),
-        (["SETBIT", "a", 8 * limits.VALUE_BYTES_MAX, 1], "at most 32000000 bits"),
+        (["SETBIT", "a", 8 * limits.STRING_BYTES_MAX, 1], "at most 128000000 bits"),
         (["CONFIG", "SET", "notify-keyspace-events", "KEA"], "open connection"),
         (["CONFIG", "SET", "notify-keyspace-events", "Em"], "not supported"),
         (["SADD", "a", *range(limits.ARGUMENTS_MAX)], "at most 65536 arguments"),

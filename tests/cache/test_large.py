@@ -141,3 +141,25 @@ def test_a_command_may_write_more_values_than_fit_one_log_entry(raw):
     keys, value = range(8), bytes(700_000)
     assert raw("MSET", *(word for key in keys for word in (key, value))) == "+OK"
     assert raw("MGET", *keys) == [value] * 8
+
+
+@pytest.mark.slow
+def test_the_longest_bitmaps_and_strings_get_the_replies_of_redis(raw, redis_port):
+    last = 8 * limits.STRING_BYTES_MAX - 1
+    lines = f"""SETBIT a 73000000 1; GETBIT a 73000000; BITPOS a 1; APPEND a xyz; SETBIT b {last} 1;
+        BITFIELD b INCRBY u16 #7000000 300 GET u8 {last}; BITOP OR c a b; BITCOUNT c; BITOP NOT d c;
+        BITPOS d 0 -5; SETRANGE a 12000000 far; GETRANGE a -5 -1; COPY c e; RENAME e f; STRLEN f;
+        INCR f; EXPIRE f 1000; MGET a f; GETSET f short; DEL f; COPY c e; COPY c f;
+        EXISTS c d e f"""
+    script = "redis.call('setbit', KEYS[1], 99000000, 1) return redis.call('bitcount', KEYS[1])"
+    reads = [["GET", "e"], ["GET", "f"], *(["STRLEN", key] for key in "abcdef")]
+    with Raw(redis_port) as peer:
+        peer("FLUSHALL")
+        for words in [*map(str.split, lines.split(";")), ["EVAL", script, 1, "a"]]:
+            # Pytest would take minutes to show a difference between such values.
+            is_same = raw(*words) == peer(*words)
+            assert is_same, words
+        assert "exceeds the limit" in raw("DEL", *"abcdef")
+        assert raw("RESTORE", "e", 0, peer("DUMP", "c"), "REPLACE") == "+OK"
+        assert peer("RESTORE", "f", 0, raw("DUMP", "c"), "REPLACE") == "+OK"
+        assert [*map(hash, raw.pipeline(reads))] == [*map(hash, peer.pipeline(reads))]

@@ -8,6 +8,8 @@ INT_MIN, INT_MAX = -(1 << 63), (1 << 63) - 1
 KEY_BYTES_MAX = 4_000
 #: A value, field or member must fit a log entry of 4 MiB, which every release accepts.
 VALUE_BYTES_MAX = 4_000_000
+#: A string may be longer from release level 1 on. Its DUMP still fits an argument of 16 MiB.
+STRING_BYTES_MAX = 16_000_000
 ARGUMENTS_MAX = 65_536
 PATTERN_BYTES_MAX = 1_024
 #: The elements, and their bytes, that a command may read from one collection.

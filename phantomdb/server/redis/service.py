@@ -91,6 +91,7 @@ class CacheService:
             ExpiryClock(self._clock_lag_ms),
             self._publish_event,
             is_upgraded,
+            has_level,
         )
 
         maintenance = Maintenance(node.resp, pool, store, peers)
@@ -114,7 +115,6 @@ class CacheService:
             Invalidator(changes, store.bindings, clients.get, node.resp.push),
             execute.COMMANDS | evaluation.TABLE.commands,
             dispatch.COMMANDS,
-            has_level,
             clients=clients,
         )
         self._server.topology.on_switch = self._publish_switch

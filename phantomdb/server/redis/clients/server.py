@@ -14,7 +14,7 @@ from phantomdb.server.redis.clients.logins import ADMIN
 from phantomdb.server.redis.clients.state import REDIS_VERSION, Client, Server
 from phantomdb.server.redis.commands.arguments import integer, syntax_error
 from phantomdb.server.redis.commands.table import NO_KEY, Args, Command, Table
-from phantomdb.server.redis.limits import DATABASES, SCRIPT_STRETCH_S_MAX, VALUE_BYTES_MAX
+from phantomdb.server.redis.limits import DATABASES, SCRIPT_STRETCH_S_MAX, STRING_BYTES_MAX
 from phantomdb.server.redis.patterns import matcher
 from phantomdb.server.redis.replies import OK, Members, Reply, ReplyError, Verbatim, shown
 from phantomdb.server.redis.space.settings import PARSERS
@@ -30,7 +30,7 @@ _FIXED = {
     "appendonly": "yes",
     "databases": str(DATABASES),
     "lua-time-limit": str(round(SCRIPT_STRETCH_S_MAX * 1_000)),
-    "proto-max-bulk-len": str(VALUE_BYTES_MAX),
+    "proto-max-bulk-len": str(STRING_BYTES_MAX),
     "save": "",
     "timeout": "0",
 }
@@ -188,7 +188,7 @@ async def _config_set(client: Client, args: Args) -> Reply:
 async def _check_events(server: Server, flags: str) -> None:
     """Refuse keyspace notifications that some node would not publish."""
     if set(flags) - set("xeKE"):
-        server.require_level("events other than x and e")
+        server.store.require_level("events other than x and e")
     # An open connection cannot be taken off the shortcut. Later ones never get it.
     is_new = "del" in events.enabled_by(flags) - server.store.published_events
     if is_new and (count := await server.maintenance.shortcut_users.count_in_cluster()):

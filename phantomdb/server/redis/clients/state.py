@@ -1,6 +1,5 @@
 """The state of one connection, and of the server that all connections of a node share."""
 
-from collections.abc import Callable
 from dataclasses import dataclass, field
 from functools import lru_cache
 from typing import TypeAlias
@@ -18,7 +17,7 @@ from phantomdb.server.redis.clients.logins import Login, Logins
 from phantomdb.server.redis.commands.table import Args, Command
 from phantomdb.server.redis.limits import LEFT_S
 from phantomdb.server.redis.maintenance import Maintenance
-from phantomdb.server.redis.replies import RESP2, Reply, ReplyError, encode_scalar, from_sql, pieces
+from phantomdb.server.redis.replies import RESP2, Reply, encode_scalar, from_sql, pieces
 from phantomdb.server.redis.scripts.evaluation import Evaluator
 from phantomdb.server.redis.scripts.library import Library
 from phantomdb.server.redis.store.keyspace import Key, Keyspace, Store
@@ -62,17 +61,10 @@ class Server:
     #: By lower-case name.
     key_commands: dict[bytes, Command[Keyspace]]
     client_commands: "dict[bytes, Command[Client]]"
-    #: Returns whether all members have release level 1.
-    has_level: Callable[[], bool]
     budget: Turn = field(default_factory=Turn)
     clients: "dict[int, Client]" = field(default_factory=dict)
     #: The totals at the last CONFIG RESETSTAT, which INFO subtracts. Metrics never reset.
     baseline: dict[str, int] = field(default_factory=dict)
-
-    def require_level(self, subject: str) -> None:
-        """Refuse something that the clients of a node of an earlier release would not see."""
-        if not self.has_level():
-            raise ReplyError(f"ERR {subject} need a newer release on every node of the cluster")
 
 
 @dataclass(slots=True)

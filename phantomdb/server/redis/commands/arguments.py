@@ -11,6 +11,7 @@ from phantomdb.server.redis.limits import (
     INT_MAX,
     INT_MIN,
     KEY_BYTES_MAX,
+    STRING_BYTES_MAX,
     VALUE_BYTES_MAX,
 )
 from phantomdb.server.redis.patterns import Matcher, matcher
@@ -119,10 +120,17 @@ def check_values(values: Sequence[bytes]) -> None:
     check_length(max(map(len, values), default=0))
 
 
-def check_length(length: int) -> None:
+def check_length(length: int, most: int = VALUE_BYTES_MAX) -> None:
     """Refuse a value's length if it does not fit a row."""
+    if length > most:
+        raise ReplyError(f"ERR string exceeds maximum allowed size ({most} bytes)")
+
+
+def check_string(db: Keyspace, length: int) -> None:
+    """Refuse the length of a key's string if it does not fit a row."""
     if length > VALUE_BYTES_MAX:
-        raise ReplyError(f"ERR string exceeds maximum allowed size ({VALUE_BYTES_MAX} bytes)")
+        check_length(length, STRING_BYTES_MAX)
+        db.store.require_level(f"strings of over {VALUE_BYTES_MAX} bytes")
 
 
 def check_fields(db: Keyspace, key: bytes, fields: Sequence[bytes]) -> None:

@@ -6,10 +6,10 @@ from dataclasses import dataclass
 
 from phantomdb.base.budget import charge
 from phantomdb.core.pacing import Slices
-from phantomdb.server.redis.commands.arguments import integer, syntax_error
+from phantomdb.server.redis.commands.arguments import check_string, integer, syntax_error
 from phantomdb.server.redis.commands.strings import update
 from phantomdb.server.redis.commands.table import GROW, READ, Args, Table
-from phantomdb.server.redis.limits import VALUE_BYTES_MAX
+from phantomdb.server.redis.limits import STRING_BYTES_MAX
 from phantomdb.server.redis.replies import Reply, ReplyError
 from phantomdb.server.redis.store.keyspace import Keyspace
 from phantomdb.server.redis.store.tables import Kind
@@ -32,11 +32,13 @@ def _offset(text: bytes, width: int = 0) -> int:
     return offset
 
 
-def _padded(value: bytes | None, bits: int) -> bytearray:
-    """Return a value that is long enough for a number of bits."""
-    if bits > 8 * VALUE_BYTES_MAX:
-        raise ReplyError(f"ERR {_BAD_OFFSET}: a string has at most {8 * VALUE_BYTES_MAX} bits")
-    return bytearray((value or b"").ljust(-(-bits // 8), b"\0"))
+def _padded(db: Keyspace, key: bytes, bits: int) -> bytearray:
+    """Return a copy of a key's value that is long enough for a number of bits."""
+    value, length = db.string(key) or b"", -(-bits // 8)
+    if bits > 8 * STRING_BYTES_MAX:
+        raise ReplyError(f"ERR {_BAD_OFFSET}: a string has at most {8 * STRING_BYTES_MAX} bits")
+    check_string(db, length)
+    return bytearray(value.ljust(length, b"\0"))
 
 
 def _read(value: bytes | bytearray, bits: range) -> int:
@@ -69,7 +71,7 @@ async def _setbit(db: Keyspace, args: Args) -> Reply:
     offset = _offset(args[1])
     if args[2] not in (b"0", b"1"):
         raise ReplyError("ERR bit is not an integer or out of range")
-    value, bits = _padded(db.string(args[0]), offset + 1), range(offset, offset + 1)
+    value, bits = _padded(db, args[0], offset + 1), range(offset, offset + 1)
     old = _read(value, bits)
     _write(value, bits, int(args[2]))
     _store(db, args[0], bytes(value))
@@ -208,7 +210,7 @@ async def _bitfield(db: Keyspace, args: Args, *, may_write: bool) -> Reply:
     written_bits = max((it.bits.stop for it in accesses if it.verb != b"get"), default=0)
     if written_bits and not may_write:
         raise ReplyError("ERR BITFIELD_RO only supports the GET subcommand")
-    value = _padded(db.string(args[0]), written_bits)
+    value = _padded(db, args[0], written_bits)
     replies = [it.run(value) async for some in Slices(accesses) for it in some]
     results = zip(accesses, replies, strict=True)
     if any(it.verb != b"get" and reply is not None for it, reply in results):

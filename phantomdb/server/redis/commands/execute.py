@@ -11,7 +11,7 @@ from phantomdb.server.redis.commands import (
     sort,
     strings,
 )
-from phantomdb.server.redis.commands.arguments import check_values
+from phantomdb.server.redis.commands.arguments import check_string
 from phantomdb.server.redis.commands.dumps import values
 from phantomdb.server.redis.commands.geo import nearby, places
 from phantomdb.server.redis.commands.sorted_sets import algebra, members, ranges
@@ -108,7 +108,7 @@ async def _with_rows(db: Keyspace, command: Command[Keyspace], words: Args) -> R
         raise Restart(Access.SNAPSHOT)
     # After these two, the other keys cannot fail any more.
     await db.load(call[0] for call in others)
-    check_values(args)
+    check_string(db, max(map(len, args)))
     of_rows = await rows.run(db, name, [it for it, b in zip(calls, is_bound, strict=True) if b])
     of_others = [await _on_keys(db, command, call[:1], call) for call in others]
     if name == "mget":

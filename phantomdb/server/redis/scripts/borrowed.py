@@ -59,6 +59,7 @@ class _BorrowedStore(Store):
         self.random = random
         self.clock = ExpiryClock.frozen(*conditions.clock)
         self.is_upgraded = lambda: conditions.is_upgraded
+        self.has_level = lambda: conditions.has_level
         self.touch = touched.extend if conditions.tracks_uses else None
         self.counts = Counts()
         self.is_full = conditions.is_full

@@ -14,6 +14,7 @@ def conditions_of(databases: Databases) -> Conditions:
         writes=databases.transaction.writes,
         is_full=store.is_full,
         is_upgraded=store.is_upgraded(),
+        has_level=store.has_level(),
         tracks_uses=store.touch is not None,
         published_events=store.published_events,
         clock=store.clock.freeze(),

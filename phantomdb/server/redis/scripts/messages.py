@@ -75,6 +75,7 @@ class Conditions(NamedTuple):
     writes: bool
     is_full: bool
     is_upgraded: bool
+    has_level: bool
     tracks_uses: bool
     published_events: frozenset[str]
     clock: tuple[int, int]

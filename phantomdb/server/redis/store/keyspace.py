@@ -94,6 +94,8 @@ class Store:
     on_event: Callable[[int, str, list[bytes]], None]
     #: Returns whether all nodes can read streams, long fields and ranks.
     is_upgraded: Callable[[], bool]
+    #: Returns whether all members have release level 1.
+    has_level: Callable[[], bool]
     #: Records the use of keys, by their IDs, while the policy of eviction needs that.
     touch: Callable[[list[bytes]], None] | None = None
     counts: Counts = field(default_factory=Counts)
@@ -109,6 +111,11 @@ class Store:
     def require_upgrade(self, subject: str) -> None:
         """Refuse to store something that a node of an earlier release would misread."""
         if not self.is_upgraded():
+            raise ReplyError(f"ERR {subject} need a newer release on every node of the cluster")
+
+    def require_level(self, subject: str) -> None:
+        """Refuse something that a node below release level 1 lacks."""
+        if not self.has_level():
             raise ReplyError(f"ERR {subject} need a newer release on every node of the cluster")
 
 

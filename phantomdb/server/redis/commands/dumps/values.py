@@ -7,6 +7,7 @@ from phantomdb.core.pacing import Slices
 from phantomdb.server.redis.commands.arguments import (
     check_fields,
     check_length,
+    check_string,
     check_values,
     double,
     integer,
@@ -111,8 +112,11 @@ async def _check_words(db: Keyspace, key: bytes, kind: Kind, words: Args) -> Non
     width = 2 if kind in (Kind.HASH, Kind.ZSET) else 1
     if not words or len(words) % width:
         raise bad_format()
+    if kind is Kind.STRING:
+        check_string(db, len(words[0]))
+        return
     check_values(words)
-    if kind in (Kind.STRING, Kind.LIST):
+    if kind is Kind.LIST:
         return
     names = words[::width]
     if len(set(names)) < len(names):
