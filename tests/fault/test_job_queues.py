@@ -15,7 +15,7 @@ import pytest
 import redis
 from kit.cluster import STATEMENT_S, running_cluster, wait_until
 from kit.key_shards import a_follower, kill_a_shard_leader
-from kit.offline import install_node_modules, install_venv
+from kit.offline import FETCH_JARS, install, install_node_modules, install_venv
 from kit.resp import Raw, client
 from redis.backoff import ConstantBackoff
 from redis.cluster import ClusterNode, RedisCluster
@@ -31,6 +31,8 @@ PROGRAMS = {
     "channels": ["venv/bin/python", "channels_messages.py"],
     "bullmq": ["node", "bullmq_jobs.js"],
     "node-redis": ["node", "node_redis_cache.js"],
+    "sidekiq": ["ruby", "sidekiq_jobs.rb"],
+    "spring-session": ["java", "-XX:TieredStopAtLevel=1", "-cp", "lib/*", "IndexedSessions.java"],
 }
 PATIENT = {"retry": Retry(ConstantBackoff(0.5), 60), "socket_timeout": STATEMENT_S}
 
@@ -40,6 +42,7 @@ def installed(tmp_path_factory):
     """Give a folder with the programs and their pinned libraries."""
     top = Path(shutil.copytree(SOURCES, tmp_path_factory.mktemp("queues") / "programs"))
     install_node_modules(top)
+    install(FETCH_JARS, cwd=top)
     install_venv(top / "venv", *sorted(top.glob("*.txt")))
     return top
 

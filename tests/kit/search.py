@@ -5,6 +5,7 @@ import itertools
 import json
 import random
 from collections import Counter
+from contextlib import contextmanager
 from datetime import UTC, datetime
 
 from kit.cluster import wait_until
@@ -120,6 +121,17 @@ def refusal(node, method, path, body=None, headers=None):
     status, reply = send(node.search, method, path, body, headers)
     assert status >= 400, reply
     return status, reply["error"]["reason"]
+
+
+@contextmanager
+def cluster_setting(node, name, value):
+    """Change a setting of the cluster within a block."""
+    ok(node, "PUT", "/_cluster/settings", {"persistent": {name: value}})
+    try:
+        assert ok(node, "GET", "/_cluster/settings?flat_settings")["persistent"] == {name: value}
+        yield
+    finally:
+        ok(node, "PUT", "/_cluster/settings", {"persistent": {name: None}})
 
 
 def wait_green(node, index="", nodes=None):

@@ -42,3 +42,9 @@ def plain_opensearch():
         pytest.skip("needs Java, Maven and root")
     with opensearch("-XX:TieredStopAtLevel=1") as peer:
         yield peer
+
+
+@pytest.fixture(params=["search_node", pytest.param("plain_opensearch", marks=pytest.mark.slow)])
+def server(request):
+    """Give a node, and then a real OpenSearch, which must pass the same test."""
+    return request.getfixturevalue(request.param)

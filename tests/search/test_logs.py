@@ -3,13 +3,12 @@
 import base64
 import json
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
 from itertools import product
 
 import pytest
 from kit.cluster import running_cluster, session, wait_until
 from kit.resp import login_role
-from kit.search import new_name, ok, refusal, send
+from kit.search import cluster_setting, new_name, ok, refusal, send
 
 FIELDS = {
     "at": {"type": "date"},
@@ -18,12 +17,6 @@ FIELDS = {
 }
 TUNING = {"codec": "best_compression", "requests.cache.enable": True, "gc_deletes": "0s"}
 TAGS = ["", "ab", "abc", "b", "é\n"]
-
-
-@pytest.fixture(params=["search_node", pytest.param("plain_opensearch", marks=pytest.mark.slow)])
-def server(request):
-    """Give a node, and then a real OpenSearch, which must pass the same test."""
-    return request.getfixturevalue(request.param)
 
 
 def create(server, name, documents=(), **parts):
@@ -59,6 +52,22 @@ def test_a_viewer_sorts_by_one_object_and_filters_terms_by_expressions(server):
         body = {"aggs": {"it": {"terms": {"field": "tag", **options}}}}
         terms = ok(server, "POST", f"/{name}/_search", body)["aggregations"]["it"]
         assert ([it["key"] for it in terms["buckets"]], terms["sum_other_doc_count"]) == (keys, 0)
+
+
+def test_a_fraction_of_a_second_has_the_digits_of_its_pattern(server):
+    field = {"type": "date", "format": "uuuu-MM-dd'T'HH:mm:ss.SSSSSSSSSZZZZZ"}
+    times = ["2024-05-06T07:08:09.987654321+02:00", "2024-05-06T05:08:09.986999999Z"]
+    mappings = {"properties": {"at": field}}
+    create(server, name := new_name(), [{"at": it} for it in times], mappings=mappings)
+    assert ok(server, "POST", f"/{name}/_forcemerge?max_num_segments=1")["_shards"]["failed"] == 0
+    for wanted, shown in (
+        ({}, "2024-05-06T05:08:09.987000000Z"),
+        ({"format": "ss.S"}, "09.9"),
+        ({"format": "'%6f' SSSSSS"}, "%6f 987000"),
+    ):
+        body = {"query": {"term": {"at": times[0]}}, "docvalue_fields": [{"field": "at", **wanted}]}
+        [hit] = ok(server, "POST", f"/{name}/_search", body)["hits"]["hits"]
+        assert hit["fields"] == {"at": [shown]}
 
 
 def test_an_external_version_replaces_only_an_older_one(server):
@@ -127,16 +136,6 @@ def test_options_that_would_change_a_result_are_refused_by_name(search_node):
     ):
         status, reason = refusal(search_node, method, path, body)
         assert (status, word in reason) == (400, True), reason
-
-
-@contextmanager
-def cluster_setting(node, name, value):
-    ok(node, "PUT", "/_cluster/settings", {"persistent": {name: value}})
-    try:
-        assert ok(node, "GET", "/_cluster/settings?flat_settings")["persistent"] == {name: value}
-        yield
-    finally:
-        ok(node, "PUT", "/_cluster/settings", {"persistent": {name: None}})
 
 
 def test_a_setting_hides_the_distribution(search_node):

@@ -1,11 +1,12 @@
 """Vectors in search: `knn` finds the nearest documents of all shards that pass its filter."""
 
+import json
 import math
 import random
 
 import pytest
 from kit.cluster import wait_until
-from kit.search import ids, load, ok, refusal
+from kit.search import ids, load, new_name, ok, refusal
 
 SCORES = {
     "l2_norm": lambda a, b: 1 / (1 + math.dist(a, b) ** 2),
@@ -102,6 +103,31 @@ def test_a_knn_query_without_k_fills_the_page(any_node):
     name = index_of(any_node, points(30), {"type": "dense_vector", "dims": 4}, shards=1)
     body = {"query": {"knn": {"field": "v", "query_vector": [1, 0, 0, 0]}}, "size": 25}
     assert len(ids(any_node.search(index=name, body=body))) == 25
+
+
+@pytest.mark.parametrize("is_dynamic", [False, True])
+def test_the_first_valid_vector_gives_a_field_its_dimensions(search_cluster, is_dynamic):
+    first, other = search_cluster.nodes[:2]
+    field = {"type": "dense_vector", "similarity": "l2_norm"}
+    mappings = {"dynamic": "strict", "properties": {"a.v": field}}
+    template = {"dynamic_templates": [{"vectors": {"match": "v", "mapping": field}}]}
+    ok(first, "PUT", path := f"/{new_name()}", {"mappings": template if is_dynamic else mappings})
+    search = "POST", f"{path}/_search", {"knn": nearest(9, field="a.v")}
+    assert ids(ok(other, *search)) == []
+
+    vectors = [None, 7, [1, "x", 3], [[1], [2]], [1] * 5_000, [3, 0], [1, 2, 3], [1, 0]]
+    lines = (
+        f'{{"index": {{"_id": {at}}}}}\n{json.dumps({"a": {"v": it}})}\n'
+        for at, it in enumerate(vectors)
+    )
+    items = ok(first, "POST", f"{path}/_bulk", "".join(lines))["items"]
+    assert [it["index"]["status"] for it in items] == [201, 400, 400, 400, 400, 201, 400, 201]
+    assert "2 finite numbers" in refusal(other, "POST", f"{path}/_doc", {"a.v": [1]})[1]
+
+    ok(other, "PUT", f"{path}/_mapping", mappings)
+    resized = {"properties": {"a.v": field | {"dims": 3}}}
+    assert "[dims]" in refusal(other, "PUT", f"{path}/_mapping", resized)[1]
+    assert ids(ok(other, *search)) == ["7", "5"]
 
 
 def test_a_hybrid_query_has_the_scores_of_its_pipeline(search_cluster, line):

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 from kit.offline import FETCH_JARS, install, install_node_modules, install_venv
-from kit.search import corpus, load, ok, send
+from kit.search import cluster_setting, corpus, load, ok, send
 
 pytestmark = [
     pytest.mark.slow,
@@ -15,7 +15,6 @@ pytestmark = [
     pytest.mark.skipif(not shutil.which("npm"), reason="needs Node"),
 ]
 SCRIPTS = Path(__file__).parents[1] / "clients" / "search"
-REQUIREMENTS = ("django-elasticsearch-dsl", "wagtail", "langchain-elasticsearch")
 
 
 def run(folder, *command):
@@ -27,7 +26,7 @@ def folder(tmp_path_factory):
     """Give a copy of the scripts, with the programs installed beside them."""
     top = shutil.copytree(SCRIPTS, tmp_path_factory.mktemp("programs") / "search")
     install_node_modules(top)
-    install_venv(top / "venv", *(top / f"{it}.txt" for it in REQUIREMENTS))
+    install_venv(top / "venv", *sorted(top.glob("*.txt")))
     return top
 
 
@@ -39,6 +38,7 @@ def folder(tmp_path_factory):
         "winston_logs.js",
         "wagtail_pages.py",
         "langchain_store.py",
+        "haystack_store.py",
     ],
 )
 def test_a_program_does_its_job(folder, search_cluster, script):
@@ -46,10 +46,21 @@ def test_a_program_does_its_job(folder, search_cluster, script):
     run(folder, interpreter, script, f"http://{search_cluster.nodes[1].search}")
 
 
-def test_the_java_client_decodes_every_reply(tmp_path, search_node):
-    top = shutil.copytree(SCRIPTS, tmp_path / "search")
+@pytest.fixture(scope="module")
+def run_java(tmp_path_factory, search_node):
+    top = shutil.copytree(SCRIPTS, tmp_path_factory.mktemp("java") / "search")
     install(FETCH_JARS, cwd=top)
-    run(top, "java", "-cp", "lib/*", "TypedClient.java", f"http://{search_node.search}")
+    java = "java", "-XX:TieredStopAtLevel=1", "-cp", "lib/*"
+    return lambda source: run(top, *java, source, f"http://{search_node.search}")
+
+
+def test_the_java_client_decodes_every_reply(run_java):
+    run_java("TypedClient.java")
+
+
+def test_hibernate_search_manages_its_schema_and_finds_its_entities(run_java, search_node):
+    with cluster_setting(search_node, "compatibility.hide_distribution", "true"):
+        run_java("HibernateBooks.java")
 
 
 def test_elasticdump_exports_an_index_and_imports_it_elsewhere(

@@ -7,7 +7,7 @@ from pathlib import Path
 ROOT = Path(__file__).parents[2]
 CLIENTS = ROOT / "tests" / "clients"
 PAGE = ROOT / "docs" / "reference" / "programs.md"
-LISTED = set(re.findall(r"`([\w-]+)` (\d[\d.]*\d)", PAGE.read_text()))
+LISTED = set(re.findall(r"`([\w-]+)` (\d[\d.]*\w+)", PAGE.read_text()))
 REQUIREMENTS = sorted(CLIENTS.glob("*/*.txt"))
 NODE_PINS = {
     pin

@@ -11,9 +11,13 @@ from upgrade.test_mixed_functions import START
 COMMANDS = [
     ["CONFIG", "SET", "notify-keyspace-events", "Eh"],
     ["FUNCTION", "LOAD", "#!lua name=it\nredis.register_function('f', function() end)"],
+    ["SETBIT", "plain", 40_000_000, 1],
+    ["EVAL", "return redis.call('setbit', KEYS[1], 40000000, 1)", 1, "scripted"],
 ]
-#: An older node could create no index once the table of templates had one of these.
 BODIES = {
+    "/unsized": {"mappings": {"properties": {"v": {"type": "dense_vector"}}}},
+    "/plain/_mapping": {"properties": {"at": {"type": "date", "format": "HH:mm:ss.SSSSSS"}}},
+    # An older node could create no index once the table of templates had one of these.
     "/_ilm/policy/kept": {"policy": {"phases": {}}},
     "/_cluster/settings": {"persistent": {"compatibility.hide_distribution": True}},
 }
@@ -27,6 +31,7 @@ def test_events_functions_policies_and_settings_wait_for_the_last_node(tmp_path)
         tmp_path, command=command, serves_resp=True, serves_search=True
     ) as cluster:
         first, _, old = cluster.nodes
+        ok(first, "PUT", "/plain")
         with Raw(first.resp.port) as raw:
             assert all("newer release" in it for it in raw.pipeline(COMMANDS))
             assert all("newer release" in refusal(first, "PUT", *it)[1] for it in BODIES.items())
@@ -35,5 +40,5 @@ def test_events_functions_policies_and_settings_wait_for_the_last_node(tmp_path)
             old.start()
             old.wait_ready()
             wait_until(first, "events are allowed", lambda: raw(*COMMANDS[0]) == "+OK")
-            assert raw(*COMMANDS[1]) == b"it"
+            assert raw.pipeline(COMMANDS[1:]) == [b"it", ":0", ":0"]
             assert all(ok(first, "PUT", *it)["acknowledged"] for it in BODIES.items())

@@ -62,6 +62,15 @@ _LETTERS: dict[str, tuple[str, ...]] = {
     "XX": ("%z", f"(?P<offset>Z|{_HOURS}{_MINUTES})", _OFFSET),
     "X" * 3: ("%:z", f"(?P<offset>Z|{_HOURS}:{_MINUTES})", _OFFSET),
 }
+#: A node below release level 1 cannot open a mapping with these.
+_LETTERS_OF_LEVEL_1 = {
+    "ZZZZZ": _LETTERS["X" * 3],
+    **{
+        "S" * width: (f"%{width}f", _digits("fraction", str(width)), _FRACTION)
+        for width in (1, 2, 4, 5, 6, 7, 8, 9)
+    },
+}
+_LETTERS |= _LETTERS_OF_LEVEL_1
 
 
 def _named(*, is_strict: bool) -> dict[str, tuple[str, str]]:
@@ -134,6 +143,11 @@ def check_readable(source: str) -> None:
             raise illegal(f"Invalid format: [{part}]: it repeats or skips a part of the date")
 
 
+def needs_level_1(source: str) -> bool:
+    """Whether a format has letters that earlier releases lack."""
+    return any(it in _LETTERS_OF_LEVEL_1 for it in _symbols(source))
+
+
 def _symbols(java: str) -> Iterator[str]:
     return (it[0] for it in _SYMBOL.finditer(java))
 
@@ -159,7 +173,7 @@ def _compile(java: str, symbols: Sequence[str]) -> Alternative:
     if not _is_date(_GROUP.findall(exact)):
         return Alternative(directives, None, None)
     # Without separators, a short part would be ambiguous.
-    has_only_digits = re.fullmatch("(%[YymdHMSf])+", directives)
+    has_only_digits = re.fullmatch("(%[1-9]?[YymdHMSf])+", directives)
     return Alternative(directives, exact, None if has_only_digits else loose)
 
 

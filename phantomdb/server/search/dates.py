@@ -214,7 +214,13 @@ def _format(local: datetime, pattern: str) -> str:
     if pattern == "iso":
         return text.replace("+00:00", "Z")
     own = {"%Y": text[:4], "%f": text[20:23], "%:z": text[23:].replace("+00:00", "Z")}
-    return re.sub("%:?.", lambda it: own.get(it[0]) or local.strftime(it[0]), pattern)
+
+    def expand(directive: re.Match[str]) -> str:
+        if width := directive[1]:
+            return own["%f"].ljust(9, "0")[: int(width)]
+        return own.get(directive[0]) or local.strftime(directive[0])
+
+    return re.sub("%([1-9])f|%:?.", expand, pattern)
 
 
 def _instant(parts: dict[str, str], zone: tzinfo, *, rounds_up: bool) -> int:

@@ -9,5 +9,15 @@
       <artifactId>elasticsearch-java</artifactId>
       <version>8.19.3</version>
     </dependency>
+    <dependency>
+      <groupId>org.hibernate.search</groupId>
+      <artifactId>hibernate-search-mapper-pojo-standalone</artifactId>
+      <version>8.1.2.Final</version>
+    </dependency>
+    <dependency>
+      <groupId>org.hibernate.search</groupId>
+      <artifactId>hibernate-search-backend-elasticsearch</artifactId>
+      <version>8.1.2.Final</version>
+    </dependency>
   </dependencies>
 </project>

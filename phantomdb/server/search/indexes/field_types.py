@@ -114,6 +114,11 @@ def read_parameter(key: str, value: object) -> object:
     return value
 
 
+def awaits_dimensions(mapping: Json) -> bool:
+    """Whether a field gets its `dims` from its first vector. Until then, the core lacks it."""
+    return mapping.get("type") == "dense_vector" and "dims" not in mapping
+
+
 def vector_options(mapping: Json) -> Json:
     """Return the core's options of a `dense_vector` or a `knn_vector`. Raises a 400."""
     if mapping["type"] == "dense_vector":

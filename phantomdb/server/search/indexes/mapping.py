@@ -22,7 +22,7 @@ from datetime import UTC, tzinfo
 from functools import cached_property
 from typing import Any
 
-from phantomdb.server.search import geo, values
+from phantomdb.server.search import date_patterns, geo, values
 from phantomdb.server.search.analysis.analyzers import Analyzer, analysis_of
 from phantomdb.server.search.dates import DEFAULT_FORMAT, DateFormat, date_format
 from phantomdb.server.search.errors import SearchError, bad_mapping, illegal, misfit, unsupported
@@ -30,6 +30,7 @@ from phantomdb.server.search.indexes import dynamic, field_types, routing
 from phantomdb.server.search.indexes.field_types import (
     PARAMETERS,
     UNINDEXED,
+    awaits_dimensions,
     core_type,
     read_parameter,
 )
@@ -284,7 +285,9 @@ class Definition:
             raise illegal(f"Limit of total fields [{most}] has been exceeded")
         fields = dict(zip(self._stored["names"], self._stored["fields"], strict=True))
         for name, path, it in found:
-            if it.get("type") in PARAMETERS:
+            if awaits_dimensions(it):
+                field_types.for_core(path, it | {"dims": 1}, self.analysis)  # Validates the rest.
+            elif it.get("type") in PARAMETERS:
                 fields[name] = field_types.for_core(path, it, self.analysis)
         fields |= {it: field_types.for_core(it, _KEYWORD, self.analysis) for it in keywords}
         if len(fields) > FIELDS_MAX:
@@ -345,7 +348,29 @@ class Definition:
                 raise bad_mapping(f"Cannot write to a field alias [{path}].")
             if not node.get("enabled", True):
                 break
-        return False
+        return awaits_dimensions(node)
+
+    @cached_property
+    def unsized_vectors(self) -> frozenset[str]:
+        """The vector fields that have no `dims` yet."""
+        return frozenset(name for name, (_, it) in self.properties.items() if awaits_dimensions(it))
+
+    def with_dimensions(self, lengths: Mapping[str, int]) -> "Definition":
+        """Return it with `dims` for those of some vector fields that still have none."""
+        sized = {
+            name: self.properties[name][1] | {"dims": length}
+            for name, length in lengths.items()
+            if name in self.unsized_vectors
+        }
+        return self.with_mappings({"properties": sized}) if sized else self
+
+    def parts_of_level_1(self) -> Iterator[str]:
+        """Name its parts that a node below release level 1 would misread."""
+        for name in self.unsized_vectors:
+            yield f"the vector field [{name}] without [dims]"
+        for name, (_, it) in self.properties.items():
+            if date_patterns.needs_level_1(it.get("format", "")):
+                yield f"the [format] of [{name}]"
 
     def with_values(self, unmapped: Mapping[str, Scalar]) -> "Definition":
         """Return it with a field for each wanted path."""
@@ -355,7 +380,7 @@ class Definition:
         guessed = {
             path: dynamic.of_value(self.mappings, path, value)
             for path, value in unmapped.items()
-            if extended.is_wanted(path)
+            if extended.is_wanted(path) and path not in self.unsized_vectors
         }
         return extended.with_mappings({"properties": guessed}) if guessed else extended
 
@@ -481,6 +506,10 @@ def _merged_field(old: Json | None, given: Json, name: str) -> Json:
     new = {key: read_parameter(key, value) for key, value in given.items() if key != "fields"}
     if new.get("null_value") is not None:
         _check_null_value(name, new)
+    if old and kind == "dense_vector" and (dims := old.get("dims", new.get("dims"))):
+        # A mapping without `dims` agrees with any.
+        old = {"dims": dims} | old
+        new.setdefault("dims", dims)
     for key in ("type", *PARAMETERS[kind]) if old else ():
         if old and key != "search_analyzer" and old.get(key) != new.get(key):
             raise illegal(f"Mapper for [{name}] conflicts: cannot update parameter [{key}]")

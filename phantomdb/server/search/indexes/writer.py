@@ -32,6 +32,7 @@ from phantomdb.server.search.indexes.documents import Rows, Update, Write, batch
 from phantomdb.server.search.indexes.lifecycle import Lifecycle
 from phantomdb.server.search.indexes.mapping import Definition
 from phantomdb.server.search.indexes.sessions import Sessions
+from phantomdb.server.search.query.fetching import leaves_of
 from phantomdb.server.search.values import Scalar
 
 #: The largest document. Every release accepts a row of 4 MiB.
@@ -192,6 +193,7 @@ class _Extension:
     def __init__(self, definition: Definition) -> None:
         self._base = self._extended = definition
         self._values: dict[str, Scalar] = {}
+        self._dimensions: dict[str, int] = {}
         #: The writes that need them, which must be checked again afterwards.
         self.writes: list[Write] = []
 
@@ -204,8 +206,11 @@ class _Extension:
                 path: cast("Scalar", it) for path, it in wanted.items() if path not in self._values
             }
             if new:
-                self._extended = self._extended.with_values(new)
+                unsized = new.keys() & self._base.unsized_vectors
+                lengths = {path: _vector_length(write, path) for path in sorted(unsized)}
+                self._extended = self._extended.with_values(new).with_dimensions(lengths)
                 self._values |= new
+                self._dimensions |= lengths
         except SearchError as error:
             write.error = error
         else:
@@ -217,8 +222,16 @@ class _Extension:
         if newest is self._base:
             return self._extended
         with suppress(SearchError):
-            return newest.with_values(self._values)
+            return newest.with_values(self._values).with_dimensions(self._dimensions)
         return newest
+
+
+def _vector_length(write: Write, path: str) -> int:
+    found = [it for at, it in leaves_of(values.loads(write.source), whole=[path]) if at == path]
+    match found:
+        case [list(vector)] if all(type(it) in (int, float) for it in vector):
+            return len(vector)
+    raise bad_mapping(f"field [{path}] needs one array of numbers in document with id '{write.id}'")
 
 
 def _check_allowed(index: Index, writes: Sequence[Write]) -> None:

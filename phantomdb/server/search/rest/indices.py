@@ -39,6 +39,9 @@ def add_routes(router: Router) -> None:
     )
     paths = "/_refresh /{index}/_refresh /_flush /{index}/_flush"
     router.add("GET POST", paths, _refresh, *OF_PATTERNS, "force", "wait_if_ongoing")
+    # Replicas merge their segments by themselves.
+    merging = (*OF_PATTERNS, "max_num_segments", "only_expunge_deletes", "flush")
+    router.add("POST", "/_forcemerge /{index}/_forcemerge", _refresh, *merging)
 
 
 async def _create(call: Call) -> Json:
@@ -136,10 +139,12 @@ def _replica_calls(services: Services, index: Index) -> list[ShardCall]:
     return calls
 
 
-async def refresh_replicas(services: Services, indexes: list[Index]) -> list[ShardCall]:
+async def refresh_replicas(
+    services: Services, indexes: list[Index], timeout_s: float = _REFRESH_S
+) -> list[ShardCall]:
     """Bring every replica's index up to date. Searches do not need it; the counts of `_cat` do."""
     calls = [it for index in indexes for it in _replica_calls(services, index)]
-    await services.executor.run(calls, trio.current_time() + _REFRESH_S)
+    await services.executor.run(calls, trio.current_time() + timeout_s)
     return calls
 
 
